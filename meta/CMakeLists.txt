@@ -1,3 +1,6 @@
+# The rules of elasticity: tidectl runs them, too.
+tide_library(tide_elastic SOURCES elastic/elastic.c USES tide_proto)
+
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
     SOURCES
@@ -7,7 +10,8 @@ tide_library(tide_meta
         raft_record.c raft_snapshot.c raft_start.c raft_submit.c raft_voters.c reconcile.c service.c store.c store_copy.c
         store_schema.c voter.c voter_copy.c voter_introduce.c voter_join.c voter_leader.c voter_leading.c
         voter_open.c watch.c
-    USES tide_stubs tide_net tide_proto tide_base -l:libraft.a)
+        elastic/scaler.c elastic/shares.c elastic/usage.c
+    USES tide_elastic tide_stubs tide_net tide_proto tide_base -l:libraft.a)
 
 tide_program(tidemq-meta SOURCES main.c USES tide_meta tide_http_admin tide_env_uv)
 

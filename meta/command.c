@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "meta/elastic/elastic.h"
 #include "net/proto/group_defaults.h"
 
 /* What the columns of meta_command.def say. */
@@ -110,13 +111,31 @@ static void fill_user(const struct fill *fill)
         user->secret_key = draw_key(fill->env, fill->scratch->secret_key, SECRET_DIGITS);
 }
 
+static void fill_rules(const struct fill *fill)
+{
+    fill->command->rules = fill->defaults->rules;
+}
+
+/* An instance with a quota gets the shards that its maximum needs: they cannot be added later. */
+static uint32_t shard_count_for(
+    const struct command_defaults *defaults, const struct capacity *wanted)
+{
+    struct capacity capacity = { 0 };
+    char why[ELASTIC_WHY_BYTES];
+
+    if (!elastic_specify(&defaults->rules, wanted, &capacity, why) || capacity.threshold == 0)
+        return defaults->shard_count;
+    return elastic_shard_count(&capacity, defaults->node_tps);
+}
+
 static void fill_instance(const struct fill *fill)
 {
     const struct command_defaults *defaults = fill->defaults;
     struct meta_instance *instance = &fill->command->row.instance;
 
+    fill_rules(fill);
     if (instance->shard_count == 0)
-        instance->shard_count = defaults->shard_count;
+        instance->shard_count = shard_count_for(defaults, &instance->capacity);
     if (instance->replicas == 0) {
         instance->replicas = defaults->replicas;
         if (instance->ack_quorum == 0)
@@ -187,6 +206,7 @@ enum status command_prepare(struct env *env, const struct tls_peer *peer, bool i
         return STATUS_INVALID;
     }
     command->row.deleted = false;
+    command->rules = (struct capacity_rules){ 0 };
     const struct fill fill = { env, defaults, command, scratch };
     rule->fill(&fill);
     return STATUS_OK;
@@ -209,6 +229,8 @@ enum status command_fit(uint32_t cluster_format, struct meta_command *command,
     }
     if (command->row.table == META_TABLE_NODE) /* says what it reads before it knows the cluster */
         meta_row_limit(&command->row, cluster_format);
+    if (cluster_format < 7) /* what asks for no capacity needs none */
+        command->rules = (struct capacity_rules){ 0 };
     uint32_t format = meta_command_format(command);
     if (format <= cluster_format || command->type == META_CLUSTER_RAISE)
         return STATUS_OK;

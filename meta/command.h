@@ -16,6 +16,8 @@ struct command_defaults {
     uint8_t ack_quorum;
     uint64_t retention_ms;
     uint32_t queue_count;
+    uint32_t node_tps;
+    struct capacity_rules rules;
 };
 
 /* Texts that the command borrows when it is prepared. */

@@ -24,6 +24,8 @@ static const char *check_settings(const struct meta_group *group)
         return "a fixed retry comes after 1 ms to 24 h";
     if (group->max_renew_ms > RENEW_MS_MAX)
         return "a delivery is renewed for 12 h at most";
+    if (group->max_receive_tps > CAPACITY_TPS_MAX)
+        return "a group's cap is 1 to 100000000 TPS";
     return NULL;
 }
 
@@ -34,7 +36,7 @@ static bool has_same_settings(const struct meta_group *stored, const struct meta
     bool is_old_default = stored->max_attempts == GROUP_ATTEMPTS_BEFORE &&
                           wanted->max_attempts == GROUP_ATTEMPTS_DEFAULT;
 
-    return stored->fifo == wanted->fifo &&
+    return stored->fifo == wanted->fifo && stored->max_receive_tps == wanted->max_receive_tps &&
            (stored->max_attempts == wanted->max_attempts || is_old_default) &&
            stored->retry == wanted->retry && stored->retry_fixed_ms == wanted->retry_fixed_ms &&
            group_renew_ms(stored->max_renew_ms) == group_renew_ms(wanted->max_renew_ms);

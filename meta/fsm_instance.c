@@ -1,4 +1,5 @@
 /* Instances and the shards that come with them. */
+#include "meta/elastic/elastic.h"
 #include "meta/fsm_call.h"
 #include "meta/name_rule.h"
 #include "meta/placement.h"
@@ -53,7 +54,7 @@ static bool has_same_settings(const struct meta_instance *a, const struct meta_i
 {
     return a->shard_count == b->shard_count && a->replicas == b->replicas &&
            a->ack_quorum == b->ack_quorum && a->route == b->route &&
-           a->retention_ms == b->retention_ms;
+           a->retention_ms == b->retention_ms && elastic_is_same(&a->capacity, &b->capacity);
 }
 
 static void add_without_secrets(struct fsm_call *call, struct meta_row row)
@@ -82,10 +83,35 @@ static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta
     return STATUS_OK;
 }
 
+/* What the command asks for goes into `instance`, and into its history, which is in `room` then.
+ * False: refused. */
+static bool specify(struct fsm_call *call, struct meta_instance *instance, uint8_t *room)
+{
+    const struct meta_command *command = call->command;
+    const struct capacity before = instance->capacity;
+    static const struct capacity_rules published = CAPACITY_RULES_PUBLISHED;
+    const struct capacity_rules *rules =
+        command->rules.unit_bytes != 0 ? &command->rules : &published;
+    char why[ELASTIC_WHY_BYTES];
+
+    if (!elastic_specify(rules, &command->row.instance.capacity, &instance->capacity, why)) {
+        (void)fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+        return false;
+    }
+    const struct capacity_change change = { .at_ms = command->time_ms,
+        .from = before.threshold,
+        .to = instance->capacity.threshold,
+        .reason = command->type == META_INSTANCE_CREATE ? CAPACITY_CREATED : CAPACITY_UPDATED };
+    if (instance->capacity.revision != before.revision && (change.from != 0 || change.to != 0))
+        instance->history = capacity_history_add(instance->history, &change, room);
+    return true;
+}
+
 enum status fsm_instance_create(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
     struct meta_row before;
+    uint8_t history[CAPACITY_HISTORY_BYTES];
     const char *why;
 
     if (row.table != META_TABLE_INSTANCE)
@@ -101,6 +127,10 @@ enum status fsm_instance_create(struct fsm_call *call)
         row.instance.ack_quorum * 2 <= row.instance.replicas)
         return fsm_call_refuse(call, STATUS_INVALID,
             "an instance has 1 to %d replicas and a majority of them as its quorum", REPLICAS_MAX);
+    row.instance.capacity = (struct capacity){ 0 };
+    row.instance.history = BYTES_NONE;
+    if (!specify(call, &row.instance, history))
+        return STATUS_OK;
     enum status status =
         store_find(call->store, call->arena, META_TABLE_INSTANCE, 0, row.instance.name, &before);
     if (status == STATUS_OK) {
@@ -127,6 +157,7 @@ enum status fsm_instance_create(struct fsm_call *call)
 enum status fsm_instance_update(struct fsm_call *call)
 {
     const struct meta_instance *wanted = &call->command->row.instance;
+    uint8_t history[CAPACITY_HISTORY_BYTES];
     struct meta_row row;
 
     enum status status =
@@ -138,13 +169,44 @@ enum status fsm_instance_update(struct fsm_call *call)
     TRY(status);
     if (wanted->retention_ms != 0 && wanted->retention_ms < INSTANCE_RETENTION_MS_MIN)
         return fsm_call_refuse(call, STATUS_INVALID, "a retention is one minute or more");
-    if (wanted->retention_ms == 0 || wanted->retention_ms == row.instance.retention_ms) {
+    const struct meta_instance before = row.instance;
+    if (wanted->retention_ms != 0)
+        row.instance.retention_ms = wanted->retention_ms;
+    if (!specify(call, &row.instance, history))
+        return STATUS_OK;
+    if (row.instance.retention_ms == before.retention_ms &&
+        row.instance.capacity.revision == before.capacity.revision) {
         add_without_secrets(call, row);
         fsm_call_say(call, "unchanged");
         return STATUS_OK;
     }
-    row.instance.retention_ms = wanted->retention_ms;
     TRY(store_put(call->store, &row));
     add_without_secrets(call, row);
     return STATUS_OK;
+}
+
+enum status fsm_instance_scale(struct fsm_call *call)
+{
+    const struct meta_instance *wanted = &call->command->row.instance;
+    struct reader entry = { wanted->history };
+    uint8_t history[CAPACITY_HISTORY_BYTES];
+    struct capacity_change change;
+    struct meta_row row;
+
+    enum status status =
+        store_get(call->store, call->arena, META_TABLE_INSTANCE, wanted->id.value, 0, &row);
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
+    TRY(status);
+    struct capacity *capacity = &row.instance.capacity;
+    if (wanted->capacity.revision != capacity->revision)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the capacity was changed meanwhile");
+    capacity->threshold = wanted->capacity.threshold;
+    capacity->target = wanted->capacity.target;
+    capacity->ready_ms = wanted->capacity.ready_ms;
+    capacity->step_in = wanted->capacity.step_in;
+    capacity->revision++;
+    if (capacity_change_decode(&entry, &change) == STATUS_OK)
+        row.instance.history = capacity_history_add(row.instance.history, &change, history);
+    return store_put(call->store, &row);
 }

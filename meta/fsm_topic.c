@@ -25,6 +25,8 @@ static enum status refuse_unknown(struct fsm_call *call)
         flag);
 }
 
+#define CAP_TOO_LARGE "a topic's cap is 1 to 100000000 TPS"
+
 /* NULL, or what is wrong with the wanted settings. */
 static const char *check_settings(const struct meta_topic *topic)
 {
@@ -34,7 +36,7 @@ static const char *check_settings(const struct meta_topic *topic)
         return "a topic's permission is read, write or both";
     if (topic->queue_count < 1 || topic->queue_count > QUEUES_MAX)
         return "a topic has 1 to 4096 queues";
-    return NULL;
+    return topic->max_send_tps > CAPACITY_TPS_MAX ? CAP_TOO_LARGE : NULL;
 }
 
 /* Where the next topic of the instance begins, counted in queues. */
@@ -75,11 +77,13 @@ enum status fsm_topic_create(struct fsm_call *call)
         fsm_call_add(call, &before);
         if (before.topic.type != row.topic.type ||
             before.topic.permission != row.topic.permission ||
-            before.topic.queue_count != row.topic.queue_count)
+            before.topic.queue_count != row.topic.queue_count ||
+            before.topic.max_send_tps != row.topic.max_send_tps)
             return fsm_call_refuse(call, STATUS_CONFLICT,
-                "topic %.*s is there with other settings (type %u, permission %u, %u queues)",
+                "topic %.*s is there with other settings (type %u, permission %u, %u queues%s)",
                 fsm_call_name(row.topic.name), (const char *)row.topic.name.base, before.topic.type,
-                before.topic.permission, before.topic.queue_count);
+                before.topic.permission, before.topic.queue_count,
+                before.topic.max_send_tps != row.topic.max_send_tps ? ", another cap" : "");
         fsm_call_say(call, "unchanged");
         return STATUS_OK;
     }
@@ -114,6 +118,10 @@ enum status fsm_topic_update(struct fsm_call *call)
             "queues can be added, not taken away: the topic has %u", row.topic.queue_count);
     if (asked.queue_count > QUEUES_MAX)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic has 1 to %d queues", QUEUES_MAX);
+    if (asked.max_send_tps > CAPACITY_TPS_MAX && asked.max_send_tps != CAPACITY_TPS_NONE)
+        return fsm_call_refuse(call, STATUS_INVALID, CAP_TOO_LARGE);
+    if (asked.max_send_tps != 0)
+        row.topic.max_send_tps = asked.max_send_tps == CAPACITY_TPS_NONE ? 0 : asked.max_send_tps;
     if (asked.permission != 0)
         row.topic.permission = asked.permission;
     if (asked.queue_count != 0)

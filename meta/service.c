@@ -458,6 +458,30 @@ static void on_status(struct rpc_request *request, void *context)
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
 }
 
+static void on_shares(struct rpc_request *request, void *context)
+{
+    struct service *service = (struct service *)context;
+    enum status status = scaler_on_report(service->options.scaler, request);
+
+    if (status == STATUS_DENIED)
+        note_denied(service, &request->peer, "it reports in another node's name");
+    if (status == STATUS_NOT_LEADER)
+        answer_not_leader(service, request);
+    else if (status != STATUS_OK)
+        rpc_request_answer(request, status, BYTES_NONE);
+}
+
+static void on_usage(struct rpc_request *request, void *context)
+{
+    struct service *service = (struct service *)context;
+    enum status status = scaler_on_usage(service->options.scaler, request);
+
+    if (status == STATUS_NOT_LEADER)
+        answer_not_leader(service, request);
+    else if (status != STATUS_OK)
+        rpc_request_answer(request, status, BYTES_NONE);
+}
+
 static void on_watch(struct rpc_request *request, void *context)
 {
     struct service *service = (struct service *)context;
@@ -494,6 +518,8 @@ void service_register(struct service *service, struct rpc_server *server)
     rpc_server_handle(server, META_RENEW, OF_NODES, on_renew, service);
     rpc_server_handle(server, META_BARRIER, OF_ALL, on_barrier, service);
     rpc_server_handle(server, META_STATUS, OF_ALL, on_status, service);
+    rpc_server_handle(server, META_SHARES, ROLE(TLS_ROLE_COMPUTE), on_shares, service);
+    rpc_server_handle(server, META_USAGE, ROLE(TLS_ROLE_OPERATOR), on_usage, service);
 }
 
 void service_set_free_bytes(struct service *service, uint64_t free_bytes)

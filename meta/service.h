@@ -1,8 +1,10 @@
-/* The metadata service's rpc handlers: commands, watch, renewals, barriers, status. A command is
- * answered after apply; one that creates or changes something waits until the serving nodes have
- * seen it, a second at most. Barriers of one moment share one entry of the log. */
+/* The metadata service's rpc handlers: commands, watch, renewals, barriers, status, quotas. A
+ * command is answered after apply; one that creates or changes something waits until the serving
+ * nodes have seen it, a second at most.
+ * Barriers of one moment share one entry of the log. */
 #pragma once
 
+#include "meta/elastic/scaler.h"
 #include "meta/propose.h"
 #include "meta/reconcile.h"
 #include "meta/watch.h"
@@ -16,6 +18,7 @@ struct service_options {
     struct env *env;
     struct propose *propose; /* borrowed, as all below */
     struct reconcile *reconcile;
+    struct scaler *scaler;
     struct watch *watch;
     struct store *store;
     struct uuid cluster;

@@ -213,8 +213,10 @@ static void close_store(struct voter *voter)
         service_destroy(voter->service);
     if (voter->watch != NULL)
         watch_destroy(voter->watch);
-    if (voter->has_reconcile)
+    if (voter->has_reconcile) {
+        scaler_destroy(voter->scaler);
         reconcile_deinit(&voter->reconcile);
+    }
     if (voter->fsm != NULL)
         fsm_destroy(voter->fsm);
     if (voter->store != NULL)
@@ -279,6 +281,7 @@ void voter_close(struct voter *voter, void (*closed)(void *context))
     voter->closed = closed;
     env_timer_stop(voter->env, &voter->timer);
     if (voter->has_reconcile) {
+        scaler_stop(voter->scaler);
         voter_leading_stop(&voter->leading);
         reconcile_stop(&voter->reconcile);
     }

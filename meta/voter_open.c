@@ -189,6 +189,7 @@ static void open_start_raft(struct voter *voter)
     voter->service = service_create(&(struct service_options){ .env = voter->env,
         .propose = &voter->propose,
         .reconcile = &voter->reconcile,
+        .scaler = voter->scaler,
         .watch = voter->watch,
         .store = voter->store,
         .cluster = voter->id.identity.cluster,
@@ -268,10 +269,13 @@ static void raft_begin_open(struct voter *voter)
             .replicas = (uint8_t)config->replicas,
             .ack_quorum = (uint8_t)config->ack_quorum,
             .retention_ms = config->retention_ms,
-            .queue_count = (uint32_t)config->queues } };
+            .queue_count = (uint32_t)config->queues,
+            .node_tps = (uint32_t)config->node_tps,
+            .rules = scaler_rules(config) } };
     reconcile_init(
         &voter->reconcile, voter->env, &voter->propose, voter->store, config->silence_ms);
     voter->has_reconcile = true;
+    voter->scaler = scaler_create(voter->env, &voter->propose, &voter->reconcile, config);
     voter->watch = watch_create(&(struct watch_options){ .env = voter->env,
         .store = voter->store,
         .ring_bytes = config->watch_ring_bytes,

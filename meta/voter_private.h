@@ -59,6 +59,7 @@ struct voter {
     struct propose propose;
     struct reconcile reconcile;
     bool has_reconcile;
+    struct scaler *scaler; /* with it */
     struct voter_leading leading;      /* one of several */
     struct voter_introduce *introduce; /* one of several; NULL: not yet, or closed */
     bool is_introduce_closing;

@@ -158,6 +158,10 @@ static enum status answer_decode(struct stub_meta_call *call, struct bytes paylo
         break;
     case META_STATUS:
         return meta_status_decode(&in, &call->status_result); /* as well */
+    case META_SHARES:
+    case META_USAGE:
+        call->result = payload;
+        return STATUS_OK;
     case META_WATCH:
         return STATUS_UNSUPPORTED;
     }
@@ -297,6 +301,8 @@ static void payload_encode(const struct stub_meta_call *call, struct writer *out
         return;
     case META_BARRIER:
     case META_STATUS:
+    case META_SHARES: /* the caller has encoded them */
+    case META_USAGE:
         return;
     case META_WATCH:
         break;
@@ -321,7 +327,7 @@ static void attempt_begin(struct stub_meta_call *call)
     call->attempt_count++;
     call->target = stub->leader;
     call->rpc.method = call->method;
-    call->rpc.payload = writer_slice(&out);
+    call->rpc.payload = call->payload.size_bytes > 0 ? call->payload : writer_slice(&out);
     uint64_t attempt_ms = call->method == META_RENEW ? RENEW_MS_MAX : ATTEMPT_MS_MAX;
     call->rpc.deadline_ns = u64_min(call->deadline_ns, now_ns + attempt_ms * 1000000u);
     call->rpc.done = attempt_on_done;
@@ -332,8 +338,7 @@ void stub_meta_call(struct stub_meta *stub, struct stub_meta_call *call)
 {
     static const uint8_t none[sizeof(call->command.request)] = { 0 };
 
-    ASSERT(call->method == META_COMMAND || call->method == META_RENEW ||
-           call->method == META_BARRIER || call->method == META_STATUS);
+    ASSERT(call->method != META_WATCH);
     ASSERT(call->done != NULL);
     ASSERT(call->deadline_ns > 0);
     call->stub = stub;

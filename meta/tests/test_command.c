@@ -2,7 +2,8 @@
 #include "meta/command.h"
 #include "meta/tests/meta_room.h"
 
-static const struct command_defaults defaults = { 4, 3, 2, 1000, 8 };
+static const struct command_defaults defaults = { 4, 3, 2, 1000, 8, 25000,
+    CAPACITY_RULES_PUBLISHED };
 
 struct fixture {
     struct env_sim_world *world;

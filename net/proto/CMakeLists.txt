@@ -1,6 +1,6 @@
 # The vocabulary that peers share: what is on the wire and on disk at once.
 tide_library(tide_proto SOURCES block.c storage.c meta.c meta_row.c record.c record_message.c record_move.c
-        shard_report.c
+        capacity.c quota.c shard_report.c
     USES tide_base)
 
 tide_test(record_tests SOURCES tests/test_record.c tests/test_record_message.c USES tide_proto)

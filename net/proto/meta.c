@@ -5,8 +5,8 @@
  *
  *   command  1 u8, type u8, body
  *            2 u8, format u8, size u32 (of the rest), type u16, body
- *   body     flags u8 (1 roll, 2 row), time u64, request 16, owner 16 + u64, shard u64, epoch u64,
- *            position u64, desired 16, [roll], [row]
+ *   body     flags u8 (1 roll, 2 row, 4 rules), time u64, request 16, owner 16 + u64, shard u64,
+ *            epoch u64, position u64, desired 16, [roll], [rules (capacity.c)], [row]
  *   roll     shard u64, epoch u64, seq u32, caller's epoch u64, length u64, open_next u8, count u8,
  *            3 x 16
  *   answer   index u64, text blob, row_count u32, rows
@@ -23,6 +23,8 @@
 #define SIZED_BYTES 6 /* in front of what `size` counts */
 #define FLAG_ROLL   1u
 #define FLAG_ROW    2u
+#define FLAG_RULES  4u
+#define RULES_SINCE 7u
 
 static const struct {
     const char *name;
@@ -84,6 +86,8 @@ uint32_t meta_command_format(const struct meta_command *command)
     ASSERT(is_known(command->type));
     uint32_t since = commands[command->type].since;
 
+    if (command->rules.unit_bytes != 0)
+        since = u32_max(since, RULES_SINCE);
     return command->row.table == (enum meta_table)0
                ? since
                : u32_max(since, meta_row_format(&command->row));
@@ -127,8 +131,10 @@ static void body_encode(struct writer *out, const struct meta_command *command)
 {
     bool has_roll = !roll_is_empty(&command->roll);
     bool has_row = command->row.table != (enum meta_table)0;
+    bool has_rules = command->rules.unit_bytes != 0;
 
-    writer_u8(out, (uint8_t)((has_roll ? FLAG_ROLL : 0) | (has_row ? FLAG_ROW : 0)));
+    writer_u8(out, (uint8_t)((has_roll ? FLAG_ROLL : 0) | (has_row ? FLAG_ROW : 0) |
+                             (has_rules ? FLAG_RULES : 0)));
     writer_u64_le(out, command->time_ms);
     writer_copy(out, command->request, sizeof(command->request));
     owner_encode(out, &command->owner);
@@ -138,6 +144,8 @@ static void body_encode(struct writer *out, const struct meta_command *command)
     uuid_encode(out, &command->desired);
     if (has_roll)
         roll_encode(out, &command->roll);
+    if (has_rules)
+        capacity_rules_encode(out, &command->rules);
     if (has_row)
         meta_row_encode(out, &command->row);
 }
@@ -166,7 +174,7 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     uint8_t flags;
 
     TRY(reader_u8(in, &flags));
-    if ((flags & ~(FLAG_ROLL | FLAG_ROW)) != 0)
+    if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES)) != 0)
         return STATUS_VERSION;
     TRY(reader_u64_le(in, &out->time_ms));
     TRY(reader_copy(in, out->request, sizeof(out->request)));
@@ -177,6 +185,8 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     TRY(uuid_decode(in, &out->desired));
     if ((flags & FLAG_ROLL) != 0)
         TRY(roll_decode(in, &out->roll));
+    if ((flags & FLAG_RULES) != 0)
+        TRY(capacity_rules_decode(in, &out->rules));
     return (flags & FLAG_ROW) != 0 ? meta_row_decode(in, &out->row) : STATUS_OK;
 }
 

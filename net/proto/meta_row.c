@@ -22,6 +22,7 @@ enum field_kind {
     FIELD_SECRET, /* as FIXED, never printed */
     FIELD_TEXT,
     FIELD_SECRET_TEXT,
+    FIELD_BLOB, /* as a text, but not one; limit: its size at most */
 };
 
 struct field {
@@ -72,6 +73,22 @@ static const struct field instance_fields[] = {
     { "key_0_secret", FIELD_SECRET, AT(instance.receipt_keys[0].key), 32, 1 },
     { "key_1", FIELD_U8, AT(instance.receipt_keys[1].id), UINT8_MAX, 1 },
     { "key_1_secret", FIELD_SECRET, AT(instance.receipt_keys[1].key), 32, 1 },
+    { "mode", FIELD_U8, AT(instance.capacity.mode), CAPACITY_DEDICATED, 7 },
+    { "policy", FIELD_U8, AT(instance.capacity.policy), CAPACITY_STANDARD, 7 },
+    { "reserved", FIELD_U32, AT(instance.capacity.reserved), 0, 7 },
+    { "ratio", FIELD_U32, AT(instance.capacity.ratio), 0, 7 },
+    { "max_tps", FIELD_U32, AT(instance.capacity.max_tps), 0, 7 },
+    { "unit_bytes", FIELD_U32, AT(instance.capacity.unit_bytes), 0, 7 },
+    { "advanced_weight", FIELD_U32, AT(instance.capacity.advanced_weight), 0, 7 },
+    { "lossless", FIELD_U32, AT(instance.capacity.lossless), 0, 7 },
+    { "maximum", FIELD_U32, AT(instance.capacity.maximum), 0, 7 },
+    { "step", FIELD_U32, AT(instance.capacity.step), 0, 7 },
+    { "step_in", FIELD_U32, AT(instance.capacity.step_in), 0, 7 },
+    { "threshold", FIELD_U32, AT(instance.capacity.threshold), 0, 7 },
+    { "target", FIELD_U32, AT(instance.capacity.target), 0, 7 },
+    { "ready_ms", FIELD_U64, AT(instance.capacity.ready_ms), 0, 7 },
+    { "revision", FIELD_U32, AT(instance.capacity.revision), 0, 7 },
+    { "history", FIELD_BLOB, AT(instance.history), CAPACITY_HISTORY_BYTES, 7 },
 };
 
 static const struct field shard_fields[] = {
@@ -115,6 +132,7 @@ static const struct field topic_fields[] = {
     { "queue_count", FIELD_U32, AT(topic.queue_count), 0, 1 },
     { "shard_base", FIELD_U32, AT(topic.shard_base), 0, 1 },
     { "created_ms", FIELD_U64, AT(topic.created_ms), 0, 1 },
+    { "max_send_tps", FIELD_U32, AT(topic.max_send_tps), 0, 7 },
 #ifdef TIDE_BUGS
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif
@@ -130,6 +148,7 @@ static const struct field group_fields[] = {
     { "retry_fixed_ms", FIELD_U64, AT(group.retry_fixed_ms), 0, 1 },
     { "max_renew_ms", FIELD_U64, AT(group.max_renew_ms), 0, 1 },
     { "created_ms", FIELD_U64, AT(group.created_ms), 0, 1 },
+    { "max_receive_tps", FIELD_U32, AT(group.max_receive_tps), 0, 7 },
 };
 
 static const struct field user_fields[] = {
@@ -162,6 +181,11 @@ static bool table_is_known(enum meta_table table)
     return (unsigned)table >= META_TABLE_CLUSTER && (unsigned)table < ARRAY_COUNT(tables);
 }
 
+static size_t text_bytes_max(const struct field *field)
+{
+    return field->kind == FIELD_BLOB ? field->limit : NAME_BYTES_MAX;
+}
+
 static void field_encode(struct writer *out, const struct field *field, const uint8_t *at)
 {
     struct bytes text;
@@ -189,8 +213,9 @@ static void field_encode(struct writer *out, const struct field *field, const ui
         return;
     case FIELD_TEXT:
     case FIELD_SECRET_TEXT:
+    case FIELD_BLOB:
         memcpy(&text, at, sizeof(text));
-        if (text.size_bytes > NAME_BYTES_MAX)
+        if (text.size_bytes > text_bytes_max(field))
             out->failed = true;
         writer_blob(out, text);
         return;
@@ -233,7 +258,8 @@ static enum status field_decode(struct reader *in, const struct field *field, ui
         return reader_copy(in, at, field->limit);
     case FIELD_TEXT:
     case FIELD_SECRET_TEXT:
-        TRY(reader_blob(in, NAME_BYTES_MAX, &text));
+    case FIELD_BLOB:
+        TRY(reader_blob(in, text_bytes_max(field), &text));
         memcpy(at, &text, sizeof(text));
         return STATUS_OK;
     }
@@ -256,6 +282,7 @@ static size_t field_bytes(const struct field *field)
         return field->limit;
     case FIELD_TEXT:
     case FIELD_SECRET_TEXT:
+    case FIELD_BLOB:
         break;
     }
     return sizeof(struct bytes);
@@ -266,7 +293,8 @@ static bool field_is_zero(const struct field *field, const uint8_t *at)
     struct bytes text;
     uint8_t any = 0;
 
-    if (field->kind == FIELD_TEXT || field->kind == FIELD_SECRET_TEXT) {
+    if (field->kind == FIELD_TEXT || field->kind == FIELD_SECRET_TEXT ||
+        field->kind == FIELD_BLOB) {
         memcpy(&text, at, sizeof(text));
         return text.size_bytes == 0;
     }
@@ -411,6 +439,10 @@ static void field_print(const struct field *field, const uint8_t *at, char *valu
     case FIELD_TEXT:
         memcpy(&text, at, sizeof(text));
         (void)text_copy(value, room, text);
+        return;
+    case FIELD_BLOB:
+        memcpy(&text, at, sizeof(text));
+        (void)text_format(value, room, "(%zu bytes)", text.size_bytes);
         return;
     case FIELD_SECRET:
     case FIELD_SECRET_TEXT:

@@ -5,6 +5,7 @@
 
 #include "base/reader.h"
 #include "base/writer.h"
+#include "net/proto/capacity.h"
 #include "net/proto/format.h"
 #include "net/proto/ids.h"
 #include "net/proto/limits.h"
@@ -15,6 +16,8 @@ enum meta_method {
     META_RENEW = 0x0103,   /* a node lives; every 100 ms. Leader only */
     META_BARRIER = 0x0104, /* linearizable: answer is an applied index; coalesced at the leader */
     META_STATUS = 0x0105,  /* any voter: meta_status_result */
+    META_SHARES = 0x0106,  /* a compute node's use of quotas, see quota.h. Leader only */
+    META_USAGE = 0x0107,   /* an instance's last seconds, see quota.h. Leader only */
 };
 
 /* ---- rows -------------------------------------------------------------------------------------
@@ -91,6 +94,8 @@ struct meta_instance {
     uint64_t retention_ms;
     uint64_t created_ms;
     struct meta_receipt_key receipt_keys[2]; /* newest first (RULINGS 3.4) */
+    struct capacity capacity;
+    struct bytes history; /* of its threshold, see capacity.h */
 };
 
 struct meta_shard {
@@ -131,6 +136,7 @@ struct meta_topic {
     uint32_t queue_count;
     uint32_t shard_base; /* queue i lives in shard (shard_base + i) % shard_count */
     uint64_t created_ms;
+    uint32_t max_send_tps; /* 0: no cap */
 #ifdef TIDE_BUGS
     uint64_t mark; /* of the made-up next version */
 #endif
@@ -146,6 +152,7 @@ struct meta_group {
     uint64_t retry_fixed_ms;
     uint64_t max_renew_ms;
     uint64_t created_ms;
+    uint32_t max_receive_tps; /* 0: no cap */
 };
 
 struct meta_user {
@@ -179,7 +186,7 @@ MUST_USE enum status meta_row_decode(struct reader *in, struct meta_row *out);
 uint32_t meta_row_format(const struct meta_row *row);
 /* Takes out what a format does not have yet. */
 void meta_row_limit(struct meta_row *row, uint32_t format);
-#define META_ROW_BYTES_MAX 2048 /* every text is at most NAME_BYTES_MAX */
+#define META_ROW_BYTES_MAX 2048 /* a text has NAME_BYTES_MAX at most; or a name and a history */
 /* Empties secret_key and receipt_keys: what only compute nodes may see. */
 void meta_row_hide_secrets(struct meta_row *row);
 const char *meta_row_table_name(enum meta_table table);
@@ -214,6 +221,7 @@ struct meta_command {
     uint64_t position;     /* TRIM */
     struct uuid desired;   /* ASSIGN */
     struct meta_roll roll; /* ROLL */
+    struct capacity_rules rules; /* INSTANCE_CREATE, _UPDATE: the leader's; callers leave 0 */
     struct meta_row row;   /* what is wanted, where the kind has a row; table 0: none */
 };
 

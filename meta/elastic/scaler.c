@@ -1,0 +1,335 @@
+/* See scaler.h. */
+#include "meta/elastic/scaler.h"
+
+#include "base/assert.h"
+#include "meta/elastic/elastic.h"
+#include "meta/elastic/shares.h"
+#include "meta/elastic/usage.h"
+#include "meta/voter.h"
+
+#define TICK_MS      100u
+#define STILL_MS     500u /* without a turn: this process was paused, and others may have led */
+#define REPORTED_MS  150u /* after a second's end its reports are here */
+#define COMMANDS_MAX 1024u
+#define ARENA_BYTES  (4u << 20)
+
+struct scaler {
+    struct env *env;
+    struct propose *propose;
+    struct reconcile *reconcile;
+    struct elastic_times times;
+    struct env_timer timer;
+    uint64_t ticked_ms;
+    uint32_t command_count; /* in flight */
+
+    uint64_t term;         /* in which all below began */
+    struct shares *shares; /* NULL: we do not lead */
+    struct usage *usage;
+    uint64_t grants_from_ms; /* who holds a share has said so by then, or has lost it */
+    uint64_t first_second;   /* of the usage; 0: cluster time is not known yet */
+    uint64_t next_second;    /* to decide on */
+};
+
+struct scaler_command {
+    struct propose_command op;
+    struct scaler *scaler;
+    struct capacity_change change;
+    uint8_t entry[CAPACITY_CHANGE_BYTES];
+};
+
+struct capacity_rules scaler_rules(const struct meta_config *config)
+{
+    return (struct capacity_rules){ .unit_bytes = (uint32_t)config->unit_bytes,
+        .advanced_weight = (uint32_t)config->advanced_weight,
+        .cumulative_lossless = (uint32_t)config->cumulative_lossless,
+        .cumulative_step = (uint32_t)config->cumulative_step,
+        .shared_maximum = (uint32_t)config->shared_maximum,
+        .lossless_percent = (uint32_t)config->lossless_percent,
+        .maximum_percent = (uint32_t)config->maximum_percent,
+        .dedicated_percent = (uint32_t)config->dedicated_percent,
+        .step_percent = (uint32_t)config->step_percent };
+}
+
+/* ---- terms ----------------------------------------------------------------------------------- */
+
+static void term_end(struct scaler *scaler)
+{
+    if (scaler->shares == NULL)
+        return;
+    shares_destroy(scaler->shares);
+    usage_destroy(scaler->usage);
+    scaler->shares = NULL;
+    scaler->usage = NULL;
+}
+
+/* Do we lead? Then what is here is of this term. */
+static bool leads(struct scaler *scaler)
+{
+    uint64_t now_ms = env_now_ms(scaler->env);
+    struct raft_node_status raft;
+
+    if (!scaler->reconcile->is_leading) {
+        term_end(scaler);
+        return false;
+    }
+    raft_node_status(scaler->propose->raft, &raft);
+    if (raft.term != scaler->term)
+        term_end(scaler);
+    if (scaler->shares == NULL || now_ms - scaler->ticked_ms > STILL_MS)
+        scaler->grants_from_ms = now_ms + QUOTA_WINDOW_MS;
+    if (scaler->shares != NULL)
+        return true;
+    scaler->term = raft.term;
+    scaler->shares = shares_create(scaler->env->mem, scaler->env->bug);
+    scaler->usage = usage_create(scaler->env->mem);
+    scaler->first_second = 0;
+    return true;
+}
+
+/* Shares that a leader before us granted are unknown until their holders report. */
+static bool may_grant(const struct scaler *scaler)
+{
+    const struct lease *lease = &scaler->reconcile->lease;
+    uint64_t now_ms = env_now_ms(scaler->env);
+
+    if (now_ms >= scaler->grants_from_ms || BUG(scaler->env, shares_forgotten))
+        return true;
+    if (now_ms - scaler->ticked_ms > STILL_MS)
+        return false;
+    for (uint32_t i = 0; i < lease->count; i++) {
+        const struct lease_node *node = &lease->nodes[i];
+
+        if (node->role == META_ROLE_COMPUTE &&
+            (node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING) &&
+            !shares_knows(scaler->shares, (struct owner_id){ node->uuid, node->incarnation }))
+            return false;
+    }
+    return true;
+}
+
+static bool is_dead(struct owner_id owner, void *context)
+{
+    const struct lease *lease = &((const struct scaler *)context)->reconcile->lease;
+
+    for (uint32_t i = 0; i < lease->count; i++) {
+        const struct lease_node *node = &lease->nodes[i];
+
+        if (uuid_equal(node->uuid, owner.node))
+            return node->incarnation != owner.incarnation || node->state == META_NODE_LOST;
+    }
+    return true;
+}
+
+/* ---- each second ----------------------------------------------------------------------------- */
+
+/* One that was refused is decided anew with the next second. */
+static void command_on_done(struct propose_command *op)
+{
+    struct scaler_command *command = CONTAINER_OF(op, struct scaler_command, op);
+    struct scaler *scaler = command->scaler;
+    char reason[96];
+
+    if (op->status == STATUS_OK && command->change.reason != 0) {
+        capacity_change_text(&command->change, reason, sizeof(reason));
+        LOG_EVENT(scaler->env, LOG_INFO, "instance.scaled",
+            "instance=%llu from=%u to=%u reason=\"%s\"",
+            (unsigned long long)op->command.row.instance.id.value, command->change.from,
+            command->change.to, reason);
+    }
+    ASSERT(scaler->command_count > 0);
+    scaler->command_count--;
+    mem_free(scaler->env->mem, command);
+}
+
+static void command_submit(struct scaler *scaler, struct instance_id instance,
+    const struct capacity *capacity, const struct capacity_change *change)
+{
+    struct scaler_command *command =
+        (struct scaler_command *)mem_alloc(scaler->env->mem, sizeof(*command));
+    struct writer entry = writer_make(command->entry, sizeof(command->entry));
+
+    if (change->reason != 0)
+        capacity_change_encode(&entry, change);
+    command->scaler = scaler;
+    command->change = *change;
+    command->op.command = (struct meta_command){ .type = META_INSTANCE_SCALE,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = {
+                .id = instance, .capacity = *capacity, .history = writer_slice(&entry) } } };
+    command->op.done = command_on_done;
+    scaler->command_count++;
+    propose_submit(scaler->propose, NULL, &command->op);
+}
+
+struct decision {
+    struct scaler *scaler;
+    uint64_t first, end; /* seconds; one, unless we stood still */
+};
+
+static bool decide_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    const struct decision *decision = (const struct decision *)context;
+    struct scaler *scaler = decision->scaler;
+    struct capacity capacity = row->instance.capacity;
+    struct capacity_change change;
+    uint32_t count, need = 0;
+
+    (void)encoded;
+    const struct quota_second *seconds =
+        usage_seconds(scaler->usage, row->instance.id, decision->first, decision->end, &count);
+    for (uint32_t i = 0; i < count; i++)
+        need = u32_max(need, elastic_need(&capacity, &seconds[i]));
+    if (BUG(scaler->env, scale_in_below_lossless))
+        capacity.lossless = 1;
+    if (BUG(scaler->env, threshold_lost_with_leader) && decision->first == scaler->first_second &&
+        capacity.threshold > capacity.lossless) {
+        capacity.threshold = capacity.lossless;
+        command_submit(scaler, row->instance.id, &capacity, &(struct capacity_change){ 0 });
+    } else if (elastic_step(&scaler->times, &capacity, need, decision->end * 1000, &change)) {
+        command_submit(scaler, row->instance.id, &capacity, &change);
+    }
+    return scaler->command_count < COMMANDS_MAX;
+}
+
+static void decide(struct scaler *scaler)
+{
+    uint64_t now_ms = propose_time_ms(scaler->propose);
+    uint64_t end = (now_ms - u64_min(now_ms, REPORTED_MS)) / 1000;
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    /* The second in which we began, or to which time was set back, is known only in part. */
+    if (scaler->first_second == 0 || end + 2 < scaler->next_second)
+        scaler->first_second = scaler->next_second = now_ms / 1000 + 1;
+    if (end <= scaler->next_second)
+        return;
+    struct decision decision = { scaler, scaler->next_second, end };
+    scaler->next_second = end;
+    usage_expire(scaler->usage, now_ms / 1000);
+    if (scaler->reconcile->is_disk_full || scaler->command_count >= COMMANDS_MAX)
+        return;
+    enum status status = store_each(
+        scaler->propose->store, META_TABLE_INSTANCE, &a, &b, decide_visit, &decision, &is_done);
+    if (status != STATUS_OK)
+        LOG_EVENT(scaler->env, LOG_WARN, "instance.not_scaled", "status=%s", status_name(status));
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct scaler *scaler = CONTAINER_OF(timer, struct scaler, timer);
+    uint64_t now_ms = env_now_ms(scaler->env);
+
+    env_timer_after_ms(scaler->env, &scaler->timer, TICK_MS, on_timer);
+    if (leads(scaler)) {
+        if (now_ms - scaler->ticked_ms >
+            STILL_MS) { /* who was silent meanwhile may not have been */
+            shares_destroy(scaler->shares);
+            scaler->shares = shares_create(scaler->env->mem, scaler->env->bug);
+        }
+        shares_expire(scaler->shares, now_ms, is_dead, scaler);
+        if (propose_knows_time(scaler->propose))
+            decide(scaler);
+    }
+    scaler->ticked_ms = now_ms;
+}
+
+/* ---- calls ----------------------------------------------------------------------------------- */
+
+static MUST_USE enum status answer_report(
+    struct scaler *scaler, struct rpc_request *request, struct arena *arena)
+{
+    struct quota_report report;
+    struct quota_answer answer = { 0 };
+
+    TRY(quota_report_decode(request->payload, arena, &report));
+    if (request->peer.role != TLS_ROLE_NONE &&
+        memcmp(report.node.node.bytes, request->peer.node_uuid, sizeof(struct uuid)) != 0)
+        return STATUS_DENIED;
+    answer.grant_count = report.claim_count;
+    size_t size_bytes = quota_answer_bytes(&answer);
+    void *bytes = arena_alloc(arena, size_bytes);
+    answer.grants =
+        (struct quota_grant *)arena_alloc(arena, (report.claim_count + 1) * sizeof(*answer.grants));
+    ASSERT(bytes != NULL);
+    ASSERT(answer.grants != NULL);
+    uint32_t known =
+        shares_report(scaler->shares, &report, may_grant(scaler), env_now_ms(scaler->env), &answer);
+    for (uint32_t i = known; i < report.second_count; i++)
+        usage_add(scaler->usage, &report.seconds[i], propose_time_ms(scaler->propose) / 1000);
+    struct writer out = writer_make(bytes, size_bytes);
+    quota_answer_encode(&out, &answer);
+    ASSERT(!out.failed);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+    return STATUS_OK;
+}
+
+enum status scaler_on_report(struct scaler *scaler, struct rpc_request *request)
+{
+    struct arena arena;
+
+    if (!leads(scaler))
+        return STATUS_NOT_LEADER;
+    arena_init(&arena, scaler->env->mem, ARENA_BYTES);
+    enum status status = answer_report(scaler, request, &arena);
+    arena_deinit(&arena);
+    return status;
+}
+
+enum status scaler_on_usage(struct scaler *scaler, struct rpc_request *request)
+{
+    struct reader in = { request->payload };
+    struct instance_id instance;
+    struct quota_usage usage;
+    uint64_t first;
+
+    TRY(reader_u64_le(&in, &instance.value));
+    TRY(reader_u64_le(&in, &first));
+    if (!leads(scaler))
+        return STATUS_NOT_LEADER;
+    if (scaler->first_second == 0)
+        return STATUS_UNAVAILABLE;
+    usage.end_second = scaler->next_second;
+    usage.first_second =
+        u64_max(scaler->first_second, usage.end_second - u64_min(usage.end_second, USAGE_SECONDS));
+    usage.seconds = usage_seconds(scaler->usage, instance, u64_max(first, usage.first_second),
+        usage.end_second, &usage.second_count);
+    size_t size_bytes = quota_usage_bytes(&usage);
+    struct writer out = writer_make(mem_alloc(scaler->env->mem, size_bytes), size_bytes);
+    quota_usage_encode(&out, &usage);
+    ASSERT(!out.failed);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+    mem_free(scaler->env->mem, out.base);
+    return STATUS_OK;
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+struct scaler *scaler_create(struct env *env, struct propose *propose, struct reconcile *reconcile,
+    const struct meta_config *config)
+{
+    struct scaler *scaler = (struct scaler *)mem_alloc(env->mem, sizeof(*scaler));
+
+    scaler->env = env;
+    scaler->propose = propose;
+    scaler->reconcile = reconcile;
+    scaler->times = (struct elastic_times){ .scale_out_ms = config->scale_out_ms,
+        .scale_out_per_1000_ms = config->scale_out_per_1000_ms,
+        .window_ms = config->window_ms,
+        .instant_window_ms = config->instant_window_ms,
+        .speed = config->elastic_speed };
+    scaler->ticked_ms = env_now_ms(env);
+    env_timer_after_ms(env, &scaler->timer, TICK_MS, on_timer);
+    return scaler;
+}
+
+void scaler_stop(struct scaler *scaler)
+{
+    env_timer_stop(scaler->env, &scaler->timer);
+}
+
+void scaler_destroy(struct scaler *scaler)
+{
+    ASSERT(scaler->command_count == 0);
+    term_end(scaler);
+    mem_free(scaler->env->mem, scaler);
+}

@@ -1,0 +1,23 @@
+/* The leader's duties for capacity. It answers the compute nodes' reports with their shares, sums
+ * the usage in them, and once a second gives each instance's need to the rules (elastic.h); what
+ * they decide becomes a command. All that it knows besides the rows begins anew with each term. */
+#pragma once
+
+#include "meta/propose.h"
+#include "meta/reconcile.h"
+#include "net/rpc_server.h"
+
+struct meta_config;
+struct scaler;
+
+struct capacity_rules scaler_rules(const struct meta_config *config);
+
+/* It works while `reconcile` leads. All is borrowed. */
+struct scaler *scaler_create(struct env *env, struct propose *propose, struct reconcile *reconcile,
+    const struct meta_config *config);
+void scaler_stop(struct scaler *scaler);
+void scaler_destroy(struct scaler *scaler); /* stopped, no command in flight */
+
+/* META_SHARES and META_USAGE. OK: it is answered; else that is left to the caller. */
+MUST_USE enum status scaler_on_report(struct scaler *scaler, struct rpc_request *request);
+MUST_USE enum status scaler_on_usage(struct scaler *scaler, struct rpc_request *request);

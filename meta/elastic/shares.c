@@ -1,0 +1,248 @@
+/* See shares.h. A holding is in two lists: of its quota, and of its holder. */
+#define uthash_malloc(size)    mem_alloc(shares->mem, size)
+#define uthash_free(ptr, size) mem_free(shares->mem, ptr)
+
+#include "meta/elastic/shares.h"
+
+#include "base/bug.h"
+#include "base/hash.h"
+#include "base/list.h"
+
+#define DEAD_SILENCE_MS 100u   /* a node that is called dead and reports still holds its shares */
+#define FORGET_MS       60000u /* until then a second that is reported again is known */
+
+struct holder {
+    struct owner_id node;
+    uint64_t heard_ms;
+    uint64_t serial, second_serial; /* of its last report; of the next second */
+    struct holding *holdings;
+    UT_hash_handle hh;
+};
+
+struct holding {
+    struct holder *holder;
+    struct account *account;
+    struct quota_claim claim; /* the last one; `share` is the larger of it and what was granted */
+    bool is_claimed;          /* in the report at hand */
+    struct holding *prev, *next; /* of the account */
+    struct holding *holder_prev, *holder_next;
+};
+
+struct account {
+    struct quota_key key;
+    struct holding *holdings;
+    UT_hash_handle hh;
+};
+
+struct shares {
+    struct mem *mem;
+    const char *bug;
+    struct holder *holders;
+    struct account *accounts;
+};
+
+struct shares *shares_create(struct mem *mem, const char *bug)
+{
+    struct shares *shares = (struct shares *)mem_alloc(mem, sizeof(*shares));
+
+    shares->mem = mem;
+    shares->bug = bug;
+    return shares;
+}
+
+static void holding_drop(struct shares *shares, struct holding *holding)
+{
+    struct account *account = holding->account;
+
+    DL_DELETE(account->holdings, holding);
+    DL_DELETE2(holding->holder->holdings, holding, holder_prev, holder_next);
+    mem_free(shares->mem, holding);
+    if (account->holdings != NULL)
+        return;
+    HASH_DELETE(hh, shares->accounts, account);
+    mem_free(shares->mem, account);
+}
+
+static void holder_empty(struct shares *shares, struct holder *holder)
+{
+    while (holder->holdings != NULL)
+        holding_drop(shares, holder->holdings);
+}
+
+static void holder_drop(struct shares *shares, struct holder *holder)
+{
+    holder_empty(shares, holder);
+    HASH_DELETE(hh, shares->holders, holder);
+    mem_free(shares->mem, holder);
+}
+
+void shares_destroy(struct shares *shares)
+{
+    while (shares->holders != NULL)
+        holder_drop(shares, shares->holders);
+    mem_free(shares->mem, shares);
+}
+
+static struct holder *holder_find(const struct shares *shares, struct owner_id node)
+{
+    struct holder *holder;
+
+    HASH_FIND(hh, shares->holders, &node, sizeof(node), holder);
+    return holder;
+}
+
+bool shares_knows(const struct shares *shares, struct owner_id node)
+{
+    return holder_find(shares, node) != NULL;
+}
+
+static struct holding *holding_of(
+    struct shares *shares, struct holder *holder, struct quota_key key)
+{
+    struct account *account;
+    struct holding *holding;
+
+    HASH_FIND(hh, shares->accounts, &key, sizeof(key), account);
+    if (account == NULL) {
+        account = (struct account *)mem_alloc(shares->mem, sizeof(*account));
+        account->key = key;
+        HASH_ADD(hh, shares->accounts, key, sizeof(key), account);
+    }
+    DL_SEARCH_SCALAR(account->holdings, holding, holder, holder);
+    if (holding != NULL)
+        return holding;
+    holding = (struct holding *)mem_alloc(shares->mem, sizeof(*holding));
+    holding->holder = holder;
+    holding->account = account;
+    DL_APPEND(account->holdings, holding);
+    DL_APPEND2(holder->holdings, holding, holder_prev, holder_next);
+    return holding;
+}
+
+/* ---- dividing a quota ------------------------------------------------------------------------ */
+
+static uint64_t held(const struct quota_claim *claim)
+{
+    return u64_max(claim->share, claim->used);
+}
+
+/* What a node should have when all want `wanted` together. While that fits, each gets what it wants
+ * and its shards' part of the rest: so shares need not move for every burst, and are worth having
+ * when the leader is gone. Else each gets in proportion, in whole requests: a part of one admits
+ * nothing. */
+static uint64_t fair_share(const struct quota_claim *claim, uint64_t limit, uint64_t wanted)
+{
+    uint64_t request = u64_max(claim->largest, 1);
+
+    if (wanted <= limit)
+        return claim->wanted + (limit - wanted) * claim->weight / 1000;
+    uint64_t part = (limit * claim->wanted + wanted - 1) / wanted;
+    return u64_min((part + request - 1) / request * request, limit);
+}
+
+/* True: a node of this quota wants more than it has. */
+static bool grant(UNUSED const struct shares *shares, struct holding *own, uint64_t now_ms,
+    struct quota_grant *out)
+{
+    uint64_t limit = own->claim.limit, wanted = 0, recent = 0, others = 0, coming = 0;
+    const struct holding *holding;
+    bool is_pressed = false;
+
+    DL_FOREACH(own->account->holdings, holding)
+    {
+        wanted += holding->claim.wanted;
+        if (now_ms - holding->holder->heard_ms <= QUOTA_FRESH_MS)
+            recent += holding->claim.recent;
+    }
+    DL_FOREACH(own->account->holdings, holding)
+    {
+        const struct quota_claim *claim = &holding->claim;
+        uint64_t keeps = u64_max(claim->used, fair_share(claim, limit, wanted));
+
+        if (holding == own)
+            continue;
+        others += held(claim);
+        coming += held(claim) - u64_min(keeps, held(claim)); /* with its next two reports */
+        is_pressed |= claim->wanted > claim->share;
+    }
+    uint64_t fair = fair_share(&own->claim, limit, wanted);
+    uint64_t share = u64_min(fair, limit - u64_min(others, limit));
+    if (BUG(shares, share_granted_twice))
+        share = fair;
+    /* What waits for the last hundredth of the limit would wait for ever: demand always moves. */
+    bool is_final = share >= fair || coming <= limit / 100;
+    *out = (struct quota_grant){ .key = own->claim.key,
+        .share = (uint32_t)share,
+        .rate = (uint32_t)u64_min(wanted, UINT32_MAX),
+        .is_over = is_final && wanted > limit && recent * 100 > limit * QUOTA_OVER_PERCENT };
+    own->claim.share = u32_max(own->claim.share, out->share); /* the answer may be lost */
+    return is_pressed || own->claim.wanted > share;
+}
+
+/* ---- reports --------------------------------------------------------------------------------- */
+
+static void take_claims(struct shares *shares, struct holder *holder,
+    const struct quota_report *report, bool grants, uint64_t now_ms, struct quota_answer *out)
+{
+    struct holding *holding, *next;
+
+    for (uint32_t i = 0; i < report->claim_count; i++) {
+        holding = holding_of(shares, holder, report->claims[i].key);
+        uint32_t before = holding->claim.share;
+        holding->claim = report->claims[i];
+        holding->is_claimed = true;
+        /* A report that is repeated does not know what was granted for it. */
+        if (report->serial == holder->serial || BUG(shares, share_not_returned))
+            holding->claim.share = u32_max(holding->claim.share, before);
+        if (grants)
+            out->is_pressed |= grant(shares, holding, now_ms, &out->grants[out->grant_count++]);
+    }
+    DL_FOREACH_SAFE2(holder->holdings, holding, next, holder_next)
+    {
+        if (holding->is_claimed)
+            holding->is_claimed = false;
+        else
+            holding_drop(shares, holding);
+    }
+}
+
+uint32_t shares_report(struct shares *shares, const struct quota_report *report, bool grants,
+    uint64_t now_ms, struct quota_answer *out)
+{
+    struct holder *holder = holder_find(shares, report->node);
+
+    out->is_pressed = false;
+    out->grant_count = 0;
+    if (holder == NULL) {
+        holder = (struct holder *)mem_alloc(shares->mem, sizeof(*holder));
+        holder->node = report->node;
+        HASH_ADD(hh, shares->holders, node, sizeof(holder->node), holder);
+    }
+    if (report->serial < holder->serial)
+        return report->second_count; /* a later one had all of them */
+    holder->heard_ms = now_ms;
+    take_claims(shares, holder, report, grants, now_ms, out);
+    holder->serial = report->serial;
+    uint64_t known = holder->second_serial - u64_min(report->second_serial, holder->second_serial);
+    holder->second_serial =
+        u64_max(holder->second_serial, report->second_serial + report->second_count);
+    return (uint32_t)u64_min(known, report->second_count);
+}
+
+void shares_expire(struct shares *shares, uint64_t now_ms,
+    bool (*is_dead)(struct owner_id node, void *context), void *context)
+{
+    struct holder *holder, *next;
+
+    HASH_ITER(hh, shares->holders, holder, next)
+    {
+        uint64_t silent_ms = now_ms - holder->heard_ms;
+
+        if (silent_ms >= FORGET_MS)
+            holder_drop(shares, holder);
+        else if (holder->holdings != NULL &&
+                 (silent_ms >= QUOTA_WINDOW_MS ||
+                     (silent_ms >= DEAD_SILENCE_MS && is_dead(holder->node, context))))
+            holder_empty(shares, holder);
+    }
+}
