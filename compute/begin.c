@@ -17,7 +17,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "compute/dead_topic.h"
-#include "compute/relay_reads.h"
+#include "compute/router.h"
 
 #define BEGIN_BEFORE_MS (10u * 60 * 1000)
 #define BEGIN_AHEAD_MS  60000u /* more than nodes differ by in time */
@@ -140,16 +140,17 @@ static void run_end(struct begin_entry *entry)
     }
 }
 
-static void run_on_answer(struct shard_query *query)
+static void run_on_answer(struct shard_op *head)
 {
-    struct begin_call *call = (struct begin_call *)query->context;
+    const struct shard_query *query = (const struct shard_query *)head;
+    struct begin_call *call = (struct begin_call *)head->context;
     struct begin_run *run = call->run;
 
     call->is_open = false;
     run->open_count--;
-    if (query->status == STATUS_OK)
+    if (head->status == STATUS_OK)
         run->found_count++;
-    else if (query->status == STATUS_NOT_FOUND)
+    else if (head->status == STATUS_NOT_FOUND)
         run->missing_count++;
     else
         run->failed_count++;
@@ -162,12 +163,12 @@ static void run_ask(struct begin_entry *entry, const struct view_topic *topic, u
     struct compute_node *node = run->begin->node;
     const struct view_shard *row = cluster_view_shard_by_number(
         node->view, topic->instance, cluster_view_shard_number(topic, shard_count, run->queue));
-    struct relay_target target = { .place = RELAY_NOWHERE };
+    struct router_target target = { .place = ROUTER_NOWHERE };
     uint32_t i = 0;
 
     if (row != NULL)
-        target = relay_find(node->relay, row->row.id);
-    if (target.place == RELAY_NOWHERE) {
+        target = router_find(node, row->row.id);
+    if (target.place == ROUTER_NOWHERE) {
         run->queue++;
         run->failed_count++;
         return;
@@ -178,15 +179,14 @@ static void run_ask(struct begin_entry *entry, const struct view_topic *topic, u
     struct begin_call *call = &run->calls[i];
     *call = (struct begin_call){ .run = run,
         .is_open = true,
-        .query = { .topic = topic->id,
+        .query = { .head = { .kind = SHARD_OP_QUERY, .done = run_on_answer, .context = call },
+            .topic = topic->id,
             .queue = run->queue++,
             .kind = SHARD_OFFSET_GROUP,
             .time_ms = run->time_ms,
-            .group = { entry->key.group },
-            .done = run_on_answer,
-            .context = call } };
+            .group = { entry->key.group } } };
     run->open_count++;
-    relay_reads_query(node->relay, &target, &call->call, &call->query,
+    router_submit(node, &target, &call->call, &call->query.head,
         env_now_ns(node->env) + BEGIN_CALL_MS * UINT64_C(1000000));
 }
 

@@ -158,23 +158,23 @@ static bool may_have_taken(enum status status)
            status_class(status) == STATUS_CLASS_IN_DOUBT;
 }
 
-static void consume_on_receive(struct shard_receive *receive)
+static void consume_on_receive(struct shard_op *head)
 {
-    struct consume *op = (struct consume *)receive->context;
+    const struct shard_receive *receive = (const struct shard_receive *)head;
+    struct consume *op = (struct consume *)head->context;
 
     op->is_asking = false;
-    if (receive->status != STATUS_OK || op->cancelled)
-        receives_end(
-            &op->node->receives, op->node->env, &op->taken, may_have_taken(receive->status));
-    if (receive->status == STATUS_OK && !op->cancelled) {
+    if (head->status != STATUS_OK || op->cancelled)
+        receives_end(&op->node->receives, op->node->env, &op->taken, may_have_taken(head->status));
+    if (head->status == STATUS_OK && !op->cancelled) {
         op->epoch = receive->epoch;
         op->messages = receive->messages;
         op->message_count = receive->message_count;
         consume_finish(op, STATUS_OK);
         return;
     }
-    if (receive->status != STATUS_OK && receive->status != STATUS_NOT_FOUND)
-        op->failure = receive->status;
+    if (head->status != STATUS_OK && head->status != STATUS_NOT_FOUND)
+        op->failure = head->status;
     consume_step(op);
 }
 
@@ -204,12 +204,14 @@ static bool consume_ask(
 
         if (row == NULL || !consume_queues(topic, op->shard_count, number, &first))
             continue;
-        struct relay_target target = relay_find(op->node->relay, row->row.id);
-        if (target.place == RELAY_NOWHERE ||
-            (target.place == RELAY_THERE && !consume_asks_there(op, k)))
+        struct router_target target = router_find(op->node, row->row.id);
+        if (target.place == ROUTER_NOWHERE ||
+            (target.place == ROUTER_THERE && !consume_asks_there(op, k)))
             continue;
         op->shard = row->row.id;
-        op->receive = (struct shard_receive){ .group = op->group,
+        op->receive = (struct shard_receive){
+            .head = { .kind = SHARD_OP_RECEIVE, .done = consume_on_receive, .context = op },
+            .group = op->group,
             .topic = op->topic,
             .queue_count = topic->queue_count,
             .queue_first = first,
@@ -221,16 +223,15 @@ static bool consume_ask(
             .retry = retry_policy(group, topic, number),
             .client = op->client,
             .renew_ms_max = retry_policy_renew_ms(group),
-            .group_created_ms = begin_time_ms(op->node->begin, group, op->topic),
-            .done = consume_on_receive,
-            .context = op };
+            .group_created_ms = begin_time_ms(op->node->begin, group, op->topic)
+        };
         (void)text_copy(op->topic_name, sizeof(op->topic_name), op->receive.retry.topic_name);
         op->receive.retry.topic_name = bytes_from_text(op->topic_name);
         if (op->client != 0 && *cluster_view_format(op->node->view) >= 4)
             receives_begin(&op->node->receives, op->node->env, &op->taken);
         op->receive.receive = op->taken.number;
         op->is_asking = true;
-        relay_receive(op->node->relay, &target, &op->call, &op->receive, consume_limit_ns(op));
+        router_submit(op->node, &target, &op->call, &op->receive.head, consume_limit_ns(op));
         return true;
     }
     return false;
@@ -298,7 +299,7 @@ static bool consume_is_here(const struct consume *op, uint32_t number)
     const struct view_shard *row =
         cluster_view_shard_by_number(op->node->view, op->instance, number);
 
-    return row != NULL && relay_find(op->node->relay, row->row.id).place == RELAY_HERE;
+    return row != NULL && router_find(op->node, row->row.id).place == ROUTER_HERE;
 }
 
 /* Each group and topic begins at this node's shards in turns, whatever others poll for beside, and
@@ -359,7 +360,7 @@ void consume_cancel(struct consume *op)
         return;
     }
     if (op->is_asking)
-        relay_receive_cancel(&op->call, &op->receive);
+        router_cancel(op->node, &op->call, &op->receive.head);
 }
 
 void consume_look_again(struct compute_node *node, struct topic_id topic)

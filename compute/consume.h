@@ -7,7 +7,7 @@
 #include "base/sm.h"
 #include "compute/begin.h"
 #include "compute/compute_node.h"
-#include "compute/relay.h"
+#include "compute/router.h"
 
 struct consume_interest;
 

@@ -62,28 +62,29 @@ static void produce_again(struct produce *op)
     produce_wait(op, u64_min(op->again_ns_max, compute_node_soon_ns(op->node)));
 }
 
-static void produce_on_send(struct shard_send *send)
+static void produce_on_send(struct shard_op *head)
 {
-    struct produce *op = (struct produce *)send->context;
+    const struct shard_send *send = (const struct shard_send *)head;
+    struct produce *op = (struct produce *)head->context;
 
-    if (status_class(send->status) == STATUS_CLASS_IN_DOUBT)
-        op->doubt = send->status;
-    if (op->doubt != STATUS_OK && send->status != STATUS_OK) {
+    if (status_class(head->status) == STATUS_CLASS_IN_DOUBT)
+        op->doubt = head->status;
+    if (op->doubt != STATUS_OK && head->status != STATUS_OK) {
         produce_again(op);
         return;
     }
-    if (op->was_elsewhere && status_class(send->status) ==
+    if (op->was_elsewhere && status_class(head->status) ==
                                  STATUS_CLASS_REROUTE) { /* never taken: it changes hands, or one of
                                                             the views is a moment behind */
         produce_wait(op, u64_min(op->deadline_ns, compute_node_soon_ns(op->node)));
         return;
     }
-    if (status_class(send->status) == STATUS_CLASS_REROUTE &&
+    if (status_class(head->status) == STATUS_CLASS_REROUTE &&
         op->attempt_count < PRODUCE_ATTEMPTS_MAX) {
         produce_step(op);
         return;
     }
-    op->status = send->status;
+    op->status = head->status;
     op->queue = send->queue;
     op->first_offset = send->first_offset;
     op->offsets = send->offsets;
@@ -91,12 +92,12 @@ static void produce_on_send(struct shard_send *send)
 }
 
 /* The queue and where it is: one that is served here, else one that is served elsewhere. */
-static struct relay_target produce_choose(
+static struct router_target produce_choose(
     struct produce *op, const struct view_topic *topic, uint32_t shard_count, uint32_t *queue)
 {
     const struct shard_message *first = &op->messages[0];
     bool is_grouped = first->has_message_group && op->message_count == 1;
-    struct relay_target best = { .place = RELAY_NOWHERE };
+    struct router_target best = { .place = ROUTER_NOWHERE };
     uint32_t start = first->message_id.size_bytes > 0 ? (uint32_t)checksum_xxh3(first->message_id)
                                                       : (uint32_t)env_random(op->node->env);
 
@@ -106,19 +107,19 @@ static struct relay_target produce_choose(
                        : (start + i) % topic->queue_count;
         const struct view_shard *row = cluster_view_shard_by_number(
             op->node->view, op->instance, cluster_view_shard_number(topic, shard_count, candidate));
-        struct relay_target target = { .place = RELAY_NOWHERE };
+        struct router_target target = { .place = ROUTER_NOWHERE };
 
         if (row != NULL)
-            target = relay_find(op->node->relay, row->row.id);
-        if (target.place > RELAY_NOWHERE && best.place == RELAY_NOWHERE) {
+            target = router_find(op->node, row->row.id);
+        if (target.place > ROUTER_NOWHERE && best.place == ROUTER_NOWHERE) {
             best = target;
             *queue = candidate;
         }
-        if (target.place == RELAY_HERE) {
+        if (target.place == ROUTER_HERE) {
             best = target;
             *queue = candidate;
         }
-        if (is_grouped || target.place == RELAY_HERE)
+        if (is_grouped || target.place == ROUTER_HERE)
             break; /* a group's queue is its own: order is worth more than an answer now */
     }
     return best;
@@ -144,29 +145,30 @@ static void produce_step(struct produce *op)
         return;
     }
     bool is_doubtful = op->doubt != STATUS_OK, is_over = produce_is_over(op);
-    struct relay_target target;
+    struct router_target target;
     if (is_doubtful && !BUG(op->node->env, doubt_sent_again)) {
-        target = relay_find(op->node->relay, op->shard);
+        target = router_find(op->node, op->shard);
         queue = op->send.queue;
     } else {
         target = produce_choose(op, topic, instance->shard_count, &queue);
     }
-    if (target.place == RELAY_NOWHERE || (is_over && (op->was_elsewhere || is_doubtful))) {
+    if (target.place == ROUTER_NOWHERE || (is_over && (op->was_elsewhere || is_doubtful))) {
         if (is_over)
             produce_refuse(op, STATUS_UNAVAILABLE);
         else
             produce_wait(op, is_doubtful ? op->again_ns_max : op->deadline_ns);
         return;
     }
-    op->was_elsewhere = target.place == RELAY_THERE;
+    op->was_elsewhere = target.place == ROUTER_THERE;
     op->shard = target.id;
-    op->send = (struct shard_send){ .topic = op->topic,
+    op->send = (struct shard_send){
+        .head = { .kind = SHARD_OP_SEND, .done = produce_on_send, .context = op },
+        .topic = op->topic,
         .queue = queue,
         .messages = op->messages,
-        .message_count = op->message_count,
-        .done = produce_on_send,
-        .context = op };
-    relay_send(op->node->relay, &target, &op->call, &op->send, op->deadline_ns);
+        .message_count = op->message_count
+    };
+    router_submit(op->node, &target, &op->call, &op->send.head, op->deadline_ns);
 }
 
 void produce_submit(struct compute_node *node, struct produce *op)

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "compute/compute_node.h"
-#include "compute/relay.h"
+#include "compute/router.h"
 
 struct produce {
     struct instance_id instance;          /* in */

@@ -1,21 +1,19 @@
-/* From the node that a client spoke to, to the one that owns the shard: any compute node takes any
- * request. An operation on a shard that serves here goes to it; else over the internal rpc to its
- * owner, or to the node that is about to own it and holds the request until it serves. One hop: who
- * gets a request that is not his answers NOT_OWNER, and nothing happened.
+/* The hop from the node that a client spoke to, to the node that the router chose, over the
+ * internal rpc. One hop: who gets a request that is not his answers NOT_OWNER, and nothing
+ * happened.
  *
  * Outcomes are those of compute/shard/shard.h, and of the way: NOT_OWNER (also: it never left this
  * node), DISCONNECTED and TIMEOUT (in doubt). What went to an owner that was replaced since, and is
  * not answered soon after, ends DISCONNECTED: a paused node keeps nobody waiting. */
 #pragma once
 
-#include "base/arena.h"
-#include "base/writer.h"
 #include "compute/cluster_view.h"
 #include "compute/shard/shard.h"
 #include "net/rpc_client.h"
 
 struct compute_node;
 struct relay;
+struct relay_clients;
 struct stub_peers;
 
 struct relay *relay_create(struct compute_node *node);
@@ -29,66 +27,29 @@ void relay_on_shard(struct relay *relay, const struct view_shard *row);
 bool relay_is_up(const struct relay *relay, struct uuid node);
 bool relay_is_down(const struct relay *relay, struct uuid node);
 
-enum relay_place {
-    RELAY_NOWHERE, /* nobody that we know of has it now: hold the request */
-    RELAY_HERE,
-    RELAY_THERE,
-};
-
-struct relay_target {
-    enum relay_place place;
-    struct shard *shard; /* HERE */
-    struct uuid node;    /* THERE */
-    struct shard_id id;
-};
-
-struct relay_target relay_find(struct relay *relay, struct shard_id id);
-
-/* What there is to know of a kind of operation. */
-struct relay_kind {
-    enum status *(*status)(void *op);
-    void (*done)(void *op);
-    enum status (*decode)(struct bytes answer, struct arena *arena, void *op);
-    bool decodes_failures; /* NOT_FOUND and INVALID have an answer too */
-};
-
 /* An operation on its way; the caller's memory, until the operation's done returns. */
 struct relay_call {
+    struct shard_op *op; /* NULL: the router kept it at this node */
+
     /* private */
-    struct relay *relay; /* NULL: it is not (any more) at another node */
-    struct relay_target target;
+    struct relay *relay; /* NULL: it has ended, and `ending` brings done unless that has come */
+    struct uuid node;
+    struct shard_id shard;
     struct rpc_call rpc;
-    const struct relay_kind *kind;
-    void *op;
     uint64_t stale_at_ns; /* its owner was replaced; 0: not */
     struct env_timer ending;
-    bool is_ending; /* `ending` brings done */
     struct relay_call *prev, *next;
 };
 
-/* `op` is filled in as for shard.h; its done comes exactly once, never inside submit. The target is
- * not NOWHERE. */
-void relay_send(struct relay *relay, const struct relay_target *to, struct relay_call *call,
-    struct shard_send *op, uint64_t deadline_ns);
-void relay_receive(struct relay *relay, const struct relay_target *to, struct relay_call *call,
-    struct shard_receive *op, uint64_t deadline_ns);
-/* The client went away: what was taken becomes visible again soon; done still comes. */
-void relay_receive_cancel(struct relay_call *call, struct shard_receive *op);
-void relay_ack(struct relay *relay, const struct relay_target *to, struct relay_call *call,
-    struct shard_ack *op, uint64_t deadline_ns);
-void relay_invisible(struct relay *relay, const struct relay_target *to, struct relay_call *call,
-    struct shard_invisible *op, uint64_t deadline_ns);
+/* For the router: see router_submit() and router_cancel(). */
+void relay_submit(struct relay *relay, struct relay_call *call, struct uuid node,
+    struct shard_id shard, struct shard_op *op, uint64_t deadline_ns);
+void relay_cancel(struct relay_call *call);
 
-/* For relay_reads.c. */
-struct mem *relay_mem(struct relay *relay);
-struct compute_node *relay_node(struct relay *relay);
-void relay_call_start(struct relay *relay, const struct relay_target *to, struct relay_call *call,
-    const struct relay_kind *kind, void *op, uint64_t deadline_ns);
-void relay_call_write(struct relay_call *call, uint16_t method, const struct writer *out);
-/* Ends without an answer. */
-void relay_call_end(struct relay_call *call, enum status status);
 /* A word to a node, if its connection is up; what becomes of it is not known. */
 void relay_tell(struct relay *relay, struct uuid node, uint16_t method, struct bytes payload);
+/* To every other compute node that owns a shard; nobody waits for an answer. */
+void relay_tell_clients(struct relay *relay, const struct relay_clients *clients);
 
 /* A parked poll's interest in a shard wherever it is: it follows the shard when that moves. `ready`
  * fires once, then the interest is gone. Never inside add. */

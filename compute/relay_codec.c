@@ -6,10 +6,11 @@
 #include "compute/relay_read_codec.h"
 #include "compute/shard/message_record.h"
 
-static_assert(sizeof(struct shard_send) == 376, "a new field has to travel");
-static_assert(sizeof(struct shard_receive) == 240, "a new field has to travel");
-static_assert(sizeof(struct shard_ack) == 112, "a new field has to travel");
-static_assert(sizeof(struct shard_invisible) == 128, "a new field has to travel");
+static_assert(sizeof(struct shard_op) == 72, "a new field has to travel");
+static_assert(RELAY_FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
+static_assert(RELAY_FIELDS_BYTES(shard_receive) == 168, "a new field has to travel");
+static_assert(RELAY_FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
+static_assert(RELAY_FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
 
 /* ---- tags ------------------------------------------------------------------------------------ */
 
@@ -78,8 +79,9 @@ enum status relay_codec_message_decode(
 
 /* ---- send ------------------------------------------------------------------------------------ */
 
-size_t relay_codec_send_bytes(const struct shard_send *op)
+size_t relay_codec_send_bytes(const struct shard_op *head)
 {
+    const struct shard_send *op = (const struct shard_send *)head;
     size_t size_bytes = RELAY_SMALL_BYTES;
 
     for (uint32_t i = 0; i < op->message_count; i++) {
@@ -91,8 +93,10 @@ size_t relay_codec_send_bytes(const struct shard_send *op)
     return size_bytes;
 }
 
-void relay_codec_send_encode(struct writer *out, struct shard_id shard, const struct shard_send *op)
+void relay_codec_send_encode(struct writer *out, struct shard_id shard, const struct shard_op *head)
 {
+    const struct shard_send *op = (const struct shard_send *)head;
+
     writer_u64_le(out, shard.value);
     writer_u64_le(out, op->topic.value);
     writer_u32_le(out, op->queue);
@@ -106,8 +110,9 @@ void relay_codec_send_encode(struct writer *out, struct shard_id shard, const st
 }
 
 enum status relay_codec_send_decode(
-    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_send *op)
+    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
 {
+    struct shard_send *op = (struct shard_send *)head;
     struct reader in = { payload };
     uint8_t count;
 
@@ -128,18 +133,23 @@ enum status relay_codec_send_decode(
     return at_end(&in);
 }
 
-void relay_codec_send_result_encode(struct writer *out, const struct shard_send *op)
+void relay_codec_send_result_encode(struct writer *out, const struct shard_op *head)
 {
+    const struct shard_send *op = (const struct shard_send *)head;
+
     writer_u32_le(out, op->queue);
     writer_u64_le(out, op->store_time_ms);
     for (uint32_t i = 0; i < op->message_count; i++)
         writer_u64_le(out, op->offsets[i]);
 }
 
-enum status relay_codec_send_result_decode(struct bytes payload, struct shard_send *op)
+enum status relay_codec_send_result_decode(
+    struct bytes payload, struct arena *arena, struct shard_op *head)
 {
+    struct shard_send *op = (struct shard_send *)head;
     struct reader in = { payload };
 
+    (void)arena;
     TRY(reader_u32_le(&in, &op->queue));
     TRY(reader_u64_le(&in, &op->store_time_ms));
     for (uint32_t i = 0; i < op->message_count; i++)
@@ -150,14 +160,18 @@ enum status relay_codec_send_result_decode(struct bytes payload, struct shard_se
 
 /* ---- receive --------------------------------------------------------------------------------- */
 
-size_t relay_codec_receive_bytes(const struct shard_receive *op)
+size_t relay_codec_receive_bytes(const struct shard_op *head)
 {
+    const struct shard_receive *op = (const struct shard_receive *)head;
+
     return RELAY_READ_BYTES + relay_codec_tags_bytes(op->tags, op->tag_count);
 }
 
 void relay_codec_receive_encode(
-    struct writer *out, struct shard_id shard, const struct shard_receive *op)
+    struct writer *out, struct shard_id shard, const struct shard_op *head)
 {
+    const struct shard_receive *op = (const struct shard_receive *)head;
+
     writer_u64_le(out, shard.value);
     writer_u64_le(out, op->group.value);
     writer_u64_le(out, op->topic.value);
@@ -177,8 +191,9 @@ void relay_codec_receive_encode(
 }
 
 enum status relay_codec_receive_decode(
-    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_receive *op)
+    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
 {
+    struct shard_receive *op = (struct shard_receive *)head;
     struct reader in = { payload };
 
     TRY(reader_u64_le(&in, &shard->value));
@@ -203,8 +218,9 @@ enum status relay_codec_receive_decode(
     return at_end(&in);
 }
 
-size_t relay_codec_receive_result_bytes(const struct shard_receive *op)
+size_t relay_codec_receive_result_bytes(const struct shard_op *head)
 {
+    const struct shard_receive *op = (const struct shard_receive *)head;
     size_t size_bytes = RELAY_SMALL_BYTES;
 
     for (uint32_t i = 0; i < op->message_count; i++) {
@@ -216,8 +232,10 @@ size_t relay_codec_receive_result_bytes(const struct shard_receive *op)
     return size_bytes;
 }
 
-void relay_codec_receive_result_encode(struct writer *out, const struct shard_receive *op)
+void relay_codec_receive_result_encode(struct writer *out, const struct shard_op *head)
 {
+    const struct shard_receive *op = (const struct shard_receive *)head;
+
     ASSERT(op->message_count <= RECEIVE_MESSAGES_MAX);
     writer_u64_le(out, op->epoch);
     writer_u8(out, (uint8_t)op->message_count);
@@ -233,8 +251,9 @@ void relay_codec_receive_result_encode(struct writer *out, const struct shard_re
 }
 
 enum status relay_codec_receive_result_decode(
-    struct bytes payload, struct arena *arena, struct shard_receive *op)
+    struct bytes payload, struct arena *arena, struct shard_op *head)
 {
+    struct shard_receive *op = (struct shard_receive *)head;
     struct reader in = { payload };
     uint64_t epoch;
     uint8_t count;
@@ -295,6 +314,91 @@ enum status relay_codec_receipt_decode(struct bytes payload, struct relay_receip
         return STATUS_INVALID;
     receipt->is_invisible = is_invisible == 1;
     return at_end(&in);
+}
+
+bool relay_codec_receipt_is_invisible(struct bytes payload)
+{
+    struct relay_receipt receipt;
+
+    return relay_codec_receipt_decode(payload, &receipt) == STATUS_OK && receipt.is_invisible;
+}
+
+void relay_codec_ack_encode(struct writer *out, struct shard_id shard, const struct shard_op *head)
+{
+    const struct shard_ack *op = (const struct shard_ack *)head;
+    const struct relay_receipt receipt = { .shard = shard,
+        .group = op->group,
+        .topic = op->topic,
+        .queue = op->queue,
+        .offset = op->offset,
+        .attempt = op->attempt };
+
+    relay_codec_receipt_encode(out, &receipt);
+}
+
+enum status relay_codec_ack_decode(
+    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
+{
+    struct shard_ack *op = (struct shard_ack *)head;
+    struct relay_receipt receipt;
+
+    (void)arena;
+    TRY(relay_codec_receipt_decode(payload, &receipt));
+    *shard = receipt.shard;
+    op->group = receipt.group;
+    op->topic = receipt.topic;
+    op->queue = receipt.queue;
+    op->offset = receipt.offset;
+    op->attempt = receipt.attempt;
+    return STATUS_OK;
+}
+
+void relay_codec_invisible_encode(
+    struct writer *out, struct shard_id shard, const struct shard_op *head)
+{
+    const struct shard_invisible *op = (const struct shard_invisible *)head;
+    const struct relay_receipt receipt = { .shard = shard,
+        .group = op->group,
+        .topic = op->topic,
+        .queue = op->queue,
+        .offset = op->offset,
+        .attempt = op->attempt,
+        .is_invisible = true,
+        .invisible_ms = op->invisible_ms };
+
+    relay_codec_receipt_encode(out, &receipt);
+}
+
+enum status relay_codec_invisible_decode(
+    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
+{
+    struct shard_invisible *op = (struct shard_invisible *)head;
+    struct relay_receipt receipt;
+
+    (void)arena;
+    TRY(relay_codec_receipt_decode(payload, &receipt));
+    *shard = receipt.shard;
+    op->group = receipt.group;
+    op->topic = receipt.topic;
+    op->queue = receipt.queue;
+    op->offset = receipt.offset;
+    op->attempt = receipt.attempt;
+    op->invisible_ms = receipt.invisible_ms;
+    return STATUS_OK;
+}
+
+void relay_codec_invisible_result_encode(struct writer *out, const struct shard_op *head)
+{
+    writer_u64_le(out, ((const struct shard_invisible *)head)->invisible_until_ms);
+}
+
+enum status relay_codec_invisible_result_decode(
+    struct bytes payload, struct arena *arena, struct shard_op *head)
+{
+    struct reader in = { payload };
+
+    (void)arena;
+    return reader_u64_le(&in, &((struct shard_invisible *)head)->invisible_until_ms);
 }
 
 /* ---- interest -------------------------------------------------------------------------------- */

@@ -36,6 +36,9 @@ enum relay_method {
 #define RELAY_SMALL_BYTES      512 /* an ACK, any answer but a RECEIVE's, and heads */
 #define RELAY_RECORD_BYTES_MAX 16  /* what RECEIVE's answer adds to a record */
 
+/* What an operation has behind its head. */
+#define RELAY_FIELDS_BYTES(type) (sizeof(struct type) - sizeof(struct shard_op))
+
 /* An ACK, or a change of the invisible time: their fields are the same but for one. */
 struct relay_receipt {
     struct shard_id shard;
@@ -56,26 +59,39 @@ MUST_USE enum status relay_codec_tags_decode(
 MUST_USE enum status relay_codec_message_decode(
     struct reader *in, struct arena *arena, struct shard_message *message);
 
-size_t relay_codec_send_bytes(const struct shard_send *op); /* upper bound */
+/* `head` is that of an operation of the kind that the name says: see router_kind.c. */
+size_t relay_codec_send_bytes(const struct shard_op *head); /* upper bound */
 void relay_codec_send_encode(
-    struct writer *out, struct shard_id shard, const struct shard_send *op);
+    struct writer *out, struct shard_id shard, const struct shard_op *head);
 MUST_USE enum status relay_codec_send_decode(
-    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_send *op);
-void relay_codec_send_result_encode(struct writer *out, const struct shard_send *op);
-MUST_USE enum status relay_codec_send_result_decode(struct bytes in, struct shard_send *op);
+    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_op *head);
+void relay_codec_send_result_encode(struct writer *out, const struct shard_op *head);
+MUST_USE enum status relay_codec_send_result_decode(
+    struct bytes in, struct arena *arena, struct shard_op *head);
 
-size_t relay_codec_receive_bytes(const struct shard_receive *op);
+size_t relay_codec_receive_bytes(const struct shard_op *head);
 void relay_codec_receive_encode(
-    struct writer *out, struct shard_id shard, const struct shard_receive *op);
+    struct writer *out, struct shard_id shard, const struct shard_op *head);
 MUST_USE enum status relay_codec_receive_decode(
-    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_receive *op);
-size_t relay_codec_receive_result_bytes(const struct shard_receive *op);
-void relay_codec_receive_result_encode(struct writer *out, const struct shard_receive *op);
+    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_op *head);
+size_t relay_codec_receive_result_bytes(const struct shard_op *head);
+void relay_codec_receive_result_encode(struct writer *out, const struct shard_op *head);
 MUST_USE enum status relay_codec_receive_result_decode(
-    struct bytes in, struct arena *arena, struct shard_receive *op);
+    struct bytes in, struct arena *arena, struct shard_op *head);
 
 void relay_codec_receipt_encode(struct writer *out, const struct relay_receipt *receipt);
 MUST_USE enum status relay_codec_receipt_decode(struct bytes in, struct relay_receipt *receipt);
+bool relay_codec_receipt_is_invisible(struct bytes in); /* false also if it is no receipt */
+void relay_codec_ack_encode(struct writer *out, struct shard_id shard, const struct shard_op *head);
+MUST_USE enum status relay_codec_ack_decode(
+    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_op *head);
+void relay_codec_invisible_encode(
+    struct writer *out, struct shard_id shard, const struct shard_op *head);
+MUST_USE enum status relay_codec_invisible_decode(
+    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_op *head);
+void relay_codec_invisible_result_encode(struct writer *out, const struct shard_op *head);
+MUST_USE enum status relay_codec_invisible_result_decode(
+    struct bytes in, struct arena *arena, struct shard_op *head);
 
 size_t relay_codec_interest_bytes(const struct shard_interest *interest);
 void relay_codec_interest_encode(

@@ -7,6 +7,7 @@
 #include "compute/compute_node.h"
 #include "compute/relay_codec.h"
 #include "compute/relay_private.h"
+#include "compute/router.h"
 #include "net/stub_peers.h"
 
 #define RELAY_REFUSED_MS     5000 /* to twice as long */
@@ -79,18 +80,18 @@ static void interest_ask(struct relay_interest *interest)
 
 static void interest_place(struct relay_interest *interest)
 {
-    struct relay_target target = relay_find(interest->relay, interest->shard);
+    struct router_target target = router_find(interest->relay->node, interest->shard);
 
     switch (target.place) {
-    case RELAY_NOWHERE:
+    case ROUTER_NOWHERE:
         interest_lose(interest);
         return;
-    case RELAY_HERE:
+    case ROUTER_HERE:
         interest->state = INTEREST_LOCAL;
         interest->at.ready = interest_on_ready;
         shard_interest_add(target.shard, &interest->at);
         return;
-    case RELAY_THERE:
+    case ROUTER_THERE:
         interest->state = INTEREST_REMOTE;
         interest->node = target.node;
         interest_ask(interest);

@@ -4,10 +4,10 @@
 #include "base/assert.h"
 #include "compute/shard/message_record.h"
 
-static_assert(sizeof(struct shard_dead) == 200, "a new field has to travel");
-static_assert(sizeof(struct shard_query) == 168, "a new field has to travel");
-static_assert(sizeof(struct shard_offset_set) == 104, "a new field has to travel");
-static_assert(sizeof(struct shard_pull) == 200, "a new field has to travel");
+static_assert(RELAY_FIELDS_BYTES(shard_dead) == 128, "a new field has to travel");
+static_assert(RELAY_FIELDS_BYTES(shard_query) == 96, "a new field has to travel");
+static_assert(RELAY_FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
+static_assert(RELAY_FIELDS_BYTES(shard_pull) == 128, "a new field has to travel");
 
 static enum status at_end(const struct reader *in)
 {
@@ -39,8 +39,10 @@ enum status relay_read_codec_retry_decode(struct reader *in, struct shard_retry 
     return reader_bytes(in, size_bytes, &retry->topic_name);
 }
 
-void relay_read_codec_dead(struct writer *out, struct shard_id shard, const struct shard_dead *op)
+void relay_read_codec_dead(struct writer *out, struct shard_id shard, const struct shard_op *head)
 {
+    const struct shard_dead *op = (const struct shard_dead *)head;
+
     writer_u64_le(out, shard.value);
     writer_u64_le(out, op->group.value);
     writer_u64_le(out, op->topic.value);
@@ -51,10 +53,12 @@ void relay_read_codec_dead(struct writer *out, struct shard_id shard, const stru
 }
 
 enum status relay_read_codec_dead_decode(
-    struct bytes payload, struct shard_id *shard, struct shard_dead *op)
+    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
 {
+    struct shard_dead *op = (struct shard_dead *)head;
     struct reader in = { payload };
 
+    (void)arena;
     TRY(reader_u64_le(&in, &shard->value));
     TRY(reader_u64_le(&in, &op->group.value));
     TRY(reader_u64_le(&in, &op->topic.value));
@@ -65,8 +69,10 @@ enum status relay_read_codec_dead_decode(
     return at_end(&in);
 }
 
-void relay_read_codec_query(struct writer *out, struct shard_id shard, const struct shard_query *op)
+void relay_read_codec_query(struct writer *out, struct shard_id shard, const struct shard_op *head)
 {
+    const struct shard_query *op = (const struct shard_query *)head;
+
     writer_u64_le(out, shard.value);
     writer_u64_le(out, op->topic.value);
     writer_u32_le(out, op->queue);
@@ -76,10 +82,12 @@ void relay_read_codec_query(struct writer *out, struct shard_id shard, const str
 }
 
 enum status relay_read_codec_query_decode(
-    struct bytes payload, struct shard_id *shard, struct shard_query *op)
+    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
 {
+    struct shard_query *op = (struct shard_query *)head;
     struct reader in = { payload };
 
+    (void)arena;
     TRY(reader_u64_le(&in, &shard->value));
     TRY(reader_u64_le(&in, &op->topic.value));
     TRY(reader_u32_le(&in, &op->queue));
@@ -91,9 +99,24 @@ enum status relay_read_codec_query_decode(
     return at_end(&in);
 }
 
-void relay_read_codec_set(
-    struct writer *out, struct shard_id shard, const struct shard_offset_set *op)
+void relay_read_codec_queried(struct writer *out, const struct shard_op *head)
 {
+    writer_u64_le(out, ((const struct shard_query *)head)->offset);
+}
+
+enum status relay_read_codec_queried_decode(
+    struct bytes payload, struct arena *arena, struct shard_op *head)
+{
+    struct reader in = { payload };
+
+    (void)arena;
+    return reader_u64_le(&in, &((struct shard_query *)head)->offset);
+}
+
+void relay_read_codec_set(struct writer *out, struct shard_id shard, const struct shard_op *head)
+{
+    const struct shard_offset_set *op = (const struct shard_offset_set *)head;
+
     writer_u64_le(out, shard.value);
     writer_u64_le(out, op->group.value);
     writer_u64_le(out, op->topic.value);
@@ -102,10 +125,12 @@ void relay_read_codec_set(
 }
 
 enum status relay_read_codec_set_decode(
-    struct bytes payload, struct shard_id *shard, struct shard_offset_set *op)
+    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
 {
+    struct shard_offset_set *op = (struct shard_offset_set *)head;
     struct reader in = { payload };
 
+    (void)arena;
     TRY(reader_u64_le(&in, &shard->value));
     TRY(reader_u64_le(&in, &op->group.value));
     TRY(reader_u64_le(&in, &op->topic.value));
@@ -116,13 +141,17 @@ enum status relay_read_codec_set_decode(
     return at_end(&in);
 }
 
-size_t relay_read_codec_pull_bytes(const struct shard_pull *op)
+size_t relay_read_codec_pull_bytes(const struct shard_op *head)
 {
+    const struct shard_pull *op = (const struct shard_pull *)head;
+
     return RELAY_SMALL_BYTES + relay_codec_tags_bytes(op->tags, op->tag_count);
 }
 
-void relay_read_codec_pull(struct writer *out, struct shard_id shard, const struct shard_pull *op)
+void relay_read_codec_pull(struct writer *out, struct shard_id shard, const struct shard_op *head)
 {
+    const struct shard_pull *op = (const struct shard_pull *)head;
+
     writer_u64_le(out, shard.value);
     writer_u64_le(out, op->topic.value);
     writer_u32_le(out, op->queue);
@@ -133,8 +162,9 @@ void relay_read_codec_pull(struct writer *out, struct shard_id shard, const stru
 }
 
 enum status relay_read_codec_pull_decode(
-    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_pull *op)
+    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
 {
+    struct shard_pull *op = (struct shard_pull *)head;
     struct reader in = { payload };
     uint8_t is_waiting;
 
@@ -151,8 +181,9 @@ enum status relay_read_codec_pull_decode(
     return at_end(&in);
 }
 
-size_t relay_read_codec_pulled_bytes(const struct shard_pull *op)
+size_t relay_read_codec_pulled_bytes(const struct shard_op *head)
 {
+    const struct shard_pull *op = (const struct shard_pull *)head;
     size_t size_bytes = RELAY_SMALL_BYTES;
 
     for (uint32_t i = 0; i < op->message_count; i++) {
@@ -164,8 +195,10 @@ size_t relay_read_codec_pulled_bytes(const struct shard_pull *op)
     return size_bytes;
 }
 
-void relay_read_codec_pulled(struct writer *out, const struct shard_pull *op)
+void relay_read_codec_pulled(struct writer *out, const struct shard_op *head)
 {
+    const struct shard_pull *op = (const struct shard_pull *)head;
+
     writer_u64_le(out, op->next_offset);
     writer_u8(out, (uint8_t)op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++) {
@@ -177,8 +210,9 @@ void relay_read_codec_pulled(struct writer *out, const struct shard_pull *op)
 }
 
 enum status relay_read_codec_pulled_decode(
-    struct bytes payload, struct arena *arena, struct shard_pull *op)
+    struct bytes payload, struct arena *arena, struct shard_op *head)
 {
+    struct shard_pull *op = (struct shard_pull *)head;
     struct reader in = { payload };
     uint8_t count;
 

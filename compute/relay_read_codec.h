@@ -25,25 +25,26 @@ struct relay_clients {
 void relay_read_codec_retry(struct writer *out, const struct shard_retry *retry);
 MUST_USE enum status relay_read_codec_retry_decode(struct reader *in, struct shard_retry *retry);
 
-void relay_read_codec_dead(struct writer *out, struct shard_id shard, const struct shard_dead *op);
+void relay_read_codec_dead(struct writer *out, struct shard_id shard, const struct shard_op *head);
 MUST_USE enum status relay_read_codec_dead_decode(
-    struct bytes in, struct shard_id *shard, struct shard_dead *op);
-void relay_read_codec_query(
-    struct writer *out, struct shard_id shard, const struct shard_query *op);
+    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_op *head);
+void relay_read_codec_query(struct writer *out, struct shard_id shard, const struct shard_op *head);
 MUST_USE enum status relay_read_codec_query_decode(
-    struct bytes in, struct shard_id *shard, struct shard_query *op);
-void relay_read_codec_set(
-    struct writer *out, struct shard_id shard, const struct shard_offset_set *op);
+    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_op *head);
+void relay_read_codec_queried(struct writer *out, const struct shard_op *head);
+MUST_USE enum status relay_read_codec_queried_decode(
+    struct bytes in, struct arena *arena, struct shard_op *head);
+void relay_read_codec_set(struct writer *out, struct shard_id shard, const struct shard_op *head);
 MUST_USE enum status relay_read_codec_set_decode(
-    struct bytes in, struct shard_id *shard, struct shard_offset_set *op);
-size_t relay_read_codec_pull_bytes(const struct shard_pull *op);
-void relay_read_codec_pull(struct writer *out, struct shard_id shard, const struct shard_pull *op);
+    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_op *head);
+size_t relay_read_codec_pull_bytes(const struct shard_op *head);
+void relay_read_codec_pull(struct writer *out, struct shard_id shard, const struct shard_op *head);
 MUST_USE enum status relay_read_codec_pull_decode(
-    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_pull *op);
-size_t relay_read_codec_pulled_bytes(const struct shard_pull *op);
-void relay_read_codec_pulled(struct writer *out, const struct shard_pull *op);
+    struct bytes in, struct arena *arena, struct shard_id *shard, struct shard_op *head);
+size_t relay_read_codec_pulled_bytes(const struct shard_op *head);
+void relay_read_codec_pulled(struct writer *out, const struct shard_op *head);
 MUST_USE enum status relay_read_codec_pulled_decode(
-    struct bytes in, struct arena *arena, struct shard_pull *op);
+    struct bytes in, struct arena *arena, struct shard_op *head);
 size_t relay_read_codec_clients_bytes(const struct relay_clients *clients);
 void relay_read_codec_clients(struct writer *out, const struct relay_clients *clients);
 MUST_USE enum status relay_read_codec_clients_decode(

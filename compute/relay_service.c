@@ -9,10 +9,11 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/compute_node.h"
+#include "compute/entrance.h"
 #include "compute/membership.h"
-#include "compute/relay.h"
 #include "compute/relay_read_codec.h"
 #include "compute/renewal.h"
+#include "compute/router_kind.h"
 #include "compute/shard_reports.h"
 #include "net/rpc_server.h"
 
@@ -32,17 +33,9 @@ struct relay_op {
     uint32_t attempt_count;
     struct compute_wait wait;
     struct arena arena;
-    bool is_invisible;
     union {
-        struct shard_send send;
-        struct shard_receive receive;
-        struct shard_ack ack;
-        struct shard_invisible invisible;
-        struct shard_interest interest;
-        struct shard_dead dead;
-        struct shard_query query;
-        struct shard_offset_set set;
-        struct shard_pull pull;
+        union router_any_op any;
+        struct shard_interest interest; /* of RELAY_INTEREST */
     };
     struct relay_op *prev, *next;
 };
@@ -83,101 +76,37 @@ static bool op_again(struct relay_op *op, enum status status)
     return true;
 }
 
-static void op_on_sent(struct shard_send *send)
+static void op_answer_with(struct relay_op *op, const struct router_answer *answer)
 {
-    struct relay_op *op = (struct relay_op *)send->context;
-    uint8_t buffer[RELAY_SMALL_BYTES];
-    struct writer out = writer_make(buffer, sizeof(buffer));
-
-    if (op_again(op, send->status))
-        return;
-    if (send->status == STATUS_OK)
-        relay_codec_send_result_encode(&out, send);
-    op_answer(op, send->status, writer_slice(&out));
-}
-
-static void op_on_received(struct shard_receive *receive)
-{
-    struct relay_op *op = (struct relay_op *)receive->context;
+    const struct shard_op *head = &op->any.head;
     struct mem *mem = op->service->env->mem;
-
-    if (op_again(op, receive->status))
-        return;
-    if (receive->status != STATUS_OK) {
-        op_answer(op, receive->status, BYTES_NONE);
-        return;
-    }
-    size_t size_bytes = relay_codec_receive_result_bytes(receive);
-    uint8_t *buffer = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
+    uint8_t small[RELAY_READ_BYTES];
+    size_t size_bytes = answer->bytes != NULL ? answer->bytes(head) : sizeof(small);
+    uint8_t *buffer =
+        size_bytes <= sizeof(small) ? small : (uint8_t *)mem_realloc(mem, NULL, size_bytes);
     struct writer out = writer_make(buffer, size_bytes);
-    relay_codec_receive_result_encode(&out, receive);
+
+    answer->encode(&out, head);
     ASSERT(!out.failed);
-    op_answer(op, STATUS_OK, writer_slice(&out));
-    mem_free(mem, buffer);
+    op_answer(op, head->status, writer_slice(&out));
+    if (buffer != small)
+        mem_free(mem, buffer);
 }
 
-static void op_on_acked(struct shard_ack *ack)
+static void op_on_done(struct shard_op *head)
 {
-    struct relay_op *op = (struct relay_op *)ack->context;
+    struct relay_op *op = (struct relay_op *)head->context;
+    const struct router_kind *kind = router_kind_of(head);
+    const struct router_answer *answer = router_kind_answer(head, head->status);
 
-    if (!op_again(op, ack->status))
-        op_answer(op, ack->status, BYTES_NONE);
-}
-
-static void op_on_changed(struct shard_invisible *invisible)
-{
-    struct relay_op *op = (struct relay_op *)invisible->context;
-    uint8_t buffer[RELAY_SMALL_BYTES];
-    struct writer out = writer_make(buffer, sizeof(buffer));
-
-    if (op_again(op, invisible->status))
+    if (op_again(op, head->status))
         return;
-    writer_u64_le(&out, invisible->invisible_until_ms);
-    op_answer(op, invisible->status, writer_slice(&out));
-}
-
-static void op_on_dead(struct shard_dead *dead)
-{
-    struct relay_op *op = (struct relay_op *)dead->context;
-
-    if (!op_again(op, dead->status))
-        op_answer(op, dead->status, BYTES_NONE);
-}
-
-static void op_on_query(struct shard_query *query)
-{
-    struct relay_op *op = (struct relay_op *)query->context;
-    uint8_t buffer[RELAY_SMALL_BYTES];
-    struct writer out = writer_make(buffer, sizeof(buffer));
-
-    if (op_again(op, query->status))
-        return;
-    writer_u64_le(&out, query->offset);
-    op_answer(op, query->status, writer_slice(&out));
-}
-
-static void op_on_set(struct shard_offset_set *set)
-{
-    struct relay_op *op = (struct relay_op *)set->context;
-
-    if (!op_again(op, set->status))
-        op_answer(op, set->status, BYTES_NONE);
-}
-
-static void op_on_pulled(struct shard_pull *pull)
-{
-    struct relay_op *op = (struct relay_op *)pull->context;
-    struct mem *mem = op->service->env->mem;
-
-    if (op_again(op, pull->status))
-        return;
-    size_t size_bytes = relay_read_codec_pulled_bytes(pull);
-    uint8_t *buffer = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
-    struct writer out = writer_make(buffer, size_bytes);
-    relay_read_codec_pulled(&out, pull);
-    ASSERT(!out.failed);
-    op_answer(op, pull->status, writer_slice(&out));
-    mem_free(mem, buffer);
+    if (answer != NULL)
+        op_answer_with(op, answer);
+    else if (kind->pads_failures)
+        op_answer_with(op, kind->answer);
+    else
+        op_answer(op, head->status, BYTES_NONE);
 }
 
 static void op_on_ready(struct shard_interest *interest)
@@ -189,38 +118,10 @@ static void op_on_ready(struct shard_interest *interest)
 
 static void op_submit(struct relay_op *op, struct shard *shard)
 {
-    switch ((enum relay_method)op->request->method) {
-    case RELAY_SEND:
-        shard_send_submit(shard, &op->send);
-        return;
-    case RELAY_RECEIVE:
-        shard_receive_submit(shard, &op->receive);
-        return;
-    case RELAY_ACK:
-        if (op->is_invisible)
-            shard_invisible_submit(shard, &op->invisible);
-        else
-            shard_ack_submit(shard, &op->ack);
-        return;
-    case RELAY_INTEREST:
+    if (op->request->method == RELAY_INTEREST)
         shard_interest_add(shard, &op->interest);
-        return;
-    case RELAY_DEAD:
-        shard_dead_submit(shard, &op->dead);
-        return;
-    case RELAY_QUERY:
-        shard_query_submit(shard, &op->query);
-        return;
-    case RELAY_SET:
-        shard_offset_set_submit(shard, &op->set);
-        return;
-    case RELAY_PULL:
-        shard_pull_submit(shard, &op->pull);
-        return;
-    case RELAY_CLIENTS:
-        ASSERT(false && "it is of no shard");
-        return;
-    }
+    else
+        entrance_submit(op->service->node, shard, op->shard, &op->any.head);
 }
 
 /* It is here, or on its way here. */
@@ -269,81 +170,25 @@ static void op_on_cancel(struct rpc_request *request)
     } else if (request->method == RELAY_INTEREST) {
         shard_interest_remove(&op->interest);
         op_answer(op, STATUS_CANCELLED, BYTES_NONE);
-    } else if (request->method == RELAY_RECEIVE) {
-        shard_receive_cancel(&op->receive);
-    } else if (request->method == RELAY_PULL) {
-        shard_pull_cancel(&op->pull);
+    } else {
+        entrance_cancel(op->service->node, &op->any.head);
     }
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-static enum status op_decode_receipt(struct relay_op *op)
-{
-    struct relay_receipt receipt;
-
-    TRY(relay_codec_receipt_decode(op->request->payload, &receipt));
-    op->shard = receipt.shard;
-    op->is_invisible = receipt.is_invisible;
-    if (receipt.is_invisible)
-        op->invisible = (struct shard_invisible){ .group = receipt.group,
-            .topic = receipt.topic,
-            .queue = receipt.queue,
-            .offset = receipt.offset,
-            .attempt = receipt.attempt,
-            .invisible_ms = receipt.invisible_ms,
-            .done = op_on_changed,
-            .context = op };
-    else
-        op->ack = (struct shard_ack){ .group = receipt.group,
-            .topic = receipt.topic,
-            .queue = receipt.queue,
-            .offset = receipt.offset,
-            .attempt = receipt.attempt,
-            .done = op_on_acked,
-            .context = op };
-    return STATUS_OK;
-}
-
 static enum status op_decode(struct relay_op *op)
 {
-    struct bytes payload = op->request->payload;
+    const struct rpc_request *request = op->request;
 
-    switch ((enum relay_method)op->request->method) {
-    case RELAY_SEND:
-        op->send.done = op_on_sent;
-        op->send.context = op;
-        return relay_codec_send_decode(payload, &op->arena, &op->shard, &op->send);
-    case RELAY_RECEIVE:
-        op->receive.done = op_on_received;
-        op->receive.context = op;
-        return relay_codec_receive_decode(payload, &op->arena, &op->shard, &op->receive);
-    case RELAY_ACK:
-        return op_decode_receipt(op);
-    case RELAY_INTEREST:
+    if (request->method == RELAY_INTEREST) {
         op->interest.ready = op_on_ready;
         op->interest.context = op;
-        return relay_codec_interest_decode(payload, &op->arena, &op->shard, &op->interest);
-    case RELAY_DEAD:
-        op->dead.done = op_on_dead;
-        op->dead.context = op;
-        return relay_read_codec_dead_decode(payload, &op->shard, &op->dead);
-    case RELAY_QUERY:
-        op->query.done = op_on_query;
-        op->query.context = op;
-        return relay_read_codec_query_decode(payload, &op->shard, &op->query);
-    case RELAY_SET:
-        op->set.done = op_on_set;
-        op->set.context = op;
-        return relay_read_codec_set_decode(payload, &op->shard, &op->set);
-    case RELAY_PULL:
-        op->pull.done = op_on_pulled;
-        op->pull.context = op;
-        return relay_read_codec_pull_decode(payload, &op->arena, &op->shard, &op->pull);
-    case RELAY_CLIENTS:
-        break;
+        return relay_codec_interest_decode(request->payload, &op->arena, &op->shard, &op->interest);
     }
-    return STATUS_UNSUPPORTED;
+    op->any.head.done = op_on_done;
+    op->any.head.context = op;
+    return router_kind_decode(request->method, request->payload, &op->arena, &op->shard, &op->any);
 }
 
 /* What another gateway heard of clients. */
@@ -399,8 +244,6 @@ static void service_on_request(struct rpc_request *request, void *context)
 enum status relay_service_open(struct compute_node *node, const struct env_address *address,
     struct relay_service **out, uint32_t *holder_pid)
 {
-    static const enum relay_method methods[] = { RELAY_SEND, RELAY_RECEIVE, RELAY_ACK,
-        RELAY_INTEREST, RELAY_DEAD, RELAY_QUERY, RELAY_SET, RELAY_PULL };
     struct rpc_server_options options = { .env = node->env,
         .address = *address,
         .tls = node->tls_internal,
@@ -416,9 +259,11 @@ enum status relay_service_open(struct compute_node *node, const struct env_addre
         mem_free(node->env->mem, service);
         return status;
     }
-    for (unsigned i = 0; i < ARRAY_COUNT(methods); i++)
-        rpc_server_handle(service->server, (uint16_t)methods[i], 1u << TLS_ROLE_COMPUTE,
-            service_on_request, service);
+    for (uint16_t method = 0; (method = router_kind_next_method(method)) != 0;)
+        rpc_server_handle(
+            service->server, method, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
+    rpc_server_handle(
+        service->server, RELAY_INTEREST, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
     rpc_server_handle(
         service->server, RELAY_CLIENTS, 1u << TLS_ROLE_COMPUTE, service_on_clients, service);
     shard_reports_serve(service->server, node);

@@ -4,7 +4,7 @@
 #include "base/checksum.h"
 #include "base/mem.h"
 #include "compute/ownership.h"
-#include "compute/relay_reads.h"
+#include "compute/relay.h"
 #include "compute/shard/core_renew.h"
 
 #define PLACES_MAX 1024u
@@ -87,7 +87,7 @@ void renewal_take(struct compute_node *node, const struct relay_clients *clients
 static void tell_all(struct renewal *renewal, const struct relay_clients *clients)
 {
     renewal_take(renewal->node, clients);
-    relay_reads_clients(renewal->node->relay, clients);
+    relay_tell_clients(renewal->node->relay, clients);
 }
 
 /* Streams and polls end with their connection: a client that has neither may be gone, and has to

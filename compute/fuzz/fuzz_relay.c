@@ -28,13 +28,14 @@ static void send(struct bytes in, struct arena *arena)
     struct shard_send op = { .queue = 0 }, same = { .queue = 0 };
     struct shard_id shard;
 
-    if (relay_codec_send_decode(in, arena, &shard, &op) != STATUS_OK)
+    if (relay_codec_send_decode(in, arena, &shard, &op.head) != STATUS_OK)
         return;
     ASSERT(op.message_count >= 1 && op.message_count <= SEND_MESSAGES_MAX);
-    struct again again = begin(relay_codec_send_bytes(&op));
-    relay_codec_send_encode(&again.out, shard, &op);
+    struct again again = begin(relay_codec_send_bytes(&op.head));
+    relay_codec_send_encode(&again.out, shard, &op.head);
     ASSERT(writer_done(&again.out) == STATUS_OK);
-    ASSERT(relay_codec_send_decode(writer_slice(&again.out), arena, &shard, &same) == STATUS_OK);
+    ASSERT(
+        relay_codec_send_decode(writer_slice(&again.out), arena, &shard, &same.head) == STATUS_OK);
     ASSERT(same.message_count == op.message_count);
     ASSERT(bytes_equal(same.messages[0].body, op.messages[0].body));
     free(again.bytes);
@@ -45,14 +46,15 @@ static void receive(struct bytes in, struct arena *arena)
     struct shard_receive op = { .queue_count = 0 }, same = { .queue_count = 0 };
     struct shard_id shard;
 
-    if (relay_codec_receive_decode(in, arena, &shard, &op) != STATUS_OK)
+    if (relay_codec_receive_decode(in, arena, &shard, &op.head) != STATUS_OK)
         return;
     ASSERT(op.message_max >= 1 && op.message_max <= RECEIVE_MESSAGES_MAX);
     ASSERT(op.queue_step >= 1);
-    struct again again = begin(relay_codec_receive_bytes(&op));
-    relay_codec_receive_encode(&again.out, shard, &op);
+    struct again again = begin(relay_codec_receive_bytes(&op.head));
+    relay_codec_receive_encode(&again.out, shard, &op.head);
     ASSERT(writer_done(&again.out) == STATUS_OK);
-    ASSERT(relay_codec_receive_decode(writer_slice(&again.out), arena, &shard, &same) == STATUS_OK);
+    ASSERT(relay_codec_receive_decode(writer_slice(&again.out), arena, &shard, &same.head) ==
+           STATUS_OK);
     ASSERT(same.tag_count == op.tag_count);
     free(again.bytes);
 }
@@ -61,11 +63,11 @@ static void received(struct bytes in, struct arena *arena)
 {
     struct shard_receive op = { .message_max = RECEIVE_MESSAGES_MAX };
 
-    if (relay_codec_receive_result_decode(in, arena, &op) != STATUS_OK)
+    if (relay_codec_receive_result_decode(in, arena, &op.head) != STATUS_OK)
         return;
     ASSERT(op.message_count >= 1 && op.message_count <= op.message_max);
-    struct again again = begin(relay_codec_receive_result_bytes(&op));
-    relay_codec_receive_result_encode(&again.out, &op);
+    struct again again = begin(relay_codec_receive_result_bytes(&op.head));
+    relay_codec_receive_result_encode(&again.out, &op.head);
     ASSERT(writer_done(&again.out) == STATUS_OK);
     free(again.bytes);
 }

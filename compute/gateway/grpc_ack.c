@@ -10,7 +10,7 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
-#include "compute/relay_reads.h"
+#include "compute/router.h"
 #include "compute/shard/retry.h"
 
 #define ACK_ENTRIES_MAX  256
@@ -119,8 +119,10 @@ static void ack_settle(struct ack_entry *entry, enum status status)
         ack_finish(op);
 }
 
-static void ack_on_outcome(struct ack_entry *entry, enum status status)
+static void ack_on_done(struct shard_op *head)
 {
+    struct ack_entry *entry = (struct ack_entry *)head->context;
+    enum status status = head->status;
     struct grpc_op *op = entry->op;
     bool is_lost = status_class(status) == STATUS_CLASS_IN_DOUBT;
 
@@ -137,21 +139,6 @@ static void ack_on_outcome(struct ack_entry *entry, enum status status)
         ack_wait(entry, u64_min(op->until_ns, compute_node_soon_ns(op->node)));
     else
         ack_settle(entry, status);
-}
-
-static void ack_on_acked(struct shard_ack *ack)
-{
-    ack_on_outcome((struct ack_entry *)ack->context, ack->status);
-}
-
-static void ack_on_changed(struct shard_invisible *invisible)
-{
-    ack_on_outcome((struct ack_entry *)invisible->context, invisible->status);
-}
-
-static void ack_on_dead(struct shard_dead *dead)
-{
-    ack_on_outcome((struct ack_entry *)dead->context, dead->status);
 }
 
 static void ack_on_wait(struct compute_wait *wait)
@@ -171,24 +158,24 @@ static void ack_wait(struct ack_entry *entry, uint64_t until_ns)
 }
 
 /* The message goes to the dead letters of its group, in the shard that has it. */
-static void ack_submit_dead(struct ack_entry *entry, const struct relay_target *target)
+static void ack_submit_dead(struct ack_entry *entry, const struct router_target *target)
 {
     const struct ack_state *state = (const struct ack_state *)entry->op->state;
     const struct receipt *receipt = &entry->receipt;
     struct cluster_view *view = entry->op->node->view;
     const struct view_shard *row = cluster_view_shard(view, receipt->shard);
 
-    entry->dead = (struct shard_dead){ .group = receipt->group,
+    entry->dead = (struct shard_dead){
+        .head = { .kind = SHARD_OP_DEAD, .done = ack_on_done, .context = entry },
+        .group = receipt->group,
         .topic = receipt->topic,
         .queue = receipt->queue,
         .offset = receipt->offset,
         .attempt = receipt->attempt,
         .retry = { .dead_queue = row == NULL ? 0 : row->row.number,
-            .topic_name = state->topic_name },
-        .done = ack_on_dead,
-        .context = entry };
-    relay_reads_dead(
-        entry->op->node->relay, target, &entry->call, &entry->dead, entry->op->until_ns);
+            .topic_name = state->topic_name }
+    };
+    router_submit(entry->op->node, target, &entry->call, &entry->dead.head, entry->op->until_ns);
 }
 
 /* What a push consumer gives back after a failure, with the time that it made of the group's retry.
@@ -214,10 +201,10 @@ static uint64_t ack_invisible_ms(const struct ack_entry *entry)
                                   group->retry_fixed_ms, entry->receipt.attempt));
 }
 
-static void ack_submit(struct ack_entry *entry, const struct relay_target *target)
+static void ack_submit(struct ack_entry *entry, const struct router_target *target)
 {
     const struct ack_state *state = (const struct ack_state *)entry->op->state;
-    struct relay *relay = entry->op->node->relay;
+    struct compute_node *node = entry->op->node;
     const struct receipt *receipt = &entry->receipt;
 
     if (state->is_dead) {
@@ -225,35 +212,36 @@ static void ack_submit(struct ack_entry *entry, const struct relay_target *targe
         return;
     }
     if (state->is_invisible) {
-        entry->invisible = (struct shard_invisible){ .group = receipt->group,
+        entry->invisible = (struct shard_invisible){
+            .head = { .kind = SHARD_OP_INVISIBLE, .done = ack_on_done, .context = entry },
+            .group = receipt->group,
             .topic = receipt->topic,
             .queue = receipt->queue,
             .offset = receipt->offset,
             .attempt = receipt->attempt,
-            .invisible_ms = ack_invisible_ms(entry),
-            .done = ack_on_changed,
-            .context = entry };
-        relay_invisible(relay, target, &entry->call, &entry->invisible, entry->op->until_ns);
+            .invisible_ms = ack_invisible_ms(entry)
+        };
+        router_submit(node, target, &entry->call, &entry->invisible.head, entry->op->until_ns);
         return;
     }
-    entry->ack = (struct shard_ack){ .group = receipt->group,
-        .topic = receipt->topic,
-        .queue = receipt->queue,
-        .offset = receipt->offset,
-        .attempt = receipt->attempt,
-        .done = ack_on_acked,
-        .context = entry };
-    relay_ack(relay, target, &entry->call, &entry->ack, entry->op->until_ns);
+    entry->ack =
+        (struct shard_ack){ .head = { .kind = SHARD_OP_ACK, .done = ack_on_done, .context = entry },
+            .group = receipt->group,
+            .topic = receipt->topic,
+            .queue = receipt->queue,
+            .offset = receipt->offset,
+            .attempt = receipt->attempt };
+    router_submit(node, target, &entry->call, &entry->ack.head, entry->op->until_ns);
 }
 
 static void ack_step(struct ack_entry *entry)
 {
     struct grpc_op *op = entry->op;
-    struct relay_target target = relay_find(op->node->relay, entry->receipt.shard);
+    struct router_target target = router_find(op->node, entry->receipt.shard);
 
     entry->attempt_count++;
-    entry->was_elsewhere = target.place == RELAY_THERE;
-    if (target.place != RELAY_NOWHERE)
+    entry->was_elsewhere = target.place == ROUTER_THERE;
+    if (target.place != ROUTER_NOWHERE)
         ack_submit(entry, &target);
     else if (op->call == NULL || op->node->is_stopping ||
              env_now_ns(op->gateway->env) >= op->until_ns)

@@ -94,7 +94,7 @@ static void given_settle(struct grpc_given *given)
         given_release(given);
 }
 
-static void given_on_returned(struct shard_invisible *invisible)
+static void given_on_returned(struct shard_op *invisible)
 {
     struct given_return *from = (struct given_return *)invisible->context;
     enum status_class kind = status_class(invisible->status);
@@ -106,22 +106,23 @@ static void given_on_returned(struct shard_invisible *invisible)
     given_settle(from->given);
 }
 
-static void given_return(struct grpc_given *given, uint32_t i, const struct relay_target *target)
+static void given_return(struct grpc_given *given, uint32_t i, const struct router_target *target)
 {
     struct given_return *to = &given->returns[i];
     const struct given_message *message = &given->messages[i];
     struct compute_node *node = given->gateway->node;
     uint64_t now_ms = cluster_view_time_ms(node->view);
 
-    to->invisible = (struct shard_invisible){ .group = given->group,
+    to->invisible = (struct shard_invisible){
+        .head = { .kind = SHARD_OP_INVISIBLE, .done = given_on_returned, .context = to },
+        .group = given->group,
         .topic = given->topic,
         .queue = message->queue,
         .offset = message->offset,
         .attempt = message->attempt,
-        .invisible_ms = message->visible_at_ms > now_ms ? message->visible_at_ms - now_ms : 0,
-        .done = given_on_returned,
-        .context = to };
-    relay_invisible(node->relay, target, &to->call, &to->invisible,
+        .invisible_ms = message->visible_at_ms > now_ms ? message->visible_at_ms - now_ms : 0
+    };
+    router_submit(node, target, &to->call, &to->invisible.head,
         env_now_ns(given->gateway->env) + GIVEN_AGAIN_MS * UINT64_C(1000000));
 }
 
@@ -151,10 +152,10 @@ static void given_try(struct grpc_given *given)
         }
     }
     given->try_count++;
-    struct relay_target target = relay_find(node->relay, given->shard);
+    struct router_target target = router_find(node, given->shard);
     given->open_count = 1; /* this one */
     for (uint32_t i = 0; i < given->count && !node->is_stopping; i++) {
-        if (!given->returns[i].is_open || target.place == RELAY_NOWHERE)
+        if (!given->returns[i].is_open || target.place == ROUTER_NOWHERE)
             continue;
         given->open_count++;
         given_return(given, i, &target);

@@ -4,7 +4,7 @@
 
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
-#include "compute/relay_reads.h"
+#include "compute/router.h"
 
 struct offset_state {
     struct grpc_place place;
@@ -31,6 +31,11 @@ static struct offset_state *offset_begin(struct grpc_op *op)
     return state;
 }
 
+static void offset_on_done(struct shard_op *head)
+{
+    grpc_place_outcome(&((struct offset_state *)head->context)->place, head->status);
+}
+
 static void offset_cancel(struct grpc_op *op)
 {
     if (op->state != NULL)
@@ -40,26 +45,19 @@ static void offset_cancel(struct grpc_op *op)
 /* ---- asking ------------------------------------------------------------------------------------
  */
 
-static void query_on_done(struct shard_query *query)
-{
-    struct offset_state *state = (struct offset_state *)query->context;
-
-    grpc_place_outcome(&state->place, query->status);
-}
-
-static void query_submit(struct grpc_place *place, const struct relay_target *target)
+static void query_submit(struct grpc_place *place, const struct router_target *target)
 {
     struct offset_state *state = offset_state(place);
 
-    state->query = (struct shard_query){ .topic = state->topic,
+    state->query = (struct shard_query){
+        .head = { .kind = SHARD_OP_QUERY, .done = offset_on_done, .context = state },
+        .topic = state->topic,
         .queue = place->queue,
         .kind = state->kind,
         .time_ms = state->time_ms,
-        .group = state->group,
-        .done = query_on_done,
-        .context = state };
-    relay_reads_query(
-        place->op->node->relay, target, &place->call, &state->query, place->op->until_ns);
+        .group = state->group
+    };
+    router_submit(place->op->node, target, &place->call, &state->query.head, place->op->until_ns);
 }
 
 static void query_settle(struct grpc_place *place, enum status status)
@@ -213,24 +211,18 @@ void grpc_offset_on_get(struct grpc_call *call, struct bytes message, void *cont
 /* ---- UpdateOffset ------------------------------------------------------------------------------
  */
 
-static void update_on_done(struct shard_offset_set *set)
-{
-    struct offset_state *state = (struct offset_state *)set->context;
-
-    grpc_place_outcome(&state->place, set->status);
-}
-
-static void update_submit(struct grpc_place *place, const struct relay_target *target)
+static void update_submit(struct grpc_place *place, const struct router_target *target)
 {
     struct offset_state *state = offset_state(place);
 
-    state->set = (struct shard_offset_set){ .group = state->group,
+    state->set = (struct shard_offset_set){
+        .head = { .kind = SHARD_OP_OFFSET_SET, .done = offset_on_done, .context = state },
+        .group = state->group,
         .topic = state->topic,
         .queue = place->queue,
-        .offset = state->offset,
-        .done = update_on_done,
-        .context = state };
-    relay_reads_set(place->op->node->relay, target, &place->call, &state->set, place->op->until_ns);
+        .offset = state->offset
+    };
+    router_submit(place->op->node, target, &place->call, &state->set.head, place->op->until_ns);
 }
 
 static void update_settle(struct grpc_place *place, enum status status)

@@ -62,11 +62,11 @@ static bool place_can_wait(const struct grpc_place *place)
 static void place_step(struct grpc_place *place)
 {
     struct grpc_op *op = place->op;
-    struct relay_target target = relay_find(op->node->relay, place->shard);
+    struct router_target target = router_find(op->node, place->shard);
 
     place->attempt_count++;
-    place->was_elsewhere = target.place == RELAY_THERE;
-    if (target.place != RELAY_NOWHERE)
+    place->was_elsewhere = target.place == ROUTER_THERE;
+    if (target.place != ROUTER_NOWHERE)
         place->submit(place, &target);
     else if (place_can_wait(place))
         place_wait(place, op->until_ns);

@@ -13,7 +13,7 @@
 #include "compute/compute_node.h"
 #include "compute/gateway/grpc_answer.h"
 #include "compute/gateway/grpc_gateway.h"
-#include "compute/relay.h"
+#include "compute/router.h"
 #include "net/grpc_server.h"
 
 /* Names of generated code, short enough to read; usable where a *.pb-c.h was included. */
@@ -173,7 +173,7 @@ struct Apache__Rocketmq__V2__MessageQueue;
 struct grpc_place {
     struct shard_id shard;
     uint32_t queue; /* of the topic */
-    void (*submit)(struct grpc_place *place, const struct relay_target *target);
+    void (*submit)(struct grpc_place *place, const struct router_target *target);
     void (*settle)(struct grpc_place *place, enum status status); /* after it, `op` may be gone */
 
     /* private */

@@ -7,7 +7,7 @@
 #include "base/list.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
-#include "compute/relay_reads.h"
+#include "compute/router.h"
 
 #define NS_PER_MS UINT64_C(1000000)
 
@@ -34,7 +34,7 @@ static void pull_stop_waiting(struct grpc_op *op)
 
     state->is_over = true;
     if (state->is_asking)
-        relay_reads_pull_cancel(&state->place.call, &state->pull);
+        router_cancel(op->node, &state->place.call, &state->pull.head);
 }
 
 static void pull_on_timer(struct env_timer *timer)
@@ -113,7 +113,7 @@ static void pull_settle(struct grpc_place *place, enum status status)
 /* ---- the pull ----------------------------------------------------------------------------------
  */
 
-static void pull_on_done(struct shard_pull *pull)
+static void pull_on_done(struct shard_op *pull)
 {
     struct pull_state *state = (struct pull_state *)pull->context;
 
@@ -121,14 +121,16 @@ static void pull_on_done(struct shard_pull *pull)
     grpc_place_outcome(&state->place, pull->status);
 }
 
-static void pull_submit(struct grpc_place *place, const struct relay_target *target)
+static void pull_submit(struct grpc_place *place, const struct router_target *target)
 {
     struct grpc_op *op = place->op;
     struct pull_state *state = CONTAINER_OF(place, struct pull_state, place);
     const PB(PullMessageRequest) *request = pull_request(op);
     bool has_time = env_now_ns(op->gateway->env) < state->until_ns;
 
-    state->pull = (struct shard_pull){ .topic = state->topic,
+    state->pull = (struct shard_pull){
+        .head = { .kind = SHARD_OP_PULL, .done = pull_on_done, .context = state },
+        .topic = state->topic,
         .queue = place->queue,
         .offset = (uint64_t)request->offset,
         .message_max = request->batch_size < 1                      ? 1
@@ -136,12 +138,11 @@ static void pull_submit(struct grpc_place *place, const struct relay_target *tar
                                                                     : (uint32_t)request->batch_size,
         .tags = state->tags,
         .tag_count = state->tag_count,
-        .is_waiting = has_time && !state->is_over && !op->node->is_stopping,
-        .done = pull_on_done,
-        .context = state };
+        .is_waiting = has_time && !state->is_over && !op->node->is_stopping
+    };
     state->pull.next_offset = state->pull.offset;
     state->is_asking = true;
-    relay_reads_pull(op->node->relay, target, &place->call, &state->pull,
+    router_submit(op->node, target, &place->call, &state->pull.head,
         u64_max(op->until_ns, state->until_ns + GATEWAY_MARGIN_SEND_MS * NS_PER_MS));
 }
 

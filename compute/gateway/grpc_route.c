@@ -83,7 +83,7 @@ static const char *route_live(struct grpc_op *op, struct uuid uuid, uint64_t inc
         (incarnation != 0 && row->incarnation != incarnation))
         return NULL;
     bool is_there_all_the_same = row->state == META_NODE_LOST && incarnation != 0 &&
-                                 relay_is_up(op->node->relay, uuid) && /* see relay.c */
+                                 relay_is_up(op->node->relay, uuid) && /* see router.c */
                                  !BUG(op->node->env, lost_owner_avoided);
     if (row->state != META_NODE_ACTIVE && !is_there_all_the_same)
         return NULL;

@@ -58,7 +58,7 @@ enum status core_ack(struct shard_core *core, struct shard_ack *op)
         .group = op->group, .topic = op->topic, .queue = op->queue, .count = 1, .entries = { entry }
     };
     shard_core_consume_record(core, RECORD_ACK, &ack);
-    op->wait.position = shard_core_position(core);
+    op->head.wait.position = shard_core_position(core);
     core->ack_count++;
     core_interest_on_ack(core, op->topic, op->group, op->queue);
     return STATUS_OK;
@@ -79,6 +79,6 @@ enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *
         .count = 1,
         .entries = { entry } };
     shard_core_consume_record(core, RECORD_INVISIBLE, &change);
-    op->wait.position = shard_core_position(core);
+    op->head.wait.position = shard_core_position(core);
     return STATUS_OK;
 }

@@ -109,7 +109,7 @@ enum status core_dead(struct shard_core *core, struct shard_dead *op)
     if (status != STATUS_OK || core_find_offset(&cursor) != op->offset)
         return STATUS_EXPIRED; /* retention took it */
     TRY(core_dead_move(core, group, &op->retry, &cursor, op->attempt));
-    op->wait.position = shard_core_position(core);
+    op->head.wait.position = shard_core_position(core);
     core_interest_on_ack(core, op->topic, op->group, op->queue);
     return STATUS_OK;
 }

@@ -97,7 +97,7 @@ enum status core_read_query(struct shard_core *core, struct shard_query *op)
             status = STATUS_NOT_FOUND;
         break;
     }
-    op->wait.position = shard_core_barrier(core);
+    op->head.wait.position = shard_core_barrier(core);
     return status;
 }
 
@@ -116,7 +116,7 @@ enum status core_read_set(struct shard_core *core, struct shard_offset_set *op)
     struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
     record_offset_encode(&out, &record);
     shard_core_record_end(core, &out, core->now_ms);
-    op->wait.position = shard_core_position(core);
+    op->head.wait.position = shard_core_position(core);
     core_interest_offer(core, op->topic, op->group);
     return STATUS_OK;
 }
@@ -190,7 +190,7 @@ enum status core_read_pull(struct shard_core *core, struct pull_work *work)
         return STATUS_OVERLOAD;
     if (work->at < min || work->at > next) {
         work->at = work->at < min ? min : next;
-        op->wait.position = shard_core_barrier(core);
+        op->head.wait.position = shard_core_barrier(core);
         return STATUS_INVALID;
     }
     enum status status = STATUS_OK;
@@ -200,7 +200,7 @@ enum status core_read_pull(struct shard_core *core, struct pull_work *work)
         return status == STATUS_INVALID ? STATUS_CORRUPT : status;
     if (work->taken_count == 0)
         return STATUS_NOT_FOUND;
-    op->wait.position = shard_core_barrier(core);
+    op->head.wait.position = shard_core_barrier(core);
     return STATUS_OK;
 }
 

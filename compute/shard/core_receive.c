@@ -164,7 +164,7 @@ static void plan_write(struct shard_core *core, struct receive_work *work,
     if (plan->delivery.count > 0 || plan->delivery.next > group->next)
         shard_core_consume_record(core, RECORD_DELIVERY, &plan->delivery);
     if (plan->delivery.count > 0) {
-        work->op->wait.position = shard_core_position(core);
+        work->op->head.wait.position = shard_core_position(core);
         group->gave_turn[kind] = ++core->turn;
     }
     core->delivery_count += plan->delivery.count;

@@ -87,6 +87,7 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
     core->message_count += appended_count;
     core->duplicate_count += op->message_count - appended_count;
     op->first_offset = op->offsets[0];
-    op->wait.position = appended_count > 0 ? shard_core_position(core) : shard_core_barrier(core);
+    op->head.wait.position =
+        appended_count > 0 ? shard_core_position(core) : shard_core_barrier(core);
     return STATUS_OK;
 }

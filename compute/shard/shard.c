@@ -99,7 +99,7 @@ static void waiter_append(struct shard *shard, struct shard_waiter *waiter)
 static void receive_tell(struct shard_receive *op, enum status status)
 {
     struct receive_work *work = op->work;
-    struct shard *shard = op->shard;
+    struct shard *shard = op->head.shard;
 
     op->messages = NULL;
     op->message_count = 0;
@@ -113,9 +113,9 @@ static void receive_tell(struct shard_receive *op, enum status status)
         op->messages = NULL;
         op->message_count = 0;
     }
-    op->status = status;
+    op->head.status = status;
     op->work = NULL;
-    op->done(op);
+    op->head.done(&op->head);
     if (work != NULL) {
         core_receive_deinit(work);
         mem_free(shard->env->mem, work);
@@ -125,29 +125,17 @@ static void receive_tell(struct shard_receive *op, enum status status)
 /* The last touch of the operation. */
 static void waiter_tell(struct shard_waiter *waiter, enum status status)
 {
+    struct shard_op *op = CONTAINER_OF(waiter, struct shard_op, wait);
+
     waiter->state = WAITER_NOWHERE;
     switch ((enum shard_waiter_kind)waiter->kind) {
-    case WAITER_SEND: {
-        struct shard_send *op = CONTAINER_OF(waiter, struct shard_send, wait);
+    case WAITER_PLAIN:
         op->status = status;
         op->done(op);
         return;
-    }
     case WAITER_RECEIVE:
-        receive_tell(CONTAINER_OF(waiter, struct shard_receive, wait), status);
+        receive_tell((struct shard_receive *)op, status);
         return;
-    case WAITER_ACK: {
-        struct shard_ack *op = CONTAINER_OF(waiter, struct shard_ack, wait);
-        op->status = status;
-        op->done(op);
-        return;
-    }
-    case WAITER_INVISIBLE: {
-        struct shard_invisible *op = CONTAINER_OF(waiter, struct shard_invisible, wait);
-        op->status = status;
-        op->done(op);
-        return;
-    }
     case WAITER_READ:
         waiter->tell(waiter, status);
         return;
@@ -191,13 +179,13 @@ void shard_fail_waiting(struct shard *shard)
     }
     while ((work = shard->loading) != NULL) {
         DL_DELETE(shard->loading, work);
-        work->op->wait.state = WAITER_NOWHERE;
-        waiter_finish(shard, &work->op->wait, STATUS_NOT_OWNER);
+        work->op->head.wait.state = WAITER_NOWHERE;
+        waiter_finish(shard, &work->op->head.wait, STATUS_NOT_OWNER);
     }
     while ((work = shard->again) != NULL) {
         DL_DELETE(shard->again, work);
-        work->op->wait.state = WAITER_NOWHERE;
-        waiter_finish(shard, &work->op->wait, STATUS_NOT_OWNER);
+        work->op->head.wait.state = WAITER_NOWHERE;
+        waiter_finish(shard, &work->op->head.wait, STATUS_NOT_OWNER);
     }
     shard_read_fail(shard);
 }
@@ -238,33 +226,33 @@ void shard_send_submit(struct shard *shard, struct shard_send *op)
 {
     enum status status = shard_decide_begin(shard);
 
-    op->shard = shard;
-    shard_waiter_init(&op->wait, WAITER_SEND);
+    op->head.shard = shard;
+    shard_waiter_init(&op->head.wait, WAITER_PLAIN);
     if (status == STATUS_OK)
         status = core_send(&shard->core, op);
-    shard_decided(shard, &op->wait, status);
+    shard_decided(shard, &op->head.wait, status);
 }
 
 void shard_ack_submit(struct shard *shard, struct shard_ack *op)
 {
     enum status status = shard_decide_begin(shard);
 
-    op->shard = shard;
-    shard_waiter_init(&op->wait, WAITER_ACK);
+    op->head.shard = shard;
+    shard_waiter_init(&op->head.wait, WAITER_PLAIN);
     if (status == STATUS_OK)
         status = core_ack(&shard->core, op);
-    shard_decided_receipt(shard, &op->wait, status);
+    shard_decided_receipt(shard, &op->head.wait, status);
 }
 
 void shard_invisible_submit(struct shard *shard, struct shard_invisible *op)
 {
     enum status status = shard_decide_begin(shard);
 
-    op->shard = shard;
-    shard_waiter_init(&op->wait, WAITER_INVISIBLE);
+    op->head.shard = shard;
+    shard_waiter_init(&op->head.wait, WAITER_PLAIN);
     if (status == STATUS_OK)
         status = core_ack_invisible(&shard->core, op);
-    shard_decided_receipt(shard, &op->wait, status);
+    shard_decided_receipt(shard, &op->head.wait, status);
 }
 
 void shard_query_submit(struct shard *shard, struct shard_query *op)
@@ -338,7 +326,7 @@ void shard_load_next(struct shard *shard)
 
 static void receive_try(struct shard *shard, struct receive_work *work)
 {
-    struct shard_waiter *waiter = &work->op->wait;
+    struct shard_waiter *waiter = &work->op->head.wait;
     enum status status = core_receive(&shard->core, work);
 
     waiter->state = WAITER_NOWHERE;
@@ -365,12 +353,12 @@ void shard_receive_submit(struct shard *shard, struct shard_receive *op)
 {
     enum status status = shard_decide_begin(shard);
 
-    op->shard = shard;
+    op->head.shard = shard;
     op->work = NULL;
-    shard_waiter_init(&op->wait, WAITER_RECEIVE);
+    shard_waiter_init(&op->head.wait, WAITER_RECEIVE);
     shard->hint_rounds = 0; /* who was told has come */
     if (status != STATUS_OK) {
-        waiter_finish(shard, &op->wait, status);
+        waiter_finish(shard, &op->head.wait, status);
         return;
     }
     op->work = (struct receive_work *)mem_alloc(shard->env->mem, sizeof(struct receive_work));
@@ -381,20 +369,20 @@ void shard_receive_submit(struct shard *shard, struct shard_receive *op)
 void shard_receive_cancel(struct shard_receive *op)
 {
     struct receive_work *work = op->work;
-    struct shard *shard = op->shard;
+    struct shard *shard = op->head.shard;
 
     if (work == NULL || work->is_cancelled)
         return;
     work->is_cancelled = true;
-    if (op->wait.state == WAITER_LOADING) {
+    if (op->head.wait.state == WAITER_LOADING) {
         if (work->load_position == RECEIVE_NO_POSITION)
             DL_DELETE(shard->again, work);
         else
             DL_DELETE(shard->loading, work);
-        op->wait.state = WAITER_NOWHERE;
-        waiter_finish(shard, &op->wait, STATUS_CANCELLED);
+        op->head.wait.state = WAITER_NOWHERE;
+        waiter_finish(shard, &op->head.wait, STATUS_CANCELLED);
         core_interest_offer(&shard->core, op->topic, op->group);
-    } else if (op->wait.state == WAITER_APPENDED && shard_can_decide(shard)) {
+    } else if (op->head.wait.state == WAITER_APPENDED && shard_can_decide(shard)) {
         look_at_time(shard);
         core_receive_give_back(&shard->core, work);
         shard_turn_later(shard);
@@ -463,11 +451,11 @@ void shard_on_loaded(struct log_reader *reader)
     DL_FOREACH_SAFE(ready, work, next)
     {
         DL_DELETE(ready, work);
-        work->op->wait.state = WAITER_NOWHERE;
+        work->op->head.wait.state = WAITER_NOWHERE;
         if (shard_decide_begin(shard) == STATUS_OK)
             receive_try(shard, work);
         else
-            waiter_finish(shard, &work->op->wait, STATUS_NOT_OWNER);
+            waiter_finish(shard, &work->op->head.wait, STATUS_NOT_OWNER);
     }
     shard_read_loaded(shard, reader->position, u64_max(reader->count, 1));
     shard_load_next(shard);
@@ -493,11 +481,11 @@ static void try_again(struct shard *shard)
     shard->again = NULL;
     while ((work = list) != NULL) {
         DL_DELETE(list, work);
-        work->op->wait.state = WAITER_NOWHERE;
+        work->op->head.wait.state = WAITER_NOWHERE;
         if (shard_decide_begin(shard) == STATUS_OK)
             receive_try(shard, work);
         else
-            waiter_finish(shard, &work->op->wait, STATUS_NOT_OWNER);
+            waiter_finish(shard, &work->op->head.wait, STATUS_NOT_OWNER);
     }
 }
 

@@ -100,6 +100,30 @@ struct shard_load {
     void (*again)(struct shard_load *load);
 };
 
+/* 0 is no kind: an operation that names none is noticed. */
+enum shard_op_kind {
+    SHARD_OP_SEND = 1,
+    SHARD_OP_RECEIVE,
+    SHARD_OP_ACK,
+    SHARD_OP_INVISIBLE,
+    SHARD_OP_DEAD,
+    SHARD_OP_QUERY,
+    SHARD_OP_OFFSET_SET,
+    SHARD_OP_PULL,
+};
+
+/* The first member of every operation below: a pointer to it is cast to the struct of its kind. */
+struct shard_op {
+    void (*done)(struct shard_op *op); /* in */
+    void *context;                     /* in */
+    enum shard_op_kind kind; /* in: for those who pass it on; the shard does not read it */
+    enum status status;      /* out */
+
+    /* private */
+    struct shard *shard;
+    struct shard_waiter wait;
+};
+
 /* ---- messages ------------------------------------------------------------------------ */
 
 struct shard_property {
@@ -143,22 +167,17 @@ struct shard_message {
  * Of a larger send that ends in doubt, the first messages may be there. */
 
 struct shard_send {
+    /* Status: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, IN_DOUBT class */
+    struct shard_op head;
     struct topic_id topic;                /* in */
     uint32_t queue;                       /* in: must live in this shard; out: the first one's */
     const struct shard_message *messages; /* in, borrowed until done */
     uint32_t message_count;               /* in */
-    void (*done)(struct shard_send *op);  /* in */
-    void *context;                        /* in */
-    enum status status; /* out: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, IN_DOUBT class */
     /* out: of each message. One that was stored already within a minute, by id and body, keeps its
      * place, also in another queue of this shard. */
     uint64_t offsets[SEND_MESSAGES_MAX];
     uint64_t first_offset;  /* out: offsets[0] */
     uint64_t store_time_ms; /* out */
-
-    /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
 };
 void shard_send_submit(struct shard *shard, struct shard_send *op);
 
@@ -174,6 +193,8 @@ struct shard_retry {
 /* ---- receive: what is there now, of all queues of the topic in this shard -------------------- */
 
 struct shard_receive {
+    /* Status: OK (>= 1 message), NOT_FOUND (nothing now), OVERLOAD, NOT_OWNER, IN_DOUBT class */
+    struct shard_op head;
     struct group_id group;            /* in */
     struct topic_id topic;            /* in */
     uint32_t queue_count;             /* in: of the topic */
@@ -190,18 +211,12 @@ struct shard_receive {
     uint64_t client;
     uint64_t receive; /* in: its number at the gateway, see compute/receives.h; 0: none */
     uint64_t renew_ms_max;
-    uint64_t group_created_ms;              /* in: start of a group without an offset */
-    void (*done)(struct shard_receive *op); /* in */
-    void *context;                          /* in */
-    enum status status; /* out: OK (>= 1 message), NOT_FOUND (nothing now), OVERLOAD,
-                         * NOT_OWNER, IN_DOUBT class */
+    uint64_t group_created_ms;            /* in: start of a group without an offset */
     const struct shard_message *messages; /* out: valid until done returns */
     uint32_t message_count;               /* out */
     uint64_t epoch;                       /* out: of the owner that answers */
 
     /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
     struct receive_work *work;
 };
 void shard_receive_submit(struct shard *shard, struct shard_receive *op);
@@ -237,56 +252,42 @@ void shard_interest_remove(struct shard_interest *interest); /* fine if not adde
 /* ---- ack, change of the invisible time ------------------------------------------------------- */
 
 struct shard_ack {
+    /* Status: OK (also when acked before), EXPIRED (its time ran out or it was delivered again),
+     * NOT_FOUND (not delivered yet: at or behind the group's next), ... */
+    struct shard_op head;
     struct group_id group; /* in, from the receipt */
     struct topic_id topic;
     uint32_t queue;
     uint64_t offset;
     uint32_t attempt;
-    void (*done)(struct shard_ack *op);
-    void *context;
-    enum status status; /* out: OK (also when acked before), EXPIRED (its time ran out or it
-                         * was delivered again), NOT_FOUND (not delivered
-                         * yet: at or behind the group's next), ... */
-    /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
 };
 void shard_ack_submit(struct shard *shard, struct shard_ack *op);
 
 struct shard_invisible {
+    struct shard_op head;  /* status: OK, EXPIRED, NOT_FOUND, ... */
     struct group_id group; /* in, from the receipt */
     struct topic_id topic;
     uint32_t queue;
     uint64_t offset;
     uint32_t attempt;
-    uint64_t invisible_ms; /* in: from now; 0: visible at once */
-    void (*done)(struct shard_invisible *op);
-    void *context;
-    enum status status;          /* out: OK, EXPIRED, NOT_FOUND, ... */
+    uint64_t invisible_ms;       /* in: from now; 0: visible at once */
     uint64_t invisible_until_ms; /* out */
-
-    /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
 };
 void shard_invisible_submit(struct shard *shard, struct shard_invisible *op);
 
 /* A client gives a message up: it becomes one of its group's dead letters. */
 struct shard_dead {
+    /* Status: OK, EXPIRED (also if it was acknowledged or moved before), NOT_FOUND, FULL, OVERLOAD,
+     * CORRUPT, ... */
+    struct shard_op head;
     struct group_id group; /* in, from the receipt */
     struct topic_id topic;
     uint32_t queue;
     uint64_t offset;
     uint32_t attempt;
     struct shard_retry retry; /* in */
-    void (*done)(struct shard_dead *op);
-    void *context;
-    enum status status; /* out: OK, EXPIRED (also if it was acknowledged or moved before),
-                         * NOT_FOUND, FULL, OVERLOAD, CORRUPT, ... */
 
     /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
     struct shard_load load;
     uint64_t position;
 };
@@ -305,19 +306,16 @@ enum shard_offset_kind {
 
 /* Answered when a record of this owner is durable: an owner that was replaced answers nothing. */
 struct shard_query {
+    /* Status: OK, NOT_FOUND (the group has none), OVERLOAD, ... */
+    struct shard_op head;
     struct topic_id topic; /* in */
     uint32_t queue;        /* in */
     uint8_t kind;          /* in: enum shard_offset_kind */
     uint64_t time_ms;      /* in: of TIME, GROUP; 0: none */
     struct group_id group; /* in: of GROUP */
-    void (*done)(struct shard_query *op);
-    void *context;
-    enum status status; /* out: OK, NOT_FOUND (the group has none), OVERLOAD, ... */
-    uint64_t offset;    /* out */
+    uint64_t offset;       /* out */
 
     /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
     struct shard_load load;
     uint64_t walk_offset, walk_position;
 };
@@ -325,22 +323,20 @@ void shard_query_submit(struct shard *shard, struct shard_query *op);
 
 /* A group goes on at an offset, also back: what it has is not its any more. */
 struct shard_offset_set {
+    /* Status: OK, INVALID (behind the newest message), OVERLOAD, ... */
+    struct shard_op head;
     struct group_id group; /* in */
     struct topic_id topic;
     uint32_t queue;
     uint64_t offset; /* in; below the oldest message: there */
-    void (*done)(struct shard_offset_set *op);
-    void *context;
-    enum status status; /* out: OK, INVALID (behind the newest message), OVERLOAD, ... */
-
-    /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
 };
 void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op);
 
 /* Messages from an offset on, of one queue; nothing changes by it. */
 struct shard_pull {
+    /* Status: OK (>= 1 message), NOT_FOUND (nothing, up to next_offset), INVALID (outside the
+     * queue; next_offset is inside), OVERLOAD, ... */
+    struct shard_op head;
     struct topic_id topic;    /* in */
     uint32_t queue;           /* in */
     uint64_t offset;          /* in */
@@ -349,17 +345,11 @@ struct shard_pull {
     uint32_t tag_count;
     bool
         is_waiting; /* in: when nothing is there, until something is: shard_pull_cancel() ends it */
-    void (*done)(struct shard_pull *op);
-    void *context;
-    enum status status;   /* out: OK (>= 1 message), NOT_FOUND (nothing, up to next_offset), INVALID
-                           * (outside the queue; next_offset is inside), OVERLOAD, ... */
     uint64_t next_offset; /* out: pull from there next; unless it is another failure */
     const struct shard_message *messages; /* out: valid until done returns */
     uint32_t message_count;
 
     /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
     struct shard_load load;
     struct pull_work *work;
     bool is_cancelled;

@@ -30,10 +30,8 @@ enum shard_state_name {
 };
 
 enum shard_waiter_kind {
-    WAITER_SEND,
+    WAITER_PLAIN, /* its status is all that is left to tell */
     WAITER_RECEIVE,
-    WAITER_ACK,
-    WAITER_INVISIBLE,
     WAITER_READ,
 };
 enum shard_waiter_state {

@@ -50,16 +50,16 @@ void shard_read_loaded(struct shard *shard, uint64_t position, uint64_t count)
 
 static void query_tell(struct shard_waiter *waiter, enum status status)
 {
-    struct shard_query *op = CONTAINER_OF(waiter, struct shard_query, wait);
+    struct shard_query *op = CONTAINER_OF(waiter, struct shard_query, head.wait);
 
     if (status != STATUS_OK)
-        op->status = status;
-    op->done(op);
+        op->head.status = status;
+    op->head.done(&op->head);
 }
 
 static void query_step(struct shard_query *op)
 {
-    struct shard *shard = op->shard;
+    struct shard *shard = op->head.shard;
     enum status status = shard_decide_begin(shard);
 
     if (status == STATUS_OK)
@@ -68,9 +68,9 @@ static void query_step(struct shard_query *op)
         load_wait(shard, &op->load);
         return;
     }
-    op->status = status;
+    op->head.status = status;
     /* That a group has no offset is an answer like others: this owner's, when it is durable. */
-    shard_decided(shard, &op->wait, status == STATUS_NOT_FOUND ? STATUS_OK : status);
+    shard_decided(shard, &op->head.wait, status == STATUS_NOT_FOUND ? STATUS_OK : status);
 }
 
 static void query_again(struct shard_load *load)
@@ -80,54 +80,45 @@ static void query_again(struct shard_load *load)
 
 void shard_read_query(struct shard *shard, struct shard_query *op)
 {
-    op->shard = shard;
-    shard_waiter_init(&op->wait, WAITER_READ);
-    op->wait.tell = query_tell;
+    op->head.shard = shard;
+    shard_waiter_init(&op->head.wait, WAITER_READ);
+    op->head.wait.tell = query_tell;
     op->load = (struct shard_load){ .again = query_again };
     op->walk_offset = op->walk_position = 0;
     query_step(op);
-}
-
-static void set_tell(struct shard_waiter *waiter, enum status status)
-{
-    struct shard_offset_set *op = CONTAINER_OF(waiter, struct shard_offset_set, wait);
-
-    op->status = status;
-    op->done(op);
 }
 
 void shard_read_set(struct shard *shard, struct shard_offset_set *op)
 {
     enum status status = shard_decide_begin(shard);
 
-    op->shard = shard;
-    shard_waiter_init(&op->wait, WAITER_READ);
-    op->wait.tell = set_tell;
+    op->head.shard = shard;
+    shard_waiter_init(&op->head.wait, WAITER_PLAIN);
     if (status == STATUS_OK)
         status = core_read_set(&shard->core, op);
-    shard_decided(shard, &op->wait, status);
+    shard_decided(shard, &op->head.wait, status);
 }
 
 /* ---- pulls --------------------------------------------------------------------------- */
 
 static void pull_tell(struct shard_waiter *waiter, enum status status)
 {
-    struct shard_pull *op = CONTAINER_OF(waiter, struct shard_pull, wait);
+    struct shard_pull *op = CONTAINER_OF(waiter, struct shard_pull, head.wait);
     struct pull_work *work = op->work;
-    struct mem *mem = op->shard->env->mem;
+    struct mem *mem = op->head.shard->env->mem;
 
     op->messages = NULL;
     op->message_count = 0;
     if (status != STATUS_OK)
-        op->status = status;
+        op->head.status = status;
     if (work != NULL)
         op->next_offset = work->at;
-    if (op->status == STATUS_OK)
-        op->status = core_read_pull_answer(work);
-    if (op->status != STATUS_OK)
+    if (op->head.status == STATUS_OK)
+        op->head.status = core_read_pull_answer(work);
+    if (op->head.status != STATUS_OK)
         op->message_count = 0;
     op->work = NULL;
-    op->done(op);
+    op->head.done(&op->head);
     if (work != NULL) {
         core_read_pull_deinit(work);
         mem_free(mem, work);
@@ -137,10 +128,10 @@ static void pull_tell(struct shard_waiter *waiter, enum status status)
 static void pull_park(struct shard *shard, struct pull_work *work)
 {
     if (shard->pull_count >= PULLS_MAX) {
-        shard_decided(shard, &work->op->wait, STATUS_OVERLOAD);
+        shard_decided(shard, &work->op->head.wait, STATUS_OVERLOAD);
         return;
     }
-    work->op->wait.state = WAITER_LOADING;
+    work->op->head.wait.state = WAITER_LOADING;
     DL_APPEND(shard->pulls, work);
     shard->pull_count++;
 }
@@ -149,25 +140,25 @@ static void pull_unpark(struct shard *shard, struct pull_work *work)
 {
     DL_DELETE(shard->pulls, work);
     shard->pull_count--;
-    work->op->wait.state = WAITER_NOWHERE;
+    work->op->head.wait.state = WAITER_NOWHERE;
 }
 
 static void pull_step(struct shard_pull *op)
 {
-    struct shard *shard = op->shard;
+    struct shard *shard = op->head.shard;
     enum status status = shard_decide_begin(shard);
 
     if (status == STATUS_OK && op->is_cancelled)
         status = STATUS_NOT_FOUND;
     else if (status == STATUS_OK)
         status = core_read_pull(&shard->core, op->work);
-    op->status = status;
+    op->head.status = status;
     if (status == STATUS_AGAIN)
         load_wait(shard, &op->load);
     else if (status == STATUS_NOT_FOUND && op->is_waiting && !op->is_cancelled)
         pull_park(shard, op->work);
     else /* outside the queue is an answer that waits for this owner's barrier */
-        shard_decided(shard, &op->wait, status == STATUS_INVALID ? STATUS_OK : status);
+        shard_decided(shard, &op->head.wait, status == STATUS_INVALID ? STATUS_OK : status);
 }
 
 static void pull_again(struct shard_load *load)
@@ -177,9 +168,9 @@ static void pull_again(struct shard_load *load)
 
 void shard_read_pull(struct shard *shard, struct shard_pull *op)
 {
-    op->shard = shard;
-    shard_waiter_init(&op->wait, WAITER_READ);
-    op->wait.tell = pull_tell;
+    op->head.shard = shard;
+    shard_waiter_init(&op->head.wait, WAITER_READ);
+    op->head.wait.tell = pull_tell;
     op->load = (struct shard_load){ .again = pull_again };
     op->is_cancelled = false;
     op->work = (struct pull_work *)mem_alloc(shard->env->mem, sizeof(*op->work));
@@ -192,25 +183,17 @@ void shard_read_pull_cancel(struct shard_pull *op)
     if (op->is_cancelled || op->work == NULL)
         return;
     op->is_cancelled = true;
-    if (op->wait.state != WAITER_LOADING)
+    if (op->head.wait.state != WAITER_LOADING)
         return; /* its answer is on the way */
-    pull_unpark(op->shard, op->work);
-    shard_decided(op->shard, &op->wait, STATUS_NOT_FOUND);
+    pull_unpark(op->head.shard, op->work);
+    shard_decided(op->head.shard, &op->head.wait, STATUS_NOT_FOUND);
 }
 
 /* ---- a message that is given up ------------------------------------------------------- */
 
-static void dead_tell(struct shard_waiter *waiter, enum status status)
-{
-    struct shard_dead *op = CONTAINER_OF(waiter, struct shard_dead, wait);
-
-    op->status = status;
-    op->done(op);
-}
-
 static void dead_step(struct shard_dead *op)
 {
-    struct shard *shard = op->shard;
+    struct shard *shard = op->head.shard;
     enum status status = shard_decide_begin(shard);
 
     if (status == STATUS_OK)
@@ -219,7 +202,7 @@ static void dead_step(struct shard_dead *op)
     if (status == STATUS_AGAIN)
         load_wait(shard, &op->load);
     else
-        shard_decided_receipt(shard, &op->wait, status);
+        shard_decided_receipt(shard, &op->head.wait, status);
 }
 
 static void dead_again(struct shard_load *load)
@@ -229,9 +212,8 @@ static void dead_again(struct shard_load *load)
 
 void shard_read_dead(struct shard *shard, struct shard_dead *op)
 {
-    op->shard = shard;
-    shard_waiter_init(&op->wait, WAITER_READ);
-    op->wait.tell = dead_tell;
+    op->head.shard = shard;
+    shard_waiter_init(&op->head.wait, WAITER_PLAIN);
     op->load = (struct shard_load){ .again = dead_again };
     dead_step(op);
 }

@@ -23,8 +23,7 @@ static const struct shard_message *stored_message(
 struct fake_read {
     struct env *env;
     struct env_req req;
-    void (*tell)(void *op);
-    void *op;
+    struct shard_op *op;
 };
 
 static void on_read(struct env_req *req)
@@ -33,16 +32,15 @@ static void on_read(struct env_req *req)
     struct fake_read was = *read;
 
     mem_free(was.env->mem, read);
-    was.tell(was.op);
+    was.op->done(was.op);
 }
 
-static void later(struct shard *shard, void (*tell)(void *op), void *op)
+static void later(struct shard *shard, struct shard_op *op)
 {
     struct env *env = shard->options.env;
     struct fake_read *read = (struct fake_read *)mem_alloc(env->mem, sizeof(*read));
 
     read->env = env;
-    read->tell = tell;
     read->op = op;
     env_defer(env, &read->req, on_read);
 }
@@ -55,24 +53,14 @@ static enum status scripted(struct shard *shard, enum status *next)
     return status == STATUS_OK && !shard_is_serving(shard) ? STATUS_NOT_OWNER : status;
 }
 
-static void tell_dead(void *op)
-{
-    ((struct shard_dead *)op)->done((struct shard_dead *)op);
-}
-
 void shard_dead_submit(struct shard *shard, struct shard_dead *op)
 {
     fake_reads.last_dead = *op;
     fake_reads.dead_count++;
     cr_assert(
         text_copy(fake_reads.last_origin, sizeof(fake_reads.last_origin), op->retry.topic_name));
-    op->status = scripted(shard, &fake_reads.next_dead);
-    later(shard, tell_dead, op);
-}
-
-static void tell_query(void *op)
-{
-    ((struct shard_query *)op)->done((struct shard_query *)op);
+    op->head.status = scripted(shard, &fake_reads.next_dead);
+    later(shard, &op->head);
 }
 
 void shard_query_submit(struct shard *shard, struct shard_query *op)
@@ -83,47 +71,35 @@ void shard_query_submit(struct shard *shard, struct shard_query *op)
     if (fake_reads.query_count == fake_reads.fail_query_at ||
         (fake_reads.silent_queue != 0 && op->queue == fake_reads.silent_queue))
         fake_reads.next_query = STATUS_TIMEOUT;
-    op->status = scripted(shard, &fake_reads.next_query);
-    if (op->status == STATUS_OK && op->kind == SHARD_OFFSET_GROUP && op->time_ms == 0 &&
+    op->head.status = scripted(shard, &fake_reads.next_query);
+    if (op->head.status == STATUS_OK && op->kind == SHARD_OFFSET_GROUP && op->time_ms == 0 &&
         fake_reads.knows_no_group && (op->queue == 0 || op->queue != fake_reads.known_queue))
-        op->status = STATUS_NOT_FOUND;
-    later(shard, tell_query, op);
-}
-
-static void tell_set(void *op)
-{
-    ((struct shard_offset_set *)op)->done((struct shard_offset_set *)op);
+        op->head.status = STATUS_NOT_FOUND;
+    later(shard, &op->head);
 }
 
 void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op)
 {
     fake_reads.last_set = *op;
-    op->status = scripted(shard, &fake_reads.next_set);
-    later(shard, tell_set, op);
-}
-
-static void tell_pull(void *argument)
-{
-    struct shard_pull *op = (struct shard_pull *)argument;
-
-    op->done(op);
+    op->head.status = scripted(shard, &fake_reads.next_set);
+    later(shard, &op->head);
 }
 
 void shard_pull_submit(struct shard *shard, struct shard_pull *op)
 {
-    op->shard = shard;
+    op->head.shard = shard;
     op->is_cancelled = false;
-    op->status = scripted(shard, &fake_reads.next_pull);
+    op->head.status = scripted(shard, &fake_reads.next_pull);
     op->messages = stored_message(shard, op->topic, op->queue, op->offset);
-    op->message_count = op->messages != NULL && op->status == STATUS_OK;
+    op->message_count = op->messages != NULL && op->head.status == STATUS_OK;
     op->next_offset = op->offset + op->message_count;
-    if (op->status == STATUS_OK && op->message_count == 0)
-        op->status = STATUS_NOT_FOUND;
-    if (op->status == STATUS_NOT_FOUND && op->is_waiting) {
+    if (op->head.status == STATUS_OK && op->message_count == 0)
+        op->head.status = STATUS_NOT_FOUND;
+    if (op->head.status == STATUS_NOT_FOUND && op->is_waiting) {
         fake_reads.waiting_count++;
         fake_reads.waiting = op;
     } else {
-        later(shard, tell_pull, op);
+        later(shard, &op->head);
     }
 }
 
@@ -133,16 +109,16 @@ void fake_reads_wake(void)
 
     fake_reads.waiting_count--;
     op->is_waiting = false;
-    shard_pull_submit(op->shard, op);
+    shard_pull_submit(op->head.shard, op);
 }
 
 void shard_pull_cancel(struct shard_pull *op)
 {
-    if (op->is_cancelled || op->status != STATUS_NOT_FOUND || !op->is_waiting)
+    if (op->is_cancelled || op->head.status != STATUS_NOT_FOUND || !op->is_waiting)
         return;
     op->is_cancelled = true;
     fake_reads.waiting_count--;
-    later(op->shard, tell_pull, op);
+    later(op->head.shard, &op->head);
 }
 
 void shard_clients_seen(struct shard *shard, const struct shard_clients *clients)

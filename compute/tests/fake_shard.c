@@ -252,9 +252,9 @@ static void do_send(struct shard *shard, struct shard_send *op)
 {
     uint64_t offset = 0;
 
-    op->status = scripted(&fake_shard.next_send);
-    if (op->status == STATUS_OK && !shard->is_serving)
-        op->status = STATUS_NOT_OWNER;
+    op->head.status = scripted(&fake_shard.next_send);
+    if (op->head.status == STATUS_OK && !shard->is_serving)
+        op->head.status = STATUS_NOT_OWNER;
     fake_shard.last_shard = shard->options.id;
     fake_shard.last_client = op->messages[0].client;
     for (unsigned i = 0; i < shard->log->message_count; i++)
@@ -262,7 +262,7 @@ static void do_send(struct shard *shard, struct shard_send *op)
                   shard->log->messages[i].message.queue == op->queue;
     op->first_offset = offset;
     op->store_time_ms = time_ms(shard);
-    for (uint32_t i = 0; i < op->message_count && op->status == STATUS_OK; i++) {
+    for (uint32_t i = 0; i < op->message_count && op->head.status == STATUS_OK; i++) {
         cr_assert_lt(shard->log->message_count, MESSAGES_MAX);
         struct fake_message *to = &shard->log->messages[shard->log->message_count++];
 
@@ -273,9 +273,9 @@ static void do_send(struct shard *shard, struct shard_send *op)
         to->message.offset = offset++;
         to->message.store_time_ms = op->store_time_ms;
     }
-    bool is_stored = op->status == STATUS_OK;
+    bool is_stored = op->head.status == STATUS_OK;
     struct topic_id topic = op->topic;
-    op->done(op);
+    op->head.done(&op->head);
     if (is_stored)
         wake_each_group(shard, topic);
 }
@@ -312,11 +312,11 @@ static void do_receive(struct shard *shard, struct shard_receive *op, bool is_ca
     struct shard_message found[RECEIVE_MESSAGES_MAX];
     uint64_t now_ms = time_ms(shard);
 
-    op->status = scripted(&fake_shard.next_receive);
-    if (op->status == STATUS_OK && !shard->is_serving)
-        op->status = STATUS_NOT_OWNER;
+    op->head.status = scripted(&fake_shard.next_receive);
+    if (op->head.status == STATUS_OK && !shard->is_serving)
+        op->head.status = STATUS_NOT_OWNER;
     op->message_count = 0;
-    for (unsigned i = 0; i < shard->log->message_count && op->status == STATUS_OK &&
+    for (unsigned i = 0; i < shard->log->message_count && op->head.status == STATUS_OK &&
                          !is_cancelled && op->message_count < op->message_max;
          i++) {
         struct fake_message *message = &shard->log->messages[i];
@@ -337,9 +337,9 @@ static void do_receive(struct shard *shard, struct shard_receive *op, bool is_ca
     fake_shard.last_tag_count = op->tag_count;
     op->messages = found;
     op->epoch = FAKE_EPOCH;
-    if (op->status == STATUS_OK && op->message_count == 0)
-        op->status = STATUS_NOT_FOUND;
-    op->done(op);
+    if (op->head.status == STATUS_OK && op->message_count == 0)
+        op->head.status = STATUS_NOT_FOUND;
+    op->head.done(&op->head);
     memset(found, 0xEE, sizeof(found)); /* they are valid until done returns */
 }
 
@@ -374,12 +374,12 @@ static void do_ack(struct shard *shard, struct shard_ack *op)
     struct fake_delivery *delivery =
         delivery_find(shard, op->topic, op->queue, op->offset, op->group);
 
-    op->status = scripted(&fake_shard.next_ack);
-    if (op->status == STATUS_OK)
-        op->status = receipt_status(shard, delivery, op->attempt);
-    if (op->status == STATUS_OK)
+    op->head.status = scripted(&fake_shard.next_ack);
+    if (op->head.status == STATUS_OK)
+        op->head.status = receipt_status(shard, delivery, op->attempt);
+    if (op->head.status == STATUS_OK)
         delivery->is_acked = true;
-    op->done(op);
+    op->head.done(&op->head);
 }
 
 static void do_invisible(struct shard *shard, struct shard_invisible *op)
@@ -387,16 +387,16 @@ static void do_invisible(struct shard *shard, struct shard_invisible *op)
     struct fake_delivery *delivery =
         delivery_find(shard, op->topic, op->queue, op->offset, op->group);
 
-    op->status = scripted(&fake_shard.next_invisible);
+    op->head.status = scripted(&fake_shard.next_invisible);
     fake_shard.last_change_ms = op->invisible_ms;
     fake_shard.change_count++;
-    if (op->status == STATUS_OK)
-        op->status = receipt_status(shard, delivery, op->attempt);
-    if (op->status == STATUS_OK) {
+    if (op->head.status == STATUS_OK)
+        op->head.status = receipt_status(shard, delivery, op->attempt);
+    if (op->head.status == STATUS_OK) {
         delivery->until_ms = time_ms(shard) + op->invisible_ms;
         op->invisible_until_ms = delivery->until_ms;
     }
-    op->done(op);
+    op->head.done(&op->head);
 }
 
 static void on_answer(struct env_timer *timer)

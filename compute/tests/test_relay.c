@@ -374,18 +374,18 @@ static enum status decode(unsigned kind, struct bytes in, struct arena *arena, s
     out->result.message_max = 2;
     switch (kind) {
     case 0:
-        return relay_codec_send_decode(in, arena, &out->shard, &out->send);
+        return relay_codec_send_decode(in, arena, &out->shard, &out->send.head);
     case 1:
-        return relay_codec_receive_decode(in, arena, &out->shard, &out->receive);
+        return relay_codec_receive_decode(in, arena, &out->shard, &out->receive.head);
     case 2:
         return relay_codec_receipt_decode(in, &out->receipt);
     case 3:
         return relay_codec_interest_decode(in, arena, &out->shard, &out->interest);
     case 4:
-        return relay_codec_receive_result_decode(in, arena, &out->result);
+        return relay_codec_receive_result_decode(in, arena, &out->result.head);
     default:
         out->send.message_count = 2;
-        return relay_codec_send_result_decode(in, &out->send);
+        return relay_codec_send_result_decode(in, arena, &out->send.head);
     }
 }
 
@@ -422,24 +422,24 @@ static size_t encode(unsigned kind)
     struct writer out = writer_make(wire, sizeof(wire));
 
     if (kind == 0)
-        relay_codec_send_encode(&out, (struct shard_id){ 1 }, &send);
+        relay_codec_send_encode(&out, (struct shard_id){ 1 }, &send.head);
     else if (kind == 1)
-        relay_codec_receive_encode(&out, (struct shard_id){ 1 }, &receive);
+        relay_codec_receive_encode(&out, (struct shard_id){ 1 }, &receive.head);
     else if (kind == 2)
         relay_codec_receipt_encode(&out, &receipt);
     else if (kind == 3)
         relay_codec_interest_encode(&out, (struct shard_id){ 1 }, &interest);
     else if (kind == 4)
-        relay_codec_receive_result_encode(&out, &receive);
+        relay_codec_receive_result_encode(&out, &receive.head);
     else
-        relay_codec_send_result_encode(&out, &send);
+        relay_codec_send_result_encode(&out, &send.head);
     cr_assert_eq(writer_done(&out), STATUS_OK);
     if (kind == 0)
-        cr_assert_leq(out.used_bytes, relay_codec_send_bytes(&send));
+        cr_assert_leq(out.used_bytes, relay_codec_send_bytes(&send.head));
     if (kind == 1)
-        cr_assert_leq(out.used_bytes, relay_codec_receive_bytes(&receive));
+        cr_assert_leq(out.used_bytes, relay_codec_receive_bytes(&receive.head));
     if (kind == 4)
-        cr_assert_leq(out.used_bytes, relay_codec_receive_result_bytes(&receive));
+        cr_assert_leq(out.used_bytes, relay_codec_receive_result_bytes(&receive.head));
     return out.used_bytes;
 }
 

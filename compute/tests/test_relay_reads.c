@@ -1,7 +1,7 @@
 /* Goal: reads and dead letters reach the owner through another node, and their answers come back,
  * also those that are refusals with an offset. What travels comes back whole, what is cut or bent
  * is refused. */
-#include "compute/relay_reads.h"
+#include "compute/relay_read_codec.h"
 
 #include <criterion/criterion.h>
 
@@ -107,15 +107,15 @@ static enum status decode(unsigned kind, struct bytes in, struct arena *arena, s
     out->pulled.message_max = 2;
     switch (kind) {
     case 0:
-        return relay_read_codec_dead_decode(in, &out->shard, &out->dead);
+        return relay_read_codec_dead_decode(in, arena, &out->shard, &out->dead.head);
     case 1:
-        return relay_read_codec_query_decode(in, &out->shard, &out->query);
+        return relay_read_codec_query_decode(in, arena, &out->shard, &out->query.head);
     case 2:
-        return relay_read_codec_set_decode(in, &out->shard, &out->set);
+        return relay_read_codec_set_decode(in, arena, &out->shard, &out->set.head);
     case 3:
-        return relay_read_codec_pull_decode(in, arena, &out->shard, &out->pull);
+        return relay_read_codec_pull_decode(in, arena, &out->shard, &out->pull.head);
     case 4:
-        return relay_read_codec_pulled_decode(in, arena, &out->pulled);
+        return relay_read_codec_pulled_decode(in, arena, &out->pulled.head);
     default:
         return relay_read_codec_clients_decode(in, arena, &out->clients);
     }
@@ -157,15 +157,15 @@ static size_t encode(unsigned kind)
     struct writer out = writer_make(wire, sizeof(wire));
 
     if (kind == 0)
-        relay_read_codec_dead(&out, (struct shard_id){ 1 }, &dead);
+        relay_read_codec_dead(&out, (struct shard_id){ 1 }, &dead.head);
     else if (kind == 1)
-        relay_read_codec_query(&out, (struct shard_id){ 1 }, &query);
+        relay_read_codec_query(&out, (struct shard_id){ 1 }, &query.head);
     else if (kind == 2)
-        relay_read_codec_set(&out, (struct shard_id){ 1 }, &set);
+        relay_read_codec_set(&out, (struct shard_id){ 1 }, &set.head);
     else if (kind == 3)
-        relay_read_codec_pull(&out, (struct shard_id){ 1 }, &pull);
+        relay_read_codec_pull(&out, (struct shard_id){ 1 }, &pull.head);
     else if (kind == 4)
-        relay_read_codec_pulled(&out, &pull);
+        relay_read_codec_pulled(&out, &pull.head);
     else
         relay_read_codec_clients(&out, &clients);
     cr_assert_eq(writer_done(&out), STATUS_OK);

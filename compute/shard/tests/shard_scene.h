@@ -172,9 +172,9 @@ struct one_send {
     bool is_done;
 };
 
-static inline void on_one(struct shard_send *op)
+static inline void on_one(struct shard_op *head)
 {
-    CONTAINER_OF(op, struct one_send, op)->is_done = true;
+    CONTAINER_OF(head, struct one_send, op.head)->is_done = true;
 }
 
 static inline void send_one(struct scene *scene, struct one_send *one)
@@ -182,7 +182,7 @@ static inline void send_one(struct scene *scene, struct one_send *one)
     *one = (struct one_send){ .message = { .message_id = BYTES_LITERAL("1"),
                                   .body = BYTES_LITERAL("body") } };
     one->op = (struct shard_send){
-        .topic = { 7 }, .messages = &one->message, .message_count = 1, .done = on_one
+        .topic = { 7 }, .messages = &one->message, .message_count = 1, .head.done = on_one
     };
     shard_send_submit(scene->shard, &one->op);
     cr_assert(!one->is_done, "never inside submit");
@@ -195,7 +195,7 @@ static inline void send_ok(struct scene *scene)
 
     send_one(scene, &one);
     cr_assert(env_sim_run_while_not(scene->world, &one.is_done, 5 * SECOND_NS));
-    cr_assert_eq(one.op.status, STATUS_OK);
+    cr_assert_eq(one.op.head.status, STATUS_OK);
 }
 
 /* Messages of their own: the same one again would keep its place. */
@@ -207,11 +207,11 @@ static inline void send_many(struct scene *scene, unsigned count)
                                     .body = BYTES_LITERAL("body") } };
 
         one.op = (struct shard_send){
-            .topic = { 7 }, .messages = &one.message, .message_count = 1, .done = on_one
+            .topic = { 7 }, .messages = &one.message, .message_count = 1, .head.done = on_one
         };
         shard_send_submit(scene->shard, &one.op);
         cr_assert(env_sim_run_while_not(scene->world, &one.is_done, 5 * SECOND_NS));
-        cr_assert_eq(one.op.status, STATUS_OK);
+        cr_assert_eq(one.op.head.status, STATUS_OK);
     }
 }
 

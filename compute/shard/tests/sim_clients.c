@@ -76,21 +76,22 @@ static void name_value(struct clients *clients, uint32_t value, uint32_t queue, 
     known->offset = offset;
 }
 
-static void on_sent(struct shard_send *op)
+static void on_sent(struct shard_op *head)
 {
-    struct client *client = CONTAINER_OF(op, struct client, send);
+    const struct shard_send *op = (const struct shard_send *)head;
+    struct client *client = CONTAINER_OF(head, struct client, send.head);
     struct clients *clients = client->clients;
 
-    if (op->status == STATUS_OK) {
+    if (head->status == STATUS_OK) {
         clients->sends_ok++;
         clients->last_ok_ns = env_sim_now_ns(clients->world);
         clients->values[client->value].is_ok = true;
         name_value(clients, client->value, op->queue, op->first_offset);
-    } else if (status_class(op->status) == STATUS_CLASS_IN_DOUBT) {
+    } else if (status_class(head->status) == STATUS_CLASS_IN_DOUBT) {
         clients->sends_doubtful++;
     } else {
         clients->sends_refused++;
-        clients->sends_full += op->status == STATUS_FULL ? 1 : 0;
+        clients->sends_full += head->status == STATUS_FULL ? 1 : 0;
     }
     mem_free(clients->env->mem, client->body);
     client->body = NULL;
@@ -118,7 +119,7 @@ static void client_send(struct client *client)
         .queue = (uint32_t)prng_below(&clients->prng, CLIENT_QUEUES),
         .messages = &client->message,
         .message_count = 1,
-        .done = on_sent };
+        .head.done = on_sent };
     shard_send_submit(clients->shard, &client->send);
 }
 
@@ -161,16 +162,17 @@ static void on_interest(struct shard_interest *interest)
     client_next(CONTAINER_OF(interest, struct client, interest));
 }
 
-static void on_received(struct shard_receive *op)
+static void on_received(struct shard_op *head)
 {
-    struct client *client = CONTAINER_OF(op, struct client, receive);
+    const struct shard_receive *op = (const struct shard_receive *)head;
+    struct client *client = CONTAINER_OF(head, struct client, receive.head);
     struct clients *clients = client->clients;
 
-    if (op->status == STATUS_OK) {
+    if (head->status == STATUS_OK) {
         clients->last_ok_ns = env_sim_now_ns(clients->world);
         for (uint32_t i = 0; i < op->message_count; i++)
             check_message(client, &op->messages[i]);
-    } else if (op->status == STATUS_NOT_FOUND && prng_chance(&clients->prng, 500)) {
+    } else if (head->status == STATUS_NOT_FOUND && prng_chance(&clients->prng, 500)) {
         clients->empty++;
         client->is_busy = false;
         client->interest = (struct shard_interest){
@@ -178,10 +180,10 @@ static void on_received(struct shard_receive *op)
         };
         shard_interest_add(clients->shard, &client->interest);
         return;
-    } else if (op->status == STATUS_NOT_FOUND) {
+    } else if (head->status == STATUS_NOT_FOUND) {
         clients->empty++;
     } else {
-        cr_assert_neq(op->status, STATUS_CORRUPT);
+        cr_assert_neq(head->status, STATUS_CORRUPT);
     }
     client_done(client);
 }
@@ -196,7 +198,7 @@ static void client_receive(struct client *client)
         .queue_step = 1,
         .message_max = 1 + (uint32_t)prng_below(&clients->prng, 4),
         .invisible_ms = INVISIBLE_MS,
-        .done = on_received };
+        .head.done = on_received };
     client->is_cancelled = prng_chance(&clients->prng, 20);
     shard_receive_submit(clients->shard, &client->receive);
     if (client->is_cancelled)
@@ -205,23 +207,23 @@ static void client_receive(struct client *client)
 
 /* ---- ack, invisible ------------------------------------------------------------------ */
 
-static void on_acked(struct shard_ack *op)
+static void on_acked(struct shard_op *head)
 {
-    struct client *client = CONTAINER_OF(op, struct client, ack);
+    struct client *client = CONTAINER_OF(head, struct client, ack.head);
     struct clients *clients = client->clients;
     struct client_value *known = &clients->values[client->value];
 
     client->is_acking = false;
-    if (op->status == STATUS_OK) {
+    if (head->status == STATUS_OK) {
         clients->acks_ok++;
         clients->last_ok_ns = env_sim_now_ns(clients->world);
         if (!known->is_acked)
             known->acked_ns = clients->last_ok_ns;
         known->is_acked = true;
-    } else if (status_class(op->status) == STATUS_CLASS_IN_DOUBT) {
+    } else if (status_class(head->status) == STATUS_CLASS_IN_DOUBT) {
         known->is_ack_doubtful = true;
     } else {
-        cr_assert_neq(op->status, STATUS_NOT_FOUND, "it was delivered");
+        cr_assert_neq(head->status, STATUS_NOT_FOUND, "it was delivered");
     }
     client_done(client);
 }
@@ -239,19 +241,20 @@ static void client_ack(struct client *client)
         .queue = known->queue,
         .offset = known->offset,
         .attempt = client->held_attempt,
-        .done = on_acked };
+        .head.done = on_acked };
     shard_ack_submit(clients->shard, &client->ack);
 }
 
-static void on_invisible(struct shard_invisible *op)
+static void on_invisible(struct shard_op *head)
 {
-    struct client *client = CONTAINER_OF(op, struct client, invisible);
+    const struct shard_invisible *op = (const struct shard_invisible *)head;
+    struct client *client = CONTAINER_OF(head, struct client, invisible.head);
     struct client_value *known = &client->clients->values[client->value];
 
-    if (op->status != STATUS_OK && status_class(op->status) != STATUS_CLASS_IN_DOUBT)
-        cr_assert_neq(op->status, STATUS_NOT_FOUND);
+    if (head->status != STATUS_OK && status_class(head->status) != STATUS_CLASS_IN_DOUBT)
+        cr_assert_neq(head->status, STATUS_NOT_FOUND);
     /* Answered: so it holds, whoever owns the shard then. It may have come again already. */
-    if (op->status == STATUS_OK && known->attempt == op->attempt &&
+    if (head->status == STATUS_OK && known->attempt == op->attempt &&
         op->invisible_ms > CLOCK_SLACK_MS)
         known->hidden_until_ns =
             client->submitted_ns + (op->invisible_ms - CLOCK_SLACK_MS) * 1000000ull;
@@ -274,7 +277,7 @@ static void client_give_back(struct client *client)
         .attempt = client->held_attempt,
         .invisible_ms =
             prng_chance(&clients->prng, 500) ? 0 : prng_between(&clients->prng, 1, LATER_MS_MAX),
-        .done = on_invisible };
+        .head.done = on_invisible };
     shard_invisible_submit(clients->shard, &client->invisible);
 }
 

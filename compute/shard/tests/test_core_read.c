@@ -32,7 +32,7 @@ static enum status query(struct harness *harness, struct shard_query *op)
         if (op->load.position != UINT64_MAX)
             harness_load(harness, op->load.position);
     }
-    cr_expect_eq(op->wait.position, shard_core_position(&harness->core), "behind a barrier");
+    cr_expect_eq(op->head.wait.position, shard_core_position(&harness->core), "behind a barrier");
     harness_flush(harness);
     return status;
 }

@@ -60,7 +60,7 @@ Test(core_send, a_batch_spans_blocks_with_dense_offsets)
         batch[i] = (struct shard_message){ .body = bytes_make(body, sizeof(body) - i) };
     cr_expect_eq(send(batch, 4, &op), STATUS_OK);
     cr_expect_eq(op.first_offset, 0);
-    cr_expect_eq(op.wait.position, 3, "answered with the last block");
+    cr_expect_eq(op.head.wait.position, 3, "answered with the last block");
     cr_expect_eq(send(batch, 1, &op), STATUS_OK);
     cr_expect_eq(op.first_offset, 4);
     harness_flush(&harness);
@@ -82,11 +82,11 @@ Test(core_send, a_batch_that_fits_a_block_is_in_one)
         batch[i] = (struct shard_message){ .body = bytes_make(body, sizeof(body)) };
     cr_expect_eq(send(batch, 1, &op), STATUS_OK);
     cr_expect_eq(send(batch, 8, &op), STATUS_OK);
-    cr_expect_eq(op.wait.position, 1);
+    cr_expect_eq(op.head.wait.position, 1);
     cr_expect_eq(send(batch, 1, &op), STATUS_OK);
-    cr_expect_eq(op.wait.position, 2, "not above the target for others");
+    cr_expect_eq(op.head.wait.position, 2, "not above the target for others");
     cr_expect_eq(send(batch, 8, &op), STATUS_OK);
-    cr_expect_eq(op.wait.position, 3);
+    cr_expect_eq(op.head.wait.position, 3);
     harness_flush(&harness);
     cr_expect_eq(harness.block_count, 4);
     cr_expect_eq(harness.blocks[1].record_count, 8);
@@ -135,7 +135,7 @@ Test(core_send, a_message_sent_again_keeps_its_place)
     cr_assert_eq(core_send(&harness.core, &op), STATUS_OK);
     cr_expect_eq(op.offsets[1], 1);
     cr_expect_eq(op.queue, 1);
-    cr_expect_eq(op.wait.position, shard_core_position(&harness.core), "behind a barrier");
+    cr_expect_eq(op.head.wait.position, shard_core_position(&harness.core), "behind a barrier");
     cr_expect_eq(harness.core.message_count, 0);
     cr_expect_eq(harness.core.duplicate_count, 2);
     messages[1].body = BYTES_LITERAL("other");

@@ -174,9 +174,9 @@ struct one_send {
     bool is_done;
 };
 
-static void on_sent(struct shard_send *op)
+static void on_sent(struct shard_op *head)
 {
-    CONTAINER_OF(op, struct one_send, op)->is_done = true;
+    CONTAINER_OF(head, struct one_send, op.head)->is_done = true;
 }
 
 /* A message of its own each time: the same one again would be answered from memory. */
@@ -188,14 +188,14 @@ static void send_begin(struct liar_scene *scene, struct one_send *one)
     one->op.topic.value = CLIENT_TOPIC;
     one->op.messages = &one->message;
     one->op.message_count = 1;
-    one->op.done = on_sent;
+    one->op.head.done = on_sent;
     shard_send_submit(scene->shard, &one->op);
 }
 
 static enum status send_wait(struct liar_scene *scene, struct one_send *one)
 {
     cr_assert(env_sim_run_while_not(scene->world, &one->is_done, 20 * SECOND_NS));
-    return one->op.status;
+    return one->op.head.status;
 }
 
 Test(owners, two_that_believe_it_and_one_that_is)

@@ -118,23 +118,24 @@ struct one_consume {
     bool is_done;
 };
 
-static void on_one_acked(struct shard_ack *op)
+static void on_one_acked(struct shard_op *head)
 {
-    CONTAINER_OF(op, struct one_consume, ack)->is_done = true;
+    CONTAINER_OF(head, struct one_consume, ack.head)->is_done = true;
 }
 
-static void on_one_received(struct shard_receive *op)
+static void on_one_received(struct shard_op *head)
 {
-    struct one_consume *one = CONTAINER_OF(op, struct one_consume, receive);
+    const struct shard_receive *op = (const struct shard_receive *)head;
+    struct one_consume *one = CONTAINER_OF(head, struct one_consume, receive.head);
 
-    one->is_done = op->status != STATUS_OK;
+    one->is_done = head->status != STATUS_OK;
     if (one->is_done)
         return;
     one->ack = (struct shard_ack){ .group = { 3 },
         .topic = { 7 },
         .offset = op->messages[0].offset,
         .attempt = op->messages[0].attempt,
-        .done = on_one_acked };
+        .head.done = on_one_acked };
     shard_ack_submit(one->shard, &one->ack);
 }
 
@@ -147,7 +148,7 @@ static void consume_one(struct scene *scene, struct one_consume *one, uint64_t i
         .queue_step = 1,
         .message_max = 1,
         .invisible_ms = invisible_ms,
-        .done = on_one_received };
+        .head.done = on_one_received };
     shard_receive_submit(scene->shard, &one->receive);
 }
 
@@ -160,20 +161,20 @@ Test(shard, before_serving_and_after_the_end_nothing_happened)
     start_node(&scene);
     send_one(&scene, &one);
     cr_assert(env_sim_run_while_not(scene.world, &one.is_done, SECOND_NS));
-    cr_expect_eq(one.op.status, STATUS_NOT_OWNER);
+    cr_expect_eq(one.op.head.status, STATUS_NOT_OWNER);
     until_serving(&scene);
     send_one(&scene, &one);
     cr_assert(env_sim_run_while_not(scene.world, &one.is_done, SECOND_NS));
-    cr_expect_eq(one.op.status, STATUS_OK);
+    cr_expect_eq(one.op.head.status, STATUS_OK);
     fake_depose(scene.fake);
     send_one(&scene, &one);
     cr_assert(env_sim_run_while_not(scene.world, &one.is_done, SECOND_NS));
-    cr_expect_eq(one.op.status, STATUS_DEPOSED);
+    cr_expect_eq(one.op.head.status, STATUS_DEPOSED);
     cr_expect(scene.is_over);
     cr_expect_eq(scene.reason, STATUS_DEPOSED);
     send_one(&scene, &one);
     cr_assert(env_sim_run_while_not(scene.world, &one.is_done, SECOND_NS));
-    cr_expect_eq(one.op.status, STATUS_NOT_OWNER);
+    cr_expect_eq(one.op.head.status, STATUS_NOT_OWNER);
     shard_close(scene.shard, false, on_closed, &scene);
     cr_assert(env_sim_run_while_not(scene.world, &scene.is_closed, 10 * SECOND_NS));
     storage_link_destroy(scene.link);
@@ -209,7 +210,7 @@ Test(shard, what_storage_says_to_an_append)
         scene.fake->next_append = answers[i].append;
         send_one(&scene, &one);
         cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
-        cr_expect_eq(one.op.status, answers[i].want, "%s", answers[i].name);
+        cr_expect_eq(one.op.head.status, answers[i].want, "%s", answers[i].name);
         cr_expect_eq(scene.is_over, answers[i].reason != STATUS_OK, "%s", answers[i].name);
         if (scene.is_over)
             cr_expect_eq(scene.reason, answers[i].reason, "%s", answers[i].name);
@@ -231,13 +232,13 @@ Test(shard, full_refuses_sends_and_comes_back_by_itself)
     cr_expect(!first.is_done, "it is in a block that waits for room");
     send_one(&scene, &second);
     cr_assert(env_sim_run_while_not(scene.world, &second.is_done, SECOND_NS));
-    cr_expect_eq(second.op.status, STATUS_FULL);
+    cr_expect_eq(second.op.head.status, STATUS_FULL);
     scene.fake->is_full = false;
     cr_assert(env_sim_run_while_not(scene.world, &first.is_done, 2 * SECOND_NS));
-    cr_expect_eq(first.op.status, STATUS_OK);
+    cr_expect_eq(first.op.head.status, STATUS_OK);
     send_one(&scene, &second);
     cr_assert(env_sim_run_while_not(scene.world, &second.is_done, SECOND_NS));
-    cr_expect_eq(second.op.status, STATUS_OK);
+    cr_expect_eq(second.op.head.status, STATUS_OK);
     scene_close(&scene);
 }
 
@@ -254,26 +255,26 @@ Test(shard, nearly_full_takes_no_messages_and_gives_them)
     scene.fake->is_nearly_full = true;
     send_one(&scene, &first);
     cr_assert(env_sim_run_while_not(scene.world, &first.is_done, SECOND_NS));
-    cr_expect_eq(first.op.status, STATUS_OK, "it was on its way");
+    cr_expect_eq(first.op.head.status, STATUS_OK, "it was on its way");
     send_one(&scene, &second);
     cr_assert(env_sim_run_while_not(scene.world, &second.is_done, SECOND_NS));
-    cr_expect_eq(second.op.status, STATUS_FULL);
+    cr_expect_eq(second.op.head.status, STATUS_FULL);
     consume_one(&scene, &consume, 1000);
     cr_assert(env_sim_run_while_not(scene.world, &consume.is_done, SECOND_NS));
-    cr_expect_eq(consume.receive.status, STATUS_OK);
-    cr_expect_eq(consume.ack.status, STATUS_OK);
+    cr_expect_eq(consume.receive.head.status, STATUS_OK);
+    cr_expect_eq(consume.ack.head.status, STATUS_OK);
     run_ms(&scene, 2000);
     uint32_t questions = scene.fake->announce_count;
     run_ms(&scene, 2000);
     cr_expect_lt(scene.fake->announce_count - questions, 12, "an idle owner asks now and then");
     send_one(&scene, &second);
     cr_assert(env_sim_run_while_not(scene.world, &second.is_done, SECOND_NS));
-    cr_expect_eq(second.op.status, STATUS_FULL);
+    cr_expect_eq(second.op.head.status, STATUS_FULL);
     scene.fake->is_nearly_full = false;
     run_ms(&scene, 500);
     send_one(&scene, &second);
     cr_assert(env_sim_run_while_not(scene.world, &second.is_done, SECOND_NS));
-    cr_expect_eq(second.op.status, STATUS_OK, "it came back by itself");
+    cr_expect_eq(second.op.head.status, STATUS_OK, "it came back by itself");
     scene_close(&scene);
 }
 
@@ -294,12 +295,12 @@ Test(shard, a_delivery_that_is_durable_too_late_is_not_answered)
     cr_assert(!late.is_done);
     scene.fake->is_full = false;
     cr_assert(env_sim_run_while_not(scene.world, &late.is_done, 2 * SECOND_NS));
-    cr_expect_eq(late.receive.status, STATUS_NOT_FOUND, "its receipt would have expired");
+    cr_expect_eq(late.receive.head.status, STATUS_NOT_FOUND, "its receipt would have expired");
     consume_one(&scene, &next, 1000);
     cr_assert(env_sim_run_while_not(scene.world, &next.is_done, SECOND_NS));
-    cr_expect_eq(next.receive.status, STATUS_OK);
+    cr_expect_eq(next.receive.head.status, STATUS_OK);
     cr_expect_eq(next.ack.attempt, 2);
-    cr_expect_eq(next.ack.status, STATUS_OK);
+    cr_expect_eq(next.ack.head.status, STATUS_OK);
     scene_close(&scene);
 }
 
@@ -361,7 +362,7 @@ Test(shard, release_seals_and_gives_the_epoch_back)
     shard_close(scene.shard, true, on_closed, &scene);
     cr_assert(env_sim_run_while_not(scene.world, &scene.is_closed, 5 * SECOND_NS));
     cr_expect(one.is_done);
-    cr_expect_eq(one.op.status, STATUS_OK, "what was accepted is answered first");
+    cr_expect_eq(one.op.head.status, STATUS_OK, "what was accepted is answered first");
     cr_expect_eq(scene.fake->segments[0].row.state, META_SEGMENT_SEALED);
     cr_expect_eq(scene.fake->segments[0].row.length, 1);
     cr_expect(uuid_is_zero(scene.fake->shard.owner.node));
@@ -384,20 +385,21 @@ struct one_ack {
     bool is_done;
 };
 
-static void on_one_ack(struct shard_ack *op)
+static void on_one_ack(struct shard_op *head)
 {
-    ((struct one_ack *)op->context)->is_done = true;
+    ((struct one_ack *)head->context)->is_done = true;
 }
 
 static enum status ack_unknown(struct scene *scene)
 {
-    struct one_ack ack = {
-        .op = { .group = { 3 }, .topic = { 7 }, .attempt = 2, .done = on_one_ack, .context = &ack }
-    };
+    struct one_ack ack = { .op = { .group = { 3 },
+                               .topic = { 7 },
+                               .attempt = 2,
+                               .head = { .done = on_one_ack, .context = &ack } } };
 
     shard_ack_submit(scene->shard, &ack.op);
     cr_assert(env_sim_run_while_not(scene->world, &ack.is_done, SECOND_NS));
-    return ack.op.status;
+    return ack.op.head.status;
 }
 
 /* A receipt of a later owner's: who was replaced and does not know it has never heard of it.

@@ -290,7 +290,7 @@ Test(shard_keep, leaves_a_set_that_is_full)
         run_ms(&scene, 10000);
         send_one(&scene, &one);
         cr_assert(env_sim_run_while_not(scene.world, &one.is_done, SECOND_NS));
-        cr_expect_eq(one.op.status, STATUS_FULL);
+        cr_expect_eq(one.op.head.status, STATUS_FULL);
         cr_expect_eq(scene.fake->roll_count, rolls);
         scene.has_spare = i == 0; /* it has the name of who is full */
         run_ms(&scene, 1500);
@@ -379,7 +379,7 @@ Test(shard_keep, a_refusal_after_a_lost_answer)
     cr_expect_not(one.is_done);
     scene.fake->crowded_until = 0;
     cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
-    cr_expect_eq(one.op.status, STATUS_OK);
+    cr_expect_eq(one.op.head.status, STATUS_OK);
     crash_node(&scene);
     start_node(&scene);
     until_serving(&scene);
@@ -497,9 +497,10 @@ Test(shard_keep, leaves_a_set_that_lost_its_quorum)
         scene.fake->is_node_down[1] = scene.fake->is_node_down[2] = true;
         for (unsigned k = 0; k < ARRAY_COUNT(sends); k++) {
             sends[k] = (struct one_send){ .message = { .message_id = bytes_make(&"abcde"[k], 1) } };
-            sends[k].op = (struct shard_send){
-                .topic = { 7 }, .messages = &sends[k].message, .message_count = 1, .done = on_one
-            };
+            sends[k].op = (struct shard_send){ .topic = { 7 },
+                .messages = &sends[k].message,
+                .message_count = 1,
+                .head.done = on_one };
             shard_send_submit(scene.shard, &sends[k].op);
             run_ms(&scene, 20);
         }
@@ -510,7 +511,7 @@ Test(shard_keep, leaves_a_set_that_lost_its_quorum)
         scene.fake->is_node_down[1] = false; /* the spare has its name */
         for (unsigned k = 0; k < ARRAY_COUNT(sends); k++) {
             cr_assert(env_sim_run_while_not(scene.world, &sends[k].is_done, 5 * SECOND_NS));
-            cr_expect_eq(sends[k].op.status, STATUS_OK);
+            cr_expect_eq(sends[k].op.head.status, STATUS_OK);
         }
         scene.fake->is_node_down[2] = false;
         crash_node(&scene);
@@ -526,7 +527,7 @@ static void begin_send(struct scene *scene, struct one_send *one)
 {
     *one = (struct one_send){ .message = { .message_id = BYTES_LITERAL("a") } };
     one->op = (struct shard_send){
-        .topic = { 7 }, .messages = &one->message, .message_count = 1, .done = on_one
+        .topic = { 7 }, .messages = &one->message, .message_count = 1, .head.done = on_one
     };
     shard_send_submit(scene->shard, &one->op);
 }
@@ -553,7 +554,7 @@ Test(shard_keep, a_roll_that_lost_its_quorum_ends_by_itself)
     cr_expect_gt(scene.fake->roll_count, rolls); /* the spare has the name of who is away */
     scene.fake->is_node_down[1] = scene.fake->is_node_down[2] = false;
     cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
-    cr_expect_eq(one.op.status, STATUS_OK);
+    cr_expect_eq(one.op.head.status, STATUS_OK);
     cr_expect_eq(env_sim_log_errors(scene.world), 0);
     scene_close(&scene);
 }

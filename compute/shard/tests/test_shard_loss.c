@@ -151,11 +151,11 @@ static void send_new(struct scene *scene, uint32_t id)
     one.message = (struct shard_message){ .message_id = bytes_from_text(text),
         .body = BYTES_LITERAL("body") };
     one.op = (struct shard_send){
-        .topic = { 7 }, .messages = &one.message, .message_count = 1, .done = on_one
+        .topic = { 7 }, .messages = &one.message, .message_count = 1, .head.done = on_one
     };
     shard_send_submit(scene->shard, &one.op);
     cr_assert(env_sim_run_while_not(scene->world, &one.is_done, 5 * SECOND_NS));
-    cr_assert_eq(one.op.status, STATUS_OK);
+    cr_assert_eq(one.op.head.status, STATUS_OK);
 }
 
 struct drain {
@@ -170,19 +170,20 @@ struct drain {
 
 static void drain_more(struct drain *drain);
 
-static void on_drained(struct shard_ack *op)
+static void on_drained(struct shard_op *head)
 {
-    struct drain *drain = CONTAINER_OF(op, struct drain, ack);
+    struct drain *drain = CONTAINER_OF(head, struct drain, ack.head);
 
-    cr_assert_eq(op->status, STATUS_OK);
+    cr_assert_eq(head->status, STATUS_OK);
     drain_more(drain);
 }
 
-static void on_drain(struct shard_receive *op)
+static void on_drain(struct shard_op *head)
 {
-    struct drain *drain = CONTAINER_OF(op, struct drain, receive);
+    const struct shard_receive *op = (const struct shard_receive *)head;
+    struct drain *drain = CONTAINER_OF(head, struct drain, receive.head);
 
-    drain->is_over = op->status != STATUS_OK;
+    drain->is_over = head->status != STATUS_OK;
     if (drain->is_over)
         return;
     cr_assert_lt(drain->count, ARRAY_COUNT(drain->offsets));
@@ -191,7 +192,7 @@ static void on_drain(struct shard_receive *op)
         .topic = { 7 },
         .offset = op->messages[0].offset,
         .attempt = op->messages[0].attempt,
-        .done = on_drained };
+        .head.done = on_drained };
     shard_ack_submit(drain->shard, &drain->ack);
 }
 
@@ -203,7 +204,7 @@ static void drain_more(struct drain *drain)
         .queue_step = 1,
         .message_max = 1,
         .invisible_ms = 60000,
-        .done = on_drain };
+        .head.done = on_drain };
     shard_receive_submit(drain->shard, &drain->receive);
 }
 
@@ -214,7 +215,7 @@ static enum status drain_all(struct scene *scene, struct drain *drain)
     drain->is_over = false;
     drain_more(drain);
     cr_assert(env_sim_run_while_not(scene->world, &drain->is_over, 60 * SECOND_NS));
-    return drain->receive.status;
+    return drain->receive.head.status;
 }
 
 static struct fake_segment *segment_at(struct scene *scene, uint64_t position)
@@ -312,7 +313,7 @@ static void lose_some(uint64_t seed, struct met *met)
         until_serving(&scene);
         met->unreadable++;
     }
-    cr_expect_eq(drain.receive.status, STATUS_NOT_FOUND, "seed %lu", seed);
+    cr_expect_eq(drain.receive.head.status, STATUS_NOT_FOUND, "seed %lu", seed);
     uint64_t seen[MANY] = { 0 }, missing = MANY;
     for (uint32_t i = 0; i < drain.count; i++) {
         cr_assert_lt(drain.offsets[i], MANY);
