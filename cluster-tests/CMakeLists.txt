@@ -2,3 +2,6 @@
 add_subdirectory(checkers)
 add_subdirectory(sim)
 add_subdirectory(flood)
+
+# What perf/instructions counts of a whole compute node.
+tide_bench(bench_node SOURCES perf/instructions_node.c USES tide_sim)
