@@ -2,7 +2,7 @@
 tide_library(tide_base
     SOURCES
         arena.c assert.c checksum.c compress.c config.c crc32c.c heap.c log.c mem.c mem_slab.c metrics.c
-        prng.c sql.c status.c text.c
+        prng.c sql.c status.c text.c window.c
     USES PkgConfig::libzstd PkgConfig::sqlite3 PkgConfig::libxxhash PkgConfig::zlib)
 tide_library(tide_env_uv
     SOURCES

@@ -4,7 +4,7 @@ if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/shard/CMakeLists.txt")
 endif()
 tide_library(tide_compute
     SOURCES
-        access.c begin.c cluster_view.c cluster_view_confirm.c compute_config.c compute_node.c consume.c dead_topic.c
+        access.c admission.c admission_report.c throttle.c begin.c cluster_view.c cluster_view_confirm.c compute_config.c compute_node.c consume.c dead_topic.c
         entrance.c forget.c
         membership.c ownership.c produce.c receipt.c receives.c relay.c relay_codec.c relay_interest.c
         relay_read_codec.c relay_service.c renewal.c retry_policy.c router.c router_kind.c session.c shard_reports.c
@@ -12,7 +12,7 @@ tide_library(tide_compute
         gateway/grpc_check_message.c gateway/grpc_frame.c gateway/grpc_gateway.c gateway/grpc_given.c
         gateway/grpc_offset.c gateway/grpc_op.c gateway/grpc_place.c gateway/grpc_pull.c gateway/grpc_receive.c
         gateway/grpc_route.c gateway/grpc_send.c gateway/grpc_session.c gateway/grpc_settings.c
-        gateway/port.c gateway/port_refuse.c
+        gateway/grpc_throttled.c gateway/port.c gateway/port_refuse.c
     USES tide_grpc tide_proto tide_net)
 
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).

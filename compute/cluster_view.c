@@ -74,7 +74,8 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .type = row->topic.type,
             .permission = row->topic.permission,
             .queue_count = row->topic.queue_count,
-            .shard_base = row->topic.shard_base };
+            .shard_base = row->topic.shard_base,
+            .max_send_tps = row->topic.max_send_tps };
         (void)text_copy(to->topic.name, sizeof(to->topic.name), row->topic.name);
         return;
     }
@@ -86,7 +87,8 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .retry = row->group.retry,
             .retry_fixed_ms = row->group.retry_fixed_ms,
             .max_renew_ms = row->group.max_renew_ms,
-            .created_ms = row->group.created_ms };
+            .created_ms = row->group.created_ms,
+            .max_receive_tps = row->group.max_receive_tps };
         (void)text_copy(to->group.name, sizeof(to->group.name), row->group.name);
         return;
     }
@@ -116,7 +118,8 @@ static void fill_row(struct view_row *to, const struct meta_row *row)
             .replicas = row->instance.replicas,
             .ack_quorum = row->instance.ack_quorum,
             .route = row->instance.route,
-            .retention_ms = row->instance.retention_ms };
+            .retention_ms = row->instance.retention_ms,
+            .capacity = row->instance.capacity };
         memcpy(to->instance.receipt_keys, row->instance.receipt_keys,
             sizeof(to->instance.receipt_keys));
         (void)text_copy(to->instance.name, sizeof(to->instance.name), row->instance.name);

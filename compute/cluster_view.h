@@ -25,6 +25,7 @@ struct view_instance {
     uint8_t replicas, ack_quorum, route;
     uint64_t retention_ms;
     struct meta_receipt_key receipt_keys[2];
+    struct capacity capacity;
 };
 struct view_shard {
     struct meta_shard row;
@@ -35,6 +36,7 @@ struct view_topic {
     char name[NAME_BYTES_MAX + 1];
     uint8_t type, permission;
     uint32_t queue_count, shard_base;
+    uint32_t max_send_tps; /* 0: no cap */
 };
 struct view_group {
     struct group_id id;
@@ -44,6 +46,7 @@ struct view_group {
     uint32_t max_attempts;
     uint8_t retry;
     uint64_t retry_fixed_ms, max_renew_ms, created_ms;
+    uint32_t max_receive_tps; /* 0: no cap */
     struct view_topic dead; /* dead_topic.c fills it in when it is asked for */
 };
 struct view_user {

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "compute/admission.h"
 #include "compute/consume.h"
 #include "compute/gateway/grpc_gateway.h"
 #include "compute/gateway/port.h"
@@ -105,6 +106,7 @@ void compute_node_stop_for(struct compute_node *node, enum status reason, const 
         (void)text_format(node->stop_text, sizeof(node->stop_text), "%s", text);
     membership_stop(node->membership);
     env_timer_stop(node->env, &node->sweep_timer);
+    admission_stop(node->admission);
     renewal_stop(node->renewal);
     forget_stop(node->forget);
     compute_wake_waits(node, STATUS_CANCELLED);
@@ -131,6 +133,7 @@ void compute_node_destroy(struct compute_node *node)
     ASSERT(node->waits == NULL);
     ASSERT(node->parked == NULL);
     grpc_gateway_destroy(node->gateway);
+    admission_destroy(node->admission);
     renewal_destroy(node->renewal);
     forget_destroy(node->forget);
     begin_destroy(node->begin);
@@ -263,6 +266,7 @@ static void compute_on_instance(const struct view_instance *instance, void *cont
 
     if (node->ownership != NULL)
         ownership_on_instance(node->ownership, instance);
+    admission_on_instance(node->admission, instance);
 }
 
 static void compute_on_user(struct user_id user, void *context)
@@ -507,6 +511,7 @@ static void compute_make_parts(struct compute_node *node, const struct stub_meta
     node->membership = membership_create(node);
     node->ownership = ownership_create(node);
     node->relay = relay_create(node);
+    node->admission = admission_create(node);
     node->sessions = session_table_create(node->env, (uint32_t)node->config->client_limit);
     node->gateway = grpc_gateway_create(node);
     node->handlers = (struct cluster_view_handlers){ .on_ready = compute_on_ready,

@@ -17,6 +17,7 @@
 #define CONFIG_DEF  "compute/config.def"
 #include "base/config_table.h"
 
+struct admission;
 struct consume;
 struct compute_wait;
 struct grpc_gateway;
@@ -34,6 +35,8 @@ struct compute_metrics {
     uint64_t send_count, send_message_count, send_failed_count, send_again_count;
     uint64_t receive_count, receive_message_count, ack_count, invisible_count, dead_count;
     uint64_t relay_count, relay_doubt_count, relay_served_count;
+    uint64_t sent_units, received_units, throttled_sent_units, throttled_received_units;
+    uint64_t send_held_count;
     uint64_t poll_parked;      /* gauge */
     uint64_t connection_count; /* gauge */
     uint64_t session_count;    /* gauge */
@@ -56,6 +59,7 @@ struct compute_node {
     struct ownership *ownership;   /* shards owned here */
     struct relay *relay;           /* to other compute nodes */
     struct relay_service *service; /* from them; NULL: not open */
+    struct admission *admission;
     struct renewal *renewal;
     struct forget *forget;
     struct receives receives; /* of push consumers, through this node */
@@ -71,6 +75,7 @@ struct compute_node {
     /* private to produce.c and consume.c */
     uint32_t consume_turns[CONSUME_TURNS]; /* consume.c: by group and topic */
     struct consume *parked;
+    uint32_t resting_count; /* of them, slowed by a quota */
     struct compute_wait *waits;
 
     /* private to compute_node.c */

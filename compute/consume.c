@@ -6,7 +6,8 @@
  *     +--nothing in any shard, time left----->
  *
  * Interests exist only while PARKED, and all of them go with the first hint: a hint wakes one poll
- * of a group, so a poll that is busy must not swallow one. */
+ * of a group, so a poll that is busy must not swallow one. A poll that was throttled is PARKED
+ * without interests, which would fire at once, until its timer. */
 #include "compute/consume.h"
 
 #include "base/assert.h"
@@ -18,6 +19,9 @@
 
 #define CONSUME_ROAM   8 /* one poll in so many begins wherever its first shard is */
 #define CONSUME_ASK_MS 1000
+#define REST_MS_MIN    4u
+#define REST_MS_MAX    50u
+#define SHARE_WAIT_MS  500u /* for a share that is on its way, however short the poll */
 
 enum consume_state { ASKING, PARKED, SETTLED };
 
@@ -69,8 +73,10 @@ static void consume_unpark(struct consume *op)
 {
     ASSERT(op->sm.now == PARKED);
     env_timer_stop(op->node->env, &op->timer); /* who asks looks at the time himself */
-    for (uint32_t i = 0; i < op->shard_count; i++)
+    for (uint32_t i = 0; !op->is_resting && i < op->shard_count; i++)
         relay_interest_remove(&op->interests[i].interest);
+    op->node->resting_count -= op->is_resting;
+    op->is_resting = false;
     DL_DELETE(op->node->parked, op);
     op->node->metrics.poll_parked--;
 }
@@ -81,6 +87,8 @@ static void consume_ask_again(struct consume *op)
     sm_move(&op->sm, ASKING);
     op->tried = 0;
     op->failure = STATUS_OK;
+    op->throttled.kind = 0;
+    op->is_throttled_here = false;
     consume_step(op);
 }
 
@@ -102,8 +110,51 @@ static void consume_on_timer(struct env_timer *timer)
 {
     struct consume *op = CONTAINER_OF(timer, struct consume, timer);
 
+    if (op->is_resting) {
+        consume_ask_again(op);
+        return;
+    }
     consume_unpark(op);
     consume_finish(op, STATUS_NOT_FOUND);
+}
+
+static void consume_wait(struct consume *op, uint64_t until_ns)
+{
+    sm_move(&op->sm, PARKED);
+    DL_APPEND(op->node->parked, op);
+    op->node->metrics.poll_parked++;
+    env_timer_start(op->node->env, &op->timer, until_ns, consume_on_timer);
+}
+
+/* The more polls rest, the longer each of them: together they ask some 2,000 times a second. */
+uint64_t consume_rest_until_ns(struct compute_node *node, const struct quota_refusal *refusal,
+    uint64_t begun_ns, uint64_t until_ns)
+{
+    uint64_t now_ns = env_now_ns(node->env);
+    uint64_t rest_ms = u64_min(u64_max(refusal->retry_ms, REST_MS_MIN), REST_MS_MAX);
+
+    if (refusal->retry_ms == 0)
+        until_ns = u64_max(until_ns, begun_ns + SHARE_WAIT_MS * UINT64_C(1000000));
+    if (node->is_stopping || now_ns >= until_ns)
+        return 0;
+    rest_ms += env_random(node->env) % (node->resting_count + 1);
+    return u64_min(now_ns + rest_ms * 1000000u, until_ns);
+}
+
+/* Receives are slowed, never failed. Without interests nobody tells it of other nodes' messages:
+ * it asks them all next time. */
+static void consume_rest(struct consume *op)
+{
+    uint64_t until_ns =
+        consume_rest_until_ns(op->node, &op->throttled, op->begun_ns, op->poll_until_ns);
+
+    if (until_ns == 0) {
+        consume_finish(op, STATUS_NOT_FOUND);
+        return;
+    }
+    op->is_resting = op->asks_all = true;
+    op->node->resting_count++;
+    consume_wait(op, until_ns);
 }
 
 /* The row of the k-th shard of this poll's round; NULL: the view has none. */
@@ -126,11 +177,8 @@ static void consume_park(struct consume *op, const struct view_topic *topic)
     struct env *env = op->node->env;
     uint32_t number, first;
 
-    sm_move(&op->sm, PARKED);
     op->asks_all = false;
-    DL_APPEND(op->node->parked, op);
-    op->node->metrics.poll_parked++;
-    env_timer_start(env, &op->timer, op->poll_until_ns, consume_on_timer);
+    consume_wait(op, op->poll_until_ns);
     if (op->interests == NULL)
         op->interests = (struct consume_interest *)mem_alloc(
             env->mem, op->shard_count * sizeof(*op->interests));
@@ -173,8 +221,13 @@ static void consume_on_receive(struct shard_op *head)
         consume_finish(op, STATUS_OK);
         return;
     }
-    if (head->status != STATUS_OK && head->status != STATUS_NOT_FOUND)
+    if (head->status == STATUS_THROTTLED) {
+        if (op->throttled.kind == 0 || head->refusal.retry_ms < op->throttled.retry_ms)
+            op->throttled = head->refusal;
+        op->is_throttled_here |= compute_node_shard(op->node, op->shard) != NULL;
+    } else if (head->status != STATUS_OK && head->status != STATUS_NOT_FOUND) {
         op->failure = head->status;
+    }
     consume_step(op);
 }
 
@@ -206,6 +259,7 @@ static bool consume_ask(
             continue;
         struct router_target target = router_find(op->node, row->row.id);
         if (target.place == ROUTER_NOWHERE ||
+            (target.place == ROUTER_HERE && op->is_throttled_here) ||
             (target.place == ROUTER_THERE && !consume_asks_there(op, k)))
             continue;
         op->shard = row->row.id;
@@ -264,6 +318,10 @@ static void consume_step(struct consume *op)
     bool is_over = op->poll_until_ns <= env_now_ns(op->node->env);
     if (op->failure != STATUS_OK && !consume_can_wait(op->failure)) {
         consume_finish(op, op->failure);
+        return;
+    }
+    if (op->throttled.kind != 0) {
+        consume_rest(op);
         return;
     }
     if (is_over && !op->asks_all) { /* nobody will say anything any more: ask the others */
@@ -337,7 +395,9 @@ void consume_submit(struct compute_node *node, struct consume *op)
     consume_take_turn(op);
     op->asks_all = false;
     op->is_asking = false;
-    op->is_told = false;
+    op->is_told = op->is_throttled_here = op->is_resting = false;
+    op->throttled.kind = 0;
+    op->begun_ns = env_turn_ns(node->env);
     op->tried = 0;
     op->cancelled = false;
     op->failure = STATUS_OK;

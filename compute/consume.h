@@ -1,7 +1,7 @@
 /* Neutral receive: one poll over all queues of a topic. Pops from the named shard,
  * then from the topic's other shards served here; when nothing is there it parks HERE with an
  * interest at each of the topic's shards, wherever they are, until a hint brings messages or the
- * polling time is over. No timer loop. */
+ * polling time is over. No timer loop, but for a poll that a quota slows: it rests and asks again. */
 #pragma once
 
 #include "base/sm.h"
@@ -52,6 +52,9 @@ struct consume {
     struct env_req deferred;
     struct begin_wait begin;
     bool cancelled;
+    uint64_t begun_ns;
+    struct quota_refusal throttled; /* of this round, the one that ends first; kind 0: none */
+    bool is_throttled_here, is_resting;
     enum status failure; /* of a shard in this round */
 };
 void consume_submit(struct compute_node *node, struct consume *op);
@@ -60,3 +63,7 @@ void consume_cancel(struct consume *op);
 /* A shard began to serve here, or a topic got queues: parked polls look again, those of `topic` or,
  * if that is 0, all. */
 void consume_look_again(struct compute_node *node, struct topic_id topic);
+/* When a receive or a pull that a quota gave nothing asks again; 0: it has no time for that. It
+ * began at `begun_ns`, and may wait until `until_ns`. */
+uint64_t consume_rest_until_ns(struct compute_node *node, const struct quota_refusal *refusal,
+    uint64_t begun_ns, uint64_t until_ns);

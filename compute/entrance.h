@@ -1,7 +1,6 @@
 /* The one entrance to a shard. Every operation passes it once per attempt, at the node that owns
  * the shard, whether its client is connected here (router.c) or to another node (relay_service.c).
- * So this is the place for what admits or counts operations. Interests do not pass: they take
- * nothing. */
+ * So here they are admitted and counted (admission.h). Interests do not pass: they take nothing. */
 #pragma once
 
 #include "compute/shard/shard.h"
@@ -13,5 +12,5 @@ struct compute_node;
 void entrance_submit(
     struct compute_node *node, struct shard *shard, struct shard_id id, struct shard_op *op);
 /* Nobody waits for a submitted operation any more. Done still comes, never inside cancel. Receives
- * and pulls end early, as shard.h says; the other kinds go their way. */
+ * and pulls end early, as shard.h says, and so does a send that waits for its quota. */
 void entrance_cancel(struct compute_node *node, struct shard_op *op);

@@ -67,6 +67,7 @@ static void produce_on_send(struct shard_op *head)
     const struct shard_send *send = (const struct shard_send *)head;
     struct produce *op = (struct produce *)head->context;
 
+    op->is_sending = false;
     if (status_class(head->status) == STATUS_CLASS_IN_DOUBT)
         op->doubt = head->status;
     if (op->doubt != STATUS_OK && head->status != STATUS_OK) {
@@ -85,6 +86,7 @@ static void produce_on_send(struct shard_op *head)
         return;
     }
     op->status = head->status;
+    op->throttled = head->refusal;
     op->queue = send->queue;
     op->first_offset = send->first_offset;
     op->offsets = send->offsets;
@@ -168,6 +170,7 @@ static void produce_step(struct produce *op)
         .messages = op->messages,
         .message_count = op->message_count
     };
+    op->is_sending = true;
     router_submit(op->node, &target, &op->call, &op->send.head, op->deadline_ns);
 }
 
@@ -181,7 +184,7 @@ void produce_submit(struct compute_node *node, struct produce *op)
     op->doubt = STATUS_OK;
     op->again_ns_max =
         u64_min(op->deadline_ns, env_turn_ns(node->env) + PRODUCE_AGAIN_MS * UINT64_C(1000000));
-    op->is_waiting = op->is_cancelled = false;
+    op->is_waiting = op->is_sending = op->is_cancelled = false;
     op->was_elsewhere = false;
     produce_step(op);
 }
@@ -189,6 +192,8 @@ void produce_submit(struct compute_node *node, struct produce *op)
 void produce_cancel(struct produce *op)
 {
     op->is_cancelled = true;
+    if (op->is_sending)
+        router_cancel(op->node, &op->call, &op->send.head);
     if (!op->is_waiting)
         return;
     op->is_waiting = false;

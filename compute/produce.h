@@ -18,6 +18,7 @@ struct produce {
     void *context;                    /* in */
     enum status status;               /* out: as shard_send, NOT_FOUND (topic gone), UNAVAILABLE (no
                                        * shard of it serves now), CANCELLED */
+    struct quota_refusal throttled;   /* out, with THROTTLED */
     uint32_t queue;                   /* out: of the topic */
     uint64_t first_offset;            /* out */
     const uint64_t *offsets;          /* out: of each; valid until done returns */
@@ -32,7 +33,7 @@ struct produce {
     struct shard_id shard; /* of the last attempt */
     enum status doubt;     /* of an attempt that may have stored it; OK: none */
     uint64_t again_ns_max; /* until when its ids are surely known */
-    bool is_waiting, is_cancelled;
+    bool is_waiting, is_sending, is_cancelled;
     bool was_elsewhere; /* the last attempt went to another node */
 };
 void produce_submit(struct compute_node *node, struct produce *op);

@@ -6,7 +6,7 @@
 #include "compute/relay_read_codec.h"
 #include "compute/shard/message_record.h"
 
-static_assert(sizeof(struct shard_op) == 72, "a new field has to travel");
+static_assert(sizeof(struct shard_op) == 136, "a new field has to travel");
 static_assert(RELAY_FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
 static_assert(RELAY_FIELDS_BYTES(shard_receive) == 168, "a new field has to travel");
 static_assert(RELAY_FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");

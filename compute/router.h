@@ -27,5 +27,6 @@ struct router_target router_find(struct compute_node *node, struct shard_id id);
 void router_submit(struct compute_node *node, const struct router_target *to,
     struct relay_call *call, struct shard_op *op, uint64_t deadline_ns);
 /* Nobody waits for it any more; done still comes. What a receive took becomes visible again soon.
- * A pull that waits ends NOT_FOUND. Everything else goes its way. */
+ * A pull that waits ends NOT_FOUND. A send that waits here for its quota ends CANCELLED.
+ * Everything else goes its way. */
 void router_cancel(struct compute_node *node, struct relay_call *call, struct shard_op *op);

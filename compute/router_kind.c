@@ -66,6 +66,18 @@ static enum status pull_cancel_status(const struct shard_op *op)
     return ((const struct shard_pull *)op)->is_waiting ? STATUS_NOT_FOUND : STATUS_OK;
 }
 
+static void throttled_encode(struct writer *out, const struct shard_op *op)
+{
+    quota_refusal_encode(out, &op->refusal);
+}
+
+static enum status throttled_decode(struct bytes in, struct arena *arena, struct shard_op *op)
+{
+    (void)arena;
+    return quota_refusal_decode(in, &op->refusal);
+}
+
+static const struct router_answer throttled = { NULL, throttled_encode, throttled_decode };
 static const struct router_answer sent = { NULL, relay_codec_send_result_encode,
     relay_codec_send_result_decode };
 static const struct router_answer received = { relay_codec_receive_result_bytes,
@@ -81,11 +93,13 @@ static const struct router_kind kinds[] = {
     [SHARD_OP_SEND] = { .method = RELAY_SEND,
         .request = { relay_codec_send_bytes, relay_codec_send_encode, relay_codec_send_decode },
         .answer = &sent,
+        .failures = { { STATUS_THROTTLED, &throttled } },
         .submit = send_submit },
     [SHARD_OP_RECEIVE] = { .method = RELAY_RECEIVE,
         .request = { relay_codec_receive_bytes, relay_codec_receive_encode,
             relay_codec_receive_decode },
         .answer = &received,
+        .failures = { { STATUS_THROTTLED, &throttled } },
         .submit = receive_submit,
         .cancel = receive_cancel,
         .cancel_status = receive_cancel_status },
@@ -112,7 +126,8 @@ static const struct router_kind kinds[] = {
         .request = { relay_read_codec_pull_bytes, relay_read_codec_pull,
             relay_read_codec_pull_decode },
         .answer = &pulled,
-        .failures = { { STATUS_NOT_FOUND, &pulled }, { STATUS_INVALID, &pulled } },
+        .failures = { { STATUS_NOT_FOUND, &pulled }, { STATUS_INVALID, &pulled },
+            { STATUS_THROTTLED, &throttled } },
         .pads_failures = true,
         .submit = pull_submit,
         .cancel = pull_cancel,

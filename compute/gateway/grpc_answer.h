@@ -6,7 +6,7 @@
 
 #include "base/status.h"
 
-#define REFUSAL_TEXT_BYTES 384
+#define REFUSAL_TEXT_BYTES 448
 
 /* The protocol's codes that this gateway gives (grpc-v2.md, section 3). */
 enum client_code {

@@ -94,6 +94,12 @@ void grpc_place_outcome(struct grpc_place *place, enum status status)
         place_step(place);
 }
 
+void grpc_place_again(struct grpc_place *place, uint64_t at_ns)
+{
+    place->attempt_count = 0;
+    place_wait(place, at_ns);
+}
+
 void grpc_place_cancel(struct grpc_place *place)
 {
     if (!place->is_waiting)

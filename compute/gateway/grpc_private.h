@@ -190,6 +190,8 @@ MUST_USE bool grpc_place_find(struct grpc_op *op, const struct view_topic *topic
 void grpc_place_start(struct grpc_op *op, struct grpc_place *place);
 /* The operation's outcome: settles, or goes on. */
 void grpc_place_outcome(struct grpc_place *place, enum status status);
+/* The same once more, a moment later. */
+void grpc_place_again(struct grpc_place *place, uint64_t at_ns);
 void grpc_place_cancel(
     struct grpc_place *place); /* of a call that is over: what is only held ends */
 
@@ -240,3 +242,7 @@ void grpc_session_on_open(struct grpc_call *call, void *context);
 void grpc_session_on_message(struct grpc_call *call, struct bytes message, void *context);
 void grpc_session_on_half_close(struct grpc_call *call, void *context);
 void grpc_session_stop(struct grpc_gateway *gateway);
+
+/* grpc_throttled.c: answers a send with TOO_MANY_REQUESTS and the reason. */
+void grpc_throttled_refuse(
+    struct grpc_op *op, struct topic_id topic, const struct quota_refusal *refusal);

@@ -5,6 +5,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/list.h"
+#include "compute/consume.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/router.h"
@@ -116,9 +117,18 @@ static void pull_settle(struct grpc_place *place, enum status status)
 static void pull_on_done(struct shard_op *pull)
 {
     struct pull_state *state = (struct pull_state *)pull->context;
+    struct grpc_op *op = state->place.op;
 
     state->is_asking = false;
-    grpc_place_outcome(&state->place, pull->status);
+    if (pull->status != STATUS_THROTTLED) {
+        grpc_place_outcome(&state->place, pull->status);
+        return;
+    }
+    uint64_t at_ns = consume_rest_until_ns(op->node, &pull->refusal, op->begun_ns, state->until_ns);
+    if (at_ns != 0 && op->call != NULL)
+        grpc_place_again(&state->place, at_ns);
+    else /* slowed, never failed */
+        grpc_place_outcome(&state->place, STATUS_NOT_FOUND);
 }
 
 static void pull_submit(struct grpc_place *place, const struct router_target *target)

@@ -206,6 +206,8 @@ static void send_on_produced(struct produce *produce)
         return;
     if (produce->status == STATUS_OK)
         send_answer(op, state);
+    else if (produce->status == STATUS_THROTTLED)
+        grpc_throttled_refuse(op, produce->topic, &produce->throttled);
     else
         grpc_op_fail(op, produce->status, ANSWER_SEND);
 }

@@ -166,10 +166,13 @@ static enum status take_from(
         bytes += body.size_bytes;
         if (is_full(work, bytes))
             return STATUS_OK;
+        bool is_wanted = message.store_time_ms >= shard_core_expired_ms(core) &&
+                         core_interest_matches(
+                             work->op->tags, work->op->tag_count, message.has_tag, message.tag);
+        if (is_wanted && !shard_op_may_take(&work->op->head, message.type, message.body.size_bytes))
+            return STATUS_THROTTLED;
         work->at = message.offset + 1;
-        if (message.store_time_ms < shard_core_expired_ms(core) ||
-            !core_interest_matches(
-                work->op->tags, work->op->tag_count, message.has_tag, message.tag))
+        if (!is_wanted)
             continue;
         work->blocks[work->taken_count] = raw_block_ref(cursor.block);
         work->indexes[work->taken_count++] = cursor.message;

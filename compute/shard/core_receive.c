@@ -203,7 +203,7 @@ static void plan_done(struct receive_plan *plan, const struct unacked *unacked)
 
 static bool has_room(const struct receive_work *work)
 {
-    return work->taken_count < work->op->message_max;
+    return work->taken_count < work->op->message_max && !work->is_throttled;
 }
 
 enum look { LOOK_TAKE, LOOK_SKIP, LOOK_STOP };
@@ -224,6 +224,11 @@ static enum status look_at(
     else if (work->taken_count > 0 && work->bytes + body.size_bytes > op->bytes_max)
         *out = LOOK_STOP;
     else
+        work->is_throttled =
+            !shard_op_may_take(&work->op->head, message.type, message.body.size_bytes);
+    if (work->is_throttled)
+        *out = LOOK_STOP;
+    if (*out == LOOK_TAKE)
         work->bytes += body.size_bytes;
     return STATUS_OK;
 }
@@ -507,7 +512,7 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     work->expired_ms = shard_core_expired_ms(core);
     work->bytes = 0;
     work->bury_left = BURY_MAX;
-    work->has_more = false;
+    work->has_more = work->is_throttled = false;
     work->visible_at_ms = core->now_ms + work->op->invisible_ms;
     work->renew_until_ms = core->now_ms + work->op->renew_ms_max;
     uint32_t count = queue_count(core, work->op->topic);
@@ -521,6 +526,8 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     take_from_each(core, work, count, CONSUMPTION_FRESH);
     if (work->taken_count > 0)
         return STATUS_OK;
+    if (work->is_throttled)
+        return STATUS_THROTTLED;
     bool is_again = work->load_position != RECEIVE_NO_POSITION || work->scan_left == 0;
     if (is_again || (work->has_more && work->failure == STATUS_OK))
         return STATUS_AGAIN;

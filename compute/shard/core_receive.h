@@ -37,6 +37,7 @@ struct receive_work {
     uint64_t visible_at_ms; /* of what it takes, the earliest */
     uint64_t renew_until_ms;
     bool has_more;       /* due deliveries that were not looked at */
+    bool is_throttled;   /* the allowance stopped it */
     uint32_t bury_left;  /* dead letters that may still be written in this call */
     uint64_t bytes;      /* taken so far */
     uint32_t scan_left;  /* messages that may still be looked at in this call */
@@ -53,8 +54,8 @@ struct receive_work {
 
 void core_receive_init(struct receive_work *work, struct shard_receive *op, struct mem *mem);
 void core_receive_deinit(struct receive_work *work);
-/* OK: taken, op->wait.position is set; answer when it is durable. NOT_FOUND, OVERLOAD: the answer.
- * AGAIN: nothing taken yet, see load_position. CORRUPT, UNAVAILABLE: what is there cannot be read,
+/* OK: taken, op->wait.position is set; answer when it is durable. NOT_FOUND, OVERLOAD, THROTTLED:
+ * the answer. AGAIN: nothing taken yet, see load_position. CORRUPT, UNAVAILABLE: what is there cannot be read,
  * and nothing else is there. */
 MUST_USE enum status core_receive(struct shard_core *core, struct receive_work *work);
 /* The block at `position` cannot be loaded. Call those that wait for it again. */

@@ -11,6 +11,7 @@
 #include "net/proto/ids.h"
 #include "net/proto/limits.h"
 #include "net/proto/meta_rpc.h"
+#include "net/proto/quota.h"
 #include "net/proto/shard_report.h"
 
 struct shard;
@@ -112,17 +113,41 @@ enum shard_op_kind {
     SHARD_OP_PULL,
 };
 
+struct admission_send;
+struct shard_op;
+
+/* What a receive or a pull may give out. The shard asks before each message that it would take;
+ * one that gets none for this reason ends THROTTLED. */
+struct shard_allowance {
+    bool (*take)(struct shard_op *op, uint8_t type, size_t body_bytes); /* NULL: everything */
+    /* for `take` */
+    void *context;
+    struct instance_id instance;
+    struct group_id group;
+    uint32_t group_tps;
+};
+
 /* The first member of every operation below: a pointer to it is cast to the struct of its kind. */
 struct shard_op {
     void (*done)(struct shard_op *op); /* in */
     void *context;                     /* in */
     enum shard_op_kind kind; /* in: for those who pass it on; the shard does not read it */
     enum status status;      /* out */
+    struct quota_refusal refusal; /* out, with THROTTLED */
+
+    /* of the owner's entrance */
+    struct shard_allowance allowance;
+    struct admission_send *waiting;
 
     /* private */
     struct shard *shard;
     struct shard_waiter wait;
 };
+
+static inline bool shard_op_may_take(struct shard_op *op, uint8_t type, size_t body_bytes)
+{
+    return op->allowance.take == NULL || op->allowance.take(op, type, body_bytes);
+}
 
 /* ---- messages ------------------------------------------------------------------------ */
 

@@ -238,6 +238,40 @@ static void answer_group(struct stub_meta_call *call)
     call->status = fake_meta.group_status;
 }
 
+/* Each claim gets `share_percent` of its limit. */
+static void answer_shares(struct stub_meta *stub, struct stub_meta_call *call)
+{
+    static uint8_t bytes[1024];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct quota_grant grants[16];
+    struct quota_answer answer = { .grants = grants };
+    struct quota_report report;
+    struct arena arena;
+
+    arena_init(&arena, stub->env->mem, 1u << 20);
+    call->status = quota_report_decode(call->payload, &arena, &report);
+    ASSERT(call->status == STATUS_OK);
+    ASSERT(report.claim_count <= ARRAY_COUNT(grants));
+    fake_meta.report_count++;
+    fake_meta.claim_count = answer.grant_count = report.claim_count;
+    for (uint32_t i = 0; i < report.claim_count; i++) {
+        const struct quota_claim *claim = &report.claims[i];
+
+        grants[i] = (struct quota_grant){ claim->key, claim->limit * fake_meta.share_percent / 100,
+            claim->wanted, claim->wanted > claim->limit };
+    }
+    for (uint32_t i = 0; i < report.second_count; i++) {
+        fake_meta.usage.sent += report.seconds[i].sent;
+        fake_meta.usage.received += report.seconds[i].received;
+        fake_meta.usage.throttled_sent += report.seconds[i].throttled_sent;
+        fake_meta.usage.over_sent += report.seconds[i].over_sent;
+        fake_meta.usage.over_received += report.seconds[i].over_received;
+    }
+    arena_deinit(&arena);
+    quota_answer_encode(&out, &answer);
+    call->result = writer_slice(&out);
+}
+
 static void answer_call(struct stub_meta *stub, struct stub_meta_call *call)
 {
     call->status = STATUS_OK;
@@ -249,6 +283,8 @@ static void answer_call(struct stub_meta *stub, struct stub_meta_call *call)
             (struct meta_renew_result){ env_wall_ms(stub->env) + fake_meta.ahead_ms, now_index,
                 !fake_meta.forgets_node &&
                     !uuid_equal(call->renew.node.node, fake_meta.forgotten) };
+    } else if (call->method == META_SHARES) {
+        answer_shares(stub, call);
     } else if (call->command.type == META_NODE_REGISTER) {
         answer_register(call);
     } else if (call->command.type == META_NODE_ACTIVATE) {

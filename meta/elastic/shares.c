@@ -126,18 +126,45 @@ static uint64_t held(const struct quota_claim *claim)
     return u64_max(claim->share, claim->used);
 }
 
-/* What a node should have when all want `wanted` together. While that fits, each gets what it wants
- * and its shards' part of the rest: so shares need not move for every burst, and are worth having
- * when the leader is gone. Else each gets in proportion, in whole requests: a part of one admits
- * nothing. */
-static uint64_t fair_share(const struct quota_claim *claim, uint64_t limit, uint64_t wanted)
+struct demand {
+    uint64_t limit;
+    uint64_t wanted; /* by all nodes together */
+    uint64_t level;  /* of receives above their limit: no node gets more; 0: in proportion */
+};
+
+/* Max-min fairness: those who want less than the level get it, the others share the rest evenly. */
+static uint64_t level_of(const struct account *account, uint64_t limit)
+{
+    uint64_t level = 0, before;
+
+    do {
+        const struct holding *holding;
+        uint64_t below = 0, above_count = 0;
+
+        before = level;
+        DL_FOREACH(account->holdings, holding)
+        {
+            below += holding->claim.wanted <= level ? holding->claim.wanted : 0;
+            above_count += holding->claim.wanted > level;
+        }
+        level = (limit - u64_min(below, limit)) / u64_max(above_count, 1);
+    } while (level > before);
+    return u64_max(before, 1);
+}
+
+/* While all fits, each node gets what it wants and its shards' part of the rest: so shares need not
+ * move for every burst, and are worth having when the leader is gone. Above the limit sends get
+ * shares in proportion. Slowed receives cannot tell what they want, and are levelled instead. Both
+ * in whole requests: a part of one admits nothing. */
+static uint64_t fair_share(const struct quota_claim *claim, const struct demand *all)
 {
     uint64_t request = u64_max(claim->largest, 1);
 
-    if (wanted <= limit)
-        return claim->wanted + (limit - wanted) * claim->weight / 1000;
-    uint64_t part = (limit * claim->wanted + wanted - 1) / wanted;
-    return u64_min((part + request - 1) / request * request, limit);
+    if (all->wanted <= all->limit)
+        return claim->wanted + (all->limit - all->wanted) * claim->weight / 1000;
+    uint64_t part = all->level != 0 ? u64_min(claim->wanted, all->level)
+                                    : (all->limit * claim->wanted + all->wanted - 1) / all->wanted;
+    return u64_min((part + request - 1) / request * request, all->limit);
 }
 
 /* True: a node of this quota wants more than it has. */
@@ -154,10 +181,13 @@ static bool grant(UNUSED const struct shares *shares, struct holding *own, uint6
         if (now_ms - holding->holder->heard_ms <= QUOTA_FRESH_MS)
             recent += holding->claim.recent;
     }
+    const struct demand all = { limit, wanted,
+        wanted > limit && quota_is_of_receives(own->claim.key) ? level_of(own->account, limit)
+                                                               : 0 };
     DL_FOREACH(own->account->holdings, holding)
     {
         const struct quota_claim *claim = &holding->claim;
-        uint64_t keeps = u64_max(claim->used, fair_share(claim, limit, wanted));
+        uint64_t keeps = u64_max(claim->used, fair_share(claim, &all));
 
         if (holding == own)
             continue;
@@ -165,7 +195,7 @@ static bool grant(UNUSED const struct shares *shares, struct holding *own, uint6
         coming += held(claim) - u64_min(keeps, held(claim)); /* with its next two reports */
         is_pressed |= claim->wanted > claim->share;
     }
-    uint64_t fair = fair_share(&own->claim, limit, wanted);
+    uint64_t fair = fair_share(&own->claim, &all);
     uint64_t share = u64_min(fair, limit - u64_min(others, limit));
     if (BUG(shares, share_granted_twice))
         share = fair;

@@ -33,6 +33,11 @@ struct quota_key {
     uint64_t id;   /* of the instance, topic or group */
 };
 
+static inline bool quota_is_of_receives(struct quota_key key)
+{
+    return key.kind == QUOTA_INSTANCE_RECEIVE || key.kind == QUOTA_GROUP_RECEIVE;
+}
+
 /* One node's word on one quota, in units. */
 struct quota_claim {
     struct quota_key key;
@@ -104,9 +109,8 @@ MUST_USE enum status quota_usage_decode(
 struct quota_refusal {
     uint8_t kind; /* enum quota_kind */
     uint32_t limit, rate;
-    uint32_t retry_ms; /* there may be room for it then */
+    uint32_t retry_ms; /* there may be room for it then; 0: a larger share is on its way */
 };
 
-#define QUOTA_REFUSAL_BYTES 13u
 void quota_refusal_encode(struct writer *out, const struct quota_refusal *refusal);
 MUST_USE enum status quota_refusal_decode(struct bytes in, struct quota_refusal *out);

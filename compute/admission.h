@@ -1,0 +1,35 @@
+/* Counts and throttles what passes the entrance of this node's shards, in units (docs/CAPACITY.md).
+ * A send has to fit its topic's cap and its instance's quota before it reaches the shard. A receive
+ * or pull asks for each message that the shard is about to give out, and ends THROTTLED if it gets
+ * none. The same count goes to the metadata leader as usage, and into the metrics. */
+#pragma once
+
+#include "compute/cluster_view.h"
+#include "compute/shard/shard.h"
+
+/* A send waits so long for a share at most. Without a fault it is a few reports. */
+#define ADMISSION_HOLD_MS 1000u
+
+struct admission;
+struct compute_node;
+
+struct admission *admission_create(struct compute_node *node);
+/* Sends that wait end NOT_OWNER. */
+void admission_stop(struct admission *admission);
+void admission_destroy(struct admission *admission); /* after the metadata stub was closed */
+void admission_on_instance(struct admission *admission, const struct view_instance *instance);
+
+/* True: the caller gives it to the shard now. False: it is taken care of; it reaches the shard
+ * later, or ends THROTTLED, OVERLOAD or NOT_OWNER. */
+MUST_USE bool admission_send(
+    struct admission *admission, struct shard_id id, struct shard_send *op);
+/* Gives a receive or a pull its allowance. */
+void admission_receive(struct admission *admission, struct shard_id id, struct shard_op *op);
+/* A send that waits ends CANCELLED, and nothing of it is stored. */
+void admission_cancel(struct admission *admission, struct shard_op *op);
+
+/* For a checker: what a quota was offered (sends only), admitted and refused, as it happens. */
+enum admission_event { ADMISSION_OFFERED, ADMISSION_ADMITTED, ADMISSION_REFUSED };
+typedef void (*admission_observer)(void *context, enum admission_event event, struct quota_key key,
+    uint32_t limit, uint32_t units);
+void admission_observe(struct admission *admission, admission_observer observer, void *context);

@@ -1,0 +1,309 @@
+/* The tenants and quotas that are in use at this node, and what the metadata leader is told of
+ * them: a claim for each quota, every 50 ms, and each second of usage when it is over. One report
+ * is in flight at a time. A node without traffic says nothing. */
+#define uthash_malloc(size)    mem_alloc(admission->env->mem, size)
+#define uthash_free(ptr, size) mem_free(admission->env->mem, ptr)
+
+#include "compute/admission_private.h"
+
+#include "base/assert.h"
+
+#define REPORT_MS         50u
+#define REPORT_PRESSED_MS 20u /* while shares move */
+#define REPORT_URGENT_MS  4u
+#define REPORT_LIMIT_MS   200u
+#define WEIGHT_MS         200u
+#define QUOTAS_SINCE      7u /* the format from which a leader takes reports */
+#define TENANT_QUOTAS_MAX (QUOTA_CLAIMS_MAX / 4)
+#define ARENA_BYTES       (4u << 20)
+
+static void on_timer(struct env_timer *timer);
+
+static void report_at(struct admission *admission, uint64_t at_ms)
+{
+    if (admission->is_stopped || (admission->due_ms != 0 && admission->due_ms <= at_ms))
+        return;
+    admission->due_ms = u64_max(at_ms, 1);
+    env_timer_start(admission->env, &admission->timer, at_ms * 1000000u, on_timer);
+}
+
+static uint64_t second_end_ms(const struct admission *admission)
+{
+    return admission_now_ms(admission) + 1001 - cluster_view_time_ms(admission->node->view) % 1000;
+}
+
+void admission_report_soon(struct admission *admission)
+{
+    admission->is_urgent = true;
+    if (admission->payload == NULL)
+        report_at(admission, admission->reported_ms + REPORT_URGENT_MS);
+}
+
+/* ---- tenants and their seconds --------------------------------------------------------------- */
+
+void admission_report_capacity(struct admission_tenant *tenant, const struct capacity *capacity)
+{
+    tenant->capacity = *capacity;
+    tenant->send_tps = capacity_send_tps(capacity);
+    tenant->receive_tps = capacity_receive_tps(capacity);
+    if (tenant->send != NULL)
+        tenant->send->throttle.limit = tenant->send_tps;
+    if (tenant->receive != NULL)
+        tenant->receive->throttle.limit = tenant->receive_tps;
+}
+
+struct admission_tenant *admission_report_tenant(struct admission *admission, struct instance_id id)
+{
+    struct admission_tenant *tenant = admission->last;
+
+    if (tenant != NULL && tenant->id.value == id.value)
+        return tenant;
+    HASH_FIND(hh, admission->tenants, &id, sizeof(id), tenant);
+    if (tenant == NULL) {
+        const struct view_instance *instance = cluster_view_instance(admission->node->view, id);
+
+        if (instance == NULL)
+            return NULL;
+        tenant = (struct admission_tenant *)mem_alloc(admission->env->mem, sizeof(*tenant));
+        tenant->id = id;
+        admission_report_capacity(tenant, &instance->capacity);
+        HASH_ADD(hh, admission->tenants, id, sizeof(id), tenant);
+        report_at(admission, second_end_ms(admission));
+    }
+    admission->last = tenant;
+    return tenant;
+}
+
+static void seconds_forget(struct admission *admission, uint32_t count)
+{
+    if (count == 0)
+        return;
+    admission->second_count -= count;
+    admission->second_serial += count;
+    memmove(admission->seconds, &admission->seconds[count],
+        admission->second_count * sizeof(*admission->seconds));
+}
+
+static void second_close(struct admission *admission, struct admission_tenant *tenant)
+{
+    if (tenant->second.second != 0 && *cluster_view_format(admission->node->view) >= QUOTAS_SINCE) {
+        if (admission->second_count == QUOTA_SECONDS_MAX) /* no leader for long: the oldest go */
+            seconds_forget(admission, QUOTA_SECONDS_MAX / 4);
+        if (admission->second_count == admission->second_room) {
+            admission->second_room = u32_max(admission->second_room * 2, 8);
+            admission->seconds = (struct quota_second *)mem_realloc(admission->env->mem,
+                admission->seconds, admission->second_room * sizeof(*admission->seconds));
+        }
+        admission->seconds[admission->second_count++] = tenant->second;
+    }
+    tenant->second = (struct quota_second){ .instance = tenant->id };
+}
+
+struct quota_second *admission_report_second(
+    struct admission *admission, struct admission_tenant *tenant)
+{
+    uint64_t second = cluster_view_time_ms(admission->node->view) / 1000;
+
+    if (tenant->second.second != second) {
+        second_close(admission, tenant);
+        tenant->second.second = second;
+    }
+    return &tenant->second;
+}
+
+static void tenant_drop(struct admission *admission, struct admission_tenant *tenant)
+{
+    if (admission->last == tenant)
+        admission->last = NULL;
+    HASH_DELETE(hh, admission->tenants, tenant);
+    mem_free(admission->env->mem, tenant);
+}
+
+static uint32_t tenant_weight(struct admission *admission, struct admission_tenant *tenant)
+{
+    struct compute_node *node = admission->node;
+    uint64_t now_ms = admission_now_ms(admission);
+    uint32_t here = 0;
+
+    if (tenant->weighed_ms != 0 && now_ms < tenant->weighed_ms + WEIGHT_MS)
+        return tenant->weight;
+    const struct view_instance *instance = cluster_view_instance(node->view, tenant->id);
+    for (uint32_t i = 0; instance != NULL && i < instance->shard_count; i++) {
+        const struct view_shard *row = cluster_view_shard_by_number(node->view, tenant->id, i);
+
+        here += row != NULL && compute_node_shard(node, row->row.id) != NULL;
+    }
+    tenant->weight = here == 0 ? 0 : here * 1000 / instance->shard_count;
+    tenant->weighed_ms = now_ms;
+    return tenant->weight;
+}
+
+/* ---- quotas ---------------------------------------------------------------------------------- */
+
+struct admission_quota *admission_report_quota(struct admission *admission,
+    struct admission_tenant *tenant, struct quota_key key, uint32_t limit)
+{
+    struct admission_quota *quota;
+
+    HASH_FIND(hh, admission->quotas, &key, sizeof(key), quota);
+    if (quota == NULL) {
+        if (HASH_COUNT(admission->quotas) == QUOTA_CLAIMS_MAX ||
+            tenant->quota_count == TENANT_QUOTAS_MAX)
+            return NULL;
+        quota = (struct admission_quota *)mem_alloc(admission->env->mem, sizeof(*quota));
+        throttle_init(&quota->throttle, key, admission_now_ms(admission));
+        quota->tenant = tenant;
+        tenant->quota_count++;
+        HASH_ADD(hh, admission->quotas, throttle.key, sizeof(key), quota);
+        admission_report_soon(admission);
+    }
+    quota->throttle.limit = limit;
+    return quota;
+}
+
+static void quota_drop(struct admission *admission, struct admission_quota *quota)
+{
+    struct admission_tenant *tenant = quota->tenant;
+
+    ASSERT(quota->waiting == NULL);
+    if (tenant->send == quota)
+        tenant->send = NULL;
+    if (tenant->receive == quota)
+        tenant->receive = NULL;
+    tenant->quota_count--;
+    HASH_DELETE(hh, admission->quotas, quota);
+    mem_free(admission->env->mem, quota);
+}
+
+/* ---- reports --------------------------------------------------------------------------------- */
+
+static void take_answer(struct admission *admission, const struct quota_answer *answer)
+{
+    admission->is_pressed = answer->is_pressed;
+    for (uint32_t i = 0; i < answer->grant_count; i++) {
+        const struct quota_grant *grant = &answer->grants[i];
+        struct admission_quota *quota;
+
+        HASH_FIND(hh, admission->quotas, &grant->key, sizeof(grant->key), quota);
+        if (quota != NULL)
+            throttle_grant(
+                &quota->throttle, grant, admission->reported_ms, admission_now_ms(admission));
+    }
+    if (admission->reported_end > admission->second_serial)
+        seconds_forget(admission, (uint32_t)(admission->reported_end - admission->second_serial));
+    admission->has_claims = admission->quotas != NULL || answer->grant_count > 0;
+    admission_release(admission);
+}
+
+static void plan(struct admission *admission)
+{
+    uint64_t after_ms = admission->is_urgent    ? REPORT_URGENT_MS
+                        : admission->is_pressed ? REPORT_PRESSED_MS
+                                                : REPORT_MS;
+
+    if (admission->tenants != NULL)
+        report_at(admission, second_end_ms(admission));
+    if (admission->payload != NULL) /* its end plans again; until then quotas look at the time */
+        report_at(admission, admission_now_ms(admission) + REPORT_MS);
+    else if (admission->quotas != NULL || admission->has_claims || admission->second_count > 0)
+        report_at(admission, admission->reported_ms + after_ms);
+}
+
+static void on_answer(struct stub_meta_call *call)
+{
+    struct admission *admission = (struct admission *)call->context;
+    struct quota_answer answer;
+    struct arena arena;
+
+    mem_free(admission->env->mem, admission->payload);
+    admission->payload = NULL;
+    if (admission->is_stopped)
+        return;
+    arena_init(&arena, admission->env->mem, ARENA_BYTES);
+    if (call->status == STATUS_OK &&
+        quota_answer_decode(call->result, &arena, &answer) == STATUS_OK)
+        take_answer(admission, &answer);
+    else
+        admission->is_urgent = admission->is_pressed = false;
+    arena_deinit(&arena);
+    plan(admission);
+}
+
+static void report(struct admission *admission)
+{
+    struct compute_node *node = admission->node;
+    struct mem *mem = admission->env->mem;
+    struct quota_report report = { .node = { node->uuid, node->incarnation },
+        .serial = ++admission->serial,
+        .claims = (struct quota_claim *)mem_alloc(
+            mem, (HASH_COUNT(admission->quotas) + 1) * sizeof(struct quota_claim)),
+        .second_serial = admission->second_serial,
+        .second_count = admission->second_count,
+        .seconds = admission->seconds };
+
+    admission->reported_ms = admission_now_ms(admission);
+    admission->reported_end = report.second_serial + report.second_count;
+    admission->is_urgent = false;
+    for (struct admission_quota *quota = admission->quotas; quota != NULL;
+         quota = (struct admission_quota *)quota->hh.next)
+        report.claims[report.claim_count++] =
+            throttle_claim(&quota->throttle, admission->reported_ms);
+    size_t size_bytes = quota_report_bytes(&report);
+    admission->payload = (uint8_t *)mem_alloc(mem, size_bytes);
+    struct writer out = writer_make(admission->payload, size_bytes);
+    quota_report_encode(&out, &report);
+    ASSERT(!out.failed);
+    mem_free(mem, report.claims);
+    admission->call = (struct stub_meta_call){ .method = META_SHARES,
+        .payload = writer_slice(&out),
+        .deadline_ns = env_now_ns(admission->env) + REPORT_LIMIT_MS * UINT64_C(1000000),
+        .done = on_answer,
+        .context = admission };
+    stub_meta_call(node->meta, &admission->call);
+}
+
+/* Nothing is forgotten while a report is out: its answer would be taken for a newer claim's. */
+static void look_at_tables(struct admission *admission)
+{
+    uint64_t now_ms = admission_now_ms(admission);
+    uint64_t second = cluster_view_time_ms(admission->node->view) / 1000;
+    struct admission_quota *quota, *next_quota;
+    struct admission_tenant *tenant, *next_tenant;
+
+    HASH_ITER(hh, admission->quotas, quota, next_quota)
+    {
+        quota->throttle.weight = tenant_weight(admission, quota->tenant);
+        throttle_tick(&quota->throttle, now_ms);
+        if (admission->payload == NULL && throttle_is_idle(&quota->throttle, now_ms))
+            quota_drop(admission, quota);
+    }
+    HASH_ITER(hh, admission->tenants, tenant, next_tenant)
+    {
+        if (tenant->second.second != second)
+            second_close(admission, tenant);
+        if (tenant->second.second == 0 && tenant->quota_count == 0)
+            tenant_drop(admission, tenant);
+    }
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct admission *admission = CONTAINER_OF(timer, struct admission, timer);
+
+    admission->due_ms = 0;
+    look_at_tables(admission);
+    if (admission->payload == NULL &&
+        (admission->quotas != NULL || admission->has_claims || admission->second_count > 0))
+        report(admission);
+    plan(admission);
+}
+
+void admission_report_deinit(struct admission *admission)
+{
+    ASSERT(admission->payload == NULL);
+    while (admission->quotas != NULL)
+        quota_drop(admission, admission->quotas);
+    while (admission->tenants != NULL)
+        tenant_drop(admission, admission->tenants);
+    mem_free(admission->env->mem, admission->seconds);
+}

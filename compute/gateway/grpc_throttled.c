@@ -1,0 +1,50 @@
+/* What a producer reads when a quota refuses its send: which quota, the rate, the limit, when to
+ * try again, and what becomes of the threshold. */
+#include "base/text.h"
+#include "compute/gateway/grpc_private.h"
+
+static void outlook(const struct capacity *capacity, uint64_t now_ms, char *out, size_t out_bytes)
+{
+    uint64_t left_ms = capacity->ready_ms - u64_min(now_ms, capacity->ready_ms);
+
+    if (capacity->target > capacity->threshold)
+        (void)text_format(out, out_bytes, "the scale-out from %u to %u TPS lands in %llu s",
+            capacity->threshold, capacity->target, (unsigned long long)(left_ms / 1000 + 1));
+    else if (capacity->threshold >= capacity->maximum)
+        (void)text_format(
+            out, out_bytes, "its threshold of %u TPS is at the maximum", capacity->threshold);
+    else if (capacity_policy(capacity) == CAPACITY_STANDARD)
+        (void)text_format(out, out_bytes, "a scale-out from %u TPS begins after this second",
+            capacity->threshold);
+    else
+        (void)text_format(
+            out, out_bytes, "its threshold of %u TPS rises after this second", capacity->threshold);
+}
+
+void grpc_throttled_refuse(
+    struct grpc_op *op, struct topic_id topic_id, const struct quota_refusal *refusal)
+{
+    struct cluster_view *view = op->node->view;
+    const struct view_instance *instance = cluster_view_instance(view, op->grant.instance);
+    const struct view_topic *topic = cluster_view_topic_by_id(view, topic_id);
+    bool is_cap = refusal->kind == QUOTA_TOPIC_SEND;
+    char more[96] = "`tidectl topic update --max-send-tps` changes the cap";
+
+    if (instance == NULL || topic == NULL) {
+        grpc_op_fail(op, STATUS_NOT_FOUND, ANSWER_SEND);
+        return;
+    }
+    if (refusal->rate <= refusal->limit)
+        (void)text_format(more, sizeof(more),
+            "this node has used its share, and the metadata service has granted no more");
+    else if (!is_cap)
+        outlook(&instance->capacity, cluster_view_time_ms(view), more, sizeof(more));
+    grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
+        "throttled: %s \"%s\" takes %u units a second (of %u bytes) and was offered %u; nothing "
+        "was "
+        "stored, try again in %u ms; %s",
+        is_cap ? "the cap of topic" : "the send quota of instance",
+        is_cap ? topic->name : instance->name, refusal->limit,
+        capacity_unit_bytes(&instance->capacity), refusal->rate, u32_max(refusal->retry_ms, 1),
+        more);
+}

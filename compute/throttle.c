@@ -1,0 +1,132 @@
+/* See throttle.h. */
+#include "compute/throttle.h"
+
+#include "net/proto/limits.h" /* static_assert */
+
+#define BLOCKED_MS 100u /* longer than a slowed receive rests */
+
+static_assert(WINDOW_MS == QUOTA_WINDOW_MS, "a quota counts over the window");
+static_assert(QUOTA_RECENT_MS + 2 * QUOTA_FRESH_MS < QUOTA_WINDOW_MS, "a proof stays within it");
+
+void throttle_init(struct throttle *throttle, struct quota_key key, uint64_t now_ms)
+{
+    *throttle = (struct throttle){ .key = key, .heard_ms = now_ms, .active_ms = now_ms };
+}
+
+static uint32_t room_for(const struct throttle *throttle, uint32_t units)
+{
+    return (uint32_t)u64_min(units, throttle->limit);
+}
+
+static uint64_t share_now(const struct throttle *throttle)
+{
+    return u64_min(throttle->share, throttle->limit);
+}
+
+static void note_request(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+{
+    throttle->active_ms = now_ms;
+    if (units < throttle->largest && now_ms < throttle->largest_ms + WINDOW_MS)
+        return;
+    throttle->largest = units;
+    throttle->largest_ms = now_ms;
+}
+
+void throttle_offer(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+{
+    window_add(&throttle->offered, now_ms, room_for(throttle, units));
+    note_request(throttle, units, now_ms);
+}
+
+bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+{
+    return window_sum(&throttle->used, now_ms) + room_for(throttle, units) <= share_now(throttle);
+}
+
+void throttle_take(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+{
+    window_add(&throttle->used, now_ms, units);
+    note_request(throttle, units, now_ms);
+}
+
+void throttle_block(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+{
+    throttle->blocked_until_ms = now_ms + BLOCKED_MS;
+    note_request(throttle, units, now_ms);
+}
+
+bool throttle_is_over(const struct throttle *throttle, uint64_t now_ms)
+{
+    return now_ms < throttle->over_until_ms || now_ms >= throttle->heard_ms + THROTTLE_SILENT_MS;
+}
+
+/* Nobody knows how much slowed consumers would take: a little more than they got, again and again
+ * while that is not enough. */
+static uint64_t wanted(struct throttle *throttle, uint64_t now_ms)
+{
+    uint64_t used = window_sum(&throttle->used, now_ms);
+
+    if (!quota_is_of_receives(throttle->key))
+        return u64_max(window_sum(&throttle->offered, now_ms),
+            used + u64_min(throttle->waiting, throttle->limit));
+    if (now_ms >= throttle->blocked_until_ms)
+        return used;
+    return used + u64_max(used / 8 + throttle->limit / 100, room_for(throttle, throttle->largest));
+}
+
+static uint32_t narrow(uint64_t value)
+{
+    return (uint32_t)u64_min(value, UINT32_MAX);
+}
+
+struct quota_refusal throttle_refusal(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+{
+    uint64_t share = share_now(throttle);
+    uint64_t most = share - u64_min(room_for(throttle, units), share);
+
+    return (struct quota_refusal){ .kind = (uint8_t)throttle->key.kind,
+        .limit = throttle->limit,
+        .rate = narrow(u64_max(throttle->rate, wanted(throttle, now_ms))),
+        .retry_ms = throttle_is_over(throttle, now_ms)
+                        ? u32_max(window_wait_ms(&throttle->used, now_ms, most), WINDOW_SLOT_MS)
+                        : 0 };
+}
+
+struct quota_claim throttle_claim(struct throttle *throttle, uint64_t now_ms)
+{
+    struct window *offered =
+        quota_is_of_receives(throttle->key) ? &throttle->used : &throttle->offered;
+
+    throttle->share = narrow(share_now(throttle)); /* what is not claimed is given back */
+    return (struct quota_claim){ .key = throttle->key,
+        .limit = throttle->limit,
+        .share = throttle->share,
+        .used = narrow(window_sum(&throttle->used, now_ms)),
+        .wanted = narrow(wanted(throttle, now_ms)),
+        .recent = narrow(window_recent(offered, now_ms, QUOTA_RECENT_MS)),
+        .largest = room_for(throttle, throttle->largest),
+        .weight = throttle->weight };
+}
+
+void throttle_grant(struct throttle *throttle, const struct quota_grant *grant, uint64_t claimed_ms,
+    uint64_t now_ms)
+{
+    throttle->share = grant->share;
+    throttle->has_share = true;
+    throttle->rate = grant->rate;
+    throttle->heard_ms = now_ms;
+    throttle->over_until_ms = grant->is_over ? claimed_ms + QUOTA_FRESH_MS : 0;
+}
+
+void throttle_tick(struct throttle *throttle, uint64_t now_ms)
+{
+    if (throttle->has_share || now_ms < throttle->heard_ms + THROTTLE_ALONE_MS)
+        return;
+    throttle->share = u32_max((uint32_t)((uint64_t)throttle->limit * throttle->weight / 1000), 1);
+}
+
+bool throttle_is_idle(const struct throttle *throttle, uint64_t now_ms)
+{
+    return throttle->waiting == 0 && now_ms >= throttle->active_ms + THROTTLE_IDLE_MS &&
+           (!throttle->has_share || now_ms < throttle->heard_ms + THROTTLE_ALONE_MS);
+}
