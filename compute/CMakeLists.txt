@@ -26,7 +26,7 @@ tide_test(compute_tests
         gateway/tests/test_grpc_send.c gateway/tests/test_grpc_session.c
         gateway/tests/test_grpc_settings.c gateway/tests/test_port.c
         gateway/tests/test_port_refuse.c
-        tests/test_access.c tests/test_begin.c tests/test_cluster_view.c tests/test_compute_config.c
+        tests/test_access.c tests/test_admission.c tests/test_throttle.c tests/test_begin.c tests/test_cluster_view.c tests/test_compute_config.c
         tests/test_compute_node.c
         tests/test_consume.c tests/test_dead_topic.c tests/test_entrance.c
         tests/test_forget.c tests/test_membership.c tests/test_ownership.c

@@ -91,6 +91,18 @@ static enum status send_refuse(
     return STATUS_THROTTLED;
 }
 
+static bool may_wait(const struct admission *admission, const struct admission_send *send,
+    struct admission_quota *quota)
+{
+    uint64_t now_ms = admission_now_ms(admission);
+    uint64_t ahead = quota->waiting == send ? 0 : quota->throttle.waiting;
+
+    if (now_ms >= send->since_ms + ADMISSION_HOLD_MS || BUG(admission->env, refused_unasked))
+        return false;
+    return !throttle_is_over(&quota->throttle, now_ms) ||
+           throttle_fits_soon(&quota->throttle, ahead, send->units, now_ms);
+}
+
 /* OK: it is charged. AGAIN: it has to wait at *blocker. */
 static enum status send_judge(
     struct admission *admission, struct admission_send *send, struct admission_quota **blocker)
@@ -123,10 +135,8 @@ static enum status send_judge(
         if ((quota->waiting == NULL || quota->waiting == send) &&
             throttle_fits(&quota->throttle, send->units, now_ms))
             continue;
-        if (throttle_is_over(&quota->throttle, now_ms) ||
-            now_ms >= send->since_ms + ADMISSION_HOLD_MS || BUG(admission->env, refused_unasked))
-            return send_refuse(admission, send, quota);
-        return STATUS_AGAIN;
+        return may_wait(admission, send, quota) ? STATUS_AGAIN
+                                                : send_refuse(admission, send, quota);
     }
     charge(admission, quotas, send->units);
     count(&admission_report_second(admission, tenant)->sent, send->units);
@@ -175,7 +185,8 @@ static void send_wait(
     if (admission->waiting_count++ == 0)
         env_timer_after_ms(
             admission->env, &admission->waiting_timer, WINDOW_SLOT_MS, on_waiting_timer);
-    admission_report_soon(admission);
+    if (!throttle_is_over(&quota->throttle, admission_now_ms(admission)))
+        admission_report_soon(admission);
 }
 
 static void send_unwait(struct admission *admission, struct admission_send *send)
@@ -272,6 +283,8 @@ static void receive_block(
         admission_report_soon(admission);
         return;
     }
+    if (!throttle_count_once(&quota->throttle))
+        return;
     struct quota_second *second = admission_report_second(admission, quota->tenant);
     count(&second->throttled_received, units);
     if (quota == quota->tenant->receive)

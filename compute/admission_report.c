@@ -9,7 +9,7 @@
 #include "base/assert.h"
 
 #define REPORT_MS         50u
-#define REPORT_PRESSED_MS 20u /* while shares move */
+#define REPORT_PRESSED_MS 10u /* while shares move */
 #define REPORT_URGENT_MS  4u
 #define REPORT_LIMIT_MS   200u
 #define WEIGHT_MS         200u

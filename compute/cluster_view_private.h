@@ -1,6 +1,11 @@
 /* What cluster_view.c (rows) and cluster_view_confirm.c share. */
 #pragma once
 
+/* Each request looks up several rows, and uthash's own function takes 250 instructions for a key. */
+#define HASH_FUNCTION(key, size_bytes, out)                                                        \
+    ((out) = (unsigned)checksum_xxh3(bytes_make(key, size_bytes)))
+
+#include "base/checksum.h"
 #include "base/hash.h"
 #include "base/text.h"
 #include "compute/cluster_view.h"

@@ -3,6 +3,8 @@
 
 #include "net/proto/limits.h" /* static_assert */
 
+#define SOON_MS    20u
+#define PACE_MS    40u  /* what was offered in the last so many will be in the next */
 #define BLOCKED_MS 100u /* longer than a slowed receive rests */
 
 static_assert(WINDOW_MS == QUOTA_WINDOW_MS, "a quota counts over the window");
@@ -43,9 +45,17 @@ bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms)
     return window_sum(&throttle->used, now_ms) + room_for(throttle, units) <= share_now(throttle);
 }
 
+bool throttle_fits_soon(struct throttle *throttle, uint64_t ahead, uint32_t units, uint64_t now_ms)
+{
+    uint64_t stays = window_recent(&throttle->used, now_ms, WINDOW_MS - SOON_MS);
+
+    return stays + ahead + room_for(throttle, units) <= share_now(throttle);
+}
+
 void throttle_take(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
     window_add(&throttle->used, now_ms, units);
+    throttle->is_counted = false;
     note_request(throttle, units, now_ms);
 }
 
@@ -74,9 +84,27 @@ static uint64_t wanted(struct throttle *throttle, uint64_t now_ms)
     return used + u64_max(used / 8 + throttle->limit / 100, room_for(throttle, throttle->largest));
 }
 
+/* Clients move from node to node, the more when they are refused: what was offered a second ago
+ * says little about the next moment. */
+static uint64_t usable(struct throttle *throttle, uint64_t now_ms)
+{
+    if (quota_is_of_receives(throttle->key))
+        return wanted(throttle, now_ms);
+    return window_sum(&throttle->used, now_ms) +
+           u64_max(throttle->waiting, window_recent(&throttle->offered, now_ms, PACE_MS));
+}
+
 static uint32_t narrow(uint64_t value)
 {
     return (uint32_t)u64_min(value, UINT32_MAX);
+}
+
+bool throttle_count_once(struct throttle *throttle)
+{
+    bool is_first = !throttle->is_counted;
+
+    throttle->is_counted = true;
+    return is_first;
 }
 
 struct quota_refusal throttle_refusal(struct throttle *throttle, uint32_t units, uint64_t now_ms)
@@ -103,6 +131,7 @@ struct quota_claim throttle_claim(struct throttle *throttle, uint64_t now_ms)
         .share = throttle->share,
         .used = narrow(window_sum(&throttle->used, now_ms)),
         .wanted = narrow(wanted(throttle, now_ms)),
+        .usable = narrow(usable(throttle, now_ms)),
         .recent = narrow(window_recent(offered, now_ms, QUOTA_RECENT_MS)),
         .largest = room_for(throttle, throttle->largest),
         .weight = throttle->weight };

@@ -19,7 +19,7 @@ struct throttle {
 
     /* private */
     uint32_t share, rate;
-    bool has_share;
+    bool has_share, is_counted;
     uint32_t largest;
     uint64_t largest_ms, active_ms;
     uint64_t heard_ms;         /* of the leader; at first, when it began */
@@ -33,9 +33,15 @@ void throttle_init(struct throttle *throttle, struct quota_key key, uint64_t now
 void throttle_offer(struct throttle *throttle, uint32_t units, uint64_t now_ms);
 /* What is larger than the limit fits when nothing else was admitted in the last second. */
 bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms);
+/* It would, behind `ahead` units, in a few milliseconds: a program that sends once a second is not
+ * refused for being a moment early. */
+bool throttle_fits_soon(struct throttle *throttle, uint64_t ahead, uint32_t units, uint64_t now_ms);
 void throttle_take(struct throttle *throttle, uint32_t units, uint64_t now_ms);
 /* A receive found a message that does not fit. */
 void throttle_block(struct throttle *throttle, uint32_t units, uint64_t now_ms);
+/* True for the first caller since something was taken: a message that has to wait is throttled
+ * once, however often it is asked for. */
+bool throttle_count_once(struct throttle *throttle);
 bool throttle_is_over(const struct throttle *throttle, uint64_t now_ms);
 struct quota_refusal throttle_refusal(struct throttle *throttle, uint32_t units, uint64_t now_ms);
 

@@ -29,5 +29,6 @@ tide_test(meta_tests
         tests/test_name_rule.c tests/test_placement.c tests/test_raft_check.c tests/test_raft_check_peers.c
         tests/test_raft_codec.c tests/test_raft_log.c tests/test_raft_node.c
         tests/test_raft_record.c tests/test_raft_voters.c tests/test_store.c tests/test_store_copy.c
+        tests/test_fsm_capacity.c elastic/tests/test_elastic.c elastic/tests/test_scaler.c elastic/tests/test_shares.c elastic/tests/test_usage.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_raft SOURCES fuzz/fuzz_raft.c CORPUS fuzz/corpus_raft USES tide_meta)

@@ -91,6 +91,9 @@ void shard_pull_submit(struct shard *shard, struct shard_pull *op)
     op->is_cancelled = false;
     op->head.status = scripted(shard, &fake_reads.next_pull);
     op->messages = stored_message(shard, op->topic, op->queue, op->offset);
+    if (op->messages != NULL && op->head.status == STATUS_OK &&
+        !shard_op_may_take(&op->head, META_TOPIC_NORMAL, op->messages->body.size_bytes))
+        op->head.status = STATUS_THROTTLED;
     op->message_count = op->messages != NULL && op->head.status == STATUS_OK;
     op->next_offset = op->offset + op->message_count;
     if (op->head.status == STATUS_OK && op->message_count == 0)

@@ -325,6 +325,10 @@ static void do_receive(struct shard *shard, struct shard_receive *op, bool is_ca
         if (!matches(message, op) || delivery->is_acked ||
             (delivery->attempt > 0 && delivery->until_ms > now_ms))
             continue;
+        if (!shard_op_may_take(&op->head, META_TOPIC_NORMAL, message->message.body.size_bytes)) {
+            op->head.status = op->message_count == 0 ? STATUS_THROTTLED : STATUS_OK;
+            break;
+        }
         delivery->attempt++;
         delivery->until_ms = now_ms + op->invisible_ms;
         found[op->message_count] = message->message;

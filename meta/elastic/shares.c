@@ -167,46 +167,75 @@ static uint64_t fair_share(const struct quota_claim *claim, const struct demand 
     return u64_min((part + request - 1) / request * request, all->limit);
 }
 
+/* What the other nodes have of a quota, and what they should have. */
+struct others {
+    uint64_t held;
+    uint64_t used; /* all that a node holds, if its report is old */
+    uint64_t due;  /* used, or theirs by fairness and about to be used */
+    bool are_short;
+};
+
+static struct others others_of(const struct holding *own, const struct demand *all, uint64_t now_ms)
+{
+    struct others others = { 0 };
+    const struct holding *holding;
+
+    DL_FOREACH(own->account->holdings, holding)
+    {
+        const struct quota_claim *claim = &holding->claim;
+        bool is_silent = now_ms - holding->holder->heard_ms > 2 * QUOTA_FRESH_MS;
+
+        if (holding == own)
+            continue;
+        others.held += held(claim);
+        others.used += is_silent ? held(claim) : claim->used;
+        others.due += u64_max(claim->used, u64_min(fair_share(claim, all), claim->usable));
+        others.are_short |= claim->wanted > claim->share;
+    }
+    return others;
+}
+
+static uint64_t rest_of(uint64_t limit, uint64_t taken)
+{
+    return limit - u64_min(taken, limit);
+}
+
 /* True: a node of this quota wants more than it has. */
 static bool grant(UNUSED const struct shares *shares, struct holding *own, uint64_t now_ms,
     struct quota_grant *out)
 {
-    uint64_t limit = own->claim.limit, wanted = 0, recent = 0, others = 0, coming = 0;
+    const struct quota_claim *claim = &own->claim;
+    struct demand all = { .limit = claim->limit };
     const struct holding *holding;
-    bool is_pressed = false;
+    uint64_t recent = 0, request = u64_max(claim->largest, 1);
 
     DL_FOREACH(own->account->holdings, holding)
     {
-        wanted += holding->claim.wanted;
+        all.wanted += holding->claim.wanted;
         if (now_ms - holding->holder->heard_ms <= QUOTA_FRESH_MS)
             recent += holding->claim.recent;
     }
-    const struct demand all = { limit, wanted,
-        wanted > limit && quota_is_of_receives(own->claim.key) ? level_of(own->account, limit)
-                                                               : 0 };
-    DL_FOREACH(own->account->holdings, holding)
-    {
-        const struct quota_claim *claim = &holding->claim;
-        uint64_t keeps = u64_max(claim->used, fair_share(claim, &all));
-
-        if (holding == own)
-            continue;
-        others += held(claim);
-        coming += held(claim) - u64_min(keeps, held(claim)); /* with its next two reports */
-        is_pressed |= claim->wanted > claim->share;
-    }
-    uint64_t fair = fair_share(&own->claim, &all);
-    uint64_t share = u64_min(fair, limit - u64_min(others, limit));
+    bool is_short = all.wanted > all.limit;
+    if (is_short && quota_is_of_receives(claim->key))
+        all.level = level_of(own->account, all.limit);
+    const struct others others = others_of(own, &all, now_ms);
+    uint64_t due = fair_share(claim, &all);
+    if (is_short) /* nobody keeps what it cannot use now, and who can use it gets it */
+        due = u64_min(u64_max(due, rest_of(all.limit, others.due)), claim->usable);
+    uint64_t share = u64_min(due, rest_of(all.limit, others.held));
+    if (is_short && share < due && share > claim->used) /* halves of a request admit none */
+        share -= (share - claim->used) % request;
     if (BUG(shares, share_granted_twice))
-        share = fair;
+        share = due;
     /* What waits for the last hundredth of the limit would wait for ever: demand always moves. */
-    bool is_final = share >= fair || coming <= limit / 100;
-    *out = (struct quota_grant){ .key = own->claim.key,
+    bool is_used_up =
+        rest_of(all.limit, others.used + claim->used) < u64_max(request, all.limit / 100);
+    *out = (struct quota_grant){ .key = claim->key,
         .share = (uint32_t)share,
-        .rate = (uint32_t)u64_min(wanted, UINT32_MAX),
-        .is_over = is_final && wanted > limit && recent * 100 > limit * QUOTA_OVER_PERCENT };
-    own->claim.share = u32_max(own->claim.share, out->share); /* the answer may be lost */
-    return is_pressed || own->claim.wanted > share;
+        .rate = (uint32_t)u64_min(all.wanted, UINT32_MAX),
+        .is_over = is_short && is_used_up && recent * 100 > all.limit * QUOTA_OVER_PERCENT };
+    own->claim.share = u32_max(claim->share, out->share); /* the answer may be lost */
+    return is_short || others.are_short || claim->wanted > share;
 }
 
 /* ---- reports --------------------------------------------------------------------------------- */

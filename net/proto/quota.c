@@ -4,13 +4,13 @@
  *   report   node 16 + u64, serial u64, claims, second_serial u64, seconds
  *   answer   is_pressed u8, grants
  *   usage    first_second u64, end_second u64, seconds
- *   claim    kind u8, id u64, limit, share, used, wanted, recent, largest, weight u32
+ *   claim    kind u8, id u64, limit, share, used, wanted, usable, recent, largest, weight u32
  *   grant    kind u8, id u64, share u32, rate u32, is_over u8
  *   second   instance u64, second u64, sent, received, throttled (2), over (2) u32
  *   refusal  kind u8, limit, rate, retry_ms u32 */
 #include "net/proto/quota.h"
 
-#define CLAIM_BYTES  37u
+#define CLAIM_BYTES  41u
 #define GRANT_BYTES  18u
 #define SECOND_BYTES 40u
 #define HEAD_BYTES   48u /* of any message, at most */
@@ -115,6 +115,7 @@ void quota_report_encode(struct writer *out, const struct quota_report *report)
         writer_u32_le(out, claim->share);
         writer_u32_le(out, claim->used);
         writer_u32_le(out, claim->wanted);
+        writer_u32_le(out, claim->usable);
         writer_u32_le(out, claim->recent);
         writer_u32_le(out, claim->largest);
         writer_u32_le(out, claim->weight);
@@ -130,6 +131,7 @@ static MUST_USE enum status claim_decode(struct reader *in, struct quota_claim *
     TRY(reader_u32_le(in, &out->share));
     TRY(reader_u32_le(in, &out->used));
     TRY(reader_u32_le(in, &out->wanted));
+    TRY(reader_u32_le(in, &out->usable));
     TRY(reader_u32_le(in, &out->recent));
     TRY(reader_u32_le(in, &out->largest));
     TRY(reader_u32_le(in, &out->weight));

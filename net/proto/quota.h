@@ -45,6 +45,7 @@ struct quota_claim {
     uint32_t share;   /* that it has */
     uint32_t used;    /* admitted in the last second */
     uint32_t wanted;  /* the share that would let it admit all */
+    uint32_t usable;  /* the share that it would use before its next few reports */
     uint32_t recent;  /* offered in the last QUOTA_RECENT_MS */
     uint32_t largest; /* of one request lately */
     uint32_t weight;  /* thousandths of the instance's shards that it owns */

@@ -132,3 +132,25 @@ Test(grpc_pull, waits_as_long_as_it_may, .init = open_room)
     cr_assert_eq(fake_reads.waiting_count, 0);
     compute_room_close(&r);
 }
+
+Test(grpc_pull, a_quota_slows_it, .init = open_room)
+{
+    (void)send_one(&r, "one", "x");
+    fake_meta.share_percent = 100;
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_INSTANCE,
+        .instance = { .id = { 1 },
+            .name = BYTES_LITERAL("default"),
+            .shard_count = CR_SHARDS,
+            .capacity = { .mode = CAPACITY_DEDICATED, .threshold = 2 } } });
+    compute_room_run_ms(&r, 10);
+    ask(&r, &asked, "PullMessage", &make_pull(0, 0)->base);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    uint64_t first_ms = compute_room_now_ms(&r);
+    ask(&r, &asked, "PullMessage", &make_pull(0, 100)->base);
+    cr_assert_eq(asked_code(&asked, 0), 40401);
+    cr_assert_eq(next_offset(), 0, "nothing is passed over");
+    ask(&r, &asked, "PullMessage", &make_pull(0, 2000)->base);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    cr_assert_geq(compute_room_now_ms(&r), first_ms + 990);
+    compute_room_close(&r);
+}

@@ -224,3 +224,65 @@ Test(core_read, below_what_retention_left)
     cr_expect_eq(ask.offset, min);
     harness_deinit(&harness);
 }
+
+/* Allows as many messages as its context counts. */
+static bool take_counted(struct shard_op *op, uint8_t type, size_t body_bytes)
+{
+    unsigned *left = (unsigned *)op->allowance.context;
+
+    (void)type;
+    cr_assert_eq(body_bytes, 4);
+    if (*left == 0)
+        return false;
+    --*left;
+    return true;
+}
+
+Test(core_read, a_pull_stops_at_its_allowance)
+{
+    const struct bytes odd = BYTES_LITERAL("odd");
+    unsigned left = 2;
+    struct shard_pull op = { .head.allowance = { .take = take_counted, .context = &left },
+        .topic = { TOPIC },
+        .message_max = 32,
+        .tags = &odd,
+        .tag_count = 1 };
+    struct harness harness;
+    struct pull_work work;
+
+    fill(&harness);
+    cr_assert_eq(pull(&harness, &work, &op), STATUS_OK);
+    cr_assert_eq(op.message_count, 2, "what the filter passes over costs nothing");
+    cr_assert_eq(op.offset = work.at, 5);
+    core_read_pull_deinit(&work);
+    cr_assert_eq(pull(&harness, &work, &op), STATUS_THROTTLED);
+    cr_assert_eq(work.at, 5);
+    core_read_pull_deinit(&work);
+    harness_deinit(&harness);
+}
+
+Test(core_read, so_does_a_receive_and_the_next_one_goes_on_there)
+{
+    unsigned left = 3;
+    struct shard_receive op = { .head.allowance = { .take = take_counted, .context = &left },
+        .group = { GROUP },
+        .topic = { TOPIC },
+        .message_max = 32,
+        .invisible_ms = 1000 };
+    struct harness harness;
+    struct receive_work work;
+
+    fill(&harness);
+    for (unsigned round = 0; round < 2; round++) { /* fresh ones; then due ones and a fresh one */
+        cr_assert_eq(harness_receive(&harness, &work, &op), STATUS_OK);
+        cr_assert_eq(op.message_count, 3 + round);
+        cr_assert_eq(op.messages[2 + round].attempt, 1);
+        cr_assert_eq(op.messages[2 + round].offset, 2 + round);
+        core_receive_deinit(&work);
+        harness.now_ms += 2000;
+        cr_assert_eq(harness_receive(&harness, &work, &op), STATUS_THROTTLED);
+        core_receive_deinit(&work);
+        left = 4;
+    }
+    harness_deinit(&harness);
+}

@@ -2,8 +2,32 @@
  * What is accepted must encode to bytes that decode and encode to themselves. */
 #include "base/assert.h"
 #include "net/proto/meta_rpc.h"
+#include "net/proto/quota.h"
 
 #define COMMAND_ROOM (2 * META_COMMAND_BYTES_MAX)
+
+static void check_quota(struct bytes in)
+{
+    struct quota_report report;
+    struct quota_answer answer;
+    struct quota_usage usage;
+    struct quota_refusal refusal;
+    struct arena arena;
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    arena_init(&arena, &mem, 16u << 20);
+    if (quota_report_decode(in, &arena, &report) == STATUS_OK)
+        ASSERT(report.claim_count + report.second_count < in.size_bytes);
+    if (quota_answer_decode(in, &arena, &answer) == STATUS_OK)
+        ASSERT(answer.grant_count < in.size_bytes);
+    if (quota_usage_decode(in, &arena, &usage) == STATUS_OK)
+        ASSERT(usage.second_count < in.size_bytes);
+    if (quota_refusal_decode(in, &refusal) == STATUS_OK)
+        ASSERT(refusal.kind <= QUOTA_GROUP_RECEIVE);
+    arena_deinit(&arena);
+    mem_deinit(&mem);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
@@ -108,6 +132,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         break;
     default:
         check_small(in);
+        check_quota(in);
         break;
     }
     return 0;

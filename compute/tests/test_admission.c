@@ -1,0 +1,247 @@
+/* Goal: what a client sees of quotas: a refusal that says why and stores nothing, a wait for a share
+ * instead of a refusal, receives that are slowed; and that all of it is counted once. Method: gRPC
+ * calls to a node whose metadata service grants a set part of each limit. */
+#include "compute/admission.h"
+
+#include <criterion/criterion.h>
+
+#include "compute/tests/compute_room.h"
+#include "net/grpc_server.h"
+
+#define BODY_4_UNITS "a body of more than 48 bytes is four units of 16 B"
+#define SHARD_OF_ONE 12
+
+static struct compute_room r;
+static struct asked asked;
+
+static void set_capacity(struct capacity capacity)
+{
+    capacity.unit_bytes = 16;
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_INSTANCE,
+        .instance = { .id = { 1 },
+            .name = BYTES_LITERAL("default"),
+            .shard_count = CR_SHARDS,
+            .replicas = 1,
+            .ack_quorum = 1,
+            .receipt_keys = { { .id = 1, .key = { 1, 2, 3 } } },
+            .capacity = capacity } });
+    compute_room_run_ms(&r, 10);
+}
+
+static void open_room(void)
+{
+    compute_room_config(&r);
+    compute_room_open(&r, 1);
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER, .cluster.format = 7 });
+    fake_meta.share_percent = 100;
+    set_capacity((struct capacity){ .mode = CAPACITY_DEDICATED, .threshold = 16, .maximum = 16 });
+}
+
+static int send_to(const char *topic)
+{
+    ask(&r, &asked, "SendMessage", &make_send(&r, make_message(&r, topic, BODY_4_UNITS))->base);
+    return asked_code(&asked, 0);
+}
+
+static void assert_says(const char *part)
+{
+    cr_assert_not_null(strstr(asked_message(&asked, 0), part), "%s", asked_message(&asked, 0));
+}
+
+Test(admission, a_send_above_the_quota_is_refused_with_the_reason, .init = open_room)
+{
+    cr_assert_eq(send_to("orders"), 20000);
+    cr_assert_eq(send_to("orders"), 20000);
+    cr_assert_eq(send_to("orders"), 42900);
+    assert_says("the send quota of instance \"default\" takes 8 units a second (of 16 bytes) and "
+                "was offered 12; nothing was stored, try again in 9");
+    assert_says("its threshold of 16 TPS is at the maximum");
+    cr_assert_eq(fake_shard.send_count, 2);
+
+    set_capacity((struct capacity){ .mode = CAPACITY_CUMULATIVE,
+        .threshold = 16,
+        .maximum = 64,
+        .target = 32,
+        .ready_ms = cluster_view_time_ms(r.node->view) + 90000 });
+    cr_assert_eq(send_to("orders"), 42900);
+    assert_says("the scale-out from 16 to 32 TPS lands in 90 s");
+    set_capacity((struct capacity){ .mode = CAPACITY_CUMULATIVE, .threshold = 32 });
+    compute_room_run_ms(&r, 10);
+    cr_assert_eq(send_to("orders"), 20000);
+
+    compute_room_run_ms(&r, 1100);
+    cr_assert_eq(fake_meta.usage.sent, 12);
+    cr_assert_eq(fake_meta.usage.over_sent, 8);
+    cr_assert_eq(r.node->metrics.sent_units, 12);
+    cr_assert_eq(r.node->metrics.throttled_sent_units, 8);
+    compute_room_close(&r);
+}
+
+Test(admission, the_owner_s_reason_comes_back_over_the_relay, .init = open_room)
+{
+    compute_room_second(&r);
+    compute_room_shard(&r, SHARD_OF_ONE, CR_SECOND, CR_SECOND);
+    compute_room_run_ms(&r, 300);
+    cr_assert_eq(send_to("one"), 20000);
+    cr_assert_eq(send_to("one"), 20000);
+    cr_assert_eq(send_to("one"), 42900);
+    assert_says("takes 8 units a second (of 16 bytes) and was offered 12");
+    cr_assert_eq(r.node->metrics.sent_units, 0, "the owner counts, and nobody else");
+    cr_assert_eq(r.second.node->metrics.sent_units, 8);
+    compute_room_close(&r);
+}
+
+Test(admission, what_a_topic_s_cap_refuses_is_no_need_of_the_instance, .init = open_room)
+{
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_TOPIC,
+        .topic = { .id = { 150 },
+            .instance = { 1 },
+            .name = BYTES_LITERAL("capped"),
+            .type = META_TOPIC_NORMAL,
+            .permission = META_PERM_READ_WRITE,
+            .queue_count = 4,
+            .max_send_tps = 4 } });
+    cr_assert_eq(send_to("capped"), 20000);
+    cr_assert_eq(send_to("capped"), 42900);
+    assert_says("the cap of topic \"capped\" takes 4 units");
+    cr_assert_eq(send_to("orders"), 20000, "nor was it charged to the instance");
+    compute_room_run_ms(&r, 1100);
+    cr_assert_eq(fake_meta.usage.throttled_sent, 4);
+    cr_assert_eq(fake_meta.usage.over_sent, 0);
+    compute_room_close(&r);
+}
+
+static void start_waiting_send(uint64_t timeout_ms)
+{
+    fake_meta.share_percent = 0;
+    ask_start(&r, &asked, "SendMessage",
+        &make_send(&r, make_message(&r, "one", BODY_4_UNITS))->base, NULL, timeout_ms);
+    compute_room_run_ms(&r, 300);
+    cr_assert_not(asked.is_done);
+}
+
+Test(admission, within_the_quota_a_send_waits_for_its_share, .init = open_room)
+{
+    start_waiting_send(3000);
+    fake_meta.share_percent = 50;
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    cr_assert_eq(r.node->metrics.send_held_count, 1);
+
+    start_waiting_send(3000);
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 42900, "but not for ever");
+    assert_says("the metadata service has granted no more");
+    compute_room_close(&r);
+}
+
+Test(admission, a_waiting_send_is_not_stored_behind_its_client_s_back, .init = open_room)
+{
+    start_waiting_send(3000);
+    compute_room_disconnect(&r);
+    compute_room_run_ms(&r, 20);
+    fake_meta.share_percent = 100;
+    compute_room_run_ms(&r, 1500);
+    cr_assert_eq(fake_shard.send_count, 0);
+    compute_room_close(&r);
+}
+
+Test(admission, a_waiting_send_follows_its_shard, .init = open_room)
+{
+    compute_room_second(&r);
+    start_waiting_send(3000);
+    compute_room_shard(&r, SHARD_OF_ONE, CR_SECOND, CR_SECOND);
+    compute_room_run_ms(&r, 100);
+    fake_meta.share_percent = 100;
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    cr_assert_eq(r.node->metrics.sent_units, 0);
+    cr_assert_eq(r.second.node->metrics.sent_units, 4);
+    compute_room_close(&r);
+}
+
+Test(admission, a_node_that_stops_ends_what_waits, .init = open_room)
+{
+    start_waiting_send(3000);
+    compute_node_stop(r.node);
+    ask_wait(&asked);
+    cr_assert_eq(asked.grpc_code, GRPC_UNAVAILABLE);
+    cr_assert_eq(fake_shard.send_count, 0);
+    compute_room_close(&r);
+}
+
+Test(admission, a_silent_metadata_service_stops_no_send, .init = open_room)
+{
+    fake_meta.is_silent = true;
+    cr_assert_eq(send_to("orders"), 20000);
+    cr_assert_eq(send_to("orders"), 20000);
+    compute_room_run_ms(&r, 3000);
+    cr_assert_eq(send_to("orders"), 20000);
+    cr_assert_eq(send_to("orders"), 20000);
+    cr_assert_eq(send_to("orders"), 42900, "and lifts no quota");
+    fake_meta.is_silent = false;
+    compute_room_run_ms(&r, 1500);
+    cr_assert_eq(fake_meta.usage.sent, 16, "usage is told when it is back");
+    compute_room_close(&r);
+}
+
+/* Messages in the answer; 0 with "no new message". */
+static unsigned receive(int64_t wait_ms)
+{
+    V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 32);
+    unsigned count = 0;
+
+    request->long_polling_timeout = make_duration(&r, wait_ms);
+    ask(&r, &asked, "ReceiveMessage", &request->base);
+    for (unsigned i = 0; i < asked.frame_count; i++) {
+        V2(ReceiveMessageResponse) *frame = (V2(ReceiveMessageResponse) *)asked_unpack(
+            &asked, i, &apache__rocketmq__v2__receive_message_response__descriptor);
+
+        count += frame->content_case == V2_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE);
+    }
+    cr_assert_eq(asked_code(&asked, 0), count > 0 ? 20000 : 40401);
+    return count;
+}
+
+Test(admission, receives_are_slowed_and_never_fail, .init = open_room)
+{
+    set_capacity((struct capacity){ .mode = CAPACITY_DEDICATED, .threshold = 80, .ratio = 900 });
+    for (unsigned i = 0; i < 6; i++)
+        cr_assert_eq(send_to("one"), 20000);
+    cr_assert_eq(receive(1), 2, "however short the poll, it waits for the first share");
+    uint64_t first_ms = compute_room_now_ms(&r);
+    cr_assert_eq(receive(200), 0);
+    cr_assert_eq(receive(5000), 2);
+    cr_assert_geq(compute_room_now_ms(&r), first_ms + 990);
+    cr_assert_lt(fake_shard.receive_count, 40, "it rests meanwhile");
+    cr_assert_eq(receive(5000), 2);
+    compute_room_run_ms(&r, 1100);
+    cr_assert_eq(fake_meta.usage.received, 24);
+    cr_assert_eq(fake_meta.usage.over_received, 8, "each message that waited, once");
+    compute_room_close(&r);
+}
+
+Test(admission, unlimited_is_counted_and_a_quiet_node_says_nothing, .init = open_room)
+{
+    cr_assert_eq(send_to("orders"), 20000);
+    set_capacity((struct capacity){ 0 });
+    for (unsigned i = 0; i < 10; i++)
+        cr_assert_eq(send_to("orders"), 20000);
+    compute_room_run_ms(&r, 7000);
+    cr_assert_eq(fake_meta.usage.sent, 44);
+    cr_assert_eq(fake_meta.claim_count, 0, "the share was given back");
+    uint32_t report_count = fake_meta.report_count;
+    compute_room_run_ms(&r, 5000);
+    cr_assert_eq(fake_meta.report_count, report_count);
+    compute_room_close(&r);
+}
+
+Test(admission, a_leader_of_an_earlier_version_gets_no_report)
+{
+    compute_room_config(&r);
+    compute_room_open(&r, 1);
+    cr_assert_eq(send_to("orders"), 20000);
+    compute_room_run_ms(&r, 3000);
+    cr_assert_eq(fake_meta.report_count, 0);
+    compute_room_close(&r);
+}

@@ -1,0 +1,67 @@
+/* Goal: reports, answers and usage arrive as they were sent, and what is cut anywhere is refused. */
+#include "net/proto/quota.h"
+
+#include <criterion/criterion.h>
+
+static struct mem mem;
+static struct arena arena;
+static uint8_t bytes[512];
+static struct quota_second seconds[] = { { { 1 }, 2, 3, 4, 5, 6, 7, 8 },
+    { { 9 }, 10, 0, 0, 0, 0, 0, 1 } };
+
+static void begin(void)
+{
+    mem_init(&mem, 0);
+    arena_init(&arena, &mem, 1 << 20);
+}
+
+static void end(void)
+{
+    arena_deinit(&arena);
+    mem_deinit(&mem);
+}
+
+Test(quota, report, .init = begin, .fini = end)
+{
+    struct quota_claim claim = { { QUOTA_GROUP_RECEIVE, 1 }, 2, 3, 4, 5, 6, 7, 8, 1000 };
+    struct quota_report back, report = { { { { 1 } }, 2 }, 3, 1, &claim, 4, 2, seconds };
+    struct writer out = writer_make(bytes, quota_report_bytes(&report));
+
+    quota_report_encode(&out, &report);
+    cr_assert_not(out.failed);
+    for (size_t size = 0; size < out.used_bytes; size++)
+        cr_assert_neq(quota_report_decode(bytes_make(bytes, size), &arena, &back), STATUS_OK);
+    cr_assert_eq(quota_report_decode(writer_slice(&out), &arena, &back), STATUS_OK);
+    cr_assert(owner_equal(back.node, report.node) && back.serial == 3 && back.second_serial == 4);
+    cr_assert_arr_eq(back.claims, &claim, offsetof(struct quota_claim, weight) + sizeof(uint32_t));
+    cr_assert_arr_eq(back.seconds, seconds, sizeof(seconds));
+    bytes[36] = QUOTA_GROUP_RECEIVE + 1;
+    cr_assert_eq(quota_report_decode(writer_slice(&out), &arena, &back), STATUS_INVALID);
+}
+
+Test(quota, answer, .init = begin, .fini = end)
+{
+    struct quota_grant grant = { { QUOTA_TOPIC_SEND, 1 }, 2, 3, true };
+    struct quota_answer back, answer = { true, 1, &grant };
+    struct writer out = writer_make(bytes, quota_answer_bytes(&answer));
+
+    quota_answer_encode(&out, &answer);
+    for (size_t size = 0; size < out.used_bytes; size++)
+        cr_assert_neq(quota_answer_decode(bytes_make(bytes, size), &arena, &back), STATUS_OK);
+    cr_assert_eq(quota_answer_decode(writer_slice(&out), &arena, &back), STATUS_OK);
+    cr_assert(back.is_pressed && back.grant_count == 1);
+    cr_assert_arr_eq(back.grants, &grant, offsetof(struct quota_grant, is_over) + 1);
+}
+
+Test(quota, usage, .init = begin, .fini = end)
+{
+    struct quota_usage back, usage = { 5, 6, 2, seconds };
+    struct writer out = writer_make(bytes, quota_usage_bytes(&usage));
+
+    quota_usage_encode(&out, &usage);
+    for (size_t size = 0; size < out.used_bytes; size++)
+        cr_assert_neq(quota_usage_decode(bytes_make(bytes, size), &arena, &back), STATUS_OK);
+    cr_assert_eq(quota_usage_decode(writer_slice(&out), &arena, &back), STATUS_OK);
+    cr_assert(back.first_second == 5 && back.end_second == 6 && back.second_count == 2);
+    cr_assert_arr_eq(back.seconds, seconds, sizeof(seconds));
+}
