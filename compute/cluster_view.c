@@ -21,6 +21,7 @@ static void row_drop(struct cluster_view *view, struct view_row *row)
     if (is_storage(row))
         LL_DELETE2(view->storages, row, next_storage);
     HASH_DELETE(hh_id, view->by_id, row);
+    view->instance_count -= row->table == META_TABLE_INSTANCE;
     if (row->name_key.name[0] != 0)
         HASH_DELETE(hh_name, view->by_name, row);
     if (row->table == META_TABLE_SHARD)
@@ -184,6 +185,7 @@ static void view_on_row(const struct meta_row *from, void *context)
         row->table = from->table;
         row->id_key = id;
         HASH_ADD(hh_id, view->by_id, id_key, sizeof(row->id_key), row);
+        view->instance_count += row->table == META_TABLE_INSTANCE;
         if (row->table == META_TABLE_SHARD) { /* neither ever changes */
             row->number_key =
                 (struct view_number_key){ from->shard.instance.value, from->shard.number };
@@ -302,6 +304,11 @@ void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms)
 uint64_t cluster_view_told_ms(struct cluster_view *view)
 {
     return view->has_time ? cluster_view_time_ms(view) : 0;
+}
+
+uint32_t cluster_view_instance_count(const struct cluster_view *view)
+{
+    return view->instance_count;
 }
 
 uint32_t cluster_view_shard_count(const struct cluster_view *view)

@@ -76,6 +76,7 @@ bool cluster_view_is_ready(const struct cluster_view *view);
 uint64_t cluster_view_time_ms(struct cluster_view *view);
 void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms); /* a renew's answer */
 uint64_t cluster_view_told_ms(struct cluster_view *view); /* 0: no leader has told it yet */
+uint32_t cluster_view_instance_count(const struct cluster_view *view);
 /* Of all instances. */
 uint32_t cluster_view_shard_count(const struct cluster_view *view);
 /* What may be written (net/proto/format.h). It rises while somebody borrows it. */

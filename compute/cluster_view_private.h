@@ -55,6 +55,7 @@ struct cluster_view {
     uint64_t time_ms, time_at_ns;
     bool has_time; /* from a leader */
     uint32_t format;
+    uint32_t instance_count;
 
     struct cluster_view_confirm *waiting;  /* for the barrier's answer */
     struct cluster_view_confirm *reaching; /* for the watch to reach their index */

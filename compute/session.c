@@ -23,11 +23,19 @@ struct session_entry {
     UT_hash_handle hh;
 };
 
+/* There while its instance has sessions. */
+struct session_tally {
+    struct instance_id instance;
+    uint32_t count;
+    UT_hash_handle hh;
+};
+
 struct session_table {
     struct env *env;
     uint32_t count, limit;
     uint64_t number;
     struct session_entry *entries;
+    struct session_tally *tallies;
 };
 
 struct session_table *session_table_create(struct env *env, uint32_t limit)
@@ -49,6 +57,37 @@ void session_table_destroy(struct session_table *table)
     }
     ASSERT(table->count == 0);
     mem_free(table->env->mem, table);
+}
+
+static struct session_tally *tally_find(struct session_table *table, struct instance_id instance)
+{
+    struct session_tally *tally;
+
+    HASH_FIND(hh, table->tallies, &instance, sizeof(instance), tally);
+    return tally;
+}
+
+static void tally_add(struct session_table *table, struct instance_id instance)
+{
+    struct session_tally *tally = tally_find(table, instance);
+
+    if (tally == NULL) {
+        tally = (struct session_tally *)mem_alloc(table->env->mem, sizeof(*tally));
+        tally->instance = instance;
+        HASH_ADD(hh, table->tallies, instance, sizeof(tally->instance), tally);
+    }
+    tally->count++;
+}
+
+static void tally_remove(struct session_table *table, struct instance_id instance)
+{
+    struct session_tally *tally = tally_find(table, instance);
+
+    ASSERT(tally != NULL);
+    if (--tally->count > 0)
+        return;
+    HASH_DELETE(hh, table->tallies, tally);
+    mem_free(table->env->mem, tally);
 }
 
 static bool key_make(struct session_key *key, struct instance_id instance, struct bytes client_id)
@@ -86,6 +125,7 @@ struct session *session_touch(
         }
         HASH_ADD(hh, table->entries, key, sizeof(entry->key), entry);
         table->count++;
+        tally_add(table, instance);
         session = &entry->session;
         session->instance = instance;
         session->number = ++table->number;
@@ -103,6 +143,7 @@ void session_remove(struct session_table *table, struct session *session)
     HASH_DELETE(hh, table->entries, entry);
     ASSERT(table->count > 0);
     table->count--;
+    tally_remove(table, session->instance);
     mem_free(table->env->mem, entry);
 }
 
@@ -133,4 +174,11 @@ void session_each(struct session_table *table,
 uint32_t session_count(const struct session_table *table)
 {
     return table->count;
+}
+
+uint32_t session_count_of(struct session_table *table, struct instance_id instance)
+{
+    const struct session_tally *tally = tally_find(table, instance);
+
+    return tally == NULL ? 0 : tally->count;
 }

@@ -40,3 +40,4 @@ void session_sweep(struct session_table *table);
 void session_each(struct session_table *table,
     void (*visit)(struct session *session, void *context), void *context);
 uint32_t session_count(const struct session_table *table);
+uint32_t session_count_of(struct session_table *table, struct instance_id instance);

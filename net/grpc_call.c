@@ -526,6 +526,21 @@ uint64_t grpc_call_connection(const struct grpc_call *call)
     return call->session->number;
 }
 
+void *grpc_call_connection_context(const struct grpc_call *call)
+{
+    return call->session->closed_context;
+}
+
+size_t grpc_call_held_bytes(const struct grpc_call *call)
+{
+    return state_of((struct grpc_call *)(uintptr_t)call)->hold_bytes;
+}
+
+void grpc_call_goaway(struct grpc_call *call)
+{
+    grpc_session_goaway(call->session);
+}
+
 void grpc_call_await_arrival(struct grpc_call *call, struct grpc_arrival *arrival)
 {
     grpc_session_await_arrival(call->session, state_of(call)->stream, arrival);

@@ -152,7 +152,9 @@ void grpc_server_close(
         env_timer_after_ms(server->options.env, &server->linger, linger_ms, server_on_linger);
 }
 
-bool grpc_server_drop_idle(struct grpc_server *server, const char *host)
+/* `host`, `is_wanted`: NULL for any. */
+static bool server_drop_idle(struct grpc_server *server, const char *host,
+    bool (*is_wanted)(const void *context, const void *wanted), const void *wanted)
 {
     uint64_t now_ns = env_now_ns(server->options.env);
     struct grpc_session *found = NULL;
@@ -162,7 +164,8 @@ bool grpc_server_drop_idle(struct grpc_server *server, const char *host)
 
         if (s->conn == NULL || s->is_closing || s->call_count > 0 ||
             now_ns - s->idle_since_ns < DROP_NS ||
-            (found != NULL && found->idle_since_ns <= s->idle_since_ns))
+            (found != NULL && found->idle_since_ns <= s->idle_since_ns) ||
+            (is_wanted != NULL && !is_wanted(s->closed_context, wanted)))
             continue;
         conn_peer_address(s->conn, &peer);
         if (host == NULL || strcmp(peer.host, host) == 0)
@@ -171,6 +174,17 @@ bool grpc_server_drop_idle(struct grpc_server *server, const char *host)
     if (found != NULL)
         grpc_session_close(found, 0);
     return found != NULL;
+}
+
+bool grpc_server_drop_idle(struct grpc_server *server, const char *host)
+{
+    return server_drop_idle(server, host, NULL, NULL);
+}
+
+bool grpc_server_drop_idle_of(struct grpc_server *server,
+    bool (*is_wanted)(const void *context, const void *wanted), const void *wanted)
+{
+    return server_drop_idle(server, NULL, is_wanted, wanted);
 }
 
 uint32_t grpc_server_session_count(const struct grpc_server *server)

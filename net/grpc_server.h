@@ -65,6 +65,12 @@ bool grpc_call_is_secure(const struct grpc_call *call); /* TLS */
 bool grpc_call_is_loopback(const struct grpc_call *call);
 /* A stable number of the connection, for "one live stream per client". */
 uint64_t grpc_call_connection(const struct grpc_call *call);
+/* What grpc_server_accept() was given as `context` with the call's connection. */
+void *grpc_call_connection_context(const struct grpc_call *call);
+/* What the call counts for in `bytes_max` while its handler has it. */
+size_t grpc_call_held_bytes(const struct grpc_call *call);
+/* Its connection takes no new calls, and closes when those that it has are over. */
+void grpc_call_goaway(struct grpc_call *call);
 /* One message, copied (prefix added). Streams may send many. */
 void grpc_call_send(struct grpc_call *call, struct bytes message);
 /* Room to encode `size_bytes` in place of a copy: the payload of a frame; NULL if the call is over.
@@ -124,6 +130,9 @@ void grpc_server_close(
     struct grpc_server *server, uint64_t linger_ms, void (*done)(void *context), void *context);
 /* Closes the connection of that host that was without a call for longest, if it was for a while. */
 bool grpc_server_drop_idle(struct grpc_server *server, const char *host);
+/* The same among the connections whose context `is_wanted` chooses. */
+bool grpc_server_drop_idle_of(struct grpc_server *server,
+    bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);
 uint32_t grpc_server_session_count(const struct grpc_server *server);
 uint32_t grpc_server_call_count(const struct grpc_server *server);
 /* Requests shed and readers cut off for the memory of all. */

@@ -3,7 +3,7 @@
  * in the table are UNIMPLEMENTED. */
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/gateway/grpc_private.h"
+#include "compute/gateway/grpc_share.h"
 #include "net/proto/limits.h"
 
 #define SERVICE "/apache.rocketmq.v2.MessagingService/"
@@ -54,6 +54,7 @@ struct grpc_gateway *grpc_gateway_create(struct compute_node *node)
 
     gateway->node = node;
     gateway->env = node->env;
+    gateway->op_count_max = GATEWAY_OPS_MAX;
     gateway->server = grpc_server_create(&options);
     return gateway;
 }
@@ -62,7 +63,7 @@ void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct
     void (*closed)(void *context), void *context)
 {
     ASSERT(!gateway->is_stopping); /* the port takes no more before the gateway stops */
-    grpc_server_accept(gateway->server, conn, received, closed, context);
+    grpc_share_accept(gateway, conn, received, closed, context);
 }
 
 bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host)
@@ -134,6 +135,7 @@ void grpc_gateway_destroy(struct grpc_gateway *gateway)
     ASSERT(gateway->server == NULL);
     ASSERT(gateway->op_count == 0);
     ASSERT(gateway->given_count == 0);
+    ASSERT(gateway->shares == NULL);
     grpc_op_drop_spares(gateway);
     mem_free(gateway->env->mem, gateway->again);
     mem_free(gateway->env->mem, gateway);

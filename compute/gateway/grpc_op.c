@@ -10,7 +10,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/dead_topic.h"
-#include "compute/gateway/grpc_private.h"
+#include "compute/gateway/grpc_share.h"
 #include "net/pb.h"
 #include "net/proto/group_defaults.h"
 #include "net/stub_meta.h"
@@ -49,6 +49,7 @@ static void op_release(struct grpc_op *op)
 
     if (op->rpc->release != NULL)
         op->rpc->release(op);
+    grpc_share_leave(op);
     DL_DELETE(gateway->ops, op);
     gateway->op_count--;
     if (gateway->spare_count >= OP_SPARES_MAX) {
@@ -400,13 +401,14 @@ static void op_authenticate(struct grpc_op *op)
     }
     op->language = op_language(op);
     op->version = op_version(op);
-    op_run(op);
+    if (grpc_share_enter(op))
+        op_run(op);
 }
 
 static struct grpc_op *op_make(
     struct grpc_gateway *gateway, struct grpc_call *call, const struct grpc_op_rpc *rpc)
 {
-    if (gateway->op_count >= GATEWAY_OPS_MAX) {
+    if (gateway->op_count >= gateway->op_count_max) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many requests at once");
         return NULL;
     }

@@ -17,6 +17,7 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/grpc_settings.h"
+#include "compute/gateway/grpc_share.h"
 #include "compute/renewal.h"
 #include "net/pb.h"
 
@@ -175,15 +176,14 @@ static bool telemetry_can_fail(const struct grpc_op *op)
 static void telemetry_accept(struct telemetry *telemetry, const struct view_group *group)
 {
     struct grpc_op *op = telemetry->op;
-    struct session *session =
-        session_touch(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    struct session *session = grpc_share_session(op);
 
     telemetry->is_busy = false;
     op->on_refuse = NULL;
     if (session != NULL) {
         telemetry_introduce(telemetry, session, group);
     } else if (telemetry_can_fail(op)) {
-        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "too many clients on this node");
+        grpc_share_refuse_session(op);
         return;
     }
     if (!grpc_settings_merge(telemetry->command->settings, group, &op->arena)) {
@@ -425,10 +425,9 @@ static void heartbeat_run(struct grpc_op *op)
         group = cluster_view_group(
             op->node->view, op->grant.instance, bytes_from_text(request->group->name));
     }
-    struct session *session =
-        session_touch(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    struct session *session = grpc_share_session(op);
     if (session == NULL) {
-        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "too many clients on this node");
+        grpc_share_refuse_session(op);
         return;
     }
     session->kind = kind;

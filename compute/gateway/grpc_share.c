@@ -1,0 +1,223 @@
+/* See grpc_share.h. Invariant: a share exists exactly while a connection or an op counts in it. */
+#define uthash_malloc(size)    mem_alloc(gateway->env->mem, size)
+#define uthash_free(ptr, size) mem_free(gateway->env->mem, ptr)
+
+#include "compute/gateway/grpc_share.h"
+
+#include "base/assert.h"
+#include "base/hash.h"
+#include "base/text.h"
+
+struct grpc_share {
+    struct instance_id instance;
+    uint64_t connection_count, op_count, request_bytes;
+    UT_hash_handle hh;
+};
+
+struct share_connection {
+    struct grpc_gateway *gateway; /* borrowed */
+    struct grpc_share *share;     /* borrowed; NULL: nobody's yet */
+    void (*closed)(void *context);
+    void *context;
+};
+
+/* ---- counts ---------------------------------------------------------------------------------- */
+
+static struct grpc_share *share_take(struct grpc_gateway *gateway, struct instance_id instance)
+{
+    struct grpc_share *share;
+
+    HASH_FIND(hh, gateway->shares, &instance, sizeof(instance), share);
+    if (share != NULL)
+        return share;
+    share = (struct grpc_share *)mem_alloc(gateway->env->mem, sizeof(*share));
+    share->instance = instance;
+    HASH_ADD(hh, gateway->shares, instance, sizeof(share->instance), share);
+    return share;
+}
+
+static void share_settle(struct grpc_gateway *gateway, struct grpc_share *share)
+{
+    if (share->connection_count > 0 || share->op_count > 0)
+        return;
+    ASSERT(share->request_bytes == 0);
+    HASH_DELETE(hh, gateway->shares, share);
+    mem_free(gateway->env->mem, share);
+}
+
+static bool is_at_half(const struct grpc_op *op, uint64_t used, uint64_t limit)
+{
+    return used >= u64_max(limit / 2, 1) && cluster_view_instance_count(op->node->view) > 1;
+}
+
+static void say_half(
+    const struct grpc_op *op, const char *what, uint64_t limit, char *out, size_t out_bytes)
+{
+    const struct view_instance *instance =
+        cluster_view_instance(op->node->view, op->grant.instance);
+
+    (void)text_format(out, out_bytes,
+        "instance \"%.64s\" has half of this node's %s of %llu; the rest is kept for other "
+        "instances",
+        instance == NULL ? "?" : instance->name, what, (unsigned long long)limit);
+}
+
+/* A flood writes a line for each doubling. */
+static void note_refusal(struct grpc_op *op, const char *what)
+{
+    uint64_t count = ++op->gateway->share_refused_count;
+
+    if ((count & (count - 1)) == 0)
+        LOG_EVENT(op->gateway->env, LOG_WARN, "instance.refused",
+            "instance=%llu limit=\"%s\" count=%llu", (unsigned long long)op->grant.instance.value,
+            what, (unsigned long long)count);
+}
+
+static void refuse(struct grpc_op *op, const char *what, uint64_t limit)
+{
+    char text[256];
+
+    note_refusal(op, what);
+    say_half(op, what, limit, text, sizeof(text));
+    grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, text);
+}
+
+/* ---- connections ----------------------------------------------------------------------------- */
+
+static void connection_leave(struct share_connection *connection)
+{
+    struct grpc_share *share = connection->share;
+
+    if (share == NULL)
+        return;
+    ASSERT(share->connection_count > 0);
+    share->connection_count--;
+    connection->share = NULL;
+    share_settle(connection->gateway, share);
+}
+
+static void connection_on_closed(void *context)
+{
+    struct share_connection *connection = (struct share_connection *)context;
+    void (*closed)(void *closed_context) = connection->closed;
+    void *closed_context = connection->context;
+
+    connection_leave(connection);
+    mem_free(connection->gateway->env->mem, connection);
+    if (closed != NULL)
+        closed(closed_context);
+}
+
+void grpc_share_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
+    void (*closed)(void *context), void *context)
+{
+    struct share_connection *connection =
+        (struct share_connection *)mem_alloc(gateway->env->mem, sizeof(*connection));
+
+    *connection =
+        (struct share_connection){ .gateway = gateway, .closed = closed, .context = context };
+    grpc_server_accept(gateway->server, conn, received, connection_on_closed, connection);
+}
+
+static bool connection_is_of(const void *context, const void *share)
+{
+    return ((const struct share_connection *)context)->share == share;
+}
+
+/* As at the node's limit, an idle connection makes room; here only one of the same instance. */
+static bool connection_enter(
+    struct grpc_op *op, struct share_connection *connection, struct grpc_share *share)
+{
+    uint64_t limit = op->node->config->connection_limit;
+
+    if (is_at_half(op, share->connection_count, limit) &&
+        !grpc_server_drop_idle_of(op->gateway->server, connection_is_of, share)) {
+        grpc_call_goaway(op->call);
+        refuse(op, "connection-limit", limit);
+        return false;
+    }
+    connection->share = share;
+    share->connection_count++;
+    return true;
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+static bool op_enter(struct grpc_op *op, struct grpc_share *share)
+{
+    if (is_at_half(op, share->op_count, op->gateway->op_count_max)) {
+        refuse(op, "limit on requests at once", op->gateway->op_count_max);
+        return false;
+    }
+    /* What is held counts, not this one: the largest request may be more than half. */
+    if (is_at_half(op, share->request_bytes, op->node->config->request_bytes)) {
+        refuse(op, "request-bytes", op->node->config->request_bytes);
+        return false;
+    }
+    op->share = share;
+    op->share_bytes = grpc_call_held_bytes(op->call);
+    share->op_count++;
+    share->request_bytes += op->share_bytes;
+    return true;
+}
+
+bool grpc_share_enter(struct grpc_op *op)
+{
+    struct share_connection *connection =
+        (struct share_connection *)grpc_call_connection_context(op->call);
+    struct grpc_share *share = connection->share;
+
+    ASSERT(op->share == NULL);
+    if (share != NULL && share->instance.value == op->grant.instance.value)
+        return op_enter(op, share);
+    share = share_take(op->gateway, op->grant.instance);
+    bool is_in = (connection->share != NULL || connection_enter(op, connection, share)) &&
+                 op_enter(op, share);
+    share_settle(op->gateway, share);
+    return is_in;
+}
+
+void grpc_share_leave(struct grpc_op *op)
+{
+    struct grpc_share *share = op->share;
+
+    if (share == NULL)
+        return;
+    ASSERT(share->op_count > 0);
+    ASSERT(share->request_bytes >= op->share_bytes);
+    share->op_count--;
+    share->request_bytes -= op->share_bytes;
+    op->share = NULL;
+    share_settle(op->gateway, share);
+}
+
+/* ---- clients --------------------------------------------------------------------------------- */
+
+static bool sessions_are_at_half(const struct grpc_op *op)
+{
+    return is_at_half(op, session_count_of(op->node->sessions, op->grant.instance),
+        op->node->config->client_limit);
+}
+
+struct session *grpc_share_session(struct grpc_op *op)
+{
+    struct session_table *table = op->node->sessions;
+    struct bytes client_id = bytes_from_text(op->client_id);
+
+    if (sessions_are_at_half(op) && session_find(table, op->grant.instance, client_id) == NULL)
+        return NULL;
+    return session_touch(table, op->grant.instance, client_id);
+}
+
+void grpc_share_refuse_session(struct grpc_op *op)
+{
+    char text[256];
+
+    if (!sessions_are_at_half(op)) {
+        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "too many clients on this node");
+        return;
+    }
+    note_refusal(op, "client-limit");
+    say_half(op, "client-limit", op->node->config->client_limit, text, sizeof(text));
+    grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "too many clients: %s", text);
+}

@@ -1,0 +1,21 @@
+/* An instance's share of this node: connections, requests at once, their bytes, and clients. While
+ * the cluster has more than one instance, one that holds half of a limit of the node gets no more
+ * of it. Each refusal has the form of the node's own at that limit, which clients try again after.
+ *
+ * The credential says whose a request is, so what has shown none is in no share. A connection
+ * belongs to the instance of its first such request. */
+#pragma once
+
+#include "compute/gateway/grpc_private.h"
+
+/* Gives the connection to the server, as grpc_server_accept(). */
+void grpc_share_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
+    void (*closed)(void *context), void *context);
+/* Counts an op that has its grant. False: it was refused. */
+MUST_USE bool grpc_share_enter(struct grpc_op *op);
+/* The op is released, counted or not. */
+void grpc_share_leave(struct grpc_op *op);
+/* session_touch() of the op's client. NULL: there is no room, and grpc_share_refuse_session() says
+ * which. */
+struct session *grpc_share_session(struct grpc_op *op);
+void grpc_share_refuse_session(struct grpc_op *op);
