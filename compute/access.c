@@ -255,6 +255,8 @@ enum status access_authenticate(struct access *access, const struct access_reque
     *out = (struct access_grant){
         .instance = user->instance, .user = user->id, .secret = secret_hash(access, user)
     };
+    if (BUG(access->env, tenant_crossed))
+        return grant_default(access, out, text);
     proof_keep(proof, request, hash, out);
     return STATUS_OK;
 }

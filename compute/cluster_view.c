@@ -18,6 +18,10 @@ static bool is_storage(const struct view_row *row)
 
 static void row_drop(struct cluster_view *view, struct view_row *row)
 {
+    if (row->table == META_TABLE_SHARD && view->handlers.on_shard_gone != NULL)
+        view->handlers.on_shard_gone(&row->shard, view->handlers.context);
+    if (row->table == META_TABLE_INSTANCE && view->handlers.on_instance_gone != NULL)
+        view->handlers.on_instance_gone(&row->instance, view->handlers.context);
     if (is_storage(row))
         LL_DELETE2(view->storages, row, next_storage);
     HASH_DELETE(hh_id, view->by_id, row);

@@ -64,6 +64,9 @@ struct cluster_view_handlers {
     void (*on_instance)(const struct view_instance *instance, void *context); /* new or changed */
     void (*on_user)(struct user_id user, void *context);                      /* changed or gone */
     void (*on_queues)(struct topic_id topic, void *context);                  /* it got more */
+    /* Its row is still there, and goes after the call. */
+    void (*on_shard_gone)(const struct view_shard *shard, void *context);
+    void (*on_instance_gone)(const struct view_instance *instance, void *context);
     void *context;
 };
 

@@ -269,6 +269,21 @@ static void compute_on_instance(const struct view_instance *instance, void *cont
     admission_on_instance(node->admission, instance);
 }
 
+/* It is given up as one that nobody should own. */
+static void compute_on_shard_gone(const struct view_shard *shard, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+    const struct view_shard unwanted = { { .id = shard->row.id } };
+
+    ownership_on_shard(node->ownership, &unwanted);
+    compute_node_look_again(node);
+}
+
+static void compute_on_instance_gone(const struct view_instance *instance, void *context)
+{
+    grpc_gateway_instance_gone(((struct compute_node *)context)->gateway, instance);
+}
+
 static void compute_on_user(struct user_id user, void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
@@ -520,6 +535,8 @@ static void compute_make_parts(struct compute_node *node, const struct stub_meta
         .on_instance = compute_on_instance,
         .on_user = compute_on_user,
         .on_queues = compute_on_queues,
+        .on_shard_gone = compute_on_shard_gone,
+        .on_instance_gone = compute_on_instance_gone,
         .context = node };
     node->view = cluster_view_create(node->env, node->meta, &node->handlers);
     node->access =

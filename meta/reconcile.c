@@ -50,7 +50,10 @@ static bool start_visit(void *context, const struct meta_row *row, struct bytes 
     struct reconcile *reconcile = (struct reconcile *)context;
 
     (void)encoded;
-    lease_set(&reconcile->lease, &row->node, env_now_ns(reconcile->env));
+    if (row->table == META_TABLE_CLUSTER)
+        reconcile->is_sweeping = row->cluster.sweep_table != 0;
+    else
+        lease_set(&reconcile->lease, &row->node, env_now_ns(reconcile->env));
     return true;
 }
 
@@ -140,6 +143,8 @@ enum status reconcile_start(struct reconcile *reconcile)
 
     ASSERT(!reconcile->is_leading);
     TRY(store_each(reconcile->store, META_TABLE_NODE, &a, &b, start_visit, reconcile, &is_done));
+    a = b = 0;
+    TRY(store_each(reconcile->store, META_TABLE_CLUSTER, &a, &b, start_visit, reconcile, &is_done));
     lease_restart(&reconcile->lease, env_now_ns(reconcile->env));
     reconcile->is_leading = reconcile->propose->is_leading = true;
     reconcile->raise_ns = 0;
@@ -166,6 +171,8 @@ void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row)
             look_soon(reconcile);
     } else if (row->table == META_TABLE_SHARD && uuid_is_zero(row->shard.desired)) {
         look_soon(reconcile);
+    } else if (row->table == META_TABLE_CLUSTER) {
+        reconcile->is_sweeping = row->cluster.sweep_table != 0;
     }
 }
 
@@ -307,6 +314,16 @@ static void note_journals(struct reconcile *reconcile)
     }
 }
 
+/* One step a turn, behind all else: nobody waits for it. */
+static void sweep_deleted(struct reconcile *reconcile)
+{
+    const struct meta_command command = { .type = META_INSTANCE_DELETE,
+        .row = { .table = META_TABLE_INSTANCE } };
+
+    if (reconcile->is_sweeping && reconcile->inflight_count == 0)
+        command_submit(reconcile, &command);
+}
+
 /* ---- shards to nodes ------------------------------------------------------------------------- */
 
 struct plan {
@@ -434,5 +451,6 @@ static void on_timer(struct env_timer *timer)
     if (reconcile->is_dirty && is_free) /* right behind the loss: one wait for the disks */
         assign_shards(reconcile);
     raise_format(reconcile);
+    sweep_deleted(reconcile);
     look_in_time(reconcile);
 }

@@ -18,6 +18,7 @@ struct reconcile {
     bool is_dirty;     /* shards have to be looked at */
     bool is_own_apart; /* our clock from the others' */
     bool is_disk_full; /* what can wait is not written */
+    bool is_sweeping;  /* deleted instances have left rows */
     uint64_t looked_ns;
     uint64_t raise_ns; /* the format may rise then, if all read the next one until then */
     uint32_t inflight_count;

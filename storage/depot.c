@@ -44,6 +44,7 @@ struct depot *depot_create(const struct depot_options *options)
 void depot_destroy(struct depot *depot)
 {
     ASSERT(depot->state == DEPOT_NEW || depot->state == DEPOT_CLOSED);
+    depot_shards_clear(depot);
     journal_deinit(&depot->journal);
     segment_table_deinit(&depot->table);
     volumes_deinit(&depot->volumes);

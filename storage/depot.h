@@ -70,6 +70,12 @@ void depot_names_shard(
     struct depot *depot, struct shard_id shard, uint64_t epoch, uint32_t next_seq);
 void depot_names_segment(struct depot *depot, struct segment_id id);
 void depot_names_end(struct depot *depot);
+/* Shards of deleted instances (depot_shards.c): one that is gone, the highest id of such a shard,
+ * and that all changes of an index were told. Their segments are deleted then, and who writes to
+ * them is FENCED. */
+void depot_shards_remove(struct depot *depot, struct shard_id id);
+void depot_shards_deleted_max(struct depot *depot, uint64_t id);
+void depot_shards_settle(struct depot *depot);
 struct depot_expected {
     struct segment_id id;
     uint64_t base;

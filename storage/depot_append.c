@@ -91,14 +91,16 @@ void depot_append(struct depot *depot, struct depot_append *op)
     for (uint32_t i = 0; i < op->part_count; i++) {
         const struct storage_append_part *part = &op->parts[i];
         struct depot_part *own = &op->items[i];
-        struct segment_accepted accepted;
+        struct segment_accepted accepted = { 0 };
         /* It says nothing new: an owner asks whether there is room again. */
         bool is_question = part->count == 0 && part->lac == 0 &&
                            segment_table_find(&depot->table, part->segment) != NULL;
 
         depot->stats.appends++;
         depot_limits(depot, &limits);
-        enum status status = segment_rules_append(&depot->table, part, &limits, &accepted);
+        enum status status = depot_shards_is_deleted(depot, part->segment.shard)
+                                 ? STATUS_FENCED
+                                 : segment_rules_append(&depot->table, part, &limits, &accepted);
         if (status != STATUS_OK) {
             if (accepted.wanted != NULL) /* the owner sends it again */
                 depot_rows_want(depot, accepted.wanted);

@@ -112,11 +112,14 @@ void depot_fence(struct depot *depot, struct depot_fence *op)
     op->pending_count = 1;
     for (uint32_t i = 0; i < op->part_count; i++) {
         struct depot_part *own = &op->items[i];
-        struct segment_accepted accepted;
+        struct segment_accepted accepted = { 0 };
 
         depot->stats.fences++;
         depot_limits(depot, &limits);
-        enum status status = segment_rules_fence(&depot->table, &op->parts[i], &limits, &accepted);
+        enum status status =
+            depot_shards_is_deleted(depot, op->parts[i].shard)
+                ? STATUS_FENCED
+                : segment_rules_fence(&depot->table, &op->parts[i], &limits, &accepted);
         if (status != STATUS_OK) {
             fence_result(op, i, status, NULL, accepted.fence);
             continue;

@@ -11,6 +11,7 @@ void depot_names_begin(struct depot *depot)
 {
     depot->snapshot++;
     depot->is_naming = true;
+    depot_shards_clear(depot);
 }
 
 void depot_names_shard(
@@ -18,6 +19,7 @@ void depot_names_shard(
 {
     struct fence *fence = segment_table_fence(&depot->table, shard);
 
+    depot_shards_add(depot, shard);
     if (fence == NULL)
         return;
     fence->snapshot = depot->snapshot;

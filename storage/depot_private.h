@@ -51,10 +51,13 @@ struct depot {
     bool is_space_asked;
     bool is_crowded; /* no room for a further segment: told once */
     bool is_nearly_crowded;
-    uint64_t snapshot; /* of metadata: counts them */
-    bool is_naming;    /* one is being read */
-    bool is_settled;   /* meta has named all that was ever given to this node */
-    bool is_unlisted;  /* the table had no room for all that meta named */
+    uint64_t snapshot;          /* of metadata: counts them */
+    bool is_naming;             /* one is being read */
+    bool is_settled;            /* meta has named all that was ever given to this node */
+    bool is_unlisted;           /* the table had no room for all that meta named */
+    struct depot_shard *shards; /* that meta has */
+    uint64_t deleted_shard_max;
+    bool are_shards_changed;
     struct env_timer space_timer;
     struct env_req req, space_req;
     depot_cb done;
@@ -71,6 +74,9 @@ bool depot_has_segment_room(const struct depot *depot);
 struct depot_part *depot_change(
     struct depot *depot, enum journal_item_type type, struct segment *segment);
 void depot_mark(struct depot *depot, struct segment *segment);
+void depot_shards_add(struct depot *depot, struct shard_id id);
+void depot_shards_clear(struct depot *depot);
+bool depot_shards_is_deleted(const struct depot *depot, struct shard_id id);
 /* Of all segments of the shard. */
 void depot_names_trim(struct depot *depot, struct shard_id shard, uint64_t position);
 void depot_trim_segment(struct depot *depot, struct segment *segment, uint64_t first);

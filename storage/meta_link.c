@@ -111,8 +111,10 @@ static void link_on_row(const struct meta_row *row, void *context)
         link_on_node(link, row);
         return;
     case META_TABLE_SHARD:
-        if (row->deleted)
+        if (row->deleted) {
+            depot_shards_remove(depot, row->shard.id);
             return;
+        }
         if (!link->is_settled)
             depot_floor(depot, row->shard.id, row->shard.epoch, row->shard.owner);
         depot_names_shard(depot, row->shard.id, row->shard.epoch, row->shard.next_seq);
@@ -127,6 +129,7 @@ static void link_on_row(const struct meta_row *row, void *context)
         return;
     case META_TABLE_CLUSTER:
         depot_move_hold(depot, row->cluster.format == FORMAT_FIRST);
+        depot_shards_deleted_max(depot, row->cluster.deleted_shard_max);
         return;
     case META_TABLE_INSTANCE:
     case META_TABLE_TOPIC:
@@ -147,6 +150,7 @@ static void link_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
         tls_context_set_time(link->options.tls, time_ms);
     if (is_snapshot)
         depot_names_end(link->options.depot);
+    depot_shards_settle(link->options.depot);
     if (!is_snapshot || link->has_snapshot)
         return;
     link->has_snapshot = true;

@@ -148,6 +148,13 @@ void segment_table_remove(struct segment_table *table, struct segment *segment)
     mem_free(table->mem, segment);
 }
 
+void segment_table_remove_fence(struct segment_table *table, struct fence *fence)
+{
+    HASH_DELETE(hh, table->fences, fence);
+    table->fence_count--;
+    mem_free(table->mem, fence);
+}
+
 void segment_table_deinit(struct segment_table *table)
 {
     struct segment *segment, *next;
@@ -160,10 +167,8 @@ void segment_table_deinit(struct segment_table *table)
     }
     HASH_ITER(hh, table->fences, fence, next_fence)
     {
-        HASH_DELETE(hh, table->fences, fence);
-        mem_free(table->mem, fence);
+        segment_table_remove_fence(table, fence);
     }
-    table->fence_count = 0;
 }
 
 struct fence *segment_table_fence(struct segment_table *table, struct shard_id shard)

@@ -44,6 +44,8 @@ struct fence *segment_table_fence(struct segment_table *table, struct shard_id s
 /* Raises to (epoch, owner), never lowers; *out as it is now. */
 struct fence *segment_table_raise(
     struct segment_table *table, struct shard_id shard, uint64_t epoch, struct owner_id owner);
+/* Of a deleted shard. Nothing points at it any more. */
+void segment_table_remove_fence(struct segment_table *table, struct fence *fence);
 /* Bytes of a TABLE entry that describes all of it. */
 uint64_t segment_table_row_bytes(const struct segment_table *table);
 

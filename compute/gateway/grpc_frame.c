@@ -82,6 +82,8 @@ static void frame_fill_delivery(struct grpc_op *op, struct frame *frame,
     uint64_t invisible_ms =
         from->invisible_until_ms > now_ms ? from->invisible_until_ms - now_ms : 0;
 
+    if (instance == NULL) /* deleted meanwhile: the call has its refusal already */
+        return;
     receipt.queue = from->queue;
     receipt.offset = from->offset;
     receipt.attempt = from->attempt;

@@ -125,6 +125,20 @@ void grpc_gateway_user_changed(struct grpc_gateway *gateway, struct user_id user
     }
 }
 
+void grpc_gateway_instance_gone(struct grpc_gateway *gateway, const struct view_instance *instance)
+{
+    struct grpc_op *op;
+
+    DL_FOREACH(gateway->ops, op)
+    {
+        if (op->grant.instance.value != instance->id.value)
+            continue;
+        op->on_refuse = NULL; /* there is nothing to wait for, and nothing to go on with */
+        grpc_op_refuse_with(op, CODE_UNAUTHORIZED, "instance \"%s\" was deleted", instance->name);
+    }
+    grpc_session_forget(gateway, instance->id);
+}
+
 uint64_t grpc_gateway_shed_count(const struct grpc_gateway *gateway)
 {
     return gateway->server == NULL ? 0 : grpc_server_shed_count(gateway->server);

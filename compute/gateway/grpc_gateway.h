@@ -20,6 +20,9 @@ void grpc_gateway_stop(
 /* Streams (polls, pulls, Telemetry) of a user who is gone or has another secret end: nobody waits
  * on with what was taken away. */
 void grpc_gateway_user_changed(struct grpc_gateway *gateway, struct user_id user);
+/* Every request of a deleted instance is refused with that reason, and its clients are forgotten.
+ */
+void grpc_gateway_instance_gone(struct grpc_gateway *gateway, const struct view_instance *instance);
 /* Requests refused and readers cut off to keep within request-bytes. */
 uint64_t grpc_gateway_shed_count(const struct grpc_gateway *gateway);
 void grpc_gateway_destroy(struct grpc_gateway *gateway);

@@ -378,7 +378,10 @@ static void op_authenticate(struct grpc_op *op)
     if (access_authenticate(op->node->access, &request, &op->grant, &is_unknown, text) !=
         STATUS_OK) {
         if (!is_unknown || op->is_confirmed) {
-            op_refuse_unknown(op, text);
+            op_refuse_unknown(
+                op, is_unknown && grpc_share_is_orphan(op)
+                        ? "the instance of this client was deleted, and its access keys with it"
+                        : text);
             return;
         }
         if (op->message.size_bytes > 0) {

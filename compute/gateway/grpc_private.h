@@ -249,6 +249,8 @@ void grpc_session_on_open(struct grpc_call *call, void *context);
 void grpc_session_on_message(struct grpc_call *call, struct bytes message, void *context);
 void grpc_session_on_half_close(struct grpc_call *call, void *context);
 void grpc_session_stop(struct grpc_gateway *gateway);
+/* All clients of an instance. */
+void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instance);
 
 /* grpc_throttled.c: answers a send with TOO_MANY_REQUESTS and the reason. */
 void grpc_throttled_refuse(

@@ -103,6 +103,33 @@ static void session_gone(struct session *session)
     }
 }
 
+static void session_end(struct session_table *table, struct session *session)
+{
+    grpc_receive_end_polls(session);
+    session_gone(session);
+    session_remove(table, session);
+}
+
+struct forgotten {
+    struct session_table *table;
+    struct instance_id instance;
+};
+
+static void forget_visit(struct session *session, void *context)
+{
+    const struct forgotten *forgotten = (const struct forgotten *)context;
+
+    if (session->instance.value == forgotten->instance.value)
+        session_end(forgotten->table, session);
+}
+
+void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instance)
+{
+    struct forgotten forgotten = { gateway->node->sessions, instance };
+
+    session_each(forgotten.table, forget_visit, &forgotten);
+}
+
 /* ---- settings -------------------------------------------------------------------------------- */
 
 static void telemetry_on_again(struct env_timer *timer)
@@ -454,11 +481,8 @@ static void goodbye_run(struct grpc_op *op)
 
     if (session == NULL ? request->group != NULL : session->kind == SESSION_PUSH)
         renewal_goodbye(op->node->renewal, op->grant.instance, client_id);
-    if (session != NULL) {
-        grpc_receive_end_polls(session);
-        session_gone(session);
-        session_remove(op->node->sessions, session);
-    }
+    if (session != NULL)
+        session_end(op->node->sessions, session);
     session_answer_ok(op);
 }
 

@@ -141,6 +141,15 @@ static bool connection_enter(
     return true;
 }
 
+bool grpc_share_is_orphan(const struct grpc_op *op)
+{
+    const struct share_connection *connection =
+        (const struct share_connection *)grpc_call_connection_context(op->call);
+
+    return connection->share != NULL &&
+           cluster_view_instance(op->node->view, connection->share->instance) == NULL;
+}
+
 /* ---- requests -------------------------------------------------------------------------------- */
 
 static bool op_enter(struct grpc_op *op, struct grpc_share *share)
@@ -170,6 +179,8 @@ bool grpc_share_enter(struct grpc_op *op)
     ASSERT(op->share == NULL);
     if (share != NULL && share->instance.value == op->grant.instance.value)
         return op_enter(op, share);
+    if (grpc_share_is_orphan(op))
+        connection_leave(connection);
     share = share_take(op->gateway, op->grant.instance);
     bool is_in = (connection->share != NULL || connection_enter(op, connection, share)) &&
                  op_enter(op, share);

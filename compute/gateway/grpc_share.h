@@ -15,6 +15,8 @@ void grpc_share_accept(struct grpc_gateway *gateway, struct conn *conn, struct b
 MUST_USE bool grpc_share_enter(struct grpc_op *op);
 /* The op is released, counted or not. */
 void grpc_share_leave(struct grpc_op *op);
+/* The op's connection belongs to an instance that was deleted. */
+bool grpc_share_is_orphan(const struct grpc_op *op);
 /* session_touch() of the op's client. NULL: there is no room, and grpc_share_refuse_session() says
  * which. */
 struct session *grpc_share_session(struct grpc_op *op);

@@ -42,6 +42,9 @@ static const struct field cluster_fields[] = {
     { "uuid", FIELD_FIXED, AT(cluster.uuid), sizeof(struct uuid), 1 },
     { "created_ms", FIELD_U64, AT(cluster.created_ms), 0, 1 },
     { "format", FIELD_U32, AT(cluster.format), 0, 1 },
+    { "deleted_shard_max", FIELD_U64, AT(cluster.deleted_shard_max), 0, 7 },
+    { "sweep_table", FIELD_U8, AT(cluster.sweep_table), META_TABLE_GROUP, 7 },
+    { "sweep_id", FIELD_U64, AT(cluster.sweep_id), 0, 7 },
 };
 
 static const struct field node_fields[] = {

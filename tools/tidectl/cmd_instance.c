@@ -5,6 +5,7 @@
 #include "base/config.h"
 #include "base/text.h"
 #include "net/json.h"
+#include "tools/tidectl/cmd_instance.h"
 #include "tools/tidectl/tool_meta.h"
 
 #define INSTANCE_SHARDS       4
@@ -167,5 +168,8 @@ const struct tool_command tool_cmd_instance[] = {
         list },
     { "instance", "show", "NAME", "Shows one instance", "tidectl instance show default -o json",
         NULL, 1, 1, false, show },
+    { "instance", "delete", "NAME [--dry-run] [--yes]",
+        "Deletes a tenant with its users, topics, groups and messages",
+        "tidectl instance delete shop --dry-run", NULL, 1, 1, false, cmd_instance_delete },
     { 0 },
 };

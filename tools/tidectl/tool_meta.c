@@ -269,6 +269,7 @@ static void on_snapshot_begin(void *context)
 
     view->count = 0;
     view->is_whole = false;
+    memset(view->highest, 0, sizeof(view->highest));
 }
 
 static bool is_same_row(const struct meta_row *a, const struct meta_row *b)
@@ -296,13 +297,31 @@ static bool is_same_row(const struct meta_row *a, const struct meta_row *b)
     return false;
 }
 
+/* Rows of the large tables come in order of their keys. One above all before it is new without a
+ * search, which would take seconds in all for an instance at its limits. */
+static bool row_is_new(struct tool_view *view, const struct meta_row *row)
+{
+    uint64_t key = 0;
+
+    if (row->table == META_TABLE_SEGMENT)
+        key = row->segment.id.shard.value << 32 | row->segment.id.seq;
+    else if (row->table == META_TABLE_TOPIC)
+        key = row->topic.id.value;
+    else if (row->table == META_TABLE_GROUP)
+        key = row->group.id.value;
+    if (key <= view->highest[row->table])
+        return false;
+    view->highest[row->table] = key;
+    return true;
+}
+
 /* Where the row is or will be. A snapshot's rows come table by table and may be repeated by changes
  * that came while it was sent, so each is looked for. */
 static struct meta_row *row_slot(struct tool_meta *meta, const struct meta_row *row)
 {
     struct tool_view *view = &meta->view;
 
-    for (unsigned i = 0; i < view->count; i++) {
+    for (unsigned i = row_is_new(view, row) ? view->count : 0; i < view->count; i++) {
         if (is_same_row(&view->rows[i], row))
             return &view->rows[i];
     }

@@ -17,6 +17,7 @@ struct tool_view {
     unsigned count, limit;
     uint64_t index;
     bool is_whole; /* private: the snapshot is complete, what comes now are deltas */
+    uint64_t highest[META_TABLE_LAST + 1]; /* private: of the keys that came */
 };
 
 struct tool_meta {

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "compute/ownership.h"
 #include "compute/tests/compute_room.h"
 
 static struct compute_room r;
@@ -213,5 +214,52 @@ Test(grpc_op, what_is_no_request, .init = open_room)
         ask_wait(&asked);
         cr_assert_eq(asked.grpc_code, 12, "%s: %d", unbuilt[i], asked.grpc_code);
     }
+    compute_room_close(&r);
+}
+
+static void delete_default(void)
+{
+    struct meta_row row = { .table = META_TABLE_INSTANCE,
+        .deleted = true,
+        .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } };
+
+    fake_meta_put(&row);
+    row = (struct meta_row){ .table = META_TABLE_USER,
+        .deleted = true,
+        .user = { .id = { 1 }, .instance = { 1 }, .access_key = BYTES_LITERAL("AK") } };
+    fake_meta_put(&row);
+    for (uint64_t id = 11; id < 11 + CR_SHARDS; id++) {
+        row = (struct meta_row){
+            .table = META_TABLE_SHARD, .deleted = true, .shard = { .id = { id }, .instance = { 1 } }
+        };
+        fake_meta_put(&row);
+    }
+}
+
+/* Who waits and who asks next hear why; the node keeps nothing of it, and all of the other one. */
+Test(grpc_op, a_deleted_instance, .init = open_room)
+{
+    static struct asked poll, streams[2];
+    static const struct caller other = { .access_key = "AK2", .secret_key = "SK2" };
+    V2(ReceiveMessageRequest) *receive = make_receive(&r, "one", "g", 1);
+
+    receive->long_polling_timeout = make_duration(&r, 15000);
+    ask_start(&r, &poll, "ReceiveMessage", &receive->base, NULL, 20000);
+    ask_stream(&r, &streams[0], "Telemetry", &(struct caller){ .language = "CPP" });
+    ask_stream(&r, &streams[1], "Telemetry", &other);
+    compute_room_run_ms(&r, 500);
+    cr_assert_eq(session_count(r.node->sessions), 1);
+    delete_default();
+    compute_room_run_ms(&r, 500);
+    cr_assert(poll.is_done);
+    cr_assert_eq(asked_code(&poll, 0), 40100);
+    cr_assert_str_eq(asked_message(&poll, 0), "instance \"default\" was deleted");
+    cr_assert(streams[0].is_done);
+    cr_assert(!streams[1].is_done);
+    cr_assert_eq(route_code(NULL), 40100);
+    cr_assert_not_null(strstr(asked_message(&asked, 0), "instance of this client was deleted"));
+    cr_assert_eq(session_count(r.node->sessions), 0);
+    cr_assert_eq(ownership_count(r.node->ownership), 1);
+    cr_assert_eq(route_code(&other), 40402);
     compute_room_close(&r);
 }
