@@ -315,7 +315,7 @@ static void add_process(
     arena_init(&process->arena, process->machine->env->mem, ARENA_BYTES);
 }
 
-static void add_machine(struct sim_clients *clients, uint32_t number)
+static void add_machine(struct sim_clients *clients, uint32_t number, const char *access_key)
 {
     struct sim_machine *machine = &clients->machines[number];
     uint8_t mac[HMAC_SHA1];
@@ -330,7 +330,7 @@ static void add_machine(struct sim_clients *clients, uint32_t number)
     hmac_key_destroy(key);
     text_hex(mac, sizeof(mac), true, hex);
     (void)text_format(machine->authorization, sizeof(machine->authorization),
-        "MQv2-HMAC-SHA1 Credential=" SIM_ACCESS_KEY ", SignedHeaders=x-mq-date-time, Signature=%s",
+        "MQv2-HMAC-SHA1 Credential=%s, SignedHeaders=x-mq-date-time, Signature=%s", access_key,
         hex);
     (void)text_format(machine->client_id, sizeof(machine->client_id), "sim@%u", number);
     for (uint32_t i = 0; i < SIM_COMPUTES_MAX; i++)
@@ -338,7 +338,7 @@ static void add_machine(struct sim_clients *clients, uint32_t number)
             (struct sim_link){ .clients = clients, .machine = machine, .compute = i + 1 };
 }
 
-struct sim_clients *sim_client_create(struct sim_world *world)
+struct sim_clients *sim_client_create(struct sim_world *world, const char *access_key)
 {
     const struct sim_options *options = &world->options;
     struct mem *mem = world->operator_env->mem;
@@ -349,7 +349,7 @@ struct sim_clients *sim_client_create(struct sim_world *world)
     clients->next_value = 1;
     history_init(&clients->history, mem);
     for (uint32_t i = 0; i < SIM_MACHINES; i++)
-        add_machine(clients, i);
+        add_machine(clients, i, access_key);
     for (uint32_t i = 0; i < options->producers; i++)
         add_process(clients, SIM_PRODUCER, i % (uint32_t)options->topics, 0);
     for (uint32_t t = 0; t < options->topics; t++) {

@@ -100,7 +100,7 @@ struct sim_clients {
     uint64_t calls, calls_failed, polls_empty;
 };
 
-struct sim_clients *sim_client_create(struct sim_world *world);
+struct sim_clients *sim_client_create(struct sim_world *world, const char *access_key);
 void sim_client_destroy(struct sim_clients *clients);
 void sim_client_start(struct sim_clients *clients);             /* all but the auditors */
 void sim_client_audit(struct sim_clients *clients, bool is_on); /* the auditors */

@@ -8,6 +8,7 @@
 #define SETUP_MS_MAX 60000u
 #define DAY_MS       86400000u
 #define CHANGED_S    60u /* the least that a retention can be changed to */
+#define JUDGED_ID    1u  /* of the first instance: shards and names are kept of it alone */
 #define MS           1000000ull
 
 const char *sim_operator_topic(uint32_t topic, char out[16])
@@ -162,7 +163,7 @@ static void on_row(const struct meta_row *row, void *context)
         drop_segment(op, row->segment.id);
     if (row->deleted)
         return;
-    if (row->table == META_TABLE_SHARD)
+    if (row->table == META_TABLE_SHARD && row->shard.instance.value == JUDGED_ID)
         keep_shard(op, &row->shard);
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE)
         op->storages[node_of(op, row->node.uuid)] = (enum meta_node_state)row->node.state;
@@ -174,9 +175,9 @@ static void on_row(const struct meta_row *row, void *context)
         *segment_of(op, row->segment.id) = row->segment;
         count_segments(op, row->segment.id.shard);
     }
-    if (row->table == META_TABLE_TOPIC)
+    if (row->table == META_TABLE_TOPIC && row->topic.instance.value == JUDGED_ID)
         keep_name(op->topics, &op->topic_count, row->topic.id.value, row->topic.name);
-    if (row->table == META_TABLE_GROUP)
+    if (row->table == META_TABLE_GROUP && row->group.instance.value == JUDGED_ID)
         keep_name(op->groups, &op->group_count, row->group.id.value, row->group.name);
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE &&
         text_parse_address(row->node.rpc, address.host, sizeof(address.host), &address.port) ==
@@ -361,29 +362,34 @@ static bool change_retention(struct sim_operator *op)
     return command(op, &row, META_INSTANCE_UPDATE);
 }
 
-bool sim_operator_setup(struct sim_operator *op)
+bool sim_operator_make(struct sim_operator *op, const char *name, const char *access_key)
 {
     const struct sim_options *options = &op->world->options;
     bool is_changed = options->retention_s >= CHANGED_S;
     const struct meta_row instance = { .table = META_TABLE_INSTANCE,
-        .instance = { .name = BYTES_LITERAL("default"),
+        .instance = { .name = bytes_from_text(name),
             .shard_count = (uint32_t)options->shards,
             .replicas = (uint8_t)options->replicas,
             .ack_quorum = (uint8_t)options->quorum,
             .retention_ms =
                 options->retention_s == 0 || is_changed ? DAY_MS : options->retention_s * 1000 } };
 
-    /* Nodes first: a shard is given to one that lives. */
-    sim_world_run_until(op->world, env_sim_now_ns(op->world->sim) + 1500 * MS);
     if (!command(op, &instance, META_INSTANCE_CREATE))
         return false;
     const struct meta_row user = { .table = META_TABLE_USER,
         .user = { .instance = op->instance,
-            .access_key = BYTES_LITERAL(SIM_ACCESS_KEY),
+            .access_key = bytes_from_text(access_key),
             .secret_key = BYTES_LITERAL(SIM_SECRET_KEY),
             .enabled = true } };
-    return command(op, &user, META_USER_CREATE) && make_topics(op) && make_groups(op) &&
-           (!is_changed || change_retention(op));
+    return command(op, &user, META_USER_CREATE) && make_topics(op) && make_groups(op);
+}
+
+bool sim_operator_setup(struct sim_operator *op)
+{
+    /* Nodes first: a shard is given to one that lives. */
+    sim_world_run_until(op->world, env_sim_now_ns(op->world->sim) + 1500 * MS);
+    return sim_operator_make(op, "default", SIM_ACCESS_KEY) &&
+           (op->world->options.retention_s < CHANGED_S || change_retention(op));
 }
 
 enum status sim_operator_command(

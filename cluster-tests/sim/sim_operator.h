@@ -58,6 +58,8 @@ void sim_operator_open(struct sim_operator *op, struct sim_world *world);
 void sim_operator_close(struct sim_operator *op);
 /* The cluster as clients need it; false: it did not come up, `text` says why. */
 bool sim_operator_setup(struct sim_operator *op);
+/* An instance with its user, topics and groups; op->instance is its id afterwards. */
+bool sim_operator_make(struct sim_operator *op, const char *name, const char *access_key);
 /* After the heal: a storage node whose disk failed is started again; one whose disk was emptied is
  * not let in, and removed for ever. */
 void sim_operator_replace(struct sim_operator *op);

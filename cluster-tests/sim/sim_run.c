@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/sim_client.h"
+#include "cluster-tests/sim/sim_neighbour.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "cluster-tests/sim/sim_retention.h"
 #include "cluster-tests/sim/sim_upgrade.h"
@@ -20,7 +21,7 @@
 #define DRAIN_MS_MAX       180000u /* invisible times and retries run out */
 #define QUIET_MS           1000u
 #define CALL_BYTES         256u /* of the log, more or less */
-#define SHARD_SEGMENTS_MAX 50u /* of a shard, with a short retention: none is made in vain */
+#define SHARD_SEGMENTS_MAX 50u  /* of a shard, with a short retention: none is made in vain */
 
 struct run {
     const struct sim_run_options *options;
@@ -30,6 +31,7 @@ struct run {
     struct sim_nemesis nemesis;
     struct sim_watch watch;
     struct sim_clients *clients;
+    struct sim_neighbour neighbour;
     uint64_t healed_ms;
     uint64_t drained_us; /* all that was there then is done in all groups */
 };
@@ -437,6 +439,7 @@ static void check_text(struct run *run, const char *wrong)
 static void story(struct run *run)
 {
     check_text(run, sim_upgrade_refused(&run->op));
+    check_text(run, sim_neighbour_start(&run->neighbour, &run->op));
     sim_client_start(run->clients);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     sim_nemesis_heal(&run->nemesis);
@@ -444,6 +447,7 @@ static void story(struct run *run)
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
     settle(run);
+    check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
     must_serve_without_meta(run);
     drain(run, false);
@@ -478,7 +482,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)
         run->nemesis.ops[i].is_omitted = options->is_omitted[i];
-    run->clients = sim_client_create(&run->world);
+    run->clients = sim_client_create(&run->world, SIM_ACCESS_KEY);
     if (sim_operator_setup(&run->op)) {
         sim_watch_begin(&run->watch, &run->op, &run->nemesis);
         story(run);

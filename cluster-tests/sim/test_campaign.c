@@ -51,6 +51,24 @@ Test(campaign, seeds_keep_the_contract_and_repeat, .timeout = 900)
     cr_expect_gt(restarts, 6 * count, "each run cuts the power of all of its nodes once");
 }
 
+/* A second instance is deleted under its traffic and the faults: see sim_neighbour.h. */
+Test(campaign, a_neighbour_comes_and_goes, .timeout = 900)
+{
+    uint64_t first = from_environment("TIDE_SIM_SEED", 1);
+
+    for (uint64_t seed = first; seed < first + 3; seed++) {
+        struct sim_run_options run;
+        struct sim_result result;
+
+        make(&run, seed, 8);
+        run.options.neighbour = 1;
+        sim_run(&run, &result);
+        cr_assert_eq(result.exit, SIM_PASSED,
+            "%s\nrepeat: build/bin/cluster_sim --seed %lu --seconds=8 --neighbour=1", result.why,
+            seed);
+    }
+}
+
 Test(campaign, another_seed_is_another_run, .timeout = 1000)
 {
     struct sim_run_options run;
