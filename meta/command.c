@@ -76,6 +76,24 @@ static enum status check_caller(const struct tls_peer *peer, const struct rule *
     return STATUS_OK;
 }
 
+static enum status check_region(
+    const char *regions, struct bytes region, struct command_scratch *scratch, const char **why)
+{
+    const char *known = regions == NULL ? "" : regions;
+
+    for (const char *at = known + strspn(known, ", "); *at != 0; at += strspn(at, ", ")) {
+        size_t size_bytes = strcspn(at, ", ");
+
+        if (bytes_equal(bytes_make(at, size_bytes), region))
+            return STATUS_OK;
+        at += size_bytes;
+    }
+    (void)text_format(scratch->why, sizeof(scratch->why),
+        "no such region; the metadata node's setting `regions` has: %s", known);
+    *why = scratch->why;
+    return STATUS_INVALID;
+}
+
 /* Letters and digits, drawn evenly. */
 static struct bytes draw_key(struct env *env, char *out, size_t digits)
 {
@@ -205,6 +223,8 @@ enum status command_prepare(struct env *env, const struct tls_peer *peer, bool i
         *why = "the command carries no row of its kind";
         return STATUS_INVALID;
     }
+    if (command->type == META_CLUSTER_REGION)
+        TRY(check_region(defaults->regions, command->row.cluster.region, scratch, why));
     command->row.deleted = false;
     command->rules = (struct capacity_rules){ 0 };
     const struct fill fill = { env, defaults, command, scratch };

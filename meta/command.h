@@ -8,7 +8,7 @@
 #include "net/proto/meta_rpc.h"
 
 #define COMMAND_KEY_BYTES_MAX 64 /* access and secret keys that are drawn */
-#define COMMAND_WHY_BYTES_MAX 192
+#define COMMAND_WHY_BYTES_MAX META_TEXT_BYTES_MAX
 
 struct command_defaults {
     uint32_t shard_count;
@@ -18,6 +18,7 @@ struct command_defaults {
     uint32_t queue_count;
     uint32_t node_tps;
     struct capacity_rules rules;
+    const char *regions; /* borrowed: names with commas between; NULL: none */
 };
 
 /* Texts that the command borrows when it is prepared. */

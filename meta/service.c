@@ -164,6 +164,7 @@ static struct bytes row_name(const struct meta_row *row)
     case META_TABLE_USER:
         return row->user.access_key;
     case META_TABLE_CLUSTER:
+        return row->cluster.region;
     case META_TABLE_SHARD:
     case META_TABLE_SEGMENT:
         break;

@@ -269,6 +269,7 @@ static void raft_begin_open(struct voter *voter)
             .replicas = (uint8_t)config->replicas,
             .ack_quorum = (uint8_t)config->ack_quorum,
             .retention_ms = config->retention_ms,
+            .regions = config->regions,
             .queue_count = (uint32_t)config->queues,
             .node_tps = (uint32_t)config->node_tps,
             .rules = scaler_rules(config) } };

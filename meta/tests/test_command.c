@@ -3,7 +3,7 @@
 #include "meta/tests/meta_room.h"
 
 static const struct command_defaults defaults = { 4, 3, 2, 1000, 8, 25000,
-    CAPACITY_RULES_PUBLISHED };
+    CAPACITY_RULES_PUBLISHED, NULL };
 
 struct fixture {
     struct env_sim_world *world;

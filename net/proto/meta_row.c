@@ -45,6 +45,7 @@ static const struct field cluster_fields[] = {
     { "deleted_shard_max", FIELD_U64, AT(cluster.deleted_shard_max), 0, 7 },
     { "sweep_table", FIELD_U8, AT(cluster.sweep_table), META_TABLE_GROUP, 7 },
     { "sweep_id", FIELD_U64, AT(cluster.sweep_id), 0, 7 },
+    { "region", FIELD_TEXT, AT(cluster.region), 0, 7 },
 };
 
 static const struct field node_fields[] = {

@@ -64,7 +64,14 @@ struct meta_cluster {
     uint64_t deleted_shard_max; /* a shard up to this id that has no row was deleted */
     uint8_t sweep_table;        /* enum meta_table where their rows are looked for next; 0: done */
     uint64_t sweep_id;
+    struct bytes region; /* empty: META_REGION_DEFAULT */
 };
+#define META_REGION_DEFAULT "local"
+
+static inline struct bytes meta_cluster_region(const struct meta_cluster *cluster)
+{
+    return cluster->region.size_bytes > 0 ? cluster->region : BYTES_LITERAL(META_REGION_DEFAULT);
+}
 
 struct meta_node {
     uint32_t id;

@@ -157,6 +157,7 @@ static void print_json(
     json_put_u64(object, "repairing", 0);
     json_put_u64(object, "storageBytesMoved", 0);
     json_put_u64(object, "recoveryBytesCopied", 0);
+    json_put_bytes(object, "region", cmd_cluster_region_of(view));
     tool_print_json(asked->tool, object);
 }
 
@@ -198,10 +199,11 @@ static int status(struct tool *tool, const struct tool_args *args)
         return TOOL_DONE;
     }
     const struct meta_row *leader = cmd_cluster_voter(&meta.view, answer.meta.leader_id);
-    printf("cluster %s  leader %.*s  term %" PRIu64 "  index %" PRIu64 "\n", cluster,
+    struct bytes region = cmd_cluster_region_of(&meta.view);
+    printf("cluster %s  leader %.*s  term %" PRIu64 "  index %" PRIu64 "  region %.*s\n", cluster,
         leader == NULL ? 1 : (int)leader->node.name.size_bytes,
         leader == NULL ? "-" : (const char *)leader->node.name.base, answer.meta.term,
-        answer.meta.applied_index);
+        answer.meta.applied_index, (int)region.size_bytes, (const char *)region.base);
     tool_table_init(
         &table, tool, 7, "NODE", "ROLE", "STATE", "ADDRESS", "SHARDS", "VERSION", "LOG");
     while ((row = tool_view_next(&meta.view, META_TABLE_NODE, row)) != NULL) {
@@ -227,5 +229,7 @@ const struct tool_command tool_cmd_cluster[] = {
     { "cluster", "time", "[accept]",
         "Shows cluster time; `accept`: the nodes' clocks are right where it is not",
         "tidectl cluster time accept", NULL, 0, 1, false, cmd_cluster_time },
+    { "cluster", "region", "[NAME]", "Shows the cluster's region, or names it",
+        "tidectl cluster region cn-hangzhou", NULL, 0, 1, false, cmd_cluster_region },
     { 0 },
 };

@@ -345,6 +345,7 @@ static const struct tool_flag up_flags[] = {
     { "insecure", 0, TOOL_FLAG_BOOL, "", "ask for no credentials" },
     { "config", 0, TOOL_FLAG_TEXT, "FILE",
         "settings of the nodes: lines storage.NAME = value, or NAME = value for each role" },
+    { "region", 0, TOOL_FLAG_TEXT, "NAME", "the cluster's region, such as cn-hangzhou (local)" },
     { "reset", 0, TOOL_FLAG_BOOL, "", "remove what is there and begin anew" },
     { "replicated", 0, TOOL_FLAG_BOOL, "", "3 + 3 + 2 nodes, three copies" },
     { "meta", 0, TOOL_FLAG_NUMBER, "N", "metadata nodes (1)" },

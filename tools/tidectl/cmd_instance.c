@@ -171,5 +171,7 @@ const struct tool_command tool_cmd_instance[] = {
     { "instance", "delete", "NAME [--dry-run] [--yes]",
         "Deletes a tenant with its users, topics, groups and messages",
         "tidectl instance delete shop --dry-run", NULL, 1, 1, false, cmd_instance_delete },
+    { "instance", "endpoints", "NAME", "Shows where clients reach an instance, and the CA to trust",
+        "tidectl instance endpoints default -o json", NULL, 1, 1, false, cmd_instance_endpoints },
     { 0 },
 };

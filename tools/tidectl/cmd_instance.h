@@ -4,3 +4,4 @@
 #include "tools/tidectl/tool.h"
 
 int cmd_instance_delete(struct tool *tool, const struct tool_args *args);
+int cmd_instance_endpoints(struct tool *tool, const struct tool_args *args);

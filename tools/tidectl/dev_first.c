@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
+#include "tools/tidectl/cmd_cluster.h"
 #include "tools/tidectl/cmd_message.h"
 #include "tools/tidectl/dev_count.h"
 #include "tools/tidectl/dev_supervisor.h"
@@ -120,6 +121,48 @@ int dev_first_make(struct tool *tool, const struct dev_cluster *cluster, uint64_
     if (status != STATUS_OK)
         return tool_fail(tool_exit_of(status), "client.json", NULL, "%s", status_text(status));
     return TOOL_DONE;
+}
+
+static int set_region(struct tool_meta *meta, const char *name, uint64_t deadline_ns)
+{
+    struct meta_command command;
+    struct tool_answer answer;
+    int code = cmd_cluster_region_command(name, &command);
+
+    if (code != TOOL_DONE)
+        return code;
+    for (;;) { /* after an upgrade the cluster has the format for it within seconds */
+        uint64_t again_ns = env_now_ns(meta->tool->env) + REFUSED_NS / 10;
+
+        tool_meta_command(meta, &command, deadline_ns, &answer);
+        if (answer.status != STATUS_VERSION || again_ns + REFUSED_NS >= deadline_ns)
+            return tool_meta_report(answer.status, "--region", answer.text);
+        (void)tool_wait(meta->tool, again_ns);
+    }
+}
+
+int dev_first_region(struct tool *tool, const struct tool_args *args,
+    const struct dev_cluster *cluster, bool is_running, uint64_t deadline_ns)
+{
+    const char *name = tool_args_text(args, "region", NULL);
+
+    if (name == NULL)
+        return TOOL_DONE;
+    /* Its connection and its watch go on while the run does. */
+    struct tool_meta *meta = (struct tool_meta *)mem_alloc(tool->mem, sizeof(*meta));
+    int code = open_meta(tool, cluster, meta);
+    if (code == TOOL_DONE)
+        code = tool_meta_report(tool_meta_view(meta, deadline_ns), "--region", NULL);
+    if (code != TOOL_DONE)
+        return code;
+    struct bytes region = cmd_cluster_region_of(&meta->view);
+    if (bytes_equal_text(region, name))
+        return TOOL_DONE;
+    if (is_running)
+        return tool_fail(TOOL_CONFLICT, "--region", "`tidectl cluster region NAME` changes it",
+            "the cluster runs with %.*s, not %s", (int)region.size_bytes, (const char *)region.base,
+            name);
+    return set_region(meta, name, deadline_ns);
 }
 
 void dev_first_ids(struct tool *tool, const struct dev_cluster *cluster, uint64_t deadline_ns)

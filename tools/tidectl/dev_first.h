@@ -15,3 +15,7 @@ int dev_first_reach(
     struct tool *tool, const struct dev_cluster *cluster, bool is_old, uint64_t deadline_ns);
 /* Tells the supervisor what the metadata service calls the nodes. Best effort. */
 void dev_first_ids(struct tool *tool, const struct dev_cluster *cluster, uint64_t deadline_ns);
+/* What --region says, if it is given, is the cluster's region from now on; of one that `is_running`
+ * it has to be that already. An enum tool_exit. */
+int dev_first_region(struct tool *tool, const struct tool_args *args,
+    const struct dev_cluster *cluster, bool is_running, uint64_t deadline_ns);

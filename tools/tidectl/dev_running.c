@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "net/json.h"
 #include "tools/tidectl/dev_count.h"
+#include "tools/tidectl/dev_first.h"
 #include "tools/tidectl/dev_supervisor.h"
 #include "tools/tidectl/dev_up.h"
 
@@ -101,6 +102,8 @@ int dev_running_join(struct tool *tool, const struct tool_args *args,
         code = compare(args, cluster);
         if (settings->is_given && dev_settings_compare(tool, settings, cluster) != TOOL_DONE)
             code = TOOL_CONFLICT;
+        int region = dev_first_region(tool, args, cluster, true, deadline_ns);
+        code = code == TOOL_DONE ? region : code;
     }
     for (unsigned i = 0; code == TOOL_DONE && i < cluster->node_count; i++) {
         const struct dev_node *node = &cluster->nodes[i];

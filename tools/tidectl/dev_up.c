@@ -441,6 +441,8 @@ static int wait_all(struct up *up)
         code = wait_role(up, META_ROLE_STORAGE);
     if (code == TOOL_DONE)
         code = wait_role(up, META_ROLE_COMPUTE);
+    if (code == TOOL_DONE)
+        code = dev_first_region(up->tool, up->args, &up->cluster, false, up->deadline_ns);
     if (code == TOOL_DONE && !is_made) { /* all are there: shards are spread over them */
         tool_say("storage, compute ready  %5" PRIu64 " ms", ms_since(up, from_ns));
         from_ns = env_now_ns(up->tool->env);
