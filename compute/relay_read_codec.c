@@ -236,9 +236,12 @@ enum status relay_read_codec_pulled_decode(
 
 enum clients_kind { CLIENTS_LIVE, CLIENTS_GONE, CLIENTS_AND_RECEIVES };
 
+#define CLIENTS_AND_INSTANCES 0x80u /* in the kind */
+#define INSTANCE_BYTES        (8u + 2u)
+
 size_t relay_read_codec_clients_bytes(const struct relay_clients *clients)
 {
-    return RELAY_SMALL_BYTES +
+    return RELAY_SMALL_BYTES + clients->instance_count * INSTANCE_BYTES +
            (clients->told.count + clients->told.lost_count) * sizeof(clients->told.ids[0]);
 }
 
@@ -255,16 +258,25 @@ void relay_read_codec_clients(struct writer *out, const struct relay_clients *cl
 
     ASSERT(told->count <= RELAY_CLIENTS_MAX);
     ASSERT(told->lost_count <= RELAY_CLIENTS_MAX);
-    writer_u8(out, clients->is_gone        ? CLIENTS_GONE
+    uint8_t kind = clients->is_gone        ? CLIENTS_GONE
                    : clients->has_receives ? CLIENTS_AND_RECEIVES
-                                           : CLIENTS_LIVE);
+                                           : CLIENTS_LIVE;
+    writer_u8(out, (uint8_t)(kind | (clients->has_instances ? CLIENTS_AND_INSTANCES : 0)));
     writer_u64_le(out, told->period_ms);
     write_numbers(out, told->ids, told->count);
-    if (clients->is_gone || !clients->has_receives)
+    if (kind == CLIENTS_AND_RECEIVES) {
+        writer_u64_le(out, told->first);
+        writer_u64_le(out, told->next);
+        write_numbers(out, told->lost, told->lost_count);
+    }
+    if (!clients->has_instances)
         return;
-    writer_u64_le(out, told->first);
-    writer_u64_le(out, told->next);
-    write_numbers(out, told->lost, told->lost_count);
+    ASSERT(clients->instance_count <= told->count);
+    writer_u16_le(out, (uint16_t)clients->instance_count);
+    for (uint32_t i = 0; i < clients->instance_count; i++) {
+        writer_u64_le(out, clients->instances[i].instance.value);
+        writer_u16_le(out, (uint16_t)clients->instances[i].count);
+    }
 }
 
 static enum status read_numbers(
@@ -285,6 +297,34 @@ static enum status read_numbers(
     return STATUS_OK;
 }
 
+/* Ids rise, each has a client, and together they have all. */
+static enum status read_instances(
+    struct reader *in, struct arena *arena, struct relay_clients *clients)
+{
+    uint64_t before = 0, sum = 0;
+    uint16_t found, count;
+
+    TRY(reader_u16_le(in, &found));
+    if (reader_left(in) < found * INSTANCE_BYTES)
+        return STATUS_INVALID;
+    struct relay_clients_of *list =
+        (struct relay_clients_of *)arena_alloc(arena, (found + 1u) * sizeof(*list));
+    if (list == NULL)
+        return STATUS_OVERLOAD;
+    for (uint16_t i = 0; i < found; i++) {
+        TRY(reader_u64_le(in, &list[i].instance.value));
+        TRY(reader_u16_le(in, &count));
+        if (list[i].instance.value <= before || count == 0)
+            return STATUS_INVALID;
+        before = list[i].instance.value;
+        list[i].count = count;
+        sum += count;
+    }
+    clients->instances = list;
+    clients->instance_count = found;
+    return sum == clients->told.count ? STATUS_OK : STATUS_INVALID;
+}
+
 enum status relay_read_codec_clients_decode(
     struct bytes payload, struct arena *arena, struct relay_clients *clients)
 {
@@ -293,6 +333,8 @@ enum status relay_read_codec_clients_decode(
     uint8_t kind;
 
     TRY(reader_u8(&in, &kind));
+    found.has_instances = (kind & CLIENTS_AND_INSTANCES) != 0;
+    kind &= (uint8_t)~CLIENTS_AND_INSTANCES;
     if (kind > CLIENTS_AND_RECEIVES)
         return STATUS_INVALID;
     found.is_gone = kind == CLIENTS_GONE;
@@ -304,6 +346,8 @@ enum status relay_read_codec_clients_decode(
         TRY(reader_u64_le(&in, &found.told.next));
         TRY(read_numbers(&in, arena, &found.told.lost, &found.told.lost_count));
     }
+    if (found.has_instances)
+        TRY(read_instances(&in, arena, &found));
     TRY(at_end(&in));
     *clients = found;
     return STATUS_OK;

@@ -6,7 +6,8 @@
  *   PULL      shard topic u64, queue u32, offset u64, message_max u32, is_waiting u8, tags
  *             answer: next offset u64, count u8, then MESSAGE records; of NOT_FOUND and INVALID too
  *   CLIENTS   kind u8 (1: one is gone, 2: with receives), period_ms u64, count u16, u64 of each;
- *             kind 2: first, next u64, lost count u16, u64 of each
+ *             kind 2: first, next u64, lost count u16, u64 of each. With 0x80 in the kind, from
+ *             format 7 on, then: count u16, and of each instance its id u64 and count u16
  *   retry     kind u8, fixed_ms u64, attempt_max, dead_queue u32, length u16, the topic's name */
 #pragma once
 
@@ -16,9 +17,18 @@
 #define RELAY_RETRY_BYTES (1 + 8 + 4 + 4 + 2 + NAME_BYTES_MAX)
 #define RELAY_READ_BYTES  (RELAY_SMALL_BYTES + RELAY_RETRY_BYTES) /* all but tags and messages */
 
+/* So many of the clients, next in their list, are this instance's. */
+struct relay_clients_of {
+    struct instance_id instance;
+    uint32_t count;
+};
+
 struct relay_clients {
-    bool is_gone;      /* the one that is named said goodbye */
-    bool has_receives; /* from format 4 on */
+    bool is_gone;       /* the one that is named said goodbye */
+    bool has_receives;  /* from format 4 on */
+    bool has_instances; /* from format 7 on; without, the clients may be anybody's */
+    uint32_t instance_count;
+    const struct relay_clients_of *instances;
     struct shard_clients told;
 };
 

@@ -1,19 +1,30 @@
 /* See renewal.h. */
 #include "compute/renewal.h"
 
+#include <stdlib.h>
+
 #include "base/checksum.h"
 #include "base/mem.h"
-#include "compute/ownership.h"
 #include "compute/relay.h"
 #include "compute/shard/core_renew.h"
 
-#define PLACES_MAX 1024u
-#define PLACED_NS  1000000000u /* they are looked up so often at most */
+#define PLACES_MAX       1024u
+#define PLACED_NS        1000000000u /* they are looked up so often at most */
+#define INSTANCES_FORMAT 7u          /* from which other nodes are told whose the clients are */
+
+struct heard {
+    struct instance_id instance;
+    uint64_t number;
+    uint32_t index; /* as they were added */
+};
 
 struct renewal {
     struct compute_node *node; /* borrowed */
     struct env_timer timer;
-    uint64_t *clients; /* of one tick */
+    /* Of one tick; `capacity` of each. */
+    struct heard *heard;
+    uint64_t *clients;
+    struct relay_clients_of *instances;
     uint32_t count, capacity;
     uint64_t places[PLACES_MAX];
     uint32_t place_count;
@@ -64,30 +75,62 @@ static void find_places(struct renewal *renewal)
     cluster_view_each_compute(renewal->node->view, add_place, renewal);
 }
 
-static void take_one(struct shard *shard, void *context)
-{
-    const struct relay_clients *clients = (const struct relay_clients *)context;
+struct taking {
+    struct compute_node *node;
+    const struct relay_clients *clients;
+};
 
-    if (!clients->is_gone)
-        shard_clients_seen(shard, &clients->told);
-    else if (clients->told.count == 1)
-        shard_client_gone(shard, &clients->told);
+static struct shard_clients told_of(
+    const struct relay_clients *clients, struct instance_id instance)
+{
+    struct shard_clients told = clients->told;
+    uint32_t first = 0;
+
+    if (!clients->has_instances)
+        return told;
+    for (uint32_t i = 0; i < clients->instance_count; i++) {
+        if (clients->instances[i].instance.value == instance.value) {
+            told.ids += first;
+            told.count = clients->instances[i].count;
+            return told;
+        }
+        first += clients->instances[i].count;
+    }
+    told.count = 0; /* which receives arrived is news for it all the same */
+    return told;
+}
+
+static void take_one(const struct view_shard *row, void *context)
+{
+    const struct taking *taking = (const struct taking *)context;
+    struct shard *shard = compute_node_shard(taking->node, row->row.id);
+
+    if (shard == NULL)
+        return;
+    struct shard_clients told = told_of(taking->clients, row->row.instance);
+    told.places = taking->node->renewal->places;
+    told.place_count = taking->node->renewal->place_count;
+    if (!taking->clients->is_gone)
+        shard_clients_seen(shard, &told);
+    else if (told.count == 1)
+        shard_client_gone(shard, &told);
 }
 
 void renewal_take(struct compute_node *node, const struct relay_clients *clients)
 {
-    struct relay_clients here = *clients;
+    struct taking taking = { node, clients };
 
     find_places(node->renewal);
-    here.told.places = node->renewal->places;
-    here.told.place_count = node->renewal->place_count;
-    ownership_each_serving(node->ownership, take_one, &here);
+    cluster_view_shards(node->view, take_one, &taking);
 }
 
 static void tell_all(struct renewal *renewal, const struct relay_clients *clients)
 {
+    struct relay_clients sent = *clients;
+
     renewal_take(renewal->node, clients);
-    relay_tell_clients(renewal->node->relay, clients);
+    sent.has_instances = *cluster_view_format(renewal->node->view) >= INSTANCES_FORMAT;
+    relay_tell_clients(renewal->node->relay, &sent);
 }
 
 /* Streams and polls end with their connection: a client that has neither may be gone, and has to
@@ -101,7 +144,7 @@ static bool is_alive(const struct renewal *renewal, const struct session *sessio
     return silent_ms <= (is_connected ? period_ms / 3 * 2 : period_ms / 4);
 }
 
-static void add_number(struct renewal *renewal, uint64_t number)
+static void add_number(struct renewal *renewal, struct instance_id instance, uint64_t number)
 {
     struct env *env = renewal->node->env;
 
@@ -111,8 +154,44 @@ static void add_number(struct renewal *renewal, uint64_t number)
         renewal->capacity = renewal->capacity == 0 ? 64 : 2 * renewal->capacity;
         renewal->clients = (uint64_t *)mem_realloc(
             env->mem, renewal->clients, renewal->capacity * sizeof(renewal->clients[0]));
+        renewal->heard = (struct heard *)mem_realloc(
+            env->mem, renewal->heard, renewal->capacity * sizeof(renewal->heard[0]));
+        renewal->instances = (struct relay_clients_of *)mem_realloc(
+            env->mem, renewal->instances, renewal->capacity * sizeof(renewal->instances[0]));
     }
-    renewal->clients[renewal->count++] = number;
+    renewal->heard[renewal->count] = (struct heard){ instance, number, renewal->count };
+    renewal->count++;
+}
+
+static int heard_compare(const void *left, const void *right)
+{
+    const struct heard *a = (const struct heard *)left, *b = (const struct heard *)right;
+
+    if (a->instance.value != b->instance.value)
+        return a->instance.value < b->instance.value ? -1 : 1;
+    return (a->index > b->index) - (a->index < b->index);
+}
+
+/* What was added, one instance after the other. */
+static void list_clients(struct renewal *renewal, struct relay_clients *out)
+{
+    uint32_t count = 0;
+
+    if (renewal->count > 1)
+        qsort(renewal->heard, renewal->count, sizeof(renewal->heard[0]), heard_compare);
+    for (uint32_t i = 0; i < renewal->count; i++) {
+        struct instance_id instance = renewal->heard[i].instance;
+
+        if (count == 0 || renewal->instances[count - 1].instance.value != instance.value)
+            renewal->instances[count++] = (struct relay_clients_of){ instance, 0 };
+        renewal->instances[count - 1].count++;
+        renewal->clients[i] = renewal->heard[i].number;
+    }
+    out->has_instances = true;
+    out->instances = renewal->instances;
+    out->instance_count = count;
+    out->told.ids = renewal->clients;
+    out->told.count = renewal->count;
 }
 
 static void add_session(struct session *session, void *context)
@@ -121,7 +200,7 @@ static void add_session(struct session *session, void *context)
     struct bytes client_id = bytes_from_text(session->client_id);
 
     if (session->kind == SESSION_PUSH && is_alive(renewal, session))
-        add_number(renewal, renewal_client(session->instance, client_id));
+        add_number(renewal, session->instance, renewal_client(session->instance, client_id));
 }
 
 /* As deliveries of this node name it: most are found at once, and owners of version 0.5.0 compare
@@ -132,7 +211,8 @@ static void add_receiver(struct session *session, void *context)
     struct bytes client_id = bytes_from_text(session->client_id);
 
     if (session->kind == SESSION_PUSH && is_alive(renewal, session))
-        add_number(renewal, renewal_receiver(renewal->node, session->instance, client_id));
+        add_number(renewal, session->instance,
+            renewal_receiver(renewal->node, session->instance, client_id));
 }
 
 void renewal_tell(struct renewal *renewal)
@@ -143,8 +223,7 @@ void renewal_tell(struct renewal *renewal)
     renewal->count = 0;
     session_each(node->sessions, add_session, renewal);
     session_each(node->sessions, add_receiver, renewal); /* as far as there is room */
-    clients.told.ids = renewal->clients;
-    clients.told.count = renewal->count;
+    list_clients(renewal, &clients);
     clients.told.period_ms = node->config->invisible_push_ms;
     bool is_due = receives_tell(&node->receives, node->env, &clients.told);
     if ((renewal->count > 0 || (is_due && clients.has_receives)) && node->is_registered)
@@ -178,14 +257,21 @@ void renewal_stop(struct renewal *renewal)
 
 void renewal_destroy(struct renewal *renewal)
 {
+    mem_free(renewal->node->env->mem, renewal->heard);
     mem_free(renewal->node->env->mem, renewal->clients);
+    mem_free(renewal->node->env->mem, renewal->instances);
     mem_free(renewal->node->env->mem, renewal);
 }
 
 void renewal_goodbye(struct renewal *renewal, struct instance_id instance, struct bytes client_id)
 {
     uint64_t id = renewal_client(instance, client_id);
-    const struct relay_clients clients = { .is_gone = true, .told = { .ids = &id, .count = 1 } };
+    const struct relay_clients_of own = { instance, 1 };
+    const struct relay_clients clients = { .is_gone = true,
+        .has_instances = true,
+        .instance_count = 1,
+        .instances = &own,
+        .told = { .ids = &id, .count = 1 } };
 
     if (renewal->node->is_registered && !renewal->node->is_stopping)
         tell_all(renewal, &clients);

@@ -1,6 +1,8 @@
 /* Push deliveries are renewed while their client lives. What this node hears of
  * clients, and which answers reached them (receives.h), goes to all shards, here and at other
- * nodes, each sixth of a push delivery's invisible time; who says goodbye is told at once. */
+ * nodes, each sixth of a push delivery's invisible time; who says goodbye is told at once. A
+ * shard hears of its own instance's clients alone: their numbers are hashes of what a client calls
+ * itself, and another tenant could choose a name with the same one. */
 #pragma once
 
 #include "compute/compute_node.h"

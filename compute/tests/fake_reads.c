@@ -134,6 +134,7 @@ void shard_clients_seen(struct shard *shard, const struct shard_clients *clients
     fake_reads.seen_next = clients->next;
     fake_reads.seen_lost = clients->lost_count > 0 ? clients->lost[0] : 0;
     fake_reads.seen_count++;
+    fake_reads.seen_client_count += clients->count;
 }
 
 void shard_each_known(struct shard *shard,
@@ -162,5 +163,6 @@ void shard_forget(struct shard *shard, struct topic_id topic, struct group_id gr
 void shard_client_gone(struct shard *shard, const struct shard_clients *clients)
 {
     cr_assert(shard_is_serving(shard));
+    fake_reads.gone_count++;
     fake_reads.gone_client = clients->ids[0];
 }

@@ -51,6 +51,7 @@ struct fake_reads_script {
     uint64_t seen_next,
         seen_lost; /* of the receives: up to where they arrived, and the first that did not */
     unsigned seen_count;
+    unsigned seen_client_count, gone_count; /* summed over the shards */
 };
 
 extern struct fake_reads_script fake_reads;

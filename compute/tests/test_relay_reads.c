@@ -146,7 +146,11 @@ static size_t encode(unsigned kind)
         .next_offset = 6,
         .messages = &message,
         .message_count = 1 };
+    static const struct relay_clients_of instances[] = { { { 3 }, 1 }, { { 8 }, 1 } };
     const struct relay_clients clients = { .has_receives = kind == 6,
+        .has_instances = kind == 7,
+        .instance_count = 2,
+        .instances = instances,
         .told = { .ids = ids,
             .count = 2,
             .lost_count = kind == 6 ? 2 : 0,
@@ -205,6 +209,8 @@ static void check(unsigned kind, const struct decoded *out)
         cr_assert_eq(out->clients.told.period_ms, 60000);
         cr_assert_eq(out->clients.told.next, kind == 6 ? 9 : 0);
         cr_assert_eq(out->clients.told.lost_count, kind == 6 ? 2 : 0);
+        cr_assert_eq(out->clients.has_instances, kind == 7);
+        cr_assert(kind != 7 || out->clients.instances[1].instance.value == 8);
     }
 }
 
@@ -216,7 +222,7 @@ Test(relay_read_codec, round_trips_and_cuts)
 
     mem_init(&mem, 0);
     arena_init(&arena, &mem, 1u << 20);
-    for (unsigned kind = 0; kind < 7; kind++) {
+    for (unsigned kind = 0; kind < 8; kind++) {
         size_t size_bytes = encode(kind);
 
         for (size_t cut = 0; cut < size_bytes; cut++)
@@ -245,6 +251,7 @@ Test(relay_read_codec, impossible_numbers)
         { 4, 8, 3 },                 /* more messages than were asked for */
         { 5, 0, 2 }, { 5, 9, 3 },    /* gone; ids that are not there */
         { 0, 54, 1 },                /* a queue of a shard that no instance has */
+        { 7, 39, 3 }, { 7, 47, 2 },  /* an instance twice; more clients than there are */
     };
     struct decoded out;
     struct arena arena;

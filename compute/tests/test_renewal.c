@@ -106,3 +106,39 @@ Test(renewal, a_goodbye_is_told_at_once, .init = open_room)
         renewal_client((struct instance_id){ 1 }, bytes_from_text("client-1")));
     compute_room_close(&r);
 }
+
+/* `default` has three shards here and one at the second node, `other` one here. Each client is told
+ * by two numbers. */
+Test(renewal, a_shard_hears_of_its_own_instance_alone, .init = open_room)
+{
+    const struct meta_row cluster = { .table = META_TABLE_CLUSTER, .cluster = { .format = 7 } };
+    const struct instance_id other = { 2 };
+    struct session *session = session_touch(r.node->sessions, other, bytes_from_text("b"));
+
+    session->kind = SESSION_PUSH;
+    session->poll_count = 1;
+    compute_room_run_ms(&r, 10000);
+    cr_assert_eq(fake_reads.seen_count, 5, "the earlier form is sent, and read");
+    cr_assert_eq(fake_reads.seen_client_count, 2 + 2, "it does not say whose they are");
+
+    fake_meta_put(&cluster);
+    fake_reads.seen_client_count = 0;
+    compute_room_run_ms(&r, 10000);
+    cr_assert_eq(fake_reads.seen_client_count, 2);
+    cr_assert_eq(fake_reads.seen_client, renewal_client(other, bytes_from_text("b")));
+    meet("a", SESSION_PUSH)->poll_count = 1;
+    fake_reads.seen_client_count = 0;
+    compute_room_run_ms(&r, 10000);
+    cr_assert_eq(fake_reads.seen_client_count, 2 + 4 * 2);
+    cr_assert_eq(fake_reads.seen_client,
+        renewal_client((struct instance_id){ 1 }, bytes_from_text("a")),
+        "the second node is the last to hear");
+
+    renewal_goodbye(r.node->renewal, other, bytes_from_text("b"));
+    compute_room_run_ms(&r, 100);
+    cr_assert_eq(fake_reads.gone_count, 1);
+    renewal_goodbye(r.node->renewal, (struct instance_id){ 1 }, bytes_from_text("a"));
+    compute_room_run_ms(&r, 100);
+    cr_assert_eq(fake_reads.gone_count, 1 + 4);
+    compute_room_close(&r);
+}
