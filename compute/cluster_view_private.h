@@ -1,7 +1,8 @@
 /* What cluster_view.c (rows) and cluster_view_confirm.c share. */
 #pragma once
 
-/* Each request looks up several rows, and uthash's own function takes 250 instructions for a key. */
+/* Each request looks up several rows, and uthash's own function takes 250 instructions for a
+ * key. */
 #define HASH_FUNCTION(key, size_bytes, out)                                                        \
     ((out) = (unsigned)checksum_xxh3(bytes_make(key, size_bytes)))
 

@@ -1,7 +1,7 @@
-/* Neutral receive: one poll over all queues of a topic. Pops from the named shard,
- * then from the topic's other shards served here; when nothing is there it parks HERE with an
- * interest at each of the topic's shards, wherever they are, until a hint brings messages or the
- * polling time is over. No timer loop, but for a poll that a quota slows: it rests and asks again. */
+/* Neutral receive: one poll over all queues of a topic. Pops from the named shard, then from the
+ * topic's other shards served here; when nothing is there it parks HERE with an interest at each of
+ * the topic's shards, wherever they are, until a hint brings messages or the polling time is over.
+ * No timer loop, but for a poll that a quota slows: it rests and asks again. */
 #pragma once
 
 #include "base/sm.h"

@@ -55,8 +55,8 @@ struct receive_work {
 void core_receive_init(struct receive_work *work, struct shard_receive *op, struct mem *mem);
 void core_receive_deinit(struct receive_work *work);
 /* OK: taken, op->wait.position is set; answer when it is durable. NOT_FOUND, OVERLOAD, THROTTLED:
- * the answer. AGAIN: nothing taken yet, see load_position. CORRUPT, UNAVAILABLE: what is there cannot be read,
- * and nothing else is there. */
+ * the answer. AGAIN: nothing taken yet, see load_position. CORRUPT, UNAVAILABLE: what is there
+ * cannot be read, and nothing else is there. */
 MUST_USE enum status core_receive(struct shard_core *core, struct receive_work *work);
 /* The block at `position` cannot be loaded. Call those that wait for it again. */
 void core_receive_unreadable(struct shard_core *core, uint64_t position, enum status status);

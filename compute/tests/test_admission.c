@@ -1,6 +1,6 @@
-/* Goal: what a client sees of quotas: a refusal that says why and stores nothing, a wait for a share
- * instead of a refusal, receives that are slowed; and that all of it is counted once. Method: gRPC
- * calls to a node whose metadata service grants a set part of each limit. */
+/* Goal: what a client sees of quotas: a refusal that says why and stores nothing, a wait for a
+ * share instead of a refusal, receives that are slowed; and that all of it is counted once. Method:
+ * gRPC calls to a node whose metadata service grants a set part of each limit. */
 #include "compute/admission.h"
 
 #include <criterion/criterion.h>

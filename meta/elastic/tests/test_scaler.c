@@ -1,5 +1,5 @@
-/* Goal: the leader's settings are the published rules unless somebody says otherwise. What the scaler
- * does needs nodes around it: cluster-tests/sim/test_quota.c. */
+/* Goal: the leader's settings are the published rules unless somebody says otherwise. What the
+ * scaler does needs nodes around it: cluster-tests/sim/test_quota.c. */
 #include "meta/elastic/scaler.h"
 
 #include <criterion/criterion.h>

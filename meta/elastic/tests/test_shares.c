@@ -1,5 +1,6 @@
-/* Goal: nodes never hold more than a quota together, whatever is lost or late; shares follow demand;
- * a refusal is allowed only with proof. Method: the core alone, with nodes that are a few numbers. */
+/* Goal: nodes never hold more than a quota together, whatever is lost or late; shares follow
+ * demand; a refusal is allowed only with proof. Method: the core alone, with nodes that are a few
+ * numbers. */
 #include "meta/elastic/shares.h"
 
 #include <criterion/criterion.h>

@@ -1,4 +1,5 @@
-/* Goal: reports, answers and usage arrive as they were sent, and what is cut anywhere is refused. */
+/* Goal: reports, answers and usage arrive as they were sent, and what is cut anywhere is
+ * refused. */
 #include "net/proto/quota.h"
 
 #include <criterion/criterion.h>
