@@ -29,7 +29,8 @@ static void report_at(struct admission *admission, uint64_t at_ms)
 
 static uint64_t second_end_ms(const struct admission *admission)
 {
-    return admission_now_ms(admission) + 1001 - cluster_view_time_ms(admission->node->view) % 1000;
+    return admission_now_ms(admission) + 1001 -
+           cluster_view_leader_ms(admission->node->view) % 1000;
 }
 
 void admission_report_soon(struct admission *admission)
@@ -102,7 +103,7 @@ static void second_close(struct admission *admission, struct admission_tenant *t
 struct quota_second *admission_report_second(
     struct admission *admission, struct admission_tenant *tenant)
 {
-    uint64_t second = cluster_view_time_ms(admission->node->view) / 1000;
+    uint64_t second = cluster_view_leader_ms(admission->node->view) / 1000;
 
     if (tenant->second.second != second) {
         second_close(admission, tenant);
@@ -266,7 +267,7 @@ static void report(struct admission *admission)
 static void look_at_tables(struct admission *admission)
 {
     uint64_t now_ms = admission_now_ms(admission);
-    uint64_t second = cluster_view_time_ms(admission->node->view) / 1000;
+    uint64_t second = cluster_view_leader_ms(admission->node->view) / 1000;
     struct admission_quota *quota, *next_quota;
     struct admission_tenant *tenant, *next_tenant;
 

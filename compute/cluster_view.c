@@ -303,6 +303,14 @@ void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms)
 {
     view->has_time = true;
     time_move(view, time_ms);
+    view->ahead_ms[1] = view->ahead_ms[0];
+    view->ahead_ms[0] = u64_max(cluster_view_time_ms(view), time_ms) - time_ms;
+}
+
+/* One answer may have been late. */
+uint64_t cluster_view_leader_ms(struct cluster_view *view)
+{
+    return cluster_view_time_ms(view) - u64_min(view->ahead_ms[0], view->ahead_ms[1]);
 }
 
 uint64_t cluster_view_told_ms(struct cluster_view *view)

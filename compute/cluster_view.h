@@ -78,6 +78,8 @@ bool cluster_view_is_ready(const struct cluster_view *view);
  * a person has set it back. Before a leader speaks it is what the watch says. */
 uint64_t cluster_view_time_ms(struct cluster_view *view);
 void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms); /* a renew's answer */
+/* The leader's own: ours does not follow it back by less than 30 s. */
+uint64_t cluster_view_leader_ms(struct cluster_view *view);
 uint64_t cluster_view_told_ms(struct cluster_view *view); /* 0: no leader has told it yet */
 uint32_t cluster_view_instance_count(const struct cluster_view *view);
 /* Of all instances. */

@@ -55,6 +55,7 @@ struct cluster_view {
     uint64_t index;
     uint64_t time_ms, time_at_ns;
     bool has_time; /* from a leader */
+    uint64_t ahead_ms[2]; /* of our time, at the leader's last two words */
     uint32_t format;
     uint32_t instance_count;
 

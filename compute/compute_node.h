@@ -12,6 +12,8 @@
 #include "compute/shard/shard.h"
 
 #define CONSUME_TURNS 64u
+/* Counts that only have to keep tenants apart are kept by instance id modulo this. */
+#define COMPUTE_TENANT_SLOTS 1024u
 
 #define CONFIG_NAME compute_config
 #define CONFIG_DEF  "compute/config.def"
@@ -75,7 +77,7 @@ struct compute_node {
     /* private to produce.c and consume.c */
     uint32_t consume_turns[CONSUME_TURNS]; /* consume.c: by group and topic */
     struct consume *parked;
-    uint32_t resting_count; /* of them, slowed by a quota */
+    uint32_t rest_counts[COMPUTE_TENANT_SLOTS]; /* rest.c */
     struct compute_wait *waits;
 
     /* private to compute_node.c */

@@ -19,9 +19,6 @@
 
 #define CONSUME_ROAM   8 /* one poll in so many begins wherever its first shard is */
 #define CONSUME_ASK_MS 1000
-#define REST_MS_MIN    4u
-#define REST_MS_MAX    50u
-#define SHARE_WAIT_MS  500u /* for a share that is on its way, however short the poll */
 
 enum consume_state { ASKING, PARKED, SETTLED };
 
@@ -73,10 +70,9 @@ static void consume_unpark(struct consume *op)
 {
     ASSERT(op->sm.now == PARKED);
     env_timer_stop(op->node->env, &op->timer); /* who asks looks at the time himself */
-    for (uint32_t i = 0; !op->is_resting && i < op->shard_count; i++)
+    for (uint32_t i = 0; op->rest.count == NULL && i < op->shard_count; i++)
         relay_interest_remove(&op->interests[i].interest);
-    op->node->resting_count -= op->is_resting;
-    op->is_resting = false;
+    rest_end(&op->rest);
     DL_DELETE(op->node->parked, op);
     op->node->metrics.poll_parked--;
 }
@@ -110,7 +106,7 @@ static void consume_on_timer(struct env_timer *timer)
 {
     struct consume *op = CONTAINER_OF(timer, struct consume, timer);
 
-    if (op->is_resting) {
+    if (op->rest.count != NULL) {
         consume_ask_again(op);
         return;
     }
@@ -126,34 +122,18 @@ static void consume_wait(struct consume *op, uint64_t until_ns)
     env_timer_start(op->node->env, &op->timer, until_ns, consume_on_timer);
 }
 
-/* The more polls rest, the longer each of them: together they ask some 2,000 times a second. */
-uint64_t consume_rest_until_ns(struct compute_node *node, const struct quota_refusal *refusal,
-    uint64_t begun_ns, uint64_t until_ns)
-{
-    uint64_t now_ns = env_now_ns(node->env);
-    uint64_t rest_ms = u64_min(u64_max(refusal->retry_ms, REST_MS_MIN), REST_MS_MAX);
-
-    if (refusal->retry_ms == 0)
-        until_ns = u64_max(until_ns, begun_ns + SHARE_WAIT_MS * UINT64_C(1000000));
-    if (node->is_stopping || now_ns >= until_ns)
-        return 0;
-    rest_ms += env_random(node->env) % (node->resting_count + 1);
-    return u64_min(now_ns + rest_ms * 1000000u, until_ns);
-}
-
 /* Receives are slowed, never failed. Without interests nobody tells it of other nodes' messages:
  * it asks them all next time. */
 static void consume_rest(struct consume *op)
 {
-    uint64_t until_ns =
-        consume_rest_until_ns(op->node, &op->throttled, op->begun_ns, op->poll_until_ns);
+    uint64_t until_ns = rest_begin(
+        &op->rest, op->node, op->instance, &op->throttled, op->begun_ns, op->poll_until_ns);
 
     if (until_ns == 0) {
         consume_finish(op, STATUS_NOT_FOUND);
         return;
     }
-    op->is_resting = op->asks_all = true;
-    op->node->resting_count++;
+    op->asks_all = true;
     consume_wait(op, until_ns);
 }
 
@@ -395,7 +375,8 @@ void consume_submit(struct compute_node *node, struct consume *op)
     consume_take_turn(op);
     op->asks_all = false;
     op->is_asking = false;
-    op->is_told = op->is_throttled_here = op->is_resting = false;
+    op->is_told = op->is_throttled_here = false;
+    op->rest.count = NULL;
     op->throttled.kind = 0;
     op->begun_ns = env_turn_ns(node->env);
     op->tried = 0;

@@ -7,6 +7,7 @@
 #include "base/sm.h"
 #include "compute/begin.h"
 #include "compute/compute_node.h"
+#include "compute/rest.h"
 #include "compute/router.h"
 
 struct consume_interest;
@@ -54,7 +55,8 @@ struct consume {
     bool cancelled;
     uint64_t begun_ns;
     struct quota_refusal throttled; /* of this round, the one that ends first; kind 0: none */
-    bool is_throttled_here, is_resting;
+    bool is_throttled_here;
+    struct rest rest;
     enum status failure; /* of a shard in this round */
 };
 void consume_submit(struct compute_node *node, struct consume *op);
@@ -63,7 +65,3 @@ void consume_cancel(struct consume *op);
 /* A shard began to serve here, or a topic got queues: parked polls look again, those of `topic` or,
  * if that is 0, all. */
 void consume_look_again(struct compute_node *node, struct topic_id topic);
-/* When a receive or a pull that a quota gave nothing asks again; 0: it has no time for that. It
- * began at `begun_ns`, and may wait until `until_ns`. */
-uint64_t consume_rest_until_ns(struct compute_node *node, const struct quota_refusal *refusal,
-    uint64_t begun_ns, uint64_t until_ns);

@@ -31,6 +31,7 @@ struct relay_op {
     struct shard_id shard;
     uint8_t state;
     uint32_t attempt_count;
+    uint32_t *interest_count; /* of its instance, where it is an interest that counts */
     struct compute_wait wait;
     struct arena arena;
     union {
@@ -46,6 +47,7 @@ struct relay_service {
     struct rpc_server *server; /* NULL: closed */
     struct relay_op *ops;
     uint32_t interest_count; /* of ops */
+    uint32_t tenant_interest_counts[COMPUTE_TENANT_SLOTS];
     bool is_closing;
     void (*closed)(void *context);
     void *context;
@@ -59,7 +61,10 @@ static void op_answer(struct relay_op *op, enum status status, struct bytes payl
 {
     struct relay_service *service = op->service;
 
-    service->interest_count -= op->request->method == RELAY_INTEREST;
+    if (op->interest_count != NULL) {
+        service->interest_count--;
+        --*op->interest_count;
+    }
     rpc_request_answer(op->request, status, payload);
     DL_DELETE(service->ops, op);
     arena_deinit(&op->arena);
@@ -206,6 +211,25 @@ static void service_on_clients(struct rpc_request *request, void *context)
     rpc_request_answer(request, status, BYTES_NONE);
 }
 
+/* As at the public port, an instance gets half while there are others. */
+static enum status op_count_interest(struct relay_op *op)
+{
+    struct relay_service *service = op->service;
+    const struct view_shard *row = cluster_view_shard(service->node->view, op->shard);
+    uint32_t *count =
+        &service
+             ->tenant_interest_counts[row == NULL ? 0
+                                                  : row->row.instance.value % COMPUTE_TENANT_SLOTS];
+
+    if (service->interest_count >= RELAY_INTERESTS_MAX ||
+        (*count >= RELAY_INTERESTS_MAX / 2 && cluster_view_instance_count(service->node->view) > 1))
+        return STATUS_OVERLOAD;
+    op->interest_count = count;
+    service->interest_count++;
+    ++*count;
+    return STATUS_OK;
+}
+
 static void service_on_request(struct rpc_request *request, void *context)
 {
     struct relay_service *service = (struct relay_service *)context;
@@ -214,13 +238,6 @@ static void service_on_request(struct rpc_request *request, void *context)
     if (service->is_closing) {
         rpc_request_answer(request, STATUS_NOT_OWNER, BYTES_NONE);
         return;
-    }
-    if (request->method == RELAY_INTEREST) {
-        if (service->interest_count >= RELAY_INTERESTS_MAX) {
-            rpc_request_answer(request, STATUS_OVERLOAD, BYTES_NONE);
-            return;
-        }
-        service->interest_count++;
     }
     op = (struct relay_op *)mem_alloc(service->env->mem, sizeof(*op));
     op->service = service;
@@ -233,6 +250,8 @@ static void service_on_request(struct rpc_request *request, void *context)
     membership_used(service->node->membership);
     service->node->metrics.relay_served_count += request->method != RELAY_INTEREST;
     enum status status = op_decode(op);
+    if (status == STATUS_OK && request->method == RELAY_INTEREST)
+        status = op_count_interest(op);
     if (status != STATUS_OK)
         op_answer(op, status, BYTES_NONE);
     else

@@ -149,9 +149,13 @@ void throttle_grant(struct throttle *throttle, const struct quota_grant *grant, 
 
 void throttle_tick(struct throttle *throttle, uint64_t now_ms)
 {
-    if (throttle->has_share || now_ms < throttle->heard_ms + THROTTLE_ALONE_MS)
-        return;
-    throttle->share = u32_max((uint32_t)((uint64_t)throttle->limit * throttle->weight / 1000), 1);
+    bool admits_nothing = throttle->share < u32_max(room_for(throttle, throttle->largest), 1);
+    uint32_t part = u32_max((uint32_t)((uint64_t)throttle->limit * throttle->weight / 1000), 1);
+
+    if (!throttle->has_share && now_ms >= throttle->heard_ms + THROTTLE_ALONE_MS)
+        throttle->share = part;
+    else if (admits_nothing && now_ms >= throttle->heard_ms + THROTTLE_SILENT_MS)
+        throttle->share = u32_max(throttle->share, part);
 }
 
 bool throttle_is_idle(const struct throttle *throttle, uint64_t now_ms)

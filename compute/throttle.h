@@ -49,7 +49,8 @@ struct quota_claim throttle_claim(struct throttle *throttle, uint64_t now_ms);
 /* The answer to a claim that was made at `claimed_ms`. */
 void throttle_grant(struct throttle *throttle, const struct quota_grant *grant, uint64_t claimed_ms,
     uint64_t now_ms);
-/* Now and then: while the leader is silent shares stay, and who has none takes one. */
+/* Now and then: while the leader is silent shares stay, and who has none, or one that admits
+ * nothing, takes one. */
 void throttle_tick(struct throttle *throttle, uint64_t now_ms);
 /* Nothing is lost by forgetting it. */
 bool throttle_is_idle(const struct throttle *throttle, uint64_t now_ms);

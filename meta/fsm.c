@@ -97,6 +97,16 @@ enum status fsm_call_one_less(struct fsm_call *call, const char *what, struct in
     return store_count(call->store, counter, UINT64_MAX, &count);
 }
 
+enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id instance)
+{
+    static const char *const whats[] = { "topics", "groups", "users", "queues" };
+    char name[COUNTER_BYTES];
+
+    for (unsigned i = 0; i < ARRAY_COUNT(whats); i++)
+        TRY(store_count_drop(call->store, counter_name(name, whats[i], instance)));
+    return STATUS_OK;
+}
+
 void fsm_call_say(struct fsm_call *call, const char *text)
 {
     bool fits = text_copy(call->text, sizeof(call->text), bytes_from_text(text));

@@ -40,6 +40,7 @@ MUST_USE enum status fsm_call_one_more(struct fsm_call *call, const char *what,
     struct instance_id instance, uint32_t limit, bool *has_room);
 MUST_USE enum status fsm_call_one_less(
     struct fsm_call *call, const char *what, struct instance_id instance);
+MUST_USE enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id instance);
 /* The segment is sealed at its length: what was given up behind it is over. */
 void fsm_shard_accept_seal(struct meta_segment *segment);
 int fsm_call_name(struct bytes name); /* for "%.*s": the length */

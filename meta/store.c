@@ -489,6 +489,17 @@ enum status store_count(struct store *store, struct bytes name, uint64_t add, ui
     return STATUS_OK;
 }
 
+enum status store_count_drop(struct store *store, struct bytes name)
+{
+    uint64_t value;
+
+    TRY(store_count(store, name, 0, &value));
+    struct sql_stmt *stmt = sql_prepare(store->sql, "DELETE FROM counter WHERE name = ?");
+    sql_bind_bytes(stmt, 0, name);
+    store->hash -= hash_counter(name, value);
+    return sql_run(stmt);
+}
+
 enum status store_request_get(
     struct store *store, struct arena *arena, const uint8_t request[16], struct bytes *out)
 {

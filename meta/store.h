@@ -87,6 +87,7 @@ MUST_USE enum status store_each(struct store *store, enum meta_table table, uint
 /* Adds and answers the sum; a counter begins at 0. Never reused: ids come from here. */
 MUST_USE enum status store_count(
     struct store *store, struct bytes name, uint64_t add, uint64_t *out);
+MUST_USE enum status store_count_drop(struct store *store, struct bytes name);
 /* NOT_FOUND. *out borrows from the arena. */
 MUST_USE enum status store_request_get(
     struct store *store, struct arena *arena, const uint8_t request[16], struct bytes *out);

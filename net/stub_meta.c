@@ -33,6 +33,7 @@ struct stub_meta_watcher {
     bool in_snapshot; /* between BEGIN and END */
     uint64_t index;   /* reached; 0: nothing yet */
     uint64_t history; /* of it */
+    uint64_t whole_index; /* the last that was reached, also while a snapshot is broken off */
     uint32_t target;
     uint32_t refused_count; /* streams in a row that could not be read */
     enum status said;       /* why, as logged last */
@@ -459,7 +460,7 @@ static void watch_take(struct stub_meta_watcher *watch, const struct meta_watch 
         return;
     watch->in_snapshot = false;
     watch->refused_count = 0;
-    watch->index = item->index;
+    watch->index = watch->whole_index = item->index;
     handlers->on_index(item->index, item->time_ms, is_end, handlers->context);
 }
 
@@ -503,7 +504,11 @@ static void watch_ask(struct stub_meta *stub)
     if (stub->closing)
         return;
     if (watch->in_snapshot)
-        watch->index = request.from_index = 0;
+        watch->index = 0;
+    /* A history that nobody has brings a snapshot, and the index keeps a voter that is cut off from
+     * giving an older one: what that lacks would be taken for deleted. */
+    if (watch->index == 0)
+        request = (struct meta_watch_request){ watch->whole_index, watch->with_secrets, 0 };
     watch->in_snapshot = false;
     meta_watch_request_encode(&out, &request);
     memset(&watch->call, 0, sizeof(watch->call));

@@ -5,9 +5,9 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/list.h"
-#include "compute/consume.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
+#include "compute/rest.h"
 #include "compute/router.h"
 
 #define NS_PER_MS UINT64_C(1000000)
@@ -21,6 +21,7 @@ struct pull_state {
     uint64_t until_ns; /* waits until then */
     bool is_asking;
     bool is_over; /* its time, or its call */
+    struct rest rest;
     struct env_timer timer;
 };
 
@@ -99,6 +100,7 @@ static void pull_settle(struct grpc_place *place, enum status status)
     struct pull_state *state = CONTAINER_OF(place, struct pull_state, place);
 
     env_timer_stop(op->gateway->env, &state->timer);
+    rest_end(&state->rest);
     op->node->metrics.receive_count++;
     if (!grpc_op_resume(op))
         return;
@@ -124,8 +126,10 @@ static void pull_on_done(struct shard_op *pull)
         grpc_place_outcome(&state->place, pull->status);
         return;
     }
-    uint64_t at_ns = consume_rest_until_ns(op->node, &pull->refusal, op->begun_ns, state->until_ns);
-    if (at_ns != 0 && op->call != NULL)
+    uint64_t at_ns = op->call == NULL ? 0
+                                      : rest_begin(&state->rest, op->node, op->grant.instance,
+                                            &pull->refusal, op->begun_ns, state->until_ns);
+    if (at_ns != 0)
         grpc_place_again(&state->place, at_ns);
     else /* slowed, never failed */
         grpc_place_outcome(&state->place, STATUS_NOT_FOUND);
@@ -138,6 +142,7 @@ static void pull_submit(struct grpc_place *place, const struct router_target *ta
     const PB(PullMessageRequest) *request = pull_request(op);
     bool has_time = env_now_ns(op->gateway->env) < state->until_ns;
 
+    rest_end(&state->rest);
     state->pull = (struct shard_pull){
         .head = { .kind = SHARD_OP_PULL, .done = pull_on_done, .context = state },
         .topic = state->topic,
@@ -213,6 +218,7 @@ static void pull_cancel(struct grpc_op *op)
     if (state == NULL || state->place.op == NULL)
         return;
     env_timer_stop(op->gateway->env, &state->timer);
+    rest_end(&state->rest);
     grpc_place_cancel(&state->place);
     pull_stop_waiting(op);
 }

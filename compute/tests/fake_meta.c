@@ -261,6 +261,7 @@ static void answer_shares(struct stub_meta *stub, struct stub_meta_call *call)
             claim->wanted, claim->wanted > claim->limit };
     }
     for (uint32_t i = 0; i < report.second_count; i++) {
+        fake_meta.usage.second = report.seconds[i].second;
         fake_meta.usage.sent += report.seconds[i].sent;
         fake_meta.usage.received += report.seconds[i].received;
         fake_meta.usage.throttled_sent += report.seconds[i].throttled_sent;

@@ -9,7 +9,7 @@
 struct fake_meta_script {
     uint32_t share_percent;             /* of its limit that a claim gets */
     uint32_t report_count, claim_count; /* so far; in the last one */
-    struct quota_second usage;          /* all that was reported, summed */
+    struct quota_second usage;          /* all that was reported, summed; the last second */
     bool is_silent;        /* calls end TIMEOUT at their deadline */
     bool is_watch_held;    /* deltas stay back until it is false again and fake_meta_tell() */
     bool refuses_register; /* with FINAL and a sentence */

@@ -245,3 +245,28 @@ Test(admission, a_leader_of_an_earlier_version_gets_no_report)
     cr_assert_eq(fake_meta.report_count, 0);
     compute_room_close(&r);
 }
+
+Test(admission, seconds_are_the_leader_s_also_when_its_time_went_back, .init = open_room)
+{
+    fake_meta.ahead_ms = 5000;
+    compute_room_run_ms(&r, 1000);
+    fake_meta.ahead_ms = 0;
+    compute_room_run_ms(&r, 1000);
+    uint64_t second = env_wall_ms(r.node->env) / 1000;
+    cr_assert_eq(send_to("orders"), 20000);
+    compute_room_run_ms(&r, 1100);
+    cr_assert_leq(fake_meta.usage.second - second, 1);
+    compute_room_close(&r);
+}
+
+Test(admission, a_share_of_nothing_does_not_outlast_a_silent_leader, .init = open_room)
+{
+    cr_assert_eq(send_to("orders"), 20000);
+    fake_meta.share_percent = 0;
+    compute_room_run_ms(&r, 1500);
+    fake_meta.is_silent = true;
+    compute_room_run_ms(&r, 30000);
+    cr_assert_eq(send_to("orders"), 20000);
+    fake_meta.is_silent = false;
+    compute_room_close(&r);
+}

@@ -10,6 +10,7 @@
 #define TICK_MS      100u
 #define STILL_MS     500u /* without a turn: this process was paused, and others may have led */
 #define REPORTED_MS  150u /* after a second's end its reports are here */
+#define LATE_SECONDS 5u
 #define COMMANDS_MAX 1024u
 #define ARENA_BYTES  (4u << 20)
 
@@ -175,8 +176,11 @@ static bool decide_visit(void *context, const struct meta_row *row, struct bytes
     uint32_t count, need = 0;
 
     (void)encoded;
-    const struct quota_second *seconds =
-        usage_seconds(scaler->usage, row->instance.id, decision->first, decision->end, &count);
+    /* A second of which a part came late counts once more. */
+    uint64_t late = u64_max(
+        usage_take_changed(scaler->usage, row->instance.id), decision->first - LATE_SECONDS);
+    const struct quota_second *seconds = usage_seconds(
+        scaler->usage, row->instance.id, u64_min(late, decision->first), decision->end, &count);
     for (uint32_t i = 0; i < count; i++)
         need = u32_max(need, elastic_need(&capacity, &seconds[i]));
     if (BUG(scaler->env, scale_in_below_lossless))

@@ -13,6 +13,7 @@ struct series {
     struct instance_id instance;
     struct quota_second *seconds; /* in order */
     uint32_t count, room;
+    uint64_t changed;
     UT_hash_handle hh;
 };
 
@@ -103,9 +104,11 @@ void usage_add(struct usage *usage, const struct quota_second *part, uint64_t no
     if (series == NULL) {
         series = (struct series *)mem_alloc(usage->mem, sizeof(*series));
         series->instance = part->instance;
+        series->changed = UINT64_MAX;
         HASH_ADD(hh, usage->all, instance, sizeof(series->instance), series);
     }
     struct quota_second *sum = second_at(usage, series, part->second);
+    series->changed = u64_min(series->changed, part->second);
     add(&sum->sent, part->sent);
     add(&sum->received, part->received);
     add(&sum->throttled_sent, part->throttled_sent);
@@ -125,6 +128,16 @@ struct quota_second *usage_seconds(const struct usage *usage, struct instance_id
     uint32_t at = index_of(series, first);
     *count = index_of(series, end) - at;
     return &series->seconds[at];
+}
+
+uint64_t usage_take_changed(struct usage *usage, struct instance_id instance)
+{
+    struct series *series = series_find(usage, instance);
+    uint64_t changed = series == NULL ? UINT64_MAX : series->changed;
+
+    if (series != NULL)
+        series->changed = UINT64_MAX;
+    return changed;
 }
 
 void usage_expire(struct usage *usage, uint64_t now_second)

@@ -16,5 +16,7 @@ void usage_add(struct usage *usage, const struct quota_second *part, uint64_t no
 /* Those of [first, end), in order; valid until the next change. */
 struct quota_second *usage_seconds(const struct usage *usage, struct instance_id instance,
     uint64_t first, uint64_t end, uint32_t *count);
+/* The oldest second to which a part was added since the last call; UINT64_MAX: none. */
+uint64_t usage_take_changed(struct usage *usage, struct instance_id instance);
 /* Forgets what is older than an hour, and what lies ahead because time was set back. */
 void usage_expire(struct usage *usage, uint64_t now_second);

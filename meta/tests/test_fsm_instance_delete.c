@@ -110,6 +110,12 @@ Test(fsm_instance_delete, at_its_limits, .timeout = 300)
         1 + FSM_USERS_MAX + SHARDS_PER_INSTANCE_MAX + STEP_ROWS);
     cr_assert_eq(count_rows(room.store, META_TABLE_SHARD), 2);
     cr_assert_eq(count_rows(room.store, META_TABLE_USER), 10);
+    fsm_room_reopen(&room);
+    uint64_t topic_count;
+    cr_assert_eq(store_begin(room.store), STATUS_OK);
+    cr_assert_eq(store_count(room.store, BYTES_LITERAL("topics/2"), 0, &topic_count), STATUS_OK);
+    cr_assert_eq(topic_count, 0, "its counters went with it");
+    cr_assert_eq(store_commit(room.store, ++room.index, 1), STATUS_OK);
     struct meta_command late = meta_room_group(2, "late");
     late.row.group.max_attempts = 1;
     late.row.group.max_renew_ms = 3600000;

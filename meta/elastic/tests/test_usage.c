@@ -21,6 +21,8 @@ Test(usage, sums_in_order_for_an_hour)
     const struct quota_second *seconds = usage_seconds(usage, one, 0, UINT64_MAX, &count);
     cr_assert_eq(count, 2);
     cr_assert_eq(seconds[0].sent, 9);
+    cr_assert_eq(usage_take_changed(usage, one), NOW - 5, "what came late is decided on, too");
+    cr_assert_eq(usage_take_changed(usage, one), UINT64_MAX);
     cr_assert_arr_eq(&seconds[1],
         &((struct quota_second){ one, NOW, 11, 22, 33, 44, 55, UINT32_MAX }), sizeof(*seconds));
     (void)usage_seconds(usage, two, 0, UINT64_MAX, &count);
