@@ -8,6 +8,7 @@
 #include "base/env_uv_process.h"
 #include "base/text.h"
 #include "compute/compute_node.h"
+#include "compute/membership.h"
 #include "net/tls_context.h"
 #include "net/tls_files.h"
 
@@ -172,6 +173,8 @@ int main(int argc, char **argv)
     env_uv_on_signal(program.env, on_signal, &program);
     env_uv_run(program.env);
     program.exit_code = program.node->stop_reason == STATUS_OK ? 0 : 1;
+    if (program.exit_code == 0 && membership_is_drained(program.node->membership))
+        program.exit_code = META_DRAINED_EXIT;
     tls_files_destroy(program.files);
     compute_node_destroy(program.node);
     env_uv_destroy(program.env);

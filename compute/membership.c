@@ -22,7 +22,7 @@ enum membership_state { REGISTERING, ACTIVATING, MEMBER, TELLING, HANDING, RELAY
 static const struct sm_state membership_states[] = {
     [REGISTERING] = { "registering", SM_TO(ACTIVATING) | SM_TO(GONE) },
     [ACTIVATING] = { "activating", SM_TO(REGISTERING) | SM_TO(MEMBER) | SM_TO(GONE) },
-    [MEMBER] = { "member", SM_TO(REGISTERING) | SM_TO(TELLING) | SM_TO(GONE) },
+    [MEMBER] = { "member", SM_TO(REGISTERING) | SM_TO(TELLING) | SM_TO(HANDING) | SM_TO(GONE) },
     [TELLING] = { "telling", SM_TO(HANDING) | SM_TO(GONE) },
     [HANDING] = { "handing", SM_TO(RELAYING) | SM_TO(GONE) },
     [RELAYING] = { "relaying", SM_TO(GONE) },
@@ -39,13 +39,15 @@ struct membership {
     uint64_t started_ns, left_ns, used_ns, operations;
     uint64_t renewed_ns; /* when the renewal in flight left */
     bool renew_inflight, is_stopped;
-    bool has_time; /* the cluster's: what an owner stamps with */
+    bool has_time;   /* the cluster's: what an owner stamps with */
+    bool is_drained; /* it leaves because an operator said so */
     uint32_t late_count;
     uint32_t refused_count; /* REGISTER in a row that may succeed later */
     void (*gone)(struct compute_node *node);
 };
 
 static void membership_register(struct membership *membership);
+static void look_for_drain(struct membership *membership);
 
 struct membership *membership_create(struct compute_node *node)
 {
@@ -86,6 +88,11 @@ bool membership_is_leaving(const struct membership *membership)
     return membership->sm.now >= TELLING;
 }
 
+bool membership_is_drained(const struct membership *membership)
+{
+    return membership->is_drained;
+}
+
 /* ---- renewal --------------------------------------------------------------------------------- */
 
 static void on_renewed(struct stub_meta_call *call);
@@ -97,6 +104,7 @@ static void renew(struct env_timer *timer)
     uint64_t operations = node->metrics.send_message_count + node->metrics.receive_message_count;
 
     env_timer_after_ms(node->env, &membership->timer, node->config->renew_ms, renew);
+    look_for_drain(membership);
     if (membership->renew_inflight)
         return;
     membership->renew_inflight = true;
@@ -309,14 +317,19 @@ static void leave_tick(struct env_timer *timer)
 {
     struct membership *membership = CONTAINER_OF(timer, struct membership, leave_timer);
     uint32_t owned = ownership_count(membership->node->ownership);
-    uint64_t left_ms = (env_now_ns(membership->env) - membership->left_ns) / 1000000u;
+    /* Nobody waits for the end of a drained node: it serves on while its shards cannot go. */
+    bool is_needed = membership->is_drained && membership->sm.now == HANDING && owned > 0 &&
+                     !somebody_stays(membership);
 
+    if (is_needed)
+        membership->left_ns = env_now_ns(membership->env);
+    uint64_t left_ms = (env_now_ns(membership->env) - membership->left_ns) / 1000000u;
     if (membership->sm.now == HANDING && (owned == 0 || left_ms >= HANDING_MS_MAX)) {
         LOG_EVENT(membership->env, LOG_INFO, "node.handed_over", "left=%u after_ms=%llu", owned,
             (unsigned long long)left_ms);
         sm_move(&membership->sm, RELAYING);
     }
-    if (!somebody_stays(membership) ||
+    if ((!somebody_stays(membership) && !is_needed) ||
         (membership->sm.now == RELAYING && (owned > 0 || linger_is_over(membership)))) {
         leave_end(membership);
         return;
@@ -347,9 +360,27 @@ void membership_leave(struct membership *membership, void (*gone)(struct compute
         leave_end(membership);
         return;
     }
+    LOG_EVENT(membership->env, LOG_INFO, "node.leaving", "owned=%u drained=%u",
+        ownership_count(membership->node->ownership), membership->is_drained);
+    if (membership->is_drained) { /* meta knows */
+        sm_move(&membership->sm, HANDING);
+        leave_tick(&membership->leave_timer);
+        return;
+    }
     sm_move(&membership->sm, TELLING);
-    LOG_EVENT(membership->env, LOG_INFO, "node.leaving", "owned=%u",
-        ownership_count(membership->node->ownership));
     command(membership, &membership->leave_call, META_NODE_ACTIVATE, META_NODE_DRAINING,
         TELL_LIMIT_MS, on_told);
+}
+
+/* The row of this life says that it drains, and this node has not said so: an operator has. */
+static void look_for_drain(struct membership *membership)
+{
+    struct compute_node *node = membership->node;
+    const struct view_node *row = cluster_view_node(node->view, node->uuid);
+
+    if (membership->sm.now != MEMBER || row == NULL || row->state != META_NODE_DRAINING ||
+        row->incarnation != node->incarnation || !somebody_stays(membership))
+        return;
+    membership->is_drained = true;
+    compute_node_stop(node);
 }

@@ -5,9 +5,12 @@
  *        ^---- lost (silent for a while, paused): the same life registers again
  *
  * Leaving has two clocks. Ownership goes at once: meta is told, desires the shards
- * elsewhere, they are sealed and released one after the other. The process stays as a pure relay,
+ * elsewhere, they are sealed and released. The process stays as a pure relay,
  * out of all routes, until no request came for `linger-idle`, `linger-min` at least and
- * `linger-max` at most. A node that nobody can take over from leaves both at once. */
+ * `linger-max` at most. A node that nobody can take over from leaves both at once.
+ *
+ * An operator's drain comes as the node's own row. It leaves the same way, without TELLING, and
+ * keeps its shards for as long as nobody can take them. */
 #pragma once
 
 #include "base/sm.h"
@@ -25,6 +28,8 @@ void membership_leave(struct membership *membership, void (*gone)(struct compute
 /* The cluster's time is known: an owner stamps with it, so no shard is opened before. */
 bool membership_has_time(const struct membership *membership);
 bool membership_is_leaving(const struct membership *membership);
+/* It leaves, or has left, because an operator drained it. */
+bool membership_is_drained(const struct membership *membership);
 /* No timer any more, and no effect of an answer. */
 void membership_stop(struct membership *membership);
 void membership_destroy(struct membership *membership);

@@ -29,6 +29,7 @@ enum status fsm_node_register(struct fsm_call *call)
         row.node.name.size_bytes == 0 || row.node.rpc.size_bytes == 0)
         return fsm_call_refuse(
             call, STATUS_INVALID, "a node registers with uuid, role, name and rpc address");
+    row.node.mark = META_MARK_NONE; /* an operator's word, not the node's */
     enum status status = find(call, &before);
     if (status == STATUS_NOT_FOUND)
         return register_new(call, row);
@@ -55,6 +56,9 @@ enum status fsm_node_register(struct fsm_call *call)
     if (row.node.incarnation == 0)
         row.node.incarnation = before.node.incarnation + 1;
     row.node.id = before.node.id;
+    row.node.mark = before.node.mark;
+    if (!is_same_life && row.node.mark == META_MARK_DRAIN)
+        row.node.mark = META_MARK_CORDON;
     row.node.state = is_same_life && before.node.state == META_NODE_ACTIVE ? META_NODE_ACTIVE
                                                                            : META_NODE_JOINING;
     return fsm_call_put(call, &row);
@@ -102,7 +106,8 @@ enum status fsm_node_activate(struct fsm_call *call)
         return STATUS_OK;
     if (row.node.state == META_NODE_REMOVED)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the node was removed");
-    bool drains = call->command->row.node.state == META_NODE_DRAINING;
+    bool drains =
+        call->command->row.node.state == META_NODE_DRAINING || row.node.mark == META_MARK_DRAIN;
     return set_state(call, &row, drains ? META_NODE_DRAINING : META_NODE_ACTIVE);
 }
 
@@ -148,4 +153,68 @@ enum status fsm_node_remove(struct fsm_call *call)
             "node %.*s is there: stop it first; what only its disk has is given up with it",
             fsm_call_name(row.node.name), (const char *)row.node.name.base);
     return set_state(call, &row, META_NODE_REMOVED);
+}
+
+struct others {
+    struct uuid but;
+    uint32_t free_count, cordoned_count; /* compute nodes that serve */
+};
+
+static bool other_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct others *others = (struct others *)context;
+
+    (void)encoded;
+    if (row->node.role != META_ROLE_COMPUTE || row->node.state != META_NODE_ACTIVE ||
+        uuid_equal(row->node.uuid, others->but))
+        return true;
+    others->free_count += row->node.mark == META_MARK_NONE;
+    others->cordoned_count += row->node.mark != META_MARK_NONE;
+    return true;
+}
+
+/* Decided here and not by who asks: of two drains at once, the one of the last node is refused. */
+static MUST_USE enum status drain(struct fsm_call *call, struct meta_row *row)
+{
+    struct others others = { .but = row->node.uuid };
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    TRY(store_each(call->store, META_TABLE_NODE, &a, &b, other_visit, &others, &is_done));
+    if (others.free_count == 0)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "no other compute node could take over: %s",
+            others.cordoned_count > 0 ? "all that serve are cordoned, uncordon one first"
+                                      : "start another one first");
+    row->node.mark = META_MARK_DRAIN;
+    if (row->node.state == META_NODE_ACTIVE)
+        row->node.state = META_NODE_DRAINING;
+    return fsm_call_put(call, row);
+}
+
+enum status fsm_node_mark(struct fsm_call *call)
+{
+    uint8_t mark = call->command->row.node.mark;
+    struct meta_row row;
+    enum status status = STATUS_NOT_FOUND;
+
+    if (call->command->row.table == META_TABLE_NODE)
+        status = find(call, &row);
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "there is no such node");
+    TRY(status);
+    if (row.node.role != META_ROLE_COMPUTE)
+        return fsm_call_refuse(call, STATUS_INVALID, "only compute nodes are cordoned or drained");
+    bool is_drained = row.node.mark == META_MARK_DRAIN;
+    if (mark == row.node.mark || (mark == META_MARK_CORDON && is_drained)) {
+        fsm_call_add(call, &row);
+        fsm_call_say(call, "unchanged");
+        return STATUS_OK;
+    }
+    if (mark == META_MARK_DRAIN)
+        return drain(call, &row);
+    if (is_drained && row.node.state != META_NODE_LOST)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "a drain is not taken back: uncordon the node when it has stopped, and start it again");
+    row.node.mark = mark;
+    return fsm_call_put(call, &row);
 }

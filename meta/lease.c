@@ -90,6 +90,7 @@ void lease_set(struct lease *lease, const struct meta_node *row, uint64_t now_ns
     }
     node->journal_row = row->journal;
     node->role = row->role;
+    node->is_cordoned = row->mark != META_MARK_NONE;
     node->state = row->state;
     node->incarnation = row->incarnation;
 }

@@ -21,6 +21,7 @@ struct lease_node {
     uint8_t role;         /* enum meta_role */
     uint8_t state;        /* of its row */
     uint64_t incarnation; /* of its row */
+    bool is_cordoned;     /* by its row */
     bool is_draining;     /* as it says itself */
     uint64_t drained_ns;  /* when it said so last */
     bool is_turning;      /* its row is about to say the same */

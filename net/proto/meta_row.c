@@ -62,6 +62,7 @@ static const struct field node_fields[] = {
     { "version", FIELD_TEXT, AT(node.version), 0, 1 },
     { "format", FIELD_U32, AT(node.format), 0, 2 },
     { "journal", FIELD_U64, AT(node.journal), 0, 3 },
+    { "mark", FIELD_U8, AT(node.mark), META_MARK_DRAIN, 7 },
 };
 
 static const struct field instance_fields[] = {

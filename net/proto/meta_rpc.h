@@ -43,6 +43,9 @@ enum meta_node_state {
     META_NODE_LOST, /* 1.5 s of silence: liveness only, no safety hangs on it */
     META_NODE_REMOVED,
 };
+/* What an operator wants of a compute node. A drain is for one life: the next one is cordoned. */
+enum meta_node_mark { META_MARK_NONE = 0, META_MARK_CORDON = 1, META_MARK_DRAIN = 2 };
+#define META_DRAINED_EXIT 3 /* of a process that was drained: a supervisor leaves it down */
 enum meta_segment_state { META_SEGMENT_OPEN = 1, META_SEGMENT_SEALED, META_SEGMENT_TRIMMED };
 enum meta_topic_type { /* gRPC MessageType numbers */
     META_TOPIC_NORMAL = 1,
@@ -88,6 +91,7 @@ struct meta_node {
     uint32_t format; /* the last that it reads; 0: it did not say so, or the cluster's was 1 then */
     uint64_t journal; /* storage: a commit that its journal had. One that comes back without it is a
                        * restored copy; 0: not told */
+    uint8_t mark;     /* compute: enum meta_node_mark */
 };
 
 struct meta_receipt_key {

@@ -99,6 +99,12 @@ static void node_start(struct supervisor *supervisor, struct kept *kept)
     note(supervisor, kept->state == RUNNING ? "node.started" : "node.fork_failed", kept, "");
 }
 
+static bool is_drained(const struct kept *kept)
+{
+    return kept->node->role == META_ROLE_COMPUTE && WIFEXITED(kept->exit_status) &&
+           WEXITSTATUS(kept->exit_status) == META_DRAINED_EXIT;
+}
+
 static void node_died(struct supervisor *supervisor, struct kept *kept, int status)
 {
     uint64_t now = now_ms(supervisor);
@@ -118,7 +124,8 @@ static void node_died(struct supervisor *supervisor, struct kept *kept, int stat
     }
     if (supervisor->is_going_down) {
         kept->state = STOPPED;
-    } else if (kept->node->is_held) {
+    } else if (kept->node->is_held || is_drained(kept)) {
+        kept->node->is_held = true;
         kept->state = HELD;
     } else {
         kept->restart_ms = now - kept->since_ms > STEADY_MS || kept->restart_ms == 0

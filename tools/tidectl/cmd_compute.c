@@ -1,0 +1,240 @@
+/* tidectl compute: which nodes get shards, and taking one out of service. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/json.h"
+#include "tools/tidectl/tool_meta.h"
+
+#define LOOK_MS 5u /* between two looks at a node that drains */
+
+struct holding {
+    unsigned owned_count;
+    unsigned held_count; /* owned, or still to be owned */
+};
+
+static struct holding holding_of(const struct tool_view *view, struct uuid node)
+{
+    struct holding holding = { 0 };
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL) {
+        bool is_owned = uuid_equal(row->shard.owner.node, node);
+
+        holding.owned_count += is_owned;
+        holding.held_count += is_owned || uuid_equal(row->shard.desired, node);
+    }
+    return holding;
+}
+
+static const char *state_name(const struct meta_node *node, struct holding holding)
+{
+    switch ((enum meta_node_state)node->state) {
+    case META_NODE_JOINING:
+        return "joining";
+    case META_NODE_ACTIVE:
+        return node->mark == META_MARK_NONE ? "serving" : "cordoned";
+    case META_NODE_DRAINING:
+        return holding.held_count > 0 ? "draining" : "relaying";
+    case META_NODE_LOST:
+        return node->mark == META_MARK_DRAIN ? "drained" : "lost";
+    case META_NODE_REMOVED:
+        return "removed";
+    }
+    return "unknown";
+}
+
+static struct json_value *node_json(const struct tool_view *view, const struct meta_node *node)
+{
+    struct json_value *object = json_make_object();
+    struct holding holding = holding_of(view, node->uuid);
+    char id[16];
+
+    (void)text_format(id, sizeof(id), "%u", node->id);
+    json_put_bytes(object, "name", node->name);
+    json_put_text(object, "id", id);
+    json_put_text(object, "state", state_name(node, holding));
+    json_put_bool(object, "cordoned", node->mark != META_MARK_NONE);
+    json_put_bytes(object, "address", node->advertise);
+    json_put_bytes(object, "version", node->version);
+    json_put_u64(object, "shards", holding.owned_count);
+    return object;
+}
+
+static const struct meta_row *next_compute(const struct tool_view *view, const struct meta_row *row)
+{
+    do
+        row = tool_view_next(view, META_TABLE_NODE, row);
+    while (row != NULL && row->node.role != META_ROLE_COMPUTE);
+    return row;
+}
+
+static int begin(struct tool *tool, struct tool_meta *meta)
+{
+    int code = tool_meta_open(tool, meta);
+
+    return code != TOOL_DONE ? code : tool_meta_look(meta, "compute");
+}
+
+static int list(struct tool *tool, const struct tool_args *args)
+{
+    const struct meta_row *row = NULL;
+    struct tool_meta meta;
+    struct tool_table table;
+    int code = begin(tool, &meta);
+
+    (void)args;
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->output == TOOL_JSON) {
+        struct json_value *nodes = json_make_array();
+
+        while ((row = next_compute(&meta.view, row)) != NULL)
+            json_append(nodes, node_json(&meta.view, &row->node));
+        tool_print_json(tool, nodes);
+        json_release(nodes);
+        return TOOL_DONE;
+    }
+    tool_table_init(&table, tool, 5, "NODE", "STATE", "ADDRESS", "SHARDS", "VERSION");
+    while ((row = next_compute(&meta.view, row)) != NULL) {
+        const struct meta_node *node = &row->node;
+        struct holding holding = holding_of(&meta.view, node->uuid);
+
+        tool_table_cell(&table, "%.*s", (int)node->name.size_bytes, (const char *)node->name.base);
+        tool_table_cell(&table, "%s", state_name(node, holding));
+        tool_table_cell(
+            &table, "%.*s", (int)node->advertise.size_bytes, (const char *)node->advertise.base);
+        tool_table_cell(&table, "%u", holding.owned_count);
+        tool_table_cell(
+            &table, "%.*s", (int)node->version.size_bytes, (const char *)node->version.base);
+    }
+    tool_table_print(&table);
+    return TOOL_DONE;
+}
+
+/* ---- marks ----------------------------------------------------------------------------------- */
+
+/* Nodes choose their names, and rows of those that are gone stay: one that is there goes first. */
+static int find(const struct tool_view *view, const char *name, struct meta_node *out)
+{
+    const struct meta_row *row = NULL, *found = NULL;
+    unsigned live_count = 0;
+
+    while ((row = next_compute(view, row)) != NULL) {
+        if (!bytes_equal_text(row->node.name, name))
+            continue;
+        bool is_live = row->node.state != META_NODE_LOST;
+        if (is_live || live_count == 0)
+            found = row;
+        live_count += is_live;
+    }
+    if (found == NULL)
+        return tool_fail(TOOL_NOT_FOUND, "compute", "tidectl compute list shows all",
+            "there is no compute node %s", name);
+    if (live_count > 1)
+        return tool_fail(TOOL_CONFLICT, "compute", "start each with a --name of its own",
+            "%u compute nodes are called %s", live_count, name);
+    *out = found->node;
+    return TOOL_DONE;
+}
+
+static int wait_handed_over(
+    struct tool_meta *meta, struct uuid node, const char *what, uint64_t deadline_ns)
+{
+    struct env *env = meta->tool->env;
+
+    for (;;) {
+        enum status status = tool_meta_view(meta, deadline_ns);
+        unsigned count = holding_of(&meta->view, node).held_count;
+
+        if (status == STATUS_OK && count == 0)
+            return TOOL_DONE;
+        if (status != STATUS_OK || env_now_ns(env) >= deadline_ns)
+            return tool_fail(TOOL_IN_DOUBT, what,
+                "the drain goes on: the same command waits again, tidectl shard list tells more",
+                "it had %u shards left when the time was over", count);
+        (void)tool_wait(meta->tool, env_now_ns(env) + LOOK_MS * 1000000u);
+    }
+}
+
+static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mark, const char *done)
+{
+    struct meta_command command = { .type = META_NODE_MARK };
+    struct meta_node node = { 0 };
+    struct tool_meta meta;
+    struct tool_answer answer;
+    char what[NAME_BYTES_MAX + 16];
+    uint64_t deadline_ns = tool_deadline_ns(tool);
+    int code = begin(tool, &meta);
+
+    if (code == TOOL_DONE)
+        code = find(&meta.view, name, &node);
+    if (code != TOOL_DONE)
+        return code;
+    (void)text_format(what, sizeof(what), "node %s", name);
+    if (tool->is_dry_run) {
+        printf("would be: %s %s\n", what, done);
+        return TOOL_DONE;
+    }
+    command.row = (struct meta_row){ .table = META_TABLE_NODE,
+        .node = { .uuid = node.uuid, .role = node.role, .name = node.name, .mark = mark } };
+    unsigned before_count = holding_of(&meta.view, node.uuid).held_count;
+    uint64_t asked_ms = env_now_ms(tool->env);
+    tool_meta_command(&meta, &command, deadline_ns, &answer);
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, what, answer.text);
+    if (answer.row_count > 0 && answer.rows[0].table == META_TABLE_NODE)
+        node = answer.rows[0].node;
+    if (mark == META_MARK_DRAIN)
+        code = wait_handed_over(&meta, node.uuid, what, deadline_ns);
+    if (code != TOOL_DONE)
+        return code;
+    uint64_t took_ms = env_now_ms(tool->env) - asked_ms;
+    const char *outcome = answer.text[0] != 0 ? answer.text : done;
+    if (tool->output == TOOL_JSON) {
+        struct json_value *object = node_json(&meta.view, &node);
+
+        if (mark == META_MARK_DRAIN) {
+            json_put_u64(object, "shardsMoved", before_count);
+            json_put_u64(object, "handOverMs", took_ms);
+        }
+        json_put_text(object, "outcome", outcome);
+        tool_print_json(tool, object);
+        json_release(object);
+    } else if (mark == META_MARK_DRAIN && node.state == META_NODE_DRAINING && answer.text[0] == 0) {
+        printf("%s drained: %u shards moved in %" PRIu64
+               " ms; it relays for its clients, then stops\n",
+            what, before_count, took_ms);
+    } else {
+        printf("%s %s\n", what, outcome);
+    }
+    return TOOL_DONE;
+}
+
+static int cordon(struct tool *tool, const struct tool_args *args)
+{
+    return set_mark(tool, args->words[0], META_MARK_CORDON, "cordoned");
+}
+
+static int uncordon(struct tool *tool, const struct tool_args *args)
+{
+    return set_mark(tool, args->words[0], META_MARK_NONE, "uncordoned");
+}
+
+static int drain(struct tool *tool, const struct tool_args *args)
+{
+    return set_mark(tool, args->words[0], META_MARK_DRAIN, "drained");
+}
+
+const struct tool_command tool_cmd_compute[] = {
+    { "compute", "list", "", "Shows the compute nodes, their states and how many shards they own",
+        "tidectl compute list -o json", NULL, 0, 0, false, list },
+    { "compute", "cordon", "NODE", "Gives a node no further shards; it keeps those that it has",
+        "tidectl compute cordon compute-2", NULL, 1, 1, false, cordon },
+    { "compute", "uncordon", "NODE", "Lets a node have its part of the shards again",
+        "tidectl compute uncordon compute-2", NULL, 1, 1, false, uncordon },
+    { "compute", "drain", "NODE",
+        "Moves a node's shards to the others and waits for that; the node relays, then stops",
+        "tidectl compute drain compute-2", NULL, 1, 1, false, drain },
+    { 0 },
+};
