@@ -9,7 +9,7 @@ tide_library(tide_meta
         raft_codec.c raft_found.c raft_head.c raft_install.c raft_log.c raft_log_job.c raft_node.c raft_peers.c raft_receive.c
         raft_record.c raft_snapshot.c raft_start.c raft_submit.c raft_voters.c reconcile.c service.c store.c store_copy.c
         store_schema.c voter.c voter_copy.c voter_introduce.c voter_join.c voter_leader.c voter_leading.c
-        voter_open.c watch.c fsm_cluster_region.c fsm_instance_delete.c
+        placement_plan.c voter_open.c watch.c fsm_cluster_region.c fsm_instance_delete.c
         elastic/scaler.c elastic/shares.c elastic/usage.c
     USES tide_elastic tide_stubs tide_net tide_proto tide_base -l:libraft.a)
 
@@ -32,5 +32,6 @@ tide_test(meta_tests
         tests/test_fsm_capacity.c elastic/tests/test_elastic.c elastic/tests/test_scaler.c elastic/tests/test_shares.c elastic/tests/test_usage.c
         tests/test_fsm_instance_delete.c
         tests/test_fsm_cluster_region.c tests/test_fsm_instance_delete.c
+        tests/test_fsm_node.c tests/test_placement_plan.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_raft SOURCES fuzz/fuzz_raft.c CORPUS fuzz/corpus_raft USES tide_meta)

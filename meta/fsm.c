@@ -301,7 +301,7 @@ static void call_begin(struct fsm *fsm, uint64_t index, const struct meta_comman
     call->text[0] = 0;
     call->rows_bytes = 0;
     call->row_count = 0;
-    call->is_acquire = false;
+    call->is_acquire = call->is_read = false;
 }
 
 enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struct fsm_answer *out)
@@ -343,7 +343,7 @@ enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struc
     ASSERT_IF(fsm->call.status != STATUS_OK, store_changes(fsm->store)->row_count == 0);
     out->status = fsm->call.status;
     out->payload = answer_encode(fsm);
-    if (has_request && is_remembered(out->status))
+    if (has_request && !fsm->call.is_read && is_remembered(out->status))
         TRY(remember(fsm, out->payload));
     return STATUS_OK;
 }

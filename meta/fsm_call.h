@@ -22,6 +22,7 @@ struct fsm_call {
     size_t rows_room_bytes;
     uint32_t row_count;
     bool is_acquire; /* remembered as an epoch, not as rows */
+    bool is_read;    /* changes nothing: not remembered */
 };
 
 /* Always OK, so that a handler can return it: the refusal is an answer. */

@@ -18,9 +18,9 @@ static bool node_visit(void *context, const struct meta_row *row, struct bytes e
     (void)encoded;
     if (row->node.role != META_ROLE_COMPUTE || row->node.state == META_NODE_REMOVED)
         return true;
-    owners->nodes[owners->count++] = (struct placement_node){
-        .uuid = row->node.uuid, .id = row->node.id, .is_live = row->node.state == META_NODE_ACTIVE
-    };
+    owners->nodes[owners->count++] = (struct placement_node){ .uuid = row->node.uuid,
+        .id = row->node.id,
+        .is_live = row->node.state == META_NODE_ACTIVE && row->node.mark == META_MARK_NONE };
     return owners->count < PLACEMENT_NODES_MAX;
 }
 

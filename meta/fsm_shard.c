@@ -62,6 +62,91 @@ enum status fsm_shard_assign(struct fsm_call *call)
     return fsm_call_put(call, &row);
 }
 
+/* ---- hand-over: none of it touches owner or epoch, so none of it bears on safety ------------- */
+
+/* Shards that were deleted since the leader looked are passed over. The answer has no rows. */
+static MUST_USE enum status change_batch(struct fsm_call *call, bool is_standby)
+{
+    struct reader ids = { call->command->shards };
+    struct uuid to = call->command->desired;
+    struct meta_row row;
+    uint64_t id;
+
+    if (!is_standby || !uuid_is_zero(to)) {
+        enum status status = store_find(
+            call->store, call->arena, META_TABLE_NODE, 0, bytes_make(to.bytes, sizeof(to)), &row);
+
+        if (status == STATUS_NOT_FOUND ||
+            (status == STATUS_OK && row.node.role != META_ROLE_COMPUTE))
+            return fsm_call_refuse(call, STATUS_NOT_FOUND, "no compute node has this uuid");
+        TRY(status);
+    }
+    while (reader_u64_le(&ids, &id) == STATUS_OK) {
+        enum status status = store_get(call->store, call->arena, META_TABLE_SHARD, id, 0, &row);
+
+        if (status == STATUS_NOT_FOUND)
+            continue;
+        TRY(status);
+        struct uuid desired = is_standby ? row.shard.desired : to;
+        struct uuid standby = uuid_equal(desired, to) ? (struct uuid){ { 0 } } : to;
+        if (uuid_equal(row.shard.desired, desired) && uuid_equal(row.shard.standby, standby))
+            continue;
+        row.shard.desired = desired;
+        row.shard.standby = standby;
+        TRY(store_put(call->store, &row));
+    }
+    return STATUS_OK;
+}
+
+enum status fsm_shard_move(struct fsm_call *call)
+{
+    return change_batch(call, false);
+}
+
+enum status fsm_shard_standby(struct fsm_call *call)
+{
+    return change_batch(call, true);
+}
+
+/* The caller is the shard's standby; else the answer is a refusal and *is_standby false. */
+static MUST_USE enum status standby_get(
+    struct fsm_call *call, struct meta_row *out, bool *is_standby)
+{
+    TRY(shard_get(call, call->command->shard, out, is_standby));
+    if (!*is_standby)
+        return STATUS_OK;
+    *is_standby = !uuid_is_zero(out->shard.standby) &&
+                  uuid_equal(out->shard.standby, call->command->owner.node);
+    if (!*is_standby)
+        return fsm_call_refuse(call, STATUS_NOT_OWNER, "this node is not the shard's standby");
+    return STATUS_OK;
+}
+
+enum status fsm_shard_follow(struct fsm_call *call)
+{
+    struct meta_row row;
+    bool is_standby;
+
+    call->is_read = true;
+    TRY(standby_get(call, &row, &is_standby));
+    return is_standby ? answer_with_segments(call, &row) : STATUS_OK;
+}
+
+enum status fsm_shard_ready(struct fsm_call *call)
+{
+    struct meta_row row;
+    bool is_standby;
+
+    TRY(standby_get(call, &row, &is_standby));
+    if (!is_standby)
+        return STATUS_OK;
+    row.shard.desired = row.shard.standby;
+    memset(&row.shard.standby, 0, sizeof(row.shard.standby));
+    return fsm_call_put(call, &row);
+}
+
+/* ---- owners ---------------------------------------------------------------------------------- */
+
 enum status fsm_shard_acquire(struct fsm_call *call)
 {
     const struct owner_id *owner = &call->command->owner;

@@ -156,7 +156,7 @@ bool lease_renew(struct lease *lease, const struct meta_renew *renew, uint64_t n
     return true;
 }
 
-static uint32_t voter_count(const struct lease *lease)
+uint32_t lease_voter_count(const struct lease *lease)
 {
     uint32_t count = 0;
 
@@ -169,7 +169,7 @@ static uint32_t voter_count(const struct lease *lease)
 /* A metadata node that is alone is the one that looks. */
 static bool is_watched_for(const struct lease *lease, const struct lease_node *node)
 {
-    return (node->role != META_ROLE_META || voter_count(lease) > 1) &&
+    return (node->role != META_ROLE_META || lease_voter_count(lease) > 1) &&
            (node->state == META_NODE_JOINING || node->state == META_NODE_ACTIVE ||
                node->state == META_NODE_DRAINING);
 }
@@ -430,7 +430,8 @@ uint64_t lease_watched_index(const struct lease *lease)
 
 uint32_t lease_format(const struct lease *lease, uint32_t own)
 {
-    bool is_alone = voter_count(lease) <= 1; /* then it is the one that asks, and renews nothing */
+    bool is_alone =
+        lease_voter_count(lease) <= 1; /* then it is the one that asks, and renews nothing */
     bool has_compute = false, has_lost_compute = false;
 
     for (uint32_t i = 0; i < lease->count; i++) {

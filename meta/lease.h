@@ -102,6 +102,8 @@ uint32_t lease_time(
 /* A node whose clock has come to lie further than LEASE_APART_MS from `base_ms`, or back within it,
  * since it was told last; NULL: none. */
 struct lease_node *lease_next_apart(struct lease *lease, int64_t base_ms);
+/* Metadata nodes that were not removed. */
+uint32_t lease_voter_count(const struct lease *lease);
 /* Storage and compute nodes that were not removed, dead ones too: where there are two, three clocks
  * are there whenever anything is served. */
 uint32_t lease_other_count(const struct lease *lease);

@@ -13,6 +13,7 @@ struct placement_node {
     uint32_t id;
     bool is_live;
     bool is_draining; /* there, but full, or its disk failed: the last of those that are there */
+    bool is_cordoned; /* compute: it serves, and is not live for further shards */
     uint32_t load;    /* shards it should own; counted up by placement_owner() */
 };
 

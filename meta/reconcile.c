@@ -2,12 +2,12 @@
 #include "meta/reconcile.h"
 
 #include "base/assert.h"
-#include "meta/placement.h"
+#include "meta/placement_plan.h"
 
-#define TICK_MS             100
-#define ASSIGNMENTS_AT_ONCE 64
-#define STILL_MS            500  /* without a turn: this process was paused */
-#define CLOCKS_WAIT_MS      5000 /* for clocks that agree, after a pause */
+#define TICK_MS          100
+#define COMMANDS_AT_ONCE 64
+#define STILL_MS         500  /* without a turn: this process was paused */
+#define CLOCKS_WAIT_MS   5000 /* for clocks that agree, after a pause */
 
 _Static_assert(LEASE_SUSPECT_NS >= TICK_MS * 1000000u, "else a suspicion has to wake the timer");
 
@@ -26,6 +26,7 @@ void reconcile_deinit(struct reconcile *reconcile)
 {
     ASSERT(!reconcile->is_leading);
     ASSERT(reconcile->inflight_count == 0);
+    ASSERT(!reconcile->is_barrier_out);
     lease_deinit(&reconcile->lease);
 }
 
@@ -147,7 +148,7 @@ enum status reconcile_start(struct reconcile *reconcile)
     TRY(store_each(reconcile->store, META_TABLE_CLUSTER, &a, &b, start_visit, reconcile, &is_done));
     lease_restart(&reconcile->lease, env_now_ns(reconcile->env));
     reconcile->is_leading = reconcile->propose->is_leading = true;
-    reconcile->raise_ns = 0;
+    reconcile->raise_ns = reconcile->standby_until_ns = 0;
     reconcile->looked_ns = env_now_ns(reconcile->env);
     cluster_time_begin(
         &reconcile->propose->clock, env_now_ms(reconcile->env), store_time_ms(reconcile->store));
@@ -163,6 +164,30 @@ void reconcile_stop(struct reconcile *reconcile)
     env_timer_stop(reconcile->env, &reconcile->timer);
 }
 
+static void tell_followers(struct reconcile *reconcile);
+
+static void barrier_on_done(struct raft_proposal *proposal)
+{
+    struct reconcile *reconcile = CONTAINER_OF(proposal, struct reconcile, barrier);
+
+    reconcile->is_barrier_out = false;
+    if (reconcile->wants_barrier && proposal->status == STATUS_OK)
+        tell_followers(reconcile);
+}
+
+/* Followers hear of a commit with the next entry or heartbeat, and nodes that watch there wait as
+ * long. Where a shard waits for such a node, an empty entry follows at once. */
+static void tell_followers(struct reconcile *reconcile)
+{
+    reconcile->wants_barrier = reconcile->is_barrier_out;
+    if (reconcile->is_barrier_out || !reconcile->is_leading || reconcile->is_disk_full ||
+        lease_voter_count(&reconcile->lease) <= 1)
+        return;
+    reconcile->is_barrier_out = true;
+    reconcile->barrier = (struct raft_proposal){ .done = barrier_on_done };
+    raft_node_propose(reconcile->propose->raft, &reconcile->barrier);
+}
+
 void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row)
 {
     if (row->table == META_TABLE_NODE) {
@@ -173,6 +198,10 @@ void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row)
         look_soon(reconcile);
     } else if (row->table == META_TABLE_CLUSTER) {
         reconcile->is_sweeping = row->cluster.sweep_table != 0;
+    } else if (row->table == META_TABLE_SHARD &&
+               (!uuid_is_zero(row->shard.standby) ||
+                   !uuid_equal(row->shard.owner.node, row->shard.desired))) {
+        tell_followers(reconcile);
     }
 }
 
@@ -326,112 +355,149 @@ static void sweep_deleted(struct reconcile *reconcile)
 
 /* ---- shards to nodes ------------------------------------------------------------------------- */
 
-struct plan {
+struct look {
     struct reconcile *reconcile;
+    struct placement_plan plan;
     struct placement_node nodes[LEASE_NODES_MAX];
-    uint32_t count;
-    uint32_t assigned;
-    bool is_counting; /* first pass: loads */
-    bool is_moving;   /* a shard is not where it should be yet */
-    int from, to;     /* third pass: the first shard of `from` goes to `to` */
+    uint64_t lives[LEASE_NODES_MAX]; /* the incarnation of each that is there; 0: it is not */
+    uint32_t shard_room;
 };
 
-static struct placement_node *plan_find(struct plan *plan, struct uuid uuid)
+static void look_at_nodes(struct look *look)
 {
-    for (uint32_t i = 0; i < plan->count; i++) {
-        if (uuid_equal(plan->nodes[i].uuid, uuid))
-            return &plan->nodes[i];
+    const struct lease *lease = &look->reconcile->lease;
+
+    for (uint32_t i = 0; i < lease->count; i++) {
+        const struct lease_node *node = &lease->nodes[i];
+        bool is_there = !node->is_reported &&
+                        (node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING);
+        bool stays = is_there && node->state == META_NODE_ACTIVE && !node->is_draining;
+
+        if (node->role != META_ROLE_COMPUTE || node->state == META_NODE_REMOVED)
+            continue;
+        look->lives[look->plan.node_count] = is_there ? node->incarnation : 0;
+        look->nodes[look->plan.node_count++] = (struct placement_node){ .uuid = node->uuid,
+            .id = node->id,
+            .is_live = stays && !node->is_cordoned,
+            .is_cordoned = stays && node->is_cordoned };
     }
-    return NULL;
 }
 
-static void plan_assign(struct plan *plan, const struct meta_row *row, int to)
+static int look_find(const struct look *look, struct uuid uuid)
 {
-    const struct meta_command command = {
-        .type = META_SHARD_ASSIGN, .shard = row->shard.id, .desired = plan->nodes[to].uuid
-    };
-
-    plan->reconcile->assigned_count++;
-    plan->assigned++;
-    command_submit(plan->reconcile, &command);
+    for (uint32_t i = 0; i < look->plan.node_count && !uuid_is_zero(uuid); i++) {
+        if (uuid_equal(look->nodes[i].uuid, uuid))
+            return (int)i;
+    }
+    return -1;
 }
 
-static bool plan_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool look_visit(void *context, const struct meta_row *row, struct bytes encoded)
 {
-    struct plan *plan = (struct plan *)context;
-    struct placement_node *desired = plan_find(plan, row->shard.desired);
+    struct look *look = (struct look *)context;
+    struct placement_plan *plan = &look->plan;
+    const struct meta_shard *shard = &row->shard;
+    int desired = look_find(look, shard->desired);
+    bool is_settled = uuid_equal(shard->owner.node, shard->desired);
 
     (void)encoded;
-    if (plan->is_counting) {
-        if (desired != NULL)
-            desired->load++;
-        plan->is_moving |= !uuid_equal(row->shard.owner.node, row->shard.desired);
-        return true;
+    if (plan->shard_count == look->shard_room) {
+        look->shard_room = u32_max(2 * look->shard_room, 64);
+        plan->shards = (struct placement_shard *)mem_realloc(
+            look->reconcile->env->mem, plan->shards, look->shard_room * sizeof(plan->shards[0]));
     }
-    if (desired != NULL && desired->is_live)
-        return true;
-    int owner = placement_owner(plan->nodes, plan->count);
-    if (owner < 0)
-        return false; /* nobody lives: what is desired stays, and may come back */
-    plan_assign(plan, row, owner);
-    return plan->assigned < ASSIGNMENTS_AT_ONCE;
+    plan->shards[plan->shard_count++] = (struct placement_shard){ .id = shard->id,
+        .desired = desired,
+        .standby = look_find(look, shard->standby),
+        .has_standby = !uuid_is_zero(shard->standby),
+        .is_settled = is_settled,
+        .is_served = is_settled && desired >= 0 && look->lives[desired] != 0 &&
+                     look->lives[desired] == shard->owner.incarnation };
+    return true;
 }
 
-static bool move_visit(void *context, const struct meta_row *row, struct bytes encoded)
+/* One command for the shard at `first` and for those behind it that take the same step. */
+static void submit_batch(struct look *look, uint32_t first)
 {
-    struct plan *plan = (struct plan *)context;
+    struct placement_plan *plan = &look->plan;
+    const struct placement_shard like = plan->shards[first];
+    uint8_t ids[META_BATCH_SHARDS_MAX * sizeof(uint64_t)];
+    struct writer out = writer_make(ids, sizeof(ids));
+    struct meta_command command = { .type = META_SHARD_ASSIGN };
 
-    (void)encoded;
-    if (!uuid_equal(row->shard.desired, plan->nodes[plan->from].uuid))
-        return true;
-    plan->reconcile->moved_count++;
-    plan_assign(plan, row, plan->to);
-    return false;
+    if (like.to >= 0)
+        command.desired = look->nodes[like.to].uuid;
+    if (!plan->has_standbys) {
+        command.shard = like.id;
+        command_submit(look->reconcile, &command);
+        return;
+    }
+    for (uint32_t i = first; i < plan->shard_count && out.used_bytes < sizeof(ids); i++) {
+        struct placement_shard *shard = &plan->shards[i];
+
+        if (shard->step != like.step || shard->to != like.to)
+            continue;
+        writer_u64_le(&out, shard->id.value);
+        shard->step = PLACEMENT_STAY;
+    }
+    command.type = like.step == PLACEMENT_MOVE ? META_SHARD_MOVE : META_SHARD_STANDBY;
+    command.shards = writer_slice(&out);
+    command_submit(look->reconcile, &command);
 }
 
-static MUST_USE enum status each_shard(
-    struct plan *plan, bool (*visit)(void *, const struct meta_row *, struct bytes))
+static void submit_plan(struct look *look)
 {
-    uint64_t a = 0, b = 0;
-    bool is_done = true;
+    struct reconcile *reconcile = look->reconcile;
+    const struct placement_plan *plan = &look->plan;
+    uint32_t count = 0;
 
-    return store_each(plan->reconcile->store, META_TABLE_SHARD, &a, &b, visit, plan, &is_done);
-}
-
-/* A node has two shards more than another: one moves, when none is on its way. */
-static MUST_USE enum status even_out(struct plan *plan)
-{
-    if (plan->assigned > 0 || !placement_move(plan->nodes, plan->count, &plan->from, &plan->to))
-        return STATUS_OK;
-    plan->reconcile->is_dirty = true; /* until it is even */
-    return plan->is_moving ? STATUS_OK : each_shard(plan, move_visit);
+    reconcile->is_dirty = plan->is_unfinished;
+    reconcile->assigned_count += plan->assigned_count;
+    reconcile->moved_count += plan->evened_count;
+    if (plan->late_count > 0)
+        LOG_EVENT(reconcile->env, LOG_WARN, "standby.late", "shards=%u", plan->late_count);
+    if (plan->standby_count == 0)
+        reconcile->standby_until_ns = 0;
+    else if (reconcile->standby_until_ns == 0 || plan->is_overdue)
+        reconcile->standby_until_ns =
+            env_now_ns(reconcile->env) + RECONCILE_STANDBY_MS * 1000000ull;
+    for (uint32_t i = 0; i < plan->shard_count; i++) {
+        if (plan->shards[i].step == PLACEMENT_STAY)
+            continue;
+        if (count++ == COMMANDS_AT_ONCE) {
+            reconcile->is_dirty = true;
+            return;
+        }
+        submit_batch(look, i);
+    }
 }
 
 static void assign_shards(struct reconcile *reconcile)
 {
-    struct plan *plan = (struct plan *)mem_alloc(reconcile->env->mem, sizeof(*plan));
+    struct look *look = (struct look *)mem_alloc(reconcile->env->mem, sizeof(*look));
+    bool is_batched = store_format(reconcile->store) >= 7;
+    uint64_t a = 0, b = 0;
+    bool is_done;
 
-    plan->reconcile = reconcile;
-    for (uint32_t i = 0; i < reconcile->lease.count; i++) {
-        const struct lease_node *node = &reconcile->lease.nodes[i];
-
-        if (node->role == META_ROLE_COMPUTE && node->state != META_NODE_REMOVED)
-            plan->nodes[plan->count++] = (struct placement_node){ .uuid = node->uuid,
-                .id = node->id,
-                .is_live =
-                    node->state == META_NODE_ACTIVE && !node->is_draining && !node->is_reported };
-    }
-    plan->is_counting = true;
-    enum status status = each_shard(plan, plan_visit);
-    plan->is_counting = false;
-    if (status == STATUS_OK)
-        status = each_shard(plan, plan_visit);
-    reconcile->is_dirty = plan->assigned == ASSIGNMENTS_AT_ONCE;
-    if (status == STATUS_OK)
-        status = even_out(plan);
-    if (status != STATUS_OK)
+    look->reconcile = reconcile;
+    look->plan = (struct placement_plan){ .nodes = look->nodes,
+        .has_standbys = is_batched,
+        .assigned_max = is_batched ? UINT32_MAX : COMMANDS_AT_ONCE,
+        .evened_max = is_batched ? UINT32_MAX : 1,
+        .is_overdue = reconcile->standby_until_ns != 0 &&
+                      env_now_ns(reconcile->env) >= reconcile->standby_until_ns };
+    look_at_nodes(look);
+    enum status status =
+        store_each(reconcile->store, META_TABLE_SHARD, &a, &b, look_visit, look, &is_done);
+    if (status == STATUS_OK) {
+        placement_plan_make(&look->plan);
+        submit_plan(look);
+    } else {
+        reconcile->is_dirty = false;
         LOG_EVENT(reconcile->env, LOG_WARN, "shard.not_assigned", "status=%s", status_name(status));
-    mem_free(reconcile->env->mem, plan);
+    }
+    mem_free(reconcile->env->mem, look->plan.shards);
+    mem_free(reconcile->env->mem, look);
 }
 
 static void on_timer(struct env_timer *timer)

@@ -1,10 +1,13 @@
 /* The leader's duties: nodes that are silent are lost, shards whose node is not there get another,
- * and when all shards are where they should be, one at a time moves to a node that has fewer. It
- * looks at what is (rows, renewals) and proposes commands; it never waits for one to go on. */
+ * and when all shards are where they should be, some move to nodes that have fewer
+ * (placement_plan.h). It looks at what is (rows, renewals) and proposes commands; it never waits
+ * for one to go on. */
 #pragma once
 
 #include "meta/lease.h"
 #include "meta/propose.h"
+
+#define RECONCILE_STANDBY_MS 2000u /* a hand-over waits for a standby so long at most */
 
 struct reconcile {
     struct lease lease; /* out: liveness, for who wants to know */
@@ -20,7 +23,10 @@ struct reconcile {
     bool is_disk_full; /* what can wait is not written */
     bool is_sweeping;  /* deleted instances have left rows */
     uint64_t looked_ns;
-    uint64_t raise_ns; /* the format may rise then, if all read the next one until then */
+    uint64_t raise_ns;         /* the format may rise then, if all read the next one until then */
+    uint64_t standby_until_ns; /* for all standbys that there are; 0: there are none */
+    struct raft_proposal barrier;
+    bool is_barrier_out, wants_barrier;
     uint32_t inflight_count;
     uint64_t lost_count;
     uint64_t assigned_count;

@@ -10,8 +10,10 @@
 #define RING_COUNT_MAX 65536u
 #define ITEM_BYTES     (64u << 10)
 #define ITEMS_PER_TURN 16u
-#define TIME_MS        500
-#define CONGESTED_MS   10
+#define CHANGES_PER_TURN                                                                           \
+    512u /* mostly one row each; a thousand shards that move make five thousand */
+#define TIME_MS      500
+#define CONGESTED_MS 10
 
 struct change { /* of one index; rows behind it */
     struct change *prev, *next;
@@ -351,7 +353,8 @@ static bool watcher_pump(struct watcher *watcher, bool is_time)
 {
     bool is_idle = false;
 
-    for (unsigned i = 0; i < ITEMS_PER_TURN; i++) {
+    for (unsigned i = 0; i < (watcher->state == FOLLOWING ? CHANGES_PER_TURN : ITEMS_PER_TURN);
+         i++) {
         if (!watcher_step(watcher, &is_idle))
             return false;
         if (is_idle)

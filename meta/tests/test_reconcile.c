@@ -58,6 +58,13 @@ Test(reconcile, a_node_that_returns_keeps_its_shards)
     meta_room_deinit(&room);
 }
 
+static enum status ready(struct meta_room *room, uint8_t byte, uint64_t shard)
+{
+    return command(room,
+        (struct meta_command){
+            .type = META_SHARD_READY, .shard = { shard }, .owner = { meta_room_uuid(byte), 1 } });
+}
+
 /* Goal: a draining node gives its shards away while it still renews. */
 Test(reconcile, a_draining_node_gives_its_shards_away)
 {
@@ -76,6 +83,8 @@ Test(reconcile, a_draining_node_gives_its_shards_away)
     cr_assert_eq(acquire(&room, 0x30), STATUS_OK, "%s", answer.text); /* nobody else is there */
     join(&room, META_ROLE_COMPUTE, 0x31);
     run_ms(&room, 100);
+    cr_assert_eq(acquire(&room, 0x31), STATUS_NOT_OWNER); /* it is the standby */
+    cr_assert_eq(ready(&room, 0x31, 1), STATUS_OK, "%s", answer.text);
     cr_assert_eq(acquire(&room, 0x30), STATUS_NOT_OWNER);
     cr_assert_eq(acquire(&room, 0x31), STATUS_OK, "%s", answer.text);
     meta_room_deinit(&room);
@@ -209,8 +218,8 @@ static void live_ms(struct meta_room *room, uint64_t ms)
     }
 }
 
-/* Goal: a node that comes gets its part, one shard after the other, each after the one before has
- * moved; and then it is quiet. */
+/* Goal: a node that comes gets its part when no shard is on its way, each shard when its standby
+ * is ready or has had its time; and then it is quiet. */
 Test(reconcile, the_load_is_evened_out)
 {
     struct meta_room room;
@@ -226,9 +235,12 @@ Test(reconcile, the_load_is_evened_out)
     cr_assert_eq(desired_count(&room, 0x31), 0, "none was acquired yet: all are on their way");
     acquire_each(&room, 0x30);
     live_ms(&room, 500);
-    cr_assert_eq(desired_count(&room, 0x31), 1, "one at a time");
+    cr_assert_eq(desired_count(&room, 0x31), 0, "it is the standby of two");
+    cr_assert_eq(ready(&room, 0x31, 1), STATUS_OK);
+    cr_assert_eq(ready(&room, 0x31, 2), STATUS_NOT_OWNER);
+    cr_assert_eq(desired_count(&room, 0x31), 1);
     acquire_each(&room, 0x31); /* the one that is its own now */
-    live_ms(&room, 500);
+    live_ms(&room, RECONCILE_STANDBY_MS);
     cr_assert_eq(desired_count(&room, 0x31), 2);
     acquire_each(&room, 0x31);
     uint64_t moved = room.voter->reconcile.moved_count;
@@ -236,6 +248,57 @@ Test(reconcile, the_load_is_evened_out)
     cr_assert_eq(desired_count(&room, 0x30), 2);
     cr_assert_eq(room.voter->reconcile.moved_count, moved);
     cr_assert_eq(moved, 2);
+    meta_room_deinit(&room);
+}
+
+/* Goal: a thousand shards of a node that is lost take a few commands. */
+Test(reconcile, a_thousand_shards_move_in_a_batch)
+{
+    static const char *const names[] = { "one", "two", "three", "four" };
+    struct meta_room room;
+
+    meta_room_init(&room, 6);
+    cr_assert(meta_room_start(&room), "%s", room.reason);
+    join(&room, META_ROLE_COMPUTE, 0x30);
+    for (unsigned i = 0; i < ARRAY_COUNT(names); i++) {
+        cr_assert(renew(&room, 0x30, 1, UINT64_MAX));
+        cr_assert_eq(
+            command(&room, meta_room_instance(names[i], 250)), STATUS_OK, "%s", answer.text);
+    }
+    join(&room, META_ROLE_COMPUTE, 0x31);
+    cr_assert_eq(desired_count(&room, 0x30), 1000);
+    uint64_t before = room.voter->propose.count;
+    reconcile_peer_gone(&room.voter->reconcile, meta_room_uuid(0x30));
+    run_ms(&room, 500);
+    cr_assert_eq(desired_count(&room, 0x31), 1000);
+    cr_assert_eq(room.voter->propose.count - before, 1 + 3, "the loss, and 480 + 480 + 40");
+    meta_room_deinit(&room);
+}
+
+/* Goal: a leader that starts anew knows who is cordoned. */
+Test(reconcile, a_cordon_outlives_the_leader)
+{
+    struct meta_command mark = meta_room_node(META_NODE_MARK, META_ROLE_COMPUTE, 0x31, 0);
+    struct meta_room room;
+
+    meta_room_init(&room, 7);
+    cr_assert(meta_room_start(&room), "%s", room.reason);
+    join(&room, META_ROLE_COMPUTE, 0x30);
+    join(&room, META_ROLE_COMPUTE, 0x31);
+    mark.row.node.mark = META_MARK_CORDON;
+    cr_assert_eq(command(&room, mark), STATUS_OK, "%s", answer.text);
+    cr_assert(renew(&room, 0x30, 1, UINT64_MAX));
+    cr_assert(renew(&room, 0x31, 1, UINT64_MAX));
+    cr_assert_eq(command(&room, meta_room_instance("default", 4)), STATUS_OK);
+    acquire_each(&room, 0x30);
+    meta_room_crash(&room);
+    cr_assert(meta_room_start(&room), "%s", room.reason);
+    live_ms(&room, 2 * RECONCILE_STANDBY_MS);
+    cr_assert_eq(desired_count(&room, 0x31), 0);
+    mark.row.node.mark = META_MARK_NONE;
+    cr_assert_eq(command(&room, mark), STATUS_OK, "%s", answer.text);
+    live_ms(&room, 2 * RECONCILE_STANDBY_MS);
+    cr_assert_eq(desired_count(&room, 0x31), 2);
     meta_room_deinit(&room);
 }
 

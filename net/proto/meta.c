@@ -5,8 +5,9 @@
  *
  *   command  1 u8, type u8, body
  *            2 u8, format u8, size u32 (of the rest), type u16, body
- *   body     flags u8 (1 roll, 2 row, 4 rules), time u64, request 16, owner 16 + u64, shard u64,
- *            epoch u64, position u64, desired 16, [roll], [rules (capacity.c)], [row]
+ *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards), time u64, request 16, owner 16 + u64,
+ *            shard u64, epoch u64, position u64, desired 16, [roll], [rules (capacity.c)],
+ *            [shards: blob of u64], [row]
  *   roll     shard u64, epoch u64, seq u32, caller's epoch u64, length u64, open_next u8, count u8,
  *            3 x 16
  *   answer   index u64, text blob, row_count u32, rows
@@ -24,7 +25,9 @@
 #define FLAG_ROLL   1u
 #define FLAG_ROW    2u
 #define FLAG_RULES  4u
+#define FLAG_SHARDS 8u
 #define RULES_SINCE 7u
+#define BATCH_SINCE 7u
 
 static const struct {
     const char *name;
@@ -88,6 +91,8 @@ uint32_t meta_command_format(const struct meta_command *command)
 
     if (command->rules.unit_bytes != 0)
         since = u32_max(since, RULES_SINCE);
+    if (command->shards.size_bytes > 0)
+        since = u32_max(since, BATCH_SINCE);
     return command->row.table == (enum meta_table)0
                ? since
                : u32_max(since, meta_row_format(&command->row));
@@ -127,14 +132,22 @@ static MUST_USE enum status roll_decode(struct reader *in, struct meta_roll *out
     return STATUS_OK;
 }
 
+static MUST_USE enum status shards_decode(struct reader *in, struct bytes *out)
+{
+    TRY(reader_blob(in, META_BATCH_SHARDS_MAX * sizeof(uint64_t), out));
+    return out->size_bytes > 0 && out->size_bytes % sizeof(uint64_t) == 0 ? STATUS_OK
+                                                                          : STATUS_INVALID;
+}
+
 static void body_encode(struct writer *out, const struct meta_command *command)
 {
     bool has_roll = !roll_is_empty(&command->roll);
     bool has_row = command->row.table != (enum meta_table)0;
     bool has_rules = command->rules.unit_bytes != 0;
+    bool has_shards = command->shards.size_bytes > 0;
 
     writer_u8(out, (uint8_t)((has_roll ? FLAG_ROLL : 0) | (has_row ? FLAG_ROW : 0) |
-                             (has_rules ? FLAG_RULES : 0)));
+                             (has_rules ? FLAG_RULES : 0) | (has_shards ? FLAG_SHARDS : 0)));
     writer_u64_le(out, command->time_ms);
     writer_copy(out, command->request, sizeof(command->request));
     owner_encode(out, &command->owner);
@@ -146,6 +159,8 @@ static void body_encode(struct writer *out, const struct meta_command *command)
         roll_encode(out, &command->roll);
     if (has_rules)
         capacity_rules_encode(out, &command->rules);
+    if (has_shards)
+        writer_blob(out, command->shards);
     if (has_row)
         meta_row_encode(out, &command->row);
 }
@@ -174,7 +189,7 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     uint8_t flags;
 
     TRY(reader_u8(in, &flags));
-    if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES)) != 0)
+    if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES | FLAG_SHARDS)) != 0)
         return STATUS_VERSION;
     TRY(reader_u64_le(in, &out->time_ms));
     TRY(reader_copy(in, out->request, sizeof(out->request)));
@@ -187,6 +202,8 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
         TRY(roll_decode(in, &out->roll));
     if ((flags & FLAG_RULES) != 0)
         TRY(capacity_rules_decode(in, &out->rules));
+    if ((flags & FLAG_SHARDS) != 0)
+        TRY(shards_decode(in, &out->shards));
     return (flags & FLAG_ROW) != 0 ? meta_row_decode(in, &out->row) : STATUS_OK;
 }
 

@@ -120,8 +120,8 @@ struct meta_shard {
     uint64_t epoch;        /* 0: never owned */
     struct owner_id owner; /* of that epoch; zero uuid after Release */
     struct uuid desired;   /* the node that should own it: it acquires when it sees this */
-    struct uuid standby;
-    uint64_t trim; /* log position below which nothing is needed any more */
+    struct uuid standby;   /* follows the log, and is desired when it has caught up; zero: none */
+    uint64_t trim;         /* log position below which nothing is needed any more */
     uint32_t next_seq;
     uint64_t loss_epoch; /* the last one in which a person accepted a loss; 0: none */
 };
@@ -234,10 +234,11 @@ struct meta_command {
     struct shard_id shard; /* ASSIGN, ACQUIRE, RELEASE, TRIM */
     uint64_t epoch;        /* RELEASE, TRIM: the caller's */
     uint64_t position;     /* TRIM */
-    struct uuid desired;   /* ASSIGN */
-    struct meta_roll roll; /* ROLL */
+    struct uuid desired;   /* ASSIGN, MOVE, STANDBY */
+    struct bytes shards; /* MOVE, STANDBY: ids, u64 each, META_BATCH_SHARDS_MAX at most; borrowed */
+    struct meta_roll roll;       /* ROLL */
     struct capacity_rules rules; /* INSTANCE_CREATE, _UPDATE: the leader's; callers leave 0 */
-    struct meta_row row;   /* what is wanted, where the kind has a row; table 0: none */
+    struct meta_row row;         /* what is wanted, where the kind has a row; table 0: none */
 };
 
 void meta_command_encode(struct writer *out, const struct meta_command *command);
@@ -246,6 +247,7 @@ MUST_USE enum status meta_command_decode(struct reader *in, struct meta_command 
 /* The first format that has all that is in it: below it, it may not be written. */
 uint32_t meta_command_format(const struct meta_command *command);
 #define META_COMMAND_BYTES_MAX 4096
+#define META_BATCH_SHARDS_MAX  480u /* they fit a command, and their rows a watch item of 64 KiB */
 const char *meta_command_name(enum meta_command_type type); /* "topic_create"; "unknown" */
 
 /* ---- answers ----------------------------------------------------------------------------------
