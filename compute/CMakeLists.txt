@@ -12,7 +12,7 @@ tide_library(tide_compute
         gateway/grpc_check_message.c gateway/grpc_frame.c gateway/grpc_gateway.c gateway/grpc_given.c
         gateway/grpc_offset.c gateway/grpc_op.c gateway/grpc_place.c gateway/grpc_pull.c gateway/grpc_receive.c
         gateway/grpc_route.c gateway/grpc_send.c gateway/grpc_session.c gateway/grpc_settings.c
-        gateway/grpc_share.c gateway/grpc_throttled.c gateway/port.c gateway/port_refuse.c
+        gateway/grpc_share.c gateway/grpc_throttled.c gateway/port.c gateway/port_refuse.c standbys.c
     USES tide_grpc tide_proto tide_net)
 
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
@@ -34,7 +34,7 @@ tide_test(compute_tests
         tests/test_renewal.c tests/test_retry_policy.c tests/test_router_kind.c tests/test_session.c tests/test_shard_reports.c
         tests/compute_room.c tests/fake_meta.c tests/fake_reads.c tests/fake_shard.c
         shard/message_record.c shard/retry.c
-        ../net/stub_peers.c
+        ../net/stub_peers.c tests/fake_standby.c tests/test_standbys.c
         ../net/tests/net_room.c ../base/tests/env_room.c
     USES tide_compute tide_env_uv tide_env_sim)
 

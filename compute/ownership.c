@@ -6,7 +6,8 @@
  * request is left in doubt. It waits OWNERSHIP_HANDOVER_MS at most; an acquire fences whoever is
  * late. A shard that was deposed while meta still wants it here waits a moment (jittered) and is
  * acquired again under the next epoch; each time that it did not serve for a while, twice as long:
- * an epoch is a command to meta and a fence on its storage nodes. */
+ * an epoch is a command to meta and a fence on its storage nodes. A shard that opens takes what its
+ * standby has read, if this node has one (standbys.h). */
 #define uthash_malloc(size)    mem_alloc(ownership->node->env->mem, size)
 #define uthash_free(ptr, size) mem_free(ownership->node->env->mem, ptr)
 
@@ -17,10 +18,12 @@
 #include "compute/compute_node.h"
 #include "compute/relay.h"
 #include "compute/relay_service.h"
+#include "compute/standbys.h"
 
 #define OWNERSHIP_RETRY_MS    100
 #define OWNERSHIP_DOUBLINGS   5u     /* 3.2 s: a replica that comes back is not waited for longer */
 #define OWNERSHIP_SERVED_MS   10000u /* who served for so long begins anew */
+#define OWNERSHIP_SHARE_MS    10u /* the cache is shared anew once for all that come or go in it */
 #define AGE_SEGMENTS          32768u /* of all shards: the storage nodes have room for more */
 #define OWNERSHIP_HANDOVER_MS 5000   /* above what a release may take: shard_life.c */
 
@@ -47,7 +50,10 @@ struct ownership {
     void (*done)(void *context);
     void *context;
     struct env_req deferred;
-    uint64_t cache_bytes; /* of each shard */
+    struct standbys *standbys;
+    bool has_standbys; /* they have not stopped */
+    struct env_timer share, announce;
+    bool is_sharing, is_announcing;
 };
 
 struct ownership *ownership_create(struct compute_node *node)
@@ -55,12 +61,15 @@ struct ownership *ownership_create(struct compute_node *node)
     struct ownership *ownership = (struct ownership *)mem_alloc(node->env->mem, sizeof(*ownership));
 
     ownership->node = node;
+    ownership->standbys = standbys_create(node);
+    ownership->has_standbys = true;
     return ownership;
 }
 
 void ownership_destroy(struct ownership *ownership)
 {
     ASSERT(ownership->shards == NULL);
+    standbys_destroy(ownership->standbys);
     mem_free(ownership->node->env->mem, ownership);
 }
 
@@ -86,20 +95,34 @@ static uint64_t cache_share(const struct ownership *ownership)
     return u64_min(config->cache_bytes, config->node_cache_bytes / count);
 }
 
-/* Memory does not grow with the shards of nodes that left. */
-static void share_cache(struct ownership *ownership)
+static void ownership_on_share(struct env_timer *timer)
 {
+    struct ownership *ownership = CONTAINER_OF(timer, struct ownership, share);
     uint64_t bytes_max = cache_share(ownership);
     struct owned_shard *owned, *next;
 
-    if (bytes_max == ownership->cache_bytes)
-        return;
-    ownership->cache_bytes = bytes_max;
+    ownership->is_sharing = false;
     HASH_ITER(hh, ownership->shards, owned, next)
     {
         if (owned->shard != NULL)
             shard_cache(owned->shard, bytes_max);
     }
+}
+
+/* Memory does not grow with the shards of nodes that left. */
+static void share_cache(struct ownership *ownership)
+{
+    if (ownership->is_sharing || ownership->is_stopping)
+        return;
+    ownership->is_sharing = true;
+    env_timer_after_ms(
+        ownership->node->env, &ownership->share, OWNERSHIP_SHARE_MS, ownership_on_share);
+}
+
+static void end_if_stopped(struct ownership *ownership)
+{
+    if (!ownership->has_standbys && ownership->shards == NULL)
+        env_defer(ownership->node->env, &ownership->deferred, ownership_on_stopped);
 }
 
 static void owned_drop(struct owned_shard *owned)
@@ -110,8 +133,7 @@ static void owned_drop(struct owned_shard *owned)
     HASH_DELETE(hh, ownership->shards, owned);
     share_cache(ownership);
     mem_free(ownership->node->env->mem, owned);
-    if (ownership->is_stopping && ownership->shards == NULL)
-        env_defer(ownership->node->env, &ownership->deferred, ownership_on_stopped);
+    end_if_stopped(ownership);
 }
 
 static void owned_on_retry(struct env_timer *timer)
@@ -162,14 +184,27 @@ static void owned_close(struct owned_shard *owned, bool release)
     shard_close(owned->shard, release, owned_on_closed, owned);
 }
 
+/* All that is held or parked at the node looks again: once for the shards of a turn. */
+static void ownership_on_announce(struct env_timer *timer)
+{
+    struct ownership *ownership = CONTAINER_OF(timer, struct ownership, announce);
+
+    ownership->is_announcing = false;
+    compute_node_shard_serving(ownership->node);
+}
+
 static void owned_on_serving(struct shard *shard, void *context)
 {
     struct owned_shard *owned = (struct owned_shard *)context;
+    struct ownership *ownership = owned->ownership;
 
     (void)shard;
-    owned->serving_ns = env_now_ns(owned->ownership->node->env);
+    owned->serving_ns = env_now_ns(ownership->node->env);
     owned->report = (struct shard_report){ 0 };
-    compute_node_shard_serving(owned->ownership->node);
+    if (ownership->is_announcing || ownership->is_stopping)
+        return;
+    ownership->is_announcing = true;
+    env_timer_after_ms(ownership->node->env, &ownership->announce, 0, ownership_on_announce);
 }
 
 static void owned_on_deposed(struct shard *shard, enum status reason, void *context)
@@ -259,8 +294,10 @@ static void ownership_open(struct owned_shard *owned)
         .lives = owned_lives,
         .context = owned,
         .alike_count = owned->alike_count,
+        .standby = standbys_find(owned->ownership->standbys, row->row.id),
     };
     owned->shard = shard_create(&options);
+    standbys_drop(owned->ownership->standbys, options.id);
 }
 
 void ownership_on_instance(struct ownership *ownership, const struct view_instance *instance)
@@ -298,7 +335,10 @@ void ownership_on_shard(struct ownership *ownership, const struct view_shard *ro
     struct owned_shard *owned;
 
     HASH_FIND(hh, ownership->shards, &row->row.id.value, sizeof(row->row.id.value), owned);
-    if (ownership->is_stopping || (owned == NULL && !is_desired))
+    if (ownership->is_stopping)
+        return;
+    standbys_on_shard(ownership->standbys, &row->row);
+    if (owned == NULL && !is_desired)
         return;
     if (owned == NULL) {
         owned = (struct owned_shard *)mem_alloc(ownership->node->env->mem, sizeof(*owned));
@@ -382,6 +422,14 @@ void ownership_each_serving(
     }
 }
 
+static void ownership_on_standbys_stopped(void *context)
+{
+    struct ownership *ownership = (struct ownership *)context;
+
+    ownership->has_standbys = false;
+    end_if_stopped(ownership);
+}
+
 void ownership_stop(struct ownership *ownership, void (*done)(void *context), void *context)
 {
     struct owned_shard *owned, *next;
@@ -389,10 +437,9 @@ void ownership_stop(struct ownership *ownership, void (*done)(void *context), vo
     ownership->is_stopping = true;
     ownership->done = done;
     ownership->context = context;
-    if (ownership->shards == NULL) {
-        env_defer(ownership->node->env, &ownership->deferred, ownership_on_stopped);
-        return;
-    }
+    env_timer_stop(ownership->node->env, &ownership->share);
+    env_timer_stop(ownership->node->env, &ownership->announce);
+    standbys_stop(ownership->standbys, ownership_on_standbys_stopped, ownership);
     HASH_ITER(hh, ownership->shards, owned, next)
     {
         if (owned->shard == NULL && !owned->is_closing)

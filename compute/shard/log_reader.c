@@ -179,6 +179,7 @@ static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
     TRY(storage_read_result_decode(&in, &result));
     if (result.count == 0)
         return STATUS_AGAIN;
+    reader->durable_length = result.durable_length;
     reader->unpack = (struct block_unpack){
         .mem = reader->env->mem,
         .blocks = result.blocks,

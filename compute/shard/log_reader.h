@@ -33,6 +33,7 @@ struct log_reader {
     enum status status;
     bool is_lost; /* beside OK: the block is empty, it stands for one that nobody has any more */
     uint32_t count;
+    uint64_t durable_length; /* beside OK: of the segment, says the replica that answered */
     struct block_unpacked *blocks;
 
     /* private */

@@ -5,10 +5,27 @@
 
 #define READ_BYTES (1u << 20)
 
+/* The cache goes too: it may have blocks at positions that the log gives to others. */
+static void drop_prefix(struct log_replay *op)
+{
+    struct shard_core *core = op->core;
+
+    op->prefix.end = 0;
+    shard_state_deinit(&core->state);
+    shard_state_init(&core->state, core->mem, false);
+    block_cache_deinit(&core->cache);
+    block_cache_init(&core->cache, core->mem, core->limits.cache_bytes_max);
+}
+
 static void finish(struct log_replay *op)
 {
     log_reader_deinit(&op->readers[0]);
     log_reader_deinit(&op->readers[1]);
+    if (op->status != STATUS_OK && op->resumed_at != 0 && !op->is_cancelled) {
+        drop_prefix(op);
+        log_replay_submit(op);
+        return;
+    }
     op->done(op);
 }
 
@@ -87,6 +104,7 @@ static enum status fold_one(struct log_replay *op, struct block_unpacked *unpack
         block_cache_add(&op->core->cache, block, false);
     raw_block_unref(block);
     op->position++;
+    op->prefix = (struct log_prefix){ op->position, header->segment, header->checkpoint };
     op->block_count++;
     op->raw_bytes += header->raw_bytes;
     return status;
@@ -195,6 +213,12 @@ static void go_on(struct log_replay *op)
         read_at(op, op->turn, op->position);
         return;
     }
+    if (op->resumed_at != 0) { /* what the prefix began with may have been trimmed since */
+        op->checkpoint = op->prefix.checkpoint;
+        bool is_in_log = op->checkpoint > first_position(op) && op->checkpoint <= op->end;
+        over(op, op->checkpoint == 0 || is_in_log ? STATUS_OK : STATUS_CORRUPT);
+        return;
+    }
     bool has_none = op->loss_count == 0 && op->gap_count > 0 && op->core->state.is_loading;
     if (has_none) {
         /* The only checkpoint was in the gap. The records that are left tell the offsets of their
@@ -238,6 +262,10 @@ static void on_read(struct log_reader *reader)
         over(op, reader->status == STATUS_NOT_FOUND ? STATUS_CORRUPT : reader->status);
         return;
     }
+    if (op->resumed_at != 0 && (is_unknown || reader->is_lost)) {
+        over(op, STATUS_CORRUPT);
+        return;
+    }
     if (is_unknown)
         note_loss(op, reader->position);
     if (op->is_looking && (is_unknown || reader->is_lost)) {
@@ -262,9 +290,39 @@ static void on_empty(struct env_req *req)
     over(op, STATUS_OK);
 }
 
+/* A segment has one writer, and what it wrote at an index never changes. So a prefix is of this log
+ * if its last block lies below the end, in the segment that it was read from. Where blocks were
+ * given up, all owners have to do without them alike. */
+static bool prefix_fits(const struct log_replay *op)
+{
+    const struct log_segment *segment = segment_map_find(op->segments, op->prefix.end - 1);
+
+    for (uint32_t i = 0; i < op->segments->count; i++) {
+        if (op->segments->segments[i].row.lost_end != 0)
+            return false;
+    }
+    return op->prefix.end <= op->end && segment != NULL &&
+           segment_equal(segment->row.id, op->prefix.segment);
+}
+
+static void on_resume(struct env_req *req)
+{
+    struct log_replay *op = CONTAINER_OF(req, struct log_replay, deferred);
+
+    op->is_looking = false;
+    op->position = BUG(op->env, standby_skips_rest) ? op->end : op->resumed_at;
+    if (op->is_cancelled)
+        over(op, STATUS_CANCELLED);
+    else
+        go_on(op);
+}
+
 void log_replay_submit(struct log_replay *op)
 {
-    op->is_over = false;
+    if (op->prefix.end != 0 && !prefix_fits(op))
+        drop_prefix(op);
+    op->resumed_at = op->prefix.end;
+    op->is_over = op->is_cancelled = false;
     op->status = STATUS_OK;
     op->checkpoint = 0;
     op->turn = 0;
@@ -285,6 +343,10 @@ void log_replay_submit(struct log_replay *op)
             .context = op };
         log_reader_init(&op->readers[i]);
     }
+    if (op->resumed_at != 0) {
+        env_defer(op->env, &op->deferred, on_resume);
+        return;
+    }
     if (op->segments->count == 0 || op->segments->segments[0].row.base >= op->end) {
         env_defer(op->env, &op->deferred, on_empty);
         return;
@@ -297,6 +359,7 @@ void log_replay_submit(struct log_replay *op)
 
 void log_replay_cancel(struct log_replay *op)
 {
+    op->is_cancelled = true;
     if (!op->is_over && !log_reader_is_idle(&op->readers[op->turn]))
         over(op, STATUS_CANCELLED);
 }

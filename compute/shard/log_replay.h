@@ -6,7 +6,10 @@
  * A block that no replica has, and that was given up, is a gap: what it said of deliveries is taken
  * as not said. If a part of the checkpoint may have been in it, the log is folded from its first
  * block on. One that was not given up ends the replay, but not before all like it are found: a
- * person is to see them together. */
+ * person is to see them together.
+ *
+ * A replay may go on where an earlier one ended, a standby's. That is a short cut and no more: a
+ * prefix that is not of this log is dropped, and after any failure the replay begins without it. */
 #pragma once
 
 #include "compute/shard/log_reader.h"
@@ -17,6 +20,13 @@
 /* Log positions [first, end) in one segment, whose blocks no replica has. */
 struct log_replay_loss {
     uint64_t first, end;
+};
+
+/* How far a core's state and cache have followed the log. */
+struct log_prefix {
+    uint64_t end;              /* log position behind the last block; 0: there is no prefix */
+    struct segment_id segment; /* of that block */
+    uint64_t checkpoint;       /* as its header says */
 };
 
 struct log_replay;
@@ -31,6 +41,8 @@ struct log_replay {
     uint64_t end;                       /* in: log position behind the last block */
     bool is_quiet;                      /* in: what it cannot read was told before */
     log_replay_cb done;                 /* in: never inside submit */
+    struct log_prefix prefix;           /* in, and out beside OK: what `core` has */
+    uint64_t resumed_at;                /* out: the end of the prefix that was used; 0: none was */
     enum status status;                 /* out: OK, CANCELLED, CORRUPT, VERSION */
     uint64_t checkpoint; /* out: 1 + position where the newest complete one begins; 0: none */
     uint64_t block_count, raw_bytes; /* out */
@@ -45,7 +57,7 @@ struct log_replay {
     bool is_looking;   /* for the last block's header */
     uint64_t look;     /* at this position */
     bool is_whole;     /* it began with the log's first block */
-    bool is_over;
+    bool is_over, is_cancelled;
     struct log_reader readers[2];
     struct env_req deferred;
 };

@@ -15,6 +15,7 @@
 #include "net/proto/shard_report.h"
 
 struct shard;
+struct standby;
 struct storage_link; /* the node's one link to storage: one APPEND per storage node and turn */
 struct stub_meta;
 struct stub_storage;
@@ -61,7 +62,8 @@ struct shard_options {
     /* Another number when one of the segment's storage nodes began another life. NULL: never. */
     uint64_t (*lives)(const struct meta_segment *segment, void *context);
     void *context;
-    uint32_t alike_count; /* tries before this one, in a row, that ended with the same report */
+    uint32_t alike_count;    /* tries before this one, in a row, that ended with the same report */
+    struct standby *standby; /* gives up what it has read; borrowed during create; NULL: none */
 };
 
 /* What keeps a shard closed may do so for days, and each try meets it again: the log has a line for

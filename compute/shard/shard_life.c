@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/shard/shard_private.h"
+#include "compute/shard/standby_private.h"
 
 #define RELEASE_MS_MAX 3000u
 #define LOAD_BYTES_MAX (256u << 10) /* packed */
@@ -115,14 +116,14 @@ static void serve(struct shard *shard)
     shard_retention_serve(shard);
     LOG_EVENT(shard->env, LOG_INFO, "shard.serving",
         "shard=%llu epoch=%llu position=%llu acquire_us=%llu fence_us=%llu replay_us=%llu "
-        "open_us=%llu blocks=%llu raw_bytes=%llu queues=%u",
+        "open_us=%llu blocks=%llu raw_bytes=%llu queues=%u standby_position=%llu",
         id_of(shard), (unsigned long long)shard->epoch, (unsigned long long)shard->end,
         (unsigned long long)(shard->acquired_ns - shard->started_ns) / 1000,
         (unsigned long long)(shard->fenced_ns - shard->acquired_ns) / 1000,
         (unsigned long long)(shard->replayed_ns - shard->fenced_ns) / 1000,
         (unsigned long long)(shard->opened_ns - shard->replayed_ns) / 1000,
         (unsigned long long)shard->replay.block_count, (unsigned long long)shard->replay.raw_bytes,
-        shard->core.state.queue_count);
+        shard->core.state.queue_count, (unsigned long long)shard->replay.resumed_at);
     shard_turn_later(shard);
     if (shard->options.on_serving != NULL)
         shard->options.on_serving(shard, shard->options.context);
@@ -367,6 +368,9 @@ struct shard *shard_life_create(const struct shard_options *options)
     shard->core.bug = options->env->bug;
     shard->core.format = options->format;
     shard->core.retention_ms = options->retention_ms;
+    if (options->standby != NULL)
+        standby_give(options->standby, &shard->core, &shard->replay.prefix);
+    shard->options.standby = NULL;
     segment_map_init(&shard->segments, options->env->mem);
     shard->command.env = shard->env;
     shard->command.meta = options->meta;

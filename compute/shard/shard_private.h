@@ -6,7 +6,8 @@
  *                                                       v
  *   any of them --deposed, failed--> OVER         SEALING -> RELEASING   (closing with release)
  *
- * FENCING is skipped when no segment is open. RECOVERING is what log_recover decides inside it. */
+ * FENCING is skipped when no segment is open. RECOVERING is what log_recover decides inside it.
+ * REPLAYING goes on from what a standby has read, if there was one (standby.h). */
 #pragma once
 
 #include "base/sm.h"

@@ -159,3 +159,37 @@ Test(membership, forgotten_and_then_alone, .init = open_room)
     fake_meta.is_silent = fake_meta.forgets_node = false;
     compute_room_close(&r);
 }
+
+static void put_node(uint8_t byte, enum meta_node_state state, uint64_t incarnation)
+{
+    struct meta_row row = { .table = META_TABLE_NODE,
+        .node = {
+            .role = META_ROLE_COMPUTE, .state = (uint8_t)state, .incarnation = incarnation } };
+
+    net_uuid(byte, row.node.uuid.bytes);
+    fake_meta_put(&row);
+}
+
+/* A drain comes as a row. The node keeps its shards while nobody can take them, and then it leaves
+ * as after a signal. */
+Test(membership, an_operator_drains_it, .init = open_room)
+{
+    put_node(9, META_NODE_ACTIVE, 1);
+    put_node(CR_NODE, META_NODE_DRAINING, r.node->incarnation + 1); /* of another life */
+    compute_room_run_ms(&r, 300);
+    cr_assert(!membership_is_leaving(r.node->membership));
+    put_node(CR_NODE, META_NODE_DRAINING, r.node->incarnation);
+    compute_room_run_ms(&r, 300);
+    cr_assert(membership_is_leaving(r.node->membership));
+    cr_assert(membership_is_drained(r.node->membership));
+    put_node(9, META_NODE_LOST, 1);
+    compute_room_run_ms(&r, 20000);
+    cr_assert_eq(send_one(&r, "one", "x"), 0);
+    compute_room_second(&r);
+    give_all_to_second();
+    compute_room_run_ms(&r, 300);
+    cr_assert_eq(send_one(&r, "one", "x"), 1);
+    cr_assert_geq(stop_ms(), 1000);
+    cr_assert_eq(r.stop_reason, STATUS_OK);
+    compute_room_close(&r);
+}

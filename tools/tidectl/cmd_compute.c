@@ -144,7 +144,10 @@ static int wait_handed_over(
     struct env *env = meta->tool->env;
 
     for (;;) {
-        enum status status = tool_meta_view(meta, deadline_ns);
+        /* The watch keeps the view current; a barrier, which is an entry of the log, confirms. */
+        enum status status = holding_of(&meta->view, node).held_count > 0
+                                 ? STATUS_OK
+                                 : tool_meta_view(meta, deadline_ns);
         unsigned count = holding_of(&meta->view, node).held_count;
 
         if (status == STATUS_OK && count == 0)
@@ -177,7 +180,8 @@ static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mar
         return TOOL_DONE;
     }
     command.row = (struct meta_row){ .table = META_TABLE_NODE,
-        .node = { .uuid = node.uuid, .role = node.role, .name = node.name, .mark = mark } };
+        .node = {
+            .uuid = node.uuid, .role = node.role, .name = node.name, .mark = (uint8_t)mark } };
     unsigned before_count = holding_of(&meta.view, node.uuid).held_count;
     uint64_t asked_ms = env_now_ms(tool->env);
     tool_meta_command(&meta, &command, deadline_ns, &answer);

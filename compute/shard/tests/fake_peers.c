@@ -149,6 +149,9 @@ static enum status do_command(struct fake *fake, const struct meta_command *comm
         return STATUS_OK;
     case META_SEGMENT_ROLL:
         return do_roll(fake, command);
+    case META_SHARD_FOLLOW:
+    case META_SHARD_READY:
+        return STATUS_OK;
     case META_SHARD_RELEASE:
         memset(&fake->shard.owner, 0, sizeof(fake->shard.owner));
         return STATUS_OK;

@@ -18,6 +18,7 @@ struct scene {
     struct clients *clients;
     struct prng prng;
     struct shard *shard;
+    struct standby *standby; /* for the next shard */
     struct storage_link *link;
     struct shard_limits limits;
     uint64_t incarnation;
@@ -107,6 +108,7 @@ static inline void start_shard(struct scene *scene)
         .replace = replace,
         .lives = scene->lives == 0 ? NULL : lives,
         .context = scene,
+        .standby = scene->standby,
         .alike_count = scene->alike_count };
 
     scene->is_serving = false;
