@@ -400,7 +400,7 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
     uint64_t end_us = ms * 1000;
 
     for (uint64_t now_us = 0; now_us < end_us;) {
-        uint64_t next_us = end_us;
+        uint64_t next_us = u64_min(end_us, sim_drain_step(&nemesis->drain, now_us));
 
         for (uint32_t i = 0; i < nemesis->count; i++) {
             struct sim_op *op = &nemesis->ops[i];

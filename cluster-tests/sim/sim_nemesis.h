@@ -2,6 +2,7 @@
  * without the n-th entry is the same run in everything else. */
 #pragma once
 
+#include "cluster-tests/sim/sim_drain.h"
 #include "cluster-tests/sim/sim_world.h"
 
 #define SIM_OPS_MAX 1024
@@ -25,6 +26,7 @@ struct sim_nemesis {
     bool has_lied;   /* it did: rot, or emptied. One that says that it failed does not */
     uint32_t clocks; /* the set of those that step */
     uint32_t full;   /* whose disks stay full, with stays_full */
+    struct sim_drain drain;
 };
 
 void sim_nemesis_draw(struct sim_nemesis *nemesis, struct sim_world *world);

@@ -60,6 +60,7 @@ static void draw_late(struct sim_options *options)
     /* Two of four leave a quorum that has room, for shards that move to it. */
     if (options->stays_full == 1 && options->storage == 4 && options->trouble_ms == 1000)
         options->stays_full = prng_between(&prng, 1, 2);
+    options->drains = prng_chance(&prng, 400);
 }
 
 /* A wide range by its powers of two, a narrow one evenly. */

@@ -446,6 +446,7 @@ static void story(struct run *run)
     sim_operator_replace(&run->op);
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
+    check_text(run, sim_drain_end(&run->nemesis.drain));
     settle(run);
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
@@ -479,6 +480,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_watch_open(&run->watch, &run->world);
     sim_operator_open(&run->op, &run->world);
     sim_nemesis_draw(&run->nemesis, &run->world);
+    sim_drain_begin(&run->nemesis.drain, &run->op);
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)
         run->nemesis.ops[i].is_omitted = options->is_omitted[i];

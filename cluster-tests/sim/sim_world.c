@@ -132,6 +132,8 @@ static void configure_compute(struct sim_node *node)
     SET(config->rpc, "c%u:9721", node->number);
     sim_world_meta_addresses(node->world, config->meta, sizeof(config->meta));
     config->allow_clear = true;
+    config->linger_min_ms = config->linger_idle_ms = 200;
+    config->linger_max_ms = 1000;
     config->segment_bytes = node->world->options.segment_kib * 1024;
     config->checkpoint_bytes = node->world->options.checkpoint_kib * 1024;
     config->cache_bytes = node->world->options.cache_kib * 1024;
