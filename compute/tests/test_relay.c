@@ -210,9 +210,9 @@ static void on_ready(struct relay_interest *interest)
 
 /* More polls wait at one node than the other one has room for: messages are sent, received and
  * acknowledged all the same, and who finds no room asks now and then. */
-Test(relay, parked_polls_leave_room, .init = open_room)
+static void park_more_than(uint32_t room)
 {
-    const uint32_t count = 66000, batch = 1000;
+    const uint32_t count = room + 16848, batch = 1000;
     struct relay_interest *polls = (struct relay_interest *)calloc(count, sizeof(*polls));
     uint32_t ready = 0;
 
@@ -240,6 +240,20 @@ Test(relay, parked_polls_leave_room, .init = open_room)
         relay_interest_remove(&polls[i]);
     compute_room_close(&r);
     free(polls);
+}
+
+Test(relay, parked_polls_leave_room, .init = open_room)
+{
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_INSTANCE,
+        .deleted = true,
+        .instance = { .id = { 2 }, .name = BYTES_LITERAL("other") } });
+    compute_room_run_ms(&r, 50);
+    park_more_than(49152);
+}
+
+Test(relay, parked_polls_of_one_instance_leave_half, .init = open_room)
+{
+    park_more_than(49152 / 2);
 }
 
 /* While it changes hands a request is held, at either node; a receipt outlives the change. */
