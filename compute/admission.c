@@ -10,10 +10,12 @@
 #include "base/assert.h"
 #include "base/list.h"
 
+#define STORE_MS 100u /* of its time are kept for a send that has waited */
+
 struct admission_send {
     struct shard_send *op;
     struct shard_id shard;
-    uint64_t since_ms;
+    uint64_t until_ms; /* it may wait */
     uint32_t units;
     bool is_offered[2];            /* to the cap, to the instance */
     struct admission_quota *quota; /* where it waits */
@@ -97,7 +99,7 @@ static bool may_wait(const struct admission *admission, const struct admission_s
     uint64_t now_ms = admission_now_ms(admission);
     uint64_t ahead = quota->waiting == send ? 0 : quota->throttle.waiting;
 
-    if (now_ms >= send->since_ms + ADMISSION_HOLD_MS || BUG(admission->env, refused_unasked))
+    if (now_ms >= send->until_ms || BUG(admission->env, refused_unasked))
         return false;
     return !throttle_is_over(&quota->throttle, now_ms) ||
            throttle_fits_soon(&quota->throttle, ahead, send->units, now_ms);
@@ -197,10 +199,22 @@ static void send_unwait(struct admission *admission, struct admission_send *send
     admission->waiting_count--;
 }
 
-bool admission_send(struct admission *admission, struct shard_id id, struct shard_send *op)
+/* A client that times out sends again at once, and may so store its message twice. It has to hear
+ * the refusal instead, or there has to be time left to store. */
+static uint64_t send_until_ms(const struct admission *admission, uint64_t deadline_ns)
+{
+    uint64_t until_ms = admission_now_ms(admission) + ADMISSION_HOLD_MS;
+
+    return deadline_ns == 0
+               ? until_ms
+               : u64_min(until_ms, u64_max(deadline_ns / 1000000u, STORE_MS) - STORE_MS);
+}
+
+bool admission_send(
+    struct admission *admission, struct shard_id id, struct shard_send *op, uint64_t deadline_ns)
 {
     struct admission_send first = {
-        .op = op, .shard = id, .since_ms = admission_now_ms(admission)
+        .op = op, .shard = id, .until_ms = send_until_ms(admission, deadline_ns)
     };
     struct admission_quota *blocker = NULL;
     enum status status =

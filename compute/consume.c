@@ -126,8 +126,8 @@ static void consume_wait(struct consume *op, uint64_t until_ns)
  * it asks them all next time. */
 static void consume_rest(struct consume *op)
 {
-    uint64_t until_ns = rest_begin(
-        &op->rest, op->node, op->instance, &op->throttled, op->begun_ns, op->poll_until_ns);
+    uint64_t until_ns = rest_begin(&op->rest, op->node, op->instance, &op->throttled, op->begun_ns,
+        op->poll_until_ns, op->deadline_ns);
 
     if (until_ns == 0) {
         consume_finish(op, STATUS_NOT_FOUND);

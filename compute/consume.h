@@ -20,6 +20,7 @@ struct consume {
     uint64_t invisible_ms;       /* in */
     uint64_t client;             /* in: renewal_receiver() of a push consumer's; 0: not renewed */
     uint64_t poll_until_ns;      /* in: park until then; 0: answer at once */
+    uint64_t deadline_ns;        /* in: it may wait so long for its node's share of a quota */
     const struct bytes *tags;    /* in, borrowed until done */
     uint32_t tag_count;          /* in; 0: all */
     /* in: messages came (OK: >= 1, valid until return), or NOT_FOUND (nothing in time), NOT_FOUND's

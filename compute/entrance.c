@@ -5,10 +5,11 @@
 #include "compute/compute_node.h"
 #include "compute/router_kind.h"
 
-void entrance_submit(
-    struct compute_node *node, struct shard *shard, struct shard_id id, struct shard_op *op)
+void entrance_submit(struct compute_node *node, struct shard *shard, struct shard_id id,
+    struct shard_op *op, uint64_t deadline_ns)
 {
-    if (op->kind == SHARD_OP_SEND && !admission_send(node->admission, id, (struct shard_send *)op))
+    if (op->kind == SHARD_OP_SEND &&
+        !admission_send(node->admission, id, (struct shard_send *)op, deadline_ns))
         return;
     if (op->kind == SHARD_OP_RECEIVE || op->kind == SHARD_OP_PULL)
         admission_receive(node->admission, id, op);

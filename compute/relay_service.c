@@ -126,7 +126,8 @@ static void op_submit(struct relay_op *op, struct shard *shard)
     if (op->request->method == RELAY_INTEREST)
         shard_interest_add(shard, &op->interest);
     else
-        entrance_submit(op->service->node, shard, op->shard, &op->any.head);
+        entrance_submit(
+            op->service->node, shard, op->shard, &op->any.head, op->request->deadline_ns);
 }
 
 /* It is here, or on its way here. */

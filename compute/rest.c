@@ -6,7 +6,7 @@
 #define SHARE_WAIT_MS 500u /* for a share that is on its way, however short the poll */
 
 uint64_t rest_begin(struct rest *rest, struct compute_node *node, struct instance_id instance,
-    const struct quota_refusal *refusal, uint64_t begun_ns, uint64_t until_ns)
+    const struct quota_refusal *refusal, uint64_t begun_ns, uint64_t until_ns, uint64_t deadline_ns)
 {
     uint32_t *count = &node->rest_counts[instance.value % COMPUTE_TENANT_SLOTS];
     uint64_t now_ns = env_now_ns(node->env);
@@ -14,7 +14,8 @@ uint64_t rest_begin(struct rest *rest, struct compute_node *node, struct instanc
     uint64_t spread_ms = *count;
 
     if (refusal->retry_ms == 0) {
-        until_ns = u64_max(until_ns, begun_ns + SHARE_WAIT_MS * UINT64_C(1000000));
+        until_ns =
+            u64_max(until_ns, u64_min(begun_ns + SHARE_WAIT_MS * UINT64_C(1000000), deadline_ns));
         spread_ms = u64_min(spread_ms, REST_MS_MAX);
     }
     if (node->is_stopping || now_ns >= until_ns)

@@ -50,7 +50,7 @@ void router_submit(struct compute_node *node, const struct router_target *to,
         return;
     }
     call->op = NULL;
-    entrance_submit(node, to->shard, to->id, op);
+    entrance_submit(node, to->shard, to->id, op, deadline_ns);
 }
 
 void router_cancel(struct compute_node *node, struct relay_call *call, struct shard_op *op)

@@ -126,9 +126,10 @@ static void pull_on_done(struct shard_op *pull)
         grpc_place_outcome(&state->place, pull->status);
         return;
     }
-    uint64_t at_ns = op->call == NULL ? 0
-                                      : rest_begin(&state->rest, op->node, op->grant.instance,
-                                            &pull->refusal, op->begun_ns, state->until_ns);
+    uint64_t at_ns = op->call == NULL
+                         ? 0
+                         : rest_begin(&state->rest, op->node, op->grant.instance, &pull->refusal,
+                               op->begun_ns, state->until_ns, op->until_ns);
     if (at_ns != 0)
         grpc_place_again(&state->place, at_ns);
     else /* slowed, never failed */

@@ -330,6 +330,7 @@ static void receive_submit(struct grpc_op *op)
         .invisible_ms = state->invisible_ms,
         .client = state->request->auto_renew ? receive_client(op) : 0,
         .poll_until_ns = receive_poll_until_ns(op, session),
+        .deadline_ns = op->until_ns,
         .tags = state->tags,
         .tag_count = state->tag_count,
         .done = receive_on_consumed,

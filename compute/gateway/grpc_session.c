@@ -204,6 +204,8 @@ static void telemetry_accept(struct telemetry *telemetry, const struct view_grou
 {
     struct grpc_op *op = telemetry->op;
     struct session *session = grpc_share_session(op);
+    const struct view_instance *instance =
+        cluster_view_instance(op->node->view, op->grant.instance);
 
     telemetry->is_busy = false;
     op->on_refuse = NULL;
@@ -213,7 +215,9 @@ static void telemetry_accept(struct telemetry *telemetry, const struct view_grou
         grpc_share_refuse_session(op);
         return;
     }
-    if (!grpc_settings_merge(telemetry->command->settings, group, &op->arena)) {
+    if (!grpc_settings_merge(telemetry->command->settings, group,
+            instance != NULL && capacity_mode(&instance->capacity) != CAPACITY_UNLIMITED,
+            &op->arena)) {
         grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "out of memory for these settings");
         return;
     }

@@ -11,6 +11,9 @@
 #include "net/proto/group_defaults.h"
 
 #define PRODUCER_ATTEMPTS 3
+#define PRODUCER_WAIT_MS  10
+#define THROTTLED_WAIT_MS                                                                          \
+    200 /* clients wait twice and four times that: more than a quota's second */
 #define LITE_QUOTA        2000
 #define LITE_NAME_BYTES   64
 
@@ -118,7 +121,7 @@ static bool settings_merge_subscription(
 }
 
 bool grpc_settings_merge(
-    PB(Settings) * settings, const struct view_group *group, struct arena *arena)
+    PB(Settings) * settings, const struct view_group *group, bool has_quota, struct arena *arena)
 {
     static const struct view_group fresh = { .max_attempts = GROUP_ATTEMPTS_DEFAULT,
         .retry = META_RETRY_LADDER };
@@ -132,9 +135,13 @@ bool grpc_settings_merge(
         return settings_merge_subscription(settings, group == NULL ? &fresh : group, arena);
     settings->publishing->max_body_size = BODY_BYTES_MAX;
     settings->publishing->validate_message_type = true;
-    settings->backoff_policy = settings_policy(arena, PRODUCER_ATTEMPTS);
+    /* Go replaces what its user has set by what it hears. */
+    int32_t attempts =
+        settings->backoff_policy == NULL ? 0 : settings->backoff_policy->max_attempts;
+    settings->backoff_policy = settings_policy(arena, attempts > 0 ? attempts : PRODUCER_ATTEMPTS);
     return settings->backoff_policy != NULL &&
-           settings_exponential(settings->backoff_policy, arena, 10, 1000);
+           settings_exponential(settings->backoff_policy, arena,
+               has_quota ? THROTTLED_WAIT_MS : PRODUCER_WAIT_MS, 1000);
 }
 
 enum session_kind grpc_settings_kind(const PB(Settings) * settings)

@@ -11,9 +11,10 @@ struct Apache__Rocketmq__V2__Settings;
 #define SETTINGS_POLL_MS 20000
 
 /* Changes `settings` in place (memory by `arena`); `group` is NULL for producers, and for consumers
- * of a group that is not known: they get the values of a new one. False: no memory. */
+ * of a group that is not known: they get the values of a new one. `has_quota`: the client's
+ * instance has. False: no memory. */
 MUST_USE bool grpc_settings_merge(struct Apache__Rocketmq__V2__Settings *settings,
-    const struct view_group *group, struct arena *arena);
+    const struct view_group *group, bool has_quota, struct arena *arena);
 /* What kind of client these settings are of. */
 enum session_kind grpc_settings_kind(const struct Apache__Rocketmq__V2__Settings *settings);
 bool grpc_settings_is_node_js(const struct Apache__Rocketmq__V2__Settings *settings);

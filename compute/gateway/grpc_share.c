@@ -4,6 +4,8 @@
 
 #include "compute/gateway/grpc_share.h"
 
+#include <apache/rocketmq/v2/service.pb-c.h>
+
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
@@ -50,6 +52,21 @@ static bool is_at_half(const struct grpc_op *op, uint64_t used, uint64_t limit)
     return used >= u64_max(limit / 2, 1) && cluster_view_instance_count(op->node->view) > 1;
 }
 
+/* Some clients never finish a start whose Telemetry was refused, and what is not acknowledged is
+ * delivered again: such requests may go on to three quarters. */
+static bool is_refused(const struct grpc_op *op, uint64_t used, uint64_t limit)
+{
+    const struct ProtobufCMessageDescriptor *request = op->rpc->request;
+
+    if (!is_at_half(op, used, limit))
+        return false;
+    return used >= limit - limit / 4 ||
+           (request != NULL && request != PB_DESCRIPTOR(ack_message_request) &&
+               request != PB_DESCRIPTOR(change_invisible_duration_request) &&
+               request != PB_DESCRIPTOR(forward_message_to_dead_letter_queue_request) &&
+               request != PB_DESCRIPTOR(notify_client_termination_request));
+}
+
 static void say_half(
     const struct grpc_op *op, const char *what, uint64_t limit, char *out, size_t out_bytes)
 {
@@ -79,7 +96,11 @@ static void refuse(struct grpc_op *op, const char *what, uint64_t limit)
 
     note_refusal(op, what);
     say_half(op, what, limit, text, sizeof(text));
-    grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, text);
+    /* A push consumer of Go asks again after 20 ms, on a new connection, unless it hears this. */
+    if (op->language == CLIENT_GO && op->rpc->request == PB_DESCRIPTOR(receive_message_request))
+        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "%s", text);
+    else
+        grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, text);
 }
 
 /* ---- connections ----------------------------------------------------------------------------- */
@@ -130,7 +151,7 @@ static bool connection_enter(
 {
     uint64_t limit = op->node->config->connection_limit;
 
-    if (is_at_half(op, share->connection_count, limit) &&
+    if (is_refused(op, share->connection_count, limit) &&
         !grpc_server_drop_idle_of(op->gateway->server, connection_is_of, share)) {
         grpc_call_goaway(op->call);
         refuse(op, "connection-limit", limit);
@@ -154,12 +175,12 @@ bool grpc_share_is_orphan(const struct grpc_op *op)
 
 static bool op_enter(struct grpc_op *op, struct grpc_share *share)
 {
-    if (is_at_half(op, share->op_count, op->gateway->op_count_max)) {
+    if (is_refused(op, share->op_count, op->gateway->op_count_max)) {
         refuse(op, "limit on requests at once", op->gateway->op_count_max);
         return false;
     }
     /* What is held counts, not this one: the largest request may be more than half. */
-    if (is_at_half(op, share->request_bytes, op->node->config->request_bytes)) {
+    if (is_refused(op, share->request_bytes, op->node->config->request_bytes)) {
         refuse(op, "request-bytes", op->node->config->request_bytes);
         return false;
     }

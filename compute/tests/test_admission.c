@@ -135,6 +135,26 @@ Test(admission, within_the_quota_a_send_waits_for_its_share, .init = open_room)
     compute_room_close(&r);
 }
 
+Test(admission, no_wait_outlasts_the_client_s_deadline, .init = open_room)
+{
+    V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 32);
+
+    cr_assert_eq(send_to("one"), 20000);
+    fake_meta.share_percent = 0;
+    compute_room_run_ms(&r, 1500);
+    start_waiting_send(1000);
+    ask_wait(&asked);
+    cr_assert_eq(asked.grpc_code, 0);
+    cr_assert_eq(asked_code(&asked, 0), 42900);
+
+    request->long_polling_timeout = make_duration(&r, 400);
+    ask_start(&r, &asked, "ReceiveMessage", &request->base, NULL, 400);
+    ask_wait(&asked);
+    cr_assert_eq(asked.grpc_code, 0);
+    cr_assert_eq(asked_code(&asked, 0), 40401);
+    compute_room_close(&r);
+}
+
 Test(admission, a_waiting_send_is_not_stored_behind_its_client_s_back, .init = open_room)
 {
     start_waiting_send(3000);

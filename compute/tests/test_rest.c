@@ -20,7 +20,7 @@ static uint64_t longest_ms(uint64_t instance, uint32_t retry_ms, uint64_t time_l
 
         most_ns = u64_max(most_ns, rest_begin(&rest, r.node, (struct instance_id){ instance },
                                        &(struct quota_refusal){ .retry_ms = retry_ms }, now_ns,
-                                       now_ns + time_left_ms * MS));
+                                       now_ns + time_left_ms * MS, UINT64_MAX));
         rest_end(&rest);
     }
     return most_ns == 0 ? 0 : (most_ns - now_ns) / MS;
@@ -38,7 +38,7 @@ Test(rest, grows_with_the_instance_s_own_crowd)
     cr_assert_eq(longest_ms(1, 0, 0), 4, "but for a share that is on its way");
     for (unsigned i = 0; i < ARRAY_COUNT(crowd); i++)
         (void)rest_begin(&crowd[i], r.node, (struct instance_id){ 1 },
-            &(struct quota_refusal){ .retry_ms = 4 }, 0, UINT64_MAX);
+            &(struct quota_refusal){ .retry_ms = 4 }, 0, UINT64_MAX, UINT64_MAX);
     cr_assert_gt(longest_ms(1, 4, 10000), 700);
     cr_assert_leq(longest_ms(1, 0, 10000), 54);
     cr_assert_eq(longest_ms(2, 4, 10000), 4);

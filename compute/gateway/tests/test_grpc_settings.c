@@ -44,7 +44,7 @@ Test(grpc_settings, producer, .init = make, .fini = done)
 {
     settings.pub_sub_case = V2_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
     settings.publishing = &publishing;
-    cr_assert(grpc_settings_merge(&settings, NULL, &arena));
+    cr_assert(grpc_settings_merge(&settings, NULL, false, &arena));
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_PRODUCER);
     cr_assert_eq(publishing.max_body_size, 4194304);
     cr_assert_eq(publishing.validate_message_type, 1);
@@ -59,9 +59,22 @@ Test(grpc_settings, producer, .init = make, .fini = done)
     cr_assert_eq(settings.user_agent, &agent);
 }
 
+Test(grpc_settings, retries_outlast_the_second_of_a_quota, .init = make, .fini = done)
+{
+    V2(RetryPolicy) own = V2_INIT(RETRY_POLICY);
+
+    own.max_attempts = 10;
+    settings.backoff_policy = &own;
+    settings.pub_sub_case = V2_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
+    settings.publishing = &publishing;
+    cr_assert(grpc_settings_merge(&settings, NULL, true, &arena));
+    cr_assert_eq(settings.backoff_policy->max_attempts, 10);
+    cr_assert_eq(settings.backoff_policy->exponential_backoff->initial->nanos, 200000000);
+}
+
 Test(grpc_settings, consumer, .init = make, .fini = done)
 {
-    cr_assert(grpc_settings_merge(&settings, &group, &arena));
+    cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_PUSH);
     cr_assert_neq(subscription.has_fifo_case, 0);
     cr_assert_eq(subscription.fifo, 0);
@@ -80,7 +93,7 @@ Test(grpc_settings, consumer, .init = make, .fini = done)
     cr_assert_eq(settings.metric->on, 0);
     group.fifo = true;
     settings.client_type = V2_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER);
-    cr_assert(grpc_settings_merge(&settings, &group, &arena));
+    cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
     cr_assert_eq(subscription.fifo, 1);
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_SIMPLE);
 }
@@ -106,7 +119,7 @@ Test(grpc_settings, retry_by_group_and_language, .init = make, .fini = done)
         group.retry = cases[i].retry;
         group.retry_fixed_ms = cases[i].fixed_ms;
         agent.language = (V2(Language))cases[i].language;
-        cr_assert(grpc_settings_merge(&settings, &group, &arena));
+        cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
         const V2(RetryPolicy) *policy = settings.backoff_policy;
         bool is_exponential =
             policy->strategy_case == V2_ENUM(RETRY_POLICY__STRATEGY_EXPONENTIAL_BACKOFF);
@@ -123,7 +136,7 @@ Test(grpc_settings, retry_by_group_and_language, .init = make, .fini = done)
             cr_assert_eq(policy->customized_backoff->n_next, cases[i].steps_or_max_s);
     }
     settings.user_agent = NULL;
-    cr_assert(grpc_settings_merge(&settings, &group, &arena));
+    cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
 }
 
 Test(grpc_settings, no_memory, .init = make, .fini = done)
@@ -134,7 +147,7 @@ Test(grpc_settings, no_memory, .init = make, .fini = done)
         struct arena small;
 
         arena_init(&small, &mem, limit);
-        refused += !grpc_settings_merge(&settings, &group, &small);
+        refused += !grpc_settings_merge(&settings, &group, false, &small);
         arena_deinit(&small);
     }
     cr_assert_gt(refused, 10);

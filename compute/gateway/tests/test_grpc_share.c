@@ -98,6 +98,34 @@ Test(grpc_share, requests_at_once)
     compute_room_close(&r);
 }
 
+Test(grpc_share, what_a_client_cannot_do_without_goes_on_beyond_the_half)
+{
+    static struct asked polls[4], streams[3];
+    V2(NotifyClientTerminationRequest) goodbye = V2_INIT(NOTIFY_CLIENT_TERMINATION_REQUEST);
+
+    compute_room_config(&r);
+    compute_room_open(&r, 1);
+    r.node->gateway->op_count_max = 8;
+    for (unsigned i = 0; i < 4; i++)
+        park(&polls[i], "");
+    cr_assert_eq(heartbeat(NULL), EXHAUSTED);
+    ask_start(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base,
+        &(struct caller){ .language = "GO" }, 3000);
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 42900, "after which Go waits");
+    ask_start(&r, &asked, "NotifyClientTermination", &goodbye.base,
+        &(struct caller){ .client_id = "gone" }, 3000);
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    for (unsigned i = 0; i < 3; i++) {
+        ask_stream(&r, &streams[i], "Telemetry", NULL);
+        compute_room_run_ms(&r, 100);
+        cr_assert_eq(streams[i].is_done, i == 2, "stream %u", i);
+    }
+    cr_assert_eq(heartbeat(&other), 20000);
+    compute_room_close(&r);
+}
+
 Test(grpc_share, request_bytes)
 {
     static struct asked polls[3];
