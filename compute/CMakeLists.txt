@@ -12,7 +12,7 @@ tide_library(tide_compute
         gateway/grpc_check_message.c gateway/grpc_frame.c gateway/grpc_gateway.c gateway/grpc_given.c
         gateway/grpc_offset.c gateway/grpc_op.c gateway/grpc_place.c gateway/grpc_pull.c gateway/grpc_receive.c
         gateway/grpc_route.c gateway/grpc_send.c gateway/grpc_session.c gateway/grpc_settings.c
-        gateway/grpc_share.c gateway/grpc_throttled.c gateway/port.c gateway/port_refuse.c standbys.c
+        gateway/grpc_tenant.c gateway/grpc_throttled.c gateway/port.c gateway/port_refuse.c standbys.c
     USES tide_grpc tide_proto tide_net)
 
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
@@ -25,7 +25,7 @@ tide_test(compute_tests
         gateway/tests/test_grpc_receive.c gateway/tests/test_grpc_route.c
         gateway/tests/test_grpc_send.c gateway/tests/test_grpc_session.c
         gateway/tests/test_grpc_settings.c gateway/tests/test_port.c
-        gateway/tests/test_port_refuse.c gateway/tests/test_grpc_share.c
+        gateway/tests/test_port_refuse.c gateway/tests/test_grpc_tenant.c
         tests/test_access.c tests/test_admission.c tests/test_rest.c tests/test_throttle.c tests/test_begin.c tests/test_cluster_view.c tests/test_compute_config.c
         tests/test_compute_node.c
         tests/test_consume.c tests/test_dead_topic.c tests/test_entrance.c

@@ -3,7 +3,7 @@
  * in the table are UNIMPLEMENTED. */
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/gateway/grpc_share.h"
+#include "compute/gateway/grpc_tenant.h"
 #include "net/proto/limits.h"
 
 #define SERVICE "/apache.rocketmq.v2.MessagingService/"
@@ -63,7 +63,7 @@ void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct
     void (*closed)(void *context), void *context)
 {
     ASSERT(!gateway->is_stopping); /* the port takes no more before the gateway stops */
-    grpc_share_accept(gateway, conn, received, closed, context);
+    grpc_tenant_accept(gateway, conn, received, closed, context);
 }
 
 bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host)
@@ -149,7 +149,7 @@ void grpc_gateway_destroy(struct grpc_gateway *gateway)
     ASSERT(gateway->server == NULL);
     ASSERT(gateway->op_count == 0);
     ASSERT(gateway->given_count == 0);
-    ASSERT(gateway->shares == NULL);
+    ASSERT(gateway->tenants == NULL);
     grpc_op_drop_spares(gateway);
     mem_free(gateway->env->mem, gateway->again);
     mem_free(gateway->env->mem, gateway);

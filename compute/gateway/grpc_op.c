@@ -10,7 +10,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/dead_topic.h"
-#include "compute/gateway/grpc_share.h"
+#include "compute/gateway/grpc_tenant.h"
 #include "net/pb.h"
 #include "net/proto/group_defaults.h"
 #include "net/stub_meta.h"
@@ -49,7 +49,7 @@ static void op_release(struct grpc_op *op)
 
     if (op->rpc->release != NULL)
         op->rpc->release(op);
-    grpc_share_leave(op);
+    grpc_tenant_leave(op);
     DL_DELETE(gateway->ops, op);
     gateway->op_count--;
     if (gateway->spare_count >= OP_SPARES_MAX) {
@@ -379,7 +379,7 @@ static void op_authenticate(struct grpc_op *op)
         STATUS_OK) {
         if (!is_unknown || op->is_confirmed) {
             op_refuse_unknown(
-                op, is_unknown && grpc_share_is_orphan(op)
+                op, is_unknown && grpc_tenant_is_orphan(op)
                         ? "the instance of this client was deleted, and its access keys with it"
                         : text);
             return;
@@ -404,7 +404,7 @@ static void op_authenticate(struct grpc_op *op)
     }
     op->language = op_language(op);
     op->version = op_version(op);
-    if (grpc_share_enter(op))
+    if (grpc_tenant_enter(op))
         op_run(op);
 }
 

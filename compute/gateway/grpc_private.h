@@ -31,7 +31,7 @@ struct Apache__Rocketmq__V2__Resource;
 struct ProtobufCMessage;
 struct ProtobufCMessageDescriptor;
 struct grpc_op;
-struct grpc_share;
+struct grpc_tenant;
 struct telemetry;
 struct send_again;
 
@@ -87,9 +87,9 @@ struct grpc_op {
     /* Gets the first refusal, and refuses with it when it likes. NULL: at once. */
     void (*on_refuse)(struct grpc_op *op, const struct refusal *refusal);
 
-    /* private to grpc_share.c */
-    struct grpc_share *share; /* borrowed; NULL: it is not counted */
-    size_t share_bytes;
+    /* private to grpc_tenant.c */
+    struct grpc_tenant *tenant; /* borrowed; NULL: it is not counted */
+    size_t tenant_bytes;
 
     /* private to grpc_op.c */
     uint32_t busy_count; /* callbacks that have to come */
@@ -111,8 +111,8 @@ struct grpc_gateway {
     struct grpc_op *ops;        /* all that live */
     struct grpc_op *spare;
     uint32_t op_count, op_count_max, spare_count;
-    struct grpc_share *shares; /* grpc_share.c's, by instance */
-    uint64_t share_refused_count;
+    struct grpc_tenant *tenants; /* grpc_tenant.c's, by instance */
+    uint64_t tenant_refused_count;
     uint32_t given_count;     /* answers of which is not known whether they arrived */
     struct send_again *again; /* grpc_send.c's: what C++ clients sent; NULL: nothing yet */
     bool is_stopping;

@@ -9,7 +9,7 @@
 #include "compute/consume.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
-#include "compute/gateway/grpc_share.h"
+#include "compute/gateway/grpc_tenant.h"
 #include "compute/renewal.h"
 
 #define NS_PER_MS        UINT64_C(1000000)
@@ -307,11 +307,11 @@ static uint64_t receive_client(const struct grpc_op *op)
 static void receive_submit(struct grpc_op *op)
 {
     struct receive_state *state = (struct receive_state *)op->state;
-    struct session *session = grpc_share_session(op);
+    struct session *session = grpc_tenant_session(op);
     int32_t batch = state->request->batch_size;
 
     if (session == NULL) {
-        grpc_share_refuse_session(op);
+        grpc_tenant_refuse_session(op);
         return;
     }
     /* Only push consumers leave renewal to the server. */

@@ -1,8 +1,9 @@
-/* See grpc_share.h. Invariant: a share exists exactly while a connection or an op counts in it. */
+/* See grpc_tenant.h. Invariant: a tenant exists exactly while a connection or an op counts in
+ * it. */
 #define uthash_malloc(size)    mem_alloc(gateway->env->mem, size)
 #define uthash_free(ptr, size) mem_free(gateway->env->mem, ptr)
 
-#include "compute/gateway/grpc_share.h"
+#include "compute/gateway/grpc_tenant.h"
 
 #include <apache/rocketmq/v2/service.pb-c.h>
 
@@ -10,41 +11,41 @@
 #include "base/hash.h"
 #include "base/text.h"
 
-struct grpc_share {
+struct grpc_tenant {
     struct instance_id instance;
     uint64_t connection_count, op_count, request_bytes;
     UT_hash_handle hh;
 };
 
-struct share_connection {
+struct tenant_connection {
     struct grpc_gateway *gateway; /* borrowed */
-    struct grpc_share *share;     /* borrowed; NULL: nobody's yet */
+    struct grpc_tenant *tenant;   /* borrowed; NULL: nobody's yet */
     void (*closed)(void *context);
     void *context;
 };
 
 /* ---- counts ---------------------------------------------------------------------------------- */
 
-static struct grpc_share *share_take(struct grpc_gateway *gateway, struct instance_id instance)
+static struct grpc_tenant *tenant_take(struct grpc_gateway *gateway, struct instance_id instance)
 {
-    struct grpc_share *share;
+    struct grpc_tenant *tenant;
 
-    HASH_FIND(hh, gateway->shares, &instance, sizeof(instance), share);
-    if (share != NULL)
-        return share;
-    share = (struct grpc_share *)mem_alloc(gateway->env->mem, sizeof(*share));
-    share->instance = instance;
-    HASH_ADD(hh, gateway->shares, instance, sizeof(share->instance), share);
-    return share;
+    HASH_FIND(hh, gateway->tenants, &instance, sizeof(instance), tenant);
+    if (tenant != NULL)
+        return tenant;
+    tenant = (struct grpc_tenant *)mem_alloc(gateway->env->mem, sizeof(*tenant));
+    tenant->instance = instance;
+    HASH_ADD(hh, gateway->tenants, instance, sizeof(tenant->instance), tenant);
+    return tenant;
 }
 
-static void share_settle(struct grpc_gateway *gateway, struct grpc_share *share)
+static void tenant_settle(struct grpc_gateway *gateway, struct grpc_tenant *tenant)
 {
-    if (share->connection_count > 0 || share->op_count > 0)
+    if (tenant->connection_count > 0 || tenant->op_count > 0)
         return;
-    ASSERT(share->request_bytes == 0);
-    HASH_DELETE(hh, gateway->shares, share);
-    mem_free(gateway->env->mem, share);
+    ASSERT(tenant->request_bytes == 0);
+    HASH_DELETE(hh, gateway->tenants, tenant);
+    mem_free(gateway->env->mem, tenant);
 }
 
 static bool is_at_half(const struct grpc_op *op, uint64_t used, uint64_t limit)
@@ -82,7 +83,7 @@ static void say_half(
 /* A flood writes a line for each doubling. */
 static void note_refusal(struct grpc_op *op, const char *what)
 {
-    uint64_t count = ++op->gateway->share_refused_count;
+    uint64_t count = ++op->gateway->tenant_refused_count;
 
     if ((count & (count - 1)) == 0)
         LOG_EVENT(op->gateway->env, LOG_WARN, "instance.refused",
@@ -105,21 +106,21 @@ static void refuse(struct grpc_op *op, const char *what, uint64_t limit)
 
 /* ---- connections ----------------------------------------------------------------------------- */
 
-static void connection_leave(struct share_connection *connection)
+static void connection_leave(struct tenant_connection *connection)
 {
-    struct grpc_share *share = connection->share;
+    struct grpc_tenant *tenant = connection->tenant;
 
-    if (share == NULL)
+    if (tenant == NULL)
         return;
-    ASSERT(share->connection_count > 0);
-    share->connection_count--;
-    connection->share = NULL;
-    share_settle(connection->gateway, share);
+    ASSERT(tenant->connection_count > 0);
+    tenant->connection_count--;
+    connection->tenant = NULL;
+    tenant_settle(connection->gateway, tenant);
 }
 
 static void connection_on_closed(void *context)
 {
-    struct share_connection *connection = (struct share_connection *)context;
+    struct tenant_connection *connection = (struct tenant_connection *)context;
     void (*closed)(void *closed_context) = connection->closed;
     void *closed_context = connection->context;
 
@@ -129,98 +130,98 @@ static void connection_on_closed(void *context)
         closed(closed_context);
 }
 
-void grpc_share_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
+void grpc_tenant_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
     void (*closed)(void *context), void *context)
 {
-    struct share_connection *connection =
-        (struct share_connection *)mem_alloc(gateway->env->mem, sizeof(*connection));
+    struct tenant_connection *connection =
+        (struct tenant_connection *)mem_alloc(gateway->env->mem, sizeof(*connection));
 
     *connection =
-        (struct share_connection){ .gateway = gateway, .closed = closed, .context = context };
+        (struct tenant_connection){ .gateway = gateway, .closed = closed, .context = context };
     grpc_server_accept(gateway->server, conn, received, connection_on_closed, connection);
 }
 
-static bool connection_is_of(const void *context, const void *share)
+static bool connection_is_of(const void *context, const void *tenant)
 {
-    return ((const struct share_connection *)context)->share == share;
+    return ((const struct tenant_connection *)context)->tenant == tenant;
 }
 
 /* As at the node's limit, an idle connection makes room; here only one of the same instance. */
 static bool connection_enter(
-    struct grpc_op *op, struct share_connection *connection, struct grpc_share *share)
+    struct grpc_op *op, struct tenant_connection *connection, struct grpc_tenant *tenant)
 {
     uint64_t limit = op->node->config->connection_limit;
 
-    if (is_refused(op, share->connection_count, limit) &&
-        !grpc_server_drop_idle_of(op->gateway->server, connection_is_of, share)) {
+    if (is_refused(op, tenant->connection_count, limit) &&
+        !grpc_server_drop_idle_of(op->gateway->server, connection_is_of, tenant)) {
         grpc_call_goaway(op->call);
         refuse(op, "connection-limit", limit);
         return false;
     }
-    connection->share = share;
-    share->connection_count++;
+    connection->tenant = tenant;
+    tenant->connection_count++;
     return true;
 }
 
-bool grpc_share_is_orphan(const struct grpc_op *op)
+bool grpc_tenant_is_orphan(const struct grpc_op *op)
 {
-    const struct share_connection *connection =
-        (const struct share_connection *)grpc_call_connection_context(op->call);
+    const struct tenant_connection *connection =
+        (const struct tenant_connection *)grpc_call_connection_context(op->call);
 
-    return connection->share != NULL &&
-           cluster_view_instance(op->node->view, connection->share->instance) == NULL;
+    return connection->tenant != NULL &&
+           cluster_view_instance(op->node->view, connection->tenant->instance) == NULL;
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-static bool op_enter(struct grpc_op *op, struct grpc_share *share)
+static bool op_enter(struct grpc_op *op, struct grpc_tenant *tenant)
 {
-    if (is_refused(op, share->op_count, op->gateway->op_count_max)) {
+    if (is_refused(op, tenant->op_count, op->gateway->op_count_max)) {
         refuse(op, "limit on requests at once", op->gateway->op_count_max);
         return false;
     }
     /* What is held counts, not this one: the largest request may be more than half. */
-    if (is_refused(op, share->request_bytes, op->node->config->request_bytes)) {
+    if (is_refused(op, tenant->request_bytes, op->node->config->request_bytes)) {
         refuse(op, "request-bytes", op->node->config->request_bytes);
         return false;
     }
-    op->share = share;
-    op->share_bytes = grpc_call_held_bytes(op->call);
-    share->op_count++;
-    share->request_bytes += op->share_bytes;
+    op->tenant = tenant;
+    op->tenant_bytes = grpc_call_held_bytes(op->call);
+    tenant->op_count++;
+    tenant->request_bytes += op->tenant_bytes;
     return true;
 }
 
-bool grpc_share_enter(struct grpc_op *op)
+bool grpc_tenant_enter(struct grpc_op *op)
 {
-    struct share_connection *connection =
-        (struct share_connection *)grpc_call_connection_context(op->call);
-    struct grpc_share *share = connection->share;
+    struct tenant_connection *connection =
+        (struct tenant_connection *)grpc_call_connection_context(op->call);
+    struct grpc_tenant *tenant = connection->tenant;
 
-    ASSERT(op->share == NULL);
-    if (share != NULL && share->instance.value == op->grant.instance.value)
-        return op_enter(op, share);
-    if (grpc_share_is_orphan(op))
+    ASSERT(op->tenant == NULL);
+    if (tenant != NULL && tenant->instance.value == op->grant.instance.value)
+        return op_enter(op, tenant);
+    if (grpc_tenant_is_orphan(op))
         connection_leave(connection);
-    share = share_take(op->gateway, op->grant.instance);
-    bool is_in = (connection->share != NULL || connection_enter(op, connection, share)) &&
-                 op_enter(op, share);
-    share_settle(op->gateway, share);
+    tenant = tenant_take(op->gateway, op->grant.instance);
+    bool is_in = (connection->tenant != NULL || connection_enter(op, connection, tenant)) &&
+                 op_enter(op, tenant);
+    tenant_settle(op->gateway, tenant);
     return is_in;
 }
 
-void grpc_share_leave(struct grpc_op *op)
+void grpc_tenant_leave(struct grpc_op *op)
 {
-    struct grpc_share *share = op->share;
+    struct grpc_tenant *tenant = op->tenant;
 
-    if (share == NULL)
+    if (tenant == NULL)
         return;
-    ASSERT(share->op_count > 0);
-    ASSERT(share->request_bytes >= op->share_bytes);
-    share->op_count--;
-    share->request_bytes -= op->share_bytes;
-    op->share = NULL;
-    share_settle(op->gateway, share);
+    ASSERT(tenant->op_count > 0);
+    ASSERT(tenant->request_bytes >= op->tenant_bytes);
+    tenant->op_count--;
+    tenant->request_bytes -= op->tenant_bytes;
+    op->tenant = NULL;
+    tenant_settle(op->gateway, tenant);
 }
 
 /* ---- clients --------------------------------------------------------------------------------- */
@@ -231,7 +232,7 @@ static bool sessions_are_at_half(const struct grpc_op *op)
         op->node->config->client_limit);
 }
 
-struct session *grpc_share_session(struct grpc_op *op)
+struct session *grpc_tenant_session(struct grpc_op *op)
 {
     struct session_table *table = op->node->sessions;
     struct bytes client_id = bytes_from_text(op->client_id);
@@ -241,7 +242,7 @@ struct session *grpc_share_session(struct grpc_op *op)
     return session_touch(table, op->grant.instance, client_id);
 }
 
-void grpc_share_refuse_session(struct grpc_op *op)
+void grpc_tenant_refuse_session(struct grpc_op *op)
 {
     char text[256];
 

@@ -49,7 +49,7 @@ static void park(struct asked *poll, const char *padding)
     cr_assert(!poll->is_done, "%d %s", poll->grpc_code, poll->text);
 }
 
-Test(grpc_share, clients)
+Test(grpc_tenant, clients)
 {
     compute_room_config(&r);
     r.config.client_limit = 4;
@@ -77,7 +77,7 @@ Test(grpc_share, clients)
     compute_room_close(&r);
 }
 
-Test(grpc_share, requests_at_once)
+Test(grpc_tenant, requests_at_once)
 {
     static struct asked polls[5];
 
@@ -98,7 +98,7 @@ Test(grpc_share, requests_at_once)
     compute_room_close(&r);
 }
 
-Test(grpc_share, what_a_client_cannot_do_without_goes_on_beyond_the_half)
+Test(grpc_tenant, what_a_client_cannot_do_without_goes_on_beyond_the_half)
 {
     static struct asked polls[4], streams[3];
     V2(NotifyClientTerminationRequest) goodbye = V2_INIT(NOTIFY_CLIENT_TERMINATION_REQUEST);
@@ -126,7 +126,7 @@ Test(grpc_share, what_a_client_cannot_do_without_goes_on_beyond_the_half)
     compute_room_close(&r);
 }
 
-Test(grpc_share, request_bytes)
+Test(grpc_tenant, request_bytes)
 {
     static struct asked polls[3];
     static char padding[200 << 10];
@@ -147,7 +147,7 @@ Test(grpc_share, request_bytes)
     compute_room_close(&r);
 }
 
-Test(grpc_share, connections)
+Test(grpc_tenant, connections)
 {
     static struct asked stream;
 
