@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "net/json.h"
 #include "net/proto/group_defaults.h"
+#include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/tool_meta.h"
 
 static void retry_text(const struct meta_group *group, char *out, size_t out_bytes)
@@ -42,6 +43,7 @@ static struct json_value *group_json(const struct meta_row *row)
     json_put_text(object, "retry", retry);
     json_put_u64(object, "maxRenewMs", group_renew_ms(row->group.max_renew_ms));
     json_put_text(object, "created", created);
+    json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
     return object;
 }
 
@@ -49,7 +51,10 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
 {
     const char *order = tool_args_text(args, "order", NULL);
     const char *retry = tool_args_text(args, "retry", NULL);
+    int code = capacity_text_cap(args, "max-receive-tps", 0, &group->max_receive_tps);
 
+    if (code != TOOL_DONE)
+        return code;
     if (order != NULL && strcmp(order, "fifo") != 0 && strcmp(order, "concurrent") != 0)
         return tool_fail(TOOL_USAGE, "--order", "concurrent or fifo", "%s is none", order);
     if (order != NULL)
@@ -200,6 +205,7 @@ static int show(struct tool *tool, const struct tool_args *args)
     { "max-attempts", 0, TOOL_FLAG_NUMBER, "N", "deliveries before the dead letter queue (17)" },  \
         { "retry", 0, TOOL_FLAG_TEXT, "HOW", "ladder (default), exponential, fixed:10s" },         \
         { "max-renew", 0, TOOL_FLAG_DURATION, "TIME", "longest a push delivery is renewed (3h)" }, \
+        { "max-receive-tps", 0, TOOL_FLAG_NUMBER, "N", "cap in units a second; 0: none" },         \
         TOOL_FLAG_INSTANCE,                                                                        \
     {                                                                                              \
         NULL, 0, TOOL_FLAG_END, NULL, NULL                                                         \

@@ -5,7 +5,9 @@
 #include "base/config.h"
 #include "base/text.h"
 #include "net/json.h"
+#include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/cmd_instance.h"
+#include "tools/tidectl/cmd_instance_capacity.h"
 #include "tools/tidectl/tool_meta.h"
 
 #define INSTANCE_SHARDS       4
@@ -27,6 +29,7 @@ static struct json_value *instance_json(const struct meta_row *row)
         object, "route", row->instance.route == META_ROUTE_DIRECT ? "direct" : "access-point");
     json_put_u64(object, "retentionMs", row->instance.retention_ms);
     json_put_text(object, "created", created);
+    capacity_text_put(object, &row->instance.capacity);
     return object;
 }
 
@@ -52,15 +55,20 @@ static int create(struct tool *tool, const struct tool_args *args)
     uint64_t replicas = tool_args_number(args, "replicas", 3);
     if (replicas < 1 || replicas > REPLICAS_MAX)
         return tool_fail(TOOL_USAGE, "--replicas", "1 to 3", "%" PRIu64 " is none", replicas);
+    int code = capacity_text_wanted(args, 0, &instance->capacity);
+    if (code != TOOL_DONE)
+        return code;
+    /* 0: the leader chooses as many as the quota's maximum needs. */
+    uint64_t shards =
+        capacity_mode(&instance->capacity) == CAPACITY_UNLIMITED ? INSTANCE_SHARDS : 0;
     command.row.table = META_TABLE_INSTANCE;
     instance->name = bytes_from_text(args->words[0]);
-    instance->shard_count =
-        (uint32_t)u64_min(tool_args_number(args, "shards", INSTANCE_SHARDS), UINT32_MAX);
+    instance->shard_count = (uint32_t)u64_min(tool_args_number(args, "shards", shards), UINT32_MAX);
     instance->replicas = (uint8_t)replicas;
     instance->ack_quorum = (uint8_t)(replicas / 2 + 1);
     instance->route = strcmp(route, "direct") == 0 ? META_ROUTE_DIRECT : META_ROUTE_ACCESS_POINT;
     instance->retention_ms = tool_args_number(args, "retention", INSTANCE_RETENTION_MS);
-    int code = tool_meta_open(tool, &meta);
+    code = tool_meta_open(tool, &meta);
     if (code != TOOL_DONE)
         return code;
     (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
@@ -76,20 +84,32 @@ static int update(struct tool *tool, const struct tool_args *args)
     command.row.table = META_TABLE_INSTANCE;
     command.row.instance.name = bytes_from_text(args->words[0]);
     command.row.instance.retention_ms = tool_args_number(args, "retention", 0);
-    if (command.row.instance.retention_ms == 0)
+    if (command.row.instance.retention_ms == 0 && !capacity_text_is_asked(args))
         return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "there is nothing to change");
-    int code = tool_meta_open(tool, &meta);
+    if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
+        return tool_fail(TOOL_USAGE, "--retention", NULL, "a retention is one minute or more");
+    int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
+    if (code == TOOL_DONE)
+        code = tool_meta_open(tool, &meta);
     if (code != TOOL_DONE)
         return code;
     (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
     return tool_meta_change(&meta, &command, what, "updated", instance_json);
 }
 
+static void heads(struct tool_table *table, struct tool *tool)
+{
+    tool_table_init(table, tool, 10, "INSTANCE", "SHARDS", "REPLICAS", "ROUTE", "RETENTION", "MODE",
+        "POLICY", "RESERVED", "RATIO", "MAX-TPS");
+}
+
 static void cells(struct tool_table *table, const struct meta_row *row)
 {
-    char retention[CONFIG_NUMBER_BYTES];
+    const struct capacity *capacity = &row->instance.capacity;
+    char retention[CONFIG_NUMBER_BYTES], ratio[CAPACITY_TEXT_RATIO_BYTES];
 
+    capacity_text_ratio(capacity_ratio(capacity), ratio);
     config_format_duration_ms(row->instance.retention_ms, retention);
     tool_table_cell(
         table, "%.*s", (int)row->instance.name.size_bytes, (const char *)row->instance.name.base);
@@ -98,6 +118,11 @@ static void cells(struct tool_table *table, const struct meta_row *row)
     tool_table_cell(
         table, "%s", row->instance.route == META_ROUTE_DIRECT ? "direct" : "access-point");
     tool_table_cell(table, "%s", retention);
+    tool_table_cell(table, "%s", capacity_mode_name(capacity_mode(capacity)));
+    tool_table_cell(table, "%s", capacity_policy_name(capacity_policy(capacity)));
+    tool_table_cell(table, "%.0u", capacity->reserved); /* 0 is none, and an empty cell a dash */
+    tool_table_cell(table, "%s", ratio);
+    tool_table_cell(table, "%.0u", capacity->max_tps);
 }
 
 static int list(struct tool *tool, const struct tool_args *args)
@@ -111,7 +136,7 @@ static int list(struct tool *tool, const struct tool_args *args)
     (void)args;
     if (code != TOOL_DONE)
         return code;
-    tool_table_init(&table, tool, 5, "INSTANCE", "SHARDS", "REPLICAS", "ROUTE", "RETENTION");
+    heads(&table, tool);
     while ((row = tool_view_next(&meta.view, META_TABLE_INSTANCE, row)) != NULL) {
         cells(&table, row);
         json_append(array, instance_json(row));
@@ -140,30 +165,40 @@ static int show(struct tool *tool, const struct tool_args *args)
         tool_print_json(tool, instance_json(row));
         return TOOL_DONE;
     }
-    tool_table_init(&table, tool, 5, "INSTANCE", "SHARDS", "REPLICAS", "ROUTE", "RETENTION");
+    heads(&table, tool);
     cells(&table, row);
     tool_table_print(&table);
     return TOOL_DONE;
 }
 
 static const struct tool_flag flags[] = {
-    { "shards", 0, TOOL_FLAG_NUMBER, "N", "logs that the queues are spread over (4)" },
+    { "shards", 0, TOOL_FLAG_NUMBER, "N",
+        "logs that the queues are spread over (4; with a quota 4 to 16)" },
     { "replicas", 0, TOOL_FLAG_NUMBER, "N", "copies of each log, 1 to 3 (3)" },
     { "route", 0, TOOL_FLAG_TEXT, "KIND", "direct (default) or access-point" },
     { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept (72h)" },
+    CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 static const struct tool_flag update_flags[] = {
     { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept, from now on" },
+    CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_instance[] = {
-    { "instance", "create", "NAME [--shards N] [--replicas N]", "Makes a tenant with its logs",
-        "tidectl instance create shop --replicas 1", flags, 1, 1, false, create },
-    { "instance", "update", "NAME --retention TIME", "Changes how long messages are kept",
+    { "instance", "create", "NAME [--mode M] [--shards N] [--replicas N]",
+        "Makes a tenant with its logs", "tidectl instance create shop --replicas 1", flags, 1, 1,
+        false, create },
+    { "instance", "update", "NAME [--retention TIME] [--mode M] [--reserved TPS]",
+        "Changes its capacity, or how long messages are kept",
         "tidectl instance update shop --retention 24h", update_flags, 1, 1, false, update },
+    { "instance", "capacity", "NAME", "Shows its thresholds, and why they changed",
+        "tidectl instance capacity shop", NULL, 1, 1, false, cmd_instance_capacity },
+    { "instance", "usage", "NAME [--since TIME]", "Shows its traffic in units, second by second",
+        "tidectl instance usage shop --since 5m", cmd_instance_usage_flags, 1, 1, false,
+        cmd_instance_usage },
     { "instance", "list", "", "Lists the instances", "tidectl instance list", NULL, 0, 0, false,
         list },
     { "instance", "show", "NAME", "Shows one instance", "tidectl instance show default -o json",

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "net/json.h"
+#include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/tool_meta.h"
 
 static const char *const type_names[] = { [META_TOPIC_NORMAL] = "normal",
@@ -45,17 +46,20 @@ static struct json_value *topic_json(const struct meta_row *row)
     json_put_text(object, "permission",
         name_of(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
     json_put_text(object, "created", created);
+    json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
     return object;
 }
 
-static int wanted_settings(const struct tool_args *args, struct meta_topic *topic)
+/* `no_cap` stands for --max-send-tps 0. */
+static int wanted_settings(const struct tool_args *args, uint32_t no_cap, struct meta_topic *topic)
 {
     const char *permission = tool_args_text(args, "permission", NULL);
     uint64_t queues = tool_args_number(args, "queues", topic->queue_count);
+    int code = capacity_text_cap(args, "max-send-tps", no_cap, &topic->max_send_tps);
 
     topic->queue_count = (uint32_t)u64_min(queues, UINT32_MAX);
-    if (permission == NULL)
-        return TOOL_DONE;
+    if (code != TOOL_DONE || permission == NULL)
+        return code;
     topic->permission = value_of(permission_names, ARRAY_COUNT(permission_names), permission);
     if (topic->permission == 0)
         return tool_fail(
@@ -91,7 +95,7 @@ static int create(struct tool *tool, const struct tool_args *args)
     if (command.row.topic.type == 0)
         return tool_fail(TOOL_USAGE, "--type", "normal, fifo, delay, transaction, priority or lite",
             "%s is none", type);
-    int code = wanted_settings(args, &command.row.topic);
+    int code = wanted_settings(args, 0, &command.row.topic);
     return code != TOOL_DONE ? code : change(tool, args, &command, "created");
 }
 
@@ -99,10 +103,11 @@ static int update(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_TOPIC_UPDATE }; /* zero: as it is */
 
-    if (!tool_args_has(args, "queues") && !tool_args_has(args, "permission"))
-        return tool_fail(
-            TOOL_USAGE, "topic update", "--queues N or --permission P", "nothing is to be changed");
-    int code = wanted_settings(args, &command.row.topic);
+    if (!tool_args_has(args, "queues") && !tool_args_has(args, "permission") &&
+        !tool_args_has(args, "max-send-tps"))
+        return tool_fail(TOOL_USAGE, "topic update",
+            "--queues N, --permission P or --max-send-tps N", "nothing is to be changed");
+    int code = wanted_settings(args, CAPACITY_TPS_NONE, &command.row.topic);
     return code != TOOL_DONE ? code : change(tool, args, &command, "updated");
 }
 
@@ -201,9 +206,12 @@ static int show(struct tool *tool, const struct tool_args *args)
         tool_print_json(tool, object);
         return TOOL_DONE;
     }
-    printf("topic %s: %s, %u queues, %s\n", args->words[0],
+    printf("topic %s: %s, %u queues, %s", args->words[0],
         name_of(type_names, ARRAY_COUNT(type_names), row->topic.type), row->topic.queue_count,
         name_of(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
+    if (row->topic.max_send_tps != 0)
+        printf(", sends capped at %u TPS", row->topic.max_send_tps);
+    printf("\n");
     tool_table_print(&table);
     return TOOL_DONE;
 }
@@ -213,12 +221,14 @@ static const struct tool_flag create_flags[] = {
         "normal (default), fifo, delay, transaction, priority, lite" },
     { "queues", 0, TOOL_FLAG_NUMBER, "N", "queues (default 8)" },
     { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write (default)" },
+    { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second (none)" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag update_flags[] = {
     { "queues", 0, TOOL_FLAG_NUMBER, "N", "more queues than now" },
     { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write" },
+    { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second; 0: none" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

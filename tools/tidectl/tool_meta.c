@@ -205,6 +205,10 @@ static void on_done(struct stub_meta_call *call)
         answer_keep(waiting);
     else if (call->method == META_STATUS)
         waiting->out->meta = call->status_result;
+    else if (call->method == META_USAGE && call->status == STATUS_OK &&
+             quota_usage_decode(call->result, &waiting->meta->arena, &waiting->out->usage) !=
+                 STATUS_OK)
+        waiting->out->status = STATUS_VERSION;
     waiting->is_over = true;
     tool_wake(waiting->meta->tool);
 }
@@ -258,6 +262,19 @@ void tool_meta_status_of(
         return;
     call_run(meta, stub_meta_create(&options), &waiting, out); /* it ends with the run */
     out->meta.leader_rpc = BYTES_NONE;
+}
+
+void tool_meta_usage(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
+    struct tool_answer *out)
+{
+    struct waiting waiting = { .call = { .method = META_USAGE, .deadline_ns = deadline_ns } };
+    uint8_t request[2 * sizeof(uint64_t)];
+    struct writer writer = writer_make(request, sizeof(request));
+
+    writer_u64_le(&writer, instance.value);
+    writer_u64_le(&writer, 0); /* the first second: our clock is not the cluster's */
+    waiting.call.payload = writer_slice(&writer);
+    call_run(meta, meta->stub, &waiting, out);
 }
 
 /* ---- the view ----------------------------------------------------------------------------------

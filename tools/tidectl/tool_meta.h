@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/arena.h"
+#include "net/proto/quota.h"
 #include "net/stub_meta.h"
 #include "tools/tidectl/tool.h"
 #include "tools/tidectl/tool_context.h"
@@ -41,6 +42,7 @@ struct tool_answer {
     struct meta_row rows[TOOL_META_ROWS_MAX];
     unsigned row_count;
     struct meta_status_result meta; /* of tool_meta_status() */
+    struct quota_usage usage;       /* of tool_meta_usage() */
 };
 
 /* An enum tool_exit; what is wrong was said. Nothing is sent yet. */
@@ -52,6 +54,9 @@ void tool_meta_status(struct tool_meta *meta, uint64_t deadline_ns, struct tool_
 /* The same of one node at "host:port". */
 void tool_meta_status_of(
     struct tool_meta *meta, struct bytes address, uint64_t deadline_ns, struct tool_answer *out);
+/* All seconds of an instance that the leader knows. */
+void tool_meta_usage(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
+    struct tool_answer *out);
 /* meta->view is what is at the moment of the call or later. It changes only in calls from here. */
 MUST_USE enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns);
 /* Says why (nothing for OK) and gives the exit code. `what`: "topic orders". */

@@ -1,0 +1,176 @@
+/* See capacity_text.h. */
+#include "tools/tidectl/capacity_text.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "net/json.h"
+
+#define REASON_BYTES 96
+
+uint8_t capacity_text_mode(const char *name)
+{
+    for (unsigned mode = CAPACITY_UNLIMITED; mode <= CAPACITY_DEDICATED; mode++) {
+        if (strcmp(name, capacity_mode_name((enum capacity_mode)mode)) == 0)
+            return (uint8_t)mode;
+    }
+    return 0;
+}
+
+uint8_t capacity_text_policy(const char *name)
+{
+    for (unsigned policy = CAPACITY_INSTANT; policy <= CAPACITY_STANDARD; policy++) {
+        if (strcmp(name, capacity_policy_name((enum capacity_policy)policy)) == 0)
+            return (uint8_t)policy;
+    }
+    return 0;
+}
+
+enum status capacity_text_parse_ratio(const char *text, uint32_t *out)
+{
+    uint32_t thousandths = 0, weight = 100;
+
+    text += *text == '0';
+    if (*text != '.' && *text != ',')
+        return STATUS_INVALID;
+    for (text++; *text != 0; text++, weight /= 10) {
+        if (*text < '0' || *text > '9' || (weight == 0 && *text != '0'))
+            return STATUS_INVALID;
+        thousandths += (uint32_t)(*text - '0') * weight;
+    }
+    if (thousandths < CAPACITY_RATIO_MIN || thousandths > CAPACITY_RATIO_MAX)
+        return STATUS_INVALID;
+    *out = thousandths;
+    return STATUS_OK;
+}
+
+void capacity_text_ratio(uint32_t thousandths, char *out)
+{
+    (void)text_format(out, CAPACITY_TEXT_RATIO_BYTES, "%g", thousandths / 1000.0);
+}
+
+/* ---- flags ----------------------------------------------------------------------------------- */
+
+int capacity_text_cap(
+    const struct tool_args *args, const char *flag, uint32_t no_cap, uint32_t *out)
+{
+    uint64_t tps = tool_args_number(args, flag, 0);
+    char what[32];
+
+    (void)text_format(what, sizeof(what), "--%s", flag);
+    if (tps > CAPACITY_TPS_MAX)
+        return tool_fail(
+            TOOL_USAGE, what, NULL, "%" PRIu64 " is too large: %u at most", tps, CAPACITY_TPS_MAX);
+    if (tool_args_has(args, flag))
+        *out = tps == 0 ? no_cap : (uint32_t)tps;
+    return TOOL_DONE;
+}
+
+bool capacity_text_is_asked(const struct tool_args *args)
+{
+    return tool_args_has(args, "mode") || tool_args_has(args, "policy") ||
+           tool_args_has(args, "reserved") || tool_args_has(args, "ratio") ||
+           tool_args_has(args, "max-tps");
+}
+
+/* The service reads 0 as "as it is", so what would arrive as 0 has to be refused here. */
+int capacity_text_wanted(const struct tool_args *args, uint32_t no_bound, struct capacity *out)
+{
+    const char *mode = tool_args_text(args, "mode", "");
+    const char *policy = tool_args_text(args, "policy", "");
+    const char *ratio = tool_args_text(args, "ratio", NULL);
+    struct capacity wanted = { .mode = capacity_text_mode(mode),
+        .policy = capacity_text_policy(policy) };
+
+    if (tool_args_has(args, "mode") && wanted.mode == 0)
+        return tool_fail(TOOL_USAGE, "--mode", "unlimited, cumulative, reserved or dedicated",
+            "\"%s\" is no mode", mode);
+    if (tool_args_has(args, "policy") && wanted.policy == 0)
+        return tool_fail(
+            TOOL_USAGE, "--policy", "instant or standard", "\"%s\" is no policy", policy);
+    if (ratio != NULL && capacity_text_parse_ratio(ratio, &wanted.ratio) != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--ratio", "0.8 gives sends 80 % of the threshold",
+            "\"%s\" is not 0.05 to 0.95 with three decimals at most", ratio);
+    if (tool_args_number(args, "reserved", 1) == 0)
+        return tool_fail(TOOL_USAGE, "--reserved", "--mode cumulative has no reservation",
+            "a reservation is 1 TPS or more");
+    int code = capacity_text_cap(args, "reserved", 0, &wanted.reserved);
+    if (code == TOOL_DONE)
+        code = capacity_text_cap(args, "max-tps", no_bound, &wanted.max_tps);
+    if (code == TOOL_DONE)
+        *out = wanted;
+    return code;
+}
+
+/* ---- JSON ------------------------------------------------------------------------------------ */
+
+void capacity_text_put(struct json_value *object, const struct capacity *capacity)
+{
+    json_put_text(object, "mode", capacity_mode_name(capacity_mode(capacity)));
+    json_put_text(object, "policy", capacity_policy_name(capacity_policy(capacity)));
+    json_put_u64(object, "reserved", capacity->reserved);
+    json_put_real(object, "ratio", capacity_ratio(capacity) / 1000.0);
+    json_put_u64(object, "maxTps", capacity->max_tps);
+}
+
+/* 0: it is none. The reader knows integers only, so this goes by the value's text. */
+static uint32_t ratio_of(struct mem *mem, const struct json_value *value)
+{
+    char *text = json_print(mem, value, JSON_STYLE_WIRE);
+    double thousandths = strtod(text, NULL) * 1000 + 0.5;
+
+    mem_free(mem, text);
+    if (thousandths < CAPACITY_RATIO_MIN || thousandths >= CAPACITY_RATIO_MAX + 1)
+        return 0;
+    return (uint32_t)thousandths;
+}
+
+enum status capacity_text_get(
+    struct mem *mem, const struct json_value *object, struct capacity *out, const char **bad)
+{
+    const struct json_value *ratio = json_get(object, "ratio");
+    const struct capacity found = { .mode = capacity_text_mode(json_get_text(object, "mode", "")),
+        .policy = capacity_text_policy(json_get_text(object, "policy", "")),
+        .ratio = ratio == NULL ? 0 : ratio_of(mem, ratio),
+        .reserved = (uint32_t)json_get_u64(object, "reserved", 0),
+        .max_tps = (uint32_t)json_get_u64(object, "maxTps", 0) };
+    const struct {
+        const char *key;
+        bool is_good;
+    } members[] = {
+        { "mode", found.mode != 0 },
+        { "policy", found.policy != 0 },
+        { "ratio", found.ratio != 0 },
+        { "reserved", json_get_u64(object, "reserved", UINT64_MAX) <= CAPACITY_TPS_MAX },
+        { "maxTps", json_get_u64(object, "maxTps", UINT64_MAX) <= CAPACITY_TPS_MAX },
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(members); i++) {
+        if (!members[i].is_good && json_get(object, members[i].key) != NULL) {
+            *bad = members[i].key;
+            return STATUS_INVALID;
+        }
+    }
+    *out = found;
+    return STATUS_OK;
+}
+
+void capacity_text_change(
+    const struct capacity_change *change, struct json_value *array, struct tool_table *table)
+{
+    struct json_value *object = json_make_object();
+    char at[TEXT_TIME_BYTES], reason[REASON_BYTES];
+
+    text_time(change->at_ms, at);
+    capacity_change_text(change, reason, sizeof(reason));
+    json_put_text(object, "at", at);
+    json_put_u64(object, "from", change->from);
+    json_put_u64(object, "to", change->to);
+    json_put_text(object, "reason", reason);
+    json_append(array, object);
+    tool_table_cell(table, "%s", at);
+    tool_table_cell(table, "%u", change->from);
+    tool_table_cell(table, "%u", change->to);
+    tool_table_cell(table, "%s", reason);
+}

@@ -1,0 +1,135 @@
+/* See whatif.h. */
+#include "tools/tidectl/whatif.h"
+
+#include "base/text.h"
+#include "net/json.h"
+#include "tools/tidectl/capacity_text.h"
+#include "tools/tidectl/message_from.h"
+
+static MUST_USE enum status units_get(
+    const struct json_value *object, const char *key, uint64_t *out, const char **bad)
+{
+    *out = json_get_u64(object, key, UINT64_MAX);
+    *bad = key;
+    return *out <= UINT32_MAX ? STATUS_OK : STATUS_INVALID;
+}
+
+/* What a cap of a topic or group refused would be refused under any specification, so `over` counts
+ * where the file has it. */
+static MUST_USE enum status offered_get(const struct json_value *object, const char *admitted,
+    const char *over, const char *throttled, uint32_t *out, const char **bad)
+{
+    const char *refused = json_get(object, over) != NULL ? over : throttled;
+    uint64_t admitted_units, refused_units = 0;
+
+    TRY(units_get(object, admitted, &admitted_units, bad));
+    if (json_get(object, refused) != NULL)
+        TRY(units_get(object, refused, &refused_units, bad));
+    *out = (uint32_t)u64_min(admitted_units + refused_units, UINT32_MAX);
+    return STATUS_OK;
+}
+
+/* NULL, or what is wrong with member *bad. */
+static const char *second_parse(
+    const struct json_value *object, struct whatif_second *out, const char **bad)
+{
+    const char *at = json_get_text(object, "at", "");
+    struct message_from time;
+
+    *bad = "at";
+    if (at[0] == '-' || message_from_parse(at, 0, &time) != STATUS_OK ||
+        time.kind != MESSAGE_FROM_TIME)
+        return "is not a time like 2026-12-18T04:42:00.000Z";
+    out->second = time.value / 1000;
+    if (offered_get(object, "sent", "overSent", "throttledSent", &out->sends, bad) != STATUS_OK ||
+        offered_get(object, "received", "overReceived", "throttledReceived", &out->receives, bad) !=
+            STATUS_OK)
+        return "is not a whole number from 0 to 4294967295";
+    return NULL;
+}
+
+static MUST_USE enum status seconds_parse(
+    const struct json_value *array, struct whatif_second *seconds, char *error)
+{
+    for (size_t i = 0; i < json_count(array); i++) {
+        const char *bad;
+        const char *why = second_parse(json_at(array, i), &seconds[i], &bad);
+
+        if (why == NULL) {
+            bad = "at";
+            if (i > 0 && seconds[i].second <= seconds[i - 1].second)
+                why = "is not later than the second before it";
+            else if (seconds[i].second - seconds[0].second >= WHATIF_SPAN_SECONDS_MAX)
+                why = "is a week or more after the first";
+        }
+        if (why != NULL) {
+            (void)text_format(error, WHATIF_ERROR_BYTES, "seconds[%zu].%s %s", i, bad, why);
+            return STATUS_INVALID;
+        }
+    }
+    return STATUS_OK;
+}
+
+static MUST_USE enum status load_parse(
+    struct mem *mem, const struct json_value *root, struct whatif_load *out, char *error)
+{
+    const struct json_value *array = json_get(root, "seconds");
+    struct whatif_load load = { .count = json_count(array) };
+    const char *bad;
+
+    if (load.count == 0) {
+        (void)text_format(error, WHATIF_ERROR_BYTES, "it has no list \"seconds\", or an empty one");
+        return STATUS_INVALID;
+    }
+    if (capacity_text_get(mem, root, &load.recorded, &bad) != STATUS_OK) {
+        (void)text_format(error, WHATIF_ERROR_BYTES, "no instance can have its \"%s\"", bad);
+        return STATUS_INVALID;
+    }
+    load.seconds = (struct whatif_second *)mem_alloc(mem, load.count * sizeof(*load.seconds));
+    if (seconds_parse(array, load.seconds, error) != STATUS_OK) {
+        mem_free(mem, load.seconds);
+        return STATUS_INVALID;
+    }
+    *out = load;
+    return STATUS_OK;
+}
+
+enum status whatif_parse(struct mem *mem, struct bytes text, struct whatif_load *out, char *error)
+{
+    char *decoded = (char *)mem_alloc(mem, TEXT_DECODED_BYTES(text.size_bytes));
+    char why[JSON_ERROR_BYTES] = "it is not text";
+    struct json_value *root = NULL;
+    size_t decoded_bytes;
+    enum status status = text_decode(text, decoded, &decoded_bytes);
+
+    if (status == STATUS_OK)
+        status = json_parse(bytes_make(decoded, decoded_bytes), &root, why);
+    mem_free(mem, decoded);
+    if (status != STATUS_OK) {
+        (void)text_format(error, WHATIF_ERROR_BYTES, "no JSON: %s", why);
+        return STATUS_INVALID;
+    }
+    status = load_parse(mem, root, out, error);
+    json_release(root);
+    return status;
+}
+
+static uint32_t admitted(uint32_t offered, uint32_t limit)
+{
+    return limit == 0 || offered < limit ? offered : limit;
+}
+
+struct quota_second whatif_step(
+    struct capacity *capacity, const struct whatif_second *offered, struct capacity_change *change)
+{
+    struct quota_second second = { .second = offered->second,
+        .sent = admitted(offered->sends, capacity_send_tps(capacity)),
+        .received = admitted(offered->receives, capacity_receive_tps(capacity)) };
+
+    second.throttled_sent = second.over_sent = offered->sends - second.sent;
+    second.throttled_received = second.over_received = offered->receives - second.received;
+    if (!elastic_step(&ELASTIC_TIMES_PUBLISHED, capacity, elastic_need(capacity, &second),
+            (second.second + 1) * 1000, change))
+        change->reason = 0;
+    return second;
+}
