@@ -17,6 +17,7 @@
 #define RECEIPTS_SHOWN  1000
 #define PROPERTIES_MAX  TOOL_REPEAT_MAX
 #define CODE_OK         20000
+#define SENTENCE_BYTES  512 /* a refusal by a quota ends with when to try again */
 
 typedef Apache__Rocketmq__V2__Message pb_message;
 typedef Apache__Rocketmq__V2__Message__UserPropertiesEntry pb_property;
@@ -26,7 +27,7 @@ struct slot {
     struct sending *sending;
     uint64_t started_ns;
     int code;
-    char text[256];
+    char text[SENTENCE_BYTES];
     char id[TOOL_MESSAGE_ID_BYTES];
     bool is_busy;
     int64_t offset;
@@ -44,7 +45,7 @@ struct sending {
     uint32_t *latencies_us; /* of what was sent */
     struct json_value *receipts;
     enum tool_exit worst;
-    char first_failure[320];
+    char first_failure[SENTENCE_BYTES];
     bool is_stopped; /* the connection is gone: the rest is not tried */
     struct env_timer timer;
     struct slot slots[SEND_WINDOW];
