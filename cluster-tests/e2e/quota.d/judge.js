@@ -38,12 +38,16 @@ function checkAtMost(name, seconds, key, quota, units) {
   check(`${name}: no second has more than ${quota} ${key} (${most})`, most > 0 && most <= quota + tolerance(quota, units), seconds.map(one => one[key]));
 }
 
-// `key` is not below `quota` in `judged`, or in those of them in which `load` kept pace.
+// `key` is not below `quota` in `judged`, or in those of them in which `load` kept pace. A busy machine may have no such second, so the best
+// of those that were offered more than the quota has a rough bound too.
 function checkAtLeast(name, seconds, judged, load, key, quota) {
+  const throttled = key === 'sent' ? 'throttledSent' : 'throttledReceived', counts = judged.map(one => `${one[key]}+${one[throttled]}`);
+  const over = seconds.filter(one => one.second >= judged[0]?.second - 1 && one[key] + one[throttled] >= 1.1 * quota);
+  checkPaced(`${name}: some second has 75 % of it`, over.length >= 3, over.some(one => one[key] >= 0.75 * quota), counts);
   const chosen = judged.filter(one => isStrict || isPaced(seconds, load, one)), least = Math.min(...chosen.map(one => one[key]));
   checkPaced(`${name}: nor less, in ${chosen.length} of ${judged.length} seconds${chosen.length ? ` (${least})` : ''}`, chosen.length > 0,
     chosen.length > 0 && chosen.every(one => one[key] >= quota - tolerance(quota, load.units) - lateUnits(load, one)),
-    judged.map(one => `${one[key]}+${one[key === 'sent' ? 'throttledSent' : 'throttledReceived']}`));
+    counts);
 }
 
 // A load above a quota that stands still, alone in its instance.

@@ -6,6 +6,7 @@ const { root, dir, form, UNIT_BYTES, THROTTLED, sleep, secondOf, run, tidectl, m
 const { sum, check, checkEqual, checkPaced, during, isPaced, lateUnits, checkAtMost, checkAtLeast, checkThrottled, checkSlowed } = require('./judge');
 
 const SECONDS = form === 'full' ? 20 : 4;
+const MESSAGES = form === 'full' ? 100 : 50; // that fill a second's quota
 const clients = `${root}/build/clients`;
 const java = (folder, main, args, options) => run('java', ['-Xmx256m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', `-Drocketmq.log.root=${dir}`, '-cp',
   `${clients}/${folder}/classes:${fs.readFileSync(`${clients}/${folder}/classpath.txt`, 'utf8').trim()}`, main, ...args], options);
@@ -34,20 +35,20 @@ async function halfAsMuchAgain() {
 
 async function nothingIsLent() {
   const tenant = await Tenant.create('t11', '--mode cumulative --max-tps 50000');
-  const load = await (await tenant.produce(steadily, 250, 120)).lasts(SECONDS), seconds = await tenant.usage(load.endedMs);
+  const load = await (await tenant.produce(steadily, 25000 / MESSAGES, 1.2 * MESSAGES)).lasts(SECONDS), seconds = await tenant.usage(load.endedMs);
   checkThrottled('T11, 30,000 offered', seconds, load, 25000);
   const paced = during(seconds, load).filter(one => isPaced(seconds, load, one));
-  const isRest = one => Math.abs(one.overSent - 5000) <= 0.02 * 25000 + 0.01 * load.tps + lateUnits(load, one); // of the quota, and of the pace
+  const isRest = one => Math.abs(one.overSent - 5000) <= 0.02 * 25000 + Math.max(0.01 * load.tps, load.units) + lateUnits(load, one); // of the quota, and of the pace
   checkPaced('T11: 5,000 are throttled', paced.length > 0, paced.length > 0 && paced.every(isRest), during(seconds, load).map(one => one.overSent));
 }
 
 // Two groups want twice what is sent.
 async function ratio(name, flags, sendTps, receiveTps) {
-  const tenant = await Tenant.create(name.toLowerCase(), `--mode cumulative --max-tps 1000 ${flags}`), units = sendTps / 100;
+  const tenant = await Tenant.create(name.toLowerCase(), `--mode cumulative --max-tps 1000 ${flags}`), units = sendTps / MESSAGES;
   const capacity = await tenant.capacity();
   checkEqual(`${name}: the parts of 1,000`, [capacity.sendTps, capacity.receiveTps], [sendTps, receiveTps]);
   const consumers = await Promise.all(['one', 'two'].map(group => tenant.consume(group, units)));
-  const load = await (await tenant.produce(steadily, units, 150)).lasts(SECONDS);
+  const load = await (await tenant.produce(steadily, units, 1.5 * MESSAGES)).lasts(SECONDS);
   await Promise.all(consumers.map(one => one.stop()));
   const seconds = await tenant.usage(Date.now());
   checkThrottled(name, seconds, load, sendTps);
