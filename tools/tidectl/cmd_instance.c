@@ -7,7 +7,6 @@
 #include "net/json.h"
 #include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/cmd_instance.h"
-#include "tools/tidectl/cmd_instance_capacity.h"
 #include "tools/tidectl/tool_meta.h"
 
 #define INSTANCE_SHARDS       4

@@ -1,5 +1,5 @@
 /* tidectl instance: capacity, usage. */
-#include "tools/tidectl/cmd_instance_capacity.h"
+#include "tools/tidectl/cmd_instance.h"
 
 #include <inttypes.h>
 #include <stdio.h>

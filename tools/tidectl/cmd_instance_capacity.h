@@ -1,9 +1,0 @@
-/* Verbs of `tidectl instance` about its quota. */
-#pragma once
-
-#include "tools/tidectl/tool.h"
-
-extern const struct tool_flag cmd_instance_usage_flags[];
-
-int cmd_instance_capacity(struct tool *tool, const struct tool_args *args);
-int cmd_instance_usage(struct tool *tool, const struct tool_args *args);
