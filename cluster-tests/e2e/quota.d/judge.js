@@ -42,7 +42,8 @@ function checkAtMost(name, seconds, key, quota, units) {
 // of those that were offered more than the quota has a rough bound too.
 function checkAtLeast(name, seconds, judged, load, key, quota) {
   const throttled = key === 'sent' ? 'throttledSent' : 'throttledReceived', counts = judged.map(one => `${one[key]}+${one[throttled]}`);
-  const over = seconds.filter(one => one.second >= judged[0]?.second - 1 && one[key] + one[throttled] >= 1.1 * quota);
+  const isOver = one => (key === 'sent' ? one.sent + one.throttledSent >= 1.1 * quota : one.throttledReceived > 0 && one.sent >= 0.75 * quota);
+  const over = seconds.filter(one => one.second >= judged[0]?.second - 1 && isOver(one));
   checkPaced(`${name}: some second has 75 % of it`, over.length >= 3, over.some(one => one[key] >= 0.75 * quota), counts);
   const chosen = judged.filter(one => isStrict || isPaced(seconds, load, one)), least = Math.min(...chosen.map(one => one[key]));
   checkPaced(`${name}: nor less, in ${chosen.length} of ${judged.length} seconds${chosen.length ? ` (${least})` : ''}`, chosen.length > 0,

@@ -1,7 +1,7 @@
 'use strict';
 // The parts of ../quota. Each case has an instance of its own; those of a lane run one after the other, lanes side by side.
 // usage: node run.js ROOT CLUSTER_DIR short|full SPEED vectors|nodes|clients
-const { part, spread, inBursts } = require('./rig');
+const { form, part, spread, inBursts } = require('./rig');
 const { check } = require('./judge');
 const elastic = require('./elastic');
 const throttle = require('./throttle');
@@ -12,17 +12,23 @@ async function lane(...cases) {
   return result;
 }
 
+// The short form has no time to count one load after the other.
+const together = (...lanes) => Promise.all(lanes.map(cases => lane(...cases)));
+const counted = (...lanes) => (form === 'full' ? lane(...lanes.flat()) : together(...lanes));
+
 const parts = {
   async vectors() {
-    const refusals = lane(throttle.refusals); // what is counted by the second waits until the JVM is gone
-    const [climbed] = await Promise.all([
-      lane(elastic.climbs),
-      lane(elastic.reservationChanges, () => elastic.falls('E13', 40000)),
-      lane(elastic.producersAlone, () => elastic.falls('E14', 20000)),
-      lane(() => refusals, throttle.halfAsMuchAgain, throttle.nothingIsLent, () => throttle.ratio('T4', '', 500, 500)),
-      lane(() => refusals, () => throttle.ratio('T3', '--ratio 0.8', 800, 200), throttle.caps),
-      lane(() => throttle.fourFifths('spread', spread, true), () => throttle.fourFifths('in bursts', inBursts, false)),
-    ]);
+    const refusals = lane(throttle.refusals), afterJava = () => refusals; // a JVM that starts takes a core
+    const still = counted(
+      [afterJava, throttle.halfAsMuchAgain, throttle.nothingIsLent, () => throttle.ratio('T4', '', 500, 500)],
+      [afterJava, () => throttle.ratio('T3', '--ratio 0.8', 800, 200), throttle.caps],
+      [() => throttle.fourFifths('spread', spread, true), () => throttle.fourFifths('in bursts', inBursts, false)]);
+    if (form === 'full') await still;
+    const [climbed] = await together(
+      [elastic.climbs],
+      [elastic.reservationChanges, () => elastic.falls('E13', 40000)],
+      [elastic.producersAlone, () => elastic.falls('E14', 20000)]);
+    await still;
     if (climbed) await lane(() => elastic.leaderDies(climbed)); // last: usage dies with it
   },
   nodes: () => lane(throttle.nodes),

@@ -113,12 +113,12 @@ async function nodes() {
   console.log(`# ${load.errors.length} sends failed otherwise than by the quota${load.errors.length ? `: ${load.errors[0]}` : ''}`);
 }
 
-// The load programs of ../run. Each of their producers pauses 100 ms after a send: ten a second at most, which is 80 % of the quota.
+// The load programs of ../run. Each of their producers pauses 200 ms after a send: five a second at most, which is 80 % of the quota.
 // They retry by themselves, so it is the server that says whether one was refused.
 async function officialClient(language, producers) {
-  const quota = producers * 10 / 0.8, tenant = await Tenant.create(language, `--mode cumulative --max-tps ${2 * quota}`);
+  const quota = producers * 5 / 0.8, tenant = await Tenant.create(language, `--mode cumulative --max-tps ${2 * quota}`);
   const history = `${dir}/${language}.jsonl`, stop = `${dir}/${language}.stop`, args = [language, language, history, stop];
-  const options = { cwd: `${clients}/${language}`, env: { ...process.env, TIDE_LOAD_PAUSE_MS: '100', SSL_CERT_FILE: `${dir}/ca.pem` } };
+  const options = { cwd: `${clients}/${language}`, env: { ...process.env, TIDE_LOAD_PAUSE_MS: '200', SSL_CERT_FILE: `${dir}/ca.pem` } };
   const running = {
     java: () => java('java', 'Load', [...tenant.keys, ...args], options),
     python: () => run('venv/bin/python', ['load.py', tenant.file, ...args], options),
