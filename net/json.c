@@ -86,7 +86,7 @@ char *json_print(struct mem *mem, const struct json_value *value, enum json_styl
     static const size_t styles[] = {
         [JSON_STYLE_PAGE] = JSON_INDENT(2), [JSON_STYLE_LINE] = 0, [JSON_STYLE_WIRE] = JSON_COMPACT
     };
-    size_t flags = styles[style] | JSON_ENCODE_ANY;
+    size_t flags = styles[style] | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15); /* 0.8 stays 0.8 */
 
     size_t size_bytes = json_dumpb(value_in(value), NULL, 0, flags);
     ASSERT(size_bytes > 0);

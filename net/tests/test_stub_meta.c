@@ -513,8 +513,7 @@ Test(stub_meta, a_watch_goes_on_from_its_index)
     rpc_request_answer(server->watch, STATUS_UNAVAILABLE, BYTES_NONE);
     server->watch = NULL;
     wait_for_watch(&fixture, server, 4);
-    cr_assert_eq(server->watch_history, 0, "of no history, so that a snapshot comes");
-    cr_assert_eq(server->watch_from, 13, "but none that is older than what was seen");
+    cr_assert(server->watch_history == 0 && server->watch_from == 13, "a snapshot, no older one");
     deinit(&fixture);
 }
 
@@ -546,8 +545,7 @@ Test(stub_meta, a_watch_refuses_what_makes_no_sense)
         expect_index(&fixture, 7);
         item_of(server, cases[i].history, cases[i].kind, cases[i].index, cases[i].rows);
         wait_for_watch(&fixture, server, 2);
-        cr_assert_eq(server->watch_history, 0);
-        cr_assert_eq(server->watch_from, 7);
+        cr_assert(server->watch_history == 0 && server->watch_from == 7);
         cr_assert_eq(fixture.rows, 0);
         deinit(&fixture);
     }
