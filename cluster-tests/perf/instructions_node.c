@@ -158,7 +158,7 @@ static void create(struct bench *bench, const struct meta_row *row, enum meta_co
     ASSERT(status == STATUS_OK);
 }
 
-/* What the instance is allowed belongs in this row. A quota has to admit the whole workload: all
+/* It has a quota, so that the throttle is paid for. It admits the whole workload: all
  * messages pass in less than a virtual second, and a refusal fails the run. */
 static void create_instance(struct bench *bench)
 {
@@ -167,7 +167,8 @@ static void create_instance(struct bench *bench)
             .shard_count = 4,
             .replicas = 1,
             .ack_quorum = 1,
-            .retention_ms = 86400000 } };
+            .retention_ms = 86400000,
+            .capacity = { .mode = CAPACITY_CUMULATIVE } } };
 
     create(bench, &row, META_INSTANCE_CREATE);
 }
