@@ -64,12 +64,15 @@ void checkpoint_begin(struct checkpoint_writer *writer, const struct shard_state
         .trim = state->trim,
         .message_count = state->message_count,
         .delivery_count = state->delivery_count };
-    if (state->ids.count == 0)
-        return;
-    struct writer ids = room_for(state, 0, sent_ids_bytes(&state->ids), 0, buffer, buffer_bytes);
-    sent_ids_encode(&ids, &state->ids);
-    ASSERT(!ids.failed);
-    out->ids = writer_slice(&ids);
+    struct writer both = room_for(state, 0,
+        sent_ids_bytes(&state->ids) + meter_bytes(&state->meter), 0, buffer, buffer_bytes);
+    if (state->ids.count > 0)
+        sent_ids_encode(&both, &state->ids);
+    out->ids = writer_slice(&both);
+    if (state->meter.block != 0)
+        meter_encode(&both, &state->meter);
+    ASSERT(!both.failed);
+    out->meter = bytes_make(both.base + out->ids.size_bytes, both.used_bytes - out->ids.size_bytes);
 }
 
 /* Steps through all objects in key order. */

@@ -174,6 +174,7 @@ static enum status take_from(
         work->at = message.offset + 1;
         if (!is_wanted)
             continue;
+        record_units_add(&work->units, core->rules, &message);
         work->blocks[work->taken_count] = raw_block_ref(cursor.block);
         work->indexes[work->taken_count++] = cursor.message;
     }
@@ -203,7 +204,7 @@ enum status core_read_pull(struct shard_core *core, struct pull_work *work)
         return status == STATUS_INVALID ? STATUS_CORRUPT : status;
     if (work->taken_count == 0)
         return STATUS_NOT_FOUND;
-    op->head.wait.position = shard_core_barrier(core);
+    op->head.wait.position = shard_core_pulled(core, work->units);
     return STATUS_OK;
 }
 

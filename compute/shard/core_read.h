@@ -11,6 +11,7 @@ struct pull_work {
     uint64_t walk_position;
     struct raw_block *blocks[RECEIVE_MESSAGES_MAX]; /* a reference each */
     uint32_t indexes[RECEIVE_MESSAGES_MAX];
+    struct record_units units; /* of what was taken */
     uint32_t taken_count;
     struct arena arena;
     struct shard_message messages[RECEIVE_MESSAGES_MAX];

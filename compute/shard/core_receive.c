@@ -159,6 +159,8 @@ static void plan_init(struct receive_plan *plan, const struct receive_work *work
 static void plan_write(struct shard_core *core, struct receive_work *work,
     struct receive_plan *plan, struct consumption *group, enum consumption_kind kind)
 {
+    plan->delivery.units = work->units;
+    work->units = (struct record_units){ 0 };
     if (plan->done.count > 0)
         shard_core_consume_record(core, RECORD_ACK, &plan->done);
     if (plan->delivery.count > 0 || plan->delivery.next > group->next)
@@ -230,6 +232,8 @@ static enum status look_at(
         *out = LOOK_STOP;
     if (*out == LOOK_TAKE)
         work->bytes += body.size_bytes;
+    work->looked = (struct record_units){ 0 };
+    record_units_add(&work->looked, work->rules, &message);
     return STATUS_OK;
 }
 
@@ -239,6 +243,8 @@ static void take(struct receive_work *work, struct receive_plan *plan,
     uint64_t offset = core_find_offset(cursor);
 
     ASSERT(work->taken_count < RECEIVE_MESSAGES_MAX);
+    work->units.plain += work->looked.plain;
+    work->units.weighted += work->looked.weighted;
     work->taken[work->taken_count++] = (struct receive_taken){ raw_block_ref(cursor->block),
         cursor->message, plan->delivery.queue, offset, attempt, plan->delivery.visible_at_ms };
     plan->delivery.entries[plan->delivery.count++] = (struct record_entry){ offset, attempt };
@@ -511,6 +517,7 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     work->scan_left = SCAN_MESSAGES_MAX;
     work->expired_ms = shard_core_expired_ms(core);
     work->bytes = 0;
+    work->rules = shard_core_metering(core);
     work->bury_left = BURY_MAX;
     work->has_more = work->is_throttled = false;
     work->visible_at_ms = core->now_ms + work->op->invisible_ms;

@@ -42,6 +42,9 @@ struct receive_work {
     uint64_t bytes;      /* taken so far */
     uint32_t scan_left;  /* messages that may still be looked at in this call */
     uint64_t expired_ms; /* older ones are passed over */
+    struct record_rules rules;
+    struct record_units looked; /* of the message that was looked at last */
+    struct record_units units;  /* of what was taken and is in no record yet */
     uint32_t taken_count;
     struct receive_taken taken[RECEIVE_MESSAGES_MAX];
 

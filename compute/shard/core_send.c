@@ -52,7 +52,7 @@ static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i)
     record.offset = queue == NULL ? 0 : queue->next_offset;
     record.store_time_ms = op->store_time_ms;
     op->offsets[i] = record.offset;
-    struct writer out = shard_core_record_begin(core, record_message_bytes(&record));
+    struct writer out = shard_core_metered_begin(core, record_message_bytes(&record));
     record_message_encode(&out, &record);
     core->state.sent_key = key;
     shard_core_record_end(core, &out, op->store_time_ms);

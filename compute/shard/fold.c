@@ -80,6 +80,12 @@ static enum status fold_message(struct shard_state *state, struct bytes body, ui
 
     TRY(record_message_peek(body, &message));
     TRY(add_message(state, &message, position));
+    if (meter_has_block(&state->meter, position)) {
+        struct record_units units = { 0 };
+
+        record_units_add(&units, state->meter.rules, &message);
+        meter_count(&state->meter, &state->meter.sent, units);
+    }
     if (message.message_id.size_bytes == 0)
         return STATUS_OK;
     uint64_t key = state->sent_key != 0 ? state->sent_key : sent_ids_key(&message);
@@ -105,13 +111,16 @@ static enum status fold_group(struct shard_state *state, struct group_id group,
     return STATUS_OK;
 }
 
-static enum status fold_delivery(struct shard_state *state, const struct record_frame *frame)
+static enum status fold_delivery(
+    struct shard_state *state, const struct record_frame *frame, uint64_t position)
 {
     struct record_consume delivery;
 
     TRY(record_consume_decode(frame, &delivery));
     state->time_ms = u64_max(state->time_ms, delivery.time_ms);
     state->delivery_count += delivery.count;
+    if (meter_has_block(&state->meter, position))
+        meter_count(&state->meter, &state->meter.delivered, delivery.units);
     struct consumption *group;
     TRY(fold_group(state, delivery.group, delivery.topic, delivery.queue, false, &group));
     if (group == NULL)
@@ -288,6 +297,20 @@ static enum status fold_forget(struct shard_state *state, struct bytes body)
     return STATUS_OK;
 }
 
+/* Other counts than the fold's are told, and stop nothing. They are expected behind a gap, and
+ * before the checkpoint that is waited for. */
+static enum status fold_meter(struct shard_state *state, struct bytes body, uint64_t position)
+{
+    struct record_meter record;
+
+    TRY(record_meter_decode(body, &record));
+    state->time_ms = u64_max(state->time_ms, record.time_ms);
+    if (!meter_fold(&state->meter, state->mem, &record, position) && !state->has_gap &&
+        !(state->is_loading && state->loading_id == 0))
+        state->meter.mismatch_count++;
+    return STATUS_OK;
+}
+
 static void trim_queue(struct shard_state *state, struct shard_queue *queue, uint64_t position)
 {
     uint64_t min_offset = queue->min_offset;
@@ -368,6 +391,12 @@ static enum status fold_begin(
         sent_ids_deinit(&state->ids, state->mem);
         if (begin->ids.size_bytes > 0)
             TRY(sent_ids_decode(begin->ids, state->mem, begin->time_ms, &state->ids));
+        meter_deinit(&state->meter, state->mem);
+        if (begin->meter.size_bytes > 0 &&
+            meter_decode(begin->meter, state->mem, &state->meter) != STATUS_OK) {
+            meter_deinit(&state->meter, state->mem); /* no message depends on it */
+            state->meter.mismatch_count = 1;
+        }
     }
     state->kept_ms = state->kept_at_ms = 0; /* behind it comes an AGE, if there is a need */
     state->begun_id = begin->id;
@@ -411,7 +440,7 @@ static enum status fold_record(
         state->message_count++;
         return fold_message(state, frame->body, position);
     case RECORD_DELIVERY:
-        return fold_delivery(state, frame);
+        return fold_delivery(state, frame, position);
     case RECORD_ACK:
         return fold_ack(state, frame);
     case RECORD_INVISIBLE:
@@ -429,6 +458,8 @@ static enum status fold_record(
         return fold_age(state, frame->body);
     case RECORD_FORGET:
         return fold_forget(state, frame->body);
+    case RECORD_METER:
+        return fold_meter(state, frame->body, position);
     case RECORD_MOVE:
         return fold_move(state, frame->body, position);
 #ifdef TIDE_BUGS

@@ -12,6 +12,9 @@
 #define AGE_DOUBLINGS 16u     /* of that */
 #define RESERVE_SHARE 4       /* small records may go above pending_bytes_max by this part of it */
 
+static_assert(
+    RECORD_METER_BYTES_MAX <= RECORD_MOVE_BYTES_MAX, "it fits beside the largest message");
+
 struct shard_limits shard_core_limits(const struct shard_limits *limits)
 {
     struct shard_limits out = *limits;
@@ -70,6 +73,8 @@ void shard_core_start(struct shard_core *core, uint64_t next_position)
     core->next_position = next_position;
     core->now_ms = u64_max(core->now_ms, core->state.time_ms); /* time in the log never falls */
     core->clock_ms = 0;
+    if (BUG(core, meter_lost_at_failover))
+        meter_deinit(&core->state.meter, core->mem);
 }
 
 void shard_core_time(struct shard_core *core, uint64_t clock_ms)
@@ -212,8 +217,61 @@ struct writer shard_core_record_begin(struct shard_core *core, size_t size_bytes
     return record_begin(core, size_bytes);
 }
 
+void shard_core_rules(struct shard_core *core, struct record_rules rules)
+{
+    if (memcmp(&rules, &core->rules, sizeof(rules)) != 0)
+        core->metered_block = 0;
+    core->rules = rules;
+}
+
+/* A block counts for one second: one that waits for storage must not make a peak of several. */
+static void close_second(struct shard_core *core)
+{
+    const struct meter *meter = &core->state.meter;
+
+    if (core->open != NULL && meter_has_block(meter, core->open->position) &&
+        meter_second(meter) != core->now_ms / 1000)
+        shard_core_close(core);
+}
+
+/* Into the open block, whatever its size. */
+static void write_meter(struct shard_core *core, struct record_units pulled)
+{
+    const struct meter *meter = &core->state.meter;
+    struct record_meter record = { core->now_ms, core->rules, meter->sent, meter->delivered,
+        pulled };
+    struct writer out = raw_block_begin(core->open, RECORD_METER_BYTES_MAX);
+
+    record_meter_encode(&out, &record);
+    shard_core_record_end(core, &out, core->now_ms);
+    core->metered_block = core->open->position + 1;
+}
+
+struct writer shard_core_metered_begin(struct shard_core *core, size_t size_bytes)
+{
+    struct writer out = shard_core_record_begin(core, size_bytes);
+
+    if (core->metered_block == core->open->position + 1 ||
+        shard_core_metering(core).unit_bytes == 0)
+        return out;
+    write_meter(core, (struct record_units){ 0 });
+    return raw_block_begin(core->open, size_bytes);
+}
+
+uint64_t shard_core_pulled(struct shard_core *core, struct record_units units)
+{
+    if (units.plain == 0 || shard_core_metering(core).unit_bytes == 0)
+        return shard_core_barrier(core);
+    close_second(core);
+    (void)shard_core_record_begin(core, RECORD_METER_BYTES_MAX);
+    write_meter(core, units);
+    return core->open->position;
+}
+
 void shard_core_batch(struct shard_core *core, uint64_t size_bytes)
 {
+    close_second(core);
+    size_bytes += RECORD_METER_BYTES_MAX;
     if (size_bytes > BLOCK_RAW_BYTES_MAX)
         return;
     tell_age(core);
@@ -243,8 +301,12 @@ uint64_t shard_core_position(const struct shard_core *core)
 void shard_core_consume_record(
     struct shard_core *core, enum record_type type, struct record_consume *consume)
 {
-    struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
+    bool is_usage = type == RECORD_DELIVERY && consume->units.plain != 0;
 
+    if (is_usage)
+        close_second(core);
+    struct writer out = is_usage ? shard_core_metered_begin(core, RECORD_SMALL_BYTES_MAX)
+                                 : shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
     consume->time_ms = core->now_ms;
     record_consume_encode(&out, type, consume);
     shard_core_record_end(core, &out, core->now_ms);
@@ -343,8 +405,9 @@ bool shard_core_checkpoint_step(struct shard_core *core)
     } else {
         checkpoint_next(&core->checkpoint, &core->state, &core->part, &core->part_bytes, &record);
     }
-    struct writer out = shard_core_record_begin(
-        core, RECORD_SMALL_BYTES_MAX + record.content.size_bytes + record.ids.size_bytes);
+    struct writer out =
+        shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX + record.content.size_bytes +
+                                          record.ids.size_bytes + record.meter.size_bytes);
     record_checkpoint_encode(&out, &record);
     shard_core_record_end(core, &out, core->now_ms);
     if (is_begin)

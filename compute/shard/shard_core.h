@@ -59,6 +59,9 @@ struct shard_core {
     uint32_t age_count; /* records that were written to say it */
     bool is_full;       /* storage has no room: sends are refused */
 
+    struct record_rules rules; /* the instance's; unit_bytes 0: not told */
+    uint64_t metered_block;    /* 1 + position of the last one whose METER names them */
+
     struct raw_block *open;                 /* NULL: none */
     struct raw_block *closed, *closed_last; /* a reference each, by next_closed */
     uint64_t next_position;                 /* of the next block to open */
@@ -125,6 +128,16 @@ static inline uint32_t shard_core_format(const struct shard_core *core)
 {
     return core->format == NULL ? FORMAT_FIRST : *core->format;
 }
+void shard_core_rules(struct shard_core *core, struct record_rules rules);
+/* By what usage is counted now; unit_bytes 0: it is not. */
+static inline struct record_rules shard_core_metering(const struct shard_core *core)
+{
+    return shard_core_format(core) >= BILL_FORMAT ? core->rules : (struct record_rules){ 0 };
+}
+/* shard_core_record_begin() for a record of usage: its block gets a METER first. */
+struct writer shard_core_metered_begin(struct shard_core *core, size_t size_bytes);
+/* shard_core_barrier() for a pull that hands these out. */
+uint64_t shard_core_pulled(struct shard_core *core, struct record_units units);
 /* The next records, of at most `size_bytes` together, are in one block if one may be so large. */
 void shard_core_batch(struct shard_core *core, uint64_t size_bytes);
 /* Position of the block that has the record written last. */

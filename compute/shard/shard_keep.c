@@ -130,6 +130,8 @@ static void on_rolled(struct log_command *op)
     bool is_vain = shard->next_count == 0 && late_replicas(shard, trouble_ns(shard)) != 0;
     shard->vain_count = is_vain ? shard->vain_count + 1 : 0;
     shard->refused_count = 0;
+    if (BUG(shard->env, meter_doubled_at_roll))
+        shard->core.state.meter.sent += shard->core.message_count;
     if (shard->left_ns > shard->segment_ns) { /* a roll that was refused left nobody */
         shard->tidied_ns = env_now_ns(shard->env);
         shard->tidied_count++;

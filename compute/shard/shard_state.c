@@ -58,6 +58,7 @@ void shard_state_deinit(struct shard_state *state)
         queue_destroy(state, state->queues[i]);
     mem_free(state->mem, state->queues);
     sent_ids_deinit(&state->ids, state->mem);
+    meter_deinit(&state->meter, state->mem);
     heap_deinit(&state->due);
     *state = (struct shard_state){ .mem = state->mem };
 }
@@ -237,11 +238,13 @@ uint64_t shard_state_hash(const struct shard_state *state)
         state->delivery_count, state->queue_count, state->checkpoint_raw_bytes,
         state->checkpoint_bytes, state->checkpoint_ids_bytes };
     uint64_t hash = checksum_xxh3(bytes_make(head, sizeof(head)));
-    size_t room = sent_ids_bytes(&state->ids);
+    size_t room = sent_ids_bytes(&state->ids) + meter_bytes(&state->meter);
     uint8_t *buffer = (uint8_t *)mem_alloc(state->mem, room);
     struct writer ids = writer_make(buffer, room);
 
     sent_ids_encode(&ids, &state->ids);
+    if (state->meter.block != 0)
+        meter_encode(&ids, &state->meter);
     ASSERT(!ids.failed);
     hash = checksum_xxh3_seeded(writer_slice(&ids), hash);
 

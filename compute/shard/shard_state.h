@@ -9,6 +9,7 @@
 #pragma once
 
 #include "compute/shard/consumption.h"
+#include "compute/shard/meter.h"
 #include "compute/shard/queue_index.h"
 #include "compute/shard/sent_ids.h"
 #include "net/proto/record.h"
@@ -48,6 +49,7 @@ struct shard_state {
     struct shard_queue **queues; /* owned, by (topic, queue) */
     uint64_t sent_key; /* of the message that is appended now, from who looked for it; 0: none */
     struct sent_ids ids;
+    struct meter meter;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
 
     /* Records were lost, and given up, before what is folded now: the rest need not fit. What it

@@ -9,8 +9,10 @@ static_assert(RECEIVE_MESSAGES_MAX <= RECORD_ENTRIES_MAX, "a receive of one queu
 static uint8_t version_last(uint8_t type)
 {
     if (type == RECORD_DELIVERY)
+        return 4;
+    if (type == RECORD_CHECKPOINT)
         return 3;
-    return type == RECORD_OFFSET || type == RECORD_CHECKPOINT ? 2 : RECORD_VERSION;
+    return type == RECORD_OFFSET ? 2 : RECORD_VERSION;
 }
 
 static bool type_is_known(uint8_t type)
@@ -32,6 +34,9 @@ uint32_t record_format(const struct record_frame *frame)
         return 5;
     if (frame->type == RECORD_FORGET)
         return 6;
+    if (frame->type == RECORD_METER || (frame->type == RECORD_DELIVERY && frame->version == 4) ||
+        (frame->type == RECORD_CHECKPOINT && frame->version == 3))
+        return 7;
     return frame->type > RECORD_TYPE_LAST ? FORMAT_LAST : FORMAT_FIRST;
 }
 
@@ -134,8 +139,13 @@ void record_consume_encode(
     struct writer *out, enum record_type type, const struct record_consume *consume)
 {
     bool has_client = type == RECORD_DELIVERY && consume->client != 0;
-    bool has_receive = has_client && consume->receive != 0;
-    size_t at = record_begin_as(out, type, has_receive ? 3 : has_client ? 2 : RECORD_VERSION);
+    bool has_units = type == RECORD_DELIVERY && consume->units.plain != 0;
+    bool has_receive = has_client && (consume->receive != 0 || has_units);
+    size_t at = record_begin_as(out, type,
+        has_units     ? 4
+        : has_receive ? 3
+        : has_client  ? 2
+                      : RECORD_VERSION);
 
     ASSERT(type == RECORD_DELIVERY || type == RECORD_ACK || type == RECORD_INVISIBLE ||
            type == RECORD_RENEW);
@@ -146,10 +156,14 @@ void record_consume_encode(
         writer_varint(out, consume->next);
     if (type != RECORD_ACK)
         writer_varint(out, consume->visible_at_ms);
-    if (has_client) {
-        writer_u64_le(out, consume->client);
-        writer_varint(out, consume->renew_until_ms);
+    if (has_units) {
+        writer_varint(out, consume->units.plain);
+        writer_varint(out, consume->units.weighted);
     }
+    if (has_client || has_units)
+        writer_u64_le(out, consume->client);
+    if (has_client)
+        writer_varint(out, consume->renew_until_ms);
     if (has_receive)
         writer_u64_le(out, consume->receive);
     writer_varint(out, consume->count);
@@ -158,6 +172,20 @@ void record_consume_encode(
         writer_varint(out, consume->entries[i].attempt);
     }
     record_end(out, at);
+}
+
+/* What a DELIVERY of version 4 has in place of the fields of versions 2 and 3. */
+static enum status metered_decode(struct reader *in, struct record_consume *out)
+{
+    TRY(reader_varint(in, &out->units.plain));
+    TRY(reader_varint(in, &out->units.weighted));
+    TRY(reader_u64_le(in, &out->client));
+    if (out->units.plain == 0)
+        return STATUS_INVALID;
+    if (out->client == 0)
+        return STATUS_OK;
+    TRY(reader_varint(in, &out->renew_until_ms));
+    return reader_u64_le(in, &out->receive);
 }
 
 enum status record_consume_decode(const struct record_frame *frame, struct record_consume *out)
@@ -170,19 +198,22 @@ enum status record_consume_decode(const struct record_frame *frame, struct recor
     out->client = 0;
     out->renew_until_ms = 0;
     out->receive = 0;
+    out->units = (struct record_units){ 0 };
     TRY(reader_varint(&in, &out->time_ms));
     TRY(read_where(&in, &out->group, &out->topic, &out->queue));
     if (type == RECORD_DELIVERY)
         TRY(reader_varint(&in, &out->next));
     if (type != RECORD_ACK)
         TRY(reader_varint(&in, &out->visible_at_ms));
-    if (type == RECORD_DELIVERY && frame->version >= 2) {
+    if (type == RECORD_DELIVERY && frame->version == 4)
+        TRY(metered_decode(&in, out));
+    if (type == RECORD_DELIVERY && (frame->version == 2 || frame->version == 3)) {
         TRY(reader_u64_le(&in, &out->client));
         TRY(reader_varint(&in, &out->renew_until_ms));
         if (out->client == 0)
             return STATUS_INVALID;
     }
-    if (type == RECORD_DELIVERY && frame->version >= 3) {
+    if (type == RECORD_DELIVERY && frame->version == 3) {
         TRY(reader_u64_le(&in, &out->receive));
         if (out->receive == 0)
             return STATUS_INVALID;
@@ -334,10 +365,57 @@ enum status record_forget_decode(struct bytes body, struct record_forget *out)
     return STATUS_OK;
 }
 
+uint32_t record_weight(struct record_rules rules, uint8_t type)
+{
+    return capacity_weight(&(struct capacity){ .advanced_weight = rules.advanced_weight }, type);
+}
+
+void record_meter_encode(struct writer *out, const struct record_meter *meter)
+{
+    size_t at = record_begin(out, RECORD_METER);
+
+    writer_varint(out, meter->time_ms);
+    writer_varint(out, meter->rules.unit_bytes);
+    writer_varint(out, meter->rules.advanced_weight);
+    writer_varint(out, meter->sent);
+    writer_varint(out, meter->delivered);
+    writer_varint(out, meter->pulled.plain);
+    writer_varint(out, meter->pulled.weighted);
+    record_end(out, at);
+}
+
+enum status record_rules_decode(struct reader *in, struct record_rules *out)
+{
+    TRY(read_u32(in, &out->unit_bytes));
+    TRY(read_u32(in, &out->advanced_weight));
+    return out->unit_bytes == 0 || out->advanced_weight == 0 ? STATUS_INVALID : STATUS_OK;
+}
+
+enum status record_meter_decode(struct bytes body, struct record_meter *out)
+{
+    struct reader in = { body };
+    struct record_meter meter;
+
+    TRY(reader_varint(&in, &meter.time_ms));
+    TRY(record_rules_decode(&in, &meter.rules));
+    TRY(reader_varint(&in, &meter.sent));
+    TRY(reader_varint(&in, &meter.delivered));
+    TRY(reader_varint(&in, &meter.pulled.plain));
+    TRY(reader_varint(&in, &meter.pulled.weighted));
+    TRY(read_end(&in));
+    *out = meter;
+    return STATUS_OK;
+}
+
 void record_checkpoint_encode(struct writer *out, const struct record_checkpoint *checkpoint)
 {
-    bool has_ids = checkpoint->kind == RECORD_CHECKPOINT_BEGIN && checkpoint->ids.size_bytes > 0;
-    size_t at = record_begin_as(out, RECORD_CHECKPOINT, has_ids ? 2 : RECORD_VERSION);
+    bool is_begin = checkpoint->kind == RECORD_CHECKPOINT_BEGIN;
+    bool has_meter = is_begin && checkpoint->meter.size_bytes > 0;
+    bool has_ids = has_meter || (is_begin && checkpoint->ids.size_bytes > 0);
+    size_t at = record_begin_as(out, RECORD_CHECKPOINT,
+        has_meter ? 3
+        : has_ids ? 2
+                  : RECORD_VERSION);
 
     writer_u8(out, checkpoint->kind);
     writer_varint(out, checkpoint->id);
@@ -350,6 +428,8 @@ void record_checkpoint_encode(struct writer *out, const struct record_checkpoint
         writer_varint(out, checkpoint->delivery_count);
         if (has_ids)
             writer_blob(out, checkpoint->ids);
+        if (has_meter)
+            writer_blob(out, checkpoint->meter);
         break;
     case RECORD_CHECKPOINT_PART:
         writer_varint(out, checkpoint->topic.value);
@@ -375,7 +455,9 @@ static enum status checkpoint_begin_decode(
     TRY(reader_varint(in, &out->trim));
     TRY(reader_varint(in, &out->message_count));
     TRY(reader_varint(in, &out->delivery_count));
-    return version < 2 ? STATUS_OK : reader_blob(in, RECORD_PART_BYTES_MAX, &out->ids);
+    if (version >= 2)
+        TRY(reader_blob(in, RECORD_PART_BYTES_MAX, &out->ids));
+    return version < 3 ? STATUS_OK : reader_blob(in, RECORD_PART_BYTES_MAX, &out->meter);
 }
 
 static enum status checkpoint_part_decode(struct reader *in, struct record_checkpoint *out)

@@ -16,13 +16,16 @@
  *               were filtered out: they are done.
  *               Version 2 has client:u64 renew_until before count: renewed while that
  *               client lives. Version 3 (format 4) has receive:u64 behind them.
+ *               Version 4 (format 7) has units weighted client:u64 [renew_until
+ *               receive:u64] before count: what it hands out, see METER.
  *   ACK         time group topic queue count (offset attempt)...
  *   INVISIBLE   time group topic queue visible_at count (offset attempt)...
  *               They are not renewed any more.
  *   OFFSET      time group topic queue offset       the group begins here
  *               Version 2: it goes on here, what it has is no longer its; also back.
  *   CHECKPOINT  kind:u8 id, then BEGIN: time raw_bytes trim message_count delivery_count
- *                                       (version 2: and a blob of message ids)
+ *                                       (version 2: and a blob of message ids;
+ *                                       3, format 7: and one of the meter)
  *                                PART:  topic queue group (first key behind it) is_last:u8 blob
  *                                END:   part_count
  *   TRIM        time position                       messages in blocks below it are gone
@@ -37,6 +40,10 @@
  *               group, no longer: what was known of it goes (format 6)
  *   TIME        time back             the log's time goes back by so much, to `time`, and all that
  *               is open comes as much sooner (format 3)
+ *   METER       time unit_bytes advanced_weight sent delivered pulled pulled_weighted
+ *               Usage in the rest of this block counts, by these rules, for the second of the
+ *               block's first METER. sent, delivered: all units before it, as its author
+ *               counted. pulled: handed out by a pull, which has no other record (format 7)
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -44,6 +51,7 @@
 #include "base/arena.h"
 #include "base/reader.h"
 #include "base/writer.h"
+#include "net/proto/capacity.h"
 #include "net/proto/format.h"
 #include "net/proto/ids.h"
 #include "net/proto/limits.h"
@@ -57,7 +65,8 @@
 #define RECORD_PART_BYTES_MAX (2u << 20) /* of a checkpoint's part; the aim is 256 KiB */
 #define RECORD_BODY_BYTES_MAX (BLOCK_RAW_BYTES_MAX - RECORD_HEADER_BYTES)
 /* Enough for any record that is neither MESSAGE nor PART. */
-#define RECORD_SMALL_BYTES_MAX (RECORD_HEADER_BYTES + 96 + RECORD_ENTRIES_MAX * 15)
+#define RECORD_SMALL_BYTES_MAX (RECORD_HEADER_BYTES + 116 + RECORD_ENTRIES_MAX * 15)
+#define RECORD_METER_BYTES_MAX (RECORD_HEADER_BYTES + 60)
 /* What a MOVE has more than the MESSAGE it moves: its source, a longer topic id, and where from. */
 #define RECORD_MOVE_BYTES_MAX (5 * 10 + 10 + 5 + NAME_BYTES_MAX)
 
@@ -75,11 +84,12 @@ enum record_type {
     RECORD_TIME = 11,
     RECORD_AGE = 12,
     RECORD_FORGET = 13,
+    RECORD_METER = 14,
 #ifdef TIDE_BUGS
     RECORD_MARK = 250, /* of the made-up next version: what BARRIER is (net/proto/format.h) */
 #endif
 };
-#define RECORD_TYPE_LAST RECORD_FORGET
+#define RECORD_TYPE_LAST RECORD_METER
 
 /* `keys` are key_count slices; `properties` are 2 * property_count: key, value, key, value... */
 struct record_message {
@@ -108,6 +118,35 @@ struct record_message {
     struct bytes body;
 };
 
+/* How messages are counted; unit_bytes 0: they are not. */
+struct record_rules {
+    uint32_t unit_bytes, advanced_weight;
+};
+
+struct record_units {
+    uint64_t plain;    /* by size alone, as requests are billed */
+    uint64_t weighted; /* as TPS are counted */
+};
+
+struct record_meter {
+    uint64_t time_ms;
+    struct record_rules rules;
+    uint64_t sent, delivered;
+    struct record_units pulled;
+};
+
+uint32_t record_weight(struct record_rules rules, uint8_t type);
+
+static inline void record_units_add(
+    struct record_units *sum, struct record_rules rules, const struct record_message *message)
+{
+    if (rules.unit_bytes == 0)
+        return;
+    uint64_t units = capacity_units(rules.unit_bytes, message->body.size_bytes);
+    sum->plain += units;
+    sum->weighted += message->type <= 1 ? units : units * record_weight(rules, message->type);
+}
+
 struct record_entry {
     uint64_t offset;
     uint32_t attempt;
@@ -124,6 +163,7 @@ struct record_consume {
     uint64_t client;         /* DELIVERY; 0: not renewed */
     uint64_t renew_until_ms; /* with a client */
     uint64_t receive; /* with a client: the answer's number, see compute/receives.h; 0: none */
+    struct record_units units; /* DELIVERY; 0: not metered */
     uint32_t count;
     struct record_entry entries[RECORD_ENTRIES_MAX];
 };
@@ -183,7 +223,8 @@ struct record_checkpoint {
     uint64_t trim;
     uint64_t message_count;
     uint64_t delivery_count;
-    struct bytes ids; /* what shard_ids.h encodes; empty: version 1 */
+    struct bytes ids;   /* what shard_ids.h encodes; empty: version 1 */
+    struct bytes meter; /* what meter.h encodes; empty: before version 3 */
     /* PART: all objects from the end of the part before up to this key, which is not in it */
     struct topic_id topic;
     uint32_t queue;
@@ -242,6 +283,9 @@ void record_age_encode(struct writer *out, const struct record_age *age);
 MUST_USE enum status record_age_decode(struct bytes body, struct record_age *out);
 void record_forget_encode(struct writer *out, const struct record_forget *forget);
 MUST_USE enum status record_forget_decode(struct bytes body, struct record_forget *out);
+void record_meter_encode(struct writer *out, const struct record_meter *meter);
+MUST_USE enum status record_meter_decode(struct bytes body, struct record_meter *out);
+MUST_USE enum status record_rules_decode(struct reader *in, struct record_rules *out);
 void record_checkpoint_encode(struct writer *out, const struct record_checkpoint *checkpoint);
 MUST_USE enum status record_checkpoint_decode(
     const struct record_frame *frame, struct record_checkpoint *out);

@@ -69,6 +69,9 @@ static struct bytes encode_other(uint8_t *out, size_t room, enum record_type typ
         record_age_encode(&writer, &(struct record_age){ 1000, 300 });
     else if (type == RECORD_FORGET)
         record_forget_encode(&writer, &(struct record_forget){ 1000, { 300 }, { 0 } });
+    else if (type == RECORD_METER)
+        record_meter_encode(
+            &writer, &(struct record_meter){ 1000, { 4096, 5 }, 300, 7, { 2, 10 } });
     else if (type == RECORD_MOVE)
         record_move_encode(&writer, &move, &message);
     else
@@ -117,6 +120,9 @@ static const struct {
     { RECORD_FORGET, 0,
         "050000000d0100"
         "00e807ac0200" },
+    { RECORD_METER, 0,
+        "0a0000000e0100"
+        "00e807802005ac0207020a" },
     { RECORD_TRIM, 0,
         "04000000070100"
         "00e8078020" },
@@ -148,6 +154,7 @@ static struct bytes encode_case(size_t i, uint8_t *out, size_t room)
     case RECORD_TIME:
     case RECORD_AGE:
     case RECORD_FORGET:
+    case RECORD_METER:
     case RECORD_MESSAGE:
         break;
     }
@@ -162,6 +169,7 @@ static enum status decode_any(const struct record_frame *frame)
     struct record_time time;
     struct record_age age;
     struct record_forget forget;
+    struct record_meter meter;
     struct record_checkpoint checkpoint;
     struct record_message message;
     struct record_move move;
@@ -192,6 +200,8 @@ static enum status decode_any(const struct record_frame *frame)
         return record_age_decode(frame->body, &age);
     case RECORD_FORGET:
         return record_forget_decode(frame->body, &forget);
+    case RECORD_METER:
+        return record_meter_decode(frame->body, &meter);
     }
     return STATUS_VERSION;
 }
@@ -233,6 +243,36 @@ static struct record_frame frame_of(struct bytes bytes)
 
     cr_assert_eq(record_next(&in, &frame), STATUS_OK);
     return frame;
+}
+
+/* With and without a client; the largest one fits what callers reserve. */
+Test(record, metered_deliveries)
+{
+    static const char *const golden_hex[] = { "1100000002040000010000000000020a000000000000000000",
+        "1a00000002040000010000000000020a090000000000000000000000000000000000" };
+    struct record_consume delivery = { .time_ms = 1, .units = { 2, 10 } }, out;
+    uint8_t buffer[RECORD_SMALL_BYTES_MAX];
+    char hex[2 * sizeof(buffer) + 1];
+
+    for (size_t i = 0; i < ARRAY_COUNT(golden_hex); i++) {
+        struct writer writer = writer_make(buffer, sizeof(buffer));
+
+        delivery.client = 9 * i;
+        record_consume_encode(&writer, RECORD_DELIVERY, &delivery);
+        text_hex(buffer, writer.used_bytes, false, hex);
+        cr_expect_str_eq(hex, golden_hex[i], "%s", hex);
+        struct record_frame frame = frame_of(writer_slice(&writer));
+        cr_assert_eq(record_format(&frame), 7);
+        cr_assert_eq(record_consume_decode(&frame, &out), STATUS_OK);
+        cr_assert(out.units.plain == 2 && out.units.weighted == 10 && out.client == 9 * i);
+        while (frame.body.size_bytes-- > 0)
+            cr_assert_eq(record_consume_decode(&frame, &out), STATUS_INVALID);
+    }
+    struct writer writer = writer_make(buffer, sizeof(buffer));
+    memset(&delivery, 0xFF, sizeof(delivery));
+    delivery.count = RECORD_ENTRIES_MAX;
+    record_consume_encode(&writer, RECORD_DELIVERY, &delivery);
+    cr_assert_not(writer.failed);
 }
 
 Test(record, consume_round_trip_and_wild_counts)

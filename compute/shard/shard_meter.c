@@ -1,0 +1,22 @@
+/* See shard_meter.h. */
+#include "compute/shard/shard_meter.h"
+
+#include "compute/shard/shard_private.h"
+
+void shard_meter_rules(struct shard *shard, const struct capacity *capacity)
+{
+    shard_core_rules(&shard->core, (struct record_rules){ capacity_unit_bytes(capacity),
+                                       capacity_weight(capacity, META_TOPIC_FIFO) });
+}
+
+/* What is durable stays true: so it does not matter if this owner was replaced meanwhile. */
+void shard_meter_cut(struct shard *shard, const struct bill_ask *ask, struct bill_buffer *out)
+{
+    struct meter *meter = &shard->core.state.meter;
+
+    if (meter->mismatch_count > 0)
+        LOG_EVENT(shard->env, LOG_ERROR, "meter.disagrees", "shard=%llu records=%u",
+            (unsigned long long)shard->options.id.value, meter->mismatch_count);
+    meter->mismatch_count = 0;
+    meter_cut(meter, ask, shard->epoch, shard->log.durable, out);
+}
