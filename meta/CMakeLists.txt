@@ -1,6 +1,14 @@
 # The rules of elasticity: tidectl runs them, too.
 tide_library(tide_elastic SOURCES elastic/elastic.c USES tide_proto)
 
+# The rules of the bill: tidectl runs them, too.
+tide_library(tide_billing
+    SOURCES billing/ledger.c billing/price_file.c billing/rate.c billing/recount.c billing/tallies.c USES tide_proto)
+tide_test(billing_tests
+    SOURCES billing/tests/test_biller.c billing/tests/test_closing.c billing/tests/test_ledger.c billing/tests/test_price_file.c billing/tests/test_rate.c
+        billing/tests/test_recount.c billing/tests/test_tallies.c tests/test_fsm_bill.c tests/fsm_room.c tests/meta_room.c
+    USES tide_meta tide_env_sim)
+
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
     SOURCES
@@ -11,7 +19,8 @@ tide_library(tide_meta
         store_schema.c voter.c voter_copy.c voter_introduce.c voter_join.c voter_leader.c voter_leading.c
         placement_plan.c voter_open.c watch.c fsm_cluster_region.c fsm_instance_delete.c
         elastic/scaler.c elastic/shares.c elastic/usage.c
-    USES tide_elastic tide_stubs tide_net tide_proto tide_base -l:libraft.a)
+        billing/biller.c billing/closing.c fsm_bill.c store_ledger.c
+    USES tide_billing tide_elastic tide_stubs tide_net tide_proto tide_base -l:libraft.a)
 
 tide_program(tidemq-meta SOURCES main.c USES tide_meta tide_http_admin tide_env_uv)
 

@@ -339,6 +339,7 @@ enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struc
     command.time_ms = time_ms;
     store_set_time_ms(fsm->store, time_ms);
     TRY(dispatch(&fsm->call));
+    TRY(fsm_bill_observe(&fsm->call));
     /* A refusal changes nothing, or it would not be one. */
     ASSERT_IF(fsm->call.status != STATUS_OK, store_changes(fsm->store)->row_count == 0);
     out->status = fsm->call.status;

@@ -50,6 +50,9 @@ int fsm_call_name(struct bytes name); /* for "%.*s": the length */
 #define FSM_FLAG_BYTES (16 + NAME_BYTES_MAX)
 MUST_USE enum status fsm_call_flag(struct fsm_call *call, struct instance_id instance, char *out);
 
+/* After each command: the open hour keeps the most of what it made an instance hold. */
+MUST_USE enum status fsm_bill_observe(struct fsm_call *call);
+
 /* One function for each command: fsm_topic_create() and so on. */
 #define META_COMMAND(number, NAME, name, ...)                                                      \
     MUST_USE enum status fsm_##name(struct fsm_call *call);

@@ -483,6 +483,17 @@ static void on_usage(struct rpc_request *request, void *context)
         rpc_request_answer(request, status, BYTES_NONE);
 }
 
+static void on_bill(struct rpc_request *request, void *context)
+{
+    struct service *service = (struct service *)context;
+    enum status status = biller_on_call(service->options.biller, request);
+
+    if (status == STATUS_NOT_LEADER)
+        answer_not_leader(service, request);
+    else if (status != STATUS_OK)
+        rpc_request_answer(request, status, BYTES_NONE);
+}
+
 static void on_watch(struct rpc_request *request, void *context)
 {
     struct service *service = (struct service *)context;
@@ -521,6 +532,8 @@ void service_register(struct service *service, struct rpc_server *server)
     rpc_server_handle(server, META_STATUS, OF_ALL, on_status, service);
     rpc_server_handle(server, META_SHARES, ROLE(TLS_ROLE_COMPUTE), on_shares, service);
     rpc_server_handle(server, META_USAGE, ROLE(TLS_ROLE_OPERATOR), on_usage, service);
+    rpc_server_handle(server, META_METER, OF_NODES, on_bill, service);
+    rpc_server_handle(server, META_LEDGER, ROLE(TLS_ROLE_OPERATOR), on_bill, service);
 }
 
 void service_set_free_bytes(struct service *service, uint64_t free_bytes)

@@ -4,6 +4,7 @@
  * Barriers of one moment share one entry of the log. */
 #pragma once
 
+#include "meta/billing/biller.h"
 #include "meta/elastic/scaler.h"
 #include "meta/propose.h"
 #include "meta/reconcile.h"
@@ -19,6 +20,7 @@ struct service_options {
     struct propose *propose; /* borrowed, as all below */
     struct reconcile *reconcile;
     struct scaler *scaler;
+    struct biller *biller;
     struct watch *watch;
     struct store *store;
     struct uuid cluster;

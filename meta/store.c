@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/sql.h"
+#include "meta/store_ledger.h"
 #include "meta/store_schema.h"
 
 #define CACHE_KIB   8192
@@ -23,6 +24,7 @@ struct store {
     uint64_t request_count;
     bool in_transaction;
     struct store_changes changes;
+    struct store_ledger ledger;
     uint8_t row_bytes[META_ROW_BYTES_MAX];
 };
 
@@ -139,11 +141,13 @@ static MUST_USE enum status hash_verify(struct store *store)
     sql_reset(stmt);
     if (status != STATUS_END)
         return status;
+    TRY(store_ledger_load(&store->ledger, &hash));
     return hash == store->hash ? STATUS_OK : STATUS_CORRUPT;
 }
 
 static MUST_USE enum status set_up(struct store *store, bool read_only)
 {
+    store_ledger_init(&store->ledger, store->sql, &store->hash);
     TRY(sql_schema(store->sql, store_schema_text()));
     enum status status = state_read(store);
     if (read_only)
@@ -187,6 +191,11 @@ void store_close(struct store *store)
 struct sql *store_database(struct store *store)
 {
     return store->sql;
+}
+
+struct store_ledger *store_ledger(struct store *store)
+{
+    return &store->ledger;
 }
 
 enum status store_reload(struct store *store)

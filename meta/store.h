@@ -81,6 +81,9 @@ typedef bool (*store_visit)(void *context, const struct meta_row *row, struct by
 MUST_USE enum status store_each(struct store *store, enum meta_table table, uint64_t *a,
     uint64_t *b, store_visit visit, void *context, bool *is_done);
 
+/* The bill's rows, see store_ledger.h. */
+struct store_ledger *store_ledger(struct store *store);
+
 /* ---- counters and remembered answers ------------------------------------------------------------
  */
 

@@ -215,6 +215,7 @@ static void close_store(struct voter *voter)
         watch_destroy(voter->watch);
     if (voter->has_reconcile) {
         scaler_destroy(voter->scaler);
+        biller_destroy(voter->biller);
         reconcile_deinit(&voter->reconcile);
     }
     if (voter->fsm != NULL)
@@ -282,6 +283,7 @@ void voter_close(struct voter *voter, void (*closed)(void *context))
     env_timer_stop(voter->env, &voter->timer);
     if (voter->has_reconcile) {
         scaler_stop(voter->scaler);
+        biller_stop(voter->biller);
         voter_leading_stop(&voter->leading);
         reconcile_stop(&voter->reconcile);
     }

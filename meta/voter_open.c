@@ -190,6 +190,7 @@ static void open_start_raft(struct voter *voter)
         .propose = &voter->propose,
         .reconcile = &voter->reconcile,
         .scaler = voter->scaler,
+        .biller = voter->biller,
         .watch = voter->watch,
         .store = voter->store,
         .cluster = voter->id.identity.cluster,
@@ -277,6 +278,8 @@ static void raft_begin_open(struct voter *voter)
         &voter->reconcile, voter->env, &voter->propose, voter->store, config->silence_ms);
     voter->has_reconcile = true;
     voter->scaler = scaler_create(voter->env, &voter->propose, &voter->reconcile, config);
+    voter->biller =
+        biller_create(voter->env, &voter->propose, &voter->reconcile, config->elastic_speed);
     voter->watch = watch_create(&(struct watch_options){ .env = voter->env,
         .store = voter->store,
         .ring_bytes = config->watch_ring_bytes,

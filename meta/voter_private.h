@@ -59,7 +59,8 @@ struct voter {
     struct propose propose;
     struct reconcile reconcile;
     bool has_reconcile;
-    struct scaler *scaler; /* with it */
+    struct scaler *scaler;             /* with it */
+    struct biller *biller;             /* as well */
     struct voter_leading leading;      /* one of several */
     struct voter_introduce *introduce; /* one of several; NULL: not yet, or closed */
     bool is_introduce_closing;
@@ -108,8 +109,7 @@ void voter_on_raft_failed(void *context, enum status status, const char *reason)
 MUST_USE enum status voter_copy_begin(void *context, const char *path);
 MUST_USE enum status voter_copy_step(void *context, bool *is_done, struct raft_node_copy *out);
 void voter_copy_end(void *context);
-MUST_USE enum status voter_copy_verify(
-    void *context, const char *path, struct raft_node_copy *out);
+MUST_USE enum status voter_copy_verify(void *context, const char *path, struct raft_node_copy *out);
 MUST_USE enum status voter_copy_restore(void *context, const char *path, uint64_t index);
 
 /* voter_join.c */

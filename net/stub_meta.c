@@ -29,10 +29,10 @@
 struct stub_meta_watcher {
     const struct stub_meta_watch_handlers *handlers; /* borrowed; NULL: no watch */
     bool with_secrets;
-    bool asking;      /* `call` is in flight */
-    bool in_snapshot; /* between BEGIN and END */
-    uint64_t index;   /* reached; 0: nothing yet */
-    uint64_t history; /* of it */
+    bool asking;          /* `call` is in flight */
+    bool in_snapshot;     /* between BEGIN and END */
+    uint64_t index;       /* reached; 0: nothing yet */
+    uint64_t history;     /* of it */
     uint64_t whole_index; /* the last that was reached, also while a snapshot is broken off */
     uint32_t target;
     uint32_t refused_count; /* streams in a row that could not be read */
@@ -161,6 +161,8 @@ static enum status answer_decode(struct stub_meta_call *call, struct bytes paylo
         return meta_status_decode(&in, &call->status_result); /* as well */
     case META_SHARES:
     case META_USAGE:
+    case META_METER:
+    case META_LEDGER:
         call->result = payload;
         return STATUS_OK;
     case META_WATCH:
@@ -304,6 +306,8 @@ static void payload_encode(const struct stub_meta_call *call, struct writer *out
     case META_STATUS:
     case META_SHARES: /* the caller has encoded them */
     case META_USAGE:
+    case META_METER:
+    case META_LEDGER:
         return;
     case META_WATCH:
         break;

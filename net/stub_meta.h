@@ -29,7 +29,7 @@ struct stub_meta_call {
     struct meta_command command; /* in, for COMMAND; slices borrowed until done; request id is
                                   * filled in when it is zero */
     struct meta_renew renew;     /* in, for RENEW */
-    struct bytes payload;        /* in, for SHARES and USAGE; borrowed until done */
+    struct bytes payload;        /* in, for SHARES and later ones; borrowed until done */
     uint64_t deadline_ns;        /* in */
     stub_meta_cb done;           /* in */
     void *context;               /* in */
@@ -38,7 +38,7 @@ struct stub_meta_call {
     struct meta_renew_result renew_result;
     struct meta_status_result status_result;
     uint64_t barrier_index;
-    struct bytes result; /* out for SHARES and USAGE: not checked; valid until done returns */
+    struct bytes result; /* out for the same: not checked; valid until done returns */
 
     /* private */
     struct stub_meta *stub;

@@ -5,9 +5,9 @@
  *
  *   command  1 u8, type u8, body
  *            2 u8, format u8, size u32 (of the rest), type u16, body
- *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards), time u64, request 16, owner 16 + u64,
- *            shard u64, epoch u64, position u64, desired 16, [roll], [rules (capacity.c)],
- *            [shards: blob of u64], [row]
+ *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards, 16 bill), time u64, request 16,
+ *            owner 16 + u64, shard u64, epoch u64, position u64, desired 16, [roll],
+ *            [rules (capacity.c)], [shards: blob of u64], [bill: blob], [row]
  *   roll     shard u64, epoch u64, seq u32, caller's epoch u64, length u64, open_next u8, count u8,
  *            3 x 16
  *   answer   index u64, text blob, row_count u32, rows
@@ -18,6 +18,7 @@
 #include "net/proto/meta_rpc.h"
 
 #include "base/assert.h"
+#include "net/proto/bill.h"
 
 #define HEAD_FIRST  1
 #define HEAD_SIZED  2
@@ -26,6 +27,7 @@
 #define FLAG_ROW    2u
 #define FLAG_RULES  4u
 #define FLAG_SHARDS 8u
+#define FLAG_BILL   16u
 #define RULES_SINCE 7u
 #define BATCH_SINCE 7u
 
@@ -93,6 +95,8 @@ uint32_t meta_command_format(const struct meta_command *command)
         since = u32_max(since, RULES_SINCE);
     if (command->shards.size_bytes > 0)
         since = u32_max(since, BATCH_SINCE);
+    if (command->bill.size_bytes > 0)
+        since = u32_max(since, BILL_FORMAT);
     return command->row.table == (enum meta_table)0
                ? since
                : u32_max(since, meta_row_format(&command->row));
@@ -147,7 +151,8 @@ static void body_encode(struct writer *out, const struct meta_command *command)
     bool has_shards = command->shards.size_bytes > 0;
 
     writer_u8(out, (uint8_t)((has_roll ? FLAG_ROLL : 0) | (has_row ? FLAG_ROW : 0) |
-                             (has_rules ? FLAG_RULES : 0) | (has_shards ? FLAG_SHARDS : 0)));
+                             (has_rules ? FLAG_RULES : 0) | (has_shards ? FLAG_SHARDS : 0) |
+                             (command->bill.size_bytes > 0 ? FLAG_BILL : 0)));
     writer_u64_le(out, command->time_ms);
     writer_copy(out, command->request, sizeof(command->request));
     owner_encode(out, &command->owner);
@@ -161,6 +166,8 @@ static void body_encode(struct writer *out, const struct meta_command *command)
         capacity_rules_encode(out, &command->rules);
     if (has_shards)
         writer_blob(out, command->shards);
+    if (command->bill.size_bytes > 0)
+        writer_blob(out, command->bill);
     if (has_row)
         meta_row_encode(out, &command->row);
 }
@@ -189,7 +196,7 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     uint8_t flags;
 
     TRY(reader_u8(in, &flags));
-    if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES | FLAG_SHARDS)) != 0)
+    if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES | FLAG_SHARDS | FLAG_BILL)) != 0)
         return STATUS_VERSION;
     TRY(reader_u64_le(in, &out->time_ms));
     TRY(reader_copy(in, out->request, sizeof(out->request)));
@@ -204,6 +211,10 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
         TRY(capacity_rules_decode(in, &out->rules));
     if ((flags & FLAG_SHARDS) != 0)
         TRY(shards_decode(in, &out->shards));
+    if ((flags & FLAG_BILL) != 0)
+        TRY(reader_blob(in, BILL_COMMAND_BYTES_MAX, &out->bill));
+    if ((flags & FLAG_BILL) != 0 && out->bill.size_bytes == 0)
+        return STATUS_INVALID;
     return (flags & FLAG_ROW) != 0 ? meta_row_decode(in, &out->row) : STATUS_OK;
 }
 

@@ -18,6 +18,8 @@ enum meta_method {
     META_STATUS = 0x0105,  /* any voter: meta_status_result */
     META_SHARES = 0x0106,  /* a compute node's use of quotas, see quota.h. Leader only */
     META_USAGE = 0x0107,   /* an instance's last seconds, see quota.h. Leader only */
+    META_METER = 0x0110,   /* a node's report for the bill, see bill.h. Leader only */
+    META_LEDGER = 0x0111,  /* rows of the ledger, see bill.h. Leader only */
 };
 
 /* ---- rows -------------------------------------------------------------------------------------
@@ -238,6 +240,7 @@ struct meta_command {
     struct bytes shards; /* MOVE, STANDBY: ids, u64 each, META_BATCH_SHARDS_MAX at most; borrowed */
     struct meta_roll roll;       /* ROLL */
     struct capacity_rules rules; /* INSTANCE_CREATE, _UPDATE: the leader's; callers leave 0 */
+    struct bytes bill;           /* BILL_*: groups, see bill.h */
     struct meta_row row;         /* what is wanted, where the kind has a row; table 0: none */
 };
 

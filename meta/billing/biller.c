@@ -1,0 +1,538 @@
+/* See biller.h. Samples are taken in periods, sixty an hour; storage in the first of them. */
+#include "meta/billing/biller.h"
+
+#include "base/assert.h"
+#include "base/list.h"
+#include "meta/billing/closing.h"
+#include "meta/store_ledger.h"
+
+#define TICK_MS        250u
+#define LOOK_MS        1000u /* at the accounts, when nothing is known to be due */
+#define REPORT_MS_MAX  5000u
+#define WATERMARK_MS   200u  /* after an hour's end its records are durable, as a rule */
+#define GRACE_MS_MIN   3000u /* for a silent shard: a period, and a failover at least */
+#define COMMANDS_MAX   1024u
+#define CLOSINGS_MAX   256u
+#define ASKS_MAX       1024u
+#define NODES_MAX      4096u
+#define ANSWER_BYTES   (256u << 10)
+#define ARENA_BYTES    (1u << 20)
+#define ALL_HOURS_MAX  200000u /* that are kept, of all instances together */
+#define KEPT_HOURS_MIN 48u     /* of each, whatever their number */
+
+struct biller_node {
+    struct uuid uuid;
+    uint64_t life, number; /* of its last report */
+    uint64_t period;       /* of its last lists */
+    uint64_t asked_at;     /* the `generation` of its last asks */
+};
+
+struct biller {
+    struct env *env;
+    struct propose *propose;
+    struct reconcile *reconcile;
+    uint64_t hour_ms, period_ms;
+    struct env_timer timer;
+    struct arena arena;
+    uint32_t command_count;        /* in flight */
+    struct ledger_account account; /* room to read into */
+    struct ledger_hour hour;
+
+    uint64_t term; /* in which all below began; 0: we do not lead */
+    bool has_compute, is_due;
+    uint64_t looked_ms;
+    uint64_t period; /* when it began, in cluster time */
+    uint64_t account_count;
+    struct tallies outbound, clients, segments; /* of the period */
+    struct tallies stored;                      /* the segments by instance */
+    struct closing *closings;
+    uint32_t closing_count;
+    uint64_t generation; /* counts closings that began */
+    struct biller_node *nodes;
+    uint32_t node_count;
+};
+
+struct biller_command {
+    struct propose_command op;
+    struct biller *biller;
+    struct bill_buffer groups;
+};
+
+static struct store_ledger *ledger_of(const struct biller *biller)
+{
+    return store_ledger(biller->propose->store);
+}
+
+static void closing_end(struct biller *biller, struct closing *closing)
+{
+    DL_DELETE(biller->closings, closing);
+    biller->closing_count--;
+    closing_destroy(closing);
+}
+
+static void period_end(struct biller *biller)
+{
+    tallies_clear(&biller->outbound);
+    tallies_clear(&biller->clients);
+    tallies_clear(&biller->segments);
+    tallies_clear(&biller->stored);
+}
+
+static void term_end(struct biller *biller)
+{
+    while (biller->closings != NULL)
+        closing_end(biller, biller->closings);
+    period_end(biller);
+    mem_free(biller->env->mem, biller->nodes);
+    biller->nodes = NULL;
+    biller->node_count = 0;
+    biller->term = biller->period = 0;
+    biller->has_compute = false;
+}
+
+static bool leads(struct biller *biller)
+{
+    struct raft_node_status raft = { 0 };
+
+    if (biller->reconcile->is_leading)
+        raft_node_status(biller->propose->raft, &raft);
+    if (raft.term != biller->term)
+        term_end(biller);
+    biller->term = raft.term;
+    return biller->term != 0;
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+/* What was refused is decided anew with the next look. */
+static void command_on_done(struct propose_command *op)
+{
+    struct biller_command *command = CONTAINER_OF(op, struct biller_command, op);
+    struct biller *biller = command->biller;
+
+    ASSERT(biller->command_count > 0);
+    biller->command_count--;
+    biller->is_due |= op->status == STATUS_OK && op->command.type != META_BILL_SAMPLE;
+    bill_buffer_free(&command->groups);
+    mem_free(biller->env->mem, command);
+}
+
+/* `groups` become the command's. */
+static void submit(struct biller *biller, enum meta_command_type type, struct bill_buffer groups)
+{
+    struct biller_command *command =
+        (struct biller_command *)mem_alloc(biller->env->mem, sizeof(*command));
+
+    command->biller = biller;
+    command->groups = groups;
+    command->op.command = (struct meta_command){ .type = type, .bill = bill_buffer_bytes(&groups) };
+    command->op.done = command_on_done;
+    biller->command_count++;
+    propose_submit(biller->propose, NULL, &command->op);
+}
+
+static void turn(struct biller *biller, uint64_t instance)
+{
+    struct bill_buffer groups = { .mem = biller->env->mem };
+    uint64_t share = ALL_HOURS_MAX / u64_max(biller->account_count, 1);
+    struct bill_turn head = { instance, biller->hour_ms,
+        u64_min(LEDGER_HOURS_MAX, u64_max(KEPT_HOURS_MIN, share)) };
+
+    BILL_PUT(&groups, BILL_TURN, head);
+    submit(biller, META_BILL_TURN, groups);
+}
+
+static void close_if_due(struct biller *biller, struct closing *closing)
+{
+    uint32_t done_count = 0;
+
+    if (closing->cut_count < closing->shard_count && env_now_ms(biller->env) < closing->until_ms)
+        return;
+    if (closing->cut_count < closing->shard_count)
+        LOG_EVENT(biller->env, LOG_INFO, "bill.shards_late", "instance=%llu count=%u",
+            (unsigned long long)closing->instance, closing->shard_count - closing->cut_count);
+    for (bool is_last = false; !is_last;) {
+        struct bill_buffer groups = { .mem = biller->env->mem };
+
+        is_last = closing_command(closing, &done_count, &groups);
+        submit(biller, META_BILL_CLOSE, groups);
+    }
+    closing_end(biller, closing);
+}
+
+/* ---- samples --------------------------------------------------------------------------------- */
+
+static MUST_USE enum status hour_read(struct biller *biller, uint64_t instance, uint64_t seq)
+{
+    struct bytes row;
+
+    arena_reset(&biller->arena);
+    TRY(store_ledger_get(
+        ledger_of(biller), &biller->arena, LEDGER_HOUR, ledger_key(instance, seq), &row));
+    return ledger_hour_decode(row, &biller->hour);
+}
+
+static bool stored_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct biller *biller = (struct biller *)context;
+
+    (void)encoded;
+    tallies_add(&biller->stored, (struct bill_tally){ row->shard.instance.value, 0,
+                                     tallies_sum(&biller->segments, row->shard.id.value) });
+    return true;
+}
+
+/* Only what is new becomes a command. */
+static bool sample_visit(void *context, uint64_t instance, struct bytes row)
+{
+    struct biller *biller = (struct biller *)context;
+    struct bill_buffer groups = { .mem = biller->env->mem };
+    struct bill_sample sample = { instance, tallies_sum(&biller->clients, instance),
+        tallies_sum(&biller->outbound, instance), tallies_sum(&biller->stored, instance),
+        biller->period };
+
+    if (sample.outbound_bytes == 0 && sample.stored_bytes == 0 &&
+        (sample.clients == 0 || ledger_account_decode(row, &biller->account) != STATUS_OK ||
+            hour_read(biller, instance, biller->account.head.open_seq) != STATUS_OK ||
+            sample.clients <= biller->hour.head.samples.clients))
+        return true;
+    BILL_PUT(&groups, BILL_SAMPLE, sample);
+    submit(biller, META_BILL_SAMPLE, groups);
+    return true;
+}
+
+static MUST_USE enum status sample_all(struct biller *biller)
+{
+    const struct bill_keys accounts = { LEDGER_ACCOUNT, 0, UINT64_MAX };
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    if (biller->period % biller->hour_ms == 0)
+        TRY(store_each(
+            biller->propose->store, META_TABLE_SHARD, &a, &b, stored_visit, biller, &is_done));
+    return store_ledger_each(ledger_of(biller), &accounts, sample_visit, biller);
+}
+
+/* ---- hours ----------------------------------------------------------------------------------- */
+
+static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct biller *biller = (struct biller *)context;
+    struct closing *closing = biller->closings->prev;
+
+    (void)encoded;
+    if (row->shard.instance.value == closing->instance && row->shard.epoch != 0)
+        closing_add_shard(
+            closing, ledger_ask(&biller->account, &biller->hour, row->shard.id.value));
+    return closing->shard_count < SHARDS_PER_INSTANCE_MAX;
+}
+
+/* Of the oldest unsettled hour of biller->account. */
+static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now_ms)
+{
+    uint64_t seq = biller->account.head.unsettled_seq, a = 0, b = 0;
+    struct closing *closing;
+    bool is_done;
+
+    DL_SEARCH_SCALAR(biller->closings, closing, instance, instance);
+    if (closing != NULL || biller->closing_count == CLOSINGS_MAX ||
+        hour_read(biller, instance, seq) != STATUS_OK)
+        return;
+    if (now_ms - biller->hour.head.end_ms < WATERMARK_MS) {
+        biller->is_due = true;
+        return;
+    }
+    closing = closing_create(biller->env->mem, instance, seq);
+    closing->until_ms = env_now_ms(biller->env) + u64_max(GRACE_MS_MIN, biller->period_ms);
+    DL_APPEND(biller->closings, closing);
+    biller->closing_count++;
+    closing->generation = ++biller->generation;
+    if (store_each(biller->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, biller,
+            &is_done) != STATUS_OK)
+        closing_end(biller, closing);
+}
+
+static bool account_visit(void *context, uint64_t instance, struct bytes row)
+{
+    struct biller *biller = (struct biller *)context;
+    const struct ledger_head *head = &biller->account.head;
+    uint64_t now_ms = propose_time_ms(biller->propose);
+    struct meta_row found;
+
+    arena_reset(&biller->arena);
+    enum status status =
+        store_get(biller->propose->store, &biller->arena, META_TABLE_INSTANCE, instance, 0, &found);
+    if (ledger_account_decode(row, &biller->account) != STATUS_OK)
+        return true;
+    /* By the period's time: its samples go before the hour's end. */
+    if (ledger_is_due(head, status != STATUS_NOT_FOUND,
+            u64_max(biller->period, u64_min(now_ms, head->start_ms))))
+        turn(biller, instance);
+    if (head->unsettled_seq < head->open_seq)
+        closing_begin(biller, instance, now_ms);
+    return biller->command_count < COMMANDS_MAX;
+}
+
+static bool count_visit(void *context, uint64_t instance, struct bytes row)
+{
+    (void)instance;
+    (void)row;
+    ((struct biller *)context)->account_count++;
+    return true;
+}
+
+static bool instance_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct biller *biller = (struct biller *)context;
+    struct bytes account;
+
+    (void)encoded;
+    arena_reset(&biller->arena);
+    if (store_ledger_get(ledger_of(biller), &biller->arena, LEDGER_ACCOUNT, row->instance.id.value,
+            &account) == STATUS_NOT_FOUND)
+        turn(biller, row->instance.id.value);
+    return biller->command_count < COMMANDS_MAX;
+}
+
+static MUST_USE enum status look(struct biller *biller)
+{
+    const struct bill_keys accounts = { LEDGER_ACCOUNT, 0, UINT64_MAX };
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    biller->is_due = false;
+    biller->looked_ms = env_now_ms(biller->env);
+    biller->account_count = 0;
+    TRY(store_ledger_each(ledger_of(biller), &accounts, count_visit, biller));
+    TRY(store_ledger_each(ledger_of(biller), &accounts, account_visit, biller));
+    return store_each(
+        biller->propose->store, META_TABLE_INSTANCE, &a, &b, instance_visit, biller, &is_done);
+}
+
+/* It looks only when nothing is in flight: so it reads what its commands did. */
+static MUST_USE enum status step(struct biller *biller)
+{
+    uint64_t now_ms = propose_time_ms(biller->propose);
+    uint64_t period = now_ms - now_ms % biller->hour_ms % biller->period_ms;
+    struct closing *closing, *next;
+
+    if (biller->command_count > 0)
+        return STATUS_OK;
+    if (period != biller->period) {
+        enum status status = sample_all(biller);
+
+        period_end(biller);
+        biller->period = period;
+        biller->is_due = true;
+        TRY(status);
+    }
+    if (biller->is_due || env_now_ms(biller->env) - biller->looked_ms >= LOOK_MS)
+        TRY(look(biller));
+    DL_FOREACH_SAFE(biller->closings, closing, next)
+    {
+        close_if_due(biller, closing);
+    }
+    return STATUS_OK;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct biller *biller = CONTAINER_OF(timer, struct biller, timer);
+
+    env_timer_after_ms(biller->env, &biller->timer, TICK_MS, on_timer);
+    if (!leads(biller) || !biller->has_compute || !propose_knows_time(biller->propose) ||
+        biller->reconcile->is_disk_full)
+        return;
+    enum status status = step(biller);
+    if (status != STATUS_OK)
+        LOG_EVENT(biller->env, LOG_WARN, "bill.not_settled", "status=%s", status_name(status));
+}
+
+/* ---- calls ----------------------------------------------------------------------------------- */
+
+static struct biller_node *node_of(struct biller *biller, struct uuid uuid)
+{
+    for (uint32_t i = 0; i < biller->node_count; i++) {
+        if (uuid_equal(biller->nodes[i].uuid, uuid))
+            return &biller->nodes[i];
+    }
+    if (biller->node_count == NODES_MAX)
+        biller->node_count = 0; /* most are long gone; the others come again */
+    biller->nodes = (struct biller_node *)mem_realloc(
+        biller->env->mem, biller->nodes, (biller->node_count + 1) * sizeof(biller->nodes[0]));
+    biller->nodes[biller->node_count] = (struct biller_node){ .uuid = uuid };
+    return &biller->nodes[biller->node_count++];
+}
+
+static bool owns(struct biller *biller, struct uuid node, uint64_t shard)
+{
+    struct meta_row row;
+
+    arena_reset(&biller->arena);
+    return store_get(biller->propose->store, &biller->arena, META_TABLE_SHARD, shard, 0, &row) ==
+               STATUS_OK &&
+           uuid_equal(row.shard.owner.node, node);
+}
+
+/* A cut answers what this node was asked last: not a closing that began since. */
+static MUST_USE enum status take_cuts(
+    struct biller *biller, const struct biller_node *node, struct reader *in)
+{
+    struct bill_cut cut;
+
+    while (BILL_TAKE(in, BILL_CUT, cut) == STATUS_OK) {
+        struct closing *closing = biller->closings;
+        struct closing_shard *shard = NULL;
+
+        while (closing != NULL && (shard = closing_waits_for(closing, cut.shard)) == NULL)
+            closing = closing->next;
+        if (shard != NULL && closing->generation <= node->asked_at &&
+            owns(biller, node->uuid, cut.shard))
+            TRY(closing_take(closing, shard, &cut, in));
+        else
+            TRY(tallies_take(NULL, in, BILL_SECOND));
+    }
+    return reader_left(in) == 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static MUST_USE enum status take_report(struct biller *biller, struct biller_node *node,
+    const struct bill_report *report, bool is_compute, struct reader *in)
+{
+    bool has_lists = report->has_lists != 0 && report->period == biller->period;
+
+    if (report->term != biller->term ||
+        (report->life == node->life && report->number <= node->number))
+        return STATUS_OK; /* it may have been counted */
+    node->life = report->life;
+    node->number = report->number;
+    if (has_lists)
+        node->period = report->period;
+    if (!is_compute)
+        return tallies_take(has_lists ? &biller->segments : NULL, in, BILL_SEGMENT);
+    TRY(tallies_take(&biller->outbound, in, BILL_OUTBOUND));
+    TRY(tallies_take(has_lists ? &biller->clients : NULL, in, BILL_CLIENT));
+    return take_cuts(biller, node, in);
+}
+
+static void put_asks(struct biller *biller, struct biller_node *node, struct bill_buffer *out)
+{
+    struct closing *closing;
+    uint32_t count = 0;
+
+    node->asked_at = biller->generation;
+    DL_FOREACH(biller->closings, closing)
+    {
+        for (uint32_t i = 0; i < closing->shard_count && count < ASKS_MAX; i++) {
+            const struct closing_shard *shard = &closing->shards[i];
+
+            if (shard->cut.shard != 0 || !owns(biller, node->uuid, shard->ask.shard))
+                continue;
+            BILL_PUT(out, BILL_ASK, shard->ask);
+            count++;
+        }
+    }
+}
+
+/* Soon after the next hour has begun, and often while one is closed. */
+static uint64_t again_ms(struct biller *biller, bool is_compute)
+{
+    uint64_t now_ms = propose_time_ms(biller->propose), in_hour_ms = now_ms % biller->hour_ms;
+
+    if ((is_compute && biller->closings != NULL) || in_hour_ms < (is_compute ? 3 : 1) * TICK_MS)
+        return TICK_MS;
+    return u64_min(REPORT_MS_MAX, biller->hour_ms - in_hour_ms + TICK_MS);
+}
+
+static MUST_USE enum status answer_report(
+    struct biller *biller, struct rpc_request *request, struct bill_buffer *out)
+{
+    struct reader in = { request->payload };
+    struct bill_report report;
+    struct meta_row row;
+    struct uuid uuid;
+
+    if (BILL_TAKE(&in, BILL_REPORT, report) != STATUS_OK)
+        return STATUS_INVALID;
+    memcpy(uuid.bytes, report.node, sizeof(uuid.bytes));
+    if (request->peer.role != TLS_ROLE_NONE &&
+        memcmp(uuid.bytes, request->peer.node_uuid, sizeof(uuid.bytes)) != 0)
+        return STATUS_DENIED;
+    if (store_format(biller->propose->store) < BILL_FORMAT)
+        return STATUS_VERSION;
+    arena_reset(&biller->arena);
+    TRY(store_find(biller->propose->store, &biller->arena, META_TABLE_NODE, 0,
+        bytes_make(uuid.bytes, sizeof(uuid.bytes)), &row));
+    if (row.node.role == META_ROLE_META)
+        return STATUS_DENIED;
+    bool is_compute = row.node.role == META_ROLE_COMPUTE;
+    struct biller_node *node = node_of(biller, uuid);
+    biller->has_compute |= is_compute;
+    TRY(take_report(biller, node, &report, is_compute, &in));
+    struct bill_order order = { biller->term, biller->period, again_ms(biller, is_compute),
+        node->period != biller->period && (is_compute || biller->period % biller->hour_ms == 0) };
+    BILL_PUT(out, BILL_ORDER, order);
+    if (is_compute)
+        put_asks(biller, node, out);
+    return STATUS_OK;
+}
+
+static bool row_visit(void *context, uint64_t key, struct bytes row)
+{
+    struct bill_buffer *out = (struct bill_buffer *)context;
+    struct bill_keys keys = { .first = key };
+
+    BILL_PUT(out, BILL_KEYS, keys);
+    bill_put_text(out, row);
+    return out->used_bytes < ANSWER_BYTES;
+}
+
+enum status biller_on_call(struct biller *biller, struct rpc_request *request)
+{
+    struct bill_buffer out = { .mem = biller->env->mem };
+    struct reader in = { request->payload };
+    struct bill_keys keys;
+    enum status status = STATUS_INVALID;
+
+    if (!leads(biller))
+        return STATUS_NOT_LEADER;
+    if (request->method == META_METER)
+        status = answer_report(biller, request, &out);
+    else if (BILL_TAKE(&in, BILL_KEYS, keys) == STATUS_OK)
+        status = store_ledger_each(ledger_of(biller), &keys, row_visit, &out);
+    if (status == STATUS_OK)
+        rpc_request_answer(request, STATUS_OK, bill_buffer_bytes(&out));
+    bill_buffer_free(&out);
+    return status;
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+struct biller *biller_create(
+    struct env *env, struct propose *propose, struct reconcile *reconcile, uint64_t speed)
+{
+    struct biller *biller = (struct biller *)mem_alloc(env->mem, sizeof(*biller));
+
+    biller->env = env;
+    biller->propose = propose;
+    biller->reconcile = reconcile;
+    biller->hour_ms = 1000 * u64_max(1, BILL_HOUR_SECONDS / u64_max(speed, 1));
+    biller->period_ms = u64_max(1000, biller->hour_ms / 60);
+    biller->outbound = biller->stored = (struct tallies){ .mem = env->mem, .is_sum = true };
+    biller->clients = biller->segments = (struct tallies){ .mem = env->mem };
+    arena_init(&biller->arena, env->mem, ARENA_BYTES);
+    env_timer_after_ms(env, &biller->timer, TICK_MS, on_timer);
+    return biller;
+}
+
+void biller_stop(struct biller *biller)
+{
+    env_timer_stop(biller->env, &biller->timer);
+}
+
+void biller_destroy(struct biller *biller)
+{
+    ASSERT(biller->command_count == 0);
+    term_end(biller);
+    arena_deinit(&biller->arena);
+    mem_free(biller->env->mem, biller);
+}

@@ -1,0 +1,19 @@
+/* The leader's duty for the bill: it ends hours, asks the shards' owners where they end, and turns
+ * the nodes' samples into commands. What it holds is of one term: the next leader asks for cuts
+ * again, and samples that were in no command yet are not billed. It begins when a compute node has
+ * reported: hours in which nothing could serve are not billed either. */
+#pragma once
+
+#include "meta/propose.h"
+#include "meta/reconcile.h"
+#include "net/rpc_server.h"
+
+struct biller;
+
+/* `speed`: an hour passes so many times faster, in whole seconds. */
+struct biller *biller_create(
+    struct env *env, struct propose *propose, struct reconcile *reconcile, uint64_t speed);
+void biller_stop(struct biller *biller);
+void biller_destroy(struct biller *biller); /* nothing in flight */
+/* META_METER or META_LEDGER. OK: it was answered; otherwise the caller does. */
+MUST_USE enum status biller_on_call(struct biller *biller, struct rpc_request *request);
