@@ -14,6 +14,7 @@
 #include "compute/gateway/grpc_gateway.h"
 #include "compute/gateway/port.h"
 #include "compute/membership.h"
+#include "compute/metering.h"
 #include "compute/ownership.h"
 #include "compute/relay.h"
 #include "compute/relay_service.h"
@@ -109,6 +110,7 @@ void compute_node_stop_for(struct compute_node *node, enum status reason, const 
     admission_stop(node->admission);
     renewal_stop(node->renewal);
     forget_stop(node->forget);
+    metering_stop(node->metering);
     compute_wake_waits(node, STATUS_CANCELLED);
     ownership_stop(node->ownership, compute_on_released, node);
 }
@@ -136,6 +138,7 @@ void compute_node_destroy(struct compute_node *node)
     admission_destroy(node->admission);
     renewal_destroy(node->renewal);
     forget_destroy(node->forget);
+    metering_destroy(node->metering);
     begin_destroy(node->begin);
     relay_destroy(node->relay);
     ownership_destroy(node->ownership);
@@ -543,6 +546,7 @@ static void compute_make_parts(struct compute_node *node, const struct stub_meta
         access_create(node->env, node->view, node->config->allow_clear, node->config->insecure);
     node->renewal = renewal_create(node);
     node->forget = forget_create(node);
+    node->metering = metering_create(node);
     node->begin = begin_create(node);
     compute_metrics_register(node);
     compute_sweep(&node->sweep_timer);
@@ -573,6 +577,10 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
     compute_make_parts(node, &meta);
     if (!is_good)
         compute_fail(node, STATUS_INVALID, "--meta", node->config->meta, 0);
+    else if (metering_networks_status(node->metering) != STATUS_OK)
+        compute_fail(node, STATUS_INVALID,
+            "--internal-networks is a list like 10.0.0.0/8,fc00::/7, not",
+            node->config->internal_networks, 0);
     else if (compute_open_port(node) && compute_open_service(node))
         (void)compute_open_http(node);
     return node;

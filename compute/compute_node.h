@@ -64,6 +64,7 @@ struct compute_node {
     struct admission *admission;
     struct renewal *renewal;
     struct forget *forget;
+    struct metering *metering;
     struct receives receives; /* of push consumers, through this node */
     struct begin *begin;
     struct access *access;

@@ -18,6 +18,7 @@
 #include "compute/compute_node.h"
 #include "compute/relay.h"
 #include "compute/relay_service.h"
+#include "compute/shard/shard_meter.h"
 #include "compute/standbys.h"
 
 #define OWNERSHIP_RETRY_MS    100
@@ -298,6 +299,7 @@ static void ownership_open(struct owned_shard *owned)
     };
     owned->shard = shard_create(&options);
     standbys_drop(owned->ownership->standbys, options.id);
+    shard_meter_rules(owned->shard, &instance->capacity);
 }
 
 void ownership_on_instance(struct ownership *ownership, const struct view_instance *instance)
@@ -309,8 +311,10 @@ void ownership_on_instance(struct ownership *ownership, const struct view_instan
         const struct view_shard *row =
             cluster_view_shard(ownership->node->view, (struct shard_id){ owned->id });
 
-        if (owned->shard != NULL && row != NULL && row->row.instance.value == instance->id.value &&
-            !BUG(ownership->node->env, retention_not_told))
+        if (owned->shard == NULL || row == NULL || row->row.instance.value != instance->id.value)
+            continue;
+        shard_meter_rules(owned->shard, &instance->capacity);
+        if (!BUG(ownership->node->env, retention_not_told))
             shard_retain(owned->shard, instance->retention_ms);
     }
 }

@@ -14,6 +14,7 @@
 #include "compute/relay_read_codec.h"
 #include "compute/renewal.h"
 #include "compute/router_kind.h"
+#include "compute/metering.h"
 #include "compute/shard_reports.h"
 #include "net/rpc_server.h"
 
@@ -287,6 +288,7 @@ enum status relay_service_open(struct compute_node *node, const struct env_addre
     rpc_server_handle(
         service->server, RELAY_CLIENTS, 1u << TLS_ROLE_COMPUTE, service_on_clients, service);
     shard_reports_serve(service->server, node);
+    metering_serve(node->metering, service->server);
     *out = service;
     return STATUS_OK;
 }

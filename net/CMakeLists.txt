@@ -17,6 +17,9 @@ endif()
 # Typed calls that several peers and tools make, and the identity of a data directory.
 tide_library(tide_stubs SOURCES node_identity.c stub_meta.c stub_peers.c stub_storage.c
     USES tide_net tide_proto)
+# It calls stub_meta, which tests replace.
+tide_library(tide_bill_link SOURCES bill_link.c USES tide_proto)
+tide_test(bill_link_tests SOURCES tests/test_bill_link.c USES tide_bill_link tide_env_sim)
 tide_test(stub_tests
     SOURCES tests/test_node_identity.c tests/test_stub_meta.c
     USES tide_stubs tide_env_sim)

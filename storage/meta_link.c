@@ -4,7 +4,9 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/bill_link.h"
 #include "storage/repair.h"
+#include "storage/stored.h"
 
 #define TIME_LATE_MS 30000 /* no answer is so late */
 #define CALL_MS      1000u
@@ -22,6 +24,8 @@ struct meta_link {
     struct env_timer again_timer, renew_timer, complain_timer;
     uint64_t known_incarnation, known_journal;
     uint64_t incarnation;
+    struct bill_link bill;
+    uint32_t format;           /* the cluster's */
     uint64_t registered_index; /* of this life's first REGISTER */
     uint8_t known_state;       /* enum meta_node_state of this node, by the watch */
     const char *rpc, *http;
@@ -130,6 +134,7 @@ static void link_on_row(const struct meta_row *row, void *context)
     case META_TABLE_CLUSTER:
         depot_move_hold(depot, row->cluster.format == FORMAT_FIRST);
         depot_shards_deleted_max(depot, row->cluster.deleted_shard_max);
+        link->format = row->cluster.format;
         return;
     case META_TABLE_INSTANCE:
     case META_TABLE_TOPIC:
@@ -323,6 +328,15 @@ static void link_register(struct meta_link *link)
     link_command(link, META_NODE_REGISTER, link_on_registered);
 }
 
+static void link_fill_bill(struct bill_link *bill, struct reader asks, struct bill_buffer *out)
+{
+    const struct meta_link *link = (const struct meta_link *)bill->context;
+
+    (void)asks;
+    if (bill->order.wants_lists != 0 && link->is_active)
+        stored_put_all(depot_table(link->options.depot), out);
+}
+
 void meta_link_register(
     struct meta_link *link, uint64_t incarnation, const char *rpc, const char *http)
 {
@@ -381,6 +395,13 @@ enum status meta_link_create(const struct meta_link_options *options, struct met
     depot_move_hold(options->depot, true); /* until the cluster's row has come */
     link->stub = stub_meta_create(&stub);
     stub_meta_watch(link->stub, &link->handlers, false);
+    link->bill = (struct bill_link){ .env = link->env,
+        .meta = link->stub,
+        .node = options->node,
+        .format = &link->format,
+        .fill = link_fill_bill,
+        .context = link };
+    bill_link_start(&link->bill);
     env_timer_after_ms(link->env, &link->complain_timer, COMPLAIN_MS, link_complain);
     *out = link;
     return STATUS_OK;
@@ -413,6 +434,7 @@ void meta_link_close(struct meta_link *link, void (*closed)(void *context), void
     env_timer_stop(link->env, &link->again_timer);
     env_timer_stop(link->env, &link->renew_timer);
     env_timer_stop(link->env, &link->complain_timer);
+    bill_link_stop(&link->bill);
     repair_close(link->repair, link_on_repair_closed, link);
 }
 

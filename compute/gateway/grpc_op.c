@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "compute/dead_topic.h"
 #include "compute/gateway/grpc_tenant.h"
+#include "compute/metering.h"
 #include "net/pb.h"
 #include "net/proto/group_defaults.h"
 #include "net/stub_meta.h"
@@ -110,6 +111,7 @@ static void op_on_end(struct grpc_call *call, enum status reason)
 
     if (op->given != NULL)
         grpc_given_end(op->given, call, reason);
+    metering_answered(op->node->metering, op->grant.instance, call, op->answered_bytes);
     op->given = NULL;
     op->call = NULL;
     if (op->busy_count > 0 && op->rpc->cancel != NULL)
@@ -128,6 +130,7 @@ bool grpc_op_send(struct grpc_op *op, const struct ProtobufCMessage *message)
         return false;
     pb_pack(message, room);
     grpc_call_commit(op->call, size_bytes);
+    op->answered_bytes += size_bytes;
     return true;
 }
 
@@ -165,6 +168,7 @@ void grpc_op_answer(struct grpc_op *op, const struct ProtobufCMessage *message)
     }
     pb_pack(message, room);
     grpc_call_commit(op->call, size_bytes);
+    op->answered_bytes += size_bytes;
     grpc_op_finish(op, GRPC_OK, NULL);
 }
 

@@ -92,6 +92,7 @@ struct grpc_op {
     size_t tenant_bytes;
 
     /* private to grpc_op.c */
+    uint64_t answered_bytes;
     uint32_t busy_count; /* callbacks that have to come */
     bool is_confirmed;   /* a negative look-up was */
     struct cluster_view_confirm confirm;

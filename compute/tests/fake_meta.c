@@ -280,10 +280,12 @@ static void answer_call(struct stub_meta *stub, struct stub_meta_call *call)
         fake_meta.barrier_count++;
         call->barrier_index = now_index;
     } else if (call->method == META_RENEW) {
-        call->renew_result =
-            (struct meta_renew_result){ env_wall_ms(stub->env) + fake_meta.ahead_ms, now_index,
-                !fake_meta.forgets_node &&
-                    !uuid_equal(call->renew.node.node, fake_meta.forgotten) };
+        call->renew_result = (struct meta_renew_result){
+            env_wall_ms(stub->env) + fake_meta.ahead_ms, now_index,
+            !fake_meta.forgets_node && !uuid_equal(call->renew.node.node, fake_meta.forgotten)
+        };
+    } else if (call->method == META_METER && fake_meta.on_meter != NULL) {
+        call->result = fake_meta.on_meter(call->payload);
     } else if (call->method == META_SHARES) {
         answer_shares(stub, call);
     } else if (call->command.type == META_NODE_REGISTER) {

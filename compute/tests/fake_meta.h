@@ -10,7 +10,7 @@ struct fake_meta_script {
     uint32_t share_percent;             /* of its limit that a claim gets */
     uint32_t report_count, claim_count; /* so far; in the last one */
     struct quota_second usage;          /* all that was reported, summed; the last second */
-    bool is_silent;        /* calls end TIMEOUT at their deadline */
+    bool is_silent;                     /* calls end TIMEOUT at their deadline */
     bool is_watch_held;    /* deltas stay back until it is false again and fake_meta_tell() */
     bool refuses_register; /* with FINAL and a sentence */
     bool refuses_groups;
@@ -19,6 +19,7 @@ struct fake_meta_script {
     uint64_t ahead_ms;        /* cluster time, of the clock */
     bool has_later_life;      /* registering an older one is FENCED */
     enum status group_status; /* of META_GROUP_CREATE, beside the row that exists */
+    struct bytes (*on_meter)(struct bytes report); /* gives the answer; NULL: refused */
     unsigned barrier_count, group_count, register_count;
 };
 

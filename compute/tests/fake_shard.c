@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "base/list.h"
+#include "compute/shard/shard_meter.h"
 #include "compute/tests/fake_shard_private.h"
 
 struct fake_shard_script fake_shard;
@@ -568,4 +569,18 @@ void shard_interest_remove(struct shard_interest *interest)
         }
     }
     interest->is_firing = false;
+}
+
+void shard_meter_rules(struct shard *shard, const struct capacity *capacity)
+{
+    (void)shard;
+    fake_shard.unit_bytes = capacity_unit_bytes(capacity);
+}
+
+void shard_meter_cut(struct shard *shard, const struct bill_ask *ask, struct bill_buffer *out)
+{
+    struct bill_cut cut = { .shard = ask->shard, .position = ask->from + 1 };
+
+    (void)shard;
+    BILL_PUT(out, BILL_CUT, cut);
 }

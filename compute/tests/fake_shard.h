@@ -8,6 +8,7 @@
 #define FAKE_EPOCH 77u /* of every owner, whatever meta's rows say */
 
 struct fake_shard_script {
+    uint32_t unit_bytes;   /* out: as a shard was told last */
     bool is_held;          /* shards do not begin to serve */
     enum status next_send; /* of the next send, once; OK: none */
     enum status next_receive, next_ack, next_invisible;

@@ -1,0 +1,122 @@
+/* See networks.h. */
+#include "compute/networks.h"
+
+#include "base/text.h"
+
+/* What is before the first `mark`, which is taken off `rest` with it. */
+static struct bytes split(struct bytes *rest, char mark, bool *has_mark)
+{
+    const uint8_t *at =
+        rest->size_bytes == 0 ? NULL : (const uint8_t *)memchr(rest->base, mark, rest->size_bytes);
+    struct bytes part =
+        bytes_make(rest->base, at == NULL ? rest->size_bytes : (size_t)(at - rest->base));
+    size_t used = part.size_bytes + (at != NULL);
+
+    *has_mark = at != NULL;
+    *rest = bytes_make(rest->base + used, rest->size_bytes - used);
+    return part;
+}
+
+static enum status parse_v4(struct bytes text, uint8_t out[4])
+{
+    for (unsigned i = 0; i < 4; i++) {
+        uint64_t value;
+        bool has_more;
+
+        TRY(text_parse_u64(split(&text, '.', &has_more), &value));
+        if (value > 255 || has_more != (i < 3))
+            return STATUS_INVALID;
+        out[i] = (uint8_t)value;
+    }
+    return STATUS_OK;
+}
+
+/* Groups with single colons between them; the last may be an IPv4 address. */
+static enum status parse_groups(struct bytes text, uint8_t out[16], size_t *out_bytes)
+{
+    *out_bytes = 0;
+    for (bool has_more = text.size_bytes > 0; has_more; *out_bytes += 2) {
+        struct bytes group = split(&text, ':', &has_more);
+        char digits[4] = { '0', '0', '0', '0' };
+
+        if (!has_more && *out_bytes <= 12 && parse_v4(group, out + *out_bytes) == STATUS_OK) {
+            *out_bytes += 4;
+            break;
+        }
+        if (group.size_bytes == 0 || group.size_bytes > 4 || *out_bytes == 16)
+            return STATUS_INVALID;
+        memcpy(digits + 4 - group.size_bytes, group.base, group.size_bytes);
+        TRY(text_parse_hex(bytes_make(digits, 4), out + *out_bytes, 2));
+    }
+    return STATUS_OK;
+}
+
+static enum status parse_address(struct bytes text, uint8_t out[16], bool *is_v4)
+{
+    uint8_t tail[16];
+    size_t gap = 0, head_bytes, tail_bytes;
+
+    memset(out, 0, 16);
+    *is_v4 = text.size_bytes == 0 || memchr(text.base, ':', text.size_bytes) == NULL;
+    if (*is_v4) {
+        out[10] = out[11] = 0xFF;
+        return parse_v4(text, out + 12);
+    }
+    while (gap + 1 < text.size_bytes && (text.base[gap] != ':' || text.base[gap + 1] != ':'))
+        gap++;
+    if (gap + 1 >= text.size_bytes) {
+        TRY(parse_groups(text, out, &head_bytes));
+        return head_bytes == 16 ? STATUS_OK : STATUS_INVALID;
+    }
+    TRY(parse_groups(bytes_make(text.base, gap), out, &head_bytes));
+    TRY(parse_groups(
+        bytes_make(text.base + gap + 2, text.size_bytes - gap - 2), tail, &tail_bytes));
+    if (head_bytes + tail_bytes >= 16)
+        return STATUS_INVALID;
+    memcpy(out + 16 - tail_bytes, tail, tail_bytes);
+    return STATUS_OK;
+}
+
+enum status networks_parse(const char *text, struct networks *out)
+{
+    struct bytes rest = text_trim(bytes_from_text(text));
+    struct networks networks = { 0 };
+
+    for (bool has_more = rest.size_bytes > 0 && !bytes_equal_text(rest, "none"); has_more;) {
+        struct bytes item = text_trim(split(&rest, ',', &has_more));
+        bool has_bits, is_v4;
+
+        if (networks.count == NETWORKS_MAX)
+            return STATUS_TOO_LARGE;
+        TRY(parse_address(
+            split(&item, '/', &has_bits), networks.items[networks.count].address, &is_v4));
+        uint64_t bits_max = is_v4 ? 32 : 128, bits = bits_max;
+        if (has_bits)
+            TRY(text_parse_u64(item, &bits));
+        if (bits > bits_max)
+            return STATUS_INVALID;
+        networks.items[networks.count++].bit_count = (uint8_t)(128 - bits_max + bits);
+    }
+    *out = networks;
+    return STATUS_OK;
+}
+
+bool networks_has(const struct networks *networks, const char *peer)
+{
+    bool is_v4, is_v6 = peer[0] == '[';
+    struct bytes host = bytes_make(peer + is_v6, strcspn(peer + is_v6, is_v6 ? "]%" : ":"));
+    uint8_t address[16];
+
+    if (parse_address(host, address, &is_v4) != STATUS_OK)
+        return false;
+    for (uint32_t i = 0; i < networks->count; i++) {
+        const uint8_t *network = networks->items[i].address;
+        unsigned whole = networks->items[i].bit_count / 8u,
+                 rest = networks->items[i].bit_count % 8u;
+
+        if (memcmp(address, network, whole) == 0 &&
+            (rest == 0 || (address[whole] ^ network[whole]) >> (8 - rest) == 0))
+            return true;
+    }
+    return false;
+}
