@@ -57,6 +57,7 @@ struct tool {
     bool timed_out;
 };
 
+extern const struct tool_command tool_cmd_bill[];
 extern const struct tool_command tool_cmd_cluster[], tool_cmd_compute[], tool_cmd_dev[],
     tool_cmd_group[], tool_cmd_instance[], tool_cmd_message[], tool_cmd_shard[], tool_cmd_storage[],
     tool_cmd_topic[], tool_cmd_user[], tool_cmd_whatif[];

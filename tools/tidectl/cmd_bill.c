@@ -1,0 +1,332 @@
+/* tidectl bill: an instance's hours as the ledger has them, and as the logs give them again. */
+#include "tools/tidectl/cmd_bill.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/json.h"
+#include "tools/tidectl/cmd_shard.h"
+#include "tools/tidectl/message_from.h"
+
+/* ---- which hour ------------------------------------------------------------------------------ */
+
+/* "2026-12-18T04" and "2026-12-18T04:00Z" are filled up to a whole time. */
+static bool time_parse(struct tool *tool, const char *text, uint64_t *out)
+{
+    static const char whole[] = "0000-00-00T00:00:00Z";
+    size_t size_bytes = strcspn(text, "Z");
+    struct message_from from;
+    char filled[sizeof(whole)];
+
+    if (text[0] != '-' && (size_bytes == 13 || size_bytes == 16 || size_bytes == 19) &&
+        strlen(text) <= size_bytes + 1) {
+        memcpy(filled, whole, sizeof(whole));
+        memcpy(filled, text, size_bytes);
+        text = filled;
+    }
+    if (message_from_parse(text, env_wall_ms(tool->env), &from) != STATUS_OK ||
+        from.kind != MESSAGE_FROM_TIME)
+        return false;
+    *out = from.value;
+    return true;
+}
+
+/* Opens the books and says which hour is meant. Without --hour the last one. A
+ * time that was set back may be in several: the latest is meant. */
+static int choose(
+    struct tool *tool, const struct tool_args *args, struct cmd_bill **out, uint32_t *index)
+{
+    const char *text = tool_args_text(args, "hour", NULL);
+    bool is_last = text != NULL && strcmp(text, "last") == 0;
+    uint64_t time_ms = 0;
+
+    if (text != NULL && !is_last && !time_parse(tool, text, &time_ms))
+        return tool_fail(TOOL_USAGE, "--hour", "2026-12-18T04:00:00Z, -2h, or last",
+            "%s is no time in UTC", text);
+    int code = cmd_bill_open(tool, args, out);
+    if (code != TOOL_DONE)
+        return code;
+    struct cmd_bill *bill = *out;
+    const struct ledger_hour *hour = &bill->hour;
+    for (*index = bill->hour_count; (*index)-- > 0;) {
+        enum status status = ledger_hour_decode(bill->hours[*index], &bill->hour);
+
+        if (status != STATUS_OK)
+            return cmd_bill_unreadable(status);
+        if (text == NULL ||
+            (is_last ? hour->head.seq < bill->account.head.unsettled_seq
+                     : time_ms >= hour->head.start_ms && time_ms < hour->head.end_ms))
+            return TOOL_DONE;
+    }
+    char first[TEXT_TIME_BYTES];
+    text_time(hour->head.start_ms, first);
+    return tool_fail(TOOL_NOT_FOUND, "bill", "without --hour it is the running one",
+        "there is no %s%s; the oldest that is kept began at %s",
+        is_last ? "closed hour yet" : "billed hour at ", is_last ? "" : text, first);
+}
+
+/* ---- printing -------------------------------------------------------------------------------- */
+
+static const char *shard_name(const struct cmd_bill *bill, uint64_t id, char name[SHARD_NAME_BYTES])
+{
+    (void)text_format(name, SHARD_NAME_BYTES, "%" PRIu64, id);
+    const struct meta_row *row = cmd_shard_find(&bill->meta.view, name);
+    if (row != NULL)
+        cmd_shard_name(&bill->meta.view, row, name);
+    return name;
+}
+
+static bool is_from_log(const struct rate_line *line)
+{
+    return line->item == RATE_MESSAGES || line->item == RATE_ELASTIC;
+}
+
+static struct json_value *ranges_json(const struct cmd_bill *bill, const struct rate_line *line)
+{
+    struct json_value *array = json_make_array();
+    char name[SHARD_NAME_BYTES];
+
+    for (uint32_t i = 0; i < bill->hour.range_count && is_from_log(line); i++) {
+        const struct ledger_range *range = &bill->hour.ranges[i];
+        struct json_value *object = json_make_object();
+
+        json_put_text(object, "shard", shard_name(bill, range->shard, name));
+        json_put_u64(object, "epoch", range->epoch);
+        json_put_u64(object, "from", line->item == RATE_ELASTIC ? range->peak_from : range->from);
+        json_put_u64(object, "to", range->to);
+        json_append(array, object);
+    }
+    return array;
+}
+
+static struct json_value *usage_json(const struct cmd_bill *bill, const struct rate_usage *usage)
+{
+    const struct rate_samples *samples = &bill->hour.head.samples;
+    struct json_value *object = json_make_object();
+
+    json_put_u64(object, "sent", usage->sent);
+    json_put_u64(object, "received", usage->delivered);
+    json_put_u64(object, "peakTps", usage->peak);
+    json_put_u64(object, "reserved", samples->reserved);
+    json_put_u64(object, "topicsAndGroups", samples->resources);
+    json_put_u64(object, "clients", samples->clients);
+    json_put_u64(object, "outboundBytes", samples->outbound_bytes);
+    json_put_u64(object, "storedBytes", samples->stored_bytes);
+    return object;
+}
+
+static struct json_value *bill_json(const struct cmd_bill *bill, const struct rate_bill *lines)
+{
+    struct json_value *object = json_make_object(), *array = json_make_array();
+    char start[TEXT_TIME_BYTES], end[TEXT_TIME_BYTES], currency[4];
+
+    text_time(bill->hour.head.start_ms, start);
+    text_time(bill->hour.head.end_ms, end);
+    rate_currency(&bill->hour.prices, currency);
+    json_put_bytes(object, "instance", bill->account.name);
+    json_put_text(object, "hour", start);
+    for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
+         line++) {
+        struct json_value *entry = json_make_object();
+
+        json_put_text(entry, "item", rate_kind(line->item)->name);
+        json_put_u64(entry, "quantity", line->quantity);
+        json_put_text(entry, "unit", rate_kind(line->item)->unit);
+        json_put_u64(entry, "unitPrice", line->price);
+        json_put_u64(entry, "per", rate_kind(line->item)->per);
+        json_put_u64(entry, "amount", line->amount);
+        json_put_text(entry, "from", start);
+        json_put_text(entry, "to", end);
+        json_put(entry, "ranges", ranges_json(bill, line));
+        json_append(array, entry);
+    }
+    json_put(object, "lines", array);
+    json_put_u64(object, "total", rate_total(lines));
+    json_put_text(object, "currency", currency);
+    json_put_bool(object, "closed", bill->is_closed);
+    json_put_bool(object, "examplePrices", bill->hour.prices.head.is_example != 0);
+    json_put_u64(object, "silentShards", bill->silent_count);
+    json_put(object, "usage", usage_json(bill, &lines->usage));
+    return object;
+}
+
+static void ranges_print(struct cmd_bill *bill, const struct rate_bill *lines)
+{
+    char name[SHARD_NAME_BYTES];
+    struct tool_table table;
+
+    printf("\n");
+    tool_table_init(&table, bill->meta.tool, 5, "ITEM", "SHARD", "EPOCH", "FROM", "TO");
+    for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
+         line++) {
+        if (!is_from_log(line) || (line > lines->lines && line[-1].item == line->item))
+            continue;
+        for (uint32_t i = 0; i < bill->hour.range_count; i++) {
+            const struct ledger_range *range = &bill->hour.ranges[i];
+
+            tool_table_cell(&table, "%s", rate_kind(line->item)->name);
+            tool_table_cell(&table, "%s", shard_name(bill, range->shard, name));
+            tool_table_cell(&table, "%" PRIu64, range->epoch);
+            tool_table_cell(
+                &table, "%" PRIu64, line->item == RATE_ELASTIC ? range->peak_from : range->from);
+            tool_table_cell(&table, "%" PRIu64, range->to);
+        }
+    }
+    tool_table_print(&table);
+}
+
+static void bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool with_ranges)
+{
+    char start[TEXT_TIME_BYTES], currency[4], money[BILL_MONEY_BYTES];
+    struct tool *tool = bill->meta.tool;
+    struct tool_table table;
+
+    if (bill->silent_count > 0)
+        tool_say("%u shards do not answer now: their usage is missing here, and is billed later",
+            bill->silent_count);
+    if (tool->output == TOOL_JSON) {
+        tool_print_json(tool, bill_json(bill, lines));
+        return;
+    }
+    text_time(bill->hour.head.start_ms, start);
+    rate_currency(&bill->hour.prices, currency);
+    printf("instance %.*s, hour from %s, %s\n", (int)bill->account.name.size_bytes,
+        (const char *)bill->account.name.base, start,
+        bill->is_closed ? "closed" : "not closed yet");
+    printf("%" PRIu64 " units sent, %" PRIu64 " received, highest second %" PRIu64 " TPS\n\n",
+        lines->usage.sent, lines->usage.delivered, lines->usage.peak);
+    tool_table_init(&table, tool, 6, "ITEM", "QUANTITY", "UNIT", "PRICE", "PER", "AMOUNT");
+    for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
+         line++) {
+        tool_table_cell(&table, "%s", rate_kind(line->item)->name);
+        tool_table_cell(&table, "%" PRIu64, line->quantity);
+        tool_table_cell(&table, "%s", rate_kind(line->item)->unit);
+        tool_table_cell(&table, "%s", cmd_bill_money(line->price, money));
+        tool_table_cell(&table, "%" PRIu64, rate_kind(line->item)->per);
+        tool_table_cell(&table, "%s", cmd_bill_money(line->amount, money));
+    }
+    tool_table_print(&table);
+    printf("\ntotal %s %s%s\n", cmd_bill_money(rate_total(lines), money), currency,
+        bill->hour.prices.head.is_example != 0 ? ", by example prices (tidectl bill prices)" : "");
+    if (with_ranges)
+        ranges_print(bill, lines);
+}
+
+/* ---- verbs ----------------------------------------------------------------------------------- */
+
+static int not_retained(void)
+{
+    return tool_fail(TOOL_NOT_FOUND, "bill", "tidectl bill show has it from the ledger",
+        "the logs of this hour are gone: replay reaches as far back as retention");
+}
+
+static int show(struct tool *tool, const struct tool_args *args)
+{
+    bool is_replay = strcmp(tool->command->verb, "replay") == 0;
+    struct cmd_bill *bill = NULL;
+    struct rate_bill lines;
+    uint32_t index = 0;
+    int code = choose(tool, args, &bill, &index);
+
+    if (code == TOOL_DONE)
+        code = cmd_bill_look(bill, index);
+    if (code == TOOL_DONE && is_replay)
+        code = cmd_bill_is_retained(bill) ? cmd_bill_replay(bill, &lines) : not_retained();
+    else if (code == TOOL_DONE)
+        code = cmd_bill_booked(bill, &lines);
+    if (code == TOOL_DONE)
+        bill_print(bill, &lines, strcmp(tool->command->verb, "lines") == 0);
+    return code;
+}
+
+/* Adds the hour to `differences` if the logs give something else. */
+static int compare(struct cmd_bill *bill, struct json_value *differences)
+{
+    struct rate_bill booked, again;
+    char start[TEXT_TIME_BYTES];
+    int code = cmd_bill_booked(bill, &booked);
+
+    if (code == TOOL_DONE)
+        code = cmd_bill_replay(bill, &again);
+    if (code != TOOL_DONE || rate_is_same(&booked, &again))
+        return code;
+    struct json_value *object = json_make_object();
+    json_put(object, "ledger", bill_json(bill, &booked));
+    json_put(object, "replay", bill_json(bill, &again));
+    json_append(differences, object);
+    text_time(bill->hour.head.start_ms, start);
+    tool_say("hour from %s, ledger/logs: sent %" PRIu64 "/%" PRIu64 ", received %" PRIu64
+             "/%" PRIu64 ", peak %" PRIu64 "/%" PRIu64 ", total %" PRIu64 "/%" PRIu64,
+        start, booked.usage.sent, again.usage.sent, booked.usage.delivered, again.usage.delivered,
+        booked.usage.peak, again.usage.peak, rate_total(&booked), rate_total(&again));
+    return TOOL_DONE;
+}
+
+static int verify(struct tool *tool, const struct tool_args *args)
+{
+    bool is_one = tool_args_has(args, "hour");
+    uint32_t last = 0, compared_count = 0, gone_count = 0;
+    struct cmd_bill *bill = NULL;
+    int code = choose(tool, args, &bill, &last);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *object = json_make_object(), *differences = json_make_array();
+    json_put_bytes(object, "instance", bill->account.name);
+    json_put(object, "differences", differences);
+    for (uint32_t i = is_one ? last : 0; i <= last && code == TOOL_DONE; i++) {
+        code = cmd_bill_look(bill, i);
+        if (code == TOOL_DONE && !cmd_bill_is_retained(bill)) {
+            gone_count++;
+            code = is_one ? not_retained() : TOOL_DONE;
+        } else if (code == TOOL_DONE) {
+            compared_count++;
+            code = compare(bill, differences);
+        }
+    }
+    size_t different_count = json_count(differences);
+    json_put_u64(object, "compared", compared_count);
+    json_put_u64(object, "beyondRetention", gone_count);
+    if (code == TOOL_DONE && tool->output == TOOL_JSON)
+        tool_print_json(tool, object);
+    else if (code == TOOL_DONE && different_count == 0)
+        printf("ledger and logs agree: hours compared %u, beyond retention %u\n", compared_count,
+            gone_count);
+    if (code != TOOL_DONE || different_count == 0)
+        return code;
+    return tool_fail(TOOL_CHECK_FAILED, "bill",
+        "tidectl bill show and bill replay, with --hour, show both",
+        "ledger and logs differ in %zu of %u hours", different_count, compared_count);
+}
+
+static const struct tool_flag hour_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    { "hour", 0, TOOL_FLAG_TEXT, "T",
+        "a time in it (2026-12-18T04:00:00Z, -2h), or last: the last closed one" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag price_flags[] = {
+    { "set", 0, TOOL_FLAG_TEXT, "FILE.csv", "a new table, valid from the next hour" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_bill[] = {
+    { "bill", "show", "[--instance NAME] [--hour T]",
+        "Shows an hour's bill; without --hour the running one", "tidectl bill show --hour last",
+        hour_flags, 0, 0, false, show },
+    { "bill", "lines", "[--instance NAME] [--hour T]",
+        "Shows it with the log positions that it was counted from", "tidectl bill lines --hour -2h",
+        hour_flags, 0, 0, false, show },
+    { "bill", "replay", "[--instance NAME] [--hour T]",
+        "Computes it anew from the shards' logs and the hour's samples",
+        "tidectl bill replay --hour last", hour_flags, 0, 0, false, show },
+    { "bill", "verify", "[--instance NAME] [--hour T]",
+        "Compares ledger and replay, without --hour for all hours within retention; exit 9 if they "
+        "differ",
+        "tidectl bill verify", hour_flags, 0, 0, false, verify },
+    { "bill", "prices", "[--set FILE.csv]", "Shows the price table as CSV, or sets the next one",
+        "tidectl bill prices --set prices.csv", price_flags, 0, 0, false, cmd_bill_prices },
+    { 0 },
+};
