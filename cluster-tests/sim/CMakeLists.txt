@@ -4,7 +4,7 @@ tide_test(cluster_sim_tests
     USES tide_meta tide_storage tide_shard tide_stubs tide_env_sim LABEL sim TIMEOUT 600)
 
 # Whole clusters: all roles, the gateway too, clients that speak protocol bytes, a nemesis, the judge.
-set(sim_whole sim_client.c sim_consumer.c sim_drain.c sim_dump.c sim_neighbour.c sim_nemesis.c sim_operator.c sim_options.c
+set(sim_whole sim_bill.c sim_client.c sim_consumer.c sim_drain.c sim_dump.c sim_neighbour.c sim_nemesis.c sim_operator.c sim_options.c
     sim_producer.c sim_retention.c sim_run.c sim_tls.c sim_upgrade.c sim_watch.c sim_world.c)
 tide_library(tide_sim SOURCES ${sim_whole}
     USES tide_checkers tide_compute tide_shard tide_meta tide_storage tide_stubs tide_grpc

@@ -2,6 +2,7 @@
 #include "base/checksum.h"
 #include "base/compress.h"
 #include "base/text.h"
+#include "cluster-tests/sim/sim_bill.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "net/proto/record.h"
@@ -15,6 +16,7 @@
 struct dump {
     struct sim_operator *op;
     struct history *history;
+    struct sim_bill *bill;
     struct compress *compress;
     struct arena arena;
     uint32_t replica;
@@ -96,6 +98,8 @@ static void store_message(
     event->process = dump->replica;
     event->topic = name;
     event->value = sim_client_value_of(message->message_id, value_named(message));
+    if (dump->bill != NULL)
+        sim_bill_message(dump->bill, event->value, message);
     event->hash = sim_client_hash(message->message_id, message->body);
     event->shard = header->segment.shard.value;
     event->queue = message->queue;
@@ -111,6 +115,8 @@ static void store_delivery(
     const char *topic = topic_of(op, consume->topic, name_out);
     const char *group = name_of(op->groups, op->group_count, consume->group.value);
 
+    if (dump->bill != NULL)
+        sim_bill_delivery(dump->bill, consume);
     for (uint32_t i = 0; topic != NULL && group != NULL && i < consume->count; i++) {
         uint32_t topic_name = history_name(dump->history, bytes_from_text(topic));
         uint32_t group_name = history_name(dump->history, bytes_from_text(group));
@@ -133,6 +139,8 @@ static void dump_records(struct dump *dump, const struct block_header *header, s
     struct record_frame frame;
     struct record_message message;
 
+    if (dump->bill != NULL)
+        sim_bill_block(dump->bill, header, raw);
     while (record_next(&in, &frame) == STATUS_OK) {
         struct record_consume consume;
 
@@ -251,10 +259,12 @@ static void dump_segment(struct dump *dump, const struct meta_segment *segment)
             (unsigned long long)have[1], (unsigned long long)have[2]);
 }
 
-void sim_operator_dump(struct sim_operator *op, struct history *history)
+void sim_operator_dump(struct sim_operator *op, struct history *history, struct sim_bill *bill)
 {
     struct mem *mem = op->world->operator_env->mem;
-    struct dump dump = { .op = op, .history = history, .compress = compress_create(mem) };
+    struct dump dump = {
+        .op = op, .history = history, .bill = bill, .compress = compress_create(mem)
+    };
 
     arena_init(&dump.arena, mem, ARENA_BYTES);
     for (uint32_t i = 0; i < op->segment_count; i++) {

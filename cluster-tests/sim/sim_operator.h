@@ -15,6 +15,8 @@
 #define SIM_ACCESS_KEY   "sim"
 #define SIM_SECRET_KEY   "simulated-secret"
 
+struct sim_bill;
+
 struct sim_name {
     uint64_t id;
     char name[64];
@@ -69,5 +71,5 @@ enum status sim_operator_command(
     struct sim_operator *op, const struct meta_row *row, enum meta_command_type type);
 const char *sim_operator_topic(uint32_t topic, char out[16]);
 const char *sim_operator_group(uint32_t group, char out[16]); /* SIM_GROUPS_MAX: the auditor */
-/* All messages of all replicas become STORED events. */
-void sim_operator_dump(struct sim_operator *op, struct history *history);
+/* All messages of all replicas become STORED events; `bill` may be NULL. */
+void sim_operator_dump(struct sim_operator *op, struct history *history, struct sim_bill *bill);

@@ -20,7 +20,7 @@ static uint64_t messages_left(struct sim_retention *retention)
     uint64_t count = 0;
 
     history_init(&left, retention->world->operator_env->mem);
-    sim_operator_dump(retention->op, &left);
+    sim_operator_dump(retention->op, &left, NULL);
     for (size_t i = 0; i < left.count; i++)
         count += left.events[i].kind == HISTORY_STORED;
     history_deinit(&left);

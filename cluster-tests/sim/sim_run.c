@@ -4,6 +4,7 @@
 #include <stdarg.h>
 
 #include "base/text.h"
+#include "cluster-tests/sim/sim_bill.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_neighbour.h"
 #include "cluster-tests/sim/sim_operator.h"
@@ -460,11 +461,17 @@ static void story(struct run *run)
     add_groups(run);
     if (run->nemesis.has_lied)
         run->op.liar = run->world.nodes[run->nemesis.atlas].uuid;
+    struct sim_bill *bill = sim_bill_create(&run->op);
     if (run->world.options.retention_s > 0)
         forget_expired(run);
     else
-        sim_operator_dump(&run->op, &run->clients->history);
+        sim_operator_dump(&run->op, &run->clients->history, bill);
+    const char *misbilled =
+        run->result->exit == SIM_PASSED ? sim_bill_check(bill, &run->clients->history) : NULL;
     judge(run);
+    run->result->of_clause[17] += misbilled != NULL;
+    check_text(run, misbilled); /* last: a lost message is a wrong bill, too */
+    sim_bill_destroy(bill);
 }
 
 void sim_run(const struct sim_run_options *options, struct sim_result *out)
