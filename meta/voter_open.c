@@ -279,7 +279,7 @@ static void raft_begin_open(struct voter *voter)
     voter->has_reconcile = true;
     voter->scaler = scaler_create(voter->env, &voter->propose, &voter->reconcile, config);
     voter->biller =
-        biller_create(voter->env, &voter->propose, &voter->reconcile, config->elastic_speed);
+        biller_create(voter->env, &voter->propose, &voter->reconcile, config->bill_speed);
     voter->watch = watch_create(&(struct watch_options){ .env = voter->env,
         .store = voter->store,
         .ring_bytes = config->watch_ring_bytes,

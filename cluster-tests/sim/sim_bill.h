@@ -7,7 +7,7 @@
 #include "net/proto/block.h"
 #include "net/proto/record.h"
 
-#define SIM_BILL_SPEED 1200u /* `elastic-speed` of the voters */
+#define SIM_BILL_SPEED 1200u /* `bill-speed` of the voters */
 
 struct sim_bill;
 

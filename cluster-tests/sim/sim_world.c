@@ -97,7 +97,7 @@ static void configure_meta(struct sim_node *node)
     SET(config->listen, "m%u:9701", node->number);
     SET(config->raft, "m%u:9700", node->number);
     config->bootstrap = true;
-    config->elastic_speed = SIM_BILL_SPEED;
+    config->bill_speed = SIM_BILL_SPEED;
     config->voter = node->number;
     if (node->world->options.meta > 1)
         name_voters(node->world, config->voters, sizeof(config->voters));

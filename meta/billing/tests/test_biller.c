@@ -78,7 +78,7 @@ Test(biller, a_report_counts_once)
 
     commands[1].row.node.name = BYTES_LITERAL("second");
     meta_room_init(&room, 1);
-    room.config.elastic_speed = 600;
+    room.config.bill_speed = 600;
     cr_assert(meta_room_start(&room));
     for (size_t i = 0; i < ARRAY_COUNT(commands); i++) {
         meta_room_command(&room, &commands[i], &answer);
