@@ -237,11 +237,13 @@ static void print_result(const struct sim_result *result)
         "shard unserved with nothing in the way, %llu ms of cluster time wrong\n",
         result->without_meta, (unsigned long long)result->settled_ms,
         (unsigned long long)result->unserved_ms, (unsigned long long)result->time_apart_ms);
+    sim_quota_print(&result->quota, stdout);
 }
 
 static void sum_up(struct program *program, const struct sim_result *result)
 {
     program->virtual_ms += result->virtual_ms;
+    sim_quota_add(&program->sum.quota, &result->quota);
     program->sum.calls += result->calls;
     program->sum.sends_ok += result->sends_ok;
     program->sum.doubts += result->doubts;

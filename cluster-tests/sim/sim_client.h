@@ -21,8 +21,9 @@
 
 #define SIM_VALUE "v" /* the property of a message whose id is another one's, too */
 
-#define SIM_CODE_OK      20000
-#define SIM_CODE_NOTHING 40401
+#define SIM_CODE_OK       20000
+#define SIM_CODE_NOTHING  40401
+#define SIM_CODE_TOO_MANY 42900
 
 struct sim_clients;
 
@@ -98,6 +99,7 @@ struct sim_clients {
     uint8_t *values;
     uint64_t pending[SIM_GROUPS_MAX + 1]; /* such values that are not done there */
     uint64_t calls, calls_failed, polls_empty;
+    uint64_t sends_throttled, receives_throttled; /* with --quota; such a send has not failed */
 };
 
 struct sim_clients *sim_client_create(struct sim_world *world, const char *access_key);

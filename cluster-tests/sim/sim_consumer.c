@@ -147,6 +147,7 @@ static void receive_on_end(
         event->invoked_us = process->invoked_us;
         event->completed_us = sim_client_now_us(clients);
     }
+    clients->receives_throttled += process->code == SIM_CODE_TOO_MANY;
     clients->polls_empty += process->code == SIM_CODE_NOTHING;
     if (process->held_count == 0 && process->code != SIM_CODE_OK) {
         if (process->code != SIM_CODE_NOTHING && prng_chance(&process->prng, 300))

@@ -57,7 +57,10 @@ static void send_on_end(struct grpc_client_call *call, int code, struct bytes te
     if (outcome != HISTORY_INFO || ++process->tries == TRIES_MAX ||
         clients->world->options.shards > 1)
         process->tries = 0;
-    clients->calls_failed += outcome != HISTORY_OK;
+    if (process->code == SIM_CODE_TOO_MANY && clients->world->options.quota != 0)
+        clients->sends_throttled++;
+    else
+        clients->calls_failed += outcome != HISTORY_OK;
     if (outcome != HISTORY_OK && prng_chance(&process->prng, 300))
         process->route_count = 0;
     sim_client_next(process, 1 + prng_below(&process->prng, 2 * clients->world->options.think_ms));

@@ -31,6 +31,7 @@ struct run {
     struct sim_operator op;
     struct sim_nemesis nemesis;
     struct sim_watch watch;
+    struct sim_quota quota;
     struct sim_clients *clients;
     struct sim_neighbour neighbour;
     uint64_t healed_ms;
@@ -199,6 +200,7 @@ static bool lose_wrongly(struct run *run)
     }
     uint32_t owned = ownership_serving_count(lost->compute->ownership);
     env_sim_node_pause(lost->machine, env_sim_now_ns(run->world.sim) + LOSE_MS * MS);
+    sim_quota_paused(&run->quota, lost, LOSE_MS);
     for (uint64_t ms = 0; ms < LOSE_MS; ms++) {
         const struct view_node *row = cluster_view_node(other->compute->view, lost->compute->uuid);
 
@@ -222,15 +224,18 @@ static void must_serve_without_meta(struct run *run)
         return;
     bool is_counted = lose_wrongly(run);
     uint64_t before = clients->sends_ok, failed = clients->calls_failed;
+    uint64_t throttled = clients->sends_throttled;
     hold_meta(run, true);
     wait_ms(run, DEAD_META_MS);
-    uint64_t late = sim_client_sends_late(clients, SEND_MS_MAX);
+    uint64_t late = sim_client_sends_late(
+        clients, SEND_MS_MAX + (run->world.options.quota != 0 ? ADMISSION_HOLD_MS : 0));
     struct shards shards = look_at_shards(run);
     run->result->without_meta = is_counted && run->world.options.stays_full < 2 &&
                                 shards.rolling_count == 0 &&
                                 shards.count == run->world.options.shards;
     if (run->result->without_meta != 0 &&
-        (late > 0 || clients->calls_failed > failed || clients->sends_ok == before))
+        (late > 0 || clients->calls_failed > failed ||
+            clients->sends_ok + clients->sends_throttled == before + throttled))
         fail(run, SIM_NO_LIVENESS, "without meta %llu sends were answered, %llu failed, %llu wait",
             (unsigned long long)(clients->sends_ok - before),
             (unsigned long long)(clients->calls_failed - failed), (unsigned long long)late);
@@ -441,6 +446,7 @@ static void story(struct run *run)
 {
     check_text(run, sim_upgrade_refused(&run->op));
     check_text(run, sim_neighbour_start(&run->neighbour, &run->op));
+    check_text(run, sim_quota_begin(&run->quota, &run->op));
     sim_client_start(run->clients);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     sim_nemesis_heal(&run->nemesis);
@@ -452,6 +458,7 @@ static void story(struct run *run)
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
     must_serve_without_meta(run);
+    check_text(run, sim_quota_end(&run->quota, &run->op));
     drain(run, false);
     power_cut_of_all(run);
     sim_client_audit(run->clients, true);
@@ -468,6 +475,7 @@ static void story(struct run *run)
         sim_operator_dump(&run->op, &run->clients->history, bill);
     const char *misbilled =
         run->result->exit == SIM_PASSED ? sim_bill_check(bill, &run->clients->history) : NULL;
+    check_text(run, sim_quota_judge(&run->quota, &run->nemesis, run->clients, &run->result->quota));
     judge(run);
     run->result->of_clause[17] += misbilled != NULL;
     check_text(run, misbilled); /* last: a lost message is a wrong bill, too */
@@ -485,6 +493,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     run->result = out;
     sim_world_create(&run->world, &options->options, options->is_verbose);
     sim_watch_open(&run->watch, &run->world);
+    sim_quota_open(&run->quota, &run->world);
     sim_operator_open(&run->op, &run->world);
     sim_nemesis_draw(&run->nemesis, &run->world);
     sim_drain_begin(&run->nemesis.drain, &run->op);
@@ -499,6 +508,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
         fail(run, SIM_NO_LIVENESS, "the cluster did not come up: %s", run->op.text);
     }
     account(run);
+    sim_quota_close(&run->quota);
     sim_operator_close(&run->op);
     sim_client_destroy(run->clients);
     sim_world_destroy(&run->world);

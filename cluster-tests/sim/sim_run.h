@@ -4,6 +4,7 @@
 
 #include "cluster-tests/checkers/check.h"
 #include "cluster-tests/sim/sim_nemesis.h"
+#include "cluster-tests/sim/sim_quota.h"
 
 enum sim_exit {
     SIM_PASSED = 0,
@@ -36,6 +37,7 @@ struct sim_result {
     uint64_t unserved_ms;   /* the longest time of a shard with nothing in the way */
     uint64_t time_apart_ms; /* cluster time from the true time */
     uint32_t without_meta;  /* 1: sends went on while all voters were dead */
+    struct sim_quota_figures quota;
 };
 
 void sim_run(const struct sim_run_options *run, struct sim_result *out);

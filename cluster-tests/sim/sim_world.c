@@ -320,6 +320,8 @@ void sim_world_start(struct sim_node *node)
     else
         start_compute(node);
     say_node(node, "starts");
+    if (node->world->on_life != NULL)
+        node->world->on_life(node, node->world->life_context);
 }
 
 /* It is down, or about to be: when it starts again. */
@@ -330,6 +332,8 @@ static void went_down(struct sim_node *node)
     node->tls = NULL; /* went with the memory of its life */
     node->restart_ns = env_sim_now_ns(node->world->sim) +
                        prng_between(&node->world->supervisor, RESTART_MS_MIN, RESTART_MS_MAX) * MS;
+    if (node->world->on_life != NULL)
+        node->world->on_life(node, node->world->life_context);
 }
 
 void sim_world_stop(struct sim_node *node, bool is_cut)

@@ -67,6 +67,9 @@ struct sim_world {
     void (*look)(void *context);
     bool (*log_expects)(void *context, const struct env_sim_node *machine, struct bytes line);
     void *look_context;
+    /* Or NULL: a node has started, or is down (its env is NULL then). */
+    void (*on_life)(struct sim_node *node, void *context);
+    void *life_context;
 };
 
 void sim_world_create(struct sim_world *world, const struct sim_options *options, bool is_verbose);

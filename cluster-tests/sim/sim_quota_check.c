@@ -1,0 +1,363 @@
+/* See sim_quota_check.h. */
+#include "cluster-tests/sim/sim_quota_check.h"
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "compute/throttle.h"
+
+#define MS_US UINT64_C(1000)
+/* Clocks drift: a node's second may be a little shorter than a true one. */
+#define WINDOW_US (999 * MS_US)
+/* A send that has waited its longest is still part of what was offered. */
+#define OFFERED_US (1010 * MS_US)
+/* A row reaches all nodes, and their shares follow it. */
+#define TOLD_US (200 * MS_US)
+/* After a fault: an election, the longest pause between two connects, a new leader's second. */
+#define RECOVERY_US (3000 * MS_US)
+
+static const char *const kind_names[] = { "", "instance's sends", "instance's receives",
+    "topic's sends", "group's receives" };
+
+/* ---- the record ------------------------------------------------------------------------------ */
+
+/* Room for one more: an array doubles whenever its count is a power of two. */
+static void *grow(struct sim_quota_check *check, void *items, uint32_t count, size_t item_bytes)
+{
+    if ((count & (count - 1)) != 0)
+        return items;
+    return mem_realloc(check->world->operator_env->mem, items, u32_max(2 * count, 1) * item_bytes);
+}
+
+uint64_t sim_quota_check_now_us(const struct sim_quota_check *check)
+{
+    return (env_sim_now_ns(check->world->sim) - check->world->start_ns) / 1000;
+}
+
+static void on_stamp(
+    void *context, enum admission_event event, struct quota_key key, uint32_t limit, uint32_t units)
+{
+    const struct sim_quota_life *life = (const struct sim_quota_life *)context;
+    struct sim_quota_check *check = life->check;
+
+    (void)limit;
+    check->stamps = (struct sim_quota_stamp *)grow(
+        check, check->stamps, check->stamp_count, sizeof(*check->stamps));
+    check->stamps[check->stamp_count++] = (struct sim_quota_stamp){ sim_quota_check_now_us(check),
+        key, units, life->number, event, 0 };
+}
+
+void sim_quota_check_limit(struct sim_quota_check *check, struct quota_key key, uint32_t limit)
+{
+    check->limits = (struct sim_quota_limit *)grow(
+        check, check->limits, check->limit_count, sizeof(*check->limits));
+    check->limits[check->limit_count++] =
+        (struct sim_quota_limit){ sim_quota_check_now_us(check), key, limit };
+}
+
+void sim_quota_check_trouble(
+    struct sim_quota_check *check, uint32_t node, uint64_t from_us, uint64_t until_us)
+{
+    check->troubles = (struct sim_quota_trouble *)grow(
+        check, check->troubles, check->trouble_count, sizeof(*check->troubles));
+    check->troubles[check->trouble_count++] =
+        (struct sim_quota_trouble){ node, from_us, until_us + RECOVERY_US };
+}
+
+static void voter_is_back(struct sim_quota_check *check, uint32_t node)
+{
+    if (check->down_us[node] != 0)
+        sim_quota_check_trouble(
+            check, SIM_QUOTA_LEADER, check->down_us[node], sim_quota_check_now_us(check));
+    check->down_us[node] = 0;
+}
+
+static void on_life(struct sim_node *node, void *context)
+{
+    struct sim_quota_check *check = (struct sim_quota_check *)context;
+    uint32_t index = (uint32_t)(node - check->world->nodes);
+    uint64_t now_us = sim_quota_check_now_us(check);
+
+    if (node->role == SIM_META && node->env == NULL)
+        check->down_us[index] = now_us;
+    else if (node->role == SIM_META)
+        voter_is_back(check, index);
+    if (node->role != SIM_COMPUTE)
+        return;
+    for (uint32_t i = 0; i < check->life_count; i++) {
+        if (check->lives[i]->node == index)
+            check->lives[i]->ended_us = u64_min(check->lives[i]->ended_us, now_us);
+    }
+    if (node->env == NULL)
+        return;
+    struct sim_quota_life *life =
+        (struct sim_quota_life *)mem_alloc(check->world->operator_env->mem, sizeof(*life));
+    *life = (struct sim_quota_life){ check, check->life_count, index, UINT64_MAX };
+    check->lives = (struct sim_quota_life **)grow(
+        check, (void *)check->lives, check->life_count, sizeof(struct sim_quota_life *));
+    check->lives[check->life_count++] = life;
+    admission_observe(node->compute->admission, on_stamp, life);
+}
+
+void sim_quota_check_init(struct sim_quota_check *check, struct sim_world *world)
+{
+    *check = (struct sim_quota_check){ .world = world };
+    world->on_life = on_life;
+    world->life_context = check;
+    for (uint32_t i = 0; i < world->count; i++)
+        on_life(&world->nodes[i], check);
+}
+
+void sim_quota_check_deinit(struct sim_quota_check *check)
+{
+    struct sim_world *world = check->world;
+    struct mem *mem = world->operator_env->mem;
+
+    world->on_life = NULL;
+    for (uint32_t i = 0; i < world->count; i++) {
+        const struct sim_node *node = &world->nodes[i];
+
+        if (node->role == SIM_COMPUTE && node->env != NULL && env_sim_node_is_up(node->machine))
+            admission_observe(node->compute->admission, NULL, NULL);
+    }
+    for (uint32_t i = 0; i < check->life_count; i++)
+        mem_free(mem, check->lives[i]);
+    mem_free(mem, (void *)check->lives);
+    mem_free(mem, check->stamps);
+    mem_free(mem, check->limits);
+    mem_free(mem, check->troubles);
+}
+
+uint64_t sim_quota_check_sum(const struct sim_quota_check *check, enum quota_kind kind,
+    enum admission_event event, uint64_t from_us, uint64_t until_us)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < check->stamp_count; i++) {
+        const struct sim_quota_stamp *stamp = &check->stamps[i];
+
+        if (stamp->key.kind == kind && stamp->event == event && stamp->at_us > from_us &&
+            stamp->at_us <= until_us)
+            sum += stamp->units;
+    }
+    return sum;
+}
+
+/* ---- limits and excuses ---------------------------------------------------------------------- */
+
+struct span {
+    uint64_t from_us, until_us;
+};
+
+static struct span span_before(uint64_t at_us, uint64_t length_us)
+{
+    return (struct span){ at_us - u64_min(at_us, length_us), at_us };
+}
+
+static bool is_same(struct quota_key a, struct quota_key b)
+{
+    return a.kind == b.kind && a.id == b.id;
+}
+
+static bool touches(const struct sim_quota_trouble *trouble, struct span span)
+{
+    return trouble->from_us <= span.until_us && trouble->until_us >= span.from_us;
+}
+
+static bool is_troubled(const struct sim_quota_check *check, uint32_t node, struct span span)
+{
+    for (uint32_t i = 0; i < check->trouble_count; i++) {
+        if (check->troubles[i].node == node && touches(&check->troubles[i], span))
+            return true;
+    }
+    return false;
+}
+
+/* With the troubles that it touches, and those that they touch: the leader's, or all. */
+static struct span widen(const struct sim_quota_check *check, struct span span, bool by_all)
+{
+    struct span before;
+
+    do {
+        before = span;
+        for (uint32_t i = 0; i < check->trouble_count; i++) {
+            const struct sim_quota_trouble *trouble = &check->troubles[i];
+
+            if ((by_all || trouble->node == SIM_QUOTA_LEADER) && touches(trouble, span))
+                span = (struct span){ u64_min(span.from_us, trouble->from_us),
+                    u64_max(span.until_us, trouble->until_us) };
+        }
+    } while (span.from_us != before.from_us || span.until_us != before.until_us);
+    return span;
+}
+
+struct limits {
+    uint64_t lowest, highest;
+};
+
+static struct limits limits_in(
+    const struct sim_quota_check *check, struct quota_key key, struct span span)
+{
+    struct limits limits = { UINT64_MAX, 0 };
+
+    for (uint32_t i = check->limit_count; i-- > 0;) {
+        const struct sim_quota_limit *limit = &check->limits[i];
+
+        if (!is_same(limit->key, key) || limit->from_us > span.until_us)
+            continue;
+        limits = (struct limits){ u64_min(limits.lowest, limit->limit),
+            u64_max(limits.highest, limit->limit) };
+        if (limit->from_us <= span.from_us)
+            break;
+    }
+    return limits;
+}
+
+/* Those that a node may have gone by in that time: while a leader is missed, rows are late. */
+static struct limits limits_told(
+    const struct sim_quota_check *check, struct quota_key key, struct span span)
+{
+    span.from_us -= u64_min(span.from_us, TOLD_US);
+    span = widen(check, span, true);
+    span.from_us -= u64_min(span.from_us, TOLD_US);
+    span.until_us += TOLD_US;
+    return limits_in(check, key, span);
+}
+
+/* A node has no share of a quota that is new to it, or that it has not used for long. */
+static void mark_alone(struct sim_quota_check *check, uint32_t index)
+{
+    struct sim_quota_stamp *stamp = &check->stamps[index];
+    struct span kept = span_before(stamp->at_us, THROTTLE_IDLE_MS * MS_US - TOLD_US);
+    struct span asked = { stamp->at_us, stamp->at_us + THROTTLE_ALONE_MS * MS_US };
+
+    for (uint32_t i = index; i-- > 0 && check->stamps[i].at_us > kept.from_us;) {
+        const struct sim_quota_stamp *before = &check->stamps[i];
+
+        if (before->life == stamp->life && is_same(before->key, stamp->key)) {
+            stamp->alone_until_us = before->alone_until_us;
+            return;
+        }
+    }
+    if (is_troubled(check, SIM_QUOTA_LEADER, asked))
+        stamp->alone_until_us = widen(check, asked, false).until_us;
+}
+
+static bool is_excused(
+    const struct sim_quota_check *check, const struct sim_quota_stamp *stamp, struct span window)
+{
+    const struct sim_quota_life *life = check->lives[stamp->life];
+
+    return life->ended_us <= window.until_us || stamp->at_us < stamp->alone_until_us ||
+           is_troubled(check, life->node, (struct span){ stamp->at_us, window.until_us });
+}
+
+/* ---- the judgement --------------------------------------------------------------------------- */
+
+static void breach(struct sim_quota_check *check, const struct sim_quota_stamp *stamp,
+    const char *what, uint64_t units, uint64_t limit)
+{
+    if (check->why[0] == 0)
+        (void)text_format(check->why, sizeof(check->why),
+            "C16: %s: %s %llu of %llu units in a second; %s at %llu ms",
+            kind_names[stamp->key.kind], what, (unsigned long long)units, (unsigned long long)limit,
+            check->world->nodes[check->lives[stamp->life]->node].name,
+            (unsigned long long)(stamp->at_us / MS_US));
+}
+
+static void judge_window(struct sim_quota_check *check, uint32_t index)
+{
+    const struct sim_quota_stamp *last = &check->stamps[index];
+    const struct span window = span_before(last->at_us, WINDOW_US);
+    uint64_t all = 0, own = 0, unexcused = 0, largest = 0;
+
+    for (uint32_t i = index + 1; i-- > 0 && check->stamps[i].at_us > window.from_us;) {
+        const struct sim_quota_stamp *stamp = &check->stamps[i];
+
+        if (stamp->event != ADMISSION_ADMITTED || !is_same(stamp->key, last->key))
+            continue;
+        all += stamp->units;
+        own += stamp->life == last->life ? stamp->units : 0;
+        unexcused += is_excused(check, stamp, window) ? 0 : stamp->units;
+        largest = u64_max(largest, stamp->units);
+    }
+    uint64_t limit = limits_told(check, last->key, window).highest;
+    uint64_t now = limits_in(check, last->key, span_before(last->at_us, 0)).highest;
+    uint64_t tolerance = u64_max(limit / 50, largest);
+
+    check->figures.windows++;
+    check->figures.windows_full += all * 100 > now * QUOTA_OVER_PERCENT;
+    check->figures.windows_raised += u64_max(own, unexcused) < all || limit > now;
+    check->figures.windows_excused += all > now + tolerance;
+    if (own > limit + tolerance)
+        breach(check, last, "one node admitted", own, limit);
+    if (unexcused > limit + tolerance)
+        breach(check, last, "nodes without an excuse admitted", unexcused, limit);
+}
+
+/* Any node's trouble counts: the leader keeps its share for it. */
+static bool is_calm(const struct sim_quota_check *check, struct span span)
+{
+    for (uint32_t i = 0; i < check->trouble_count; i++) {
+        if (touches(&check->troubles[i], span))
+            return false;
+    }
+    for (uint32_t i = 0; i < check->life_count; i++) {
+        uint64_t ended_us = check->lives[i]->ended_us;
+
+        if (ended_us <= span.until_us && ended_us + WINDOW_US >= span.from_us)
+            return false;
+    }
+    return true;
+}
+
+static void judge_refusal(struct sim_quota_check *check, uint32_t index)
+{
+    const struct sim_quota_stamp *last = &check->stamps[index];
+    const struct span second = span_before(last->at_us, OFFERED_US);
+    uint64_t limit = limits_told(check, last->key, span_before(last->at_us, 0)).lowest;
+    bool has_no_excuse = is_calm(check, second);
+    uint64_t offered = 0;
+
+    for (uint32_t i = index; i-- > 0 && check->stamps[i].at_us > second.from_us;) {
+        const struct sim_quota_stamp *stamp = &check->stamps[i];
+
+        if (stamp->event == ADMISSION_OFFERED && is_same(stamp->key, last->key))
+            offered += stamp->units;
+    }
+    check->figures.refusals++;
+    check->figures.refusals_calm += has_no_excuse;
+    if (limit != UINT64_MAX && offered * 100 > limit * 80)
+        return;
+    if (has_no_excuse)
+        breach(check, last, "a send was refused, and offered were", offered, limit);
+    else
+        check->figures.refusals_excused++;
+}
+
+bool sim_quota_check_judge(struct sim_quota_check *check)
+{
+    for (uint32_t i = 0; i < check->world->count; i++)
+        voter_is_back(check, i);
+    /* Who may have lost its share hears of it only from a leader. */
+    for (uint32_t i = 0; i < check->trouble_count; i++) {
+        struct sim_quota_trouble *trouble = &check->troubles[i];
+
+        if (trouble->node != SIM_QUOTA_LEADER)
+            trouble->until_us = widen(check, span_before(trouble->until_us, 0), false).until_us;
+    }
+    for (uint32_t i = 0; i < check->stamp_count; i++) {
+        const struct sim_quota_stamp *stamp = &check->stamps[i];
+        const char *events[] = { "offered", "admitted", "refused" };
+
+        sim_world_say(check->world, "at %llu ms %s: %s %llu: %s %u",
+            (unsigned long long)(stamp->at_us / MS_US),
+            check->world->nodes[check->lives[stamp->life]->node].name, kind_names[stamp->key.kind],
+            (unsigned long long)stamp->key.id, events[stamp->event], stamp->units);
+        mark_alone(check, i);
+        if (stamp->event == ADMISSION_ADMITTED)
+            judge_window(check, i);
+        else if (stamp->event == ADMISSION_REFUSED && !quota_is_of_receives(stamp->key))
+            judge_refusal(check, i);
+    }
+    return check->why[0] == 0;
+}

@@ -1,0 +1,22 @@
+/* Follows the row of the one instance, with a watch of its own, and tells the checker of C16 its
+ * limits. Each row is judged against the one before it and against its history: the threshold is
+ * within its bounds, and changes only as the rules allow. The rules are written here a second time,
+ * from docs/CAPACITY.md, and not taken from meta/elastic. */
+#pragma once
+
+#include "cluster-tests/sim/sim_quota_check.h"
+#include "net/stub_meta.h"
+
+struct sim_threshold {
+    struct sim_quota_check *check; /* borrowed; breaches go there */
+    struct stub_meta *meta;        /* others may call it too */
+    struct stub_meta_watch_handlers handlers;
+    bool is_closed;
+    struct capacity now;         /* of the last row */
+    struct capacity_change last; /* of its history */
+    uint64_t scaled_ms;          /* the last change that no operator made */
+    uint32_t step_in;            /* the largest step since it was at its lossless threshold */
+};
+
+void sim_threshold_open(struct sim_threshold *threshold, struct sim_quota_check *check);
+void sim_threshold_close(struct sim_threshold *threshold);
