@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "base/window.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "cluster-tests/sim/sim_threshold.h"
 #include "compute/consume.h"
@@ -253,9 +254,9 @@ static uint64_t admitted(const struct rig *rig, enum quota_kind kind, uint64_t f
         &rig->check, kind, ADMISSION_ADMITTED, from_ms * 1000, (from_ms + ms) * 1000);
 }
 
-/* Each second from then until now, wherever it begins. A backlog is received in one burst a second,
- * each a little later than the one before: a second that begins within a burst needs that slack to
- * reach the same place in the next one. Whole seconds from the start get none. */
+/* Each second from then until now, wherever it begins. What was admitted in a burst makes room for
+ * another burst, a little more than a second later: a second that begins within one needs that
+ * slack to reach the same place in the next. Whole seconds from the start get none. */
 static void expect_exact(struct rig *rig, enum quota_kind kind, uint64_t from_ms, uint64_t slack_ms)
 {
     cr_assert_geq(now_ms(rig), from_ms + 2000);
@@ -297,8 +298,8 @@ Test(quota, the_share_of_a_killed_node_is_used_within_two_seconds)
         kill_for_good(sim_world_node(&rig->world, SIM_COMPUTE, 1));
         uint64_t killed_ms = now_ms(rig);
         offer(rig, LIMIT * 3 / 2, 1, 4000);
-        /* The first of these seconds ends 2 s after the kill. */
-        expect_exact(rig, QUOTA_INSTANCE_SEND, killed_ms + 1000, 0);
+        /* The first of these seconds ends 2 s after the kill. Sends that waited are a burst. */
+        expect_exact(rig, QUOTA_INSTANCE_SEND, killed_ms + 1000, 2 * WINDOW_SLOT_MS);
         rig_destroy(rig);
     }
 }
