@@ -127,8 +127,12 @@ static void on_instance(struct sim_threshold *threshold, const struct meta_insta
     const struct capacity row = by_rules(config_of(threshold), *said);
     uint64_t ratio = row.ratio == 0 ? CAPACITY_RATIO : row.ratio;
 
-    if (row.mode == 0 || row.revision <= threshold->now.revision)
-        return; /* it has no quota yet; or a watch begins again, at a voter that is behind */
+    if (row.revision <= threshold->now.revision)
+        return;          /* a watch begins again, perhaps at a voter that is behind */
+    if (row.mode == 0) { /* no quota yet */
+        threshold->now.revision = row.revision;
+        return;
+    }
     sim_world_say(threshold->check->world, "threshold %u (%u to %u, step %u, ratio %llu) target %u",
         row.threshold, row.lossless, row.maximum, row.step, (unsigned long long)ratio, row.target);
     if (said->lossless != row.lossless || said->maximum != row.maximum || said->step != row.step)
@@ -151,7 +155,8 @@ static void on_row(const struct meta_row *row, void *context)
 
     if (row->deleted)
         return;
-    if (row->table == META_TABLE_INSTANCE)
+    if (row->table == META_TABLE_INSTANCE &&
+        bytes_equal(row->instance.name, BYTES_LITERAL("default")))
         on_instance(threshold, &row->instance);
     if (row->table == META_TABLE_TOPIC && row->topic.max_send_tps != 0)
         sim_quota_check_limit(threshold->check,
