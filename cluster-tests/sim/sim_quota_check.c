@@ -83,12 +83,15 @@ static void on_life(struct sim_node *node, void *context)
         voter_is_back(check, index);
     if (node->role != SIM_COMPUTE)
         return;
-    for (uint32_t i = 0; i < check->life_count; i++) {
-        if (check->lives[i]->node == index)
-            check->lives[i]->ended_us = u64_min(check->lives[i]->ended_us, now_us);
-    }
-    if (node->env == NULL)
+    if (node->env == NULL) {
+        uint32_t last = check->life_count - 1;
+
+        while (check->lives[last]->node != index)
+            last--;
+        if (!node->has_stopped || node->why != STATUS_OK) /* a planned stop excuses nothing */
+            check->lives[last]->ended_us = now_us;
         return;
+    }
     struct sim_quota_life *life =
         (struct sim_quota_life *)mem_alloc(check->world->operator_env->mem, sizeof(*life));
     *life = (struct sim_quota_life){ check, check->life_count, index, UINT64_MAX };
@@ -103,8 +106,10 @@ void sim_quota_check_init(struct sim_quota_check *check, struct sim_world *world
     *check = (struct sim_quota_check){ .world = world };
     world->on_life = on_life;
     world->life_context = check;
-    for (uint32_t i = 0; i < world->count; i++)
+    for (uint32_t i = 0; i < world->count; i++) {
+        ASSERT(world->nodes[i].env != NULL);
         on_life(&world->nodes[i], check);
+    }
 }
 
 void sim_quota_check_deinit(struct sim_quota_check *check)
