@@ -256,6 +256,14 @@ static bool is_excused(
            is_troubled(check, life->node, (struct span){ stamp->at_us, window.until_us });
 }
 
+/* After so long without a leader, a node whose share admits nothing takes its shards' part. */
+static bool may_take_parts(const struct sim_quota_check *check, struct span window)
+{
+    return is_troubled(check, SIM_QUOTA_LEADER, window) &&
+           widen(check, window, false).from_us + THROTTLE_SILENT_MS * MS_US <=
+               window.until_us + TOLD_US;
+}
+
 /* ---- the judgement --------------------------------------------------------------------------- */
 
 static void breach(struct sim_quota_check *check, const struct sim_quota_stamp *stamp,
@@ -288,14 +296,15 @@ static void judge_window(struct sim_quota_check *check, uint32_t index)
     uint64_t limit = limits_told(check, last->key, window).highest;
     uint64_t now = limits_in(check, last->key, span_before(last->at_us, 0)).highest;
     uint64_t tolerance = u64_max(limit / 50, largest);
+    uint64_t parts = may_take_parts(check, window) ? limit : 0; /* of all shards together */
 
     check->figures.windows++;
     check->figures.windows_full += all * 100 > now * QUOTA_OVER_PERCENT;
-    check->figures.windows_raised += u64_max(own, unexcused) < all || limit > now;
+    check->figures.windows_raised += u64_max(own, unexcused) < all || limit + parts > now;
     check->figures.windows_excused += all > now + tolerance;
     if (own > limit + tolerance)
         breach(check, last, "one node admitted", own, limit);
-    if (unexcused > limit + tolerance)
+    if (unexcused > limit + parts + tolerance)
         breach(check, last, "nodes without an excuse admitted", unexcused, limit);
 }
 

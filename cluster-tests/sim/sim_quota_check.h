@@ -5,7 +5,8 @@
  *
  * Limits come from the metadata's rows and excuses from the faults of the run: what a node believes
  * counts for nothing. A node that died, was kept from the leader, or had to take its first share
- * without one is judged by itself, against the whole limit; the others still share one limit. */
+ * without one is judged by itself, against the whole limit; the others still share one limit.
+ * Two seconds into a leader's absence they may have taken their shards' parts: one limit more. */
 #pragma once
 
 #include "cluster-tests/sim/sim_world.h"
