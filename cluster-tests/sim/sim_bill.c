@@ -26,7 +26,8 @@ struct sim_bill {
     struct mem *mem;
     struct seen *blocks, *messages;
     struct seen *given; /* `units`: how often */
-    uint8_t *units;     /* by value; 0: it was not found */
+    uint16_t *units;    /* by value; 0: it was not found */
+    uint64_t unit_bytes;
     uint64_t logged;    /* units in all blocks */
     bool is_new;        /* the block that is dumped */
 
@@ -45,7 +46,8 @@ struct sim_bill *sim_bill_create(struct sim_operator *op)
 
     bill->op = op;
     bill->mem = bill->answer.mem = mem;
-    bill->units = (uint8_t *)mem_alloc(mem, SIM_VALUES_MAX);
+    bill->units = (uint16_t *)mem_alloc(mem, SIM_VALUES_MAX * sizeof(*bill->units));
+    bill->unit_bytes = op->world->nodes[0].meta_config.unit_bytes;
     return bill;
 }
 
@@ -125,10 +127,10 @@ void sim_bill_block(struct sim_bill *bill, const struct block_header *header, st
 void sim_bill_message(struct sim_bill *bill, uint64_t value, const struct record_message *message)
 {
     uint64_t units =
-        u64_max(1, (message->body.size_bytes + CAPACITY_UNIT_BYTES - 1) / CAPACITY_UNIT_BYTES);
+        u64_max(1, (message->body.size_bytes + bill->unit_bytes - 1) / bill->unit_bytes);
 
     if (value < SIM_VALUES_MAX)
-        bill->units[value] = (uint8_t)units;
+        bill->units[value] = (uint16_t)units;
     if (bill->is_new)
         seen_add(bill->mem, &bill->messages, message->topic.value, message->queue, message->offset)
             ->units = units;
@@ -263,7 +265,7 @@ struct bounds {
 /* A value that is in no dump has one unit at least, and those of the largest body at most. */
 static struct bounds bounds_of(struct sim_bill *bill, const struct history *history)
 {
-    uint64_t units_max = bill->op->world->options.body_bytes / CAPACITY_UNIT_BYTES + 1;
+    uint64_t units_max = bill->op->world->options.body_bytes / bill->unit_bytes + 1;
     uint8_t *is_counted = (uint8_t *)mem_alloc(bill->mem, SIM_VALUES_MAX);
     struct bounds bounds = { 0 };
 
