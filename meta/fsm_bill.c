@@ -124,6 +124,8 @@ enum status fsm_bill_observe(struct fsm_call *call)
                             : row.table == META_TABLE_GROUP ? row.group.instance
                                                             : row.instance.id;
     enum status status = open_hour(call, id.value, &books);
+    if (status == STATUS_OK && call->command->time_ms >= books->hour.head.end_ms)
+        return STATUS_OK; /* it is the next hour's, which looks when it begins */
     if (status == STATUS_OK)
         status = store_get(call->store, call->arena, META_TABLE_INSTANCE, id.value, 0, &row);
     if (status == STATUS_OK)

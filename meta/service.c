@@ -543,6 +543,7 @@ void service_set_free_bytes(struct service *service, uint64_t free_bytes)
 
     service->free_bytes = free_bytes;
     service->options.reconcile->is_disk_full = free_bytes < SERVICE_STOP_BYTES;
+    biller_on_disk(service->options.biller, is_full);
     if (was_full != is_full)
         LOG_EVENT(service->env, is_full ? LOG_WARN : LOG_INFO,
             is_full ? "disk.full" : "disk.has_space", "free_bytes=%llu",

@@ -12,8 +12,10 @@
 #define WATERMARK_MS   200u  /* after an hour's end its records are durable, as a rule */
 #define GRACE_MS_MIN   3000u /* for a silent shard: a period, and a failover at least */
 #define COMMANDS_MAX   1024u
+#define SAMPLES_MAX    4096u /* of a period: half of `waiting-limit` stays for failovers */
 #define CLOSINGS_MAX   256u
 #define ASKS_MAX       1024u
+#define SHARDS_STEP    1024u
 #define NODES_MAX      4096u
 #define ANSWER_BYTES   (256u << 10)
 #define ARENA_BYTES    (1u << 20)
@@ -27,11 +29,16 @@ struct biller_node {
     uint64_t asked_at;     /* the `generation` of its last asks */
 };
 
+struct biller_shard {
+    uint64_t instance, id;
+};
+
 struct biller {
     struct env *env;
     struct propose *propose;
     struct reconcile *reconcile;
     uint64_t hour_ms, period_ms;
+    bool is_disk_low;
     struct env_timer timer;
     struct arena arena;
     uint32_t command_count;        /* in flight */
@@ -40,9 +47,11 @@ struct biller {
 
     uint64_t term; /* in which all below began; 0: we do not lead */
     bool has_compute, is_due;
+    struct biller_shard *shards; /* that had an owner; read once in a look. NULL: not yet */
+    uint32_t shard_count;
     uint64_t looked_ms;
     uint64_t period; /* when it began, in cluster time */
-    uint64_t account_count;
+    uint64_t account_count;                     /* of instances that exist */
     struct tallies outbound, clients, segments; /* of the period */
     struct tallies stored;                      /* the segments by instance */
     struct closing *closings;
@@ -198,7 +207,7 @@ static bool sample_visit(void *context, uint64_t instance, struct bytes row)
         return true;
     BILL_PUT(&groups, BILL_SAMPLE, sample);
     submit(biller, META_BILL_SAMPLE, groups);
-    return true;
+    return biller->command_count < SAMPLES_MAX;
 }
 
 static MUST_USE enum status sample_all(struct biller *biller)
@@ -218,21 +227,45 @@ static MUST_USE enum status sample_all(struct biller *biller)
 static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
 {
     struct biller *biller = (struct biller *)context;
-    struct closing *closing = biller->closings->prev;
 
     (void)encoded;
-    if (row->shard.instance.value == closing->instance && row->shard.epoch != 0)
-        closing_add_shard(
-            closing, ledger_ask(&biller->account, &biller->hour, row->shard.id.value));
-    return closing->shard_count < SHARDS_PER_INSTANCE_MAX;
+    if (row->shard.epoch == 0)
+        return true;
+    if (biller->shard_count % SHARDS_STEP == 0)
+        biller->shards = (struct biller_shard *)mem_realloc(biller->env->mem, biller->shards,
+            (biller->shard_count + SHARDS_STEP) * sizeof(biller->shards[0]));
+    biller->shards[biller->shard_count++] =
+        (struct biller_shard){ row->shard.instance.value, row->shard.id.value };
+    return true;
+}
+
+static void shards_forget(struct biller *biller)
+{
+    mem_free(biller->env->mem, biller->shards);
+    biller->shards = NULL;
+    biller->shard_count = 0;
+}
+
+/* The hours of all instances end together: a scan for each would stall the leader. */
+static MUST_USE enum status shards_read(struct biller *biller)
+{
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    if (biller->shards != NULL)
+        return STATUS_OK;
+    enum status status =
+        store_each(biller->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, biller, &is_done);
+    if (status != STATUS_OK)
+        shards_forget(biller);
+    return status;
 }
 
 /* Of the oldest unsettled hour of biller->account. */
 static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now_ms)
 {
-    uint64_t seq = biller->account.head.unsettled_seq, a = 0, b = 0;
+    uint64_t seq = biller->account.head.unsettled_seq;
     struct closing *closing;
-    bool is_done;
 
     DL_SEARCH_SCALAR(biller->closings, closing, instance, instance);
     if (closing != NULL || biller->closing_count == CLOSINGS_MAX ||
@@ -242,14 +275,19 @@ static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now
         biller->is_due = true;
         return;
     }
+    if (shards_read(biller) != STATUS_OK)
+        return;
     closing = closing_create(biller->env->mem, instance, seq);
     closing->until_ms = env_now_ms(biller->env) + u64_max(GRACE_MS_MIN, biller->period_ms);
     DL_APPEND(biller->closings, closing);
     biller->closing_count++;
     closing->generation = ++biller->generation;
-    if (store_each(biller->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, biller,
-            &is_done) != STATUS_OK)
-        closing_end(biller, closing);
+    for (uint32_t i = 0; i < biller->shard_count; i++) {
+        if (biller->shards[i].instance == instance &&
+            closing->shard_count < SHARDS_PER_INSTANCE_MAX)
+            closing_add_shard(
+                closing, ledger_ask(&biller->account, &biller->hour, biller->shards[i].id));
+    }
 }
 
 static bool account_visit(void *context, uint64_t instance, struct bytes row)
@@ -275,9 +313,12 @@ static bool account_visit(void *context, uint64_t instance, struct bytes row)
 
 static bool count_visit(void *context, uint64_t instance, struct bytes row)
 {
+    struct reader in = { row };
+    struct ledger_head head;
+
     (void)instance;
-    (void)row;
-    ((struct biller *)context)->account_count++;
+    if (BILL_TAKE(&in, BILL_ACCOUNT, head) == STATUS_OK && head.is_gone == 0)
+        ((struct biller *)context)->account_count++;
     return true;
 }
 
@@ -304,7 +345,9 @@ static MUST_USE enum status look(struct biller *biller)
     biller->looked_ms = env_now_ms(biller->env);
     biller->account_count = 0;
     TRY(store_ledger_each(ledger_of(biller), &accounts, count_visit, biller));
-    TRY(store_ledger_each(ledger_of(biller), &accounts, account_visit, biller));
+    enum status status = store_ledger_each(ledger_of(biller), &accounts, account_visit, biller);
+    shards_forget(biller);
+    TRY(status);
     return store_each(
         biller->propose->store, META_TABLE_INSTANCE, &a, &b, instance_visit, biller, &is_done);
 }
@@ -341,7 +384,7 @@ static void on_timer(struct env_timer *timer)
 
     env_timer_after_ms(biller->env, &biller->timer, TICK_MS, on_timer);
     if (!leads(biller) || !biller->has_compute || !propose_knows_time(biller->propose) ||
-        biller->reconcile->is_disk_full)
+        biller->is_disk_low)
         return;
     enum status status = step(biller);
     if (status != STATUS_OK)
@@ -522,6 +565,11 @@ struct biller *biller_create(
     arena_init(&biller->arena, env->mem, ARENA_BYTES);
     env_timer_after_ms(env, &biller->timer, TICK_MS, on_timer);
     return biller;
+}
+
+void biller_on_disk(struct biller *biller, bool is_low)
+{
+    biller->is_disk_low = is_low;
 }
 
 void biller_stop(struct biller *biller)

@@ -57,8 +57,14 @@ void ledger_settle(
     hour->range_count = 0;
     for (uint32_t i = 0; i < account->cut_count; i++)
         settle_cut(account, hour, &account->cuts[i], &out->usage);
-    if (account->month.month != month)
-        account->month = (struct rate_month){ .month = month };
+    if (account->month.month != month) {
+        struct rate_month left = account->month;
+
+        account->month = account->month_before.month == month
+                             ? account->month_before
+                             : (struct rate_month){ .month = month };
+        account->month_before = left;
+    }
     hour->month = account->month;
     rate_hour(&hour->prices, &hour->head.samples, &account->month, out);
     account->cut_count = 0;
@@ -72,6 +78,7 @@ void ledger_account_encode(struct bill_buffer *out, const struct ledger_account 
     BILL_PUT(out, BILL_ACCOUNT, account->head);
     bill_put_text(out, account->name);
     BILL_PUT(out, BILL_MONTH, account->month);
+    BILL_PUT(out, BILL_MONTH, account->month_before);
     for (uint32_t i = 0; i < account->cursor_count; i++)
         BILL_PUT(out, BILL_CURSOR, account->cursors[i]);
     for (uint32_t i = 0; i < account->cut_count; i++)
@@ -107,6 +114,7 @@ static enum status account_read(struct reader *in, struct ledger_account *out)
     TRY(BILL_TAKE(in, BILL_ACCOUNT, out->head));
     TRY(bill_take_text(in, NAME_BYTES_MAX, &out->name));
     TRY(BILL_TAKE(in, BILL_MONTH, out->month));
+    TRY(BILL_TAKE(in, BILL_MONTH, out->month_before));
     TRY(BILL_TAKE_ALL(in, BILL_CURSOR, out->cursors, &out->cursor_count));
     return BILL_TAKE_ALL(in, BILL_CUT, out->cuts, &out->cut_count);
 }

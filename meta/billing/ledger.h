@@ -2,7 +2,7 @@
  *
  *   kind     key               row
  *   PRICES   0 now, 1 next     PRICES, TIER...
- *   ACCOUNT  instance          ACCOUNT, text: its name, MONTH, CURSOR..., CUT...
+ *   ACCOUNT  instance          ACCOUNT, text: its name, MONTH, MONTH, CURSOR..., CUT...
  *   HOUR     ledger_key()      HOUR, MONTH, PRICES, TIER..., RANGE...: all but what logs say
  *   BILL     ledger_key()      USAGE, LINE...: of a closed hour
  *
@@ -37,6 +37,7 @@ struct ledger_account {
     struct ledger_head head;
     struct bytes name; /* borrowed from the row */
     struct rate_month month;
+    struct rate_month month_before; /* a time that was wrong may come back to it */
     uint32_t cursor_count, cut_count;
     struct bill_cut cursors[SHARDS_PER_INSTANCE_MAX]; /* up to where shards are settled */
     struct bill_cut cuts[SHARDS_PER_INSTANCE_MAX];    /* for the hour that closes next */

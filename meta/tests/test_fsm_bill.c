@@ -120,8 +120,10 @@ Test(fsm_bill, samples)
     sample((struct bill_sample){ 1, 7, 100, 5800, T0 });
     sample((struct bill_sample){ 1, 3, 100, 9999, T0 + 20 * 60000 }); /* B7, B8 */
     cr_assert_eq(turn(T0 + HOUR_MS - 1), STATUS_CONFLICT);
+    now_ms = T0 + HOUR_MS;
+    reserve(20000); /* after the hour's end, before its turn */
     cr_assert_eq(turn(T0 + HOUR_MS), STATUS_OK);
-    const struct rate_samples first = { 9000, 2, 7, 200, 5800 }, second = { 5000, 2, 0, 0, 0 };
+    const struct rate_samples first = { 9000, 2, 7, 200, 5800 }, second = { 20000, 2, 0, 0, 0 };
     cr_assert_arr_eq(&hour_of(1)->head.samples, &first, sizeof(first));
     cr_assert_arr_eq(&hour_of(2)->head.samples, &second, sizeof(second));
 }

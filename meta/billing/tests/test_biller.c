@@ -1,7 +1,8 @@
-/* Goal: the leader takes a report once, and none that was meant for another leader.
- * Method: a metadata node with the test as its compute node. */
+/* Goal: the leader takes a report once, and none that was meant for another leader; it leaves a low
+ * disk alone. Method: a metadata node with the test as its compute node. */
 #include "meta/billing/ledger.h"
 #include "meta/tests/meta_room.h"
+#include "meta/voter_private.h"
 
 static struct meta_room room;
 static struct stub_meta_call call;
@@ -63,18 +64,14 @@ static void pass_s(uint64_t seconds)
     }
 }
 
-Test(biller, a_report_counts_once)
+static void begin(void)
 {
     static struct meta_room_answer answer;
-    static struct ledger_hour hour;
     struct meta_command commands[] = { meta_room_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 33, 0),
         meta_room_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 34, 0),
         meta_room_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, 33, 1),
         meta_room_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, 34, 1),
         meta_room_instance("default", 1) };
-    struct bill_keys keys = { LEDGER_HOUR, 0, UINT64_MAX };
-    uint64_t outbound_bytes = 0;
-    struct bytes row;
 
     commands[1].row.node.name = BYTES_LITERAL("second");
     meta_room_init(&room, 1);
@@ -84,6 +81,49 @@ Test(biller, a_report_counts_once)
         meta_room_command(&room, &commands[i], &answer);
         cr_assert_eq(answer.status, STATUS_OK, "%s", answer.text);
     }
+}
+
+static uint64_t open_seq(void)
+{
+    static struct ledger_account account;
+    struct bill_buffer request = { .mem = room.client_env->mem };
+    struct bill_keys keys = { LEDGER_ACCOUNT, 0, UINT64_MAX };
+    struct bytes row;
+
+    BILL_PUT(&request, BILL_KEYS, keys);
+    struct reader in = ask(META_LEDGER, &request);
+    cr_assert_eq(BILL_TAKE(&in, BILL_KEYS, keys), STATUS_OK);
+    cr_assert_eq(bill_take_text(&in, BILL_ROW_BYTES_MAX, &row), STATUS_OK);
+    cr_assert_eq(ledger_account_decode(row, &account), STATUS_OK);
+    return account.head.open_seq;
+}
+
+Test(biller, the_ledger_does_not_use_up_a_low_disk)
+{
+    begin();
+    (void)report(0, 1, 1);
+    pass_s(10);
+    env_sim_disk_limit(
+        room.node, room.voter->space.total_bytes - room.voter->space.free_bytes + MIB(40));
+    pass_s(12);
+    uint64_t seq = open_seq();
+    pass_s(15);
+    cr_assert_eq(open_seq(), seq);
+    env_sim_disk_limit(room.node, MIB(1000));
+    pass_s(15);
+    cr_assert_gt(open_seq(), seq);
+    meta_room_close(&room);
+    meta_room_deinit(&room);
+}
+
+Test(biller, a_report_counts_once)
+{
+    static struct ledger_hour hour;
+    struct bill_keys keys = { LEDGER_HOUR, 0, UINT64_MAX };
+    uint64_t outbound_bytes = 0;
+    struct bytes row;
+
+    begin();
     uint64_t term = report(0, 1, 1).term;
     pass_s(10);
     cr_assert_neq(report(term, 2, 20).period, 0, "it bills");

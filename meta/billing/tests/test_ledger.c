@@ -31,4 +31,7 @@ Test(ledger, ranges)
     hour.head.start_ms = UINT64_C(31) * 86400000;
     cr_assert_eq(settle(22, 201), 1);
     cr_assert_eq(account.month.used[RATE_MESSAGES], 1);
+    hour.head.start_ms = 0;
+    cr_assert_eq(settle(23, 203), 2);
+    cr_assert_eq(account.month.used[RATE_MESSAGES], 252, "time came back: the month goes on");
 }

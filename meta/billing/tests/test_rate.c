@@ -2,6 +2,7 @@
  * shipped table, which has the published prices of storage and elastic TPS. */
 #include <criterion/criterion.h>
 
+#include "base/checksum.h"
 #include "meta/billing/rate.h"
 
 #define GB UINT64_C(1000000000)
@@ -89,4 +90,20 @@ Test(rate, months)
     cr_assert_eq(rate_month_of(UINT64_C(1709251200000)), 54 * 12 + 2);
     cr_assert_eq(rate_month_of(UINT64_C(1798761599999)), 56 * 12 + 11);
     cr_assert_eq(rate_month_of(UINT64_C(1798761600000)), 57 * 12);
+}
+
+/* Voters of two versions write it into the same hour. */
+Test(rate, the_shipped_table_is_that_of_format_7)
+{
+    struct rate_prices prices;
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    struct bill_buffer out = { .mem = &mem };
+    rate_example(&prices);
+    rate_prices_encode(&out, &prices);
+    uint64_t hash = checksum_xxh3(bill_buffer_bytes(&out));
+    cr_assert_eq(hash, UINT64_C(0xd5a35bb0d7a89280), "%llx", (unsigned long long)hash);
+    bill_buffer_free(&out);
+    mem_deinit(&mem);
 }
