@@ -1,4 +1,7 @@
 /* See metering.h. */
+#define uthash_malloc(size)    mem_alloc(metering->node->env->mem, size)
+#define uthash_free(ptr, size) mem_free(metering->node->env->mem, ptr)
+
 #include "compute/metering.h"
 
 #include "base/checksum.h"
