@@ -83,6 +83,8 @@ void propose_submit(
     if (op->status == STATUS_OK)
         op->status =
             command_fit(store_format(propose->store), &op->command, &op->scratch, &op->why);
+    if (op->status == STATUS_VERSION && !propose->is_leading) /* our format may be an old one */
+        op->status = STATUS_NOT_LEADER;
     if (op->status == STATUS_OK && op->command.type == META_CLUSTER_TIME)
         op->status = set_time(propose, &op->why);
     if (op->status == STATUS_OK) {

@@ -54,6 +54,27 @@ static void on_outcome(struct propose_command *op)
     outcome->has_answer = op->answer != NULL || op->index != 0;
 }
 
+/* Goal: a voter that is behind does not refuse for good what the cluster's format allows by now. */
+Test(propose, only_a_leader_knows_the_format)
+{
+    static struct outcome outcome;
+    struct fsm_room room;
+
+    memset(&room, 0, sizeof(room));
+    fsm_room_init(&room);
+    struct propose propose = { .env = room.env, .store = room.store };
+    for (unsigned leads = 0; leads <= 1; leads++) {
+        memset(&outcome, 0, sizeof(outcome));
+        propose.is_leading = leads != 0;
+        outcome.op.command = meta_room_node(META_NODE_MARK, META_ROLE_COMPUTE, 0x30, 0);
+        outcome.op.done = on_outcome;
+        propose_submit(&propose, NULL, &outcome.op);
+        cr_assert(env_sim_run_while_not(room.world, &outcome.is_done, 1000000));
+        cr_assert_eq(outcome.op.status, leads != 0 ? STATUS_VERSION : STATUS_NOT_LEADER);
+    }
+    fsm_room_deinit(&room);
+}
+
 /* Goal: what was applied in a transaction that failed has no answer: it is in doubt. Method: the
  * n-th write of a command fails, in raft.db, the head or state.db. */
 Test(propose, an_answer_that_was_not_committed_is_none)
