@@ -7,6 +7,8 @@
 #include "compute/admission_private.h"
 
 #include "base/assert.h"
+#include "compute/ownership.h"
+#include "compute/shard/shard_meter.h"
 
 #define REPORT_MS         50u
 #define REPORT_PRESSED_MS 10u /* while shares move */
@@ -230,6 +232,26 @@ static void on_answer(struct stub_meta_call *call)
     plan(admission);
 }
 
+static void load_visit(struct shard *shard, void *context)
+{
+    struct quota_report *report = (struct quota_report *)context;
+    struct quota_load load =
+        shard_meter_load(shard, report->seconds[report->second_count - 1].second);
+
+    if (load.tps > 0 && report->load_count < QUOTA_LOADS_MAX)
+        report->loads[report->load_count++] = load;
+}
+
+/* The leader packs shards to nodes by them. */
+static void add_loads(struct compute_node *node, struct quota_report *report)
+{
+    if (report->second_count == 0)
+        return;
+    report->loads = (struct quota_load *)mem_alloc(
+        node->env->mem, (ownership_count(node->ownership) + 1) * sizeof(*report->loads));
+    ownership_each_serving(node->ownership, load_visit, report);
+}
+
 static void report(struct admission *admission)
 {
     struct compute_node *node = admission->node;
@@ -249,12 +271,14 @@ static void report(struct admission *admission)
          quota = (struct admission_quota *)quota->hh.next)
         report.claims[report.claim_count++] =
             throttle_claim(&quota->throttle, admission->reported_ms);
+    add_loads(node, &report);
     size_t size_bytes = quota_report_bytes(&report);
     admission->payload = (uint8_t *)mem_alloc(mem, size_bytes);
     struct writer out = writer_make(admission->payload, size_bytes);
     quota_report_encode(&out, &report);
     ASSERT(!out.failed);
     mem_free(mem, report.claims);
+    mem_free(mem, report.loads);
     admission->call = (struct stub_meta_call){ .method = META_SHARES,
         .payload = writer_slice(&out),
         .deadline_ns = env_now_ns(admission->env) + REPORT_LIMIT_MS * UINT64_C(1000000),

@@ -112,6 +112,7 @@ static void fill_row(struct view_row *to, const struct meta_row *row)
             .id = row->node.id,
             .role = row->node.role,
             .state = row->node.state,
+            .surplus = row->node.surplus,
             .incarnation = row->node.incarnation };
         (void)text_copy(to->node.name, sizeof(to->node.name), row->node.name);
         (void)text_copy(to->node.rpc, sizeof(to->node.rpc), row->node.rpc);

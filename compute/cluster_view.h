@@ -14,7 +14,7 @@ struct cluster_view;
 struct view_node {
     struct uuid uuid;
     uint32_t id;
-    uint8_t role, state;
+    uint8_t role, state, surplus;
     uint64_t incarnation;
     char name[64], rpc[ENV_HOST_BYTES_MAX + 8], advertise[ENV_HOST_BYTES_MAX + 8];
 };

@@ -175,6 +175,8 @@ int main(int argc, char **argv)
     program.exit_code = program.node->stop_reason == STATUS_OK ? 0 : 1;
     if (program.exit_code == 0 && membership_is_drained(program.node->membership))
         program.exit_code = META_DRAINED_EXIT;
+    if (program.exit_code == 0 && membership_is_surplus(program.node->membership))
+        program.exit_code = META_SURPLUS_EXIT;
     tls_files_destroy(program.files);
     compute_node_destroy(program.node);
     env_uv_destroy(program.env);

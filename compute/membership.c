@@ -41,6 +41,7 @@ struct membership {
     bool renew_inflight, is_stopped;
     bool has_time;   /* the cluster's: what an owner stamps with */
     bool is_drained; /* it leaves because an operator said so */
+    uint64_t surplus_ns; /* since when it is surplus and owns nothing; 0: it is not */
     uint32_t late_count;
     uint32_t refused_count; /* REGISTER in a row that may succeed later */
     void (*gone)(struct compute_node *node);
@@ -91,6 +92,11 @@ bool membership_is_leaving(const struct membership *membership)
 bool membership_is_drained(const struct membership *membership)
 {
     return membership->is_drained;
+}
+
+bool membership_is_surplus(const struct membership *membership)
+{
+    return membership->surplus_ns != 0;
 }
 
 /* ---- renewal --------------------------------------------------------------------------------- */
@@ -305,8 +311,9 @@ static bool linger_is_over(const struct membership *membership)
 {
     const struct compute_config *config = membership->node->config;
     uint64_t now_ns = env_now_ns(membership->env);
-    uint64_t left_ms = (now_ns - membership->left_ns) / 1000000u;
-    uint64_t used_ns = u64_max(membership->used_ns, membership->left_ns);
+    uint64_t from_ns = membership->surplus_ns != 0 ? membership->surplus_ns : membership->left_ns;
+    uint64_t left_ms = (now_ns - from_ns) / 1000000u;
+    uint64_t used_ns = u64_max(membership->used_ns, from_ns);
 
     return left_ms >= config->linger_max_ms ||
            (left_ms >= config->linger_min_ms &&
@@ -321,6 +328,8 @@ static void leave_tick(struct env_timer *timer)
     bool is_needed = membership->is_drained && membership->sm.now == HANDING && owned > 0 &&
                      !somebody_stays(membership);
 
+    if (owned > 0) /* it was taken back in the last moment: clients may have heard of it */
+        membership->surplus_ns = 0;
     if (is_needed)
         membership->left_ns = env_now_ns(membership->env);
     uint64_t left_ms = (env_now_ns(membership->env) - membership->left_ns) / 1000000u;
@@ -372,15 +381,23 @@ void membership_leave(struct membership *membership, void (*gone)(struct compute
         TELL_LIMIT_MS, on_told);
 }
 
-/* The row of this life says that it drains, and this node has not said so: an operator has. */
+/* The row of this life says that it drains, and this node has not said so: an operator has, or the
+ * autoscaler. */
 static void look_for_drain(struct membership *membership)
 {
     struct compute_node *node = membership->node;
     const struct view_node *row = cluster_view_node(node->view, node->uuid);
 
-    if (membership->sm.now != MEMBER || row == NULL || row->state != META_NODE_DRAINING ||
-        row->incarnation != node->incarnation || !somebody_stays(membership))
+    if (membership->sm.now != MEMBER)
         return;
-    membership->is_drained = true;
-    compute_node_stop(node);
+    bool drains = row != NULL && row->state == META_NODE_DRAINING &&
+                  row->incarnation == node->incarnation && somebody_stays(membership);
+    bool is_surplus = drains && row->surplus != META_SURPLUS_NONE;
+    if (!is_surplus || ownership_count(node->ownership) > 0)
+        membership->surplus_ns = 0;
+    else if (membership->surplus_ns == 0)
+        membership->surplus_ns = env_now_ns(membership->env);
+    membership->is_drained = drains && !is_surplus;
+    if (membership->is_drained || (membership->surplus_ns != 0 && linger_is_over(membership)))
+        compute_node_stop(node);
 }

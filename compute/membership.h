@@ -10,7 +10,10 @@
  * `linger-max` at most. A node that nobody can take over from leaves both at once.
  *
  * An operator's drain comes as the node's own row. It leaves the same way, without TELLING, and
- * keeps its shards for as long as nobody can take them. */
+ * keeps its shards for as long as nobody can take them.
+ *
+ * The autoscaler's drain comes as the row, too, and can be taken back: a surplus node lingers as a
+ * MEMBER, and leaves only when that time is over. */
 #pragma once
 
 #include "base/sm.h"
@@ -30,6 +33,8 @@ bool membership_has_time(const struct membership *membership);
 bool membership_is_leaving(const struct membership *membership);
 /* It leaves, or has left, because an operator drained it. */
 bool membership_is_drained(const struct membership *membership);
+/* The same, because the autoscaler did not need it. */
+bool membership_is_surplus(const struct membership *membership);
 /* No timer any more, and no effect of an answer. */
 void membership_stop(struct membership *membership);
 void membership_destroy(struct membership *membership);

@@ -205,6 +205,7 @@ enum status fsm_instance_scale(struct fsm_call *call)
     capacity->target = wanted->capacity.target;
     capacity->ready_ms = wanted->capacity.ready_ms;
     capacity->step_in = wanted->capacity.step_in;
+    capacity->stopped_by = wanted->capacity.stopped_by;
     capacity->revision++;
     if (capacity_change_decode(&entry, &change) == STATUS_OK)
         row.instance.history = capacity_history_add(row.instance.history, &change, history);

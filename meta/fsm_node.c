@@ -30,6 +30,8 @@ enum status fsm_node_register(struct fsm_call *call)
         return fsm_call_refuse(
             call, STATUS_INVALID, "a node registers with uuid, role, name and rpc address");
     row.node.mark = META_MARK_NONE; /* an operator's word, not the node's */
+    row.node.surplus = META_SURPLUS_NONE;
+    row.node.dedicated_to.value = 0;
     enum status status = find(call, &before);
     if (status == STATUS_NOT_FOUND)
         return register_new(call, row);
@@ -57,6 +59,10 @@ enum status fsm_node_register(struct fsm_call *call)
         row.node.incarnation = before.node.incarnation + 1;
     row.node.id = before.node.id;
     row.node.mark = before.node.mark;
+    if (is_same_life) {
+        row.node.surplus = before.node.surplus;
+        row.node.dedicated_to = before.node.dedicated_to;
+    }
     if (!is_same_life && row.node.mark == META_MARK_DRAIN)
         row.node.mark = META_MARK_CORDON;
     row.node.state = is_same_life && before.node.state == META_NODE_ACTIVE ? META_NODE_ACTIVE
@@ -106,8 +112,14 @@ enum status fsm_node_activate(struct fsm_call *call)
         return STATUS_OK;
     if (row.node.state == META_NODE_REMOVED)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the node was removed");
+    bool leaves = call->command->row.node.state == META_NODE_DRAINING;
+    if (leaves && row.node.surplus == META_SURPLUS_RELAYS) { /* it is not taken back any more */
+        row.node.surplus = META_SURPLUS_STOPS;
+        row.node.state = META_NODE_DRAINING;
+        return fsm_call_put(call, &row);
+    }
     bool drains =
-        call->command->row.node.state == META_NODE_DRAINING || row.node.mark == META_MARK_DRAIN;
+        leaves || row.node.mark == META_MARK_DRAIN || row.node.surplus != META_SURPLUS_NONE;
     return set_state(call, &row, drains ? META_NODE_DRAINING : META_NODE_ACTIVE);
 }
 
@@ -186,6 +198,7 @@ static MUST_USE enum status drain(struct fsm_call *call, struct meta_row *row)
             others.cordoned_count > 0 ? "all that serve are cordoned, uncordon one first"
                                       : "start another one first");
     row->node.mark = META_MARK_DRAIN;
+    row->node.surplus = META_SURPLUS_NONE; /* the operator's drain is not taken back */
     if (row->node.state == META_NODE_ACTIVE)
         row->node.state = META_NODE_DRAINING;
     return fsm_call_put(call, row);
@@ -216,5 +229,32 @@ enum status fsm_node_mark(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "a drain is not taken back: uncordon the node when it has stopped, and start it again");
     row.node.mark = mark;
+    return fsm_call_put(call, &row);
+}
+
+/* The autoscaler decided on rows that may have changed since: an operator's word, the node's own end
+ * and the last node that serves all go before it. */
+enum status fsm_node_pool(struct fsm_call *call)
+{
+    const struct meta_node *wanted = &call->command->row.node;
+    struct meta_row row;
+    struct others others = { .but = wanted->uuid };
+    uint64_t a = 0, b = 0;
+    bool is_there, is_done;
+
+    TRY(find_life(call, &row, &is_there));
+    if (!is_there)
+        return STATUS_OK;
+    bool relays = row.node.state == META_NODE_DRAINING && row.node.surplus == META_SURPLUS_RELAYS;
+    if (row.node.role != META_ROLE_COMPUTE || row.node.mark != META_MARK_NONE ||
+        (row.node.state != META_NODE_ACTIVE && !relays))
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the node is not the autoscaler's now");
+    bool leaves = wanted->surplus != META_SURPLUS_NONE;
+    TRY(store_each(call->store, META_TABLE_NODE, &a, &b, other_visit, &others, &is_done));
+    if (leaves && others.free_count == 0)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "no other compute node could take over");
+    row.node.surplus = leaves ? META_SURPLUS_RELAYS : META_SURPLUS_NONE;
+    row.node.state = leaves ? META_NODE_DRAINING : META_NODE_ACTIVE;
+    row.node.dedicated_to = leaves ? (struct instance_id){ 0 } : wanted->dedicated_to;
     return fsm_call_put(call, &row);
 }

@@ -91,6 +91,9 @@ void lease_set(struct lease *lease, const struct meta_node *row, uint64_t now_ns
     node->journal_row = row->journal;
     node->role = row->role;
     node->is_cordoned = row->mark != META_MARK_NONE;
+    node->ordinal = pool_ordinal(row->name);
+    node->surplus = row->surplus;
+    node->dedicated_to = row->dedicated_to;
     node->state = row->state;
     node->incarnation = row->incarnation;
 }
@@ -103,7 +106,8 @@ void lease_restart(struct lease *lease, uint64_t now_ns)
         lease->nodes[i].is_reported = false;
         lease->nodes[i].is_turning = false;
         /* It may have told another leader: its row says what. */
-        lease->nodes[i].is_draining = lease->nodes[i].state == META_NODE_DRAINING;
+        lease->nodes[i].is_draining = lease->nodes[i].state == META_NODE_DRAINING &&
+                                      lease->nodes[i].surplus != META_SURPLUS_RELAYS;
         lease->nodes[i].drained_ns = now_ns;
         lease->nodes[i].journal_told = 0;  /* it may not have been written */
         lease->nodes[i].has_clock = false; /* of another time */

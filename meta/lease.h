@@ -22,6 +22,9 @@ struct lease_node {
     uint8_t state;        /* of its row */
     uint64_t incarnation; /* of its row */
     bool is_cordoned;     /* by its row */
+    uint32_t ordinal;     /* of its name, see net/proto/pool.h */
+    uint8_t surplus;      /* of its row */
+    struct instance_id dedicated_to; /* of its row */
     bool is_draining;     /* as it says itself */
     uint64_t drained_ns;  /* when it said so last */
     bool is_turning;      /* its row is about to say the same */

@@ -8,6 +8,7 @@
 #include "base/env_uv_process.h"
 #include "base/sql.h"
 #include "base/text.h"
+#include "meta/elastic/autoscaler.h"
 #include "meta/voter.h"
 #include "net/http_admin.h"
 #include "net/proto/meta_rpc.h"
@@ -68,6 +69,8 @@ static void parse(struct meta_config *config, int argc, char **argv)
     config_defaults(&meta_config_table, config);
     if (env_uv_config_parse(&meta_config_table, config, argc, argv, &error) != STATUS_OK)
         die("%s", error.text);
+    if (autoscaler_check(config) != NULL)
+        die("%s", autoscaler_check(config));
     if (config->data[0] == 0)
         die("%s", "--data: names no directory; see --help");
     if (config->ack_quorum > config->replicas)

@@ -15,6 +15,8 @@ struct placement_node {
     bool is_draining; /* there, but full, or its disk failed: the last of those that are there */
     bool is_cordoned; /* compute: it serves, and is not live for further shards */
     uint32_t load;    /* shards it should own; counted up by placement_owner() */
+    uint64_t tps;     /* compute: what those carry */
+    uint64_t pool;    /* compute: the instance that it is dedicated to; 0: it is shared */
 };
 
 /* The live node with the fewest shards, whose load then counts one more; -1: none is live. */

@@ -6,6 +6,7 @@
 
 #define TICK_MS          100
 #define COMMANDS_AT_ONCE 64
+#define PACK_SECONDS     5u
 #define STILL_MS         500  /* without a turn: this process was paused */
 #define CLOCKS_WAIT_MS   5000 /* for clocks that agree, after a pause */
 
@@ -20,6 +21,7 @@ void reconcile_init(struct reconcile *reconcile, struct env *env, struct propose
         .env = env, .propose = propose, .store = store, .silence_ns = silence_ms * 1000000u
     };
     lease_init(&reconcile->lease, env->mem);
+    loads_init(&reconcile->loads, env->mem);
 }
 
 void reconcile_deinit(struct reconcile *reconcile)
@@ -28,6 +30,7 @@ void reconcile_deinit(struct reconcile *reconcile)
     ASSERT(reconcile->inflight_count == 0);
     ASSERT(!reconcile->is_barrier_out);
     lease_deinit(&reconcile->lease);
+    loads_clear(&reconcile->loads);
 }
 
 static void look_soon(struct reconcile *reconcile)
@@ -162,6 +165,21 @@ void reconcile_stop(struct reconcile *reconcile)
 {
     reconcile->is_leading = reconcile->propose->is_leading = false;
     env_timer_stop(reconcile->env, &reconcile->timer);
+    loads_clear(&reconcile->loads);
+}
+
+/* Nodes may differ by a quarter of what one carries. */
+static uint64_t slack_tps(const struct reconcile *reconcile)
+{
+    return (reconcile->propose->defaults.node_tps + 3) / 4;
+}
+
+void reconcile_on_second(struct reconcile *reconcile)
+{
+    if (loads_fade(&reconcile->loads) > slack_tps(reconcile) || reconcile->loaded_seconds > 0)
+        reconcile->loaded_seconds++;
+    if (reconcile->loaded_seconds >= PACK_SECONDS)
+        look_soon(reconcile);
 }
 
 static void tell_followers(struct reconcile *reconcile);
@@ -271,12 +289,14 @@ static void lose_silent(struct reconcile *reconcile)
                 &reconcile->lease, env_now_ns(reconcile->env), reconcile->silence_ns)) != NULL) {
         struct meta_command command = { .type = META_NODE_LOSE };
 
-        LOG_EVENT(reconcile->env, LOG_WARN, "node.silent", "id=%u role=%u incarnation=%llu",
-            node->id, node->role, (unsigned long long)node->incarnation);
+        bool has_left = node->surplus == META_SURPLUS_STOPS;
+        LOG_EVENT(reconcile->env, has_left ? LOG_INFO : LOG_WARN,
+            has_left ? "node.stopped" : "node.silent", "id=%u role=%u incarnation=%llu", node->id,
+            node->role, (unsigned long long)node->incarnation);
         command.row.table = META_TABLE_NODE;
         command.row.node.uuid = node->uuid;
         command.row.node.incarnation = node->incarnation;
-        reconcile->lost_count++;
+        reconcile->lost_count += !has_left;
         reconcile->is_dirty |= node->role == META_ROLE_COMPUTE;
         command_submit(reconcile, &command);
     }
@@ -378,6 +398,7 @@ static void look_at_nodes(struct look *look)
         look->lives[look->plan.node_count] = is_there ? node->incarnation : 0;
         look->nodes[look->plan.node_count++] = (struct placement_node){ .uuid = node->uuid,
             .id = node->id,
+            .pool = node->dedicated_to.value,
             .is_live = stays && !node->is_cordoned,
             .is_cordoned = stays && node->is_cordoned };
     }
@@ -407,6 +428,8 @@ static bool look_visit(void *context, const struct meta_row *row, struct bytes e
             look->reconcile->env->mem, plan->shards, look->shard_room * sizeof(plan->shards[0]));
     }
     plan->shards[plan->shard_count++] = (struct placement_shard){ .id = shard->id,
+        .pool = shard->instance.value,
+        .tps = loads_of(&look->reconcile->loads, shard->id),
         .desired = desired,
         .standby = look_find(look, shard->standby),
         .has_standby = !uuid_is_zero(shard->standby),
@@ -484,8 +507,10 @@ static void assign_shards(struct reconcile *reconcile)
         .has_standbys = is_batched,
         .assigned_max = is_batched ? UINT32_MAX : COMMANDS_AT_ONCE,
         .evened_max = is_batched ? UINT32_MAX : 1,
+        .slack_tps = is_batched ? slack_tps(reconcile) : 0,
         .is_overdue = reconcile->standby_until_ns != 0 &&
                       env_now_ns(reconcile->env) >= reconcile->standby_until_ns };
+    reconcile->loaded_seconds = 0;
     look_at_nodes(look);
     enum status status =
         store_each(reconcile->store, META_TABLE_SHARD, &a, &b, look_visit, look, &is_done);

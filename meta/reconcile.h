@@ -4,6 +4,7 @@
  * for one to go on. */
 #pragma once
 
+#include "meta/elastic/loads.h"
 #include "meta/lease.h"
 #include "meta/propose.h"
 
@@ -11,6 +12,7 @@
 
 struct reconcile {
     struct lease lease; /* out: liveness, for who wants to know */
+    struct loads loads; /* in: as owners report them */
 
     /* private */
     struct env *env;
@@ -23,6 +25,7 @@ struct reconcile {
     bool is_disk_full; /* what can wait is not written */
     bool is_sweeping;  /* deleted instances have left rows */
     uint64_t looked_ns;
+    uint32_t loaded_seconds;   /* with loads that matter, since shards were looked at */
     uint64_t raise_ns;         /* the format may rise then, if all read the next one until then */
     uint64_t standby_until_ns; /* for all standbys that there are; 0: there are none */
     struct raft_proposal barrier;
@@ -43,6 +46,8 @@ MUST_USE enum status reconcile_start(struct reconcile *reconcile);
 void reconcile_stop(struct reconcile *reconcile);
 /* A row changed. */
 void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row);
+/* A second has passed: loads fade, and now and then shards are packed by them. */
+void reconcile_on_second(struct reconcile *reconcile);
 /* A node's connection went. */
 void reconcile_peer_gone(struct reconcile *reconcile, struct uuid uuid);
 /* A node's sign of life; false: it has to register again. */

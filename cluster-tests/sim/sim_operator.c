@@ -163,6 +163,8 @@ static void on_row(const struct meta_row *row, void *context)
         drop_segment(op, row->segment.id);
     if (row->deleted)
         return;
+    if (op->observer != NULL)
+        op->observer(row, op->observer_context);
     if (row->table == META_TABLE_SHARD && row->shard.instance.value == JUDGED_ID)
         keep_shard(op, &row->shard);
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE)

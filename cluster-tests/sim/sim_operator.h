@@ -50,6 +50,8 @@ struct sim_operator {
     uint32_t topic_count, group_count;
     uint8_t *answer; /* of the last read */
     size_t answer_bytes;
+    void (*observer)(const struct meta_row *row, void *context); /* or NULL */
+    void *observer_context;
     /* what the replicas hold */
     struct uuid liar;                     /* whose disk lied, or none: it keeps no promise */
     uint64_t blocks_read, segments_short; /* closed ones with too few whole copies */

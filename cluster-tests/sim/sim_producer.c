@@ -57,7 +57,8 @@ static void send_on_end(struct grpc_client_call *call, int code, struct bytes te
     if (outcome != HISTORY_INFO || ++process->tries == TRIES_MAX ||
         clients->world->options.shards > 1)
         process->tries = 0;
-    if (process->code == SIM_CODE_TOO_MANY && clients->world->options.quota != 0)
+    if (process->code == SIM_CODE_TOO_MANY &&
+        (clients->world->options.quota != 0 || clients->world->options.elastic != 0))
         clients->sends_throttled++;
     else
         clients->calls_failed += outcome != HISTORY_OK;

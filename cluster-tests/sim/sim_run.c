@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_bill.h"
 #include "cluster-tests/sim/sim_client.h"
+#include "cluster-tests/sim/sim_elastic.h"
 #include "cluster-tests/sim/sim_neighbour.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "cluster-tests/sim/sim_retention.h"
@@ -32,6 +33,7 @@ struct run {
     struct sim_nemesis nemesis;
     struct sim_watch watch;
     struct sim_quota quota;
+    struct sim_elastic elastic;
     struct sim_clients *clients;
     struct sim_neighbour neighbour;
     uint64_t healed_ms;
@@ -447,6 +449,7 @@ static void story(struct run *run)
     check_text(run, sim_upgrade_refused(&run->op));
     check_text(run, sim_neighbour_start(&run->neighbour, &run->op));
     check_text(run, sim_quota_begin(&run->quota, &run->op));
+    check_text(run, sim_elastic_begin(&run->elastic));
     sim_client_start(run->clients);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     sim_nemesis_heal(&run->nemesis);
@@ -454,6 +457,9 @@ static void story(struct run *run)
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
     check_text(run, sim_drain_end(&run->nemesis.drain));
+    check_text(run, sim_elastic_end(&run->elastic, run->clients));
+    if (run->world.options.elastic != 0) /* it has started the voters again */
+        run->healed_ms = sim_world_now_ms(&run->world);
     settle(run);
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
@@ -495,6 +501,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_watch_open(&run->watch, &run->world);
     sim_quota_open(&run->quota, &run->world);
     sim_operator_open(&run->op, &run->world);
+    sim_elastic_open(&run->elastic, &run->op);
     sim_nemesis_draw(&run->nemesis, &run->world);
     sim_drain_begin(&run->nemesis.drain, &run->op);
     out->op_count = run->nemesis.count;

@@ -57,6 +57,10 @@ static bool is_allowed(const struct sim_threshold *threshold, const struct capac
         while (to < change->need && to < row->maximum)
             to += row->step;
         return !is_standard && may_rise && change->to == u64_min(to, row->maximum);
+    case CAPACITY_STOP_PROVISIONER:
+    case CAPACITY_STOP_MAX_COMPUTE:
+    case CAPACITY_STOP_SHARDS:
+        return false; /* there is no provisioner: it rises by time alone */
     case CAPACITY_IN:
         to = u32_max(to - (uint32_t)u64_min(to, threshold->step_in), row->lossless);
         return !was_rising && change->to == to && to < change->from && change->need <= to &&

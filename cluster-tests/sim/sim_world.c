@@ -9,6 +9,7 @@
 #include "cluster-tests/sim/sim_bill.h"
 #include "cluster-tests/sim/sim_tls.h"
 #include "cluster-tests/sim/sim_upgrade.h"
+#include "compute/membership.h"
 
 #define SLICE_NS       20000000u /* how soon a supervisor notices */
 #define RESTART_MS_MIN 100u
@@ -258,8 +259,10 @@ static void storage_on_stopped(void *context, enum status status, const char *re
 static void compute_on_stopped(struct compute_node *compute, enum status status, const char *text)
 {
     struct compute_config *config = (struct compute_config *)(uintptr_t)compute->config;
+    struct sim_node *node = CONTAINER_OF(config, struct sim_node, compute_config);
 
-    note_stop(CONTAINER_OF(config, struct sim_node, compute_config), status, text);
+    node->is_surplus = status == STATUS_OK && membership_is_surplus(compute->membership);
+    note_stop(node, status, text);
 }
 
 static void start_meta(struct sim_node *node)
@@ -308,7 +311,7 @@ void sim_world_start(struct sim_node *node)
         return;
     node->env = env_sim_node_start(node->machine);
     node->env->bug = sim_upgrade_bug(node);
-    node->has_stopped = false;
+    node->has_stopped = node->is_surplus = false;
     node->started_ns = env_sim_now_ns(node->world->sim);
     node->reason[0] = 0;
     node->starts++;
@@ -362,7 +365,8 @@ static void supervise(struct sim_node *node)
         node->was_cut = true;
         went_down(node);
     } else if (node->env != NULL && node->has_stopped) {
-        bool is_again = env_sim_now_ns(node->world->sim) - node->started_ns < SHORT_LIFE_NS;
+        bool is_again = env_sim_now_ns(node->world->sim) - node->started_ns < SHORT_LIFE_NS &&
+                        !node->is_surplus;
 
         say_node(node, "gave up");
         sim_world_stop(node, false);
@@ -370,7 +374,8 @@ static void supervise(struct sim_node *node)
         if (node->vain_starts > VAIN_STARTS) /* a supervisor has patience with what cannot start */
             node->restart_ns += PATIENCE_NS;
     }
-    if (node->env == NULL && !node->is_held && env_sim_now_ns(node->world->sim) >= node->restart_ns)
+    if (node->env == NULL && !node->is_held && (!node->is_surplus || node->world->keeps_all) &&
+        env_sim_now_ns(node->world->sim) >= node->restart_ns)
         sim_world_start(node);
 }
 

@@ -43,6 +43,7 @@ struct sim_node {
     uint64_t restart_ns;  /* when it is down: not before */
     uint32_t vain_starts; /* in a row: it gave up at once */
     bool is_held;         /* down until the nemesis lets it go */
+    bool is_surplus;      /* it ended as that: down until a provisioner starts it */
     bool has_other_disk;  /* and was refused for it */
     bool was_cut;         /* it lost its power at least once */
     uint32_t starts;
@@ -62,6 +63,7 @@ struct sim_world {
     char *ca_pem;
     struct uuid cluster;
     bool is_verbose;
+    bool keeps_all; /* surplus nodes are started again, too */
     uint64_t start_ns;
     /* Of who looks on, or NULL: at each turn of the supervisors, and at each ERROR (env_sim.h). */
     void (*look)(void *context);

@@ -102,7 +102,8 @@ static const char *route_address(struct grpc_op *op, const struct view_shard *sh
         address = route_live(op, shard->row.owner.node, shard->row.owner.incarnation);
     if (address == NULL && shard != NULL)
         address = route_live(op, shard->row.desired, 0);
-    if (address == NULL && membership_is_leaving(op->node->membership)) {
+    if (address == NULL && (membership_is_leaving(op->node->membership) ||
+                               membership_is_surplus(op->node->membership))) {
         const struct view_node *other = cluster_view_live_compute(op->node->view, op->node->uuid);
 
         address = other == NULL ? NULL : route_live(op, other->uuid, 0);

@@ -7,7 +7,10 @@ static void outlook(const struct capacity *capacity, uint64_t now_ms, char *out,
 {
     uint64_t left_ms = capacity->ready_ms - u64_min(now_ms, capacity->ready_ms);
 
-    if (capacity->target > capacity->threshold)
+    if (capacity->stopped_by != 0)
+        (void)text_format(out, out_bytes, "the scale-out from %u to %u TPS waits for compute nodes",
+            capacity->threshold, capacity->target);
+    else if (capacity->target > capacity->threshold)
         (void)text_format(out, out_bytes, "the scale-out from %u to %u TPS lands in %llu s",
             capacity->threshold, capacity->target, (unsigned long long)(left_ms / 1000 + 1));
     else if (capacity->threshold >= capacity->maximum)

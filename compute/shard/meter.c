@@ -3,6 +3,15 @@
 
 #define CAPACITY_FIRST 8u
 
+uint64_t meter_load(const struct meter *meter, uint64_t second)
+{
+    for (uint32_t i = meter->end; i > meter->begin && meter->seconds[i - 1].second >= second; i--) {
+        if (meter->seconds[i - 1].second == second)
+            return meter->seconds[i - 1].load;
+    }
+    return 0;
+}
+
 void meter_deinit(struct meter *meter, struct mem *mem)
 {
     mem_free(mem, meter->seconds);

@@ -54,6 +54,9 @@ static inline void meter_count(struct meter *meter, uint64_t *counter, struct re
     meter->seconds[meter->end - 1].load += units.weighted;
 }
 
+/* Weighted units in one of its last seconds. */
+uint64_t meter_load(const struct meter *meter, uint64_t second);
+
 /* Adds a CUT and its SECONDs: the last boundary that is durable, and not behind the hour's end. */
 void meter_cut(const struct meter *meter, const struct bill_ask *ask, uint64_t epoch,
     uint64_t durable, struct bill_buffer *out);

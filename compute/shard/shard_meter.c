@@ -10,6 +10,12 @@ void shard_meter_rules(struct shard *shard, const struct capacity *capacity)
 }
 
 /* What is durable stays true: so it does not matter if this owner was replaced meanwhile. */
+struct quota_load shard_meter_load(const struct shard *shard, uint64_t second)
+{
+    return (struct quota_load){ shard->options.id,
+        (uint32_t)u64_min(meter_load(&shard->core.state.meter, second), UINT32_MAX) };
+}
+
 void shard_meter_cut(struct shard *shard, const struct bill_ask *ask, struct bill_buffer *out)
 {
     struct meter *meter = &shard->core.state.meter;

@@ -577,6 +577,13 @@ void shard_meter_rules(struct shard *shard, const struct capacity *capacity)
     fake_shard.unit_bytes = capacity_unit_bytes(capacity);
 }
 
+struct quota_load shard_meter_load(const struct shard *shard, uint64_t second)
+{
+    (void)shard;
+    (void)second;
+    return (struct quota_load){ 0 };
+}
+
 void shard_meter_cut(struct shard *shard, const struct bill_ask *ask, struct bill_buffer *out)
 {
     struct bill_cut cut = { .shard = ask->shard, .position = ask->from + 1 };

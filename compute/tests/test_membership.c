@@ -193,3 +193,40 @@ Test(membership, an_operator_drains_it, .init = open_room)
     cr_assert_eq(r.stop_reason, STATUS_OK);
     compute_room_close(&r);
 }
+
+static void put_surplus(void)
+{
+    struct meta_row row = { .table = META_TABLE_NODE,
+        .node = { .role = META_ROLE_COMPUTE,
+            .state = META_NODE_DRAINING,
+            .incarnation = r.node->incarnation,
+            .surplus = META_SURPLUS_RELAYS } };
+
+    net_uuid(CR_NODE, row.node.uuid.bytes);
+    fake_meta_put(&row);
+}
+
+/* The time of lingering begins when it owns nothing, anew after it was taken back, and lasts while
+ * clients use it. It is not spent twice. */
+Test(membership, a_surplus_node_lingers_as_a_member, .init = open_room)
+{
+    compute_room_second(&r);
+    put_surplus();
+    compute_room_run_ms(&r, 5000);
+    give_all_to_second();
+    compute_room_run_ms(&r, 1500);
+    put_node(CR_NODE, META_NODE_ACTIVE, r.node->incarnation);
+    compute_room_run_ms(&r, 5000);
+    cr_assert_not(membership_is_surplus(r.node->membership));
+    put_surplus();
+    for (unsigned i = 0; i < 10; i++) {
+        compute_room_run_ms(&r, 500);
+        cr_assert_eq(send_one(&r, "one", "x"), i);
+    }
+    cr_assert_not(membership_is_leaving(r.node->membership));
+    uint64_t ms = stop_ms();
+    cr_assert(ms >= 900 && ms < 2500, "%llu", (unsigned long long)ms);
+    cr_assert(
+        membership_is_surplus(r.node->membership) && !membership_is_drained(r.node->membership));
+    compute_room_close(&r);
+}

@@ -2,7 +2,8 @@
  * was:
  *
  *   target 0            steady
- *   target > threshold  scaling out: it rises at ready_ms, whatever the need does meanwhile
+ *   target > threshold  scaling out: it rises at ready_ms, whatever the need does meanwhile,
+ *                       or from then on, when nodes for it serve
  *   target < threshold  scaling in: it falls at ready_ms, unless a second needs more than target */
 #include "meta/elastic/elastic.h"
 
@@ -118,6 +119,7 @@ static void set_threshold(struct capacity *to)
     if (!scales_out || to->target <= to->threshold || capacity_policy(to) != CAPACITY_STANDARD) {
         to->target = 0;
         to->ready_ms = 0;
+        to->stopped_by = 0;
     }
 }
 
@@ -199,6 +201,7 @@ static void land(struct capacity *capacity, uint32_t threshold)
     capacity->threshold = threshold;
     capacity->target = 0;
     capacity->ready_ms = 0;
+    capacity->stopped_by = 0;
     if (threshold <= capacity->lossless)
         capacity->step_in = capacity->step;
 }
@@ -217,8 +220,32 @@ static uint32_t step_down(const struct capacity *capacity)
     return above == 0 ? 0 : capacity->threshold - (uint32_t)u64_min(capacity->step_in, above);
 }
 
-static enum capacity_reason scale_out(
-    const struct elastic_times *times, struct capacity *capacity, uint32_t need, uint64_t now_ms)
+/* A scale-out to `target` is due. It lands in as many whole steps as the nodes carry, and the rest
+ * waits. Returns what is worth telling of it, or 0. */
+static uint8_t rise(struct capacity *capacity, uint32_t target, struct elastic_nodes nodes,
+    uint64_t now_ms, enum capacity_reason landed)
+{
+    uint32_t before = capacity->threshold;
+    uint32_t carried = steps_up(capacity, (u32_max(nodes.tps, before) - before) / capacity->step);
+    uint64_t due_ms = capacity->target > before ? u64_min(capacity->ready_ms, now_ms) : now_ms;
+
+    if (target <= nodes.tps) {
+        land(capacity, target);
+        return (uint8_t)landed;
+    }
+    if (carried > before)
+        land(capacity, carried);
+    capacity->target = target;
+    capacity->ready_ms = due_ms;
+    if (carried > before)
+        return (uint8_t)landed;
+    bool is_news = nodes.stopped_by != capacity->stopped_by;
+    capacity->stopped_by = nodes.stopped_by;
+    return is_news ? nodes.stopped_by : 0;
+}
+
+static uint8_t scale_out(const struct elastic_times *times, struct capacity *capacity,
+    uint32_t need, struct elastic_nodes nodes, uint64_t now_ms)
 {
     uint64_t lack = need - capacity->threshold;
 
@@ -226,8 +253,8 @@ static enum capacity_reason scale_out(
         aim(times, capacity, steps_up(capacity, 1), now_ms);
         return CAPACITY_OUT_BEGUN;
     }
-    land(capacity, steps_up(capacity, (lack + capacity->step - 1) / capacity->step));
-    return CAPACITY_OUT_AT_ONCE;
+    return rise(capacity, steps_up(capacity, (lack + capacity->step - 1) / capacity->step), nodes,
+        now_ms, CAPACITY_OUT_AT_ONCE);
 }
 
 /* The window begins with the first second in which a step less would have sufficed. */
@@ -249,8 +276,20 @@ static bool scale_in(
     return true;
 }
 
-bool elastic_step(const struct elastic_times *times, struct capacity *capacity, uint32_t need,
-    uint64_t now_ms, struct capacity_change *change)
+/* Policy standard. Nodes that do not come must not keep it from ever scaling in. */
+static uint8_t complete(
+    struct capacity *capacity, uint32_t need, struct elastic_nodes nodes, uint64_t now_ms)
+{
+    if (now_ms < capacity->ready_ms)
+        return 0;
+    if (capacity->target <= nodes.tps || need > capacity->threshold || nodes.stopped_by == 0)
+        return rise(capacity, capacity->target, nodes, now_ms, CAPACITY_OUT_COMPLETED);
+    land(capacity, capacity->threshold);
+    return 0;
+}
+
+bool elastic_step_within(const struct elastic_times *times, struct capacity *capacity,
+    uint32_t need, struct elastic_nodes nodes, uint64_t now_ms, struct capacity_change *change)
 {
     const struct capacity before = *capacity;
 
@@ -259,17 +298,23 @@ bool elastic_step(const struct elastic_times *times, struct capacity *capacity, 
         return false;
     if (before.target != 0 && before.ready_ms > now_ms + duration_ms(times, capacity))
         aim(times, capacity, before.target, now_ms); /* cluster time was set back */
-    if (before.target > before.threshold) {
-        if (now_ms >= capacity->ready_ms) {
-            land(capacity, before.target);
-            change->reason = CAPACITY_OUT_COMPLETED;
-        }
-    } else if (need > before.threshold && before.threshold < before.maximum) {
-        change->reason = (uint8_t)scale_out(times, capacity, need, now_ms);
-    } else if (scale_in(times, capacity, need, now_ms)) {
+    if (before.target > before.threshold && capacity_policy(capacity) == CAPACITY_STANDARD)
+        change->reason = complete(capacity, need, nodes, now_ms);
+    else if (need > before.threshold && before.threshold < before.maximum)
+        change->reason = scale_out(times, capacity, need, nodes, now_ms);
+    else if (scale_in(times, capacity, need, now_ms))
         change->reason = CAPACITY_IN;
-    }
-    change->to = change->reason == CAPACITY_OUT_BEGUN ? capacity->target : capacity->threshold;
+    if (capacity->target <= capacity->threshold)
+        capacity->stopped_by = 0;
+    bool has_risen = capacity->threshold > before.threshold;
+    change->to = has_risen ? capacity->threshold : u32_max(capacity->target, capacity->threshold);
     return capacity->threshold != before.threshold || capacity->target != before.target ||
-           capacity->ready_ms != before.ready_ms;
+           capacity->ready_ms != before.ready_ms || capacity->stopped_by != before.stopped_by;
+}
+
+bool elastic_step(const struct elastic_times *times, struct capacity *capacity, uint32_t need,
+    uint64_t now_ms, struct capacity_change *change)
+{
+    return elastic_step_within(
+        times, capacity, need, (struct elastic_nodes){ UINT32_MAX, 0 }, now_ms, change);
 }

@@ -35,3 +35,13 @@ uint32_t elastic_need(const struct capacity *capacity, const struct quota_second
  * history if it has a reason. */
 MUST_USE bool elastic_step(const struct elastic_times *times, struct capacity *capacity,
     uint32_t need, uint64_t now_ms, struct capacity_change *change);
+
+/* What the nodes that serve would carry of an instance. */
+struct elastic_nodes {
+    uint32_t tps;
+    uint8_t stopped_by; /* why no more come: CAPACITY_STOP_*; 0: they are on their way */
+};
+/* The same where a threshold rises only once nodes for it serve. A scale-out that is due and has
+ * none waits, for as long as it is needed. */
+MUST_USE bool elastic_step_within(const struct elastic_times *times, struct capacity *capacity,
+    uint32_t need, struct elastic_nodes nodes, uint64_t now_ms, struct capacity_change *change);

@@ -2,6 +2,7 @@
 #include "meta/elastic/scaler.h"
 
 #include "base/assert.h"
+#include "meta/elastic/autoscaler.h"
 #include "meta/elastic/elastic.h"
 #include "meta/elastic/shares.h"
 #include "meta/elastic/usage.h"
@@ -14,10 +15,18 @@
 #define COMMANDS_MAX 1024u
 #define ARENA_BYTES  (4u << 20)
 
+/* An instance whose threshold would have risen with the last second, given the nodes. */
+struct riser {
+    struct instance_id instance;
+    uint32_t need;
+    uint64_t held_tps; /* see struct pools_demand */
+};
+
 struct scaler {
     struct env *env;
     struct propose *propose;
     struct reconcile *reconcile;
+    struct autoscaler *autoscaler;
     struct elastic_times times;
     struct env_timer timer;
     uint64_t ticked_ms;
@@ -29,6 +38,8 @@ struct scaler {
     uint64_t grants_from_ms; /* who holds a share has said so by then, or has lost it */
     uint64_t first_second;   /* of the usage; 0: cluster time is not known yet */
     uint64_t next_second;    /* to decide on */
+    struct riser *risers;
+    uint32_t riser_count, riser_room;
 };
 
 struct scaler_command {
@@ -61,6 +72,8 @@ static void term_end(struct scaler *scaler)
     usage_destroy(scaler->usage);
     scaler->shares = NULL;
     scaler->usage = NULL;
+    scaler->riser_count = 0;
+    autoscaler_term_end(scaler->autoscaler);
 }
 
 /* Do we lead? Then what is here is of this term. */
@@ -128,7 +141,7 @@ static void command_on_done(struct propose_command *op)
 {
     struct scaler_command *command = CONTAINER_OF(op, struct scaler_command, op);
     struct scaler *scaler = command->scaler;
-    char reason[96];
+    char reason[128];
 
     if (op->status == STATUS_OK && command->change.reason != 0) {
         capacity_change_text(&command->change, reason, sizeof(reason));
@@ -164,8 +177,37 @@ static void command_submit(struct scaler *scaler, struct instance_id instance,
 
 struct decision {
     struct scaler *scaler;
+    struct pools *pools; /* or NULL */
     uint64_t first, end; /* seconds; one, unless we stood still */
 };
+
+/* Nodes follow the traffic. A threshold above the lossless one was granted because nodes for it
+ * served, so it keeps them. */
+static struct pools_demand demand_of(
+    const struct meta_instance *instance, const struct capacity *next, uint64_t traffic)
+{
+    const struct capacity *now = &instance->capacity;
+    uint32_t target = u32_max(next->threshold, next->target);
+
+    return (struct pools_demand){
+        .dedicated_to = capacity_mode(now) == CAPACITY_DEDICATED ? instance->id.value : 0,
+        .shard_count = instance->shard_count,
+        .held_tps = now->threshold > now->lossless ? now->threshold
+                    : now->threshold != 0          ? u64_min(traffic, now->threshold)
+                                                   : traffic,
+        .wanted_tps = target > now->threshold ? target : 0
+    };
+}
+
+static void riser_add(struct scaler *scaler, struct riser riser)
+{
+    if (scaler->riser_count == scaler->riser_room) {
+        scaler->riser_room = u32_max(2 * scaler->riser_room, 8);
+        scaler->risers = (struct riser *)mem_realloc(
+            scaler->env->mem, scaler->risers, scaler->riser_room * sizeof(riser));
+    }
+    scaler->risers[scaler->riser_count++] = riser;
+}
 
 static bool decide_visit(void *context, const struct meta_row *row, struct bytes encoded)
 {
@@ -174,6 +216,7 @@ static bool decide_visit(void *context, const struct meta_row *row, struct bytes
     struct capacity capacity = row->instance.capacity;
     struct capacity_change change;
     uint32_t count, need = 0;
+    uint64_t traffic = 0;
 
     (void)encoded;
     /* A second of which a part came late counts once more. */
@@ -181,18 +224,74 @@ static bool decide_visit(void *context, const struct meta_row *row, struct bytes
         usage_take_changed(scaler->usage, row->instance.id), decision->first - LATE_SECONDS);
     const struct quota_second *seconds = usage_seconds(
         scaler->usage, row->instance.id, u64_min(late, decision->first), decision->end, &count);
-    for (uint32_t i = 0; i < count; i++)
+    for (uint32_t i = 0; i < count; i++) {
         need = u32_max(need, elastic_need(&capacity, &seconds[i]));
+        traffic = u64_max(traffic, (uint64_t)seconds[i].sent + seconds[i].received);
+    }
     if (BUG(scaler->env, scale_in_below_lossless))
         capacity.lossless = 1;
     if (BUG(scaler->env, threshold_lost_with_leader) && decision->first == scaler->first_second &&
         capacity.threshold > capacity.lossless) {
         capacity.threshold = capacity.lossless;
         command_submit(scaler, row->instance.id, &capacity, &(struct capacity_change){ 0 });
-    } else if (elastic_step(&scaler->times, &capacity, need, decision->end * 1000, &change)) {
-        command_submit(scaler, row->instance.id, &capacity, &change);
+        return true;
     }
-    return scaler->command_count < COMMANDS_MAX;
+    bool is_changed = elastic_step(&scaler->times, &capacity, need, decision->end * 1000, &change);
+    struct pools_demand demand = demand_of(&row->instance, &capacity, traffic);
+    if (decision->pools != NULL)
+        pools_second_add(decision->pools, &demand);
+    if (decision->pools != NULL && decision->pools->rules.is_provisioned &&
+        capacity.threshold > row->instance.capacity.threshold)
+        riser_add(scaler, (struct riser){ row->instance.id, need, demand.held_tps });
+    else if (is_changed && scaler->command_count < COMMANDS_MAX)
+        command_submit(scaler, row->instance.id, &capacity, &change);
+    return true;
+}
+
+/* True: it waits on. */
+static bool riser_look(struct scaler *scaler, struct pools *pools, struct riser *riser,
+    const struct meta_instance *row)
+{
+    struct capacity capacity = row->capacity;
+    struct capacity_change change;
+    uint64_t by_shards = (uint64_t)row->shard_count * pools->rules.node_tps;
+    uint64_t by_nodes = BUG(scaler->env, threshold_before_nodes)
+                            ? UINT32_MAX
+                            : riser->held_tps + pools_room_tps(pools);
+    uint64_t next = u64_min((uint64_t)capacity.threshold + capacity.step, capacity.maximum);
+    struct elastic_nodes nodes = { (uint32_t)u64_min(u64_min(by_shards, by_nodes), UINT32_MAX),
+        next > by_shards ? CAPACITY_STOP_SHARDS : pools_stop(pools) };
+
+    if (elastic_step_within(
+            &scaler->times, &capacity, riser->need, nodes, scaler->next_second * 1000, &change))
+        command_submit(scaler, riser->instance, &capacity, &change);
+    if (capacity.threshold > row->capacity.threshold) {
+        pools_take_room(pools, capacity.threshold - riser->held_tps);
+        riser->held_tps = capacity.threshold;
+    }
+    return capacity.target > capacity.threshold;
+}
+
+/* Between two seconds too: a threshold rises as soon as its nodes serve. */
+static void risers_look(struct scaler *scaler)
+{
+    struct pools *pools = autoscaler_pools(scaler->autoscaler);
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < scaler->riser_count; i++) {
+        struct riser *riser = &scaler->risers[i];
+        struct meta_row row;
+        struct arena arena;
+
+        arena_init(&arena, scaler->env->mem, ARENA_BYTES);
+        if (scaler->command_count >= COMMANDS_MAX ||
+            (store_get(scaler->propose->store, &arena, META_TABLE_INSTANCE, riser->instance.value,
+                 0, &row) == STATUS_OK &&
+                riser_look(scaler, pools, riser, &row.instance)))
+            scaler->risers[kept++] = *riser;
+        arena_deinit(&arena);
+    }
+    scaler->riser_count = kept;
 }
 
 static void decide(struct scaler *scaler)
@@ -207,15 +306,22 @@ static void decide(struct scaler *scaler)
         scaler->first_second = scaler->next_second = now_ms / 1000 + 1;
     if (end <= scaler->next_second)
         return;
-    struct decision decision = { scaler, scaler->next_second, end };
+    struct decision decision = { scaler, autoscaler_pools(scaler->autoscaler), scaler->next_second,
+        end };
     scaler->next_second = end;
     usage_expire(scaler->usage, now_ms / 1000);
+    reconcile_on_second(scaler->reconcile);
+    scaler->riser_count = 0;
     if (scaler->reconcile->is_disk_full || scaler->command_count >= COMMANDS_MAX)
         return;
+    if (decision.pools != NULL)
+        pools_second_begin(decision.pools);
     enum status status = store_each(
         scaler->propose->store, META_TABLE_INSTANCE, &a, &b, decide_visit, &decision, &is_done);
     if (status != STATUS_OK)
         LOG_EVENT(scaler->env, LOG_WARN, "instance.not_scaled", "status=%s", status_name(status));
+    else if (decision.pools != NULL)
+        pools_second_end(decision.pools, env_now_ms(scaler->env) + 1);
 }
 
 static void on_timer(struct env_timer *timer)
@@ -231,8 +337,15 @@ static void on_timer(struct env_timer *timer)
             scaler->shares = shares_create(scaler->env->mem, scaler->env->bug);
         }
         shares_expire(scaler->shares, now_ms, is_dead, scaler);
-        if (propose_knows_time(scaler->propose))
+        if (propose_knows_time(scaler->propose)) {
+            bool is_free = scaler->command_count == 0; /* else the risers' rows may be old */
+            uint64_t second = scaler->next_second;
+
             decide(scaler);
+            autoscaler_tick(scaler->autoscaler);
+            if (is_free || scaler->next_second != second)
+                risers_look(scaler);
+        }
     }
     scaler->ticked_ms = now_ms;
 }
@@ -260,6 +373,8 @@ static MUST_USE enum status answer_report(
         shares_report(scaler->shares, &report, may_grant(scaler), env_now_ms(scaler->env), &answer);
     for (uint32_t i = known; i < report.second_count; i++)
         usage_add(scaler->usage, &report.seconds[i], propose_time_ms(scaler->propose) / 1000);
+    for (uint32_t i = 0; i < report.load_count; i++)
+        loads_add(&scaler->reconcile->loads, &report.loads[i]);
     struct writer out = writer_make(bytes, size_bytes);
     quota_answer_encode(&out, &answer);
     ASSERT(!out.failed);
@@ -316,6 +431,7 @@ struct scaler *scaler_create(struct env *env, struct propose *propose, struct re
     scaler->env = env;
     scaler->propose = propose;
     scaler->reconcile = reconcile;
+    scaler->autoscaler = autoscaler_create(env, propose, reconcile, config);
     scaler->times = (struct elastic_times){ .scale_out_ms = config->scale_out_ms,
         .scale_out_per_1000_ms = config->scale_out_per_1000_ms,
         .window_ms = config->window_ms,
@@ -335,5 +451,7 @@ void scaler_destroy(struct scaler *scaler)
 {
     ASSERT(scaler->command_count == 0);
     term_end(scaler);
+    autoscaler_destroy(scaler->autoscaler);
+    mem_free(scaler->env->mem, scaler->risers);
     mem_free(scaler->env->mem, scaler);
 }

@@ -1,6 +1,7 @@
 /* The leader's duties for capacity. It answers the compute nodes' reports with their shares, sums
  * the usage in them, and once a second gives each instance's need to the rules (elastic.h); what
- * they decide becomes a command. All that it knows besides the rows begins anew with each term. */
+ * they decide becomes a command. Where a provisioner brings nodes (autoscaler.h), a threshold rises
+ * once they serve. All that it knows besides the rows begins anew with each term. */
 #pragma once
 
 #include "meta/propose.h"

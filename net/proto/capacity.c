@@ -160,5 +160,17 @@ void capacity_change_text(const struct capacity_change *change, char *out, size_
         (void)text_format(
             out, out_bytes, "scaled in: %u TPS sufficed for a whole window", change->to);
         return;
+    case CAPACITY_STOP_PROVISIONER:
+        (void)text_format(
+            out, out_bytes, "scale-out waits: the provisioner has not brought the nodes for it");
+        return;
+    case CAPACITY_STOP_MAX_COMPUTE:
+        (void)text_format(
+            out, out_bytes, "scale-out stopped: it needs more nodes than max-compute allows");
+        return;
+    case CAPACITY_STOP_SHARDS:
+        (void)text_format(out, out_bytes,
+            "scale-out stopped: it needs more nodes than the instance has shards (maxNodes)");
+        return;
     }
 }

@@ -42,6 +42,7 @@ struct capacity {
     uint32_t target;    /* the threshold from `ready_ms` on; 0: none is under way */
     uint64_t ready_ms;
     uint32_t revision; /* counts changes */
+    uint8_t stopped_by; /* a scale-out that is due: CAPACITY_STOP_* of enum capacity_reason, or 0 */
 };
 
 /* The constants of the modes. They are settings of the metadata leader, and travel in its commands:
@@ -89,6 +90,10 @@ enum capacity_reason {
     CAPACITY_OUT_COMPLETED, /* policy standard */
     CAPACITY_OUT_AT_ONCE,   /* policy instant */
     CAPACITY_IN,
+    /* No nodes come for a scale-out that is due; `to` is its target. */
+    CAPACITY_STOP_PROVISIONER,
+    CAPACITY_STOP_MAX_COMPUTE,
+    CAPACITY_STOP_SHARDS,
 };
 
 struct capacity_change {

@@ -46,6 +46,11 @@ static const struct field cluster_fields[] = {
     { "sweep_table", FIELD_U8, AT(cluster.sweep_table), META_TABLE_GROUP, 7 },
     { "sweep_id", FIELD_U64, AT(cluster.sweep_id), 0, 7 },
     { "region", FIELD_TEXT, AT(cluster.region), 0, 7 },
+    { "provisioner", FIELD_U8, AT(cluster.provisioner), POOL_PROCESS, 8 },
+    { "nodes_max", FIELD_U32, AT(cluster.nodes_max), 0, 8 },
+    { "nodes_wanted", FIELD_U32, AT(cluster.nodes_wanted), 0, 8 },
+    { "nodes_desired", FIELD_FIXED, AT(cluster.nodes_desired), sizeof(struct pool_names), 8 },
+    { "node_history", FIELD_BLOB, AT(cluster.node_history), POOL_HISTORY_BYTES, 8 },
 };
 
 static const struct field node_fields[] = {
@@ -63,6 +68,8 @@ static const struct field node_fields[] = {
     { "format", FIELD_U32, AT(node.format), 0, 2 },
     { "journal", FIELD_U64, AT(node.journal), 0, 3 },
     { "mark", FIELD_U8, AT(node.mark), META_MARK_DRAIN, 7 },
+    { "surplus", FIELD_U8, AT(node.surplus), META_SURPLUS_STOPS, 8 },
+    { "dedicated_to", FIELD_U64, AT(node.dedicated_to), 0, 8 },
 };
 
 static const struct field instance_fields[] = {
@@ -94,6 +101,7 @@ static const struct field instance_fields[] = {
     { "ready_ms", FIELD_U64, AT(instance.capacity.ready_ms), 0, 7 },
     { "revision", FIELD_U32, AT(instance.capacity.revision), 0, 7 },
     { "history", FIELD_BLOB, AT(instance.history), CAPACITY_HISTORY_BYTES, 7 },
+    { "stopped_by", FIELD_U8, AT(instance.capacity.stopped_by), CAPACITY_STOP_SHARDS, 8 },
 };
 
 static const struct field shard_fields[] = {

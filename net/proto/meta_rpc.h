@@ -9,6 +9,7 @@
 #include "net/proto/format.h"
 #include "net/proto/ids.h"
 #include "net/proto/limits.h"
+#include "net/proto/pool.h"
 
 enum meta_method {
     META_COMMAND = 0x0101, /* one meta_command; answer: meta_answer. Leader only, others redirect */
@@ -48,6 +49,10 @@ enum meta_node_state {
 /* What an operator wants of a compute node. A drain is for one life: the next one is cordoned. */
 enum meta_node_mark { META_MARK_NONE = 0, META_MARK_CORDON = 1, META_MARK_DRAIN = 2 };
 #define META_DRAINED_EXIT 3 /* of a process that was drained: a supervisor leaves it down */
+/* A compute node that the autoscaler does not need is DRAINING: it relays for its clients and can
+ * be taken back, until it says that it stops. For one life. */
+enum meta_node_surplus { META_SURPLUS_NONE = 0, META_SURPLUS_RELAYS, META_SURPLUS_STOPS };
+#define META_SURPLUS_EXIT 4 /* of its process: a provisioner starts it when it is named again */
 enum meta_segment_state { META_SEGMENT_OPEN = 1, META_SEGMENT_SEALED, META_SEGMENT_TRIMMED };
 enum meta_topic_type { /* gRPC MessageType numbers */
     META_TOPIC_NORMAL = 1,
@@ -70,12 +75,28 @@ struct meta_cluster {
     uint8_t sweep_table;        /* enum meta_table where their rows are looked for next; 0: done */
     uint64_t sweep_id;
     struct bytes region; /* empty: META_REGION_DEFAULT */
+    /* The autoscaler's, see pool.h. */
+    uint8_t provisioner;             /* enum pool_provisioner */
+    uint32_t nodes_max;              /* 0: POOL_NODES_MAX */
+    uint32_t nodes_wanted;           /* 0: one */
+    struct pool_names nodes_desired; /* these should run; empty without a provisioner */
+    struct bytes node_history;
 };
 #define META_REGION_DEFAULT "local"
 
 static inline struct bytes meta_cluster_region(const struct meta_cluster *cluster)
 {
     return cluster->region.size_bytes > 0 ? cluster->region : BYTES_LITERAL(META_REGION_DEFAULT);
+}
+
+static inline uint32_t meta_cluster_nodes_max(const struct meta_cluster *cluster)
+{
+    return cluster->nodes_max != 0 ? cluster->nodes_max : POOL_NODES_MAX;
+}
+
+static inline uint32_t meta_cluster_nodes_wanted(const struct meta_cluster *cluster)
+{
+    return u32_max(cluster->nodes_wanted, 1);
 }
 
 struct meta_node {
@@ -94,6 +115,8 @@ struct meta_node {
     uint64_t journal; /* storage: a commit that its journal had. One that comes back without it is a
                        * restored copy; 0: not told */
     uint8_t mark;     /* compute: enum meta_node_mark */
+    uint8_t surplus;  /* compute: enum meta_node_surplus */
+    struct instance_id dedicated_to; /* compute: it owns no other's shards; 0: it is shared */
 };
 
 struct meta_receipt_key {

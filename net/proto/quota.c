@@ -1,18 +1,20 @@
 /* See quota.h. Layouts, little endian; a list is a count u32 and its items. A later version may add
  * to the end of a whole message.
  *
- *   report   node 16 + u64, serial u64, claims, second_serial u64, seconds
+ *   report   node 16 + u64, serial u64, claims, second_serial u64, seconds; from 0.8.0 on: loads
  *   answer   is_pressed u8, grants
  *   usage    first_second u64, end_second u64, seconds
  *   claim    kind u8, id u64, limit, share, used, wanted, usable, recent, largest, weight u32
  *   grant    kind u8, id u64, share u32, rate u32, is_over u8
  *   second   instance u64, second u64, sent, received, throttled (2), over (2) u32
+ *   load     shard u64, tps u32
  *   refusal  kind u8, limit, rate, retry_ms u32 */
 #include "net/proto/quota.h"
 
 #define CLAIM_BYTES  41u
 #define GRANT_BYTES  18u
 #define SECOND_BYTES 40u
+#define LOAD_BYTES   12u
 #define HEAD_BYTES   48u /* of any message, at most */
 
 static void key_encode(struct writer *out, const struct quota_key *key)
@@ -98,7 +100,8 @@ static MUST_USE enum status seconds_decode(
 size_t quota_report_bytes(const struct quota_report *report)
 {
     return HEAD_BYTES + (size_t)report->claim_count * CLAIM_BYTES +
-           (size_t)report->second_count * SECOND_BYTES;
+           (size_t)report->second_count * SECOND_BYTES + sizeof(uint32_t) +
+           (size_t)report->load_count * LOAD_BYTES;
 }
 
 void quota_report_encode(struct writer *out, const struct quota_report *report)
@@ -122,6 +125,27 @@ void quota_report_encode(struct writer *out, const struct quota_report *report)
     }
     writer_u64_le(out, report->second_serial);
     seconds_encode(out, report->seconds, report->second_count);
+    if (report->load_count > 0)
+        writer_u32_le(out, report->load_count);
+    for (uint32_t i = 0; i < report->load_count; i++) {
+        writer_u64_le(out, report->loads[i].shard.value);
+        writer_u32_le(out, report->loads[i].tps);
+    }
+}
+
+static MUST_USE enum status loads_decode(
+    struct reader *in, struct arena *arena, struct quota_report *out)
+{
+    void *items;
+
+    TRY(list_begin(
+        in, arena, QUOTA_LOADS_MAX, LOAD_BYTES, sizeof(*out->loads), &out->load_count, &items));
+    out->loads = (struct quota_load *)items;
+    for (uint32_t i = 0; i < out->load_count; i++) {
+        TRY(reader_u64_le(in, &out->loads[i].shard.value));
+        TRY(reader_u32_le(in, &out->loads[i].tps));
+    }
+    return STATUS_OK;
 }
 
 static MUST_USE enum status claim_decode(struct reader *in, struct quota_claim *out)
@@ -141,7 +165,7 @@ static MUST_USE enum status claim_decode(struct reader *in, struct quota_claim *
 enum status quota_report_decode(struct bytes in, struct arena *arena, struct quota_report *out)
 {
     struct reader rest = { in };
-    struct quota_report report;
+    struct quota_report report = { 0 };
     void *items;
 
     TRY(reader_copy(&rest, report.node.node.bytes, sizeof(report.node.node.bytes)));
@@ -154,6 +178,8 @@ enum status quota_report_decode(struct bytes in, struct arena *arena, struct quo
         TRY(claim_decode(&rest, &report.claims[i]));
     TRY(reader_u64_le(&rest, &report.second_serial));
     TRY(seconds_decode(&rest, arena, &report.seconds, &report.second_count));
+    if (reader_left(&rest) > 0)
+        TRY(loads_decode(&rest, arena, &report));
     *out = report;
     return STATUS_OK;
 }

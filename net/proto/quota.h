@@ -13,6 +13,8 @@
 #define QUOTA_CLAIMS_MAX  16384u /* quotas in use at one node */
 #define QUOTA_SECONDS_MAX 4096u  /* seconds of usage in one report or answer */
 
+#define QUOTA_LOADS_MAX 16384u
+
 #define QUOTA_WINDOW_MS 1000u
 /* A refusal needs proof that more than QUOTA_OVER_PERCENT of the limit were offered in the last
  * second. What was offered in the last QUOTA_RECENT_MS is still within it when the report is
@@ -68,6 +70,12 @@ struct quota_second {
     uint32_t over_sent, over_received;           /* of these, by the instance's own */
 };
 
+/* What one shard carried in the last whole second, in units. */
+struct quota_load {
+    struct shard_id shard;
+    uint32_t tps;
+};
+
 struct quota_report {
     struct owner_id node;
     uint64_t serial; /* rises with each report: a late one is not believed */
@@ -76,6 +84,8 @@ struct quota_report {
     uint64_t second_serial;     /* of the first one below: each is counted once */
     uint32_t second_count;
     struct quota_second *seconds; /* those that no leader has confirmed yet */
+    uint32_t load_count;
+    struct quota_load *loads; /* with seconds: of its shards that had traffic */
 };
 
 struct quota_answer {

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "net/json.h"
 
-#define REASON_BYTES 96
+#define REASON_BYTES 128
 
 uint8_t capacity_text_mode(const char *name)
 {
@@ -156,21 +156,29 @@ enum status capacity_text_get(
     return STATUS_OK;
 }
 
-void capacity_text_change(
-    const struct capacity_change *change, struct json_value *array, struct tool_table *table)
+void capacity_text_entry(uint64_t at_ms, uint32_t from, uint32_t to, const char *reason,
+    struct json_value *array, struct tool_table *table)
 {
     struct json_value *object = json_make_object();
-    char at[TEXT_TIME_BYTES], reason[REASON_BYTES];
+    char at[TEXT_TIME_BYTES];
 
-    text_time(change->at_ms, at);
-    capacity_change_text(change, reason, sizeof(reason));
+    text_time(at_ms, at);
     json_put_text(object, "at", at);
-    json_put_u64(object, "from", change->from);
-    json_put_u64(object, "to", change->to);
+    json_put_u64(object, "from", from);
+    json_put_u64(object, "to", to);
     json_put_text(object, "reason", reason);
     json_append(array, object);
     tool_table_cell(table, "%s", at);
-    tool_table_cell(table, "%u", change->from);
-    tool_table_cell(table, "%u", change->to);
+    tool_table_cell(table, "%u", from);
+    tool_table_cell(table, "%u", to);
     tool_table_cell(table, "%s", reason);
+}
+
+void capacity_text_change(
+    const struct capacity_change *change, struct json_value *array, struct tool_table *table)
+{
+    char reason[REASON_BYTES];
+
+    capacity_change_text(change, reason, sizeof(reason));
+    capacity_text_entry(change->at_ms, change->from, change->to, reason, array, table);
 }

@@ -36,6 +36,9 @@ void capacity_text_put(struct json_value *object, const struct capacity *capacit
 /* The reverse; what is missing is 0. INVALID: *bad names a member that is none of its kind. */
 MUST_USE enum status capacity_text_get(
     struct mem *mem, const struct json_value *object, struct capacity *out, const char **bad);
-/* A change of the threshold: an object in `array`, and four cells in `table`. */
+/* An entry of a history: an object in `array`, and four cells in `table`. */
+void capacity_text_entry(uint64_t at_ms, uint32_t from, uint32_t to, const char *reason,
+    struct json_value *array, struct tool_table *table);
+/* The same of a change of the threshold. */
 void capacity_text_change(
     const struct capacity_change *change, struct json_value *array, struct tool_table *table);

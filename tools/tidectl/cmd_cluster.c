@@ -21,17 +21,19 @@ static const char *role_name(uint8_t role)
     return "unknown";
 }
 
-static const char *state_name(uint8_t state)
+static const char *state_name(const struct meta_node *node)
 {
-    switch ((enum meta_node_state)state) {
+    bool is_surplus = node->surplus != META_SURPLUS_NONE;
+
+    switch ((enum meta_node_state)node->state) {
     case META_NODE_JOINING:
         return "joining";
     case META_NODE_ACTIVE:
         return "serving";
     case META_NODE_DRAINING:
-        return "draining";
+        return is_surplus ? "relaying" : "draining";
     case META_NODE_LOST:
-        return "lost";
+        return is_surplus ? "stopped" : "lost";
     case META_NODE_REMOVED:
         return "removed";
     }
@@ -97,7 +99,7 @@ static struct json_value *node_json(
     json_put_bytes(object, "name", row->node.name);
     json_put_text(object, "role", role_name(row->node.role));
     json_put_text(object, "id", id);
-    json_put_text(object, "state", state_name(row->node.state));
+    json_put_text(object, "state", state_name(&row->node));
     json_put_bytes(object, "address", address_of(row));
     json_put_bytes(object, "http", row->node.http);
     json_put_bytes(object, "version", row->node.version);
@@ -212,7 +214,7 @@ static int status(struct tool *tool, const struct tool_args *args)
         tool_table_cell(
             &table, "%.*s", (int)row->node.name.size_bytes, (const char *)row->node.name.base);
         tool_table_cell(&table, "%s", role_name(row->node.role));
-        tool_table_cell(&table, "%s", state_name(row->node.state));
+        tool_table_cell(&table, "%s", state_name(&row->node));
         tool_table_cell(&table, "%.*s", (int)address.size_bytes, (const char *)address.base);
         tool_table_cell(&table, "%u", shards_of(&meta.view, row));
         tool_table_cell(&table, "%.*s", (int)row->node.version.size_bytes,

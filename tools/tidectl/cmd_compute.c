@@ -1,9 +1,10 @@
-/* tidectl compute: which nodes get shards, and taking one out of service. */
+/* tidectl compute: which nodes get shards, how many are wanted, and taking one out of service. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/text.h"
 #include "net/json.h"
+#include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/tool_meta.h"
 
 #define LOOK_MS 5u /* between two looks at a node that drains */
@@ -37,11 +38,26 @@ static const char *state_name(const struct meta_node *node, struct holding holdi
     case META_NODE_DRAINING:
         return holding.held_count > 0 ? "draining" : "relaying";
     case META_NODE_LOST:
+        if (node->surplus != META_SURPLUS_NONE)
+            return "stopped";
         return node->mark == META_MARK_DRAIN ? "drained" : "lost";
     case META_NODE_REMOVED:
         return "removed";
     }
     return "unknown";
+}
+
+/* The instance whose own it is; empty: it is shared. */
+static struct bytes dedicated_to(const struct tool_view *view, const struct meta_node *node)
+{
+    const struct meta_row *row = NULL;
+
+    while (node->state == META_NODE_ACTIVE &&
+           (row = tool_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
+        if (row->instance.id.value == node->dedicated_to.value)
+            return row->instance.name;
+    }
+    return BYTES_LITERAL("");
 }
 
 static struct json_value *node_json(const struct tool_view *view, const struct meta_node *node)
@@ -58,6 +74,10 @@ static struct json_value *node_json(const struct tool_view *view, const struct m
     json_put_bytes(object, "address", node->advertise);
     json_put_bytes(object, "version", node->version);
     json_put_u64(object, "shards", holding.owned_count);
+    if (dedicated_to(view, node).size_bytes > 0)
+        json_put_bytes(object, "dedicatedTo", dedicated_to(view, node));
+    else
+        json_put_text(object, "dedicatedTo", NULL);
     return object;
 }
 
@@ -95,7 +115,8 @@ static int list(struct tool *tool, const struct tool_args *args)
         json_release(nodes);
         return TOOL_DONE;
     }
-    tool_table_init(&table, tool, 5, "NODE", "STATE", "ADDRESS", "SHARDS", "VERSION");
+    tool_table_init(
+        &table, tool, 6, "NODE", "STATE", "ADDRESS", "SHARDS", "VERSION", "DEDICATED TO");
     while ((row = next_compute(&meta.view, row)) != NULL) {
         const struct meta_node *node = &row->node;
         struct holding holding = holding_of(&meta.view, node->uuid);
@@ -107,8 +128,85 @@ static int list(struct tool *tool, const struct tool_args *args)
         tool_table_cell(&table, "%u", holding.owned_count);
         tool_table_cell(
             &table, "%.*s", (int)node->version.size_bytes, (const char *)node->version.base);
+        struct bytes instance = dedicated_to(&meta.view, node);
+        tool_table_cell(&table, "%.*s", (int)instance.size_bytes, (const char *)instance.base);
     }
     tool_table_print(&table);
+    return TOOL_DONE;
+}
+
+/* ---- capacity -------------------------------------------------------------------------------- */
+
+static struct json_value *history_of(const struct meta_cluster *cluster, struct tool_table *table)
+{
+    struct json_value *history = json_make_array();
+    struct reader in = { cluster->node_history };
+    struct pool_change change;
+    char reason[128];
+
+    while (pool_change_decode(&in, &change) == STATUS_OK) {
+        pool_change_text(&change, reason, sizeof(reason));
+        capacity_text_entry(change.at_ms, change.from, change.to, reason, history, table);
+    }
+    return history;
+}
+
+static void capacity_print_json(struct tool *tool, const struct meta_cluster *cluster,
+    unsigned serving_count, struct json_value *history)
+{
+    struct json_value *object = json_make_object(), *desired = json_make_array();
+    char name[POOL_NAME_BYTES];
+
+    for (uint32_t ordinal = 1; ordinal <= POOL_NODES_MAX; ordinal++) {
+        pool_name(ordinal, name);
+        if (pool_names_has(&cluster->nodes_desired, ordinal))
+            json_append_bytes(desired, bytes_from_text(name));
+    }
+    json_put_text(
+        object, "provisioner", pool_provisioner_name((enum pool_provisioner)cluster->provisioner));
+    json_put_u64(object, "nodes", serving_count);
+    json_put_u64(object, "wanted", meta_cluster_nodes_wanted(cluster));
+    json_put_u64(object, "maxNodes", meta_cluster_nodes_max(cluster));
+    json_put(object, "desired", desired);
+    json_put(object, "history", history);
+    tool_print_json(tool, object);
+    json_release(object);
+}
+
+static int capacity(struct tool *tool, const struct tool_args *args)
+{
+    const struct meta_row *row = NULL;
+    struct tool_table now, past;
+    struct tool_meta meta;
+    unsigned serving_count = 0;
+    int code = begin(tool, &meta);
+
+    (void)args;
+    if (code != TOOL_DONE)
+        return code;
+    while ((row = next_compute(&meta.view, row)) != NULL)
+        serving_count += row->node.state == META_NODE_ACTIVE && row->node.mark == META_MARK_NONE;
+    row = tool_view_next(&meta.view, META_TABLE_CLUSTER, NULL);
+    if (row == NULL)
+        return tool_fail(TOOL_NOT_FOUND, "compute", NULL, "there is no cluster yet");
+    const struct meta_cluster *cluster = &row->cluster;
+    tool_table_init(&past, tool, 4, "AT", "FROM", "TO", "REASON");
+    struct json_value *history = history_of(cluster, &past);
+    if (tool->output == TOOL_JSON) {
+        capacity_print_json(tool, cluster, serving_count, history);
+        return TOOL_DONE;
+    }
+    tool_table_init(&now, tool, 4, "PROVISIONER", "NODES", "WANTED", "MAXIMUM");
+    tool_table_cell(&now, "%s", pool_provisioner_name((enum pool_provisioner)cluster->provisioner));
+    tool_table_cell(&now, "%u", serving_count);
+    tool_table_cell(&now, "%u", meta_cluster_nodes_wanted(cluster));
+    tool_table_cell(&now, "%u", meta_cluster_nodes_max(cluster));
+    tool_table_print(&now);
+    if (json_count(history) > 0) {
+        printf("\n");
+        tool_table_print(&past);
+    }
+    json_release(history);
     return TOOL_DONE;
 }
 
@@ -233,6 +331,9 @@ static int drain(struct tool *tool, const struct tool_args *args)
 const struct tool_command tool_cmd_compute[] = {
     { "compute", "list", "", "Shows the compute nodes, their states and how many shards they own",
         "tidectl compute list -o json", NULL, 0, 0, false, list },
+    { "compute", "capacity", "",
+        "Shows how many compute nodes the traffic needs, and why that changed",
+        "tidectl compute capacity", NULL, 0, 0, false, capacity },
     { "compute", "cordon", "NODE", "Gives a node no further shards; it keeps those that it has",
         "tidectl compute cordon compute-2", NULL, 1, 1, false, cordon },
     { "compute", "uncordon", "NODE", "Lets a node have its part of the shards again",

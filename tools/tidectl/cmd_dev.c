@@ -11,6 +11,7 @@
 #include "tools/tidectl/dev_certificate.h"
 #include "tools/tidectl/dev_cluster.h"
 #include "tools/tidectl/dev_control.h"
+#include "tools/tidectl/dev_elastic.h"
 #include "tools/tidectl/dev_left.h"
 #include "tools/tidectl/dev_probe.h"
 #include "tools/tidectl/dev_supervisor.h"
@@ -124,6 +125,8 @@ static void status_print(
         &table, tool, 7, "NODE", "STATE", "PID", "READY", "ADDRESS", "METRICS", "EXITS");
     json_put_text(object, "dir", cluster->dir);
     json_put_u64(object, "supervisor", json_get_u64(answer, "supervisor", 0));
+    if (cluster->elastic.max_compute != 0)
+        json_put_u64(object, "provisioner", json_get_u64(answer, "provisioner", 0));
     for (unsigned i = 0; i < cluster->node_count; i++) {
         const struct dev_node *node = &cluster->nodes[i];
         const struct json_value *kept = json_at(nodes, i);
@@ -350,7 +353,10 @@ static const struct tool_flag up_flags[] = {
     { "replicated", 0, TOOL_FLAG_BOOL, "", "3 + 3 + 2 nodes, three copies" },
     { "meta", 0, TOOL_FLAG_NUMBER, "N", "metadata nodes (1)" },
     { "storage", 0, TOOL_FLAG_NUMBER, "N", "storage nodes (1)" },
-    { "compute", 0, TOOL_FLAG_NUMBER, "N", "compute nodes (1)" },
+    { "compute", 0, TOOL_FLAG_NUMBER, "N", "compute nodes (1); with --elastic: at least" },
+    { "elastic", 0, TOOL_FLAG_BOOL, "", "compute nodes come and go with the traffic" },
+    { "max-compute", 0, TOOL_FLAG_NUMBER, "N", "... at most so many (the cores of this machine)" },
+    { "node-tps", 0, TOOL_FLAG_NUMBER, "N", "... one for each so many TPS (25000)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag down_flags[] = {
@@ -396,5 +402,7 @@ const struct tool_command tool_cmd_dev[] = {
         logs_flags, 1, 1, false, logs },
     { "dev", "supervise", "--lock FD", "What `dev up` starts", "tidectl dev up", supervise_flags, 0,
         0, true, dev_up_supervise },
+    { "dev", "provision", "", "What the supervisor of `dev up --elastic` starts",
+        "tidectl dev up --elastic", NULL, 0, 0, true, dev_elastic_provision },
     { 0 },
 };

@@ -60,6 +60,21 @@ static const char *state_name(const struct capacity *capacity)
     return capacity->target > capacity->threshold ? "scaling-out" : "scaling-in";
 }
 
+/* Why no nodes come for a scale-out that is due; NULL: nothing stops one. */
+static const char *stopped_by(const struct capacity *capacity)
+{
+    switch (capacity->stopped_by) {
+    case CAPACITY_STOP_PROVISIONER:
+        return "provisioner";
+    case CAPACITY_STOP_MAX_COMPUTE:
+        return "max-compute";
+    case CAPACITY_STOP_SHARDS:
+        return "maxNodes";
+    default:
+        return NULL;
+    }
+}
+
 static struct json_value *capacity_json(const struct meta_instance *instance, uint32_t node_count)
 {
     const struct capacity *capacity = &instance->capacity;
@@ -77,6 +92,7 @@ static struct json_value *capacity_json(const struct meta_instance *instance, ui
     json_put_u64(object, "target", capacity->target != 0 ? capacity->target : capacity->threshold);
     json_put_text(object, "state", state_name(capacity));
     json_put_text(object, "readyAt", capacity->target != 0 ? ready : NULL);
+    json_put_text(object, "stoppedBy", stopped_by(capacity));
     json_put_u64(object, "nodes", node_count);
     json_put_u64(object, "maxNodes", instance->shard_count);
     return object;
@@ -101,6 +117,9 @@ static void capacity_print(
     text_time(capacity->ready_ms, ready);
     if (capacity->target == 0)
         tool_table_cell(&table, "%s", state_name(capacity));
+    else if (stopped_by(capacity) != NULL)
+        tool_table_cell(&table, "%s to %u, stopped by %s", state_name(capacity), capacity->target,
+            stopped_by(capacity));
     else
         tool_table_cell(&table, "%s to %u at %s", state_name(capacity), capacity->target, ready);
     tool_table_print(&table);

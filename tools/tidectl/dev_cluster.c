@@ -203,6 +203,9 @@ enum status dev_cluster_save(struct tool *tool, const struct dev_cluster *cluste
     json_put_text(object, "advertise", cluster->advertise);
     json_put_bool(object, "allowClear", cluster->allow_clear);
     json_put_bool(object, "insecure", cluster->is_insecure);
+    json_put_u64(object, "minCompute", cluster->elastic.min_compute);
+    json_put_u64(object, "maxCompute", cluster->elastic.max_compute);
+    json_put_u64(object, "nodeTps", cluster->elastic.node_tps);
     char *text = json_print(tool->mem, object, JSON_STYLE_LINE); /* shell scripts like lines */
     dev_path(cluster, path, sizeof(path), "cluster.json");
     enum status status = tool_file_replace(tool, path, bytes_from_text(text), 0644);
@@ -255,6 +258,8 @@ static MUST_USE enum status cluster_read(
     out->port_base = json_get_u64(object, "portBase", 0);
     out->allow_clear = json_get_bool(object, "allowClear", false);
     out->is_insecure = json_get_bool(object, "insecure", false);
+    out->elastic = (struct dev_elastic){ json_get_u64(object, "minCompute", 0),
+        json_get_u64(object, "maxCompute", 0), json_get_u64(object, "nodeTps", 0) };
     (void)text_copy(out->advertise, sizeof(out->advertise),
         bytes_from_text(json_get_text(object, "advertise", "")));
     dev_cluster_place(out);

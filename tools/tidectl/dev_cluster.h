@@ -24,12 +24,18 @@ struct dev_node {
     char grpc[DEV_ADDRESS_BYTES], listen[DEV_ADDRESS_BYTES]; /* compute: for clients, and bound */
 };
 
+struct dev_elastic {
+    uint64_t min_compute, max_compute; /* 0: the cluster is not elastic */
+    uint64_t node_tps;                 /* 0: as the metadata nodes' settings say */
+};
+
 struct dev_cluster {
     char dir[TOOL_PATH_BYTES]; /* absolute */
     struct uuid uuid;
     uint64_t port_base; /* 0: the well-known ports */
     char advertise[DEV_ADDRESS_BYTES];
     bool allow_clear, is_insecure;
+    struct dev_elastic elastic;
     struct dev_node nodes[DEV_NODES_MAX];
     unsigned node_count;
     int supervisor_pid; /* 0: none */

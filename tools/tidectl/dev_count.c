@@ -55,7 +55,8 @@ int dev_count_compare(const struct tool_args *args, const struct dev_cluster *cl
     for (unsigned i = 0; i < cluster->node_count; i++)
         found.roles[cluster->nodes[i].role]++;
     for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
-        bool is_said = tool_args_has(args, flags[role]);
+        bool is_minimum = role == META_ROLE_COMPUTE && tool_args_has(args, "elastic");
+        bool is_said = tool_args_has(args, flags[role]) && !is_minimum;
         bool is_less =
             is_replicated && found.roles[role] < wanted.roles[role]; /* some were added */
 

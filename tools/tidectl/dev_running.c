@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "net/json.h"
 #include "tools/tidectl/dev_count.h"
+#include "tools/tidectl/dev_elastic.h"
 #include "tools/tidectl/dev_first.h"
 #include "tools/tidectl/dev_supervisor.h"
 #include "tools/tidectl/dev_up.h"
@@ -72,6 +73,8 @@ static int compare(const struct tool_args *args, const struct dev_cluster *clust
             "--port-base", cluster->port_base == 0 ? "the well-known ports" : running, asked);
     if (strcmp(advertise, cluster->advertise) != 0)
         code = differs("--advertise", cluster->advertise, advertise);
+    if (dev_elastic_compare(args, &cluster->elastic) != TOOL_DONE)
+        code = TOOL_CONFLICT;
     if (tool_args_has(args, "allow-clear") && !cluster->allow_clear)
         code = tool_fail(TOOL_CONFLICT, "--allow-clear", HINT, "the cluster runs without it");
     if (tool_args_has(args, "insecure") && !cluster->is_insecure)
@@ -84,6 +87,9 @@ void dev_running_say_open(const struct dev_cluster *cluster)
     if (cluster->advertise[0] != 0)
         tool_say("advertised              %s  (kept for later starts; --advertise= takes it back)",
             cluster->advertise);
+    if (cluster->elastic.max_compute != 0)
+        tool_say("elastic                 %" PRIu64 " to %" PRIu64 " compute nodes, by the traffic",
+            cluster->elastic.min_compute, cluster->elastic.max_compute);
     if (cluster->allow_clear)
         tool_say("allow-clear             credentials may cross the network in clear text");
     if (cluster->is_insecure)
@@ -107,8 +113,11 @@ int dev_running_join(struct tool *tool, const struct tool_args *args,
     }
     for (unsigned i = 0; code == TOOL_DONE && i < cluster->node_count; i++) {
         const struct dev_node *node = &cluster->nodes[i];
+        bool comes_and_goes =
+            cluster->elastic.max_compute != 0 &&
+            pool_ordinal(bytes_from_text(node->name)) > cluster->elastic.min_compute;
 
-        if (node->role == META_ROLE_COMPUTE && !node->is_held &&
+        if (node->role == META_ROLE_COMPUTE && !node->is_held && !comes_and_goes &&
             !dev_up_wait_ready(tool, node->http, deadline_ns, reason))
             code = tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
                 "the cluster runs, but this node is not ready: %s", reason);

@@ -72,8 +72,8 @@ static const struct config_table *table_of(enum meta_role role)
 static bool is_managed(const char *name)
 {
     static const char *const names[] = { "advertise", "allow-clear", "bootstrap", "cluster", "data",
-        "http", "insecure", "listen", "meta", "name", "raft", "rpc", "rpc-advertise", "tls",
-        "voter", "voters" };
+        "http", "insecure", "listen", "max-compute", "meta", "min-compute", "name", "provisioner",
+        "raft", "rpc", "rpc-advertise", "tls", "voter", "voters" };
 
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         if (strcmp(name, names[i]) == 0)

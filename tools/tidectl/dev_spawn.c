@@ -2,6 +2,7 @@
 #include "tools/tidectl/dev_spawn.h"
 
 #include <fcntl.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,22 +45,31 @@ static void pair(struct command_line *line, const char *name, const char *value)
     word(line, value);
 }
 
+static void number(struct command_line *line, const char *name, uint64_t value)
+{
+    char text[24];
+
+    (void)text_format(text, sizeof(text), "%" PRIu64, value);
+    if (value != 0)
+        pair(line, name, text);
+}
+
 /* "1@127.0.0.1:9700,2@..." of all metadata nodes; *voter: the number of this one. */
 static void voters_of(const struct dev_cluster *cluster, const struct dev_node *node, char *out,
     size_t out_bytes, char *voter)
 {
     size_t used = 0;
-    unsigned number = 0;
+    unsigned count = 0;
 
     out[0] = 0;
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if (cluster->nodes[i].role != META_ROLE_META)
             continue;
-        (void)text_format(out + used, out_bytes - used, "%s%u@%s", used > 0 ? "," : "", ++number,
+        (void)text_format(out + used, out_bytes - used, "%s%u@%s", used > 0 ? "," : "", ++count,
             cluster->nodes[i].raft);
         used = strlen(out);
         if (strcmp(cluster->nodes[i].name, node->name) == 0)
-            (void)text_format(voter, VOTER_BYTES, "%u", number);
+            (void)text_format(voter, VOTER_BYTES, "%u", count);
     }
 }
 
@@ -86,6 +96,11 @@ static void line_make(struct command_line *line, const struct tool *tool,
         voters_of(cluster, node, text, sizeof(text), voter);
         pair(line, "--voters", text);
         pair(line, "--voter", voter);
+        if (cluster->elastic.max_compute != 0)
+            pair(line, "--provisioner", pool_provisioner_name(POOL_PROCESS));
+        number(line, "--min-compute", cluster->elastic.min_compute);
+        number(line, "--max-compute", cluster->elastic.max_compute);
+        number(line, "--node-tps", cluster->elastic.node_tps);
         dev_path(cluster, text, sizeof(text), "%s/data/node.id", node->name);
         if (access(text, F_OK) != 0) {
             word(line, "--bootstrap");

@@ -18,6 +18,7 @@
 #include "net/json.h"
 #include "tools/tidectl/dev_certificate.h"
 #include "tools/tidectl/dev_control.h"
+#include "tools/tidectl/dev_elastic.h"
 #include "tools/tidectl/dev_spawn.h"
 
 #define RESTART_MS_MIN  100u
@@ -49,6 +50,8 @@ struct supervisor {
     struct dev_cluster cluster;
     struct kept kept[DEV_NODES_MAX];
     int listener, signals;
+    int provisioner; /* its process, or 0 */
+    uint64_t provisioner_at_ms;
     bool is_going_down;
     enum meta_role going; /* whose turn it is */
     uint64_t kill_at_ms;
@@ -99,10 +102,10 @@ static void node_start(struct supervisor *supervisor, struct kept *kept)
     note(supervisor, kept->state == RUNNING ? "node.started" : "node.fork_failed", kept, "");
 }
 
-static bool is_drained(const struct kept *kept)
+static bool has_left(const struct kept *kept, int exit)
 {
     return kept->node->role == META_ROLE_COMPUTE && WIFEXITED(kept->exit_status) &&
-           WEXITSTATUS(kept->exit_status) == META_DRAINED_EXIT;
+           WEXITSTATUS(kept->exit_status) == exit;
 }
 
 static void node_died(struct supervisor *supervisor, struct kept *kept, int status)
@@ -124,9 +127,11 @@ static void node_died(struct supervisor *supervisor, struct kept *kept, int stat
     }
     if (supervisor->is_going_down) {
         kept->state = STOPPED;
-    } else if (kept->node->is_held || is_drained(kept)) {
+    } else if (kept->node->is_held || has_left(kept, META_DRAINED_EXIT)) {
         kept->node->is_held = true;
         kept->state = HELD;
+    } else if (has_left(kept, META_SURPLUS_EXIT)) {
+        kept->state = STOPPED;
     } else {
         kept->restart_ms = now - kept->since_ms > STEADY_MS || kept->restart_ms == 0
                                ? RESTART_MS_MIN
@@ -143,6 +148,8 @@ static void children_reap(struct supervisor *supervisor)
     pid_t pid;
 
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        if (pid == supervisor->provisioner)
+            supervisor->provisioner = 0;
         for (unsigned i = 0; i < supervisor->cluster.node_count; i++) {
             if (supervisor->kept[i].node->pid == pid) {
                 node_died(supervisor, &supervisor->kept[i], status);
@@ -177,6 +184,15 @@ static void again_due(struct supervisor *supervisor)
         save(supervisor);
 }
 
+static void provisioner_keep(struct supervisor *supervisor)
+{
+    if (supervisor->cluster.elastic.max_compute == 0 || supervisor->provisioner > 0 ||
+        supervisor->is_going_down || now_ms(supervisor) < supervisor->provisioner_at_ms)
+        return;
+    supervisor->provisioner_at_ms = now_ms(supervisor) + CLOCK_MS;
+    supervisor->provisioner = dev_elastic_spawn(supervisor->tool, &supervisor->cluster);
+}
+
 /* ---- certificates -------------------------------------------------------------------------------
  */
 
@@ -204,6 +220,8 @@ static void certificates_look(struct supervisor *supervisor)
         return;
     (void)text_format(detail, sizeof(detail), "count=%u", count);
     note(supervisor, "certificates.renewed", NULL, detail);
+    if (supervisor->provisioner > 0) /* it reads the operator's when it starts */
+        (void)kill(supervisor->provisioner, SIGKILL);
 }
 
 /* ---- going down ---------------------------------------------------------------------------------
@@ -278,6 +296,7 @@ static void order_status(struct supervisor *supervisor, int connection)
 
     json_put_bool(object, "ok", true);
     json_put_u64(object, "supervisor", (uint64_t)getpid());
+    json_put_i64(object, "provisioner", supervisor->provisioner);
     json_put_bool(object, "goingDown", supervisor->is_going_down);
     for (unsigned i = 0; i < supervisor->cluster.node_count; i++) {
         const struct kept *kept = &supervisor->kept[i];
@@ -542,6 +561,7 @@ int dev_supervisor_run(struct tool *tool, const char *dir, int lock, bool dies_w
         struct pollfd watched[] = { { supervisor->signals, POLLIN, 0 },
             { supervisor->listener, POLLIN, 0 } };
 
+        provisioner_keep(supervisor);
         (void)poll(watched, ARRAY_COUNT(watched), wait_ms(supervisor));
         signals_take(supervisor);
         if (watched[1].revents != 0)

@@ -1,19 +1,16 @@
 /* The process that keeps the nodes of one machine: `tidectl dev supervise`, started by `dev up`,
  * alone with its directory by DIR/tidemq.lock. It takes orders on DIR/control.sock, one line each,
- * and answers one line of JSON:
- *
- *   status           {"ok","supervisor","nodes":[{"name","role","pid","state","exits","exit"}]}
- *   kill NODE SIGNAL KILL and TERM are answered when the process is gone and hold it there
- *   start NODE       the same node on the same data, once it is gone; also ends a wait before the
- *                    next attempt
- *   add ROLE UUID    one more node; its certificate is there
- *   ids NODE=ID ...  what the metadata service calls them, for cluster.json
- *   down             compute, storage, meta: SIGTERM, SIGKILL after 10 s; answered when all are
- *                    gone
- *
- * A node that dies by itself is started again after 100 ms, then 200 ms ... 5 s; one that was
- * killed by name waits for `start`. Certificates are renewed at two thirds of their life; the nodes
- * take them up by themselves. States: running, starting-again, held, stopped. */
+ * and answers one line of JSON:    status
+ * {"ok","supervisor","nodes":[{"name","role","pid","state","exits","exit"}]}   kill NODE SIGNAL
+ * KILL and TERM are answered when the process is gone and hold it there   start NODE       the same
+ * node on the same data, once it is gone; also ends a wait before the                    next
+ * attempt   add ROLE UUID    one more node; its certificate is there   ids NODE=ID ...  what the
+ * metadata service calls them, for cluster.json   down             compute, storage, meta: SIGTERM,
+ * SIGKILL after 10 s; answered when all are                    gone  A node that dies by itself is
+ * started again after 100 ms, then 200 ms ... 5 s; one that was killed by name waits for `start`,
+ * and so does one that ended as surplus: the provisioner (dev_elastic.h) gives that order.
+ * Certificates are renewed at two thirds of their life; the nodes take them up by themselves.
+ * States: running, starting-again, held, stopped. */
 #pragma once
 
 #include "tools/tidectl/dev_cluster.h"

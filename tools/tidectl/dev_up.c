@@ -20,6 +20,7 @@
 #include "net/json.h"
 #include "tools/tidectl/dev_certificate.h"
 #include "tools/tidectl/dev_count.h"
+#include "tools/tidectl/dev_elastic.h"
 #include "tools/tidectl/dev_first.h"
 #include "tools/tidectl/dev_left.h"
 #include "tools/tidectl/dev_probe.h"
@@ -204,7 +205,9 @@ static int apply_flags(struct up *up)
         return tool_fail(TOOL_USAGE, "--insecure", "--advertise= takes the address back",
             "without credentials anybody who reaches %s could read and write", cluster->advertise);
     dev_cluster_place(cluster);
-    return TOOL_DONE;
+    if (cluster->elastic.max_compute != 0 && !tool_args_has(up->args, "elastic"))
+        tool_say("note: --elastic of the last start has ended with it: all compute nodes run");
+    return dev_elastic_parse(up->args, cluster, &cluster->elastic);
 }
 
 static int load_or_make(struct up *up, const char *dir)

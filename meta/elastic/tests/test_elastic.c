@@ -227,3 +227,41 @@ Test(elastic, shards_for_the_maximum)
         cr_expect_eq(
             elastic_shard_count(&(struct capacity){ .maximum = cases[i][0] }, 25000), cases[i][1]);
 }
+
+/* ---- with a provisioner ---------------------------------------------------------------------- */
+
+static uint32_t run_on(uint32_t carried, uint8_t stopped_by, uint32_t need, unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++)
+        (void)!elastic_step_within(&ELASTIC_TIMES_PUBLISHED, &capacity, need,
+            (struct elastic_nodes){ carried, stopped_by }, now_ms += 1000, &change);
+    return capacity.threshold;
+}
+
+Test(elastic, instant_rises_as_far_as_nodes_serve)
+{
+    make(CAPACITY_RESERVED, CAPACITY_INSTANT, 1000);
+    cr_assert_eq(run_on(3999, 0, 7500, 1), 3000);
+    cr_assert(capacity.target == 8000 && change.reason == 0);
+    cr_assert_eq(run_on(5500, 0, 7500, 1), 5000);
+    cr_assert(change.reason == CAPACITY_OUT_AT_ONCE && change.to == 5000);
+    cr_assert_eq(run_on(5500, CAPACITY_STOP_MAX_COMPUTE, 7500, 1), 5000);
+    cr_assert(change.reason == CAPACITY_STOP_MAX_COMPUTE && change.to == 8000);
+    run_on(5500, CAPACITY_STOP_MAX_COMPUTE, 7500, 1);
+    cr_assert(change.reason == 0 && capacity.stopped_by == CAPACITY_STOP_MAX_COMPUTE, "told once");
+    cr_assert_eq(run_on(99000, 0, 4500, 1), 5000, "not needed any more");
+    cr_assert(capacity.target == 0 && capacity.stopped_by == 0);
+    cr_assert_eq(run_on(8000, 0, 7500, 1), 8000);
+    cr_assert_eq(run_on(0, 0, 7500, 60), 8000, "nodes that are lost do not lower it");
+}
+
+Test(elastic, standard_waits_for_its_nodes_but_not_for_ever)
+{
+    make(CAPACITY_RESERVED, CAPACITY_STANDARD, 1000);
+    cr_assert_eq(run_on(3000, CAPACITY_STOP_PROVISIONER, 3500, 400), 3000);
+    cr_assert_eq(capacity.stopped_by, CAPACITY_STOP_PROVISIONER);
+    cr_assert_eq(run_on(4000, 0, 0, 1), 4000);
+    cr_assert(change.reason == CAPACITY_OUT_COMPLETED && capacity.stopped_by == 0);
+    cr_assert_eq(run_on(4000, CAPACITY_STOP_SHARDS, 4500, 200), 4000);
+    cr_assert_eq(run_on(4000, CAPACITY_STOP_SHARDS, 0, 601), 3000);
+}

@@ -25,7 +25,7 @@ static void end(void)
 Test(quota, report, .init = begin, .fini = end)
 {
     struct quota_claim claim = { { QUOTA_GROUP_RECEIVE, 1 }, 2, 3, 4, 5, 6, 7, 8, 1000 };
-    struct quota_report back, report = { { { { 1 } }, 2 }, 3, 1, &claim, 4, 2, seconds };
+    struct quota_report back, report = { { { { 1 } }, 2 }, 3, 1, &claim, 4, 2, seconds, 0, NULL };
     struct writer out = writer_make(bytes, quota_report_bytes(&report));
 
     quota_report_encode(&out, &report);
@@ -36,6 +36,15 @@ Test(quota, report, .init = begin, .fini = end)
     cr_assert(owner_equal(back.node, report.node) && back.serial == 3 && back.second_serial == 4);
     cr_assert_arr_eq(back.claims, &claim, offsetof(struct quota_claim, weight) + sizeof(uint32_t));
     cr_assert_arr_eq(back.seconds, seconds, sizeof(seconds));
+    size_t old_bytes = out.used_bytes; /* as 0.7.0 sends it */
+    report.load_count = 1;
+    report.loads = &(struct quota_load){ { 9 }, 77 };
+    out = writer_make(bytes, quota_report_bytes(&report));
+    quota_report_encode(&out, &report);
+    for (size_t size = old_bytes + 1; size < out.used_bytes; size++)
+        cr_assert_neq(quota_report_decode(bytes_make(bytes, size), &arena, &back), STATUS_OK);
+    cr_assert_eq(quota_report_decode(writer_slice(&out), &arena, &back), STATUS_OK);
+    cr_assert(back.load_count == 1 && back.loads[0].shard.value == 9 && back.loads[0].tps == 77);
     bytes[36] = QUOTA_GROUP_RECEIVE + 1;
     cr_assert_eq(quota_report_decode(writer_slice(&out), &arena, &back), STATUS_INVALID);
 }

@@ -6,6 +6,7 @@
 
 static const struct tool_flag flags[] = {
     { "replicated", 0, TOOL_FLAG_BOOL, "", "" },
+    { "elastic", 0, TOOL_FLAG_BOOL, "", "" },
     { "meta", 0, TOOL_FLAG_NUMBER, "N", "" },
     { "storage", 0, TOOL_FLAG_NUMBER, "N", "" },
     { "compute", 0, TOOL_FLAG_NUMBER, "N", "" },

@@ -1,0 +1,271 @@
+/* See autoscaler.h. Nothing is decided while commands are in flight: the rows are about to change,
+ * and one that is refused is decided anew. */
+#include "meta/elastic/autoscaler.h"
+
+#include "base/assert.h"
+#include "meta/voter.h"
+
+#define ARENA_BYTES (64u << 10)
+
+/* What the cluster's row says of nodes, with its zeros read. */
+struct written {
+    uint8_t provisioner;
+    uint32_t nodes_max, wanted;
+    struct pool_names desired;
+};
+
+struct autoscaler {
+    struct env *env;
+    struct propose *propose;
+    struct reconcile *reconcile;
+    struct pools_rules rules;
+    enum pool_provisioner provisioner;
+    uint32_t command_count; /* in flight */
+
+    struct pools *pools; /* of this term; NULL: not begun */
+    struct written written;
+    bool is_written_known;
+    bool was_late;
+};
+
+struct autoscaler_command {
+    struct propose_command op;
+    struct autoscaler *autoscaler;
+    struct pool_change change;
+    uint32_t node_id;
+    uint8_t entry[POOL_CHANGE_BYTES];
+};
+
+/* The compute nodes of the lease, as the rules see them. */
+struct look {
+    struct pools_node nodes[LEASE_NODES_MAX];
+    const struct lease_node *of[LEASE_NODES_MAX];
+    uint32_t count;
+};
+
+const char *autoscaler_check(const struct meta_config *config)
+{
+    enum pool_provisioner provisioner;
+
+    if (!pool_provisioner_parse(config->provisioner, &provisioner))
+        return "--provisioner: it is process or none";
+    return config->min_compute > config->max_compute ? "--min-compute: it is above --max-compute"
+                                                     : NULL;
+}
+
+/* ---- what is --------------------------------------------------------------------------------- */
+
+static enum pools_state state_of(const struct lease_node *node)
+{
+    if (node->is_cordoned || node->state == META_NODE_REMOVED)
+        return POOLS_BARRED;
+    if (node->is_reported || node->state == META_NODE_LOST || node->state == META_NODE_JOINING)
+        return POOLS_AWAY;
+    if (node->is_draining)
+        return POOLS_BARRED;
+    if (node->state == META_NODE_ACTIVE)
+        return POOLS_SERVING;
+    return node->surplus == META_SURPLUS_RELAYS ? POOLS_SURPLUS : POOLS_BARRED;
+}
+
+static void look_at_nodes(const struct lease *lease, struct look *look)
+{
+    look->count = 0;
+    for (uint32_t i = 0; i < lease->count; i++) {
+        const struct lease_node *node = &lease->nodes[i];
+
+        if (node->role != META_ROLE_COMPUTE)
+            continue;
+        look->of[look->count] = node;
+        look->nodes[look->count++] =
+            (struct pools_node){ node->ordinal, state_of(node), node->dedicated_to.value };
+    }
+}
+
+static bool read_written(struct autoscaler *autoscaler)
+{
+    struct meta_row row;
+    struct arena arena;
+
+    if (autoscaler->is_written_known)
+        return true;
+    arena_init(&arena, autoscaler->env->mem, ARENA_BYTES);
+    if (store_get(autoscaler->propose->store, &arena, META_TABLE_CLUSTER, 1, 0, &row) ==
+        STATUS_OK) {
+        autoscaler->written =
+            (struct written){ row.cluster.provisioner, meta_cluster_nodes_max(&row.cluster),
+                meta_cluster_nodes_wanted(&row.cluster), row.cluster.nodes_desired };
+        autoscaler->is_written_known = true;
+    }
+    arena_deinit(&arena);
+    return autoscaler->is_written_known;
+}
+
+struct pools *autoscaler_pools(struct autoscaler *autoscaler)
+{
+    struct look look;
+
+    if (autoscaler->pools != NULL || store_format(autoscaler->propose->store) < POOL_FORMAT ||
+        !read_written(autoscaler))
+        return autoscaler->pools;
+    look_at_nodes(&autoscaler->reconcile->lease, &look);
+    autoscaler->pools = (struct pools *)mem_alloc(autoscaler->env->mem, sizeof(struct pools));
+    pools_init(autoscaler->pools, &autoscaler->rules,
+        BUG(autoscaler->env, nodes_lost_with_leader) ? 1 : autoscaler->written.wanted, look.nodes,
+        look.count);
+    return autoscaler->pools;
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+static void tell(const struct autoscaler_command *command)
+{
+    struct env *env = command->autoscaler->env;
+    const struct meta_node *node = &command->op.command.row.node;
+    const struct pool_change *change = &command->change;
+    char reason[128];
+
+    if (command->op.command.type == META_NODE_POOL && node->surplus != META_SURPLUS_NONE) {
+        LOG_EVENT(env, LOG_INFO, "node.surplus", "id=%u", command->node_id);
+    } else if (command->op.command.type == META_NODE_POOL) {
+        LOG_EVENT(env, LOG_INFO, "node.pooled", "id=%u dedicated_to=%llu", command->node_id,
+            (unsigned long long)node->dedicated_to.value);
+    } else if (change->reason != 0) {
+        bool is_late = change->reason == POOL_LATE;
+
+        pool_change_text(change, reason, sizeof(reason));
+        LOG_EVENT(env, is_late ? LOG_WARN : LOG_INFO, is_late ? "compute.late" : "compute.scaled",
+            "from=%u to=%u reason=\"%s\"", change->from, change->to, reason);
+    }
+}
+
+static void command_on_done(struct propose_command *op)
+{
+    struct autoscaler_command *command = CONTAINER_OF(op, struct autoscaler_command, op);
+    struct autoscaler *autoscaler = command->autoscaler;
+
+    if (op->status == STATUS_OK)
+        tell(command);
+    else if (command->change.reason == POOL_LATE)
+        autoscaler->was_late = false;
+    if (op->command.type == META_CLUSTER_SCALE)
+        autoscaler->is_written_known = false;
+    ASSERT(autoscaler->command_count > 0);
+    autoscaler->command_count--;
+    mem_free(autoscaler->env->mem, command);
+}
+
+static struct autoscaler_command *command_make(struct autoscaler *autoscaler)
+{
+    struct autoscaler_command *command =
+        (struct autoscaler_command *)mem_alloc(autoscaler->env->mem, sizeof(*command));
+
+    command->autoscaler = autoscaler;
+    command->op.done = command_on_done;
+    autoscaler->command_count++;
+    return command;
+}
+
+static void write_node(
+    struct autoscaler *autoscaler, const struct lease_node *node, const struct pools_node *planned)
+{
+    if (planned->state == state_of(node) && planned->dedicated_to == node->dedicated_to.value)
+        return;
+    struct autoscaler_command *command = command_make(autoscaler);
+    command->node_id = node->id;
+    command->op.command = (struct meta_command){ .type = META_NODE_POOL,
+        .row = { .table = META_TABLE_NODE,
+            .node = { .uuid = node->uuid,
+                .role = META_ROLE_COMPUTE,
+                .incarnation = node->incarnation,
+                .surplus =
+                    planned->state == POOLS_SURPLUS ? META_SURPLUS_RELAYS : META_SURPLUS_NONE,
+                .dedicated_to = { planned->dedicated_to } } } };
+    propose_submit(autoscaler->propose, NULL, &command->op);
+}
+
+/* A cluster with one node and default settings never writes it. */
+static void write_cluster(struct autoscaler *autoscaler)
+{
+    const struct pools *pools = autoscaler->pools;
+    const struct written *written = &autoscaler->written;
+    struct pool_change change = { .at_ms = propose_time_ms(autoscaler->propose),
+        .from = written->wanted,
+        .to = pools->wanted,
+        .tps = pools->tps };
+
+    autoscaler->was_late &= pools->is_late;
+    if (change.from != change.to) {
+        change.reason = pools->reason;
+    } else if (pools->is_late && !autoscaler->was_late) {
+        change.from = pools->serving;
+        change.reason = POOL_LATE;
+        autoscaler->was_late = true;
+    } else if (written->provisioner == autoscaler->provisioner &&
+               written->nodes_max == autoscaler->rules.max_count &&
+               memcmp(&written->desired, &pools->desired, sizeof(pools->desired)) == 0) {
+        return;
+    }
+    struct autoscaler_command *command = command_make(autoscaler);
+    struct writer entry = writer_make(command->entry, sizeof(command->entry));
+    if (change.reason != 0)
+        pool_change_encode(&entry, &change);
+    command->change = change;
+    command->op.command = (struct meta_command){ .type = META_CLUSTER_SCALE,
+        .row = { .table = META_TABLE_CLUSTER,
+            .cluster = { .provisioner = (uint8_t)autoscaler->provisioner,
+                .nodes_max = autoscaler->rules.max_count,
+                .nodes_wanted = pools->wanted,
+                .nodes_desired = pools->desired,
+                .node_history = writer_slice(&entry) } } };
+    propose_submit(autoscaler->propose, NULL, &command->op);
+}
+
+void autoscaler_tick(struct autoscaler *autoscaler)
+{
+    struct look look;
+
+    if (autoscaler->command_count > 0 || autoscaler->reconcile->is_disk_full ||
+        autoscaler_pools(autoscaler) == NULL || !read_written(autoscaler))
+        return;
+    look_at_nodes(&autoscaler->reconcile->lease, &look);
+    pools_plan(autoscaler->pools, look.nodes, look.count, env_now_ms(autoscaler->env) + 1);
+    write_cluster(autoscaler);
+    for (uint32_t i = 0; i < look.count; i++)
+        write_node(autoscaler, look.of[i], &look.nodes[i]);
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+struct autoscaler *autoscaler_create(struct env *env, struct propose *propose,
+    struct reconcile *reconcile, const struct meta_config *config)
+{
+    struct autoscaler *autoscaler = (struct autoscaler *)mem_alloc(env->mem, sizeof(*autoscaler));
+
+    bool is_known = pool_provisioner_parse(config->provisioner, &autoscaler->provisioner);
+    ASSERT(is_known);
+    autoscaler->env = env;
+    autoscaler->propose = propose;
+    autoscaler->reconcile = reconcile;
+    autoscaler->rules = (struct pools_rules){ .node_tps = (uint32_t)config->node_tps,
+        .min_count = (uint32_t)config->min_compute,
+        .max_count = (uint32_t)config->max_compute,
+        .window_ms = config->node_window_ms / config->elastic_speed,
+        .start_ms = config->node_start_ms,
+        .is_provisioned = autoscaler->provisioner != POOL_NONE };
+    return autoscaler;
+}
+
+void autoscaler_term_end(struct autoscaler *autoscaler)
+{
+    mem_free(autoscaler->env->mem, autoscaler->pools);
+    autoscaler->pools = NULL;
+    autoscaler->is_written_known = autoscaler->was_late = false;
+}
+
+void autoscaler_destroy(struct autoscaler *autoscaler)
+{
+    ASSERT(autoscaler->command_count == 0);
+    autoscaler_term_end(autoscaler);
+    mem_free(autoscaler->env->mem, autoscaler);
+}

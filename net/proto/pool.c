@@ -1,0 +1,108 @@
+/* See pool.h. */
+#include "net/proto/pool.h"
+
+#include "base/assert.h"
+#include "base/text.h"
+
+#define PREFIX "compute-"
+
+void pool_names_add(struct pool_names *names, uint32_t ordinal)
+{
+    ASSERT(ordinal >= 1);
+    ASSERT(ordinal <= POOL_NODES_MAX);
+    names->bits[(ordinal - 1) / 8] |= (uint8_t)(1u << (ordinal - 1) % 8);
+}
+
+uint32_t pool_ordinal(struct bytes name)
+{
+    const size_t skip = sizeof(PREFIX) - 1;
+    uint32_t ordinal = 0;
+
+    if (name.size_bytes <= skip || memcmp(name.base, PREFIX, skip) != 0 || name.base[skip] == '0')
+        return 0;
+    for (size_t i = skip; i < name.size_bytes; i++) {
+        if (name.base[i] < '0' || name.base[i] > '9')
+            return 0;
+        ordinal = ordinal * 10 + (uint32_t)(name.base[i] - '0');
+        if (ordinal > POOL_NODES_MAX)
+            return 0;
+    }
+    return ordinal;
+}
+
+void pool_name(uint32_t ordinal, char *out)
+{
+    (void)text_format(out, POOL_NAME_BYTES, PREFIX "%u", ordinal);
+}
+
+const char *pool_provisioner_name(enum pool_provisioner provisioner)
+{
+    return provisioner == POOL_PROCESS ? "process" : "none";
+}
+
+bool pool_provisioner_parse(const char *name, enum pool_provisioner *out)
+{
+    *out = strcmp(name, "process") == 0 ? POOL_PROCESS : POOL_NONE;
+    return strcmp(name, pool_provisioner_name(*out)) == 0;
+}
+
+/* ---- history --------------------------------------------------------------------------------- */
+
+static struct capacity_change stored(const struct pool_change *change)
+{
+    return (struct capacity_change){ change->at_ms, change->from, change->to, change->tps,
+        change->reason };
+}
+
+void pool_change_encode(struct writer *out, const struct pool_change *change)
+{
+    const struct capacity_change entry = stored(change);
+
+    capacity_change_encode(out, &entry);
+}
+
+enum status pool_change_decode(struct reader *in, struct pool_change *out)
+{
+    struct capacity_change entry;
+
+    TRY(capacity_change_decode(in, &entry));
+    *out = (struct pool_change){ entry.at_ms, entry.from, entry.to, entry.need, entry.reason };
+    return STATUS_OK;
+}
+
+struct bytes pool_history_add(struct bytes history, const struct pool_change *change, uint8_t *room)
+{
+    const struct capacity_change entry = stored(change);
+
+    return capacity_history_add(history, &entry, room);
+}
+
+void pool_change_text(const struct pool_change *change, char *out, size_t out_bytes)
+{
+    (void)text_format(out, out_bytes, "for a reason that a later version knows");
+    switch ((enum pool_reason)change->reason) {
+    case POOL_OUT:
+        (void)text_format(
+            out, out_bytes, "scaled out: %u TPS need %u nodes", change->tps, change->to);
+        return;
+    case POOL_OUT_BOUNDED:
+        (void)text_format(
+            out, out_bytes, "scaled out: %u TPS need more nodes than max-compute", change->tps);
+        return;
+    case POOL_OUT_DEDICATED:
+        (void)text_format(out, out_bytes, "scaled out: a dedicated instance needs its own nodes");
+        return;
+    case POOL_IN:
+        (void)text_format(out, out_bytes, "scaled in: %u node%s sufficed for a whole window",
+            change->to, change->to == 1 ? "" : "s");
+        return;
+    case POOL_SETTINGS:
+        (void)text_format(out, out_bytes, "by the settings min-compute and max-compute");
+        return;
+    case POOL_LATE:
+        (void)text_format(out, out_bytes,
+            "the provisioner has not brought the nodes in time: %u of %u serve", change->from,
+            change->to);
+        return;
+    }
+}

@@ -1,0 +1,61 @@
+/* How many compute nodes the cluster wants, and which: part of the cluster's row. The autoscaler
+ * writes it (meta/elastic/autoscaler.h), a provisioner reads it and starts the nodes that it names.
+ * Nodes that a provisioner can start are called compute-1, compute-2 and so on: the number is their
+ * ordinal. */
+#pragma once
+
+#include "net/proto/capacity.h"
+
+#define POOL_FORMAT     8u
+#define POOL_NODES_MAX  256u /* the highest ordinal */
+#define POOL_NAME_BYTES 16u
+
+enum pool_provisioner { POOL_NONE = 0, POOL_PROCESS };
+
+/* A set of ordinals. */
+struct pool_names {
+    uint8_t bits[POOL_NODES_MAX / 8];
+};
+
+static inline bool pool_names_has(const struct pool_names *names, uint32_t ordinal)
+{
+    return ordinal >= 1 && ordinal <= POOL_NODES_MAX &&
+           (names->bits[(ordinal - 1) / 8] >> (ordinal - 1) % 8 & 1) != 0;
+}
+
+void pool_names_add(struct pool_names *names, uint32_t ordinal);
+/* 0: it is no such name. */
+uint32_t pool_ordinal(struct bytes name);
+void pool_name(uint32_t ordinal, char *out); /* POOL_NAME_BYTES */
+const char *pool_provisioner_name(enum pool_provisioner provisioner);
+MUST_USE bool pool_provisioner_parse(const char *name, enum pool_provisioner *out);
+
+/* ---- history: the last changes, oldest first, stored like those of a threshold --------------- */
+
+enum pool_reason {
+    POOL_OUT = 1,
+    POOL_OUT_BOUNDED,   /* the traffic needs more than max-compute */
+    POOL_OUT_DEDICATED, /* for a dedicated instance */
+    POOL_IN,
+    POOL_SETTINGS, /* min-compute or max-compute has changed */
+    POOL_LATE,     /* `from` serve, `to` are wanted, and the others have had their time */
+};
+
+struct pool_change {
+    uint64_t at_ms;
+    uint32_t from, to; /* nodes */
+    uint32_t tps;      /* for which nodes were needed in the second that decided it */
+    uint8_t reason;    /* enum pool_reason; 0: nothing worth keeping */
+};
+
+#define POOL_CHANGE_BYTES  CAPACITY_CHANGE_BYTES
+#define POOL_HISTORY_BYTES CAPACITY_HISTORY_BYTES
+
+void pool_change_encode(struct writer *out, const struct pool_change *change);
+/* The next one of a history. */
+MUST_USE enum status pool_change_decode(struct reader *in, struct pool_change *out);
+/* `history` and then `change`, in `room` of POOL_HISTORY_BYTES: the oldest one may go. */
+struct bytes pool_history_add(
+    struct bytes history, const struct pool_change *change, uint8_t *room);
+/* Why it changed, as a sentence. */
+void pool_change_text(const struct pool_change *change, char *out, size_t out_bytes);
