@@ -232,8 +232,8 @@ enum status fsm_node_mark(struct fsm_call *call)
     return fsm_call_put(call, &row);
 }
 
-/* The autoscaler decided on rows that may have changed since: an operator's word, the node's own end
- * and the last node that serves all go before it. */
+/* The autoscaler decided on rows that may have changed since: an operator's word, the node's own
+ * end and the last node that serves all go before it. */
 enum status fsm_node_pool(struct fsm_call *call)
 {
     const struct meta_node *wanted = &call->command->row.node;
