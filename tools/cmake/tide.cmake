@@ -52,6 +52,10 @@ function(tide_program name)
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin")
 endfunction()
 
+add_library(tide_test_start OBJECT base/tests/quick_start.c)
+target_link_libraries(tide_test_start PRIVATE tide_flags)
+target_link_options(tide_test_start INTERFACE -Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file)
+
 # tide_test(name SOURCES tests/test_a.c ... [USES lib ...] [LABEL unit]): one Criterion binary.
 function(tide_test name)
     cmake_parse_arguments(A "" "LABEL;TIMEOUT" "SOURCES;USES" ${ARGN})
@@ -62,7 +66,7 @@ function(tide_test name)
         set(A_TIMEOUT 1200) # tells a test that hangs; sanitizers are slow
     endif()
     add_executable(${name} ${A_SOURCES})
-    target_link_libraries(${name} PRIVATE tide_flags ${A_USES} PkgConfig::criterion)
+    target_link_libraries(${name} PRIVATE tide_flags tide_test_start ${A_USES} PkgConfig::criterion)
     # Criterion's runner leaks where tests run side by side, and LeakSanitizer tells.
     add_test(NAME ${name} COMMAND ${name} --jobs $<IF:$<BOOL:${TIDE_SANITIZE}>,1,8>)
     set_tests_properties(${name} PROPERTIES LABELS ${A_LABEL} TIMEOUT ${A_TIMEOUT}
