@@ -219,7 +219,7 @@ static void deliver_execute(struct env_stream *stream)
 {
     struct env_sim_node *node = stream->node;
     struct sim_piece *piece;
-    size_t size_bytes = 0;
+    size_t size_bytes = 0, room_bytes = 0;
 
     if (!stream->is_reading)
         return;
@@ -230,9 +230,13 @@ static void deliver_execute(struct env_stream *stream)
         stream->on_read(stream, stream->end, BYTES_NONE, stream->context);
         return;
     }
-    uint8_t *buffer = (uint8_t *)mem_try_alloc(&node->room_mem, PIECE_BYTES_MAX);
+    /* No larger than what it holds: a sanitizer sees a read beyond it, and has less to fill. */
+    for (piece = stream->inbox; piece != NULL && room_bytes + piece->size_bytes <= PIECE_BYTES_MAX;
+         piece = piece->next)
+        room_bytes += piece->size_bytes;
+    uint8_t *buffer = (uint8_t *)mem_try_alloc(&node->room_mem, room_bytes);
     ASSERT(buffer != NULL);
-    while ((piece = stream->inbox) != NULL && size_bytes + piece->size_bytes <= PIECE_BYTES_MAX) {
+    while ((piece = stream->inbox) != NULL && size_bytes + piece->size_bytes <= room_bytes) {
         memcpy(buffer + size_bytes, piece->bytes, piece->size_bytes);
         size_bytes += piece->size_bytes;
         piece_free(stream, &stream->inbox, piece);

@@ -3,8 +3,6 @@
 #include "base/list.h"
 #include "storage/tests/cut_private.h"
 
-#define BUFFER_BYTES (256u << 10)
-
 struct cut_op *cut_op_new(struct cut_run *run, enum op_kind kind)
 {
     struct cut_op *op = (struct cut_op *)mem_alloc(&run->model.mem, sizeof(struct cut_op));
@@ -98,10 +96,12 @@ static void make_part(struct cut_run *run, struct cut_op *op, struct model_shard
         .base = segment->base,
         .replica_count = segment->replica_count,
     };
-    op->buffers[slot] = (uint8_t *)mem_alloc(&run->model.mem, BUFFER_BYTES);
+    op->buffers[slot] = (uint8_t *)mem_alloc(&run->model.mem, 0);
     for (uint32_t i = 0; i < count && shard->next < MODEL_BLOCKS - 1; i++) {
         struct model_block *block = model_block(&run->model, segment, shard->next);
 
+        op->buffers[slot] =
+            (uint8_t *)mem_realloc(&run->model.mem, op->buffers[slot], used + block->size_bytes);
         memcpy(op->buffers[slot] + used, block->bytes, block->size_bytes);
         used += block->size_bytes;
         part->count++;

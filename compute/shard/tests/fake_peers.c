@@ -252,6 +252,7 @@ struct storage_pending {
     size_t request_bytes;
     struct writer out;
     uint8_t *answer;
+    size_t answer_bytes;
 };
 
 static struct fake_replica *replica_get(
@@ -473,11 +474,11 @@ static enum status do_read(struct storage_pending *pending)
 
 static void storage_apply(struct storage_pending *pending)
 {
-    size_t room = pending->call->method == STORAGE_READ ? 2u << 20 : 64u << 10;
+    static uint8_t draft[2 << 20];
+    size_t room = pending->call->method == STORAGE_READ ? sizeof(draft) : 64u << 10;
 
     pending->is_applied = true;
-    pending->answer = (uint8_t *)mem_realloc(pending->stub->env->mem, NULL, room);
-    pending->out = writer_make(pending->answer, room);
+    pending->out = writer_make(draft, room);
     pending->status = STATUS_OK;
     if (pending->call->method == STORAGE_APPEND)
         do_append(pending);
@@ -486,6 +487,11 @@ static void storage_apply(struct storage_pending *pending)
     else
         pending->status = do_read(pending);
     cr_assert(!pending->out.failed);
+    /* No larger than what it holds: a sanitizer sees a read beyond it, and has less to fill. */
+    struct bytes written = writer_slice(&pending->out);
+    pending->answer = (uint8_t *)mem_realloc(pending->stub->env->mem, NULL, written.size_bytes);
+    pending->answer_bytes = written.size_bytes;
+    memcpy(pending->answer, written.base, written.size_bytes);
 }
 
 static void storage_on_timer(struct env_timer *timer)
@@ -499,7 +505,7 @@ static void storage_on_timer(struct env_timer *timer)
 
     if (call != NULL) {
         call->status = is_lost ? STATUS_DISCONNECTED : pending->status;
-        call->answer = is_lost ? BYTES_NONE : writer_slice(&pending->out);
+        call->answer = is_lost ? BYTES_NONE : bytes_make(pending->answer, pending->answer_bytes);
         call->client = NULL;
         call->done(call);
     }
