@@ -24,11 +24,14 @@ static uint32_t payload_bytes(const struct room_append *what)
 }
 
 /* Block `index` of a plain history or, if this one has other content, with that one changed. */
+#define PATTERN_BYTES (256u * 32) /* then a payload repeats itself */
+
 static void fill_block(
     const struct room_append *what, uint64_t index, uint32_t chain, uint8_t *out, bool is_other)
 {
     const uint64_t text[4] = { what->segment.shard.value, what->segment.epoch, index, is_other };
     uint32_t size_bytes = payload_bytes(what);
+    uint8_t *payload = out + BLOCK_HEADER_BYTES;
     struct block_header header = { .codec = BLOCK_CODEC_NONE,
         .segment = what->segment,
         .index = index,
@@ -37,9 +40,17 @@ static void fill_block(
         .raw_bytes = size_bytes,
         .payload_bytes = size_bytes };
 
-    for (uint32_t at = 0; at < size_bytes; at++)
-        out[BLOCK_HEADER_BYTES + at] =
-            (uint8_t)(((const uint8_t *)text)[at % sizeof(text)] ^ (at / sizeof(text)));
+    /* The text, mixed with the number of its repetition. By words: sanitizers check each access. */
+    for (uint32_t at = 0; at < size_bytes && at < PATTERN_BYTES; at += 8) {
+        uint64_t word = text[at / 8 % 4] ^ (at / sizeof(text) * 0x0101010101010101u);
+
+        if (size_bytes - at >= 8)
+            memcpy(payload + at, &word, 8);
+        else
+            memcpy(payload + at, &word, size_bytes - at);
+    }
+    for (uint32_t done = PATTERN_BYTES; done < size_bytes; done *= 2)
+        memcpy(payload + done, payload, (size_t)u64_min(done, size_bytes - done));
     header.payload_crc = crc32c(0, out + BLOCK_HEADER_BYTES, size_bytes);
     header.raw_crc = header.payload_crc;
     header.chain = block_chain(chain, &header);

@@ -31,9 +31,30 @@ void clients_destroy(struct clients *clients)
     free(clients);
 }
 
+/* A body repeats itself. So most of it is copied and compared at once, which a sanitizer checks as
+ * one access, and not as one for each byte. */
+#define BODY_PERIOD 64u
+
 static uint8_t body_byte(uint32_t value, uint32_t i)
 {
-    return (uint8_t)((value * 31u + i * 7u) % 64u + 32u);
+    return (uint8_t)((value * 31u + i * 7u) % BODY_PERIOD + 32u);
+}
+
+static void body_fill(uint8_t *body, uint32_t value, uint32_t size_bytes)
+{
+    for (uint32_t i = 0; i < size_bytes && i < BODY_PERIOD; i++)
+        body[i] = body_byte(value, i);
+    for (uint32_t done = BODY_PERIOD; done < size_bytes; done *= 2)
+        memcpy(body + done, body, (size_t)u64_min(done, size_bytes - done));
+}
+
+static bool body_is_right(const uint8_t *body, uint32_t value, uint32_t size_bytes)
+{
+    for (uint32_t i = 0; i < size_bytes && i < BODY_PERIOD; i++)
+        if (body[i] != body_byte(value, i))
+            return false;
+    return size_bytes <= BODY_PERIOD ||
+           memcmp(body, body + BODY_PERIOD, size_bytes - BODY_PERIOD) == 0;
 }
 
 static void on_pause(struct env_timer *timer)
@@ -109,8 +130,7 @@ static void client_send(struct client *client)
     clients->values[value].size_bytes = size_bytes;
     client->value = value;
     client->body = (uint8_t *)mem_alloc(clients->env->mem, size_bytes);
-    for (uint32_t i = 0; i < size_bytes; i++)
-        client->body[i] = body_byte(value, i);
+    body_fill(client->body, value, size_bytes);
     (void)text_format(client->id, sizeof(client->id), "%u", value);
     client->message = (struct shard_message){ .message_id = bytes_from_text(client->id),
         .body = bytes_make(client->body, size_bytes),
@@ -135,9 +155,7 @@ static void check_message(struct client *client, const struct shard_message *mes
     struct client_value *known = &clients->values[value];
     name_value(clients, (uint32_t)value, message->queue, message->offset);
     cr_assert_eq(message->body.size_bytes, known->size_bytes);
-    bool is_equal = true;
-    for (uint32_t i = 0; i < known->size_bytes; i++)
-        is_equal = is_equal && message->body.base[i] == body_byte((uint32_t)value, i);
+    bool is_equal = body_is_right(message->body.base, (uint32_t)value, known->size_bytes);
     cr_assert(is_equal, "value %llu has other bytes", (unsigned long long)value);
     cr_assert(!known->is_acked || known->acked_ns > client->submitted_ns,
         "value %llu was acknowledged", (unsigned long long)value);
