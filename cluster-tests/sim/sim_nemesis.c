@@ -249,6 +249,13 @@ static void reset(struct env_sim_node *a, struct env_sim_node *b, bool flag)
 /* Cuts may overlap: what is over is what no other one still holds. */
 static void cuts_again(struct sim_nemesis *nemesis)
 {
+    uint32_t storage = of_role(nemesis->world, SIM_STORAGE);
+
+    for (uint32_t a = 0; a < 32 && nemesis->world->options.no_repair != 0; a++) {
+        const struct sim_op apart = { .nodes = storage & 1u << a, .others = storage & ~(1u << a) };
+
+        each_link(nemesis, &apart, env_sim_cut, true);
+    }
     for (uint32_t i = 0; i < nemesis->count; i++) {
         const struct sim_op *op = &nemesis->ops[i];
 
@@ -399,6 +406,7 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
     uint64_t start_ns = env_sim_now_ns(world->sim);
     uint64_t end_us = ms * 1000;
 
+    cuts_again(nemesis);
     for (uint64_t now_us = 0; now_us < end_us;) {
         uint64_t next_us = u64_min(end_us, sim_drain_step(&nemesis->drain, now_us));
 
