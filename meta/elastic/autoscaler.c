@@ -59,13 +59,12 @@ static enum pools_state state_of(const struct lease_node *node)
 {
     if (node->is_cordoned || node->state == META_NODE_REMOVED)
         return POOLS_BARRED;
-    if (node->is_reported || node->state == META_NODE_LOST || node->state == META_NODE_JOINING)
+    if (node->is_reported || node->is_draining) /* one that leaves by itself may start again */
         return POOLS_AWAY;
-    if (node->is_draining)
-        return POOLS_BARRED;
     if (node->state == META_NODE_ACTIVE)
         return POOLS_SERVING;
-    return node->surplus == META_SURPLUS_RELAYS ? POOLS_SURPLUS : POOLS_BARRED;
+    bool relays = node->state == META_NODE_DRAINING && node->surplus == META_SURPLUS_RELAYS;
+    return relays ? POOLS_SURPLUS : POOLS_AWAY;
 }
 
 static void look_at_nodes(const struct lease *lease, struct look *look)

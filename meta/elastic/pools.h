@@ -17,10 +17,10 @@ struct pools_rules {
 };
 
 enum pools_state {
-    POOLS_AWAY, /* lost, or not serving yet: its name can be asked for */
+    POOLS_AWAY, /* lost, leaving or not serving yet: its name can be asked for */
     POOLS_SERVING,
     POOLS_SURPLUS, /* can be taken back */
-    POOLS_BARRED,  /* an operator's, or leaving by itself: neither counted nor asked for */
+    POOLS_BARRED,  /* cordoned or drained: neither counted nor asked for */
 };
 
 struct pools_node {

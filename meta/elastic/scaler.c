@@ -248,6 +248,17 @@ static bool decide_visit(void *context, const struct meta_row *row, struct bytes
     return true;
 }
 
+/* Bursts at a bound would push all real changes out of the history. */
+static bool is_told(struct bytes history, const struct capacity_change *change)
+{
+    struct reader in = { history };
+    struct capacity_change last = { 0 };
+
+    while (capacity_change_decode(&in, &last) == STATUS_OK)
+        continue;
+    return change->reason >= CAPACITY_STOP_PROVISIONER && last.reason == change->reason;
+}
+
 /* True: it waits on. */
 static bool riser_look(struct scaler *scaler, struct pools *pools, struct riser *riser,
     const struct meta_instance *row)
@@ -263,8 +274,10 @@ static bool riser_look(struct scaler *scaler, struct pools *pools, struct riser 
         next > by_shards ? CAPACITY_STOP_SHARDS : pools_stop(pools) };
 
     if (elastic_step_within(
-            &scaler->times, &capacity, riser->need, nodes, scaler->next_second * 1000, &change))
+            &scaler->times, &capacity, riser->need, nodes, scaler->next_second * 1000, &change)) {
+        change.reason = is_told(row->history, &change) ? 0 : change.reason;
         command_submit(scaler, riser->instance, &capacity, &change);
+    }
     if (capacity.threshold > row->capacity.threshold) {
         pools_take_room(pools, capacity.threshold - riser->held_tps);
         riser->held_tps = capacity.threshold;

@@ -292,6 +292,7 @@ static int add_node(struct tool *tool, const struct tool_args *args)
     code = dev_certificate_make(tool, &cluster, false);
     if (code != TOOL_DONE)
         return code;
+    dev_certificate_adopt(tool, &cluster, node);
     text_hex(node->uuid.bytes, sizeof(node->uuid.bytes), false, uuid);
     (void)text_format(text, sizeof(text), "add %s %s", args->words[0], uuid);
     code = order(&cluster, node->name, text, KILL_TIMEOUT_MS, &answer);

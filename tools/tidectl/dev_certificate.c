@@ -247,6 +247,19 @@ int dev_certificate_make(struct tool *tool, const struct dev_cluster *cluster, b
     return make_all(&making);
 }
 
+void dev_certificate_adopt(
+    struct tool *tool, const struct dev_cluster *cluster, struct dev_node *node)
+{
+    struct tls_certificate certificate;
+    char folder[DEV_PATH_BYTES];
+
+    dev_path(cluster, folder, sizeof(folder), "%s/tls", node->name);
+    char *pem = load(tool, folder, "node", ".pem");
+    if (pem != NULL && tls_certificate_read(bytes_from_text(pem), &certificate) == STATUS_OK)
+        memcpy(node->uuid.bytes, certificate.peer.node_uuid, sizeof(node->uuid.bytes));
+    mem_free(tool->mem, pem);
+}
+
 unsigned dev_certificate_renew(struct tool *tool, const struct dev_cluster *cluster)
 {
     struct making making = { .tool = tool, .cluster = cluster };

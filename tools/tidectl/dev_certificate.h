@@ -8,5 +8,9 @@
 /* Makes what is missing or old. `anew`: everything, a new CA too. An enum tool_exit; what is wrong
  * was said. Directories of the nodes are made here. */
 int dev_certificate_make(struct tool *tool, const struct dev_cluster *cluster, bool anew);
-/* The same for a cluster that runs: how many certificates were issued. */
+/* A node that is about to be added is who its certificate says: that may be of an attempt
+ * before. */
+void dev_certificate_adopt(
+    struct tool *tool, const struct dev_cluster *cluster, struct dev_node *node);
+/* dev_certificate_make() for a cluster that runs: how many certificates were issued. */
 unsigned dev_certificate_renew(struct tool *tool, const struct dev_cluster *cluster);

@@ -67,6 +67,12 @@ struct dev_node *dev_node_add(struct tool *tool, struct dev_cluster *cluster, en
     return node;
 }
 
+bool dev_node_is_elastic(const struct dev_cluster *cluster, const struct dev_node *node)
+{
+    return cluster->elastic.max_compute != 0 &&
+           pool_ordinal(bytes_from_text(node->name)) > cluster->elastic.min_compute;
+}
+
 /* ---- ports --------------------------------------------------------------------------------------
  */
 
@@ -105,12 +111,14 @@ bool dev_cluster_is_local(const struct dev_cluster *cluster)
 }
 
 /* Clients are told what is advertised, so the node listens for that family: on loopback, or on all
- * addresses, because the one that is advertised may be a router's. */
+ * addresses, because the one that is advertised may be a router's. Nodes that come by themselves
+ * are in routes unasked: each is advertised, so many ports above the first as it listens. */
 static void place_compute(
     const struct dev_cluster *cluster, struct dev_node *node, uint64_t grpc, unsigned number)
 {
     place(node->listen, grpc);
-    if (cluster->advertise[0] == 0 || number > 0) {
+    const char *colon = strrchr(cluster->advertise, ':');
+    if (colon == NULL || (number > 0 && cluster->elastic.max_compute == 0)) {
         place(node->grpc, grpc);
         return;
     }
@@ -118,7 +126,8 @@ static void place_compute(
     const char *host = found.is_v6 ? "[::]" : "0.0.0.0";
     if (found.is_loopback)
         host = found.is_v6 ? "[::1]" : "127.0.0.1";
-    (void)text_copy(node->grpc, sizeof(node->grpc), bytes_from_text(cluster->advertise));
+    (void)text_format(node->grpc, sizeof(node->grpc), "%.*s:%lu", (int)(colon - cluster->advertise),
+        cluster->advertise, strtoul(colon + 1, NULL, 10) + number * NODE_STRIDE);
     (void)text_format(node->listen, sizeof(node->listen), "%s:%" PRIu64, host, grpc);
 }
 

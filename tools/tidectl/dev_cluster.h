@@ -51,6 +51,8 @@ void dev_path(const struct dev_cluster *cluster, char *out, size_t out_bytes, co
 struct dev_node *dev_node_find(struct dev_cluster *cluster, const char *name);
 /* One more node of a role: name and ports; its uuid is drawn. */
 struct dev_node *dev_node_add(struct tool *tool, struct dev_cluster *cluster, enum meta_role role);
+/* It runs only while the provisioner is asked for it. */
+bool dev_node_is_elastic(const struct dev_cluster *cluster, const struct dev_node *node);
 /* Addresses of all nodes from port_base and advertise. */
 void dev_cluster_place(struct dev_cluster *cluster);
 

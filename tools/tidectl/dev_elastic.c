@@ -15,8 +15,10 @@
 #include "tools/tidectl/dev_supervisor.h"
 #include "tools/tidectl/tool_meta.h"
 
-#define LOOK_NS  1000000000u /* at the processes, where the row does not change */
+#define LOOK_NS      500000000u /* at the processes, where the row does not change */
 #define ORDER_MS 5000u
+#define PAUSE_MS_MIN 250u /* between two attempts to bring a node that is named all the time */
+#define PAUSE_MS_MAX 30000u
 
 /* ---- flags ----------------------------------------------------------------------------------- */
 
@@ -27,9 +29,10 @@ static uint64_t core_count(void)
     return sched_getaffinity(0, sizeof(set), &set) == 0 ? (uint64_t)CPU_COUNT(&set) : 1;
 }
 
-int dev_elastic_parse(
-    const struct tool_args *args, const struct dev_cluster *cluster, struct dev_elastic *out)
+int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
 {
+    const struct dev_elastic last = cluster->elastic;
+    struct dev_elastic *out = &cluster->elastic;
     static const char *const flags[] = { "node-tps", "max-compute" };
     uint64_t room = DEV_NODES_MAX;
     struct dev_count count;
@@ -45,9 +48,12 @@ int dev_elastic_parse(
     for (unsigned i = 0; i < cluster->node_count; i++)
         room -= cluster->nodes[i].role != META_ROLE_COMPUTE;
     out->min_compute = count.roles[META_ROLE_COMPUTE];
-    out->max_compute = tool_args_number(
-        args, "max-compute", u64_min(u64_max(core_count(), out->min_compute), room));
-    out->node_tps = tool_args_number(args, "node-tps", 0);
+    if (!tool_args_has(args, "compute"))
+        out->min_compute = u64_max(out->min_compute, last.min_compute);
+    uint64_t usual = last.max_compute != 0 ? last.max_compute : core_count();
+    out->max_compute =
+        tool_args_number(args, "max-compute", u64_min(u64_max(usual, out->min_compute), room));
+    out->node_tps = tool_args_number(args, "node-tps", last.node_tps);
     if (out->max_compute < out->min_compute || out->max_compute > room)
         return tool_fail(TOOL_USAGE, "--max-compute", NULL,
             "%" PRIu64 " to %" PRIu64 " here: at least --compute, and %u nodes in all",
@@ -81,12 +87,16 @@ int dev_elastic_compare(const struct tool_args *args, const struct dev_elastic *
 
 /* ---- the provisioner ------------------------------------------------------------------------- */
 
+struct attempt {
+    uint64_t at_ms, pause_ms;
+};
+
 struct provisioner {
     struct tool *tool;
     struct tool_meta meta;
     struct dev_cluster cluster;
     struct pool_names desired;
-    struct pool_names told; /* that they cannot be started */
+    struct attempt attempts[POOL_NODES_MAX + 1];
     bool is_changed;
 };
 
@@ -148,48 +158,59 @@ static const char *add(struct provisioner *provisioner, const char *name)
     dev_cluster_place(cluster);
     if (dev_certificate_make(provisioner->tool, cluster, false) != TOOL_DONE)
         return "its certificate cannot be made";
+    dev_certificate_adopt(provisioner->tool, cluster, node);
     text_hex(node->uuid.bytes, sizeof(node->uuid.bytes), false, uuid);
     return order(provisioner, "add compute", uuid) ? NULL : "the supervisor has not added it";
 }
 
-static const char *bring(
-    struct provisioner *provisioner, const struct json_value *nodes, const char *name)
+/* "" of a node that is not there. */
+static const char *state_of(const struct json_value *nodes, const char *name)
 {
     for (size_t i = 0; i < json_count(nodes); i++) {
-        const char *state = json_get_text(json_at(nodes, i), "state", "");
-
-        if (strcmp(json_get_text(json_at(nodes, i), "name", ""), name) != 0)
-            continue;
-        if (strcmp(state, "held") == 0)
-            return "it was killed or drained by name, and waits for `tidectl dev start`";
-        if (strcmp(state, "stopped") == 0 && !order(provisioner, "start", name))
-            return "the supervisor has not started it";
-        return NULL;
+        if (strcmp(json_get_text(json_at(nodes, i), "name", ""), name) == 0)
+            return json_get_text(json_at(nodes, i), "state", "");
     }
-    return add(provisioner, name);
+    return "";
+}
+
+static void bring(struct provisioner *provisioner, const struct json_value *nodes, uint32_t ordinal)
+{
+    struct attempt *attempt = &provisioner->attempts[ordinal];
+    uint64_t now_ms = env_now_ms(provisioner->tool->env);
+    char name[POOL_NAME_BYTES], at[TEXT_TIME_BYTES];
+
+    pool_name(ordinal, name);
+    const char *state = state_of(nodes, name), *why = NULL;
+    bool is_held = strcmp(state, "held") == 0, is_stopped = strcmp(state, "stopped") == 0;
+    if ((state[0] != 0 && !is_held && !is_stopped) || now_ms < attempt->at_ms + attempt->pause_ms)
+        return;
+    bool was_steady = now_ms > attempt->at_ms + 2 * PAUSE_MS_MAX;
+    attempt->pause_ms = was_steady
+                            ? PAUSE_MS_MIN
+                            : u64_min(u64_max(2 * attempt->pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
+    attempt->at_ms = now_ms;
+    if (is_held)
+        why = "it was killed or drained by name, and waits for `tidectl dev start`";
+    else if (!is_stopped)
+        why = add(provisioner, name);
+    else if (!order(provisioner, "start", name))
+        why = "the supervisor has not started it";
+    text_time(env_wall_ms(provisioner->tool->env), at);
+    if (why != NULL && attempt->pause_ms == PAUSE_MS_MIN)
+        (void)fprintf(
+            stderr, "%s WARN node.not_provisioned node=%s reason=\"%s\"\n", at, name, why);
 }
 
 static void bring_all(struct provisioner *provisioner)
 {
     struct json_value *status = ask(provisioner, "status");
-    struct pool_names failed = { 0 };
-    char name[POOL_NAME_BYTES], at[TEXT_TIME_BYTES];
 
     for (uint32_t ordinal = 1; ordinal <= POOL_NODES_MAX; ordinal++) {
-        if (json_get_bool(status, "goingDown", true) ||
-            !pool_names_has(&provisioner->desired, ordinal))
-            continue;
-        pool_name(ordinal, name);
-        const char *why = bring(provisioner, json_get(status, "nodes"), name);
-        if (why == NULL)
-            continue;
-        pool_names_add(&failed, ordinal);
-        text_time(env_wall_ms(provisioner->tool->env), at);
-        if (!pool_names_has(&provisioner->told, ordinal))
-            (void)fprintf(
-                stderr, "%s WARN node.not_provisioned node=%s reason=\"%s\"\n", at, name, why);
+        if (!pool_names_has(&provisioner->desired, ordinal))
+            provisioner->attempts[ordinal] = (struct attempt){ 0 };
+        else if (!json_get_bool(status, "goingDown", true))
+            bring(provisioner, json_get(status, "nodes"), ordinal);
     }
-    provisioner->told = failed;
     json_release(status);
 }
 

@@ -5,9 +5,9 @@
 
 #include "tools/tidectl/dev_cluster.h"
 
-/* What the flags ask for; it holds for this start. An enum tool_exit. */
-int dev_elastic_parse(
-    const struct tool_args *args, const struct dev_cluster *cluster, struct dev_elastic *out);
+/* cluster->elastic by the flags; numbers that are not given are those of the last start, if that
+ * was elastic. An enum tool_exit. */
+int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster);
 /* CONFLICT with a sentence for each flag that differs from what runs. */
 int dev_elastic_compare(const struct tool_args *args, const struct dev_elastic *running);
 /* The provisioner's process id, or -1. */

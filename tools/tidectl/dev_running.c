@@ -90,6 +90,9 @@ void dev_running_say_open(const struct dev_cluster *cluster)
     if (cluster->elastic.max_compute != 0)
         tool_say("elastic                 %" PRIu64 " to %" PRIu64 " compute nodes, by the traffic",
             cluster->elastic.min_compute, cluster->elastic.max_compute);
+    if (cluster->elastic.max_compute > 1 && !dev_cluster_is_local(cluster))
+        tool_say(
+            "further nodes           100 ports above the one before: clients have to reach them");
     if (cluster->allow_clear)
         tool_say("allow-clear             credentials may cross the network in clear text");
     if (cluster->is_insecure)
@@ -113,11 +116,9 @@ int dev_running_join(struct tool *tool, const struct tool_args *args,
     }
     for (unsigned i = 0; code == TOOL_DONE && i < cluster->node_count; i++) {
         const struct dev_node *node = &cluster->nodes[i];
-        bool comes_and_goes =
-            cluster->elastic.max_compute != 0 &&
-            pool_ordinal(bytes_from_text(node->name)) > cluster->elastic.min_compute;
 
-        if (node->role == META_ROLE_COMPUTE && !node->is_held && !comes_and_goes &&
+        if (node->role == META_ROLE_COMPUTE && !node->is_held &&
+            !dev_node_is_elastic(cluster, node) &&
             !dev_up_wait_ready(tool, node->http, deadline_ns, reason))
             code = tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
                 "the cluster runs, but this node is not ready: %s", reason);

@@ -102,10 +102,10 @@ static void node_start(struct supervisor *supervisor, struct kept *kept)
     note(supervisor, kept->state == RUNNING ? "node.started" : "node.fork_failed", kept, "");
 }
 
-static bool has_left(const struct kept *kept, int exit)
+static bool is_drained(const struct kept *kept)
 {
     return kept->node->role == META_ROLE_COMPUTE && WIFEXITED(kept->exit_status) &&
-           WEXITSTATUS(kept->exit_status) == exit;
+           WEXITSTATUS(kept->exit_status) == META_DRAINED_EXIT;
 }
 
 static void node_died(struct supervisor *supervisor, struct kept *kept, int status)
@@ -127,10 +127,10 @@ static void node_died(struct supervisor *supervisor, struct kept *kept, int stat
     }
     if (supervisor->is_going_down) {
         kept->state = STOPPED;
-    } else if (kept->node->is_held || has_left(kept, META_DRAINED_EXIT)) {
+    } else if (kept->node->is_held || is_drained(kept)) {
         kept->node->is_held = true;
         kept->state = HELD;
-    } else if (has_left(kept, META_SURPLUS_EXIT)) {
+    } else if (dev_node_is_elastic(&supervisor->cluster, kept->node)) {
         kept->state = STOPPED;
     } else {
         kept->restart_ms = now - kept->since_ms > STEADY_MS || kept->restart_ms == 0
@@ -148,8 +148,13 @@ static void children_reap(struct supervisor *supervisor)
     pid_t pid;
 
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
-        if (pid == supervisor->provisioner)
+        if (pid == supervisor->provisioner) {
+            char detail[32];
+
+            (void)text_format(detail, sizeof(detail), "wait_status=%d", status);
+            note(supervisor, "provisioner.ended", NULL, detail);
             supervisor->provisioner = 0;
+        }
         for (unsigned i = 0; i < supervisor->cluster.node_count; i++) {
             if (supervisor->kept[i].node->pid == pid) {
                 node_died(supervisor, &supervisor->kept[i], status);
@@ -404,6 +409,12 @@ static void order_add(
         dev_control_answer(connection, "{\"ok\":false,\"error\":\"no such role, or no room\"}");
         return;
     }
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (uuid_equal(cluster->nodes[i].uuid, uuid)) {
+            dev_control_answer(connection, "{\"ok\":false,\"error\":\"another was quicker\"}");
+            return;
+        }
+    }
     struct kept *kept = &supervisor->kept[cluster->node_count];
     struct dev_node *node = dev_node_add(supervisor->tool, cluster, role);
     node->uuid = uuid;
@@ -554,7 +565,11 @@ int dev_supervisor_run(struct tool *tool, const char *dir, int lock, bool dies_w
     supervisor->cluster.supervisor_pid = (int)getpid();
     for (unsigned i = 0; i < supervisor->cluster.node_count; i++) {
         supervisor->kept[i] = (struct kept){ .node = &supervisor->cluster.nodes[i], .waiter = -1 };
-        node_start(supervisor, &supervisor->kept[i]);
+        supervisor->kept[i].state = STOPPED;
+        supervisor->kept[i].node->pid = 0;
+        supervisor->kept[i].node->is_held = false;
+        if (!dev_node_is_elastic(&supervisor->cluster, supervisor->kept[i].node))
+            node_start(supervisor, &supervisor->kept[i]);
     }
     save(supervisor);
     while (!supervisor->is_going_down || !down_step(supervisor)) {

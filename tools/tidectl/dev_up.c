@@ -156,6 +156,8 @@ static int check_ports(const struct dev_cluster *cluster)
         const struct dev_node *node = &cluster->nodes[i];
         const char *const addresses[] = { node->listen, node->rpc, node->http, node->raft };
 
+        if (dev_node_is_elastic(cluster, node))
+            continue;
         for (unsigned k = 0; code == TOOL_DONE && k < ARRAY_COUNT(addresses); k++)
             code = check_port(node->name, addresses[k]);
     }
@@ -204,10 +206,11 @@ static int apply_flags(struct up *up)
     if (cluster->is_insecure && !dev_cluster_is_local(cluster))
         return tool_fail(TOOL_USAGE, "--insecure", "--advertise= takes the address back",
             "without credentials anybody who reaches %s could read and write", cluster->advertise);
-    dev_cluster_place(cluster);
     if (cluster->elastic.max_compute != 0 && !tool_args_has(up->args, "elastic"))
         tool_say("note: --elastic of the last start has ended with it: all compute nodes run");
-    return dev_elastic_parse(up->args, cluster, &cluster->elastic);
+    int code = dev_elastic_parse(up->args, cluster);
+    dev_cluster_place(cluster);
+    return code;
 }
 
 static int load_or_make(struct up *up, const char *dir)
@@ -419,7 +422,7 @@ static int wait_role(struct up *up, enum meta_role role)
     for (unsigned i = 0; code == TOOL_DONE && i < up->cluster.node_count; i++) {
         const struct dev_node *node = &up->cluster.nodes[i];
 
-        if (node->role == role)
+        if (node->role == role && !dev_node_is_elastic(&up->cluster, node))
             code = wait_ready(up, node->name, node->http);
     }
     return code;

@@ -87,6 +87,10 @@ Test(dev_cluster, ports)
     cr_assert_str_eq(cluster.nodes[2].grpc, "mq.example.com:443");
     cr_assert_str_eq(cluster.nodes[2].listen, "0.0.0.0:20000");
     cr_assert_str_eq(cluster.nodes[3].listen, "127.0.0.1:20100");
+    cluster.elastic.max_compute = 2; /* clients are sent to nodes that nobody has set up */
+    dev_cluster_place(&cluster);
+    cr_assert_str_eq(cluster.nodes[3].grpc, "mq.example.com:543");
+    cr_assert_str_eq(cluster.nodes[3].listen, "0.0.0.0:20100");
     (void)text_copy(cluster.advertise, sizeof(cluster.advertise), BYTES_LITERAL("localhost:20000"));
     dev_cluster_place(&cluster);
     cr_assert_str_eq(cluster.nodes[2].listen, "127.0.0.1:20000");
