@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/metrics_family.h"
 
 #define STEPS_LOG          2 /* steps in a power of two: 4 */
 #define STEPS              (1u << STEPS_LOG)
@@ -14,6 +15,7 @@
 #define POWER_END          (POWER_FIRST + METRIC_HISTOGRAM_BUCKETS / STEPS)
 #define NS_PER_SECOND      1000000000u
 #define METRICS_LIMIT      4096
+#define FAMILIES_MAX       32
 #define LINE_BYTES_MAX     1024
 #define RENDER_BYTES_FIRST 4096
 
@@ -25,10 +27,12 @@ struct metrics {
     struct metric *rows;
     uint32_t count;
     uint32_t capacity;
+    struct metrics_family families[FAMILIES_MAX];
+    uint32_t family_count;
 };
 
 /* A growing text. */
-struct page {
+struct metrics_page {
     struct mem *mem; /* borrowed */
     char *base;
     size_t used_bytes;
@@ -135,7 +139,16 @@ void metrics_register(struct metrics *metrics, const struct metric *metric)
     metrics->rows[metrics->count++] = *metric;
 }
 
-static void PRINTF_LIKE(2, 3) page_add(struct page *page, const char *format, ...)
+void metrics_register_family(struct metrics *metrics, const struct metrics_family *family)
+{
+    ASSERT(is_name(family->name));
+    ASSERT(family->kind != METRIC_HISTOGRAM);
+    ASSERT(strpbrk(family->help, "\n\\") == NULL);
+    ASSERT(metrics->family_count < FAMILIES_MAX);
+    metrics->families[metrics->family_count++] = *family;
+}
+
+static void PRINTF_LIKE(2, 3) page_add(struct metrics_page *page, const char *format, ...)
 {
     va_list arguments;
 
@@ -151,7 +164,7 @@ static void PRINTF_LIKE(2, 3) page_add(struct page *page, const char *format, ..
     page->used_bytes += (size_t)length;
 }
 
-static void render_histogram(struct page *page, const struct metric *metric)
+static void render_histogram(struct metrics_page *page, const struct metric *metric)
 {
     const struct metric_histogram *histogram = metric->histogram;
     const char *labels = labels_of(metric);
@@ -179,7 +192,7 @@ static void render_histogram(struct page *page, const struct metric *metric)
         (unsigned long long)below);
 }
 
-static void render_one(struct page *page, const struct metric *metric)
+static void render_one(struct metrics_page *page, const struct metric *metric)
 {
     const char *labels = labels_of(metric);
 
@@ -191,10 +204,16 @@ static void render_one(struct page *page, const struct metric *metric)
         page_add(page, "%s{%s} %llu\n", metric->name, labels, (unsigned long long)*metric->value);
 }
 
+void metrics_put(struct metrics_page *page, const struct metrics_family *family, const char *labels,
+    uint64_t value)
+{
+    page_add(page, "%s{%s} %llu\n", family->name, labels, (unsigned long long)value);
+}
+
 void metrics_render(const struct metrics *metrics, struct mem *mem, char **out, size_t *out_bytes)
 {
     static const char *const kinds[] = { "counter", "gauge", "histogram" };
-    struct page page = { .mem = mem, .size_bytes = RENDER_BYTES_FIRST };
+    struct metrics_page page = { .mem = mem, .size_bytes = RENDER_BYTES_FIRST };
 
     page.base = (char *)mem_alloc(mem, page.size_bytes);
     for (uint32_t i = 0; i < metrics->count; i++) {
@@ -211,6 +230,13 @@ void metrics_render(const struct metrics *metrics, struct mem *mem, char **out, 
             if (strcmp(metrics->rows[j].name, metric->name) == 0)
                 render_one(&page, &metrics->rows[j]);
         }
+    }
+    for (uint32_t i = 0; i < metrics->family_count; i++) {
+        const struct metrics_family *family = &metrics->families[i];
+
+        page_add(&page, "# HELP %s %s\n", family->name, family->help);
+        page_add(&page, "# TYPE %s %s\n", family->name, kinds[family->kind]);
+        family->collect(family, &page);
     }
     *out = page.base;
     *out_bytes = page.used_bytes;

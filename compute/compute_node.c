@@ -15,6 +15,7 @@
 #include "compute/gateway/port.h"
 #include "compute/membership.h"
 #include "compute/metering.h"
+#include "compute/traffic.h"
 #include "compute/ownership.h"
 #include "compute/relay.h"
 #include "compute/relay_service.h"
@@ -139,6 +140,7 @@ void compute_node_destroy(struct compute_node *node)
     renewal_destroy(node->renewal);
     forget_destroy(node->forget);
     metering_destroy(node->metering);
+    traffic_destroy(node->traffic);
     begin_destroy(node->begin);
     relay_destroy(node->relay);
     ownership_destroy(node->ownership);
@@ -549,6 +551,7 @@ static void compute_make_parts(struct compute_node *node, const struct stub_meta
     node->metering = metering_create(node);
     node->begin = begin_create(node);
     compute_metrics_register(node);
+    node->traffic = traffic_create(node);
     compute_sweep(&node->sweep_timer);
 }
 

@@ -16,7 +16,7 @@ tide_library(tide_meta
         fsm_user.c lease.c meta_config.c name_rule.c placement.c propose.c raft_apply.c raft_check.c
         raft_codec.c raft_found.c raft_head.c raft_install.c raft_log.c raft_log_job.c raft_node.c raft_peers.c raft_receive.c
         raft_record.c raft_snapshot.c raft_start.c raft_submit.c raft_voters.c reconcile.c service.c store.c store_copy.c
-        store_schema.c voter.c voter_copy.c voter_introduce.c voter_join.c voter_leader.c voter_leading.c
+        store_schema.c voter.c voter_copy.c voter_instance_metrics.c voter_introduce.c voter_join.c voter_leader.c voter_leading.c
         placement_load.c placement_plan.c voter_open.c watch.c fsm_cluster_region.c fsm_instance_delete.c
         elastic/autoscaler.c elastic/loads.c elastic/pools.c fsm_cluster_scale.c
         elastic/scaler.c elastic/shares.c elastic/usage.c

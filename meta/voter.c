@@ -185,6 +185,7 @@ void voter_serve(struct voter *voter)
     }
     sm_move(&voter->sm, VOTER_SERVING);
     voter_metrics(voter);
+    voter_instance_metrics(voter);
     voter->checkpoint_at_ns = env_now_ns(voter->env);
     env_timer_after_ms(voter->env, &voter->timer, HOUSEKEEPING_MS, on_housekeeping);
     LOG_EVENT(voter->env, LOG_INFO, "meta.serving", "rpc=%s:%u incarnation=%llu applied=%llu",

@@ -112,6 +112,9 @@ void voter_copy_end(void *context);
 MUST_USE enum status voter_copy_verify(void *context, const char *path, struct raft_node_copy *out);
 MUST_USE enum status voter_copy_restore(void *context, const char *path, uint64_t index);
 
+/* voter_instance_metrics.c */
+void voter_instance_metrics(struct voter *voter);
+
 /* voter_join.c */
 void voter_join_alone(struct voter *voter); /* the cluster's row and ours, then a step of opening */
 void voter_join_begin(struct voter *voter);

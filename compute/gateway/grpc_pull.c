@@ -9,6 +9,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/rest.h"
 #include "compute/router.h"
+#include "compute/traffic.h"
 
 #define NS_PER_MS UINT64_C(1000000)
 
@@ -71,6 +72,8 @@ static bool pull_send_messages(struct grpc_op *op, const struct shard_pull *pull
             return false;
         op->node->metrics.receive_message_count++;
     }
+    traffic_out(op->node->traffic, pull->topic, (struct group_id){ 0 }, pull->messages,
+        pull->message_count);
     return true;
 }
 

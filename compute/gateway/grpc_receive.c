@@ -11,6 +11,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/grpc_tenant.h"
 #include "compute/renewal.h"
+#include "compute/traffic.h"
 
 #define NS_PER_MS        UINT64_C(1000000)
 #define RECEIVE_LATE_MS  1000
@@ -116,6 +117,8 @@ static void receive_answer(struct grpc_op *op, struct consume *consume)
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
         return;
     }
+    traffic_out(
+        op->node->traffic, state->topic, state->group, consume->messages, consume->message_count);
     if (op->language == CLIENT_DOTNET)
         receive_taken(op, consume->message_count);
     if (op->given != NULL)

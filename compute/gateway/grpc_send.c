@@ -8,6 +8,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/produce.h"
 #include "compute/renewal.h"
+#include "compute/traffic.h"
 
 #define SEND_AGAIN_SLOTS 8192
 #define SEND_AGAIN_MS    1000
@@ -162,10 +163,12 @@ static void send_count(struct grpc_op *op, const struct produce *produce)
 
     metrics->send_count++;
     metrics_histogram_add(&metrics->send_ns, env_turn_ns(op->gateway->env) - op->begun_ns);
-    if (produce->status == STATUS_OK)
-        metrics->send_message_count += produce->message_count;
-    else
+    if (produce->status != STATUS_OK) {
         metrics->send_failed_count++;
+        return;
+    }
+    metrics->send_message_count += produce->message_count;
+    traffic_in(op->node->traffic, produce->topic, produce->messages, produce->message_count);
 }
 
 static void send_answer(struct grpc_op *op, const struct send_state *state)

@@ -434,6 +434,11 @@ enum status scaler_on_usage(struct scaler *scaler, struct rpc_request *request)
     return STATUS_OK;
 }
 
+const struct usage *scaler_usage(struct scaler *scaler)
+{
+    return leads(scaler) ? scaler->usage : NULL;
+}
+
 /* ---- life ------------------------------------------------------------------------------------ */
 
 struct scaler *scaler_create(struct env *env, struct propose *propose, struct reconcile *reconcile,

@@ -22,3 +22,5 @@ void scaler_destroy(struct scaler *scaler); /* stopped, no command in flight */
 /* META_SHARES and META_USAGE. OK: it is answered; else that is left to the caller. */
 MUST_USE enum status scaler_on_report(struct scaler *scaler, struct rpc_request *request);
 MUST_USE enum status scaler_on_usage(struct scaler *scaler, struct rpc_request *request);
+/* NULL: we do not lead. */
+const struct usage *scaler_usage(struct scaler *scaler);

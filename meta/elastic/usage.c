@@ -14,6 +14,7 @@ struct series {
     struct quota_second *seconds; /* in order */
     uint32_t count, room;
     uint64_t changed;
+    struct usage_total total;
     UT_hash_handle hh;
 };
 
@@ -115,6 +116,17 @@ void usage_add(struct usage *usage, const struct quota_second *part, uint64_t no
     add(&sum->throttled_received, part->throttled_received);
     add(&sum->over_sent, part->over_sent);
     add(&sum->over_received, part->over_received);
+    series->total.sent += part->sent;
+    series->total.received += part->received;
+    series->total.throttled_sent += part->throttled_sent;
+    series->total.throttled_received += part->throttled_received;
+}
+
+struct usage_total usage_total(const struct usage *usage, struct instance_id instance)
+{
+    const struct series *series = series_find(usage, instance);
+
+    return series != NULL ? series->total : (struct usage_total){ 0 };
 }
 
 struct quota_second *usage_seconds(const struct usage *usage, struct instance_id instance,
