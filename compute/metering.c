@@ -125,7 +125,8 @@ static void on_cut(struct rpc_request *request, void *context)
 
 void metering_serve(struct metering *metering, struct rpc_server *server)
 {
-    rpc_server_handle(server, BILL_OWNER_CUT, 1u << TLS_ROLE_OPERATOR, on_cut, metering);
+    rpc_server_handle(
+        server, BILL_OWNER_CUT, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META, on_cut, metering);
 }
 
 struct metering *metering_create(struct compute_node *node)

@@ -23,7 +23,19 @@ tide_library(tide_meta
         billing/biller.c billing/closing.c fsm_bill.c store_ledger.c
     USES tide_billing tide_elastic tide_stubs tide_net tide_proto tide_base -l:libraft.a)
 
-tide_program(tidemq-meta SOURCES main.c USES tide_meta tide_http_admin tide_env_uv)
+# The console. Its page and the chart library become part of the program.
+find_file(TIDE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
+set(page "${CMAKE_SOURCE_DIR}/tools/console")
+set_source_files_properties(console/console_files.c PROPERTIES
+    COMPILE_DEFINITIONS "PAGE_DIR=\"${page}\";CHART_JS=\"${TIDE_CHART_JS}\""
+    OBJECT_DEPENDS "${TIDE_CHART_JS};${page}/index.html;${page}/console.css;${page}/console.js;${page}/charts.js;${page}/icon.svg;${page}/openapi.json")
+tide_library(tide_console
+    SOURCES console/console.c console/console_access.c console/console_bill.c console/console_call.c console/console_files.c
+        console/console_route.c console/console_rows.c console/console_usage.c
+    USES tide_meta tide_http_admin tide_json)
+tide_test(console_tests SOURCES console/tests/test_console_access.c console/tests/test_console_route.c USES tide_console)
+
+tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_http_admin tide_env_uv)
 
 tide_test(meta_sim_tests
     SOURCES tests/fsm_room.c tests/meta_cuts.c tests/meta_room.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c

@@ -9,12 +9,15 @@
 #include "base/sql.h"
 #include "base/text.h"
 #include "meta/elastic/autoscaler.h"
+#include "meta/console/console.h"
 #include "meta/voter.h"
 #include "net/http_admin.h"
 #include "net/proto/meta_rpc.h"
 #include "net/tls_files.h"
 
 #define PEM_BYTES_MAX     (256u << 10)
+#define PASSWORD_FILE_BYTES_MAX 4096
+#define REASON_BYTES            (CONFIG_TEXT_BYTES_MAX + 64)
 #define DESCRIPTORS_MIN   256
 #define CLOCK_EARLIEST_MS 1577836800000ull /* 2020-01-01 */
 
@@ -23,6 +26,10 @@ struct meta_main {
     struct env *env;
     struct voter *voter;
     struct http_admin *admin;
+    struct console *console;
+    struct http_admin *secure;      /* --https */
+    struct tls_context *public_tls; /* it proves a pair before that port gets it; NULL: no port */
+    char *public_pem, *public_key;
     struct tls_files *files;
     bool is_closing;
     int exit_code;
@@ -113,6 +120,63 @@ static struct tls_context *make_context(struct meta_main *program)
     return context;
 }
 
+static void public_keep(struct meta_main *program, struct bytes certificate, struct bytes key)
+{
+    struct mem *mem = program->env->mem;
+
+    mem_free(mem, program->public_pem);
+    mem_free(mem, program->public_key);
+    program->public_pem = (char *)mem_alloc(mem, certificate.size_bytes + 1);
+    program->public_key = (char *)mem_alloc(mem, key.size_bytes + 1);
+    (void)text_copy(program->public_pem, certificate.size_bytes + 1, certificate);
+    (void)text_copy(program->public_key, key.size_bytes + 1, key);
+}
+
+static void public_load(struct meta_main *program)
+{
+    struct tls_context_options options = { .certificate_pem = load(program, "public.pem"),
+        .key_pem = load(program, "public.key"),
+        .is_public_port = true };
+    char error[256];
+
+    if (tls_context_create(program->env, &options, &program->public_tls, error) != STATUS_OK)
+        die("--https: public.pem, public.key: %s", error);
+    public_keep(program, options.certificate_pem, options.key_pem);
+    mem_free(program->env->mem, (void *)(uintptr_t)options.certificate_pem.base);
+    mem_free(program->env->mem, (void *)(uintptr_t)options.key_pem.base);
+}
+
+/* The console's key is a secret also while no port uses it. */
+static void public_own(struct meta_main *program)
+{
+    char path[ENV_PATH_BYTES_MAX + CONFIG_TEXT_BYTES_MAX];
+
+    (void)text_format(path, sizeof(path), "%s/public.key", program->config.tls);
+    env_uv_process_own(program->env, path);
+}
+
+/* Without a usable file no operator logs in. */
+static void password_load(struct meta_main *program)
+{
+    char path[ENV_PATH_BYTES_MAX + CONFIG_TEXT_BYTES_MAX];
+    char *text = NULL;
+    size_t text_bytes = 0;
+
+    if (program->public_tls == NULL || program->console == NULL)
+        return;
+    (void)text_format(path, sizeof(path), "%s/console.password", program->config.tls);
+    env_uv_process_own(program->env, path);
+    enum status status =
+        env_uv_load_file(program->env, path, PASSWORD_FILE_BYTES_MAX, &text, &text_bytes);
+    bool is_usable = console_set_password(program->console, bytes_make(text, text_bytes));
+    if (!is_usable && status != STATUS_NOT_FOUND)
+        LOG_EVENT(program->env, LOG_WARN, "console.password_refused", "file=%s reason=\"%s\"", path,
+            status != STATUS_OK ? status_text(status) : "it is not one line of 16 to 255 bytes");
+    if (text != NULL)
+        explicit_bzero(text, text_bytes);
+    mem_free(program->env->mem, text);
+}
+
 static enum log_level level_of(const char *text)
 {
     static const char *const names[] = { "debug", "info", "warn", "error" };
@@ -140,15 +204,21 @@ static void on_closed(void *context)
     tls_files_close(program->files, on_files_closed, program);
 }
 
+static void on_console_closed(void *context)
+{
+    voter_close(((struct meta_main *)context)->voter, on_closed);
+}
+
 static void close_all(struct meta_main *program)
 {
     if (program->is_closing)
         return;
     program->is_closing = true;
-    if (program->admin != NULL)
-        http_admin_close(program->admin);
-    program->admin = NULL;
-    voter_close(program->voter, on_closed);
+    http_admin_close(program->admin);
+    http_admin_close(program->secure);
+    program->admin = program->secure = NULL;
+    console_close(program->console, on_console_closed, program);
+    program->console = NULL;
 }
 
 static void say_and_close(struct meta_main *program, const char *reason)
@@ -168,37 +238,68 @@ static void on_scrape(void *context)
     voter_on_scrape(((struct meta_main *)context)->voter);
 }
 
-static void admin_open(struct meta_main *program)
+static void on_request(struct http_admin_request *request, void *context)
 {
-    struct http_admin_options options = {
-        .env = program->env, .not_ready = not_ready, .on_scrape = on_scrape, .context = program
-    };
-    char reason[CONFIG_TEXT_BYTES_MAX + 64];
+    console_on_request(((struct meta_main *)context)->console, request);
+}
+
+/* False: `reason` says why not. */
+static bool port_open(struct meta_main *program, bool is_secure, char reason[REASON_BYTES])
+{
+    struct http_admin_options options = { .env = program->env,
+        .not_ready = not_ready,
+        .on_scrape = on_scrape,
+        .on_request = on_request,
+        .context = program,
+        .certificate_pem = is_secure ? program->public_pem : NULL,
+        .key_pem = is_secure ? program->public_key : NULL };
+    const char *flag = is_secure ? "--https" : "--http";
+    const char *address = is_secure ? program->config.https : program->config.http;
     uint32_t holder_pid = 0;
-    enum status status = text_parse_address(bytes_from_text(program->config.http),
-        options.address.host, sizeof(options.address.host), &options.address.port);
+    enum status status = text_parse_address(bytes_from_text(address), options.address.host,
+        sizeof(options.address.host), &options.address.port);
 
     if (status == STATUS_OK)
-        status = http_admin_open(&options, &program->admin, &holder_pid);
-    if (status == STATUS_OK)
-        return;
+        status =
+            http_admin_open(&options, is_secure ? &program->secure : &program->admin, &holder_pid);
     if (status == STATUS_IN_USE && holder_pid != 0)
-        (void)text_format(reason, sizeof(reason), "--http: %s is in use by process %u",
-            program->config.http, holder_pid);
-    else
         (void)text_format(
-            reason, sizeof(reason), "--http: %s: %s", program->config.http, status_text(status));
-    say_and_close(program, reason);
+            reason, REASON_BYTES, "%s: %s is in use by process %u", flag, address, holder_pid);
+    else
+        (void)text_format(reason, REASON_BYTES, "%s: %s: %s", flag, address, status_text(status));
+    return status == STATUS_OK;
 }
 
 static void on_open(void *context, enum status status, const char *reason)
 {
     struct meta_main *program = (struct meta_main *)context;
+    char why[REASON_BYTES];
 
+    if (program->is_closing)
+        return;
     if (status != STATUS_OK)
         say_and_close(program, reason);
-    else
-        admin_open(program);
+    else if (!port_open(program, false, why) ||
+             (program->public_tls != NULL && !port_open(program, true, why)))
+        say_and_close(program, why);
+}
+
+/* The library takes a pair when a port opens. A console that stays shut does not end a voter. */
+static void on_pair(void *context, const char *name, struct bytes certificate, struct bytes key)
+{
+    struct meta_main *program = (struct meta_main *)context;
+    char why[REASON_BYTES];
+
+    if (strcmp(name, "public") != 0 || program->is_closing ||
+        (program->secure != NULL && bytes_equal_text(certificate, program->public_pem)))
+        return;
+    public_keep(program, certificate, key);
+    if (program->admin == NULL) /* on_open is still to come */
+        return;
+    http_admin_close(program->secure);
+    program->secure = NULL;
+    if (!port_open(program, true, why))
+        LOG_EVENT(program->env, LOG_ERROR, "console.not_open", "reason=\"%s\"", why);
 }
 
 static void on_failed(void *context, const char *reason)
@@ -210,10 +311,13 @@ static void on_signal(void *context, int signal)
 {
     struct meta_main *program = (struct meta_main *)context;
 
-    if (signal == SIGHUP)
-        tls_files_look(program->files);
-    else
+    if (signal != SIGHUP) {
         close_all(program);
+        return;
+    }
+    tls_files_look(program->files);
+    public_own(program);
+    password_load(program);
 }
 
 /* Who we are comes from the certificate; --cluster may only agree with it. */
@@ -267,11 +371,22 @@ int main(int argc, char **argv)
     env_uv_process_own(program.env, program.config.data);
     program.files = tls_files_create(program.env, program.config.tls, env_uv_process_own);
     tls_files_add(program.files, "node", voter.tls, true);
+    if (program.config.https[0] != 0) {
+        public_load(&program);
+        tls_files_add(program.files, "public", program.public_tls, false);
+        tls_files_observe(program.files, on_pair, &program);
+    }
     program.voter = voter_create(&voter);
+    program.console = console_create(program.voter, &voter);
+    public_own(&program);
+    password_load(&program);
     env_uv_on_signal(program.env, on_signal, &program);
     env_uv_run(program.env);
     tls_files_destroy(program.files);
     tls_context_destroy(voter.tls);
+    tls_context_destroy(program.public_tls);
+    mem_free(program.env->mem, program.public_pem);
+    mem_free(program.env->mem, program.public_key);
     env_uv_destroy(program.env);
     return program.exit_code;
 }

@@ -531,7 +531,8 @@ void service_register(struct service *service, struct rpc_server *server)
     rpc_server_handle(server, META_BARRIER, OF_ALL, on_barrier, service);
     rpc_server_handle(server, META_STATUS, OF_ALL, on_status, service);
     rpc_server_handle(server, META_SHARES, ROLE(TLS_ROLE_COMPUTE), on_shares, service);
-    rpc_server_handle(server, META_USAGE, ROLE(TLS_ROLE_OPERATOR), on_usage, service);
+    rpc_server_handle(
+        server, META_USAGE, ROLE(TLS_ROLE_OPERATOR) | ROLE(TLS_ROLE_META), on_usage, service);
     rpc_server_handle(server, META_METER, OF_NODES, on_bill, service);
     rpc_server_handle(server, META_LEDGER, ROLE(TLS_ROLE_OPERATOR), on_bill, service);
 }

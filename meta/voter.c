@@ -353,6 +353,16 @@ const char *voter_not_ready(const struct voter *voter)
     return NULL;
 }
 
+struct store *voter_store(const struct voter *voter)
+{
+    return voter->sm.now == VOTER_SERVING ? voter->store : NULL;
+}
+
+bool voter_leader_address(struct voter *voter, char *out, size_t out_bytes)
+{
+    return voter_leader_rpc(voter, out, out_bytes);
+}
+
 void voter_on_scrape(struct voter *voter)
 {
     voter_status(voter, &voter->gauges);

@@ -43,4 +43,8 @@ void voter_status(const struct voter *node, struct voter_status *out);
 void voter_address(const struct voter *node, struct env_address *out); /* where it serves */
 /* NULL: it serves; else why not, static text. */
 const char *voter_not_ready(const struct voter *node);
+/* Its state, to be read; NULL while it does not serve. A follower's may be behind. */
+struct store *voter_store(const struct voter *node);
+/* "host:port" of the leader's rpc; false: nobody is known to lead. Only while it serves. */
+bool voter_leader_address(struct voter *node, char *out, size_t out_bytes);
 void voter_on_scrape(struct voter *node); /* refreshes gauges */

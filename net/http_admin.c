@@ -8,14 +8,31 @@
 #include <netinet/in.h>
 
 #include "base/assert.h"
+#include "base/list.h"
 
 #define ADMIN_CONNECTION_LIMIT        32
+#define ADMIN_SECURE_CONNECTION_LIMIT 96 /* browsers keep theirs open */
+#define ADMIN_SECURE_PER_IP_LIMIT     24
+#define ADMIN_PRIORITIES              "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA"
 #define ADMIN_CONNECTION_SECONDS      10
 #define ADMIN_CONNECTION_MEMORY_BYTES 16384
 #define ADMIN_IN_VAIN_MAX             8 /* in a row */
 #define ADMIN_PAUSE_MS                100
 
+/* A request for a page of the role. It lives until the library says that it is completed. */
+struct admin_page {
+    struct http_admin_request request;
+    struct http_admin *admin;
+    struct MHD_Connection *connection;
+    struct MHD_Response *response; /* NULL also when it could not be made */
+    unsigned code;                 /* 0: not answered yet */
+    bool is_waiting;               /* in `waiting`, its connection is suspended */
+    struct admin_page *prev, *next;
+};
+
 struct http_admin {
+    struct admin_page *waiting;
+    bool is_secure;
     struct http_admin_options options;
     struct env *env;           /* borrowed */
     struct MHD_Daemon *daemon; /* NULL: off */
@@ -28,21 +45,31 @@ struct http_admin {
 static const char HELP[] = "TideMQ admin pages: /metrics /healthz /readyz\n";
 
 static void admin_step(struct http_admin *admin);
+static void admin_on_timer(struct env_timer *timer);
 
 /* ---- pages ------------------------------------------------------------------------------------
  */
 
-static enum MHD_Result admin_send(
-    struct MHD_Connection *connection, unsigned code, const char *type, struct bytes body)
+static struct MHD_Response *admin_response(const char *type, struct bytes body)
 {
     /* Copied by the library: it wants a pointer it could write to, and does not. */
     struct MHD_Response *response = MHD_create_response_from_buffer(
         body.size_bytes, (void *)(uintptr_t)body.base, MHD_RESPMEM_MUST_COPY);
 
     if (response == NULL)
-        return MHD_NO;
+        return NULL;
     (void)MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
     (void)MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+    return response;
+}
+
+static enum MHD_Result admin_send(
+    struct MHD_Connection *connection, unsigned code, const char *type, struct bytes body)
+{
+    struct MHD_Response *response = admin_response(type, body);
+
+    if (response == NULL)
+        return MHD_NO;
     if (code == MHD_HTTP_METHOD_NOT_ALLOWED)
         (void)MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
     enum MHD_Result result = MHD_queue_response(connection, code, response);
@@ -87,6 +114,127 @@ static enum MHD_Result admin_send_ready(struct http_admin *admin, struct MHD_Con
     return admin_send_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 
+/* ---- pages of the role ----------------------------------------------------------------------- */
+
+static const char *page_header(const struct admin_page *page, const char *name)
+{
+    return MHD_lookup_connection_value(page->connection, MHD_HEADER_KIND, name);
+}
+
+static void page_peer(struct admin_page *page)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(page->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+    const void *any = info == NULL ? NULL : info->client_addr;
+
+    if (any == NULL)
+        return;
+    bool is_v6 = info->client_addr->sa_family == AF_INET6;
+    (void)inet_ntop(is_v6 ? AF_INET6 : AF_INET,
+        is_v6 ? (const void *)&((const struct sockaddr_in6 *)any)->sin6_addr
+              : (const void *)&((const struct sockaddr_in *)any)->sin_addr,
+        page->request.peer, sizeof(page->request.peer));
+}
+
+static void page_ask(struct admin_page *page, const char *path)
+{
+    static const char *const of_proxies[] = { "Forwarded", "Via", "X-Forwarded-For", "X-Real-IP" };
+    struct http_admin_request *request = &page->request;
+    struct http_admin *admin = page->admin;
+    char *user = NULL, *password = NULL;
+
+    if (admin->is_secure)
+        user = MHD_basic_auth_get_username_password(page->connection, &password);
+    *request = (struct http_admin_request){ .path = path,
+        .host = page_header(page, MHD_HTTP_HEADER_HOST),
+        .user = user,
+        .password = password,
+        .is_secure = admin->is_secure };
+    for (size_t i = 0; i < ARRAY_COUNT(of_proxies); i++)
+        request->is_forwarded |= page_header(page, of_proxies[i]) != NULL;
+    page_peer(page);
+    admin->options.on_request(request, admin->options.context);
+    if (password != NULL)
+        explicit_bzero(password, strlen(password));
+    MHD_free(user);
+    MHD_free(password);
+}
+
+/* The library calls with the head, again when the request is whole, and once more after a wait. An
+ * answer to the first call would cost the connection. */
+static enum MHD_Result page_step(
+    struct http_admin *admin, struct MHD_Connection *connection, const char *path, void **state)
+{
+    struct admin_page *page = (struct admin_page *)*state;
+
+    if (page == NULL) {
+        page = (struct admin_page *)mem_alloc(admin->env->mem, sizeof(*page));
+        page->admin = admin;
+        page->connection = connection;
+        *state = page;
+        return MHD_YES;
+    }
+    if (page->code == 0)
+        page_ask(page, path);
+    if (page->code != 0)
+        return page->response == NULL ? MHD_NO
+                                      : MHD_queue_response(connection, page->code, page->response);
+    ASSERT(page->request.on_cancel != NULL);
+    page->is_waiting = true;
+    DL_APPEND(admin->waiting, page);
+    MHD_suspend_connection(connection);
+    return MHD_YES;
+}
+
+static void page_resume(struct admin_page *page)
+{
+    DL_DELETE(page->admin->waiting, page);
+    page->is_waiting = false;
+    MHD_resume_connection(page->connection);
+}
+
+static void page_on_completed(void *context, struct MHD_Connection *connection, void **state,
+    enum MHD_RequestTerminationCode why)
+{
+    struct admin_page *page = (struct admin_page *)*state;
+
+    (void)connection;
+    (void)why;
+    if (page == NULL)
+        return;
+    ASSERT(!page->is_waiting);
+    if (page->response != NULL)
+        MHD_destroy_response(page->response);
+    mem_free(((struct http_admin *)context)->env->mem, page);
+    *state = NULL;
+}
+
+const char *http_admin_argument(const struct http_admin_request *request, const char *name)
+{
+    const struct admin_page *page = (const struct admin_page *)request; /* its first member */
+
+    return MHD_lookup_connection_value(page->connection, MHD_GET_ARGUMENT_KIND, name);
+}
+
+void http_admin_answer(struct http_admin_request *request, unsigned code, const char *type,
+    struct bytes body, const char *const *headers)
+{
+    struct admin_page *page = CONTAINER_OF(request, struct admin_page, request);
+    struct http_admin *admin = page->admin;
+
+    ASSERT(page->code == 0);
+    page->code = code;
+    page->response = admin_response(type, body);
+    for (; page->response != NULL && *headers != NULL; headers += 2)
+        (void)MHD_add_response_header(page->response, headers[0], headers[1]);
+    if (page->response != NULL && !admin->is_secure) /* idle browsers leave room for probes */
+        (void)MHD_add_response_header(page->response, MHD_HTTP_HEADER_CONNECTION, "close");
+    if (!page->is_waiting)
+        return;
+    page_resume(page);
+    env_timer_after_ms(admin->env, &admin->timer, 0, admin_on_timer);
+}
+
 static enum MHD_Result admin_on_request(void *context, struct MHD_Connection *connection,
     const char *url, const char *method, const char *version, const char *upload,
     size_t *upload_bytes, void **state)
@@ -95,23 +243,23 @@ static enum MHD_Result admin_on_request(void *context, struct MHD_Connection *co
 
     (void)version;
     (void)upload;
-    (void)upload_bytes;
-    (void)state;
+    if (*upload_bytes > 0) /* of a GET */
+        return MHD_NO;
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
         return admin_send_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, HELP);
-    if (strcmp(url, "/metrics") == 0)
-        return admin_send_metrics(admin, connection);
     if (strcmp(url, "/healthz") == 0)
         return admin_send_text(connection, MHD_HTTP_OK, "alive\n");
-    if (strcmp(url, "/readyz") == 0)
+    if (strcmp(url, "/metrics") == 0 && !admin->is_secure)
+        return admin_send_metrics(admin, connection);
+    if (strcmp(url, "/readyz") == 0 && !admin->is_secure)
         return admin_send_ready(admin, connection);
+    if (admin->options.on_request != NULL)
+        return page_step(admin, connection, url, state);
     return admin_send_text(connection, MHD_HTTP_NOT_FOUND, HELP);
 }
 
 /* ---- loop -------------------------------------------------------------------------------------
  */
-
-static void admin_on_timer(struct env_timer *timer);
 
 /* Without a descriptor for its first connection the library tries again at once, for ever. */
 static void admin_on_ready(void *context)
@@ -187,16 +335,33 @@ static bool admin_parse(const struct env_address *address, union admin_address *
 /* The library says nothing of why it did not start but errno. */
 static enum status admin_start(struct http_admin *admin, const union admin_address *address)
 {
+    const struct http_admin_options *options = &admin->options;
     unsigned flags = MHD_USE_EPOLL;
+    struct MHD_OptionItem of_clear[] = {
+        { MHD_OPTION_CONNECTION_LIMIT, ADMIN_CONNECTION_LIMIT, NULL },
+        { MHD_OPTION_END, 0, NULL },
+    };
+    struct MHD_OptionItem of_secure[] = {
+        { MHD_OPTION_CONNECTION_LIMIT, ADMIN_SECURE_CONNECTION_LIMIT, NULL },
+        { MHD_OPTION_PER_IP_CONNECTION_LIMIT, ADMIN_SECURE_PER_IP_LIMIT, NULL },
+        { MHD_OPTION_HTTPS_MEM_CERT, 0, (void *)(uintptr_t)options->certificate_pem },
+        { MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)(uintptr_t)options->key_pem },
+        { MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t)ADMIN_PRIORITIES },
+        { MHD_OPTION_END, 0, NULL },
+    };
 
     if (address->any.sa_family == AF_INET6)
         flags |= MHD_USE_IPv6;
+    if (options->on_request != NULL)
+        flags |= MHD_ALLOW_SUSPEND_RESUME;
+    if (admin->is_secure)
+        flags |= MHD_USE_TLS;
     errno = 0;
-    admin->daemon = MHD_start_daemon(flags, admin->options.address.port, NULL, NULL,
-        admin_on_request, admin, MHD_OPTION_SOCK_ADDR, &address->any, MHD_OPTION_CONNECTION_LIMIT,
-        (unsigned)ADMIN_CONNECTION_LIMIT, MHD_OPTION_CONNECTION_TIMEOUT,
+    admin->daemon = MHD_start_daemon(flags, options->address.port, NULL, NULL, admin_on_request,
+        admin, MHD_OPTION_SOCK_ADDR, &address->any, MHD_OPTION_CONNECTION_TIMEOUT,
         (unsigned)ADMIN_CONNECTION_SECONDS, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-        (size_t)ADMIN_CONNECTION_MEMORY_BYTES, MHD_OPTION_END);
+        (size_t)ADMIN_CONNECTION_MEMORY_BYTES, MHD_OPTION_NOTIFY_COMPLETED, page_on_completed,
+        admin, MHD_OPTION_ARRAY, admin->is_secure ? of_secure : of_clear, MHD_OPTION_END);
     if (admin->daemon != NULL)
         return STATUS_OK;
     switch (errno) {
@@ -268,6 +433,7 @@ enum status http_admin_open(
     admin->env = env;
     admin->options = *options;
     admin->port = options->address.port;
+    admin->is_secure = options->certificate_pem != NULL;
     if (admin->port == 0) {
         *out = admin;
         return STATUS_OK;
@@ -296,6 +462,13 @@ void http_admin_close(struct http_admin *admin)
 {
     if (admin == NULL)
         return;
+    while (admin->waiting != NULL) {
+        struct admin_page *page = admin->waiting;
+
+        page->request.on_cancel(&page->request);
+        page->code = MHD_HTTP_SERVICE_UNAVAILABLE;
+        page_resume(page);
+    }
     if (admin->daemon != NULL) {
         if (admin->poll != NULL)
             env_poll_stop(admin->env, admin->poll);

@@ -1,11 +1,25 @@
 /* Admin HTTP of every role by libmicrohttpd, its epoll descriptor in the loop: /metrics (Prometheus
  * text of env->metrics), /healthz (alive), /readyz (would serve: 200 or 503 with the reason). GET
- * and HEAD only; everything else gets a clear refusal. */
+ * and HEAD only; everything else gets a clear refusal. A role may serve further pages. A port with
+ * TLS has those pages and /healthz alone: it is for people who may not see the metrics. */
 #pragma once
 
 #include "base/env.h"
 
 struct http_admin;
+
+/* Texts are NULL where the request has none, and valid while on_request runs. */
+struct http_admin_request {
+    const char *path; /* decoded */
+    const char *host;
+    const char *user, *password; /* of Basic authentication; with TLS only */
+    char peer[ENV_HOST_BYTES_MAX];
+    bool is_secure;
+    bool is_forwarded; /* it has a header that proxies add */
+    /* The handler's, if it answers later: the port closes, and the request is gone after this. */
+    void (*on_cancel)(struct http_admin_request *request);
+    void *context;
+};
 
 struct http_admin_options {
     struct env *env;
@@ -14,10 +28,18 @@ struct http_admin_options {
     const char *(*not_ready)(void *context);
     /* Called before /metrics renders, to refresh gauges. May be NULL. */
     void (*on_scrape)(void *context);
+    /* Any other path; it answers once, now or later. May be NULL. */
+    void (*on_request)(struct http_admin_request *request, void *context);
     void *context;
+    const char *certificate_pem, *key_pem; /* NULL: clear text; borrowed while it opens */
 };
 
 MUST_USE enum status http_admin_open(
     const struct http_admin_options *options, struct http_admin **out, uint32_t *holder_pid);
 uint16_t http_admin_port(const struct http_admin *admin);
+/* Of the query, while on_request runs. NULL: there is none of that name. */
+const char *http_admin_argument(const struct http_admin_request *request, const char *name);
+/* `headers`: names and values in turn, then NULL. All is copied; the request is gone after it. */
+void http_admin_answer(struct http_admin_request *request, unsigned code, const char *type,
+    struct bytes body, const char *const *headers);
 void http_admin_close(struct http_admin *admin); /* at once */

@@ -58,6 +58,8 @@ struct tls_files {
     size_t text_bytes[FILES_OF_A_SET];
     enum status status; /* of the set that is read */
 
+    tls_files_cb on_taken; /* may be NULL */
+    void *taken_context;
     void (*closed)(void *context);
     void *closed_context;
 };
@@ -202,6 +204,14 @@ static void set_take(struct tls_files *files, struct file_set *set)
     text_time(tls_context_ends_ms(set->context), date);
     LOG_EVENT(files->env, is_first ? LOG_DEBUG : LOG_INFO, "certificate.loaded",
         "certificate=%s directory=%s ends=%s", set->name, files->directory, date);
+    if (files->on_taken != NULL)
+        files->on_taken(files->taken_context, set->name, options.certificate_pem, options.key_pem);
+}
+
+void tls_files_observe(struct tls_files *files, tls_files_cb on_taken, void *context)
+{
+    files->on_taken = on_taken;
+    files->taken_context = context;
 }
 
 /* ---- the look ---------------------------------------------------------------------------------

@@ -21,6 +21,11 @@ struct tls_files *tls_files_create(
  * name is static. */
 void tls_files_add(
     struct tls_files *files, const char *name, struct tls_context *context, bool has_ca);
+/* Tells of each pair that was taken up, for a user with a TLS library of its own. The first look
+ * tells of those that the node started with. */
+typedef void (*tls_files_cb)(
+    void *context, const char *name, struct bytes certificate_pem, struct bytes key_pem);
+void tls_files_observe(struct tls_files *files, tls_files_cb on_taken, void *context);
 /* Now, and say what came of it. */
 void tls_files_look(struct tls_files *files);
 /* No look begins any more; `closed` when none is in flight, never inside this call. */

@@ -21,7 +21,7 @@
 #include "base/writer.h"
 
 #define BILL_FORMAT            7u     /* that brought all of it */
-#define BILL_OWNER_CUT         0x0330 /* to a compute node, from operator */
+#define BILL_OWNER_CUT         0x0330 /* to a compute node, from operator or meta */
 #define BILL_HOUR_SECONDS      3600u
 #define BILL_COMMAND_BYTES_MAX 3584u
 #define BILL_ROW_BYTES_MAX     (64u << 10)

@@ -11,7 +11,7 @@ foreach(dep libuv libzstd sqlite3 libnghttp2 openssl libprotobuf-c jansson libmi
     string(APPEND tide_libraries "${dep} ${${id}_VERSION}\\n")
 endforeach()
 
-# JSON of files and of tools; no role reads any yet.
+# JSON of files, of tools and of the console.
 tide_library(tide_json SOURCES ../../net/json.c USES tide_base PkgConfig::jansson)
 tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/corpus_json USES tide_json)
 tide_library(tide_ctl

@@ -173,7 +173,7 @@ static int make_node(struct making *making, const struct dev_node *node)
             return code;
     }
     int code = make_internal(making, path, tls_role_of(node->role), node->uuid, node->name);
-    if (code == TOOL_DONE && node->role == META_ROLE_COMPUTE)
+    if (code == TOOL_DONE && node->role != META_ROLE_STORAGE) /* clients, and the console */
         code = make_public(making, path);
     return code;
 }

@@ -528,6 +528,7 @@ static int bring_up(struct up *up)
     }
     remember_context(up);
     tool_say("ready                   %5" PRIu64 " ms", ms_since(up, up->begun_ns));
+    tool_say("console                 http://%s/", up->cluster.nodes[0].http);
     dev_running_say_open(&up->cluster);
     printf("%s\n", up->cluster.dir);
     (void)fflush(stdout);

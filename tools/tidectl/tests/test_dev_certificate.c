@@ -54,7 +54,7 @@ static void teardown(void)
 
 TestSuite(dev_certificate, .init = setup, .fini = teardown);
 
-#define ALL 4u /* operator, meta-1, compute-1 and its public one */
+#define ALL 5u /* the operator's, and node and public of meta-1 and compute-1 */
 
 static uint64_t ends_ms(const char *name)
 {

@@ -1,0 +1,273 @@
+/* See console.h. Each request passes one check of who asks, and one look-up of its instance. */
+#include "meta/console/console.h"
+
+#include "base/assert.h"
+#include "meta/console/console_files.h"
+#include "meta/console/console_private.h"
+#include "meta/console/console_route.h"
+
+#define ARENA_BYTES (4u << 20)
+#define OPERATOR    "@operator" /* no access key has an @ */
+
+/* Trusted Types make the browser refuse every way in which a script turns text into markup. */
+#define POLICY                                                                                     \
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "                    \
+    "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "            \
+    "require-trusted-types-for 'script'; trusted-types 'none'"
+
+static void send_body(
+    struct http_admin_request *request, enum console_code code, const char *type, struct bytes body)
+{
+    const char *const headers[] = { "Content-Security-Policy", POLICY, "X-Content-Type-Options",
+        "nosniff", "Referrer-Policy", "no-referrer", "Cross-Origin-Resource-Policy", "same-origin",
+        code == CONSOLE_UNAUTHORIZED ? "WWW-Authenticate" : NULL,
+        "Basic realm=\"TideMQ\", charset=\"UTF-8\"", NULL };
+
+    http_admin_answer(request, code, type, body, headers);
+}
+
+static void send_json(struct console *console, struct http_admin_request *request,
+    enum console_code code, struct json_value *value)
+{
+    char *text = json_print(console->env->mem, value, JSON_STYLE_WIRE);
+
+    send_body(request, code, "application/json", bytes_from_text(text));
+    mem_free(console->env->mem, text);
+    json_release(value);
+}
+
+void console_answer(
+    struct console *console, struct http_admin_request *request, struct json_value *value)
+{
+    send_json(console, request, CONSOLE_OK, value);
+}
+
+void console_refuse(struct console *console, struct http_admin_request *request,
+    enum console_code code, const char *why)
+{
+    struct json_value *object = json_make_object();
+
+    json_put_text(object, "error", why);
+    send_json(console, request, code, object);
+}
+
+void console_refuse_unreadable(struct console *console, struct http_admin_request *request)
+{
+    console_refuse(
+        console, request, CONSOLE_UNAVAILABLE, "this metadata node cannot read its state now");
+}
+
+/* ---- who asks -------------------------------------------------------------------------------- */
+
+static bool is_open(const struct console *console, const struct http_admin_request *request)
+{
+    return console->config->console_open && !request->is_forwarded &&
+           console_access_is_local(request->peer, request->host);
+}
+
+static bool login_fits(
+    struct console *console, const struct http_admin_request *request, struct instance_id *out)
+{
+    struct bytes key = bytes_from_text(request->user), secret = bytes_from_text("");
+    struct meta_row row;
+
+    if (bytes_equal_text(key, OPERATOR)) {
+        secret = bytes_from_text(console->password);
+    } else if (key.size_bytes > 0 && key.size_bytes <= NAME_BYTES_MAX &&
+               store_find(console->store, &console->arena, META_TABLE_USER, 0, key, &row) ==
+                   STATUS_OK &&
+               row.user.enabled && row.user.instance.value != 0) {
+        secret = row.user.secret_key;
+        *out = row.user.instance;
+    }
+    return console_access_is_secret(secret, bytes_from_text(request->password));
+}
+
+/* False: it was refused. `out` stays 0 for an operator. */
+static bool log_in(
+    struct console *console, struct http_admin_request *request, struct instance_id *out)
+{
+    uint64_t now_ms = env_now_ms(console->env);
+    bool has_login = request->user != NULL && request->password != NULL;
+
+    if (!console_access_is_heard(&console->debts, request->peer, now_ms)) {
+        console_refuse(console, request, CONSOLE_TOO_MANY,
+            "too many requests or failed logins from this address: wait some seconds");
+        return false;
+    }
+    bool fits = has_login && login_fits(console, request, out);
+    console_access_charge(&console->debts, request->peer, now_ms,
+        has_login && !fits ? CONSOLE_FAILED_LOGIN_MS : CONSOLE_REQUEST_MS);
+    if (fits)
+        return true;
+    uint64_t count = has_login ? ++console->failed_login_count : 0;
+    if (count != 0 && (count & (count - 1)) == 0) /* a line for each doubling */
+        LOG_EVENT(console->env, LOG_WARN, "console.login_refused", "peer=%s count=%llu",
+            request->peer, (unsigned long long)count);
+    console_refuse(console, request, CONSOLE_UNAUTHORIZED,
+        has_login ? "the access key or the secret is wrong"
+                  : "log in with an access key and its secret, or as " OPERATOR);
+    return false;
+}
+
+/* ---- what for -------------------------------------------------------------------------------- */
+
+static void answer_rows(struct console *console, struct http_admin_request *request,
+    enum status status, struct json_value *value)
+{
+    if (status == STATUS_OK) {
+        console_answer(console, request, value);
+        return;
+    }
+    json_release(value);
+    console_refuse_unreadable(console, request);
+}
+
+static void serve_instance(struct console *console, struct http_admin_request *request,
+    const struct console_route *route, struct instance_id user)
+{
+    struct meta_row row;
+    enum status status =
+        store_find(console->store, &console->arena, META_TABLE_INSTANCE, 0, route->instance, &row);
+
+    if (status == STATUS_OK && user.value != 0 && user.value != row.instance.id.value)
+        status = STATUS_NOT_FOUND; /* another tenant's is not there */
+    if (status == STATUS_NOT_FOUND) {
+        console_refuse(console, request, CONSOLE_NOT_FOUND, "there is no such instance");
+    } else if (status != STATUS_OK) {
+        console_refuse_unreadable(console, request);
+    } else if (route->noun == CONSOLE_USAGE) {
+        console_usage(console, request, &row.instance);
+    } else if (route->noun == CONSOLE_BILL) {
+        console_bill(console, request, &row.instance);
+    } else {
+        struct json_value *object = json_make_object();
+
+        answer_rows(
+            console, request, console_rows_capacity(console, &row.instance, object), object);
+    }
+}
+
+static void serve(struct console *console, struct http_admin_request *request,
+    const struct console_route *route, struct instance_id user)
+{
+    struct json_value *value;
+
+    switch (route->noun) {
+    case CONSOLE_CLUSTER:
+        value = json_make_object();
+        answer_rows(console, request, console_rows_cluster(console, user, value), value);
+        return;
+    case CONSOLE_COMPUTE:
+        if (user.value != 0) { /* the pool follows the load of all tenants */
+            console_refuse(console, request, CONSOLE_FORBIDDEN, "only an operator sees the nodes");
+            return;
+        }
+        value = json_make_object();
+        answer_rows(console, request, console_rows_compute(console, value), value);
+        return;
+    case CONSOLE_INSTANCES:
+        value = json_make_array();
+        answer_rows(console, request, console_rows_instances(console, user, value), value);
+        return;
+    case CONSOLE_CAPACITY:
+    case CONSOLE_USAGE:
+    case CONSOLE_BILL:
+        serve_instance(console, request, route, user);
+        return;
+    }
+}
+
+void console_on_request(struct console *console, struct http_admin_request *request)
+{
+    struct instance_id user = { 0 };
+    struct console_route route;
+    const char *type;
+    struct bytes body;
+
+    console->store = voter_store(console->voter);
+    if (!request->is_secure && !is_open(console, request))
+        console_refuse(console, request, CONSOLE_FORBIDDEN,
+            console->config->console_open
+                ? "without TLS the console is for its own machine alone, as localhost; others log "
+                  "in at the node's --https address"
+                : "the console wants a login, at the node's --https address");
+    else if (console_files_find(request->path, &type, &body))
+        send_body(request, CONSOLE_OK, type, body);
+    else if (console_route_parse(request->path, &route) != STATUS_OK)
+        console_refuse(console, request, CONSOLE_NOT_FOUND,
+            "there is no such page: /api/v1/openapi.json lists those of the API");
+    else if (console->store == NULL)
+        console_refuse_unreadable(console, request);
+    else if (!request->is_secure || log_in(console, request, &user))
+        serve(console, request, &route, user);
+    arena_reset(&console->arena);
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+/* Nodes come and go: one that is not there is tried again when a request needs it. */
+static void peers_on_state(struct uuid node, bool is_up, void *context)
+{
+    if (!is_up)
+        stub_peers_forget(((struct console_peers *)context)->stub, node);
+}
+
+static void peers_init(
+    struct console_peers *peers, const struct voter_options *voter, enum tls_role role)
+{
+    const struct stub_peers_options options = { .env = voter->env,
+        .tls = voter->tls,
+        .role = role,
+        .cluster = voter->cluster,
+        .on_state = peers_on_state,
+        .context = peers };
+
+    peers->stub = stub_peers_create(&options);
+}
+
+struct console *console_create(struct voter *voter, const struct voter_options *options)
+{
+    struct console *console = (struct console *)mem_alloc(options->env->mem, sizeof(*console));
+
+    console->env = options->env;
+    console->voter = voter;
+    console->config = options->config;
+    arena_init(&console->arena, console->env->mem, ARENA_BYTES);
+    peers_init(&console->voters, options, TLS_ROLE_META);
+    peers_init(&console->owners, options, TLS_ROLE_COMPUTE);
+    return console;
+}
+
+bool console_set_password(struct console *console, struct bytes file)
+{
+    console_access_password(file, console->password);
+    return console->password[0] != 0;
+}
+
+static void on_owners_closed(void *context)
+{
+    struct console *console = (struct console *)context;
+    void (*closed)(void *context) = console->closed;
+    void *closed_context = console->closed_context;
+
+    ASSERT(console->waiting_count == 0);
+    arena_deinit(&console->arena);
+    explicit_bzero(console->password, sizeof(console->password));
+    mem_free(console->env->mem, console);
+    closed(closed_context);
+}
+
+static void on_voters_closed(void *context)
+{
+    struct console *console = (struct console *)context;
+
+    stub_peers_close(console->owners.stub, on_owners_closed, console);
+}
+
+void console_close(struct console *console, void (*closed)(void *context), void *context)
+{
+    console->closed = closed;
+    console->closed_context = context;
+    stub_peers_close(console->voters.stub, on_voters_closed, console);
+}

@@ -1,0 +1,18 @@
+/* The console of a metadata node: the page, and the read-only API behind it (docs/CONSOLE.md).
+ * Rows come from this voter's state, usage from the leader and the running hour's counts from the
+ * shards' owners, so a follower answers as the leader does. It keeps nothing between requests but
+ * connections to those nodes, and what each address has asked of it. */
+#pragma once
+
+#include "meta/voter.h"
+#include "net/http_admin.h"
+
+struct console;
+
+/* The voter, and what `options` points to, are borrowed until it is closed. */
+struct console *console_create(struct voter *voter, const struct voter_options *options);
+/* The content of the operator's password file. False: it is none, and no operator logs in. */
+bool console_set_password(struct console *console, struct bytes file);
+void console_on_request(struct console *console, struct http_admin_request *request);
+/* After the ports. `closed` fires once, never inside this call. */
+void console_close(struct console *console, void (*closed)(void *context), void *context);

@@ -1,0 +1,77 @@
+/* What the files of the console share. */
+#pragma once
+
+#include "meta/console/console.h"
+#include "meta/console/console_access.h"
+#include "meta/store.h"
+#include "net/json.h"
+#include "net/stub_peers.h"
+
+enum console_code {
+    CONSOLE_OK = 200,
+    CONSOLE_BAD_REQUEST = 400,
+    CONSOLE_UNAUTHORIZED = 401,
+    CONSOLE_FORBIDDEN = 403,
+    CONSOLE_NOT_FOUND = 404,
+    CONSOLE_TOO_MANY = 429,
+    CONSOLE_UNAVAILABLE = 503,
+};
+
+struct console_peers {
+    struct stub_peers *stub;
+};
+
+struct console {
+    struct env *env; /* borrowed, as the next two */
+    struct voter *voter;
+    const struct meta_config *config;
+    struct store *store; /* borrowed anew by each request */
+    struct arena arena;  /* rows that a request has read, until its handler returns */
+    struct console_peers voters, owners;
+    struct console_debts debts;
+    uint64_t failed_login_count;
+    uint32_t waiting_count; /* requests that wait for other nodes */
+    char password[CONSOLE_PASSWORD_BYTES_MAX + 1];
+    void (*closed)(void *context);
+    void *closed_context;
+};
+
+/* Both end the request. `value` is released. */
+void console_answer(
+    struct console *console, struct http_admin_request *request, struct json_value *value);
+void console_refuse(struct console *console, struct http_admin_request *request,
+    enum console_code code, const char *why);
+void console_refuse_unreadable(struct console *console, struct http_admin_request *request);
+
+/* console_rows.c: answers from rows alone. `user` is the instance of who asks; 0: an operator. */
+MUST_USE enum status console_rows_each(
+    struct console *console, enum meta_table table, store_visit visit, void *context);
+/* NOT_FOUND: nobody is known to lead. */
+MUST_USE enum status console_rows_leader(struct console *console, struct meta_row *out);
+void console_rows_put_wanted(struct json_value *object, const struct capacity *capacity);
+MUST_USE enum status console_rows_cluster(
+    struct console *console, struct instance_id user, struct json_value *object);
+MUST_USE enum status console_rows_compute(struct console *console, struct json_value *object);
+MUST_USE enum status console_rows_instances(
+    struct console *console, struct instance_id user, struct json_value *array);
+MUST_USE enum status console_rows_capacity(
+    struct console *console, const struct meta_instance *instance, struct json_value *object);
+
+/* console_call.c: requests that wait for other nodes. */
+struct console_wait {
+    struct console *console;
+    struct http_admin_request *request; /* NULL: its port has closed */
+};
+/* False: too many wait, and the request was refused. */
+bool console_call_has_room(struct console *console, struct http_admin_request *request);
+void console_call_wait(
+    struct console *console, struct http_admin_request *request, struct console_wait *wait);
+/* The request, which the caller answers now; NULL: nobody waits any more. */
+struct http_admin_request *console_call_end(struct console_wait *wait);
+/* It sets the deadline. `done` comes once, never inside this call. */
+void console_call(struct console *console, const struct meta_node *node, struct rpc_call *call);
+
+void console_usage(struct console *console, struct http_admin_request *request,
+    const struct meta_instance *instance);
+void console_bill(struct console *console, struct http_admin_request *request,
+    const struct meta_instance *instance);

@@ -1,0 +1,26 @@
+/* Core. What a path of the API asks for. tools/console/openapi.json describes the same. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/status.h"
+
+#define CONSOLE_SINCE_SECONDS_MAX 3600u
+
+enum console_noun {
+    CONSOLE_CLUSTER,
+    CONSOLE_COMPUTE,
+    CONSOLE_INSTANCES,
+    CONSOLE_CAPACITY, /* this one and those below are of an instance */
+    CONSOLE_USAGE,
+    CONSOLE_BILL,
+};
+
+struct console_route {
+    enum console_noun noun;
+    struct bytes instance; /* borrowed from the path; a name as instances may have it */
+};
+
+/* NOT_FOUND: the API has no such path. */
+MUST_USE enum status console_route_parse(const char *path, struct console_route *out);
+/* "90", "90s", "5m" or "1h" in seconds; NULL is all that is kept. INVALID: 0, or more than that. */
+MUST_USE enum status console_route_since(const char *text, uint32_t *out);
