@@ -75,6 +75,8 @@ async function dedicated() {
     ({own, shards}) => own.length === 1 && shards.every(s => s.owner && (s.owner === own[0]) === s.shard.startsWith('bank-s')));
   await load.stop();
   check('a dedicated instance is alone on a node of its own', own[0] !== 'compute-1' && load.errors.length === 0, [own, load.errors[0]]);
+  await must('instance delete bank --yes');
+  await until('its node to go', () => ask('compute capacity'), now => now.wanted === 1 && now.nodes === 1);
 }
 
 async function flags() {
@@ -96,7 +98,6 @@ async function resumed() {
   const known = JSON.parse(fs.readFileSync(`${dir}/cluster.json`)).nodes, {grpc} = known.find(node => node.name === 'compute-3');
   const holder = net.createServer().listen(Number(grpc.split(':')[1]), '127.0.0.1');
   await must('dev up --detach --elastic --compute 2');
-  await must('instance delete bank --yes');
   await until('two nodes', () => ask('compute capacity'), now => now.wanted === 2 && now.nodes === 2);
   await must('dev down');
   await must('dev up --detach --elastic');
