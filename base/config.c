@@ -94,21 +94,25 @@ void config_format_duration_ms(uint64_t duration_ms, char *out)
 }
 
 /* As a person would write it: the largest unit that divides it. Small counts stay plain. */
+void config_format_size(uint64_t size_bytes, char *out)
+{
+    struct unit unit = { "", 1 };
+
+    if (size_bytes != 0 && size_bytes % GIB(1) == 0)
+        unit = (struct unit){ "GiB", GIB(1) };
+    else if (size_bytes != 0 && size_bytes % MIB(1) == 0)
+        unit = (struct unit){ "MiB", MIB(1) };
+    bool fits = text_format(out, CONFIG_NUMBER_BYTES, "%llu%s",
+        (unsigned long long)(size_bytes / unit.factor), unit.name);
+    ASSERT(fits);
+}
+
 static void format_number(const struct config_entry *entry, uint64_t number, char *out)
 {
-    bool fits = true;
-
     if (entry->type == CONFIG_TYPE_DURATION)
         config_format_duration_ms(number, out);
-    else if (number != 0 && number % GIB(1) == 0)
-        fits =
-            text_format(out, CONFIG_NUMBER_BYTES, "%lluGiB", (unsigned long long)(number / GIB(1)));
-    else if (number != 0 && number % MIB(1) == 0)
-        fits =
-            text_format(out, CONFIG_NUMBER_BYTES, "%lluMiB", (unsigned long long)(number / MIB(1)));
     else
-        fits = text_format(out, CONFIG_NUMBER_BYTES, "%llu", (unsigned long long)number);
-    ASSERT(fits);
+        config_format_size(number, out);
 }
 
 static enum status PRINTF_LIKE(2, 3) refuse(struct parse *parse, const char *format, ...)

@@ -62,5 +62,6 @@ MUST_USE enum status config_parse_duration_ms(const char *text, uint64_t *out);
  * Nothing is rounded. `out` has CONFIG_NUMBER_BYTES. */
 #define CONFIG_NUMBER_BYTES 32
 void config_format_duration_ms(uint64_t duration_ms, char *out);
+void config_format_size(uint64_t size_bytes, char *out); /* the same for config_parse_size() */
 /* Help text for --help, one entry a line; the caller's to mem_free. */
 char *config_help(const struct config_table *table, struct mem *mem);

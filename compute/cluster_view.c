@@ -124,6 +124,8 @@ static void fill_row(struct view_row *to, const struct meta_row *row)
             .replicas = row->instance.replicas,
             .ack_quorum = row->instance.ack_quorum,
             .route = row->instance.route,
+            .is_full = row->instance.is_full,
+            .max_storage_bytes = row->instance.max_storage_bytes,
             .retention_ms = row->instance.retention_ms,
             .capacity = row->instance.capacity };
         memcpy(to->instance.receipt_keys, row->instance.receipt_keys,

@@ -23,7 +23,8 @@ struct view_instance {
     char name[NAME_BYTES_MAX + 1];
     uint32_t shard_count;
     uint8_t replicas, ack_quorum, route;
-    uint64_t retention_ms;
+    bool is_full; /* it stores more than it may */
+    uint64_t retention_ms, max_storage_bytes;
     struct meta_receipt_key receipt_keys[2];
     struct capacity capacity;
 };

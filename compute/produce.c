@@ -147,6 +147,11 @@ static void produce_step(struct produce *op)
         return;
     }
     bool is_doubtful = op->doubt != STATUS_OK, is_over = produce_is_over(op);
+    if (instance->is_full && !is_doubtful) { /* a doubt is cleared by the shard alone */
+        op->is_instance_full = true;
+        produce_refuse(op, STATUS_FULL);
+        return;
+    }
     struct router_target target;
     if (is_doubtful && !BUG(op->node->env, doubt_sent_again)) {
         target = router_find(op->node, op->shard);
@@ -185,7 +190,7 @@ void produce_submit(struct compute_node *node, struct produce *op)
     op->again_ns_max =
         u64_min(op->deadline_ns, env_turn_ns(node->env) + PRODUCE_AGAIN_MS * UINT64_C(1000000));
     op->is_waiting = op->is_sending = op->is_cancelled = false;
-    op->was_elsewhere = false;
+    op->was_elsewhere = op->is_instance_full = false;
     produce_step(op);
 }
 

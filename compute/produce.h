@@ -19,6 +19,7 @@ struct produce {
     enum status status;               /* out: as shard_send, NOT_FOUND (topic gone), UNAVAILABLE (no
                                        * shard of it serves now), CANCELLED */
     struct quota_refusal throttled;   /* out, with THROTTLED */
+    bool is_instance_full;            /* out, with FULL: by its limit, not for want of space */
     uint32_t queue;                   /* out: of the topic */
     uint64_t first_offset;            /* out */
     const uint64_t *offsets;          /* out: of each; valid until done returns */

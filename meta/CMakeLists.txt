@@ -16,7 +16,7 @@ tide_library(tide_meta
         fsm_user.c lease.c meta_config.c name_rule.c placement.c propose.c raft_apply.c raft_check.c
         raft_codec.c raft_found.c raft_head.c raft_install.c raft_log.c raft_log_job.c raft_node.c raft_peers.c raft_receive.c
         raft_record.c raft_snapshot.c raft_start.c raft_submit.c raft_voters.c reconcile.c service.c store.c store_copy.c
-        store_schema.c voter.c voter_copy.c voter_instance_metrics.c voter_introduce.c voter_join.c voter_leader.c voter_leading.c
+        space.c space_rule.c store_schema.c voter.c voter_copy.c voter_instance_metrics.c voter_introduce.c voter_join.c voter_leader.c voter_leading.c
         placement_load.c placement_plan.c voter_open.c watch.c fsm_cluster_region.c fsm_instance_delete.c
         elastic/autoscaler.c elastic/loads.c elastic/pools.c fsm_cluster_scale.c
         elastic/scaler.c elastic/shares.c elastic/usage.c
@@ -50,7 +50,7 @@ tide_test(meta_tests
         tests/fsm_room.c tests/meta_room.c tests/test_command.c tests/test_fsm.c tests/test_fsm_format.c tests/test_fsm_group.c tests/test_fsm_limits.c tests/test_fsm_shard_accept.c tests/test_fsm_shard.c tests/test_fsm_user.c tests/test_lease.c
         tests/test_name_rule.c tests/test_placement.c tests/test_raft_check.c tests/test_raft_check_peers.c
         tests/test_raft_codec.c tests/test_raft_log.c tests/test_raft_node.c
-        tests/test_raft_record.c tests/test_raft_voters.c tests/test_store.c tests/test_store_copy.c
+        tests/test_raft_record.c tests/test_raft_voters.c tests/test_space_rule.c tests/test_store.c tests/test_store_copy.c
         tests/test_fsm_capacity.c elastic/tests/test_elastic.c elastic/tests/test_scaler.c elastic/tests/test_shares.c elastic/tests/test_usage.c
         elastic/tests/test_loads.c elastic/tests/test_pools.c elastic/tests/test_autoscaler.c tests/test_fsm_node_pool.c tests/test_placement_load.c
         tests/test_fsm_cluster_region.c tests/test_fsm_instance_delete.c

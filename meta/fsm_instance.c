@@ -3,6 +3,7 @@
 #include "meta/fsm_call.h"
 #include "meta/name_rule.h"
 #include "meta/placement.h"
+#include "net/proto/space.h"
 
 #define INSTANCE_RETENTION_MS_MIN 60000u
 
@@ -54,7 +55,8 @@ static bool has_same_settings(const struct meta_instance *a, const struct meta_i
 {
     return a->shard_count == b->shard_count && a->replicas == b->replicas &&
            a->ack_quorum == b->ack_quorum && a->route == b->route &&
-           a->retention_ms == b->retention_ms && elastic_is_same(&a->capacity, &b->capacity);
+           a->retention_ms == b->retention_ms && a->max_storage_bytes == b->max_storage_bytes &&
+           elastic_is_same(&a->capacity, &b->capacity);
 }
 
 static void add_without_secrets(struct fsm_call *call, struct meta_row row)
@@ -107,6 +109,20 @@ static bool specify(struct fsm_call *call, struct meta_instance *instance, uint8
     return true;
 }
 
+/* False: refused. */
+static bool limit_storage(struct fsm_call *call, struct meta_instance *instance)
+{
+    uint64_t wanted = call->command->row.instance.max_storage_bytes;
+
+    if (wanted != 0 && wanted < SPACE_LIMIT_BYTES_MIN) {
+        (void)fsm_call_refuse(call, STATUS_INVALID, "a limit on storage is 1MiB or more");
+        return false;
+    }
+    if (wanted != 0)
+        instance->max_storage_bytes = wanted == SPACE_LIMIT_DEFAULT ? 0 : wanted;
+    return true;
+}
+
 enum status fsm_instance_create(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
@@ -129,7 +145,8 @@ enum status fsm_instance_create(struct fsm_call *call)
             "an instance has 1 to %d replicas and a majority of them as its quorum", REPLICAS_MAX);
     row.instance.capacity = (struct capacity){ 0 };
     row.instance.history = BYTES_NONE;
-    if (!specify(call, &row.instance, history))
+    row.instance.is_full = false;
+    if (!specify(call, &row.instance, history) || !limit_storage(call, &row.instance))
         return STATUS_OK;
     enum status status =
         store_find(call->store, call->arena, META_TABLE_INSTANCE, 0, row.instance.name, &before);
@@ -172,9 +189,10 @@ enum status fsm_instance_update(struct fsm_call *call)
     const struct meta_instance before = row.instance;
     if (wanted->retention_ms != 0)
         row.instance.retention_ms = wanted->retention_ms;
-    if (!specify(call, &row.instance, history))
+    if (!specify(call, &row.instance, history) || !limit_storage(call, &row.instance))
         return STATUS_OK;
     if (row.instance.retention_ms == before.retention_ms &&
+        row.instance.max_storage_bytes == before.max_storage_bytes &&
         row.instance.capacity.revision == before.capacity.revision) {
         add_without_secrets(call, row);
         fsm_call_say(call, "unchanged");
@@ -183,6 +201,22 @@ enum status fsm_instance_update(struct fsm_call *call)
     TRY(store_put(call->store, &row));
     add_without_secrets(call, row);
     return STATUS_OK;
+}
+
+enum status fsm_instance_full(struct fsm_call *call)
+{
+    const struct meta_instance *wanted = &call->command->row.instance;
+    struct meta_row row;
+
+    enum status status =
+        store_get(call->store, call->arena, META_TABLE_INSTANCE, wanted->id.value, 0, &row);
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
+    TRY(status);
+    if (wanted->max_storage_bytes != row.instance.max_storage_bytes)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the limit was changed meanwhile");
+    row.instance.is_full = wanted->is_full;
+    return store_put(call->store, &row);
 }
 
 enum status fsm_instance_scale(struct fsm_call *call)

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "meta/space.h"
 
 #define ROLE(role)   (1u << (role))
 #define OF_NODES     (ROLE(TLS_ROLE_META) | ROLE(TLS_ROLE_STORAGE) | ROLE(TLS_ROLE_COMPUTE))
@@ -31,6 +32,7 @@ struct service_barrier {
 
 struct service {
     struct service_options options;
+    struct space *space;
     struct env *env;
     uint64_t free_bytes;
     uint32_t command_count;
@@ -494,6 +496,17 @@ static void on_bill(struct rpc_request *request, void *context)
         rpc_request_answer(request, status, BYTES_NONE);
 }
 
+static void on_space(struct rpc_request *request, void *context)
+{
+    struct service *service = (struct service *)context;
+    enum status status = space_on_call(service->space, request);
+
+    if (status == STATUS_NOT_LEADER)
+        answer_not_leader(service, request);
+    else if (status != STATUS_OK)
+        rpc_request_answer(request, status, BYTES_NONE);
+}
+
 static void on_watch(struct rpc_request *request, void *context)
 {
     struct service *service = (struct service *)context;
@@ -510,6 +523,7 @@ struct service *service_create(const struct service_options *options)
     service->options = *options;
     service->env = options->env;
     service->free_bytes = UINT64_MAX;
+    service->space = space_create(options->env, options->propose, options->reconcile);
     return service;
 }
 
@@ -520,6 +534,7 @@ void service_destroy(struct service *service)
     ASSERT(!service->barrier_inflight);
     ASSERT(!service->barrier_has_turn);
     env_timer_stop(service->env, &service->wait_timer);
+    space_destroy(service->space);
     mem_free(service->env->mem, service);
 }
 
@@ -533,6 +548,8 @@ void service_register(struct service *service, struct rpc_server *server)
     rpc_server_handle(server, META_SHARES, ROLE(TLS_ROLE_COMPUTE), on_shares, service);
     rpc_server_handle(
         server, META_USAGE, ROLE(TLS_ROLE_OPERATOR) | ROLE(TLS_ROLE_META), on_usage, service);
+    rpc_server_handle(server, META_SPACE, ROLE(TLS_ROLE_STORAGE), on_space, service);
+    rpc_server_handle(server, META_STORED, ROLE(TLS_ROLE_OPERATOR), on_space, service);
     rpc_server_handle(server, META_METER, OF_NODES, on_bill, service);
     rpc_server_handle(server, META_LEDGER, ROLE(TLS_ROLE_OPERATOR), on_bill, service);
 }

@@ -5,7 +5,7 @@ set(storage_core
     depot_move.c depot_names.c depot_read.c depot_repair.c depot_rows.c depot_shards.c volume_file.c volume.c volume_rows.c volumes.c
     volumes_return.c)
 tide_library(tide_storage
-    SOURCES ${storage_core} meta_link.c repair.c storage_config.c storage_metrics.c storage_node.c storage_service.c stored.c
+    SOURCES ${storage_core} meta_link.c repair.c storage_config.c storage_metrics.c storage_node.c storage_service.c stored.c stored_link.c
     USES tide_bill_link tide_stubs tide_proto tide_net)
 
 tide_program(tidemq-storage SOURCES main.c USES tide_storage tide_http_admin tide_env_uv)

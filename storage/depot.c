@@ -363,6 +363,14 @@ bool depot_is_full(const struct depot *depot)
            (journal_room_is_full(&depot->journal) || index_is_full(depot, 8));
 }
 
+uint64_t depot_room_bytes(const struct depot *depot)
+{
+    if (depot->state != DEPOT_SERVING || depot->volumes.space_bytes == UINT64_MAX)
+        return UINT64_MAX;
+    return journal_room_bytes(&depot->journal) + volumes_more_room(&depot->volumes) +
+           depot->volumes.space_bytes;
+}
+
 bool depot_is_nearly_full(const struct depot *depot)
 {
     if (depot->state != DEPOT_SERVING || depot->volumes.status == STATUS_FULL)
@@ -371,9 +379,8 @@ bool depot_is_nearly_full(const struct depot *depot)
         return true;
     if (depot->volumes.space_bytes == UINT64_MAX)
         return false; /* nobody looked yet */
-    uint64_t room = journal_room_bytes(&depot->journal) + volumes_more_room(&depot->volumes) +
-                    depot->volumes.space_bytes;
-    return room < DEPOT_NEARLY_FULL_VOLUMES * depot->volumes.options.volume_bytes;
+    return depot_room_bytes(depot) <
+           DEPOT_NEARLY_FULL_VOLUMES * depot->volumes.options.volume_bytes;
 }
 
 /* ---- start ----------------------------------------------------------------------------------- */

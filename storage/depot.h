@@ -244,6 +244,8 @@ bool depot_is_slow(const struct depot *depot);
 /* It holds nearly as many segments as it may. */
 bool depot_is_nearly_crowded(const struct depot *depot);
 bool depot_is_nearly_full(const struct depot *depot);
+/* What new blocks may take, in volumes and beside them. UINT64_MAX: not known. */
+uint64_t depot_room_bytes(const struct depot *depot);
 struct depot_gauges {
     uint32_t segments_max;
     uint64_t volumes, journal_bytes, queue_bytes, segments, blocks, corrupt_segments, free_bytes;

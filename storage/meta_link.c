@@ -7,6 +7,7 @@
 #include "net/bill_link.h"
 #include "storage/repair.h"
 #include "storage/stored.h"
+#include "storage/stored_link.h"
 
 #define TIME_LATE_MS 30000 /* no answer is so late */
 #define CALL_MS      1000u
@@ -25,6 +26,7 @@ struct meta_link {
     uint64_t known_incarnation, known_journal;
     uint64_t incarnation;
     struct bill_link bill;
+    struct stored_link stored;
     uint32_t format;           /* the cluster's */
     uint64_t registered_index; /* of this life's first REGISTER */
     uint8_t known_state;       /* enum meta_node_state of this node, by the watch */
@@ -227,6 +229,8 @@ static void link_renew(struct env_timer *timer)
     bool is_draining = link_drains(link);
 
     env_timer_after_ms(link->env, &link->renew_timer, link->options.renew_ms, link_renew);
+    if (link->is_active)
+        stored_link_step(&link->stored, link->format);
     if (link->is_renewing || !link->is_active)
         return;
     link->is_renewing = true;
@@ -402,6 +406,9 @@ enum status meta_link_create(const struct meta_link_options *options, struct met
         .fill = link_fill_bill,
         .context = link };
     bill_link_start(&link->bill);
+    link->stored = (struct stored_link){
+        .env = link->env, .meta = link->stub, .depot = options->depot, .node = options->node
+    };
     env_timer_after_ms(link->env, &link->complain_timer, COMPLAIN_MS, link_complain);
     *out = link;
     return STATUS_OK;

@@ -1,4 +1,4 @@
-/* Core. How many bytes this node holds of each segment, for the bill. */
+/* Core. How many bytes this node holds of each segment, for the bill and for storage limits. */
 #pragma once
 
 #include "net/proto/bill.h"

@@ -347,6 +347,7 @@ struct sim_clients *sim_client_create(struct sim_world *world, const char *acces
     clients->world = world;
     clients->values = (uint8_t *)mem_alloc(mem, SIM_VALUES_MAX);
     clients->next_value = 1;
+    clients->think_ms = options->think_ms;
     history_init(&clients->history, mem);
     for (uint32_t i = 0; i < SIM_MACHINES; i++)
         add_machine(clients, i, access_key);

@@ -94,6 +94,9 @@ struct sim_clients {
     uint32_t process_count;
     uint64_t next_value;
     bool only_drain; /* no new sends; everything is acknowledged */
+    bool is_noise;   /* bodies do not compress */
+    uint64_t think_ms; /* a producer's pause, on average; the option's at first */
+    char refusal[256]; /* the sentence of the last send that was refused */
     uint64_t sends_ok, acks_ok, got, last_news_ns;
     /* by value: answered ok, or seen by somebody (bit 0), done in group g (bit 1 + g) */
     uint8_t *values;

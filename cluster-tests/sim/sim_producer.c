@@ -21,6 +21,9 @@ static void send_on_message(struct grpc_client_call *call, struct bytes bytes, v
         return;
     const V2(SendMessageResponse) *answer = (const V2(SendMessageResponse) *)(const void *)decoded;
     process->code = answer->status == NULL ? 0 : (int)answer->status->code;
+    if (process->code != 0 && process->code != SIM_CODE_OK)
+        (void)text_format(process->clients->refusal, sizeof(process->clients->refusal), "%d %s",
+            process->code, answer->status->message);
     for (size_t i = 0; i < answer->n_entries && i < SIM_BATCH_MAX; i++)
         process->offsets[process->offset_count++] = (uint64_t)answer->entries[i]->offset;
 }
@@ -64,7 +67,7 @@ static void send_on_end(struct grpc_client_call *call, int code, struct bytes te
         clients->calls_failed += outcome != HISTORY_OK;
     if (outcome != HISTORY_OK && prng_chance(&process->prng, 300))
         process->route_count = 0;
-    sim_client_next(process, 1 + prng_below(&process->prng, 2 * clients->world->options.think_ms));
+    sim_client_next(process, 1 + prng_below(&process->prng, 2 * clients->think_ms));
 }
 
 static void *take(struct sim_process *process, size_t size_bytes)
@@ -125,7 +128,8 @@ static V2(Message) * message_make(struct sim_process *process, uint32_t index, V
     (void)text_format(
         id, 40, "01AABBCCDDEEFF%04X%016llX", (unsigned)sender & 0xFFFF, (unsigned long long)number);
     for (size_t i = 0; i < size_bytes; i++)
-        body[i] = (uint8_t)(i % 23 == 0 ? prng_next(&prng) : 'a' + i % 23);
+        body[i] =
+            (uint8_t)(i % 23 == 0 || process->clients->is_noise ? prng_next(&prng) : 'a' + i % 23);
     *message = (V2(Message))V2_INIT(MESSAGE);
     *system = (V2(SystemProperties))V2_INIT(SYSTEM_PROPERTIES);
     message->topic = topic;

@@ -256,3 +256,4 @@ void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instan
 /* grpc_throttled.c: answers a send with TOO_MANY_REQUESTS and the reason. */
 void grpc_throttled_refuse(
     struct grpc_op *op, struct topic_id topic, const struct quota_refusal *refusal);
+void grpc_throttled_refuse_full(struct grpc_op *op);

@@ -211,6 +211,8 @@ static void send_on_produced(struct produce *produce)
         send_answer(op, state);
     else if (produce->status == STATUS_THROTTLED)
         grpc_throttled_refuse(op, produce->topic, &produce->throttled);
+    else if (produce->status == STATUS_FULL && produce->is_instance_full)
+        grpc_throttled_refuse_full(op);
     else
         grpc_op_fail(op, produce->status, ANSWER_SEND);
 }

@@ -1,5 +1,6 @@
 /* What a producer reads when a quota refuses its send: which quota, the rate, the limit, when to
- * try again, and what becomes of the threshold. */
+ * try again, and what becomes of the threshold. And when its instance stores too much. */
+#include "base/config.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_private.h"
 
@@ -50,4 +51,25 @@ void grpc_throttled_refuse(
         is_cap ? topic->name : instance->name, refusal->limit,
         capacity_unit_bytes(&instance->capacity), refusal->rate, u32_max(refusal->retry_ms, 1),
         more);
+}
+
+/* 42900 makes clients wait between their attempts, and tells an application to come back later. How
+ * much half of the space is would tell of other instances. */
+void grpc_throttled_refuse_full(struct grpc_op *op)
+{
+    const struct view_instance *instance =
+        cluster_view_instance(op->node->view, op->grant.instance);
+    char limit[CONFIG_NUMBER_BYTES] = "half of the cluster's space";
+
+    if (instance == NULL) {
+        grpc_op_fail(op, STATUS_NOT_FOUND, ANSWER_SEND);
+        return;
+    }
+    if (instance->max_storage_bytes != 0)
+        config_format_size(instance->max_storage_bytes, limit);
+    grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
+        "storage limit: instance \"%s\" stores more than %s; nothing was stored, sends are taken "
+        "again when retention has made room; `tidectl instance update --max-storage` changes the "
+        "limit",
+        instance->name, limit);
 }

@@ -102,6 +102,8 @@ static const struct field instance_fields[] = {
     { "revision", FIELD_U32, AT(instance.capacity.revision), 0, 7 },
     { "history", FIELD_BLOB, AT(instance.history), CAPACITY_HISTORY_BYTES, 7 },
     { "stopped_by", FIELD_U8, AT(instance.capacity.stopped_by), CAPACITY_STOP_SHARDS, 8 },
+    { "max_storage_bytes", FIELD_U64, AT(instance.max_storage_bytes), 0, 8 },
+    { "is_full", FIELD_BOOL, AT(instance.is_full), 0, 8 },
 };
 
 static const struct field shard_fields[] = {

@@ -19,6 +19,8 @@ enum meta_method {
     META_STATUS = 0x0105,  /* any voter: meta_status_result */
     META_SHARES = 0x0106,  /* a compute node's use of quotas, see quota.h. Leader only */
     META_USAGE = 0x0107,   /* an instance's last seconds, see quota.h. Leader only */
+    META_SPACE = 0x010c,   /* what a storage node holds and has free, see space.h. Leader only */
+    META_STORED = 0x010d,  /* what an instance stores, see space.h. Leader only */
     META_METER = 0x0110,   /* a node's report for the bill, see bill.h. Leader only */
     META_LEDGER = 0x0111,  /* rows of the ledger, see bill.h. Leader only */
 };
@@ -136,6 +138,8 @@ struct meta_instance {
     struct meta_receipt_key receipt_keys[2]; /* newest first (RULINGS 3.4) */
     struct capacity capacity;
     struct bytes history; /* of its threshold, see capacity.h */
+    uint64_t max_storage_bytes; /* 0: half of the space while other instances store something */
+    bool is_full;               /* it stores more than that: its sends are refused */
 };
 
 struct meta_shard {

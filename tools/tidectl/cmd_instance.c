@@ -5,11 +5,13 @@
 #include "base/config.h"
 #include "base/text.h"
 #include "net/json.h"
+#include "net/proto/space.h"
 #include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/cmd_instance.h"
 #include "tools/tidectl/tool_meta.h"
 
 #define INSTANCE_SHARDS       4
+#define STORED_NS             1500000000u /* storage nodes report each second */
 #define INSTANCE_RETENTION_MS (72ull * 3600 * 1000)
 
 static struct json_value *instance_json(const struct meta_row *row)
@@ -29,6 +31,11 @@ static struct json_value *instance_json(const struct meta_row *row)
     json_put_u64(object, "retentionMs", row->instance.retention_ms);
     json_put_text(object, "created", created);
     capacity_text_put(object, &row->instance.capacity);
+    if (row->instance.max_storage_bytes != 0)
+        json_put_u64(object, "maxStorageBytes", row->instance.max_storage_bytes);
+    else
+        json_put_text(object, "maxStorageBytes", NULL);
+    json_put_bool(object, "storageFull", row->instance.is_full);
     return object;
 }
 
@@ -67,6 +74,7 @@ static int create(struct tool *tool, const struct tool_args *args)
     instance->ack_quorum = (uint8_t)(replicas / 2 + 1);
     instance->route = strcmp(route, "direct") == 0 ? META_ROUTE_DIRECT : META_ROUTE_ACCESS_POINT;
     instance->retention_ms = tool_args_number(args, "retention", INSTANCE_RETENTION_MS);
+    instance->max_storage_bytes = tool_args_number(args, "max-storage", 0);
     code = tool_meta_open(tool, &meta);
     if (code != TOOL_DONE)
         return code;
@@ -83,7 +91,11 @@ static int update(struct tool *tool, const struct tool_args *args)
     command.row.table = META_TABLE_INSTANCE;
     command.row.instance.name = bytes_from_text(args->words[0]);
     command.row.instance.retention_ms = tool_args_number(args, "retention", 0);
-    if (command.row.instance.retention_ms == 0 && !capacity_text_is_asked(args))
+    command.row.instance.max_storage_bytes = tool_args_number(args, "max-storage", 0);
+    if (tool_args_number(args, "max-storage", 1) == 0)
+        command.row.instance.max_storage_bytes = SPACE_LIMIT_DEFAULT;
+    if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
+        !capacity_text_is_asked(args))
         return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "there is nothing to change");
     if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
@@ -147,6 +159,46 @@ static int list(struct tool *tool, const struct tool_args *args)
     return TOOL_DONE;
 }
 
+/* False: not known, as just after a change of the leader. The rest is worth showing without it. */
+static bool stored_ask(
+    struct tool_meta *meta, struct instance_id instance, struct tool_answer *answer)
+{
+    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    uint64_t until_ns =
+        u64_min(tool_deadline_ns(meta->tool), env_now_ns(meta->tool->env) + STORED_NS);
+
+    if (cluster == NULL || cluster->cluster.format < SPACE_FORMAT)
+        return false;
+    tool_meta_stored(meta, instance, until_ns, answer);
+    return answer->status == STATUS_OK;
+}
+
+static void stored_put(struct json_value *object, const char *name, uint64_t value, bool is_known)
+{
+    if (is_known)
+        json_put_u64(object, name, value);
+    else
+        json_put_text(object, name, NULL);
+}
+
+static void stored_print(const struct meta_instance *instance, const struct tool_answer *answer)
+{
+    char limit[CONFIG_NUMBER_BYTES];
+
+    config_format_size(instance->max_storage_bytes, limit);
+    if (answer != NULL)
+        printf("storage: %.1f MiB", (double)answer->stored_bytes / (double)MIB(1));
+    else
+        printf("storage: an unknown amount");
+    if (instance->max_storage_bytes != 0)
+        printf(" of %s", limit);
+    else if (answer != NULL && answer->limit_bytes != 0)
+        printf(" of %.1f MiB, half of the space", (double)answer->limit_bytes / (double)MIB(1));
+    else if (answer != NULL)
+        printf(", without a limit while no other instance stores anything");
+    printf("%s\n", instance->is_full ? "; full: sends are refused until there is room" : "");
+}
+
 static int show(struct tool *tool, const struct tool_args *args)
 {
     struct tool_meta meta;
@@ -160,13 +212,21 @@ static int show(struct tool *tool, const struct tool_args *args)
     if (row == NULL)
         return tool_fail(TOOL_NOT_FOUND, "instance", "tidectl instance list shows all",
             "there is no instance %s", args->words[0]);
+    const struct meta_row shown = *row; /* the view may change in the next call */
+    struct tool_answer answer = { .status = STATUS_OK };
+    bool is_known = stored_ask(&meta, shown.instance.id, &answer);
     if (tool->output == TOOL_JSON) {
-        tool_print_json(tool, instance_json(row));
+        struct json_value *object = instance_json(&shown);
+
+        stored_put(object, "storedBytes", answer.stored_bytes, is_known);
+        stored_put(object, "storageLimitBytes", answer.limit_bytes, answer.limit_bytes != 0);
+        tool_print_json(tool, object);
         return TOOL_DONE;
     }
     heads(&table, tool);
-    cells(&table, row);
+    cells(&table, &shown);
     tool_table_print(&table);
+    stored_print(&shown.instance, is_known ? &answer : NULL);
     return TOOL_DONE;
 }
 
@@ -176,12 +236,16 @@ static const struct tool_flag flags[] = {
     { "replicas", 0, TOOL_FLAG_NUMBER, "N", "copies of each log, 1 to 3 (3)" },
     { "route", 0, TOOL_FLAG_TEXT, "KIND", "direct (default) or access-point" },
     { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept (72h)" },
+    { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
+        "above it sends are refused (0: half of the space beside other instances)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 static const struct tool_flag update_flags[] = {
     { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept, from now on" },
+    { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
+        "above it sends are refused (0: half of the space beside other instances)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -191,7 +255,7 @@ const struct tool_command tool_cmd_instance[] = {
         "Makes a tenant with its logs", "tidectl instance create shop --replicas 1", flags, 1, 1,
         false, create },
     { "instance", "update", "NAME [--retention TIME] [--mode M] [--reserved TPS]",
-        "Changes its capacity, or how long messages are kept",
+        "Changes its capacity, its storage, or how long messages are kept",
         "tidectl instance update shop --retention 24h", update_flags, 1, 1, false, update },
     { "instance", "capacity", "NAME", "Shows its thresholds, and why they changed",
         "tidectl instance capacity shop", NULL, 1, 1, false, cmd_instance_capacity },

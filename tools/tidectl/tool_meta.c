@@ -196,6 +196,14 @@ static void answer_keep(struct waiting *waiting)
     }
 }
 
+static MUST_USE enum status stored_decode(struct bytes result, struct tool_answer *out)
+{
+    struct reader in = { result };
+
+    TRY(reader_u64_le(&in, &out->stored_bytes));
+    return reader_u64_le(&in, &out->limit_bytes);
+}
+
 static void on_done(struct stub_meta_call *call)
 {
     struct waiting *waiting = (struct waiting *)call->context;
@@ -205,6 +213,8 @@ static void on_done(struct stub_meta_call *call)
         answer_keep(waiting);
     else if (call->method == META_STATUS)
         waiting->out->meta = call->status_result;
+    else if (call->method == META_STORED && call->status == STATUS_OK)
+        waiting->out->status = stored_decode(call->result, waiting->out);
     else if (call->method == META_USAGE && call->status == STATUS_OK &&
              quota_usage_decode(call->result, &waiting->meta->arena, &waiting->out->usage) !=
                  STATUS_OK)
@@ -273,6 +283,18 @@ void tool_meta_usage(struct tool_meta *meta, struct instance_id instance, uint64
 
     writer_u64_le(&writer, instance.value);
     writer_u64_le(&writer, 0); /* the first second: our clock is not the cluster's */
+    waiting.call.payload = writer_slice(&writer);
+    call_run(meta, meta->stub, &waiting, out);
+}
+
+void tool_meta_stored(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
+    struct tool_answer *out)
+{
+    struct waiting waiting = { .call = { .method = META_STORED, .deadline_ns = deadline_ns } };
+    uint8_t request[sizeof(uint64_t)];
+    struct writer writer = writer_make(request, sizeof(request));
+
+    writer_u64_le(&writer, instance.value);
     waiting.call.payload = writer_slice(&writer);
     call_run(meta, meta->stub, &waiting, out);
 }

@@ -43,6 +43,7 @@ struct tool_answer {
     unsigned row_count;
     struct meta_status_result meta; /* of tool_meta_status() */
     struct quota_usage usage;       /* of tool_meta_usage() */
+    uint64_t stored_bytes, limit_bytes; /* of tool_meta_stored(); limit 0: none */
 };
 
 /* An enum tool_exit; what is wrong was said. Nothing is sent yet. */
@@ -56,6 +57,8 @@ void tool_meta_status_of(
     struct tool_meta *meta, struct bytes address, uint64_t deadline_ns, struct tool_answer *out);
 /* All seconds of an instance that the leader knows. */
 void tool_meta_usage(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
+    struct tool_answer *out);
+void tool_meta_stored(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
     struct tool_answer *out);
 /* meta->view is what is at the moment of the call or later. It changes only in calls from here. */
 MUST_USE enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns);

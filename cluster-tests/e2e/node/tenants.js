@@ -1,7 +1,9 @@
 'use strict';
-// The official Node client beside another tenant. usage: node tenants.js ENDPOINTS.JSON ACCESS_KEY SECRET_KEY crowd|traffic
+// The official Node client beside another tenant. usage: node tenants.js ENDPOINTS.JSON ACCESS_KEY SECRET_KEY crowd|traffic|fill
 //   crowd     makes consumers until one is refused, prints why, and shows that the first one still works
 //   traffic   sends and receives, prints "running", and goes on until both are refused; prints why
+//   fill      sends bodies that do not compress, a few MiB a second, until it is refused; prints why
+const crypto = require('crypto');
 const fs = require('fs');
 const [endpointsPath, accessKey, accessSecret, what] = process.argv.slice(2);
 const { endpoints, ca } = JSON.parse(fs.readFileSync(endpointsPath, 'utf8'));
@@ -55,4 +57,17 @@ async function traffic() {
   ]);
 }
 
-({ crowd, traffic })[what]().then(() => process.exit(0), error => { console.log(error.stack); process.exit(1); });
+async function fill()
+{
+    const producer = await started(new Producer({...base, topic }));
+    await untilRefused('send', async () => {
+        await producer.send({ topic, body : crypto.randomBytes(256 << 10) });
+        await new Promise(done => setTimeout(done, 50));
+    });
+    await producer.shutdown();
+}
+
+({ crowd, traffic, fill })[what]().then(() => process.exit(0), error => {
+    console.log(error.stack);
+    process.exit(1);
+});

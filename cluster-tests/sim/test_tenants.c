@@ -1,0 +1,194 @@
+/* Goal: an instance that stores too much is refused its sends and nothing else, through faults, and
+ * comes back by itself. Method: simulated clusters with clients that speak protocol bytes. What is
+ * stored is read from the storage nodes. */
+#include <criterion/criterion.h>
+
+#include "cluster-tests/sim/sim_client.h"
+#include "storage/stored.h"
+
+#define MS          UINT64_C(1000000)
+#define SHARD_COUNT 2u
+#define LIMIT_BYTES MIB(1)
+#define RETENTION_S 30u
+#define LATE_BYTES  KIB(600) /* what the producers send in three seconds */
+
+static struct sim_world world;
+static struct sim_operator op;
+static struct sim_clients *clients, *others;
+
+static void run_ms(uint64_t ms)
+{
+    sim_world_run_until(&world, env_sim_now_ns(world.sim) + ms * MS);
+}
+
+#define WITHIN_S(seconds, condition)                                                               \
+    do {                                                                                           \
+        for (uint64_t ms_ = 0; ms_ < (seconds)*1000u && !(condition); ms_ += 100)                  \
+            run_ms(100);                                                                           \
+        cr_assert(condition, "not within %u s: %s; %s", (seconds), #condition, clients->refusal);  \
+    } while (0)
+
+static void begin(uint64_t retention_s, uint64_t disk_bytes)
+{
+    const struct sim_options options = { .seed = 1,
+        .meta = 3,
+        .storage = 3,
+        .compute = 2,
+        .replicas = 3,
+        .quorum = 2,
+        .shards = SHARD_COUNT,
+        .topics = 1,
+        .queues = 4,
+        .groups = 1,
+        .attempts = 16,
+        .producers = 2,
+        .consumers = 1,
+        .think_ms = 200,
+        .body_bytes = 40000,
+        .batch = 1,
+        .segment_kib = 4096,
+        .checkpoint_kib = 1024,
+        .cache_kib = 4096,
+        .volume_kib = 512,
+        .snapshot = 512,
+        .disk_us = 500,
+        .net_us = 500,
+        .retention_s = retention_s,
+        .trouble_ms = 30000 };
+
+    sim_world_create(&world, &options, false);
+    for (uint32_t i = 1; i <= options.storage; i++)
+        env_sim_disk_limit(sim_world_node(&world, SIM_STORAGE, i)->machine, disk_bytes);
+    sim_operator_open(&op, &world);
+    cr_assert(sim_operator_setup(&op), "%s", op.text);
+    clients = sim_client_create(&world, SIM_ACCESS_KEY);
+    clients->is_noise = true;
+    sim_client_start(clients);
+}
+
+static void end(void)
+{
+    sim_client_stop(clients);
+    sim_client_destroy(clients);
+    if (others != NULL) {
+        sim_client_stop(others);
+        sim_client_destroy(others);
+    }
+    cr_expect_eq(env_sim_log_errors(world.sim), 0);
+    sim_operator_close(&op);
+    sim_world_destroy(&world);
+}
+
+static void limit(uint64_t size_bytes)
+{
+    const struct meta_row row = { .table = META_TABLE_INSTANCE,
+        .instance = { .name = BYTES_LITERAL("default"), .max_storage_bytes = size_bytes } };
+
+    cr_assert_eq(sim_operator_command(&op, &row, META_INSTANCE_UPDATE), STATUS_OK, "%s", op.text);
+}
+
+static struct depot *depot_of(uint32_t number)
+{
+    return storage_node_depot(sim_world_node(&world, SIM_STORAGE, number)->storage);
+}
+
+/* Of the first instance, on the first node. */
+static uint64_t stored(void)
+{
+    uint64_t sum = 0;
+
+    for (const struct segment *segment = depot_table(depot_of(1))->segments; segment != NULL;
+         segment = (const struct segment *)segment->hh.next) {
+        if (!segment->is_deleted && segment->id.shard.value <= SHARD_COUNT)
+            sum += stored_bytes(segment);
+    }
+    return sum;
+}
+
+static void hold(enum sim_role role, uint32_t number, bool is_held)
+{
+    struct sim_node *node = sim_world_node(&world, role, number);
+
+    node->is_held = is_held;
+    if (is_held)
+        sim_world_stop(node, true);
+}
+
+static void restart_all(enum sim_role role, uint32_t count)
+{
+    for (uint32_t i = 1; i <= count; i++)
+        sim_world_stop(sim_world_node(&world, role, i), true);
+}
+
+static bool is_refused(const char *sentence)
+{
+    return strncmp(clients->refusal, "42900 storage limit: ", 21) == 0 &&
+           strstr(clients->refusal, sentence) != NULL;
+}
+
+Test(tenants, a_full_instance_stays_full_through_faults_until_retention_makes_room)
+{
+    begin(RETENTION_S, 0);
+    limit(LIMIT_BYTES);
+    WITHIN_S(15, is_refused("instance \"default\" stores more than 1MiB"));
+    run_ms(500);
+    uint64_t sent = clients->sends_ok;
+    cr_expect(stored() > LIMIT_BYTES && stored() < LIMIT_BYTES + LATE_BYTES, "%lu", stored());
+
+    hold(SIM_STORAGE, 3, true);
+    run_ms(5000); /* its last report is void */
+    restart_all(SIM_META, 3);
+    restart_all(SIM_COMPUTE, 2);
+    run_ms(6000);
+    hold(SIM_STORAGE, 3, false);
+    clients->refusal[0] = 0;
+    WITHIN_S(5, is_refused("1MiB"));
+    cr_assert_eq(clients->sends_ok, sent);
+    cr_expect_gt(clients->acks_ok, 0);
+
+    WITHIN_S(2 * RETENTION_S, clients->sends_ok > sent);
+    cr_expect_lt(stored(), LIMIT_BYTES + KIB(100));
+    end();
+}
+
+Test(tenants, a_full_instance_is_consumed_and_a_higher_limit_ends_it)
+{
+    begin(0, 0);
+    limit(LIMIT_BYTES);
+    WITHIN_S(15, is_refused("1MiB"));
+    run_ms(500);
+    uint64_t sent = clients->sends_ok;
+    cr_assert_eq(clients->pending[SIM_GROUPS_MAX], sent, "a group that has read nothing");
+    sim_client_audit(clients, true);
+    WITHIN_S(60, clients->pending[SIM_GROUPS_MAX] == 0);
+    cr_expect_eq(clients->sends_ok, sent);
+    limit(4 * LIMIT_BYTES);
+    WITHIN_S(3, clients->sends_ok > sent);
+    end();
+}
+
+Test(tenants, half_of_the_space_is_kept_for_others_once_they_store_something)
+{
+    begin(0, MIB(14));
+    cr_assert(sim_operator_make(&op, "other", "other"), "%s", op.text);
+    WITHIN_S(60, stored() > depot_room_bytes(depot_of(1)) + LATE_BYTES);
+    cr_assert_str_empty(clients->refusal, "beside an empty instance it takes more than half");
+
+    others = sim_client_create(&world, "other");
+    others->think_ms = 2000;
+    sim_client_start(others);
+    WITHIN_S(5, is_refused("more than half of the cluster's space"));
+    run_ms(500);
+    uint64_t sent = clients->sends_ok, others_sent = others->sends_ok;
+    run_ms(8000);
+    cr_expect_eq(clients->sends_ok, sent);
+    cr_expect_gt(others->sends_ok, others_sent);
+    cr_expect_str_empty(others->refusal);
+
+    sim_client_stop(others);
+    const struct meta_row row = { .table = META_TABLE_INSTANCE,
+        .instance = { .id = op.instance, .name = BYTES_LITERAL("other") } };
+    cr_assert_eq(sim_operator_command(&op, &row, META_INSTANCE_DELETE), STATUS_OK, "%s", op.text);
+    WITHIN_S(5, clients->sends_ok > sent);
+    end();
+}

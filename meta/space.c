@@ -1,0 +1,328 @@
+/* See space.h. It has no timer: it looks when a report comes, and without reports there is nothing
+ * to decide. Of a segment's replicas the largest counts, so one that is away changes nothing. */
+#include "meta/space.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/list.h"
+#include "meta/billing/rate.h"
+#include "meta/billing/tallies.h"
+#include "meta/space_rule.h"
+#include "net/proto/space.h"
+
+#define SILENT_MS    3000u  /* beyond its interval: a report says nothing any more */
+#define PATIENCE_MS  15000u /* for a node that serves and has not reported */
+#define EARLY_MS     100u   /* the next report of the same node is not too early for a look */
+#define COMMANDS_MAX 256u
+#define ARENA_BYTES  (64u << 10)
+
+struct space_node {
+    struct uuid uuid;
+    uint64_t until_ms;
+    uint64_t free_bytes;
+    uint8_t *segments; /* SEGMENT groups */
+    size_t segments_bytes;
+    struct space_node *prev, *next;
+};
+
+struct space {
+    struct env *env;
+    struct propose *propose;     /* borrowed */
+    struct reconcile *reconcile; /* borrowed */
+    uint32_t command_count;      /* in flight */
+
+    uint64_t term, first_ms; /* in which all below began, and when */
+    struct space_node *nodes;
+    uint64_t look_ms; /* the next one; 0: there was none */
+    /* Of the last look. */
+    struct tallies stored; /* by instance */
+    uint64_t stored_bytes; /* of all of them */
+    uint64_t fits_bytes[REPLICAS_MAX + 1];
+};
+
+struct space_command {
+    struct propose_command op;
+    struct space *space;
+};
+
+struct summing {
+    struct space *space;
+    struct tallies segments;
+};
+
+/* ---- reports --------------------------------------------------------------------------------- */
+
+static void node_drop(struct space *space, struct space_node *node)
+{
+    DL_DELETE(space->nodes, node);
+    mem_free(space->env->mem, node->segments);
+    mem_free(space->env->mem, node);
+}
+
+static struct space_node *node_find(const struct space *space, struct uuid uuid)
+{
+    struct space_node *node = space->nodes;
+
+    while (node != NULL && !uuid_equal(node->uuid, uuid))
+        node = node->next;
+    return node;
+}
+
+static void node_keep(struct space *space, const struct space_report *report, uint32_t count)
+{
+    struct space_node *node = node_find(space, report->node);
+
+    if (node != NULL)
+        node_drop(space, node);
+    node = (struct space_node *)mem_alloc(space->env->mem, sizeof(*node));
+    node->uuid = report->node;
+    node->until_ms = env_now_ms(space->env) + space_interval_ms(count) + SILENT_MS;
+    node->free_bytes = report->free_bytes;
+    node->segments_bytes = report->segments.size_bytes;
+    node->segments = (uint8_t *)mem_alloc(space->env->mem, node->segments_bytes + 1);
+    if (count > 0)
+        memcpy(node->segments, report->segments.base, node->segments_bytes);
+    DL_APPEND(space->nodes, node);
+}
+
+static void term_end(struct space *space)
+{
+    while (space->nodes != NULL)
+        node_drop(space, space->nodes);
+    tallies_clear(&space->stored);
+    space->look_ms = 0;
+}
+
+static bool leads(struct space *space)
+{
+    struct raft_node_status raft = { 0 };
+
+    if (space->reconcile->is_leading)
+        raft_node_status(space->propose->raft, &raft);
+    if (raft.term != space->term) {
+        term_end(space);
+        space->first_ms = env_now_ms(space->env);
+    }
+    space->term = raft.term;
+    return space->term != 0;
+}
+
+static bool is_storage(const struct lease_node *node)
+{
+    return node->role == META_ROLE_STORAGE && node->state != META_NODE_REMOVED;
+}
+
+/* A new leader that went by the first report would find too little stored, and too little room. */
+static bool has_heard_all(const struct space *space)
+{
+    const struct lease *lease = &space->reconcile->lease;
+
+    if (space->look_ms != 0 || env_now_ms(space->env) >= space->first_ms + PATIENCE_MS)
+        return true;
+    for (uint32_t i = 0; i < lease->count; i++) {
+        const struct lease_node *node = &lease->nodes[i];
+
+        if (is_storage(node) && node->state != META_NODE_LOST &&
+            node_find(space, node->uuid) == NULL)
+            return false;
+    }
+    return true;
+}
+
+/* ---- sums ------------------------------------------------------------------------------------ */
+
+static int larger_first(const void *left, const void *right)
+{
+    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
+
+    return a > b ? -1 : a < b;
+}
+
+/* The count of all replicas. A node's room is its blocks and what is free, not its whole disk. */
+static uint64_t sum_nodes(struct space *space, struct tallies *segments)
+{
+    uint64_t rooms[LEASE_NODES_MAX], segment_count = 0;
+    uint32_t count = 0;
+    struct space_node *node, *next;
+    struct bill_tally tally;
+
+    DL_FOREACH_SAFE(space->nodes, node, next)
+    {
+        struct reader in = { bytes_make(node->segments, node->segments_bytes) };
+
+        if (env_now_ms(space->env) > node->until_ms || count == ARRAY_COUNT(rooms)) {
+            node_drop(space, node);
+            continue;
+        }
+        rooms[count] = node->free_bytes;
+        for (; BILL_TAKE(&in, BILL_SEGMENT, tally) == STATUS_OK; segment_count++) {
+            rooms[count] = rate_add(rooms[count], tally.value);
+            tallies_add(segments, tally);
+        }
+        count++;
+    }
+    qsort(rooms, count, sizeof(rooms[0]), larger_first);
+    for (uint32_t replicas = 1; replicas <= REPLICAS_MAX; replicas++)
+        space->fits_bytes[replicas] = space_rule_fits(rooms, count, replicas);
+    return segment_count;
+}
+
+static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct summing *summing = (struct summing *)context;
+    struct space *space = summing->space;
+    uint64_t size_bytes = tallies_sum(&summing->segments, row->shard.id.value);
+
+    (void)encoded;
+    tallies_add(&space->stored, (struct bill_tally){ row->shard.instance.value, 0, size_bytes });
+    space->stored_bytes = rate_add(space->stored_bytes, size_bytes);
+    return true;
+}
+
+static uint64_t limit_of(struct space *space, const struct meta_instance *instance)
+{
+    return space_rule_limit(instance, space->fits_bytes[instance->replicas],
+        space->stored_bytes - tallies_sum(&space->stored, instance->id.value));
+}
+
+/* ---- decisions ------------------------------------------------------------------------------- */
+
+/* What was refused is decided anew with the next look. */
+static void command_on_done(struct propose_command *op)
+{
+    struct space_command *command = CONTAINER_OF(op, struct space_command, op);
+    struct space *space = command->space;
+
+    ASSERT(space->command_count > 0);
+    space->command_count--;
+    mem_free(space->env->mem, command);
+}
+
+static bool instance_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct space *space = (struct space *)context;
+    const struct meta_instance *instance = &row->instance;
+    uint64_t stored_bytes = tallies_sum(&space->stored, instance->id.value);
+    uint64_t limit_bytes = limit_of(space, instance);
+    bool is_full = space_rule_is_full(instance, stored_bytes, limit_bytes);
+
+    (void)encoded;
+    if (is_full == instance->is_full)
+        return true;
+    LOG_EVENT(space->env, is_full ? LOG_WARN : LOG_INFO,
+        is_full ? "instance.full" : "instance.has_room",
+        "instance=%.*s stored_bytes=%llu limit_bytes=%llu", (int)instance->name.size_bytes,
+        (const char *)instance->name.base, (unsigned long long)stored_bytes,
+        (unsigned long long)limit_bytes);
+    struct space_command *command =
+        (struct space_command *)mem_alloc(space->env->mem, sizeof(*command));
+    command->space = space;
+    command->op.command = (struct meta_command){ .type = META_INSTANCE_FULL,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .id = instance->id,
+                .max_storage_bytes = instance->max_storage_bytes,
+                .is_full = is_full } } };
+    command->op.done = command_on_done;
+    space->command_count++;
+    propose_submit(space->propose, NULL, &command->op);
+    return space->command_count < COMMANDS_MAX;
+}
+
+static MUST_USE enum status look(struct space *space)
+{
+    struct summing summing = { space, { .mem = space->env->mem } };
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    tallies_clear(&space->stored);
+    space->stored_bytes = 0;
+    uint64_t count = sum_nodes(space, &summing.segments);
+    space->look_ms = env_now_ms(space->env) + space_interval_ms(count) - EARLY_MS;
+    enum status status = store_each(
+        space->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, &summing, &is_done);
+    tallies_clear(&summing.segments);
+    TRY(status);
+    a = b = 0;
+    return store_each(
+        space->propose->store, META_TABLE_INSTANCE, &a, &b, instance_visit, space, &is_done);
+}
+
+/* ---- calls ----------------------------------------------------------------------------------- */
+
+static MUST_USE enum status on_report(struct space *space, struct rpc_request *request)
+{
+    const struct lease *lease = &space->reconcile->lease;
+    struct space_report report;
+    uint32_t count, i = 0;
+
+    if (space_report_decode(request->payload, &report, &count) != STATUS_OK)
+        return STATUS_INVALID;
+    if (request->peer.role != TLS_ROLE_NONE &&
+        memcmp(report.node.bytes, request->peer.node_uuid, sizeof(report.node.bytes)) != 0)
+        return STATUS_DENIED;
+    while (i < lease->count && !uuid_equal(lease->nodes[i].uuid, report.node))
+        i++;
+    if (i == lease->count || !is_storage(&lease->nodes[i]))
+        return STATUS_DENIED;
+    node_keep(space, &report, count);
+    /* Only when nothing is in flight: so it reads what its commands did. */
+    if (space->command_count == 0 && env_now_ms(space->env) >= space->look_ms &&
+        has_heard_all(space))
+        TRY(look(space));
+    rpc_request_answer(request, STATUS_OK, BYTES_NONE);
+    return STATUS_OK;
+}
+
+static MUST_USE enum status on_stored(struct space *space, struct rpc_request *request)
+{
+    struct reader in = { request->payload };
+    uint8_t bytes[2 * sizeof(uint64_t)];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct arena arena;
+    struct meta_row row;
+    uint64_t id;
+
+    if (reader_u64_le(&in, &id) != STATUS_OK)
+        return STATUS_INVALID;
+    if (space->look_ms == 0 || env_now_ms(space->env) > space->look_ms + PATIENCE_MS)
+        return STATUS_AGAIN;
+    arena_init(&arena, space->env->mem, ARENA_BYTES);
+    enum status status = store_get(space->propose->store, &arena, META_TABLE_INSTANCE, id, 0, &row);
+    if (status == STATUS_OK) {
+        writer_u64_le(&out, tallies_sum(&space->stored, id));
+        writer_u64_le(&out, limit_of(space, &row.instance));
+        rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+    }
+    arena_deinit(&arena);
+    return status;
+}
+
+enum status space_on_call(struct space *space, struct rpc_request *request)
+{
+    if (!leads(space))
+        return STATUS_NOT_LEADER;
+    if (store_format(space->propose->store) < SPACE_FORMAT)
+        return STATUS_VERSION;
+    return request->method == META_SPACE ? on_report(space, request) : on_stored(space, request);
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+struct space *space_create(struct env *env, struct propose *propose, struct reconcile *reconcile)
+{
+    struct space *space = (struct space *)mem_alloc(env->mem, sizeof(*space));
+
+    space->env = env;
+    space->propose = propose;
+    space->reconcile = reconcile;
+    space->stored = (struct tallies){ .mem = env->mem, .is_sum = true };
+    return space;
+}
+
+void space_destroy(struct space *space)
+{
+    ASSERT(space->command_count == 0);
+    term_end(space);
+    mem_free(space->env->mem, space);
+}

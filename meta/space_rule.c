@@ -1,0 +1,39 @@
+/* See space_rule.h. */
+#include "meta/space_rule.h"
+
+#include "meta/billing/rate.h"
+
+/* Free space moves with whatever else is on a disk: a full instance has to get clear of half. */
+#define CLEAR_PARTS 32u
+
+uint64_t space_rule_fits(const uint64_t *room_bytes, uint32_t count, uint32_t replicas)
+{
+    uint32_t copies = (uint32_t)u64_min(replicas, count);
+    uint64_t sum_bytes = 0;
+
+    if (copies == 0)
+        return 0;
+    for (uint32_t i = 0; i < count; i++)
+        sum_bytes = rate_add(sum_bytes, room_bytes[i]);
+    /* A node holds one copy at most, however large it is. */
+    for (uint32_t i = 0; copies > 1 && room_bytes[i] > sum_bytes / copies; i++, copies--)
+        sum_bytes -= u64_min(room_bytes[i], sum_bytes);
+    return sum_bytes / copies;
+}
+
+uint64_t space_rule_limit(
+    const struct meta_instance *instance, uint64_t fits_bytes, uint64_t others_bytes)
+{
+    if (instance->max_storage_bytes != 0)
+        return instance->max_storage_bytes;
+    return others_bytes == 0 ? 0 : u64_max(fits_bytes / 2, 1);
+}
+
+bool space_rule_is_full(
+    const struct meta_instance *instance, uint64_t stored_bytes, uint64_t limit_bytes)
+{
+    bool has_to_clear = instance->is_full && instance->max_storage_bytes == 0;
+
+    return limit_bytes != 0 &&
+           stored_bytes > limit_bytes - (has_to_clear ? limit_bytes / CLEAR_PARTS : 0);
+}

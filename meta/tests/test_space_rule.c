@@ -1,0 +1,75 @@
+/* Goal: the limit on an instance's storage, and how it is kept. Method: a table for the rule;
+ * commands to a state machine. cluster-tests/sim/test_tenants.c has the whole way. */
+#include "meta/space_rule.h"
+#include "meta/tests/fsm_room.h"
+#include "meta/tests/meta_room.h"
+#include "net/proto/space.h"
+
+Test(space_rule, a_node_holds_one_copy_at_most)
+{
+    const uint64_t even[] = { 90, 90, 90, 90 }, uneven[] = { 1000, 60, 30, 10 };
+
+    cr_expect_eq(space_rule_fits(even, 4, 3), 120);
+    cr_expect_eq(space_rule_fits(even, 4, 1), 360);
+    cr_expect_eq(space_rule_fits(even, 2, 3), 90, "one of three is away");
+    cr_expect_eq(space_rule_fits(uneven, 3, 3), 30);
+    cr_expect_eq(space_rule_fits(uneven, 4, 3), 40);
+    cr_expect_eq(space_rule_fits(uneven, 4, 2), 100);
+    cr_expect_eq(space_rule_fits(even, 0, 3), 0);
+}
+
+Test(space_rule, half_of_the_space_only_beside_others)
+{
+    struct meta_instance instance = { 0 };
+
+    cr_expect_eq(space_rule_limit(&instance, 6400, 0), 0);
+    cr_expect(!space_rule_is_full(&instance, UINT64_MAX, 0));
+    cr_expect_eq(space_rule_limit(&instance, 6400, 1), 3200);
+    cr_expect(!space_rule_is_full(&instance, 3200, 3200));
+    cr_expect(space_rule_is_full(&instance, 3201, 3200));
+    instance.is_full = true;
+    cr_expect(space_rule_is_full(&instance, 3101, 3200));
+    cr_expect(!space_rule_is_full(&instance, 3100, 3200));
+    instance.max_storage_bytes = 9000;
+    cr_expect_eq(space_rule_limit(&instance, 6400, 0), 9000);
+    cr_expect_eq(space_rule_limit(&instance, 6400, 1), 9000);
+    cr_expect(!space_rule_is_full(&instance, 9000, 9000));
+}
+
+static struct fsm_room room;
+static struct fsm_heard heard;
+
+static enum status apply(enum meta_command_type type, uint64_t max_bytes, bool is_full)
+{
+    struct meta_command command = meta_room_instance("a", 4);
+
+    command.type = type;
+    command.row.instance.id.value = 1;
+    command.row.instance.replicas = command.row.instance.ack_quorum = 1;
+    command.row.instance.max_storage_bytes = max_bytes;
+    command.row.instance.is_full = is_full;
+    return fsm_room_apply(&room, &command, &heard);
+}
+
+Test(space_rule, the_limit_is_the_operators_and_the_mark_the_leaders)
+{
+    const struct meta_instance *answer = &heard.rows[0].instance;
+
+    fsm_room_init(&room);
+    fsm_room_raise(&room, SPACE_FORMAT);
+    cr_expect_eq(apply(META_INSTANCE_FULL, 0, true), STATUS_NOT_FOUND);
+    cr_expect_eq(apply(META_INSTANCE_CREATE, MIB(1) - 1, false), STATUS_INVALID);
+    cr_assert_eq(apply(META_INSTANCE_CREATE, MIB(1), true), STATUS_OK);
+    cr_expect(answer->max_storage_bytes == MIB(1) && !answer->is_full);
+    cr_expect_eq(apply(META_INSTANCE_CREATE, MIB(2), false), STATUS_CONFLICT);
+    cr_expect_eq(apply(META_INSTANCE_UPDATE, 100, false), STATUS_INVALID);
+    cr_expect_eq(apply(META_INSTANCE_FULL, MIB(2), true), STATUS_CONFLICT, "of another limit");
+    cr_assert_eq(apply(META_INSTANCE_FULL, MIB(1), true), STATUS_OK);
+    fsm_room_reopen(&room);
+    cr_assert_eq(apply(META_INSTANCE_UPDATE, 0, false), STATUS_OK);
+    cr_expect(answer->max_storage_bytes == MIB(1) && answer->is_full);
+    cr_assert_eq(apply(META_INSTANCE_UPDATE, SPACE_LIMIT_DEFAULT, false), STATUS_OK);
+    cr_expect_eq(answer->max_storage_bytes, 0);
+    cr_expect_str_neq(heard.text, "unchanged");
+    fsm_room_deinit(&room);
+}
