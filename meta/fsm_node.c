@@ -32,6 +32,7 @@ enum status fsm_node_register(struct fsm_call *call)
     row.node.mark = META_MARK_NONE; /* an operator's word, not the node's */
     row.node.surplus = META_SURPLUS_NONE;
     row.node.dedicated_to.value = 0;
+    row.node.moved_bytes = row.node.recovered_bytes = 0;
     enum status status = find(call, &before);
     if (status == STATUS_NOT_FOUND)
         return register_new(call, row);
@@ -63,6 +64,8 @@ enum status fsm_node_register(struct fsm_call *call)
         row.node.surplus = before.node.surplus;
         row.node.dedicated_to = before.node.dedicated_to;
     }
+    row.node.moved_bytes = before.node.moved_bytes;
+    row.node.recovered_bytes = before.node.recovered_bytes;
     if (!is_same_life && row.node.mark == META_MARK_DRAIN)
         row.node.mark = META_MARK_CORDON;
     row.node.state = is_same_life && before.node.state == META_NODE_ACTIVE ? META_NODE_ACTIVE
@@ -132,6 +135,21 @@ enum status fsm_node_journal(struct fsm_call *call)
     if (!is_there)
         return STATUS_OK;
     row.node.journal = u64_max(row.node.journal, call->command->row.node.journal);
+    return fsm_call_put(call, &row);
+}
+
+/* Totals, so that a repeated or a late one changes nothing. */
+enum status fsm_node_copied(struct fsm_call *call)
+{
+    const struct meta_node *told = &call->command->row.node;
+    struct meta_row row;
+    bool is_there;
+
+    TRY(find_life(call, &row, &is_there));
+    if (!is_there)
+        return STATUS_OK;
+    row.node.moved_bytes = u64_max(row.node.moved_bytes, told->moved_bytes);
+    row.node.recovered_bytes = u64_max(row.node.recovered_bytes, told->recovered_bytes);
     return fsm_call_put(call, &row);
 }
 

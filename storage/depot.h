@@ -32,6 +32,7 @@ struct depot_options {
 struct depot_stats {
     uint64_t appends, appends_refused, fences, reads, read_bytes, reads_corrupt, reads_failed;
     uint64_t seals_ignored, cut_at_boot, corrupt_at_boot, unreadable_at_boot;
+    uint64_t moved_bytes, recovered_bytes; /* written: by repair; for an owner that recovers */
     struct metric_histogram append_ns;
 };
 
@@ -103,6 +104,7 @@ struct depot_append {
     const struct storage_append_part *parts; /* in, borrowed until done() */
     uint32_t part_count;                     /* in, at most STORAGE_PARTS_MAX */
     struct storage_append_result *results;   /* out: part_count of them, the caller's memory */
+    bool is_repair;                          /* in: no owner sent it */
     depot_append_cb done;                    /* in: last touch */
     void *context;
 

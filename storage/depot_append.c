@@ -50,6 +50,17 @@ static void append_trim_late(struct depot *depot, const struct journal_item *ite
             depot, segment, u64_min(item->fence->trim - segment->base, segment->durable));
 }
 
+/* What is sent twice is written, and counted, once. */
+static void append_count_copy(const struct depot_append *op, const struct journal_item *item)
+{
+    if (item->status != STATUS_OK || item->count == 0)
+        return;
+    if (op->is_repair)
+        op->depot->stats.moved_bytes += item->blocks.size_bytes;
+    else if (item->is_copy)
+        op->depot->stats.recovered_bytes += item->blocks.size_bytes;
+}
+
 static void append_on_item(struct journal_item *item)
 {
     struct depot_part *part = CONTAINER_OF(item, struct depot_part, item);
@@ -64,6 +75,7 @@ static void append_on_item(struct journal_item *item)
     if (status == STATUS_OK && item->segment->sealed_length < part->needed)
         status = STATUS_SEALED;
     append_result(op, part->index, status, item->segment, item->fence);
+    append_count_copy(op, item);
     append_trim_late(op->depot, item);
     if (--op->pending_count == 0)
         append_finish(op);

@@ -190,6 +190,7 @@ static void repair_end(struct depot_repair *op, const struct segment *segment)
     op->append = (struct depot_append){ .parts = &op->part,
         .part_count = 1,
         .results = &op->result,
+        .is_repair = true,
         .done = repair_on_appended,
         .context = op };
     depot_append(op->depot, &op->append);
@@ -204,6 +205,8 @@ static void repair_on_moved(struct journal_item *item)
     struct segment *segment = segment_table_find(&depot->table, op->what.id);
 
     depot->move.is_busy = false;
+    if (item->status == STATUS_OK)
+        depot->stats.moved_bytes += item->blocks.size_bytes;
     if (item->status == STATUS_OK && segment != NULL) {
         if (segment->bad_at == op->what.index)
             segment->bad_at = SEGMENT_NOT_CORRUPT;

@@ -315,9 +315,13 @@ static void link_on_activated(struct stub_meta_call *call)
 static void link_on_registered(struct stub_meta_call *call)
 {
     struct meta_link *link = (struct meta_link *)call->context;
+    struct meta_row row;
 
     if (link_failed(link, call))
         return;
+    if (link->registered_index == 0 && meta_row_decode(&call->answer.rows, &row) == STATUS_OK &&
+        row.table == META_TABLE_NODE)
+        stored_link_registered(&link->stored, &row.node);
     if (link->registered_index == 0)
         link->registered_index = call->answer.index;
     link_settle(link, stub_meta_watch_index(link->stub));

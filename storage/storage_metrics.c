@@ -39,6 +39,8 @@ void storage_metrics_refresh(struct storage_metrics *metrics, const struct depot
     metrics->read_bytes = stats->read_bytes;
     metrics->reads_corrupt = stats->reads_corrupt;
     metrics->reads_failed = stats->reads_failed;
+    metrics->moved_bytes = stats->moved_bytes;
+    metrics->recovered_bytes = stats->recovered_bytes;
     metrics->seals_ignored = stats->seals_ignored;
     metrics->unreadable_pages = stats->unreadable_at_boot;
     metrics->append_ns = stats->append_ns;

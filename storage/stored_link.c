@@ -6,6 +6,7 @@
 #include "storage/stored.h"
 
 #define CALL_NS 1000000000u
+#define COPIED_MS 1000u /* between two commands */
 
 static void report_on_done(struct stub_meta_call *call)
 {
@@ -40,9 +41,54 @@ static void report(struct stored_link *link)
     stub_meta_call(link->meta, &link->call);
 }
 
+static void copied_on_done(struct stub_meta_call *call)
+{
+    struct stored_link *link = (struct stored_link *)call->context;
+    const struct meta_node *told = &call->command.row.node;
+
+    link->is_telling = false;
+    if (call->status == STATUS_OK)
+        link->told_bytes = told->moved_bytes + told->recovered_bytes;
+}
+
+static void tell_copied(struct stored_link *link)
+{
+    const struct depot_stats *stats = depot_stats(link->depot);
+    uint64_t moved_bytes = link->moved_bytes + stats->moved_bytes;
+    uint64_t recovered_bytes = link->recovered_bytes + stats->recovered_bytes;
+
+    if (link->is_telling || link->incarnation == 0 ||
+        moved_bytes + recovered_bytes == link->told_bytes ||
+        env_now_ms(link->env) < link->copied_next_ms)
+        return;
+    link->is_telling = true;
+    link->copied_next_ms = env_now_ms(link->env) + COPIED_MS;
+    link->copied_call = (struct stub_meta_call){ .method = META_COMMAND,
+        .command = { .type = META_NODE_COPIED,
+            .row = { .table = META_TABLE_NODE,
+                .node = { .uuid = link->node,
+                    .role = META_ROLE_STORAGE,
+                    .incarnation = link->incarnation,
+                    .moved_bytes = moved_bytes,
+                    .recovered_bytes = recovered_bytes } } },
+        .deadline_ns = env_now_ns(link->env) + CALL_NS,
+        .done = copied_on_done,
+        .context = link };
+    stub_meta_call(link->meta, &link->copied_call);
+}
+
+void stored_link_registered(struct stored_link *link, const struct meta_node *row)
+{
+    link->incarnation = row->incarnation;
+    link->moved_bytes = row->moved_bytes;
+    link->recovered_bytes = row->recovered_bytes;
+    link->told_bytes = row->moved_bytes + row->recovered_bytes;
+}
+
 void stored_link_step(struct stored_link *link, uint32_t format)
 {
     if (format < SPACE_FORMAT)
         return;
     report(link);
+    tell_copied(link);
 }

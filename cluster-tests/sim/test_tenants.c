@@ -1,6 +1,7 @@
 /* Goal: an instance that stores too much is refused its sends and nothing else, through faults, and
- * comes back by itself. Method: simulated clusters with clients that speak protocol bytes. What is
- * stored is read from the storage nodes. */
+ * comes back by itself; bytes that are copied between storage nodes are counted, and no others.
+ * Method: simulated clusters with clients that speak protocol bytes. What is stored is read from
+ * the storage nodes. */
 #include <criterion/criterion.h>
 
 #include "cluster-tests/sim/sim_client.h"
@@ -190,5 +191,91 @@ Test(tenants, half_of_the_space_is_kept_for_others_once_they_store_something)
         .instance = { .id = op.instance, .name = BYTES_LITERAL("other") } };
     cr_assert_eq(sim_operator_command(&op, &row, META_INSTANCE_DELETE), STATUS_OK, "%s", op.text);
     WITHIN_S(5, clients->sends_ok > sent);
+    end();
+}
+
+/* ---- bytes that were copied ------------------------------------------------------------------ */
+
+/* A node's row, as the answer to a count of nothing: that changes no total. */
+static struct meta_node row;
+
+static void row_on_done(struct stub_meta_call *call)
+{
+    struct meta_row answer;
+
+    cr_assert_eq(call->status, STATUS_OK);
+    cr_assert_eq(meta_row_decode(&call->answer.rows, &answer), STATUS_OK);
+    row = answer.node;
+}
+
+static void row_read(uint32_t number)
+{
+    const struct uuid uuid = sim_world_node(&world, SIM_STORAGE, number)->uuid;
+    const struct view_node *node =
+        cluster_view_node(sim_world_node(&world, SIM_COMPUTE, 1)->compute->view, uuid);
+    struct stub_meta_call call = { .method = META_COMMAND,
+        .command = { .type = META_NODE_COPIED,
+            .row = { .table = META_TABLE_NODE,
+                .node = { .uuid = uuid, .incarnation = node->incarnation } } },
+        .deadline_ns = env_now_ns(world.operator_env) + 900 * MS,
+        .done = row_on_done };
+
+    stub_meta_call(op.meta, &call);
+    run_ms(1000);
+}
+
+static uint64_t copied_to_all(void)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 1; i <= 3; i++) {
+        row_read(i);
+        sum += row.moved_bytes + row.recovered_bytes;
+    }
+    return sum;
+}
+
+/* The third node misses two seconds of blocks, and the owners that had them in memory end. */
+static void leave_behind(uint32_t away_then)
+{
+    hold(SIM_STORAGE, 3, true);
+    sim_client_send_again(clients);
+    run_ms(2000);
+    clients->only_drain = true;
+    run_ms(1000);
+    restart_all(SIM_COMPUTE, 2);
+    if (away_then != 0)
+        hold(SIM_STORAGE, away_then, true);
+    else
+        run_ms(3000);
+    hold(SIM_STORAGE, 3, false);
+    run_ms(15000);
+}
+
+Test(tenants, copies_are_counted_over_restarts_and_moves_of_shards_are_none)
+{
+    begin(0, 0);
+    run_ms(2000);
+    compute_node_stop(sim_world_node(&world, SIM_COMPUTE, 2)->compute);
+    run_ms(5000);
+    clients->only_drain = true;
+    cr_assert_gt(op.shards[0].epoch + op.shards[1].epoch, 2);
+    cr_assert_eq(copied_to_all(), 0);
+
+    uint64_t before = stored();
+    leave_behind(0);
+    uint64_t missed = stored() - before;
+    row_read(3);
+    uint64_t moved = row.moved_bytes;
+    cr_assert(moved > missed - KIB(4) && moved <= missed, "%lu of %lu", moved, missed);
+    cr_expect_eq(row.recovered_bytes, 0);
+
+    restart_all(SIM_META, 3);
+    run_ms(3000);
+    leave_behind(2); /* a quorum needs the third one */
+    row_read(3);
+    cr_expect_gt(row.recovered_bytes, 0);
+    cr_expect_eq(row.recovered_bytes, depot_stats(depot_of(3))->recovered_bytes);
+    cr_expect_eq(row.moved_bytes, moved + depot_stats(depot_of(3))->moved_bytes);
     end();
 }

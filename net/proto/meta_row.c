@@ -70,6 +70,8 @@ static const struct field node_fields[] = {
     { "mark", FIELD_U8, AT(node.mark), META_MARK_DRAIN, 7 },
     { "surplus", FIELD_U8, AT(node.surplus), META_SURPLUS_STOPS, 8 },
     { "dedicated_to", FIELD_U64, AT(node.dedicated_to), 0, 8 },
+    { "moved_bytes", FIELD_U64, AT(node.moved_bytes), 0, 8 },
+    { "recovered_bytes", FIELD_U64, AT(node.recovered_bytes), 0, 8 },
 };
 
 static const struct field instance_fields[] = {

@@ -119,6 +119,9 @@ struct meta_node {
     uint8_t mark;     /* compute: enum meta_node_mark */
     uint8_t surplus;  /* compute: enum meta_node_surplus */
     struct instance_id dedicated_to; /* compute: it owns no other's shards; 0: it is shared */
+    /* storage, in all its lives: bytes of blocks that it took from other replicas, by repair and
+     * from an owner that recovered a shard's tail */
+    uint64_t moved_bytes, recovered_bytes;
 };
 
 struct meta_receipt_key {

@@ -121,6 +121,20 @@ static unsigned moving_count(const struct tool_view *view)
     return count;
 }
 
+/* Rows of removed nodes stay, and so do their counts. */
+static void copied_put(struct json_value *object, const struct tool_view *view)
+{
+    const struct meta_row *row = NULL;
+    uint64_t moved_bytes = 0, recovered_bytes = 0;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        moved_bytes += row->node.moved_bytes;
+        recovered_bytes += row->node.recovered_bytes;
+    }
+    json_put_u64(object, "storageBytesMoved", moved_bytes);
+    json_put_u64(object, "recoveryBytesCopied", recovered_bytes);
+}
+
 const struct meta_row *cmd_cluster_voter(const struct tool_view *view, uint32_t id)
 {
     const struct meta_row *row = NULL;
@@ -157,8 +171,7 @@ static void print_json(
     json_put(object, "nodes", nodes);
     json_put_u64(object, "moving", moving_count(view));
     json_put_u64(object, "repairing", 0);
-    json_put_u64(object, "storageBytesMoved", 0);
-    json_put_u64(object, "recoveryBytesCopied", 0);
+    copied_put(object, view);
     json_put_bytes(object, "region", cmd_cluster_region_of(view));
     tool_print_json(asked->tool, object);
 }
