@@ -4,7 +4,7 @@ if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/shard/CMakeLists.txt")
 endif()
 tide_library(tide_compute
     SOURCES
-        access.c admission.c admission_report.c rest.c throttle.c begin.c cluster_view.c cluster_view_confirm.c compute_config.c compute_node.c consume.c dead_topic.c
+        access.c admission.c admission_report.c rest.c throttle.c begin.c cache_share.c cluster_view.c cluster_view_confirm.c compute_config.c compute_node.c consume.c dead_topic.c
         entrance.c forget.c
         membership.c metering.c traffic.c networks.c ownership.c produce.c receipt.c receives.c relay.c relay_codec.c relay_interest.c
         relay_read_codec.c relay_service.c renewal.c retry_policy.c router.c router_kind.c session.c shard_reports.c
@@ -26,7 +26,7 @@ tide_test(compute_tests
         gateway/tests/test_grpc_send.c gateway/tests/test_grpc_session.c
         gateway/tests/test_grpc_settings.c gateway/tests/test_port.c
         gateway/tests/test_port_refuse.c gateway/tests/test_grpc_tenant.c
-        tests/test_access.c tests/test_admission.c tests/test_rest.c tests/test_throttle.c tests/test_begin.c tests/test_cluster_view.c tests/test_compute_config.c
+        tests/test_access.c tests/test_admission.c tests/test_rest.c tests/test_throttle.c tests/test_begin.c tests/test_cache_share.c tests/test_cluster_view.c tests/test_compute_config.c
         tests/test_compute_node.c
         tests/test_consume.c tests/test_dead_topic.c tests/test_entrance.c
         tests/test_forget.c tests/test_membership.c tests/test_metering.c tests/test_networks.c tests/test_ownership.c

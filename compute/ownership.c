@@ -15,6 +15,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "compute/cache_share.h"
 #include "compute/compute_node.h"
 #include "compute/relay.h"
 #include "compute/relay_service.h"
@@ -30,6 +31,8 @@
 
 struct owned_shard {
     uint64_t id;
+    struct instance_id instance;
+    uint64_t cache_bytes; /* its part; 0: none was given yet */
     struct ownership *ownership;
     struct shard *shard; /* NULL: closed */
     bool is_desired;
@@ -88,25 +91,35 @@ static void ownership_on_stopped(struct env_req *req)
     ownership->done(ownership->context);
 }
 
-static uint64_t cache_share(const struct ownership *ownership)
+/* For a moment after it came, as if all shards were of one instance. */
+static uint64_t owned_cache_bytes(const struct owned_shard *owned)
 {
-    const struct compute_config *config = ownership->node->config;
-    uint32_t count = u32_max(HASH_COUNT(ownership->shards), 1);
+    const struct compute_config *config = owned->ownership->node->config;
+    uint32_t count = u32_max(HASH_COUNT(owned->ownership->shards), 1);
 
+    if (owned->cache_bytes != 0)
+        return owned->cache_bytes;
     return u64_min(config->cache_bytes, config->node_cache_bytes / count);
 }
 
 static void ownership_on_share(struct env_timer *timer)
 {
     struct ownership *ownership = CONTAINER_OF(timer, struct ownership, share);
-    uint64_t bytes_max = cache_share(ownership);
+    const struct compute_config *config = ownership->node->config;
+    struct cache_share share = { 0 };
     struct owned_shard *owned, *next;
 
     ownership->is_sharing = false;
     HASH_ITER(hh, ownership->shards, owned, next)
     {
+        cache_share_add(&share, owned->instance);
+    }
+    cache_share_divide(&share, config->node_cache_bytes, config->cache_bytes);
+    HASH_ITER(hh, ownership->shards, owned, next)
+    {
+        owned->cache_bytes = cache_share_of_shard(&share, owned->instance);
         if (owned->shard != NULL)
-            shard_cache(owned->shard, bytes_max);
+            shard_cache(owned->shard, owned->cache_bytes);
     }
 }
 
@@ -283,7 +296,7 @@ static void ownership_open(struct owned_shard *owned)
         .time_context = node->view,
         .format = cluster_view_format(node->view),
         .limits = { .pending_bytes_max = node->config->pending_bytes,
-            .cache_bytes_max = cache_share(owned->ownership),
+            .cache_bytes_max = owned_cache_bytes(owned),
             .segment_bytes_max = node->config->segment_bytes,
             .trouble_ms_max = (uint32_t)node->config->trouble_ms,
             .checkpoint_bytes = node->config->checkpoint_bytes,
@@ -347,6 +360,7 @@ void ownership_on_shard(struct ownership *ownership, const struct view_shard *ro
     if (owned == NULL) {
         owned = (struct owned_shard *)mem_alloc(ownership->node->env->mem, sizeof(*owned));
         owned->id = row->row.id.value;
+        owned->instance = row->row.instance;
         owned->ownership = ownership;
         owned->is_desired = true;
         owned->since_ns = env_now_ns(ownership->node->env);

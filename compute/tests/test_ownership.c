@@ -42,7 +42,8 @@ Test(ownership, follows_the_rows, .init = open_room)
     compute_room_close(&r);
 }
 
-/* What a node has for recent blocks is shared by its shards, however many come. */
+/* What a node has for recent blocks is shared by its shards, however many come; the one shard of
+ * the other instance keeps what it has. */
 Test(ownership, shards_share_the_cache, .init = open_room)
 {
     r.config.node_cache_bytes = 8 * r.config.cache_bytes;
@@ -51,7 +52,7 @@ Test(ownership, shards_share_the_cache, .init = open_room)
     compute_room_run_ms(&r, 50);
     uint32_t count = ownership_count(r.node->ownership);
     cr_assert_gt(count, 20);
-    cr_assert_eq(fake_shard.cache_bytes, r.config.node_cache_bytes / count);
+    cr_assert_eq(fake_shard.cache_bytes, 7 * r.config.cache_bytes / (count - 1));
     for (uint64_t i = 0; i < 20; i++)
         desire(100 + i, 9);
     compute_room_run_ms(&r, 500);

@@ -1,0 +1,38 @@
+/* See cache_share.h. */
+#include "compute/cache_share.h"
+
+void cache_share_add(struct cache_share *share, struct instance_id instance)
+{
+    share->shard_counts[instance.value % COMPUTE_TENANT_SLOTS]++;
+}
+
+/* The part rises in each round in which more instances are content with it. */
+void cache_share_divide(struct cache_share *share, uint64_t node_bytes, uint64_t shard_bytes_max)
+{
+    uint64_t before_bytes;
+
+    share->shard_bytes_max = shard_bytes_max;
+    share->instance_bytes = 0;
+    do {
+        uint64_t left_bytes = node_bytes, wanting_count = 0;
+
+        before_bytes = share->instance_bytes;
+        for (uint32_t i = 0; i < COMPUTE_TENANT_SLOTS; i++) {
+            uint64_t wanted_bytes = share->shard_counts[i] * shard_bytes_max;
+
+            if (wanted_bytes <= before_bytes)
+                left_bytes -= wanted_bytes;
+            else
+                wanting_count++;
+        }
+        if (wanting_count > 0)
+            share->instance_bytes = left_bytes / wanting_count;
+    } while (share->instance_bytes > before_bytes);
+}
+
+uint64_t cache_share_of_shard(const struct cache_share *share, struct instance_id instance)
+{
+    uint32_t count = u32_max(share->shard_counts[instance.value % COMPUTE_TENANT_SLOTS], 1);
+
+    return u64_min(share->shard_bytes_max, share->instance_bytes / count);
+}

@@ -1,0 +1,17 @@
+/* Core. A node's memory for recent blocks goes to instances in equal parts, and an instance's part
+ * to its shards. What one cannot use goes to the others: so an instance with many shards takes
+ * nothing from one with few, and one that is alone has all. */
+#pragma once
+
+#include "compute/compute_node.h"
+
+/* All 0 at first. */
+struct cache_share {
+    uint32_t shard_counts[COMPUTE_TENANT_SLOTS];
+    uint64_t shard_bytes_max, instance_bytes;
+};
+
+void cache_share_add(struct cache_share *share, struct instance_id instance); /* one shard */
+/* When all were added. */
+void cache_share_divide(struct cache_share *share, uint64_t node_bytes, uint64_t shard_bytes_max);
+uint64_t cache_share_of_shard(const struct cache_share *share, struct instance_id instance);
