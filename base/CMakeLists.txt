@@ -2,7 +2,7 @@
 tide_library(tide_base
     SOURCES
         arena.c assert.c checksum.c compress.c config.c crc32c.c heap.c log.c mem.c mem_slab.c metrics.c
-        prng.c sql.c status.c text.c window.c
+        prng.c read_order.c sql.c status.c text.c window.c
     USES PkgConfig::libzstd PkgConfig::sqlite3 PkgConfig::libxxhash PkgConfig::zlib)
 tide_library(tide_env_uv
     SOURCES
@@ -13,7 +13,7 @@ tide_test(base_tests
     SOURCES
         tests/test_arena.c tests/test_assert.c tests/test_checksum.c tests/test_compress.c
         tests/test_config.c tests/test_crc32c.c tests/test_heap.c tests/test_log.c tests/test_mem.c
-        tests/test_metrics.c tests/test_prng.c tests/test_reader.c
+        tests/test_metrics.c tests/test_prng.c tests/test_read_order.c tests/test_reader.c
         tests/test_sql.c tests/test_status.c tests/test_text.c tests/test_window.c
     USES tide_base)
 tide_bench(bench_checksum SOURCES bench/bench_checksum.c USES tide_env_uv)

@@ -148,6 +148,7 @@ struct env_ops {
     void (*stream_peer)(struct env_stream *stream, struct env_address *out);
     void (*stream_read_start)(struct env_stream *stream, env_read_cb on_read, void *context);
     void (*stream_read_stop)(struct env_stream *stream);
+    void (*stream_group)(struct env_stream *stream, uint64_t group); /* NULL: work takes no time */
     void (*stream_write)(struct env_stream *stream, struct env_req *req, const struct bytes *slices,
         unsigned slice_count);
     void (*stream_close)(struct env_stream *stream, struct env_req *req);
@@ -384,6 +385,14 @@ static inline void env_stream_read_start(
 static inline void env_stream_read_stop(struct env *env, struct env_stream *stream)
 {
     env->ops->stream_read_stop(stream);
+}
+
+/* Streams of one group take turns with each other, and together with other groups: see
+ * read_order.h. Streams that were given none are one more group. */
+static inline void env_stream_group(struct env *env, struct env_stream *stream, uint64_t group)
+{
+    if (env->ops->stream_group != NULL)
+        env->ops->stream_group(stream, group);
 }
 
 /* The bytes (not the slice array) are borrowed until cb. OK: handed to the kernel, no more is

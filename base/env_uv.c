@@ -256,7 +256,7 @@ static void turn_on_prepare(uv_prepare_t *prepare)
 {
     struct env_uv *uv = CONTAINER_OF(prepare, struct env_uv, prepare);
 
-    env_uv_stream_turn(uv);
+    read_order_turn(&uv->order);
     timers_run(uv);
     deferred_run(uv);
     if (uv->prompt != NULL) {
@@ -301,6 +301,7 @@ static const struct env_ops env_uv_ops = {
     .stream_peer = env_uv_stream_peer,
     .stream_read_start = env_uv_stream_read_start,
     .stream_read_stop = env_uv_stream_read_stop,
+    .stream_group = env_uv_stream_group,
     .stream_write = env_uv_stream_write,
     .stream_close = env_uv_stream_close,
     .work = env_uv_work_submit,
@@ -465,8 +466,6 @@ enum status env_uv_create(const struct env_uv_options *options, struct env **out
     prng_init(&uv->prng, seed);
     heap_init(&uv->timers, &uv->mem);
     uv->read_buffer = (uint8_t *)mem_alloc(&uv->mem, ENV_UV_READ_BUFFER_BYTES);
-    uv->wait_oldest = uv->wait_now = UINT64_MAX;
-    uv->read_ns_max = ENV_UV_READ_NS_MAX;
     uv->reserve_descriptor = open("/dev/null", O_RDONLY | O_CLOEXEC);
     loop_handles_init(uv);
     *out = &uv->env;

@@ -4,8 +4,8 @@
  * One turn of the loop: libuv's I/O and thread callbacks, closed handles, then (uv_prepare) the
  * timers that are due and the deferred requests, then writes of PROMPT files, then libuv waits.
  * Timers live in our heap; one uv_timer only bounds the wait. While requests stay deferred an idle
- * handle keeps it from waiting. Streams are read for ENV_UV_READ_NS_MAX a turn, oldest first
- * (env_uv_stream.c).
+ * handle keeps it from waiting. Streams are read for a part of a turn, oldest first
+ * (read_order.h).
  *
  * A request's `impl` begins with a struct env_uv_op, so that the deferred queue can settle a
  * request of any kind. Life of a request: env_uv_begin() at submit, env_uv_complete() from the
@@ -23,10 +23,10 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/prng.h"
+#include "base/read_order.h"
 
 #define ENV_UV_READ_BUFFER_BYTES  (64 * 1024)
 #define ENV_UV_DEFER_ROUNDS_MAX   16
-#define ENV_UV_READ_NS_MAX        250000u
 #define ENV_UV_WAIT_MS_MAX        1000 /* libuv's clock stops in suspend, ours does not */
 #define ENV_UV_ACCEPTS_A_TURN_MAX 64
 #define ENV_UV_ACCEPT_PAUSE_MS    100 /* after an accept that no reserve descriptor could cure */
@@ -60,14 +60,7 @@ struct env_uv {
     struct env_sql_thread *sql_threads;
     struct env_uv_port_lock *port_locks;
 
-    uint64_t turn;
-    uint64_t read_begun_ns; /* the first read of this turn; 0: none yet */
-    uint64_t wait_oldest;   /* of the streams passed over last turn: when one was read last */
-    uint64_t wait_slack;    /* turns later is as good as oldest */
-    uint64_t wait_now;      /* as wait_oldest, of this turn */
-    uint64_t wait_count;    /* streams passed over in this turn */
-    uint64_t read_ns_max;   /* of this turn */
-    bool has_read_enough;   /* in this turn */
+    struct read_order order;
     uint8_t *read_buffer;   /* one for all streams: a read callback only borrows it */
     int reserve_descriptor; /* given up to refuse a connection when descriptors ran out */
     uint64_t refusal_logged_ns;
@@ -155,6 +148,7 @@ void env_uv_stream_connect(struct env *env, struct env_req *req, const struct en
 void env_uv_stream_peer(struct env_stream *stream, struct env_address *out);
 void env_uv_stream_read_start(struct env_stream *stream, env_read_cb on_read, void *context);
 void env_uv_stream_read_stop(struct env_stream *stream);
+void env_uv_stream_group(struct env_stream *stream, uint64_t group);
 void env_uv_stream_write(struct env_stream *stream, struct env_req *req, const struct bytes *slices,
     unsigned slice_count);
 void env_uv_stream_close(struct env_stream *stream, struct env_req *req);
@@ -162,7 +156,6 @@ void env_uv_stream_close(struct env_stream *stream, struct env_req *req);
 struct env_stream *env_uv_stream_adopt(
     struct env_uv *uv, int descriptor, const union env_uv_address *peer);
 void env_uv_stream_close_left(struct env_uv *uv);
-void env_uv_stream_turn(struct env_uv *uv); /* one ends */
 
 /* env_uv_listen.c */
 enum status env_uv_listen_open(struct env *env, const struct env_listen_options *options,

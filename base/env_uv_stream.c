@@ -15,8 +15,6 @@
 #include "base/text.h"
 
 #define WRITE_INLINE_COUNT   16
-#define READS_A_TURN_MAX     8     /* of one stream, in pieces of the read buffer */
-#define READ_NS_A_WAITER     1000u /* passing over costs a part of it: a longer turn is worth it */
 #define KEEPALIVE_IDLE_S     60    /* a peer that vanished is noticed after a minute and a half */
 #define KEEPALIVE_INTERVAL_S 10
 #define KEEPALIVE_COUNT      3
@@ -34,8 +32,7 @@ struct env_stream {
     struct env_req *close_req;
     uint32_t write_count;     /* not yet completed */
     enum status write_status; /* of the first write that failed: later ones fail alike */
-    uint64_t read_turn;       /* when it was read last */
-    uint32_t read_count;      /* in that turn */
+    struct read_order_stream order;
     bool is_reading;
     bool is_ended; /* a read callback said so: no other may follow */
     bool is_closing;
@@ -185,53 +182,13 @@ void env_uv_stream_close_left(struct env_uv *uv)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/* Whom the next turn reads: who was read longest ago, and of the others the more the more time was
- * left, or a thousand streams that came one by one would be read one by one for ever. */
-void env_uv_stream_turn(struct env_uv *uv)
-{
-    if (uv->wait_count == 0 || uv->has_read_enough)
-        uv->wait_slack /= 2;
-    else
-        uv->wait_slack = 2 * uv->wait_slack + 1;
-    uv->wait_oldest = uv->wait_count == 0 ? UINT64_MAX : uv->wait_now + uv->wait_slack;
-    uv->read_ns_max = ENV_UV_READ_NS_MAX + uv->wait_count * READ_NS_A_WAITER;
-    uv->turn++;
-    uv->read_begun_ns = 0;
-    uv->wait_now = UINT64_MAX;
-    uv->wait_count = 0;
-    uv->has_read_enough = false;
-}
-
-/* A turn that reads all that many streams have takes milliseconds, while answers of storage,
- * workers that are done and deferred requests wait. So it reads for a while and passes over the
- * rest; who was read longest ago comes first in the next one. */
-static bool read_waits(struct env_stream *stream)
-{
-    struct env_uv *uv = stream->uv;
-    uint64_t now_ns = env_uv_now_ns(&uv->env);
-
-    uv->env.turn_ns = now_ns;
-    if (uv->read_begun_ns == 0)
-        uv->read_begun_ns = now_ns;
-    if (stream->read_turn == uv->turn && ++stream->read_count <= READS_A_TURN_MAX)
-        return false; /* what it sends is whole sooner than if all took turns */
-    uv->has_read_enough = uv->has_read_enough || now_ns - uv->read_begun_ns > uv->read_ns_max;
-    if (!uv->has_read_enough && stream->read_turn <= uv->wait_oldest) {
-        stream->read_turn = uv->turn;
-        stream->read_count = 1;
-        return false;
-    }
-    uv->wait_now = u64_min(uv->wait_now, stream->read_turn);
-    uv->wait_count++;
-    return true;
-}
-
 static void read_on_alloc(uv_handle_t *handle, size_t suggested_bytes, uv_buf_t *buffer)
 {
     struct env_stream *stream = CONTAINER_OF(handle, struct env_stream, tcp);
 
     (void)suggested_bytes;
-    if (read_waits(stream)) {
+    stream->uv->env.turn_ns = env_uv_now_ns(&stream->uv->env);
+    if (read_order_waits(&stream->uv->order, &stream->order, stream->uv->env.turn_ns)) {
         *buffer = uv_buf_init(NULL, 0); /* libuv leaves it, and epoll tells of it again */
         return;
     }
@@ -273,6 +230,11 @@ void env_uv_stream_read_stop(struct env_stream *stream)
     if (stream->is_reading)
         uv_read_stop((uv_stream_t *)&stream->tcp);
     stream->is_reading = false;
+}
+
+void env_uv_stream_group(struct env_stream *stream, uint64_t group)
+{
+    stream->order.group = 1 + (uint32_t)(group % (READ_ORDER_GROUPS - 1));
 }
 
 /* ---- writing --------------------------------------------------------------------------------- */

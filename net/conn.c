@@ -12,14 +12,13 @@
 #include "net/conn.h"
 
 #include "base/sm.h"
+#include "net/conn_chunk.h"
 #include "net/tls.h"
 
 #define CONN_WRITE_LIMIT_BYTES (4u << 20)
 #define CONN_CUT_OFF_FACTOR    4 /* x write_limit_bytes: the caller does not listen */
 #define CONN_HANDSHAKE_MS      5000
-#define CONN_REFUSE_LINGER_MS  1000  /* for the alert that says why */
-#define CONN_CHUNK_BYTES       16384 /* one full TLS record */
-#define CONN_CHUNK_BUSY_BYTES  65536 /* once a queue holds more than this */
+#define CONN_REFUSE_LINGER_MS  1000 /* for the alert that says why */
 #define CONN_RECORD_BYTES      16384
 #define CONN_WIRE_BYTES_MAX    (512u << 10)
 #define CONN_PLAIN_BYTES       32768 /* given to on_data at once */
@@ -32,17 +31,6 @@ static const struct sm_state conn_states[] = {
     [DRAINING] = { "draining", SM_TO(CLOSING) },
     [CLOSING] = { "closing", SM_TO(CLOSED) },
     [CLOSED] = { "closed", 0 },
-};
-
-struct chunk {
-    struct chunk *next;
-    size_t start, end, capacity;
-    uint8_t data[];
-};
-
-struct chunk_queue {
-    struct chunk *head, *tail;
-    size_t bytes;
 };
 
 struct conn {
@@ -74,75 +62,6 @@ struct conn {
     struct env_address peer_address;
     struct tls_peer no_peer;
 };
-
-/* ---- chunks ---------------------------------------------------------------------------------- */
-
-/* Room behind the last chunk; false: memory is at its limit. */
-static bool queue_reserve(struct chunk_queue *queue, struct mem *mem, size_t wanted_bytes)
-{
-    if (queue->tail != NULL && queue->tail->end < queue->tail->capacity)
-        return true;
-    size_t capacity =
-        queue->bytes > CONN_CHUNK_BUSY_BYTES ? CONN_CHUNK_BUSY_BYTES : CONN_CHUNK_BYTES;
-    if (capacity < wanted_bytes)
-        capacity = wanted_bytes;
-    struct chunk *chunk = (struct chunk *)mem_try_alloc(mem, sizeof(*chunk) + capacity);
-    if (chunk == NULL)
-        return false;
-    chunk->next = NULL;
-    chunk->start = chunk->end = 0;
-    chunk->capacity = capacity;
-    if (queue->tail == NULL)
-        queue->head = chunk;
-    else
-        queue->tail->next = chunk;
-    queue->tail = chunk;
-    return true;
-}
-
-static bool queue_append(struct chunk_queue *queue, struct mem *mem, struct bytes data)
-{
-    while (data.size_bytes > 0) {
-        if (!queue_reserve(queue, mem, data.size_bytes))
-            return false;
-        struct chunk *tail = queue->tail;
-        size_t take = (size_t)u64_min(tail->capacity - tail->end, data.size_bytes);
-        memcpy(tail->data + tail->end, data.base, take);
-        tail->end += take;
-        queue->bytes += take;
-        data.base += take;
-        data.size_bytes -= take;
-    }
-    return true;
-}
-
-static void queue_consume(struct chunk_queue *queue, struct mem *mem, size_t size_bytes)
-{
-    ASSERT(size_bytes <= queue->bytes);
-    queue->bytes -= size_bytes;
-    while (size_bytes > 0) {
-        struct chunk *head = queue->head;
-        size_t take = (size_t)u64_min(head->end - head->start, size_bytes);
-        head->start += take;
-        size_bytes -= take;
-        if (head->start < head->end)
-            break;
-        queue->head = head->next;
-        if (queue->head == NULL)
-            queue->tail = NULL;
-        mem_free(mem, head);
-    }
-}
-
-static void queue_clear(struct chunk_queue *queue, struct mem *mem)
-{
-    while (queue->head != NULL) {
-        struct chunk *head = queue->head;
-        queue->head = head->next;
-        mem_free(mem, head);
-    }
-    *queue = (struct chunk_queue){ NULL, NULL, 0 };
-}
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
@@ -501,6 +420,12 @@ void conn_read_resume(struct conn *conn)
         conn->pump_wanted = true; /* decrypted or not, bytes may wait in the session */
         conn_turn_wanted(conn);
     }
+}
+
+void conn_read_group(struct conn *conn, uint64_t group)
+{
+    if (!conn_is_over(conn))
+        env_stream_group(conn->env, conn->stream, group);
 }
 
 /* ---- life -------------------------------------------------------------------------------------

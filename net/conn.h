@@ -69,6 +69,7 @@ size_t conn_pending_bytes(const struct conn *conn);
 void conn_flush(struct conn *conn);
 void conn_read_pause(struct conn *conn);
 void conn_read_resume(struct conn *conn);
+void conn_read_group(struct conn *conn, uint64_t group); /* see env_stream_group() */
 /* Flush (at most `linger_ms`), then close. 0: close at once, dropping what is buffered. */
 void conn_close(struct conn *conn, uint64_t linger_ms);
 bool conn_is_open(const struct conn *conn); /* neither closing nor handshaking */

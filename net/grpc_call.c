@@ -531,6 +531,12 @@ void *grpc_call_connection_context(const struct grpc_call *call)
     return call->session->closed_context;
 }
 
+void grpc_call_read_group(struct grpc_call *call, uint64_t group)
+{
+    if (call->session->conn != NULL)
+        conn_read_group(call->session->conn, group);
+}
+
 size_t grpc_call_held_bytes(const struct grpc_call *call)
 {
     return state_of((struct grpc_call *)(uintptr_t)call)->hold_bytes;

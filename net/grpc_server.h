@@ -67,6 +67,8 @@ bool grpc_call_is_loopback(const struct grpc_call *call);
 uint64_t grpc_call_connection(const struct grpc_call *call);
 /* What grpc_server_accept() was given as `context` with the call's connection. */
 void *grpc_call_connection_context(const struct grpc_call *call);
+/* Its connection is read by turns with those of the same group: see env_stream_group(). */
+void grpc_call_read_group(struct grpc_call *call, uint64_t group);
 /* What the call counts for in `bytes_max` while its handler has it. */
 size_t grpc_call_held_bytes(const struct grpc_call *call);
 /* Its connection takes no new calls, and closes when those that it has are over. */

@@ -17,6 +17,8 @@ static struct crowd {
     bool has_wanted;
     struct env_req *deferred; /* what the next read defers */
     unsigned read_before;     /* it ran */
+    struct env_stream *last;  /* that joined */
+    unsigned last_place;      /* reads before its latest */
 } crowd;
 
 static void on_deferred(struct env_req *req)
@@ -31,7 +33,9 @@ static void crowd_on_read(
     struct env *env = crowd.room.env;
     uint64_t begun_ns = env_now_ns(env);
 
-    (void)stream, (void)context;
+    (void)context;
+    if (stream == crowd.last)
+        crowd.last_place = crowd.read_count;
     cr_assert_eq(status, STATUS_OK);
     cr_assert_eq(data.size_bytes, 1);
     if (crowd.deferred != NULL)
@@ -39,7 +43,7 @@ static void crowd_on_read(
     crowd.deferred = NULL;
     if (crowd.slow_count > 0) {
         crowd.slow_count--;
-        while (env_now_ns(env) - begun_ns < 2 * ENV_UV_READ_NS_MAX) {
+        while (env_now_ns(env) - begun_ns < 2 * READ_ORDER_NS_MAX) {
         }
     }
     if (++crowd.read_count == crowd.wanted) {
@@ -75,6 +79,7 @@ static void crowd_join(void)
     cr_assert_eq(room_wait(op), STATUS_OK);
     crowd.peers[crowd.count++] = accept(crowd.listener, NULL, NULL);
     env_stream_read_start(crowd.room.env, stream, crowd_on_read, NULL);
+    crowd.last = stream;
 }
 
 static void open_crowd(void)
@@ -110,9 +115,20 @@ Test(env_uv_crowd, what_is_deferred_does_not_wait)
     cr_assert_lt(crowd.read_before, crowd.count);
 }
 
+Test(env_uv_crowd, another_group_does_not_queue_behind_the_crowd)
+{
+    while (crowd.count < 16)
+        crowd_join();
+    env_stream_group(crowd.room.env, crowd.last, 7);
+    crowd.slow_count = crowd.count;
+    crowd_speaks();
+    crowd_wait(crowd.count);
+    cr_assert_leq(crowd.last_place, 2);
+}
+
 static uint64_t turn_now(void)
 {
-    return CONTAINER_OF(crowd.room.env, struct env_uv, env)->turn;
+    return CONTAINER_OF(crowd.room.env, struct env_uv, env)->order.turn;
 }
 
 /* Who came one by one is not read one by one for ever after. */

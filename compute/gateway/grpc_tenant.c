@@ -20,6 +20,7 @@ struct grpc_tenant {
 struct tenant_connection {
     struct grpc_gateway *gateway; /* borrowed */
     struct grpc_tenant *tenant;   /* borrowed; NULL: nobody's yet */
+    bool is_grouped;              /* it is read by turns with its tenant's others */
     void (*closed)(void *context);
     void *context;
 };
@@ -115,6 +116,7 @@ static void connection_leave(struct tenant_connection *connection)
     ASSERT(tenant->connection_count > 0);
     tenant->connection_count--;
     connection->tenant = NULL;
+    connection->is_grouped = false;
     tenant_settle(connection->gateway, tenant);
 }
 
@@ -199,6 +201,10 @@ bool grpc_tenant_enter(struct grpc_op *op)
     struct grpc_tenant *tenant = connection->tenant;
 
     ASSERT(op->tenant == NULL);
+    if (!connection->is_grouped && cluster_view_instance_count(op->node->view) > 1) {
+        grpc_call_read_group(op->call, op->grant.instance.value);
+        connection->is_grouped = true;
+    }
     if (tenant != NULL && tenant->instance.value == op->grant.instance.value)
         return op_enter(op, tenant);
     if (grpc_tenant_is_orphan(op))

@@ -2,7 +2,8 @@
  * While the cluster has more than one instance, one that holds half of a limit of the node gets no
  * more of it. Each refusal has the form of the node's own at that limit, which clients try again
  * after.  The credential says whose a request is, so what has shown none counts for no instance. A
- * connection belongs to the instance of its first such request. */
+ * connection belongs to the instance of its first such request, and shares that instance's part
+ * of the loop's time. */
 #pragma once
 
 #include "compute/gateway/grpc_private.h"

@@ -77,6 +77,46 @@ Test(grpc_tenant, clients)
     compute_room_close(&r);
 }
 
+static uint64_t grouped_count, last_group;
+
+static void on_group(struct env_stream *stream, uint64_t group)
+{
+    cr_assert_not_null(stream);
+    grouped_count++;
+    last_group = group;
+}
+
+static void watch_groups(void)
+{
+    static struct env_ops ops;
+
+    ops = *r.node->env->ops;
+    ops.stream_group = on_group;
+    r.node->env->ops = &ops;
+}
+
+Test(grpc_tenant, a_connection_is_read_in_the_time_of_its_instance)
+{
+    compute_room_config(&r);
+    compute_room_open(&r, 1);
+    watch_groups();
+    cr_assert_eq(heartbeat(&other), 20000);
+    cr_assert_eq(heartbeat(&other), 20000);
+    cr_assert(grouped_count == 1 && last_group == 2);
+    compute_room_close(&r);
+}
+
+Test(grpc_tenant, an_instance_that_is_alone_has_no_group)
+{
+    compute_room_config(&r);
+    compute_room_open(&r, 1);
+    delete_other();
+    watch_groups();
+    cr_assert_eq(heartbeat(NULL), 20000);
+    cr_assert_eq(grouped_count, 0);
+    compute_room_close(&r);
+}
+
 Test(grpc_tenant, requests_at_once)
 {
     static struct asked polls[5];

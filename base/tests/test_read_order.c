@@ -1,0 +1,58 @@
+/* Goal: groups share the loop whatever the number of their streams, and no stream is left out.
+ * Method: turns over streams that always have something, on a clock that each read moves. */
+#include <criterion/criterion.h>
+
+#include "base/read_order.h"
+
+#define STREAM_COUNT 101u
+#define READ_NS      100000u
+#define TURN_COUNT   1000u
+
+static struct read_order order;
+static struct read_order_stream streams[STREAM_COUNT];
+static uint64_t read_ns[STREAM_COUNT], gap_ns[STREAM_COUNT], spent_ns[STREAM_COUNT];
+
+/* As libuv: a stream is read until it is passed over. */
+static void run(void)
+{
+    uint64_t now_ns = 0;
+
+    for (unsigned turn = 0; turn < TURN_COUNT; turn++) {
+        read_order_turn(&order);
+        for (unsigned i = 0; i < STREAM_COUNT; i++) {
+            while (!read_order_waits(&order, &streams[i], now_ns)) {
+                if (now_ns - read_ns[i] > gap_ns[i])
+                    gap_ns[i] = now_ns - read_ns[i];
+                spent_ns[i] += READ_NS;
+                read_ns[i] = now_ns += READ_NS;
+            }
+        }
+    }
+}
+
+static uint64_t spent_by_crowd(void)
+{
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i + 1 < STREAM_COUNT; i++) {
+        cr_expect_geq(2 * spent_ns[i], spent_ns[0], "stream %u is left out", i);
+        sum += spent_ns[i];
+    }
+    return sum;
+}
+
+Test(read_order, in_one_group_a_stream_waits_for_all_others)
+{
+    run();
+    cr_expect_geq(gap_ns[STREAM_COUNT - 1], (STREAM_COUNT - 1) * READ_NS);
+    cr_expect_gt(spent_by_crowd(), 50 * spent_ns[STREAM_COUNT - 1]);
+}
+
+Test(read_order, in_a_group_of_its_own_it_has_half_of_the_loop)
+{
+    for (unsigned i = 0; i < STREAM_COUNT; i++)
+        streams[i].group = i + 1 < STREAM_COUNT ? 1 : 2;
+    run();
+    cr_expect_leq(gap_ns[STREAM_COUNT - 1], READ_ORDER_NS_MAX + READ_NS);
+    cr_expect_leq(spent_by_crowd(), 2 * spent_ns[STREAM_COUNT - 1]);
+}
