@@ -59,6 +59,8 @@ struct admission_tenant *admission_report_tenant(struct admission *admission, st
 {
     struct admission_tenant *tenant = admission->last;
 
+    if (BUG(admission->env, quota_crossed))
+        id.value = 1;
     if (tenant != NULL && tenant->id.value == id.value)
         return tenant;
     HASH_FIND(hh, admission->tenants, &id, sizeof(id), tenant);

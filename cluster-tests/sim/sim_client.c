@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
+#include "cluster-tests/sim/sim_isolation.h"
 #include "net/hmac.h"
 #include "net/pb.h"
 
@@ -143,10 +144,25 @@ static struct sim_link *link_get(struct sim_machine *machine, uint32_t compute)
 /* ---- calls -------------------------------------------------------------------------------------
  */
 
+static void call_on_message(struct grpc_client_call *call, struct bytes message, void *context)
+{
+    struct sim_process *process = (struct sim_process *)context;
+
+    sim_isolation_hear(process->clients, message);
+    process->on_message(call, message, process);
+}
+
+static void call_on_end(struct grpc_client_call *call, int code, struct bytes text, void *context)
+{
+    struct sim_process *process = (struct sim_process *)context;
+
+    sim_isolation_hear(process->clients, text);
+    process->on_end(call, code, text, process);
+}
+
 bool sim_client_call(struct sim_process *process, const char *method,
-    const struct ProtobufCMessage *request, uint64_t timeout_ms,
-    void (*on_message)(struct grpc_client_call *call, struct bytes message, void *context),
-    void (*on_end)(struct grpc_client_call *call, int code, struct bytes text, void *context))
+    const struct ProtobufCMessage *request, uint64_t timeout_ms, sim_message_cb on_message,
+    sim_end_cb on_end)
 {
     struct sim_machine *machine = process->machine;
     char path[128];
@@ -160,13 +176,15 @@ bool sim_client_call(struct sim_process *process, const char *method,
 
     (void)text_format(path, sizeof(path), SERVICE "%s", method);
     pb_pack(request, message);
+    process->on_message = on_message;
+    process->on_end = on_end;
     const struct grpc_client_request start = { .path = path,
         .metadata = metadata,
         .metadata_count = ARRAY_COUNT(metadata),
         .message = bytes_make(message, size_bytes),
         .timeout_ms = timeout_ms,
-        .on_message = on_message,
-        .on_end = on_end,
+        .on_message = call_on_message,
+        .on_end = call_on_end,
         .context = process };
     bool is_started = process->link->grpc != NULL && process->link->is_open &&
                       grpc_client_start(process->link->grpc, &start) != NULL;
@@ -217,23 +235,18 @@ static void route_on_end(struct grpc_client_call *call, int code, struct bytes t
     sim_client_next(process, process->route_count > 0 ? 1 : 100);
 }
 
-/* Asks any node; false: none can be asked now. */
-static bool route_ask(struct sim_process *process)
+bool sim_client_route(
+    struct sim_process *process, const char *name, sim_message_cb on_message, sim_end_cb on_end)
 {
     V2(QueryRouteRequest) request = V2_INIT(QUERY_ROUTE_REQUEST);
     V2(Resource) topic = V2_INIT(RESOURCE);
     V2(Endpoints) endpoints = V2_INIT(ENDPOINTS);
     V2(Address) address = V2_INIT(ADDRESS);
     V2(Address) * addresses[] = { &address };
-    char name[16], host[16];
-    uint32_t compute =
-        1 + (uint32_t)prng_below(&process->prng, process->clients->world->options.compute);
+    char host[16];
 
-    process->link = link_get(process->machine, compute);
-    if (process->link == NULL)
-        return false;
-    (void)text_format(host, sizeof(host), "c%u", compute);
-    topic.name = (char *)(uintptr_t)sim_operator_topic(process->topic, name);
+    (void)text_format(host, sizeof(host), "c%u", process->link->compute);
+    topic.name = (char *)(uintptr_t)name;
     address.host = host;
     address.port = 8081;
     endpoints.scheme = V2_ENUM(ADDRESS_SCHEME__DOMAIN_NAME);
@@ -241,9 +254,22 @@ static bool route_ask(struct sim_process *process)
     endpoints.addresses = addresses;
     request.topic = &topic;
     request.endpoints = &endpoints;
+    return sim_client_call(process, "QueryRoute", &request.base, ROUTE_MS, on_message, on_end);
+}
+
+/* Asks any node; false: none can be asked now. */
+static bool route_ask(struct sim_process *process)
+{
+    char name[16];
+    uint32_t compute =
+        1 + (uint32_t)prng_below(&process->prng, process->clients->world->options.compute);
+
+    process->link = link_get(process->machine, compute);
+    if (process->link == NULL)
+        return false;
     process->is_busy = process->is_routing = true;
-    if (sim_client_call(
-            process, "QueryRoute", &request.base, ROUTE_MS, route_on_message, route_on_end))
+    if (sim_client_route(
+            process, sim_operator_topic(process->topic, name), route_on_message, route_on_end))
         return true;
     process->is_busy = process->is_routing = false;
     return false;
@@ -288,6 +314,8 @@ static void on_timer(struct env_timer *timer)
     ASSERT(!process->is_busy);
     if (process->kind == SIM_PRODUCER)
         sim_producer_step(process);
+    else if (process->kind == SIM_PROBE)
+        sim_isolation_step(process);
     else
         sim_consumer_step(process);
 }
@@ -298,7 +326,7 @@ void sim_client_next(struct sim_process *process, uint64_t ms)
         env_timer_after_ms(process->machine->env, &process->timer, ms, on_timer);
 }
 
-static void add_process(
+void sim_client_add(
     struct sim_clients *clients, enum sim_kind_of_process kind, uint32_t topic, uint32_t group)
 {
     uint32_t number = clients->process_count++;
@@ -352,16 +380,16 @@ struct sim_clients *sim_client_create(struct sim_world *world, const char *acces
     for (uint32_t i = 0; i < SIM_MACHINES; i++)
         add_machine(clients, i, access_key);
     for (uint32_t i = 0; i < options->producers; i++)
-        add_process(clients, SIM_PRODUCER, i % (uint32_t)options->topics, 0);
+        sim_client_add(clients, SIM_PRODUCER, i % (uint32_t)options->topics, 0);
     for (uint32_t t = 0; t < options->topics; t++) {
         for (uint32_t g = 0; g < options->groups; g++) {
             for (uint32_t i = 0; i < options->consumers; i++)
-                add_process(clients, SIM_CONSUMER, t, g);
+                sim_client_add(clients, SIM_CONSUMER, t, g);
         }
-        add_process(clients, SIM_CONSUMER, t, SIM_GROUPS_MAX);
+        sim_client_add(clients, SIM_CONSUMER, t, SIM_GROUPS_MAX);
     }
     for (uint32_t g = 0; g < options->groups; g++)
-        add_process(clients, SIM_CONSUMER, SIM_TOPICS_MAX + g, SIM_GROUPS_MAX);
+        sim_client_add(clients, SIM_CONSUMER, SIM_TOPICS_MAX + g, SIM_GROUPS_MAX);
     return clients;
 }
 

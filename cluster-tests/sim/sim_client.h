@@ -45,7 +45,18 @@ struct sim_machine {
     char authorization[256], client_id[32];
 };
 
-enum sim_kind_of_process { SIM_PRODUCER, SIM_CONSUMER };
+enum sim_kind_of_process { SIM_PRODUCER, SIM_CONSUMER, SIM_PROBE };
+
+typedef void (*sim_message_cb)(struct grpc_client_call *call, struct bytes message, void *context);
+typedef void (*sim_end_cb)(
+    struct grpc_client_call *call, int code, struct bytes text, void *context);
+
+/* See sim_isolation.h. */
+struct sim_watched {
+    const char *own, *foreign, *topic; /* NULL: they are not watched */
+    uint64_t first_value;
+    char leak[128];
+};
 
 /* What a consumer holds of one receive. */
 struct sim_held {
@@ -80,6 +91,8 @@ struct sim_process {
     struct sim_held held[SIM_BATCH_MAX];
     struct history_event pending; /* of the ack or hide in flight */
     /* an answer */
+    sim_message_cb on_message;
+    sim_end_cb on_end;
     int code;
     uint64_t offsets[SIM_BATCH_MAX];
     uint32_t offset_count;
@@ -89,6 +102,7 @@ struct sim_process {
 struct sim_clients {
     struct sim_world *world;
     struct history history;
+    struct sim_watched watched;
     struct sim_machine machines[SIM_MACHINES];
     struct sim_process processes[SIM_PROCESSES_MAX];
     uint32_t process_count;
@@ -124,9 +138,13 @@ struct sim_link *sim_client_link(struct sim_process *process);
 struct sim_link *sim_client_link_to(struct sim_process *process, uint32_t compute);
 /* Starts a call; false: it was not sent. `on_end` is the last touch of it. */
 bool sim_client_call(struct sim_process *process, const char *method,
-    const struct ProtobufCMessage *request, uint64_t timeout_ms,
-    void (*on_message)(struct grpc_client_call *call, struct bytes message, void *context),
-    void (*on_end)(struct grpc_client_call *call, int code, struct bytes text, void *context));
+    const struct ProtobufCMessage *request, uint64_t timeout_ms, sim_message_cb on_message,
+    sim_end_cb on_end);
+/* The same of QueryRoute. */
+bool sim_client_route(
+    struct sim_process *process, const char *topic, sim_message_cb on_message, sim_end_cb on_end);
+void sim_client_add(
+    struct sim_clients *clients, enum sim_kind_of_process kind, uint32_t topic, uint32_t group);
 void sim_client_next(struct sim_process *process, uint64_t ms); /* the timer */
 uint64_t sim_client_now_us(const struct sim_clients *clients);
 /* What an answer's code means for an operation that changes something. */

@@ -2,6 +2,7 @@
 #include "cluster-tests/sim/sim_neighbour.h"
 
 #include "base/text.h"
+#include "cluster-tests/sim/sim_isolation.h"
 #include "compute/ownership.h"
 
 #define NAME        "neighbour"
@@ -10,6 +11,9 @@
 #define AGAIN_MS    200u
 #define GONE_MS_MAX 20000u
 #define REFUSED_MS  2000u
+#define STORM          2u  /* the option's value */
+#define STORM_TPS      40u /* half of it for sends */
+#define STORM_THINK_MS 2u
 
 static void delete_begin(struct env_timer *timer);
 
@@ -41,26 +45,113 @@ static void delete_begin(struct env_timer *timer)
     stub_meta_call(neighbour->op->meta, &neighbour->call);
 }
 
-const char *sim_neighbour_start(struct sim_neighbour *neighbour, struct sim_operator *op)
+static void send_begin(struct env_timer *timer)
+{
+    struct sim_neighbour *neighbour = CONTAINER_OF(timer, struct sim_neighbour, timer);
+    struct sim_world *world = neighbour->op->world;
+    uint64_t quarter_ms = world->options.seconds * 1000 / 4;
+
+    sim_client_send_again(neighbour->clients);
+    env_timer_after_ms(world->operator_env, &neighbour->timer,
+        world->options.neighbour == STORM ? 3 * quarter_ms + AGAIN_MS : quarter_ms, delete_begin);
+}
+
+static bool make_topic(struct sim_operator *op, struct instance_id instance, const char *name)
+{
+    const struct meta_row row = { .table = META_TABLE_TOPIC,
+        .topic = { .instance = instance, .name = bytes_from_text(name), .queue_count = 1 } };
+
+    return sim_operator_command(op, &row, META_TOPIC_CREATE) == STATUS_OK;
+}
+
+static bool limit(struct sim_operator *op, const char *name, uint32_t max_tps)
+{
+    const struct meta_row row = { .table = META_TABLE_INSTANCE,
+        .instance = { .name = bytes_from_text(name),
+            .capacity = { .mode = CAPACITY_CUMULATIVE, .max_tps = max_tps } } };
+
+    return sim_operator_command(op, &row, META_INSTANCE_UPDATE) == STATUS_OK;
+}
+
+/* Nothing but the storm could give the first instance an error. */
+static bool is_storm_alone(const struct sim_options *options)
+{
+    return options->neighbour == STORM && options->faults == 0 && options->drains == 0 &&
+           options->quota == 0;
+}
+
+/* Half of it is for sends: twice the load of the producers, all with the largest bodies, and a
+ * batch of each. */
+static uint32_t calm_tps(const struct sim_options *options)
+{
+    uint64_t batch_tenths = 9 + options->batch, units = options->body_bytes / 4096 + 1;
+
+    return (uint32_t)(2 * options->producers * units *
+                      (2 * 100 * batch_tenths / options->think_ms + options->batch));
+}
+
+const char *sim_neighbour_start(
+    struct sim_neighbour *neighbour, struct sim_operator *op, struct sim_clients *judged)
 {
     struct sim_world *world = op->world;
-    struct instance_id judged = op->instance;
+    const struct sim_options *options = &world->options;
+    struct instance_id first = op->instance;
 
     memset(neighbour, 0, sizeof(*neighbour));
     neighbour->op = op;
-    if (world->options.neighbour == 0)
+    neighbour->judged = judged;
+    if (options->neighbour == 0)
         return NULL;
     bool is_made = sim_operator_make(op, NAME, NAME);
     neighbour->instance = op->instance;
-    op->instance = judged;
+    is_made = is_made && make_topic(op, first, "only-a") &&
+              make_topic(op, neighbour->instance, "only-b") &&
+              (options->neighbour != STORM || limit(op, NAME, STORM_TPS)) &&
+              (!is_storm_alone(options) || limit(op, "default", calm_tps(options)));
+    op->instance = first;
     if (!is_made)
         return "the neighbour could not be made";
     neighbour->clients = sim_client_create(world, NAME);
     neighbour->clients->next_value = SIM_VALUES_MAX / 2;
+    neighbour->clients->only_drain = true;
+    if (options->neighbour == STORM)
+        neighbour->clients->think_ms = STORM_THINK_MS;
+    sim_isolation_watch(judged, "default", NAME, "only-b");
+    sim_isolation_watch(neighbour->clients, NAME, "default", "only-a");
     sim_client_start(neighbour->clients);
     env_timer_after_ms(
-        world->operator_env, &neighbour->timer, world->options.seconds * 1000 / 2, delete_begin);
+        world->operator_env, &neighbour->timer, options->seconds * 1000 / 4, send_begin);
     return NULL;
+}
+
+static const char *leak_of(struct sim_neighbour *neighbour)
+{
+    const struct sim_watched *first = &neighbour->judged->watched;
+    const char *leak = first->leak[0] != 0 ? first->leak : neighbour->clients->watched.leak;
+
+    (void)text_format(neighbour->why, sizeof(neighbour->why), "%s", leak);
+    return leak[0] != 0 ? neighbour->why : NULL;
+}
+
+const char *sim_neighbour_judge(struct sim_neighbour *neighbour)
+{
+    const struct sim_clients *storm = neighbour->clients, *judged = neighbour->judged;
+
+    if (storm == NULL)
+        return NULL;
+    if (leak_of(neighbour) != NULL)
+        return neighbour->why;
+    if (!is_storm_alone(&neighbour->op->world->options))
+        return NULL;
+    if (judged->calls_failed > 0) {
+        (void)text_format(neighbour->why, sizeof(neighbour->why),
+            "C18: %llu errors below the quota beside a storm: %.120s",
+            (unsigned long long)judged->calls_failed, judged->refusal);
+        return neighbour->why;
+    }
+    if (storm->calls_failed < storm->sends_ok || strstr(storm->refusal, "42900 throttled") == NULL)
+        return "the neighbour's storm was none";
+    return limit(neighbour->op, "default", CAPACITY_TPS_NONE) ? NULL : "the quota stays";
 }
 
 /* Its shards were made after those of the first instance. */
@@ -128,7 +219,7 @@ const char *sim_neighbour_end(struct sim_neighbour *neighbour)
     wait_ms(world, REFUSED_MS); /* for answers that were on their way */
     uint64_t served = clients->sends_ok + clients->got;
     wait_ms(world, REFUSED_MS);
-    const char *wrong = !is_gone(neighbour) ? neighbour->why
+    const char *wrong = leak_of(neighbour) != NULL || !is_gone(neighbour) ? neighbour->why
                         : clients->sends_ok + clients->got > served
                             ? "clients of the deleted neighbour are served"
                             : NULL;

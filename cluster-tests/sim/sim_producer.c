@@ -3,7 +3,7 @@
  * may be a second one. */
 #include "base/assert.h"
 #include "base/text.h"
-#include "cluster-tests/sim/sim_client.h"
+#include "cluster-tests/sim/sim_isolation.h"
 #include "net/pb.h"
 
 #define SEND_MS   4000u
@@ -130,6 +130,7 @@ static V2(Message) * message_make(struct sim_process *process, uint32_t index, V
     for (size_t i = 0; i < size_bytes; i++)
         body[i] =
             (uint8_t)(i % 23 == 0 || process->clients->is_noise ? prng_next(&prng) : 'a' + i % 23);
+    sim_isolation_mark(process->clients, body, size_bytes);
     *message = (V2(Message))V2_INIT(MESSAGE);
     *system = (V2(SystemProperties))V2_INIT(SYSTEM_PROPERTIES);
     message->topic = topic;

@@ -447,11 +447,12 @@ static void check_text(struct run *run, const char *wrong)
 static void story(struct run *run)
 {
     check_text(run, sim_upgrade_refused(&run->op));
-    check_text(run, sim_neighbour_start(&run->neighbour, &run->op));
+    check_text(run, sim_neighbour_start(&run->neighbour, &run->op, run->clients));
     check_text(run, sim_quota_begin(&run->quota, &run->op));
     check_text(run, sim_elastic_begin(&run->elastic));
     sim_client_start(run->clients);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
+    check_text(run, sim_neighbour_judge(&run->neighbour));
     sim_nemesis_heal(&run->nemesis);
     sim_operator_replace(&run->op);
     run->healed_ms = sim_world_now_ms(&run->world);

@@ -69,6 +69,23 @@ Test(campaign, a_neighbour_comes_and_goes, .timeout = 900)
     }
 }
 
+/* C18's second half: see sim_neighbour.h. */
+Test(campaign, a_storm_gives_its_neighbour_no_error, .timeout = 900)
+{
+    uint64_t seed = from_environment("TIDE_SIM_SEED", 1);
+    struct sim_run_options run;
+    struct sim_result result;
+
+    make(&run, seed, 6);
+    run.options.neighbour = 2;
+    run.options.faults = run.options.drains = 0;
+    sim_run(&run, &result);
+    cr_assert_eq(result.exit, SIM_PASSED,
+        "%s\nrepeat: build/bin/cluster_sim --seed %lu --seconds=6 --neighbour=2 --faults= "
+        "--drains=0",
+        result.why, seed);
+}
+
 Test(campaign, another_seed_is_another_run, .timeout = 1000)
 {
     struct sim_run_options run;

@@ -151,6 +151,8 @@ static void query_run(struct grpc_op *op)
         grpc_op_refuse(op, &refusal);
         return;
     }
+    if (BUG(op->node->env, count_crossed))
+        op->grant.instance = (struct instance_id){ 1 };
     grpc_op_topic(op, bytes_from_text(request->message_queue->topic->name), query_on_topic);
 }
 
@@ -194,6 +196,8 @@ static void get_run(struct grpc_op *op)
 
     if (offset_begin(op) == NULL)
         return;
+    if (BUG(op->node->env, offset_crossed))
+        op->grant.instance = (struct instance_id){ 1 };
     if (!offset_check(request->group, request->message_queue, &refusal))
         grpc_op_refuse(op, &refusal);
     else

@@ -457,8 +457,8 @@ struct grpc_op *grpc_op_open(
 
 static const char *instance_name(struct grpc_op *op)
 {
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = cluster_view_instance(op->node->view,
+        BUG(op->node->env, text_crossed) ? (struct instance_id){ 1 } : op->grant.instance);
 
     return instance == NULL ? "?" : instance->name;
 }
@@ -473,6 +473,8 @@ static void op_find_topic(struct grpc_op *op)
 {
     const struct view_topic *topic = dead_topic_find(op->node->view, op->grant.instance, op->name);
 
+    if (topic == NULL && BUG(op->node->env, topic_crossed))
+        topic = cluster_view_topic(op->node->view, (struct instance_id){ 1 }, op->name);
     if (topic != NULL && topic->queue_count > 0) {
         op->is_confirmed = false;
         op->on_topic(op, topic);

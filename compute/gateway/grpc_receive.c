@@ -411,6 +411,8 @@ static void receive_run(struct grpc_op *op)
     state->request = (const PB(ReceiveMessageRequest) *)op->request;
     op->state = state;
     op->on_refuse = receive_on_refuse;
+    if (BUG(op->node->env, payload_crossed))
+        op->grant.instance = (struct instance_id){ 1 };
     if (!receive_check(op, state, &refusal)) {
         grpc_op_refuse(op, &refusal);
         return;

@@ -287,6 +287,8 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         to->endpoint = route_endpoint_of(
             route, route_address(op,
                        cluster_view_shard_by_number(op->node->view, op->grant.instance, number)));
+        if (BUG(op->node->env, name_crossed))
+            instance = cluster_view_instance(op->node->view, (struct instance_id){ 1 });
         (void)text_format(to->name, sizeof(to->name), "%s-s%u", instance->name, number);
         to->broker = (PB(Broker))PB_INIT(BROKER);
         to->broker.name = to->name;
