@@ -382,7 +382,6 @@ void admission_stop(struct admission *admission)
 {
     admission->is_stopped = true;
     admission_release(admission);
-    env_timer_stop(admission->env, &admission->timer);
 }
 
 void admission_destroy(struct admission *admission)

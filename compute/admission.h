@@ -16,6 +16,10 @@ struct compute_node;
 struct admission *admission_create(struct compute_node *node);
 /* Sends that wait end NOT_OWNER. */
 void admission_stop(struct admission *admission);
+/* When no shard is left. `closed` comes when what was admitted under a quota is a second old, and
+ * the leader was told the last usage; perhaps at once. Who ends sooner is taken for crashed, and
+ * its last second is granted again. */
+void admission_close(struct admission *admission, void (*closed)(void *context), void *context);
 void admission_destroy(struct admission *admission); /* after the metadata stub was closed */
 void admission_on_instance(struct admission *admission, const struct view_instance *instance);
 

@@ -57,6 +57,9 @@ struct admission {
     uint64_t reported_end; /* serial behind its seconds */
     bool has_claims;       /* the leader may think so */
     bool is_pressed, is_urgent;
+    void (*closed)(void *context); /* NULL: admission_close() was not called */
+    void *closed_context;
+    bool is_last; /* the last report has left, or none was needed */
 };
 
 static inline uint64_t admission_now_ms(const struct admission *admission)

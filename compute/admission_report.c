@@ -1,6 +1,7 @@
 /* The tenants and quotas that are in use at this node, and what the metadata leader is told of
  * them: a claim for each quota, every 50 ms, and each second of usage when it is over. One report
- * is in flight at a time. A node without traffic says nothing. */
+ * is in flight at a time. A node without traffic says nothing. One that stops reports on until
+ * its windows are empty: so any leader knows them, and nothing hangs on one last message. */
 #define uthash_malloc(size)    mem_alloc(admission->env->mem, size)
 #define uthash_free(ptr, size) mem_free(admission->env->mem, ptr)
 
@@ -23,7 +24,7 @@ static void on_timer(struct env_timer *timer);
 
 static void report_at(struct admission *admission, uint64_t at_ms)
 {
-    if (admission->is_stopped || (admission->due_ms != 0 && admission->due_ms <= at_ms))
+    if (admission->is_last || (admission->due_ms != 0 && admission->due_ms <= at_ms))
         return;
     admission->due_ms = u64_max(at_ms, 1);
     env_timer_start(admission->env, &admission->timer, at_ms * 1000000u, on_timer);
@@ -200,6 +201,11 @@ static void take_answer(struct admission *admission, const struct quota_answer *
     admission_release(admission);
 }
 
+static bool has_news(const struct admission *admission)
+{
+    return admission->quotas != NULL || admission->has_claims || admission->second_count > 0;
+}
+
 static void plan(struct admission *admission)
 {
     uint64_t after_ms = admission->is_urgent    ? REPORT_URGENT_MS
@@ -210,7 +216,7 @@ static void plan(struct admission *admission)
         report_at(admission, second_end_ms(admission));
     if (admission->payload != NULL) /* its end plans again; until then quotas look at the time */
         report_at(admission, admission_now_ms(admission) + REPORT_MS);
-    else if (admission->quotas != NULL || admission->has_claims || admission->second_count > 0)
+    else if (has_news(admission) || admission->closed != NULL)
         report_at(admission, admission->reported_ms + after_ms);
 }
 
@@ -222,8 +228,10 @@ static void on_answer(struct stub_meta_call *call)
 
     mem_free(admission->env->mem, admission->payload);
     admission->payload = NULL;
-    if (admission->is_stopped)
+    if (admission->is_last) {
+        admission->closed(admission->closed_context);
         return;
+    }
     arena_init(&arena, admission->env->mem, ARENA_BYTES);
     if (call->status == STATUS_OK &&
         quota_answer_decode(call->result, &arena, &answer) == STATUS_OK)
@@ -301,12 +309,14 @@ static void look_at_tables(struct admission *admission)
     {
         quota->throttle.weight = tenant_weight(admission, quota->tenant);
         throttle_tick(&quota->throttle, now_ms);
-        if (admission->payload == NULL && throttle_is_idle(&quota->throttle, now_ms))
+        bool is_done = admission->closed != NULL ? throttle_is_empty(&quota->throttle, now_ms)
+                                                 : throttle_is_idle(&quota->throttle, now_ms);
+        if (admission->payload == NULL && is_done)
             quota_drop(admission, quota);
     }
     HASH_ITER(hh, admission->tenants, tenant, next_tenant)
     {
-        if (tenant->second.second != second)
+        if (tenant->second.second != second || admission->closed != NULL)
             second_close(admission, tenant);
         if (tenant->second.second == 0 && tenant->quota_count == 0)
             tenant_drop(admission, tenant);
@@ -319,10 +329,23 @@ static void on_timer(struct env_timer *timer)
 
     admission->due_ms = 0;
     look_at_tables(admission);
-    if (admission->payload == NULL &&
-        (admission->quotas != NULL || admission->has_claims || admission->second_count > 0))
+    admission->is_last =
+        admission->closed != NULL && admission->payload == NULL && admission->quotas == NULL;
+    if (admission->payload == NULL && has_news(admission))
         report(admission);
-    plan(admission);
+    if (admission->is_last && admission->payload == NULL)
+        admission->closed(admission->closed_context);
+    else
+        plan(admission);
+}
+
+void admission_close(struct admission *admission, void (*closed)(void *context), void *context)
+{
+    ASSERT(admission->is_stopped);
+    admission->closed = closed;
+    admission->closed_context = context;
+    env_timer_stop(admission->env, &admission->timer);
+    on_timer(&admission->timer);
 }
 
 void admission_report_deinit(struct admission *admission)

@@ -3,7 +3,7 @@
  *
  * Stop: it leaves (membership.h) -> shards that are left are sealed and released -> GOAWAY, calls
  * end
- * -> port, http, internal rpc, stubs -> on_stopped. */
+ * -> port, http, internal rpc -> the last report of quotas -> stubs -> on_stopped. */
 #include "compute/compute_node.h"
 
 #include "base/assert.h"
@@ -52,11 +52,18 @@ static void compute_on_meta_closed(void *context)
     stub_storage_close(node->storage, compute_on_storage_closed, node);
 }
 
-static void compute_on_relay_stopped(void *context)
+static void compute_on_admission_closed(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
     stub_meta_close(node->meta, compute_on_meta_closed, node);
+}
+
+static void compute_on_relay_stopped(void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    admission_close(node->admission, compute_on_admission_closed, node);
 }
 
 static void compute_on_service_closed(void *context)

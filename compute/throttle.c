@@ -158,6 +158,11 @@ void throttle_tick(struct throttle *throttle, uint64_t now_ms)
         throttle->share = u32_max(throttle->share, part);
 }
 
+bool throttle_is_empty(struct throttle *throttle, uint64_t now_ms)
+{
+    return window_sum(&throttle->used, now_ms) == 0;
+}
+
 bool throttle_is_idle(const struct throttle *throttle, uint64_t now_ms)
 {
     return throttle->waiting == 0 && now_ms >= throttle->active_ms + THROTTLE_IDLE_MS &&

@@ -52,5 +52,7 @@ void throttle_grant(struct throttle *throttle, const struct quota_grant *grant, 
 /* Now and then: while the leader is silent shares stay, and who has none, or one that admits
  * nothing, takes one. */
 void throttle_tick(struct throttle *throttle, uint64_t now_ms);
+/* Nothing was admitted in the last second. */
+bool throttle_is_empty(struct throttle *throttle, uint64_t now_ms);
 /* Nothing is lost by forgetting it. */
 bool throttle_is_idle(const struct throttle *throttle, uint64_t now_ms);

@@ -290,3 +290,43 @@ Test(admission, a_share_of_nothing_does_not_outlast_a_silent_leader, .init = ope
     fake_meta.is_silent = false;
     compute_room_close(&r);
 }
+
+static uint64_t stop_ms(void)
+{
+    uint64_t begun_ms = compute_room_now_ms(&r);
+
+    compute_room_disconnect(&r);
+    compute_node_stop(r.node);
+    while (!r.is_stopped && compute_room_now_ms(&r) < begun_ms + 5000)
+        compute_room_run_ms(&r, 10);
+    cr_assert(r.is_stopped);
+    return compute_room_now_ms(&r) - begun_ms;
+}
+
+Test(admission, a_node_that_stops_holds_what_it_admitted_for_its_second, .init = open_room)
+{
+    cr_assert_eq(send_to("orders"), 20000);
+    uint64_t took_ms = stop_ms();
+    cr_assert(took_ms >= 950 && took_ms <= 1100, "%lu ms", took_ms);
+    cr_assert_eq(fake_meta.claim_count, 0, "the share was given back");
+    cr_assert_eq(fake_meta.usage.sent, 4);
+    compute_room_close(&r);
+}
+
+Test(admission, a_node_that_stops_reports_its_last_second, .init = open_room)
+{
+    set_capacity((struct capacity){ 0 });
+    cr_assert_eq(send_to("orders"), 20000);
+    cr_assert_lt(stop_ms(), 100, "without a quota there is nothing to wait for");
+    cr_assert_eq(fake_meta.usage.sent, 4);
+    compute_room_close(&r);
+}
+
+Test(admission, a_silent_metadata_service_holds_up_no_stop, .init = open_room)
+{
+    cr_assert_eq(send_to("orders"), 20000);
+    fake_meta.is_silent = true;
+    cr_assert_lt(stop_ms(), 1500);
+    fake_meta.is_silent = false;
+    compute_room_close(&r);
+}
