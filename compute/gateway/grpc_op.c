@@ -340,13 +340,6 @@ static void op_confirm(struct grpc_op *op, grpc_op_next next)
     cluster_view_confirm_submit(op->node->view, &op->confirm);
 }
 
-/* Guessing costs the connection. */
-static void op_refuse_unknown(struct grpc_op *op, const char *text)
-{
-    grpc_call_blame(op->call);
-    grpc_op_refuse_with(op, CODE_UNAUTHORIZED, "%s", text);
-}
-
 /* Node.js calls itself HTTP here. */
 static enum client_language op_language(const struct grpc_op *op)
 {
@@ -366,6 +359,15 @@ static enum client_language op_language(const struct grpc_op *op)
         return CLIENT_RUST;
     return bytes_equal_text(name, "HTTP") || bytes_equal_text(name, "NODE_JS") ? CLIENT_NODE_JS
                                                                                : CLIENT_ANY;
+}
+
+/* Guessing costs the connection. */
+static void op_refuse_unknown(struct grpc_op *op, const char *text)
+{
+    grpc_call_blame(op->call);
+    op->language = op_language(op);
+    if (!grpc_receive_refuse_later(op, text))
+        grpc_op_refuse_with(op, CODE_UNAUTHORIZED, "%s", text);
 }
 
 static void op_authenticate(struct grpc_op *op)

@@ -232,6 +232,9 @@ void grpc_receive_end_polls(struct session *session);
 /* The client is done with so many messages. */
 void grpc_receive_settled(struct session *session, uint32_t count);
 /* The node stops: parked polls are answered empty. */
+/* A refusal of its credentials. True: it is a receive whose client would ask again at once, and
+ * hears it a moment later. */
+bool grpc_receive_refuse_later(struct grpc_op *op, const char *text);
 void grpc_receive_stop(struct grpc_gateway *gateway);
 void grpc_ack_on_message(struct grpc_call *call, struct bytes message, void *context);
 void grpc_ack_on_invisible(struct grpc_call *call, struct bytes message, void *context);

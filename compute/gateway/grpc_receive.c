@@ -18,6 +18,7 @@
 #define RECEIVE_SHORT_MS 1000
 #define RECEIVE_HELD_MAX 2048 /* twice what a C# push consumer wants to have */
 #define RECEIVE_HELD_MS  600000
+#define RECEIVE_UNKNOWN_BYTES 1024 /* of a request that is held without credentials */
 
 struct receive_state {
     const PB(ReceiveMessageRequest) * request;
@@ -444,6 +445,29 @@ static const struct grpc_op_rpc receive_rpc = { PB_DESCRIPTOR(receive_message_re
 void grpc_receive_on_message(struct grpc_call *call, struct bytes message, void *context)
 {
     grpc_op_begin((struct grpc_gateway *)context, call, message, &receive_rpc);
+}
+
+/* Anybody can send these: they are small, and held only while the node has little else. */
+bool grpc_receive_refuse_later(struct grpc_op *op, const char *text)
+{
+    struct env *env = op->gateway->env;
+
+    if (op->rpc != &receive_rpc || (op->language != CLIENT_GO && op->language != CLIENT_RUST) ||
+        op->node->is_stopping || op->gateway->op_count > op->gateway->op_count_max / 8 ||
+        grpc_call_held_bytes(op->call) > RECEIVE_UNKNOWN_BYTES)
+        return false;
+    struct receive_state *state = (struct receive_state *)arena_alloc(&op->arena, sizeof(*state));
+    struct refusal *refusal = (struct refusal *)arena_alloc(&op->arena, sizeof(*refusal));
+    if (state == NULL || refusal == NULL)
+        return false;
+    *refusal = (struct refusal){ .code = CODE_UNAUTHORIZED };
+    (void)text_format(refusal->text, sizeof(refusal->text), "%s", text);
+    *state = (struct receive_state){ .op = op, .is_late = true, .refusal = refusal };
+    op->state = state;
+    grpc_op_hold(op);
+    env_timer_start(env, &state->late,
+        u64_min(env_now_ns(env) + RECEIVE_LATE_MS * NS_PER_MS, op->until_ns), receive_on_late);
+    return true;
 }
 
 void grpc_receive_stop(struct grpc_gateway *gateway)

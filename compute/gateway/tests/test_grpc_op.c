@@ -236,6 +236,34 @@ static void delete_default(void)
     }
 }
 
+/* A push consumer of Go would ask again 20 ms later, for as long as it runs. */
+Test(grpc_op, consumers_of_a_deleted_instance_are_answered_slowly, .init = open_room)
+{
+    static const struct {
+        const char *language;
+        uint64_t timeout_ms, least_ms, most_ms;
+    } cases[] = { { "GO", 20000, 900, 1200 }, { "RUST", 20000, 900, 1200 }, { "GO", 500, 0, 499 },
+        { "JAVA", 20000, 0, 200 } };
+
+    delete_default();
+    compute_room_run_ms(&r, 500);
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        uint64_t began_ms = compute_room_now_ms(&r);
+
+        ask_start(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base,
+            &(struct caller){ .language = cases[i].language }, cases[i].timeout_ms);
+        ask_wait(&asked);
+        uint64_t took_ms = compute_room_now_ms(&r) - began_ms;
+        cr_expect_eq(asked_code(&asked, 0), 40100, "case %u", i);
+        cr_expect(took_ms >= cases[i].least_ms && took_ms <= cases[i].most_ms, "case %u: %lu ms", i,
+            took_ms);
+    }
+    ask_start(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base,
+        &(struct caller){ .language = "GO" }, 20000);
+    compute_room_run_ms(&r, 300);
+    compute_room_close(&r); /* while one is held */
+}
+
 /* Who waits and who asks next hear why; the node keeps nothing of it, and all of the other one. */
 Test(grpc_op, a_deleted_instance, .init = open_room)
 {
