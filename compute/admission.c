@@ -101,8 +101,7 @@ static bool may_wait(const struct admission *admission, const struct admission_s
 
     if (now_ms >= send->until_ms || BUG(admission->env, refused_unasked))
         return false;
-    return !throttle_is_over(&quota->throttle, now_ms) ||
-           throttle_fits_soon(&quota->throttle, ahead, send->units, now_ms);
+    return throttle_may_wait(&quota->throttle, ahead, send->units, now_ms);
 }
 
 /* OK: it is charged. AGAIN: it has to wait at *blocker. */
@@ -184,6 +183,7 @@ static void send_wait(
     send->op->head.waiting = send;
     quota->throttle.waiting += send->units;
     DL_APPEND(quota->waiting, send);
+    quota->throttle.first = quota->waiting->units;
     if (admission->waiting_count++ == 0)
         env_timer_after_ms(
             admission->env, &admission->waiting_timer, WINDOW_SLOT_MS, on_waiting_timer);
@@ -193,9 +193,12 @@ static void send_wait(
 
 static void send_unwait(struct admission *admission, struct admission_send *send)
 {
+    struct admission_quota *quota = send->quota;
+
     send->op->head.waiting = NULL;
-    send->quota->throttle.waiting -= send->units;
-    DL_DELETE(send->quota->waiting, send);
+    quota->throttle.waiting -= send->units;
+    DL_DELETE(quota->waiting, send);
+    quota->throttle.first = quota->waiting == NULL ? 0 : quota->waiting->units;
     admission->waiting_count--;
 }
 
@@ -291,8 +294,10 @@ static void receive_block(
 {
     uint64_t now_ms = admission_now_ms(admission);
 
-    throttle_block(&quota->throttle, units, now_ms);
+    bool is_full = throttle_block(&quota->throttle, units, now_ms);
     op->refusal = throttle_refusal(&quota->throttle, units, now_ms);
+    if (!is_full)
+        return;
     if (!throttle_is_over(&quota->throttle, now_ms)) {
         admission_report_soon(admission);
         return;

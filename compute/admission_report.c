@@ -220,6 +220,13 @@ static void plan(struct admission *admission)
         report_at(admission, admission->reported_ms + after_ms);
 }
 
+static void on_closed(struct env_timer *timer)
+{
+    struct admission *admission = CONTAINER_OF(timer, struct admission, timer);
+
+    admission->closed(admission->closed_context);
+}
+
 static void on_answer(struct stub_meta_call *call)
 {
     struct admission *admission = (struct admission *)call->context;
@@ -228,8 +235,8 @@ static void on_answer(struct stub_meta_call *call)
 
     mem_free(admission->env->mem, admission->payload);
     admission->payload = NULL;
-    if (admission->is_last) {
-        admission->closed(admission->closed_context);
+    if (admission->is_last) { /* the stub is not closed from within its own call */
+        env_timer_after_ms(admission->env, &admission->timer, 0, on_closed);
         return;
     }
     arena_init(&arena, admission->env->mem, ARENA_BYTES);
@@ -309,7 +316,8 @@ static void look_at_tables(struct admission *admission)
     {
         quota->throttle.weight = tenant_weight(admission, quota->tenant);
         throttle_tick(&quota->throttle, now_ms);
-        bool is_done = admission->closed != NULL ? throttle_is_empty(&quota->throttle, now_ms)
+        bool is_done = admission->closed != NULL ? throttle_is_empty(&quota->throttle, now_ms) ||
+                                                       BUG(admission->env, left_too_soon)
                                                  : throttle_is_idle(&quota->throttle, now_ms);
         if (admission->payload == NULL && is_done)
             quota_drop(admission, quota);
@@ -334,7 +342,7 @@ static void on_timer(struct env_timer *timer)
     if (admission->payload == NULL && has_news(admission))
         report(admission);
     if (admission->is_last && admission->payload == NULL)
-        admission->closed(admission->closed_context);
+        on_closed(timer);
     else
         plan(admission);
 }

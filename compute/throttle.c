@@ -3,9 +3,10 @@
 
 #include "net/proto/limits.h" /* static_assert */
 
-#define SOON_MS    20u
+#define SOON_MS    48u
 #define PACE_MS    40u  /* what was offered in the last so many will be in the next */
 #define BLOCKED_MS 100u /* longer than a slowed receive rests */
+#define PACED_MS   800u /* slowed receives may use a share in so many */
 
 static_assert(WINDOW_MS == QUOTA_WINDOW_MS, "a quota counts over the window");
 static_assert(QUOTA_RECENT_MS + 2 * QUOTA_FRESH_MS < QUOTA_WINDOW_MS, "a proof stays within it");
@@ -40,9 +41,31 @@ void throttle_offer(struct throttle *throttle, uint32_t units, uint64_t now_ms)
     note_request(throttle, units, now_ms);
 }
 
-bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+static bool has_room(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
     return window_sum(&throttle->used, now_ms) + room_for(throttle, units) <= share_now(throttle);
+}
+
+static bool is_slowed(const struct throttle *throttle, uint64_t now_ms)
+{
+    return throttle->slowed_ms != 0 && now_ms < throttle->slowed_ms + WINDOW_MS;
+}
+
+/* Time in which nobody asks is saved up: a consumer that is busy for a while loses nothing. */
+static uint32_t early_ms(const struct throttle *throttle, uint64_t now_ms)
+{
+    if (!is_slowed(throttle, now_ms))
+        return 0;
+    uint64_t due_ms =
+        throttle->slowed_ms +
+        u64_min(throttle->paced * PACED_MS / u64_max(share_now(throttle), 1), WINDOW_MS);
+    return (uint32_t)(due_ms - u64_min(now_ms, due_ms));
+}
+
+bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+{
+    return (has_room(throttle, units, now_ms) && early_ms(throttle, now_ms) == 0) ||
+           throttle->may_exceed;
 }
 
 bool throttle_fits_soon(struct throttle *throttle, uint64_t ahead, uint32_t units, uint64_t now_ms)
@@ -52,17 +75,33 @@ bool throttle_fits_soon(struct throttle *throttle, uint64_t ahead, uint32_t unit
     return stays + ahead + room_for(throttle, units) <= share_now(throttle);
 }
 
+bool throttle_may_wait(struct throttle *throttle, uint64_t ahead, uint32_t units, uint64_t now_ms)
+{
+    return !throttle_is_over(throttle, now_ms) ||
+           throttle_fits_soon(throttle, ahead, units, now_ms);
+}
+
 void throttle_take(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
     window_add(&throttle->used, now_ms, units);
-    throttle->is_counted = false;
+    throttle->paced += units;
+    throttle->is_counted = throttle->may_exceed = false;
     note_request(throttle, units, now_ms);
 }
 
-void throttle_block(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+bool throttle_block(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
+    bool is_full = !has_room(throttle, units, now_ms);
+    /* The proof lapses before the window makes room after a burst. */
+    bool goes_on = is_slowed(throttle, now_ms) && now_ms < throttle->blocked_until_ms;
+
+    if (is_full && (goes_on || throttle_is_over(throttle, now_ms))) {
+        throttle->slowed_ms = now_ms;
+        throttle->paced = 0;
+    }
     throttle->blocked_until_ms = now_ms + BLOCKED_MS;
     note_request(throttle, units, now_ms);
+    return is_full;
 }
 
 bool throttle_is_over(const struct throttle *throttle, uint64_t now_ms)
@@ -81,7 +120,9 @@ static uint64_t wanted(struct throttle *throttle, uint64_t now_ms)
             used + u64_min(throttle->waiting, throttle->limit));
     if (now_ms >= throttle->blocked_until_ms)
         return used;
-    return used + u64_max(used / 8 + throttle->limit / 100, room_for(throttle, throttle->largest));
+    uint64_t more =
+        u64_max(used / 8 + throttle->limit / 100, room_for(throttle, throttle->largest));
+    return u64_max(used + more, is_slowed(throttle, now_ms) ? share_now(throttle) : 0);
 }
 
 /* Clients move from node to node, the more when they are refused: what was offered a second ago
@@ -111,13 +152,14 @@ struct quota_refusal throttle_refusal(struct throttle *throttle, uint32_t units,
 {
     uint64_t share = share_now(throttle);
     uint64_t most = share - u64_min(room_for(throttle, units), share);
+    uint32_t retry_ms = has_room(throttle, units, now_ms) ? early_ms(throttle, now_ms) : 0;
 
+    if (retry_ms == 0 && throttle_is_over(throttle, now_ms))
+        retry_ms = u32_max(window_wait_ms(&throttle->used, now_ms, most), WINDOW_SLOT_MS);
     return (struct quota_refusal){ .kind = (uint8_t)throttle->key.kind,
         .limit = throttle->limit,
         .rate = narrow(u64_max(throttle->rate, wanted(throttle, now_ms))),
-        .retry_ms = throttle_is_over(throttle, now_ms)
-                        ? u32_max(window_wait_ms(&throttle->used, now_ms, most), WINDOW_SLOT_MS)
-                        : 0 };
+        .retry_ms = retry_ms };
 }
 
 struct quota_claim throttle_claim(struct throttle *throttle, uint64_t now_ms)
@@ -126,6 +168,7 @@ struct quota_claim throttle_claim(struct throttle *throttle, uint64_t now_ms)
         quota_is_of_receives(throttle->key) ? &throttle->used : &throttle->offered;
 
     throttle->share = narrow(share_now(throttle)); /* what is not claimed is given back */
+    throttle->may_exceed = false;
     return (struct quota_claim){ .key = throttle->key,
         .limit = throttle->limit,
         .share = throttle->share,
@@ -133,7 +176,7 @@ struct quota_claim throttle_claim(struct throttle *throttle, uint64_t now_ms)
         .wanted = narrow(wanted(throttle, now_ms)),
         .usable = narrow(usable(throttle, now_ms)),
         .recent = narrow(window_recent(offered, now_ms, QUOTA_RECENT_MS)),
-        .largest = room_for(throttle, throttle->largest),
+        .largest = room_for(throttle, throttle->first != 0 ? throttle->first : throttle->largest),
         .weight = throttle->weight };
 }
 
@@ -142,6 +185,7 @@ void throttle_grant(struct throttle *throttle, const struct quota_grant *grant, 
 {
     throttle->share = grant->share;
     throttle->has_share = true;
+    throttle->may_exceed = grant->may_exceed;
     throttle->rate = grant->rate;
     throttle->heard_ms = now_ms;
     throttle->over_until_ms = grant->is_over ? claimed_ms + QUOTA_FRESH_MS : 0;

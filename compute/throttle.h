@@ -16,15 +16,19 @@ struct throttle {
     uint32_t limit;   /* in, whenever it changes */
     uint32_t weight;  /* in: thousandths of the instance's shards that are here */
     uint64_t waiting; /* in: units of requests that wait for it */
+    uint32_t first;   /* in: of the first of them */
 
     /* private */
     uint32_t share, rate;
     bool has_share, is_counted;
+    bool may_exceed; /* see struct quota_grant */
     uint32_t largest;
     uint64_t largest_ms, active_ms;
     uint64_t heard_ms;         /* of the leader; at first, when it began */
     uint64_t over_until_ms;    /* so long the leader's proof holds */
     uint64_t blocked_until_ms; /* so long a receive that found no room wants more */
+    uint64_t slowed_ms;        /* when one last found none in a quota that is over; 0: never */
+    uint64_t paced;            /* units admitted since */
     struct window used, offered;
 };
 
@@ -36,9 +40,12 @@ bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms);
 /* It would, behind `ahead` units, in a few milliseconds: a program that sends once a second is not
  * refused for being a moment early. */
 bool throttle_fits_soon(struct throttle *throttle, uint64_t ahead, uint32_t units, uint64_t now_ms);
+/* A send that does not fit is refused only if the quota is over, and it does not fit soon. */
+bool throttle_may_wait(struct throttle *throttle, uint64_t ahead, uint32_t units, uint64_t now_ms);
 void throttle_take(struct throttle *throttle, uint32_t units, uint64_t now_ms);
-/* A receive found a message that does not fit. */
-void throttle_block(struct throttle *throttle, uint32_t units, uint64_t now_ms);
+/* A receive found a message that does not fit. If the quota is over, the next second's messages go
+ * at an even pace, not in one burst. False: there is room, and it only came too early for that. */
+bool throttle_block(struct throttle *throttle, uint32_t units, uint64_t now_ms);
 /* True for the first caller since something was taken: a message that has to wait is throttled
  * once, however often it is asked for. */
 bool throttle_count_once(struct throttle *throttle);

@@ -16,7 +16,7 @@
 #define MS          UINT64_C(1000000)
 #define SHARD_COUNT 16u
 #define UNIT_BYTES  16u
-#define LIMIT       1000u /* each node may leave a request of its share unused: 8 are within 2 % */
+#define LIMIT       1000u
 #define PATIENCE_MS 60000u
 #define NODES_MAX   8u
 #define SPREAD      0u /* in the place of a node's number: all that live, in turn */
@@ -304,6 +304,26 @@ Test(quota, the_share_of_a_killed_node_is_used_within_two_seconds)
     }
 }
 
+/* The load of cluster-tests/e2e/quota, where a second's quota is 200 requests. */
+Test(quota, few_requests_a_node_are_admitted_exactly_before_and_after_a_kill)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(node_counts); i++) {
+        struct rig *rig = rig_create(1, node_counts[i], 1);
+
+        specify(rig, fixed);
+        uint64_t from_ms = now_ms(rig);
+        offer(rig, LIMIT * 3 / 2, LIMIT / 200, 10000);
+        expect_exact(rig, QUOTA_INSTANCE_SEND, from_ms + 1000, 2 * WINDOW_SLOT_MS);
+        if (node_counts[i] > 1) {
+            kill_for_good(sim_world_node(&rig->world, SIM_COMPUTE, node_counts[i]));
+            from_ms = now_ms(rig);
+            offer(rig, LIMIT * 3 / 2, LIMIT / 200, 10000);
+            expect_exact(rig, QUOTA_INSTANCE_SEND, from_ms + 1000, 2 * WINDOW_SLOT_MS);
+        }
+        rig_destroy(rig);
+    }
+}
+
 Test(quota, receives_of_a_backlog_are_admitted_exactly)
 {
     for (size_t i = 0; i < ARRAY_COUNT(node_counts); i++) {
@@ -314,7 +334,11 @@ Test(quota, receives_of_a_backlog_are_admitted_exactly)
         uint64_t from_ms = now_ms(rig);
         consume_everywhere(rig);
         run_ms(rig, 5000);
-        expect_exact(rig, QUOTA_INSTANCE_RECEIVE, from_ms, 20);
+        /* The first second's messages are a burst. From then on they are paced. */
+        cr_expect_geq(admitted(rig, QUOTA_INSTANCE_RECEIVE, from_ms, 1000), LIMIT * 98 / 100);
+        cr_expect_geq(
+            admitted(rig, QUOTA_INSTANCE_RECEIVE, from_ms + 1000, 1000), LIMIT * 98 / 100);
+        expect_exact(rig, QUOTA_INSTANCE_RECEIVE, from_ms + 1100, 0);
         run_ms(rig, 4000);
         cr_expect_eq(rig->received, rig->send_count);
         rig_destroy(rig);
@@ -341,6 +365,23 @@ Test(quota, four_fifths_of_it_are_never_refused)
         run_ms(rig, 100);
         cr_expect_eq(rig->refused, 0, "pattern %d", burst);
         cr_expect_eq(rig->stored, rig->send_count, "pattern %d", burst);
+        rig_destroy(rig);
+    }
+}
+
+Test(quota, one_large_request_a_second_waits_no_longer_each_time)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(node_counts); i++) {
+        struct rig *rig = rig_create(1, node_counts[i], 1);
+
+        specify(rig, fixed);
+        for (uint32_t second = 0; second < 30; second++) {
+            send_units(rig, 1, LIMIT * 3 / 5);
+            run_ms(rig, 100);
+            cr_assert_eq(
+                rig->stored, rig->send_count, "%u nodes, second %u", node_counts[i], second);
+            run_ms(rig, 900);
+        }
         rig_destroy(rig);
     }
 }

@@ -258,7 +258,7 @@ static void answer_shares(struct stub_meta *stub, struct stub_meta_call *call)
         const struct quota_claim *claim = &report.claims[i];
 
         grants[i] = (struct quota_grant){ claim->key, claim->limit * fake_meta.share_percent / 100,
-            claim->wanted, claim->wanted > claim->limit };
+            claim->wanted, claim->wanted > claim->limit, false };
     }
     for (uint32_t i = 0; i < report.second_count; i++) {
         fake_meta.usage.second = report.seconds[i].second;

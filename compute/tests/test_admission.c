@@ -231,13 +231,16 @@ Test(admission, receives_are_slowed_and_never_fail, .init = open_room)
     cr_assert_eq(receive(1), 2, "however short the poll, it waits for the first share");
     uint64_t first_ms = compute_room_now_ms(&r);
     cr_assert_eq(receive(200), 0);
-    cr_assert_eq(receive(5000), 2);
+    cr_assert_eq(receive(5000), 1, "from now on they are paced");
     cr_assert_geq(compute_room_now_ms(&r), first_ms + 990);
     cr_assert_lt(fake_shard.receive_count, 40, "it rests meanwhile");
-    cr_assert_eq(receive(5000), 2);
+    for (unsigned i = 0; i < 3; i++)
+        cr_assert_eq(receive(5000), 1);
+    cr_assert_lt(compute_room_now_ms(&r), first_ms + 2600, "two a second, as before");
     compute_room_run_ms(&r, 1100);
     cr_assert_eq(fake_meta.usage.received, 24);
-    cr_assert_eq(fake_meta.usage.over_received, 8, "each message that waited, once");
+    cr_assert_eq(
+        fake_meta.usage.over_received, 12, "each that found no room, once: not the fourth");
     compute_room_close(&r);
 }
 

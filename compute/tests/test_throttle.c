@@ -18,7 +18,7 @@ static void begin(enum quota_kind kind, uint32_t limit)
 static void grant(uint32_t share, bool is_over, uint64_t now_ms)
 {
     throttle_grant(
-        &throttle, &(struct quota_grant){ throttle.key, share, 0, is_over }, now_ms, now_ms);
+        &throttle, &(struct quota_grant){ throttle.key, share, 0, is_over, false }, now_ms, now_ms);
 }
 
 static bool admit(uint32_t units, uint64_t now_ms)
@@ -114,4 +114,24 @@ Test(throttle, slowed_receives_want_more_only_while_they_are_slowed)
     throttle_block(&throttle, 1, T0);
     cr_assert_gt(throttle_claim(&throttle, T0 + 50).wanted, 400);
     cr_assert_eq(throttle_claim(&throttle, T0 + 500).wanted, 400);
+}
+
+Test(throttle, slowed_receives_are_paced_and_lose_no_time)
+{
+    begin(QUOTA_GROUP_RECEIVE, 1000);
+    grant(1000, false, T0);
+    throttle_take(&throttle, 1000, T0);
+    cr_assert(throttle_block(&throttle, 10, T0 + 1000));
+    throttle_take(&throttle, 990, T0 + 1004);
+    cr_assert(throttle_fits(&throttle, 10, T0 + 1004), "the quota was not over");
+
+    grant(1000, true, T0 + 2000);
+    cr_assert(throttle_block(&throttle, 100, T0 + 2000));
+    cr_assert(throttle_fits(&throttle, 100, T0 + 2008));
+    throttle_take(&throttle, 100, T0 + 2008);
+    cr_assert_not(throttle_fits(&throttle, 100, T0 + 2008));
+    cr_assert_not(throttle_block(&throttle, 100, T0 + 2008), "it is only early");
+    cr_assert_eq(throttle_refusal(&throttle, 100, T0 + 2008).retry_ms, 72);
+    throttle_take(&throttle, 500, T0 + 2500);
+    cr_assert(throttle_fits(&throttle, 100, T0 + 2500), "nobody asked for half a second");
 }

@@ -376,6 +376,7 @@ static MUST_USE enum status answer_report(
         memcmp(report.node.node.bytes, request->peer.node_uuid, sizeof(struct uuid)) != 0)
         return STATUS_DENIED;
     answer.grant_count = report.claim_count;
+    answer.has_excess = store_format(scaler->propose->store) >= QUOTA_EXCESS_SINCE;
     size_t size_bytes = quota_answer_bytes(&answer);
     void *bytes = arena_alloc(arena, size_bytes);
     answer.grants =

@@ -10,6 +10,7 @@
 
 #define DEAD_SILENCE_MS 100u   /* a node that is called dead and reports still holds its shares */
 #define FORGET_MS       60000u /* until then a second that is reported again is known */
+#define LARGE_PERCENT   10u    /* of the limit, in one request */
 
 struct holder {
     struct owner_id node;
@@ -23,6 +24,7 @@ struct holding {
     struct holder *holder;
     struct account *account;
     struct quota_claim claim; /* the last one; `share` is the larger of it and what was granted */
+    bool may_exceed;          /* it was told so, and has not reported since */
     bool is_claimed;          /* in the report at hand */
     struct holding *prev, *next; /* of the account */
     struct holding *holder_prev, *holder_next;
@@ -164,7 +166,9 @@ static uint64_t fair_share(const struct quota_claim *claim, const struct demand 
         return claim->wanted + (all->limit - all->wanted) * claim->weight / 1000;
     uint64_t part = all->level != 0 ? u64_min(claim->wanted, all->level)
                                     : (all->limit * claim->wanted + all->wanted - 1) / all->wanted;
-    return u64_min((part + request - 1) / request * request, all->limit);
+    uint64_t begun = claim->used % request; /* whole ones beside what it has admitted */
+    uint64_t count = (part - u64_min(begun, part) + request - 1) / request;
+    return u64_min(begun + count * request, all->limit);
 }
 
 /* What the other nodes have of a quota, and what they should have. */
@@ -172,7 +176,7 @@ struct others {
     uint64_t held;
     uint64_t used; /* all that a node holds, if its report is old */
     uint64_t due;  /* used, or theirs by fairness and about to be used */
-    bool are_short;
+    bool are_short, may_exceed;
 };
 
 static struct others others_of(const struct holding *own, const struct demand *all, uint64_t now_ms)
@@ -190,6 +194,7 @@ static struct others others_of(const struct holding *own, const struct demand *a
         others.held += held(claim);
         others.used += is_silent ? held(claim) : claim->used;
         others.due += u64_max(claim->used, u64_min(fair_share(claim, all), claim->usable));
+        others.may_exceed |= holding->may_exceed;
         others.are_short |= claim->wanted > claim->share;
     }
     return others;
@@ -200,9 +205,23 @@ static uint64_t rest_of(uint64_t limit, uint64_t taken)
     return limit - u64_min(taken, limit);
 }
 
+/* A large request that comes each second finds its predecessor still in the window, and is a little
+ * later each time, without end. So while a send cannot be refused, one may exceed the limit; the
+ * next one only when all that is held is within it again. Smaller ones catch up by themselves. */
+static bool may_exceed(const struct holding *own, const struct others *others, uint32_t share)
+{
+    const struct quota_claim *claim = &own->claim;
+    uint64_t hundredfold = claim->largest * UINT64_C(100), limit = claim->limit;
+    uint64_t needed = (uint64_t)claim->used + claim->largest;
+
+    return !quota_is_of_receives(claim->key) && hundredfold > limit * LARGE_PERCENT &&
+           hundredfold <= limit * QUOTA_OVER_PERCENT && needed > share && needed <= claim->usable &&
+           !others->may_exceed && others->held + held(claim) <= limit;
+}
+
 /* True: a node of this quota wants more than it has. */
 static bool grant(UNUSED const struct shares *shares, struct holding *own, uint64_t now_ms,
-    struct quota_grant *out)
+    bool has_excess, struct quota_grant *out)
 {
     const struct quota_claim *claim = &own->claim;
     struct demand all = { .limit = claim->limit };
@@ -220,21 +239,27 @@ static bool grant(UNUSED const struct shares *shares, struct holding *own, uint6
         all.level = level_of(own->account, all.limit);
     const struct others others = others_of(own, &all, now_ms);
     uint64_t due = fair_share(claim, &all);
+    if (is_short && claim->share <= due + due / 16 + request) /* room that moves is unused */
+        due = u64_max(due, claim->share);
     if (is_short) /* nobody keeps what it cannot use now, and who can use it gets it */
         due = u64_min(u64_max(due, rest_of(all.limit, others.due)), claim->usable);
     uint64_t share = u64_min(due, rest_of(all.limit, others.held));
-    if (is_short && share < due && share > claim->used) /* halves of a request admit none */
+    if (is_short && share < claim->usable &&
+        share > claim->used) /* halves of a request admit none */
         share -= (share - claim->used) % request;
     if (BUG(shares, share_granted_twice))
         share = due;
     /* What waits for the last hundredth of the limit would wait for ever: demand always moves. */
     bool is_used_up =
         rest_of(all.limit, others.used + claim->used) < u64_max(request, all.limit / 100);
+    bool has_proof = recent * 100 > all.limit * QUOTA_OVER_PERCENT;
     *out = (struct quota_grant){ .key = claim->key,
         .share = (uint32_t)share,
         .rate = (uint32_t)u64_min(all.wanted, UINT32_MAX),
-        .is_over = is_short && is_used_up && recent * 100 > all.limit * QUOTA_OVER_PERCENT };
+        .is_over = is_short && is_used_up && has_proof };
     own->claim.share = u32_max(claim->share, out->share); /* the answer may be lost */
+    out->may_exceed = has_excess && is_short && !has_proof && may_exceed(own, &others, out->share);
+    own->may_exceed |= out->may_exceed;
     return is_short || others.are_short || claim->wanted > share;
 }
 
@@ -253,8 +278,11 @@ static void take_claims(struct shares *shares, struct holder *holder,
         /* A report that is repeated does not know what was granted for it. */
         if (report->serial == holder->serial || BUG(shares, share_not_returned))
             holding->claim.share = u32_max(holding->claim.share, before);
+        else
+            holding->may_exceed = false;
         if (grants)
-            out->is_pressed |= grant(shares, holding, now_ms, &out->grants[out->grant_count++]);
+            out->is_pressed |=
+                grant(shares, holding, now_ms, out->has_excess, &out->grants[out->grant_count++]);
     }
     DL_FOREACH_SAFE2(holder->holdings, holding, next, holder_next)
     {

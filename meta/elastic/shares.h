@@ -3,7 +3,8 @@
  * Invariant: what the nodes hold of a quota together is within its limit. A node holds the larger
  * of its share and of what it admitted in the last second. A share grows out of what nobody holds,
  * and what is taken from a node is free only when that node has reported it. Volatile: a new leader
- * learns the holdings from the reports before it grants anything. */
+ * learns the holdings from the reports before it grants anything. The one exception is a single
+ * large request: see may_exceed in struct quota_grant. */
 #pragma once
 
 #include "base/mem.h"

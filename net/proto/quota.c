@@ -2,7 +2,7 @@
  * to the end of a whole message.
  *
  *   report   node 16 + u64, serial u64, claims, second_serial u64, seconds; from 0.8.0 on: loads
- *   answer   is_pressed u8, grants
+ *   answer   is_pressed u8, grants; from format 8: may_exceed u8 for each grant
  *   usage    first_second u64, end_second u64, seconds
  *   claim    kind u8, id u64, limit, share, used, wanted, usable, recent, largest, weight u32
  *   grant    kind u8, id u64, share u32, rate u32, is_over u8
@@ -186,7 +186,7 @@ enum status quota_report_decode(struct bytes in, struct arena *arena, struct quo
 
 size_t quota_answer_bytes(const struct quota_answer *answer)
 {
-    return HEAD_BYTES + (size_t)answer->grant_count * GRANT_BYTES;
+    return HEAD_BYTES + (size_t)answer->grant_count * (GRANT_BYTES + 1);
 }
 
 void quota_answer_encode(struct writer *out, const struct quota_answer *answer)
@@ -199,6 +199,8 @@ void quota_answer_encode(struct writer *out, const struct quota_answer *answer)
         writer_u32_le(out, answer->grants[i].rate);
         writer_u8(out, answer->grants[i].is_over);
     }
+    for (uint32_t i = 0; answer->has_excess && i < answer->grant_count; i++)
+        writer_u8(out, answer->grants[i].may_exceed);
 }
 
 enum status quota_answer_decode(struct bytes in, struct arena *arena, struct quota_answer *out)
@@ -216,7 +218,11 @@ enum status quota_answer_decode(struct bytes in, struct arena *arena, struct quo
         TRY(reader_u32_le(&rest, &answer.grants[i].share));
         TRY(reader_u32_le(&rest, &answer.grants[i].rate));
         TRY(flag_decode(&rest, &answer.grants[i].is_over));
+        answer.grants[i].may_exceed = false;
     }
+    answer.has_excess = reader_left(&rest) > 0;
+    for (uint32_t i = 0; answer.has_excess && i < answer.grant_count; i++)
+        TRY(flag_decode(&rest, &answer.grants[i].may_exceed));
     *out = answer;
     return STATUS_OK;
 }

@@ -15,6 +15,8 @@
 
 #define QUOTA_LOADS_MAX 16384u
 
+#define QUOTA_EXCESS_SINCE 8u /* a format */
+
 #define QUOTA_WINDOW_MS 1000u
 /* A refusal needs proof that more than QUOTA_OVER_PERCENT of the limit were offered in the last
  * second. What was offered in the last QUOTA_RECENT_MS is still within it when the report is
@@ -49,7 +51,7 @@ struct quota_claim {
     uint32_t wanted;  /* the share that would let it admit all */
     uint32_t usable;  /* the share that it would use before its next few reports */
     uint32_t recent;  /* offered in the last QUOTA_RECENT_MS */
-    uint32_t largest; /* of one request lately */
+    uint32_t largest; /* of the first request that waits, or else the largest lately */
     uint32_t weight;  /* thousandths of the instance's shards that it owns */
 };
 
@@ -59,6 +61,7 @@ struct quota_grant {
     uint32_t share;
     uint32_t rate; /* wanted by all nodes together */
     bool is_over;  /* more is offered than the limit, and no larger share is on its way */
+    bool may_exceed; /* until the next claim, one request that does not fit the share is admitted */
 };
 
 /* One instance's traffic in one second of cluster time, in units. */
@@ -92,6 +95,7 @@ struct quota_answer {
     bool is_pressed;      /* some node wants more than it has: report again soon */
     uint32_t grant_count; /* 0 from a new leader, until it knows what all nodes hold */
     struct quota_grant *grants;
+    bool has_excess; /* the grants have may_exceed: from QUOTA_EXCESS_SINCE on */
 };
 
 size_t quota_report_bytes(const struct quota_report *report);

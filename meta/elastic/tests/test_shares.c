@@ -15,7 +15,8 @@ static struct shares *shares;
 static struct quota_claim claims[NODES];
 static uint64_t serials[NODES], now_ms = 5000;
 static unsigned paused = NODES; /* its clients have gone elsewhere */
-static bool is_lost, has_died;
+static unsigned earlier = NODES; /* what it wants was offered most of a second ago */
+static bool is_lost, has_died, has_excess;
 
 static void begin(void)
 {
@@ -36,13 +37,14 @@ static void end(void)
 static struct quota_grant ask(unsigned node, uint32_t wanted)
 {
     struct quota_grant grant = { .share = 0 };
-    struct quota_answer answer = { .grants = &grant };
+    struct quota_answer answer = { .grants = &grant, .has_excess = has_excess };
     const struct quota_report report = { .node.incarnation = node + 1,
         .serial = ++serials[node],
         .claim_count = 1,
         .claims = &claims[node] };
 
-    claims[node].wanted = claims[node].recent = wanted;
+    claims[node].wanted = wanted;
+    claims[node].recent = node == earlier ? 0 : wanted;
     claims[node].usable = node == paused ? claims[node].used : wanted;
     (void)shares_report(shares, &report, true, now_ms, &answer);
     if (!is_lost)
@@ -108,6 +110,39 @@ Test(shares, what_a_node_cannot_use_now_goes_to_one_that_can, .init = begin, .fi
     claims[0].used = 100;
     settle((const uint32_t[]){ 1200, 1000, 0, 0 });
     cr_assert(claims[0].share == 100 && claims[1].share == 900);
+}
+
+Test(shares, one_large_request_at_a_time_may_exceed_the_limit, .init = begin, .fini = end)
+{
+    earlier = 0;
+    claims[0].used = 700;
+    claims[1].largest = claims[2].largest = 400;
+    (void)ask(0, 700);
+    cr_assert_not(ask(1, 400).may_exceed, "not before the format has it");
+    has_excess = true;
+    (void)ask(0, 700);
+    (void)ask(0, 700);
+    cr_assert(ask(1, 400).may_exceed);
+    cr_assert_not(ask(2, 400).may_exceed, "the other one may have used it");
+    claims[1].used = 400;
+    cr_assert_not(ask(1, 400).may_exceed);
+    cr_assert_not(ask(2, 400).may_exceed, "it has");
+    claims[0].used = claims[0].share = 300;
+    (void)ask(0, 300);
+    cr_assert(ask(2, 400).may_exceed);
+    earlier = NODES;
+    (void)ask(0, 300);
+    cr_assert_not(ask(2, 400).may_exceed, "more than 80 % were offered");
+}
+
+Test(shares, no_node_keeps_a_part_of_a_request, .init = begin, .fini = end)
+{
+    claims[0].used = claims[1].used = 50;
+    claims[0].largest = 700;
+    claims[1].largest = 750;
+    settle((const uint32_t[]){ 750, 800, 0, 0 });
+    cr_assert(claims[0].share == 750 || claims[1].share == 800, "%u and %u admit nothing",
+        claims[0].share, claims[1].share);
 }
 
 Test(shares, receives_are_levelled, .init = begin, .fini = end)

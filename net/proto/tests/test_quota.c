@@ -51,8 +51,8 @@ Test(quota, report, .init = begin, .fini = end)
 
 Test(quota, answer, .init = begin, .fini = end)
 {
-    struct quota_grant grant = { { QUOTA_TOPIC_SEND, 1 }, 2, 3, true };
-    struct quota_answer back, answer = { true, 1, &grant };
+    struct quota_grant grant = { { QUOTA_TOPIC_SEND, 1 }, 2, 3, true, false };
+    struct quota_answer back, answer = { true, 1, &grant, false };
     struct writer out = writer_make(bytes, quota_answer_bytes(&answer));
 
     quota_answer_encode(&out, &answer);
@@ -61,6 +61,15 @@ Test(quota, answer, .init = begin, .fini = end)
     cr_assert_eq(quota_answer_decode(writer_slice(&out), &arena, &back), STATUS_OK);
     cr_assert(back.is_pressed && back.grant_count == 1);
     cr_assert_arr_eq(back.grants, &grant, offsetof(struct quota_grant, is_over) + 1);
+    cr_assert_not(back.has_excess || back.grants[0].may_exceed);
+
+    size_t before_bytes = out.used_bytes;
+    grant.may_exceed = answer.has_excess = true;
+    out = writer_make(bytes, quota_answer_bytes(&answer));
+    quota_answer_encode(&out, &answer);
+    cr_assert_eq(out.used_bytes, before_bytes + 1);
+    cr_assert_eq(quota_answer_decode(writer_slice(&out), &arena, &back), STATUS_OK);
+    cr_assert(back.grants[0].is_over && back.grants[0].may_exceed);
 }
 
 Test(quota, usage, .init = begin, .fini = end)
