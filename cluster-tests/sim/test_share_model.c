@@ -1,5 +1,5 @@
 /* Goal: C16 holds for requests of any size on any nodes, and a quota that is exceeded is used in
- * full in every second. Method: random loads on share_model.h. TIDE_LOADS=N tries N times as many. */
+ * full in every second. Method: random loads on share_model.h; TIDE_LOADS=N: N times as many. */
 #include "cluster-tests/sim/share_model.h"
 
 #include <criterion/criterion.h>
