@@ -43,6 +43,12 @@ uint64_t window_recent(struct window *window, uint64_t now_ms, uint32_t span_ms)
     return sum;
 }
 
+uint32_t window_newest(struct window *window, uint64_t now_ms)
+{
+    (void)window_sum(window, now_ms);
+    return window->slots[window->newest % WINDOW_SLOTS];
+}
+
 uint32_t window_wait_ms(struct window *window, uint64_t now_ms, uint64_t most)
 {
     uint64_t sum = window_sum(window, now_ms);

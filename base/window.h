@@ -18,5 +18,7 @@ void window_add(struct window *window, uint64_t now_ms, uint32_t amount);
 uint64_t window_sum(struct window *window, uint64_t now_ms);
 /* Of what is surely younger than `span_ms`, which is WINDOW_MS at most. */
 uint64_t window_recent(struct window *window, uint64_t now_ms, uint32_t span_ms);
+/* Of the slot that is being filled. */
+uint32_t window_newest(struct window *window, uint64_t now_ms);
 /* How long until the sum is `most` or less, if nothing is added. */
 uint32_t window_wait_ms(struct window *window, uint64_t now_ms, uint64_t most);

@@ -7,6 +7,7 @@
 #define PACE_MS    40u  /* what was offered in the last so many will be in the next */
 #define BLOCKED_MS 100u /* longer than a slowed receive rests */
 #define PACED_MS   800u /* slowed receives may use a share in so many */
+#define SLOT_PARTS 160u /* of a share in a slot: 1.56 times the even rate */
 
 static_assert(WINDOW_MS == QUOTA_WINDOW_MS, "a quota counts over the window");
 static_assert(QUOTA_RECENT_MS + 2 * QUOTA_FRESH_MS < QUOTA_WINDOW_MS, "a proof stays within it");
@@ -62,9 +63,20 @@ static uint32_t early_ms(const struct throttle *throttle, uint64_t now_ms)
     return (uint32_t)(due_ms - u64_min(now_ms, due_ms));
 }
 
+/* Sends that were admitted together make room together, and each late timer adds to them. Without
+ * this a long overload would end in bursts, which some seconds miss. It only delays a send, and
+ * keeps back a hundredth of the share at most. */
+static bool is_crowded(struct throttle *throttle, uint64_t now_ms)
+{
+    return now_ms < throttle->over_until_ms && !quota_is_of_receives(throttle->key) &&
+           window_newest(&throttle->used, now_ms) > share_now(throttle) / SLOT_PARTS &&
+           window_sum(&throttle->used, now_ms) * 100 >= share_now(throttle) * 99;
+}
+
 bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
-    return (has_room(throttle, units, now_ms) && early_ms(throttle, now_ms) == 0) ||
+    return (has_room(throttle, units, now_ms) && early_ms(throttle, now_ms) == 0 &&
+               !is_crowded(throttle, now_ms)) ||
            throttle->may_exceed;
 }
 

@@ -180,7 +180,8 @@ static void node_step(struct model *model, uint32_t index)
         node->is_pressed = node->answer.is_pressed;
         node->arrives_ms = node->answered_ms = 0;
         release(model, node);
-    } else if ((now_ms + index) % WINDOW_SLOT_MS == 0) {
+    } else if ((now_ms + index) % WINDOW_SLOT_MS ==
+               0) { /* now and then missed, as a timer is late */
         release(model, node);
     }
     uint32_t after_ms = node->is_urgent ? 4 : node->is_pressed ? 10 : 50;

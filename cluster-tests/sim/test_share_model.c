@@ -127,20 +127,21 @@ static uint32_t short_count(const struct model *model, uint32_t from_ms)
 }
 
 /* Sends that were admitted together make room together, up to 4 ms more than a second later: a
- * second that begins just then lacks them. Of 18,000 beginnings a few may be such. */
+ * second that begins just then lacks them. Three beginnings in 1,000 may be such, however
+ * long it lasts. */
 Test(share_model, half_as_much_again_is_admitted_within_two_percent)
 {
     static const uint32_t sizes[] = { 15, 30, 75 }; /* down to 25 a second for each node */
 
-    for (uint64_t seed = 0; seed < seeds(27); seed++) {
+    for (uint64_t seed = 0; seed < seeds(18); seed++) {
         struct model *model = model_create(seed, QUOTA_INSTANCE_SEND, 15000, node_counts[seed % 3]);
         uint32_t units = sizes[seed / 3 % 3], from_ms = model->now_ms + 1000, turn = 0;
 
-        for (uint32_t ms = 0; ms < 20000; ms++, model_step(model)) {
+        for (uint32_t ms = 0; ms < 60000; ms++, model_step(model)) {
             while (turn * units * 2 <= ms * 45)
                 model_send(model, turn++ % model->node_count, units);
         }
-        cr_expect_leq(short_count(model, from_ms), 60, "seed %lu: %u seconds are short", seed,
+        cr_expect_leq(short_count(model, from_ms), 174, "seed %lu: %u seconds are short", seed,
             short_count(model, from_ms));
         finish(model, seed);
     }
