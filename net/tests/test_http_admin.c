@@ -150,10 +150,11 @@ Test(net_uv, admin_without_descriptors)
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
     cr_assert_eq(connect(client, (struct sockaddr *)&address, sizeof(address)), 0);
     const struct env_uv *uv = CONTAINER_OF(admin.room.env, struct env_uv, env);
-    uint64_t turn = uv->turn;
+    uint64_t turn = uv->order.turn;
     for (unsigned i = 0; i < 10; i++)
         room_pause(&admin.room);
-    cr_expect_lt(uv->turn - turn, 200, "%llu turns", (unsigned long long)(uv->turn - turn));
+    cr_expect_lt(
+        uv->order.turn - turn, 200, "%llu turns", (unsigned long long)(uv->order.turn - turn));
     limit.rlim_cur = before;
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
     exchange_run(&admin, &alive);
