@@ -7,6 +7,7 @@
 #include "base/checksum.h"
 #include "base/hash.h"
 #include "compute/networks.h"
+#include "compute/ownership.h"
 #include "compute/shard/shard_meter.h"
 #include "net/bill_link.h"
 #include "net/grpc_server.h"
@@ -16,7 +17,8 @@
 #define PEERS_KNOWN 256u
 
 struct outbound {
-    struct bill_tally tally;
+    struct bill_tally tally; /* since the last report */
+    uint64_t told_bytes[2];  /* in `periods` */
     UT_hash_handle hh;
 };
 
@@ -25,7 +27,9 @@ struct metering {
     struct bill_link link;
     struct networks internal;
     enum status networks_status;
-    struct outbound *outbound; /* by instance, since the last report */
+    struct outbound *outbound; /* by instance */
+    uint64_t term;             /* of the leader that was told last */
+    uint64_t periods[2];       /* the last one that it was told in, and the one before */
     struct {
         uint64_t connection; /* 1 + its number */
         bool is_internal;
@@ -54,19 +58,54 @@ void metering_answered(struct metering *metering, struct instance_id instance,
     entry->tally.value += size_bytes;
 }
 
-/* `out` NULL: for nobody. */
-static void outbound_take(struct metering *metering, struct bill_buffer *out)
+static void outbound_drop(struct metering *metering, struct outbound *entry)
 {
-    struct outbound *entry = metering->outbound;
+    HASH_DELETE(hh, metering->outbound, entry);
+    mem_free(metering->node->env->mem, entry);
+}
 
-    HASH_CLEAR(hh, metering->outbound);
-    while (entry != NULL) {
-        struct outbound *next = (struct outbound *)entry->hh.next;
+/* The leader before may not have booked it. The ledger knows which periods it has. */
+static void outbound_resend(struct metering *metering, struct bill_buffer *out)
+{
+    struct outbound *entry, *next;
 
-        if (out != NULL)
+    if (metering->term == metering->link.order.term)
+        return;
+    metering->term = metering->link.order.term;
+    HASH_ITER(hh, metering->outbound, entry, next)
+    {
+        for (size_t i = 0; i < ARRAY_COUNT(metering->periods); i++) {
+            struct bill_tally told = { entry->tally.id, metering->periods[i],
+                entry->told_bytes[i] };
+
+            if (told.value > 0)
+                BILL_PUT(out, BILL_RESENT, told);
+        }
+    }
+}
+
+static void outbound_tell(struct metering *metering, struct bill_buffer *out)
+{
+    bool is_new_period = metering->periods[0] != metering->link.order.period;
+    struct outbound *entry, *next;
+
+    if (is_new_period) {
+        metering->periods[1] = metering->periods[0];
+        metering->periods[0] = metering->link.order.period;
+    }
+    HASH_ITER(hh, metering->outbound, entry, next)
+    {
+        if (is_new_period) {
+            entry->told_bytes[1] = entry->told_bytes[0];
+            entry->told_bytes[0] = 0;
+        }
+        if (entry->tally.value > 0)
             BILL_PUT(out, BILL_OUTBOUND, entry->tally);
-        mem_free(metering->node->env->mem, entry);
-        entry = next;
+        if (*metering->link.format >= BILL_FORMAT_2)
+            entry->told_bytes[0] += entry->tally.value;
+        entry->tally.value = 0;
+        if (entry->told_bytes[0] == 0 && entry->told_bytes[1] == 0)
+            outbound_drop(metering, entry);
     }
 }
 
@@ -95,13 +134,27 @@ static bool put_cut(struct metering *metering, const struct bill_ask *ask, struc
     return shard != NULL;
 }
 
+/* A leader of format 7 does not say which hours are closed. */
+static void settled_visit(struct shard *shard, void *context)
+{
+    const struct bill_link *link = (const struct bill_link *)context;
+
+    shard_meter_settled(
+        shard, *link->format < BILL_FORMAT_2 ? UINT64_MAX : link->order.unsettled_ms / 1000);
+}
+
 static void fill(struct bill_link *link, struct reader asks, struct bill_buffer *out)
 {
     struct metering *metering = (struct metering *)link->context;
     struct client_list clients = { out, 0 };
     struct bill_ask ask;
 
-    outbound_take(metering, out);
+    if (link->order.period != 0) {
+        outbound_resend(metering, out);
+        outbound_tell(metering, out);
+    }
+    if (*link->format < BILL_FORMAT_2 || link->order.unsettled_ms != 0)
+        ownership_each_serving(metering->node->ownership, settled_visit, link);
     if (link->order.wants_lists != 0)
         session_each(metering->node->sessions, client_visit, &clients);
     size_t end_bytes = out->used_bytes + CUTS_BYTES;
@@ -158,6 +211,7 @@ void metering_stop(struct metering *metering)
 
 void metering_destroy(struct metering *metering)
 {
-    outbound_take(metering, NULL);
+    while (metering->outbound != NULL)
+        outbound_drop(metering, metering->outbound);
     mem_free(metering->node->env->mem, metering);
 }

@@ -20,7 +20,7 @@ tide_library(tide_meta
         placement_load.c placement_plan.c voter_open.c watch.c fsm_cluster_region.c fsm_instance_delete.c
         elastic/autoscaler.c elastic/loads.c elastic/pools.c fsm_cluster_scale.c
         elastic/scaler.c elastic/shares.c elastic/usage.c
-        billing/biller.c billing/closing.c fsm_bill.c store_ledger.c
+        billing/biller.c billing/biller_deletions.c billing/biller_samples.c billing/closing.c fsm_bill.c store_ledger.c
     USES tide_billing tide_elastic tide_stubs tide_net tide_proto tide_base -l:libraft.a)
 
 # The console. Its page and the chart library become part of the program.

@@ -150,6 +150,11 @@ enum status fsm_bill_sample(struct fsm_call *call)
     samples->outbound_bytes = rate_add(samples->outbound_bytes, sample.outbound_bytes);
     if (sample.stored_at_ms == books->hour.head.start_ms)
         samples->stored_bytes = u64_max(samples->stored_bytes, sample.stored_bytes);
+    if (call->format >= BILL_FORMAT_2 && sample.outbound_bytes > 0 &&
+        sample.stored_at_ms > books->account.head.sampled_ms) {
+        books->account.head.sampled_ms = sample.stored_at_ms;
+        TRY(account_put(books));
+    }
     return hour_put(books);
 }
 
@@ -283,10 +288,21 @@ enum status fsm_bill_close(struct fsm_call *call)
     enum status status = books_open(call, close.instance, &books);
     TRY(status == STATUS_NOT_FOUND ? STATUS_OK : status);
     struct ledger_account *account = &books->account;
-    if (close.seq != account->head.unsettled_seq || close.seq >= account->head.open_seq ||
+    bool is_early = call->format >= BILL_FORMAT_2 && status == STATUS_OK && close.is_last == 0 &&
+                    account->head.is_gone == 0;
+    if (close.seq != account->head.unsettled_seq ||
+        (close.seq >= account->head.open_seq && !is_early) ||
         (close.before_count != 0 && close.before_count != account->cut_count))
         return fsm_call_refuse(call, STATUS_CONFLICT, "this is not the hour that closes next");
     uint32_t before_count = (uint32_t)close.before_count;
+    if (is_early)
+        account->head.peak = close.peak;
+    /* Its shards are gone: what was said before the deletion holds. */
+    if (call->format >= BILL_FORMAT_2 && account->head.is_gone != 0 && before_count == 0 &&
+        reader_left(&in) == 0) {
+        before_count = account->cut_count;
+        close.peak = account->head.peak;
+    }
     if (bill_take_all(&in, BILL_CUT, account->cuts + before_count, sizeof(account->cuts[0]),
             SHARDS_PER_INSTANCE_MAX - before_count, &count) != STATUS_OK ||
         reader_left(&in) != 0)

@@ -334,3 +334,34 @@ const char *sim_bill_check(struct sim_bill *bill, const struct history *history)
             sum->delivered, bounds.got, given_units(bill));
     return bill->why[0] == 0 ? NULL : bill->why;
 }
+
+const char *sim_bill_deleted(struct sim_bill *bill, struct instance_id instance,
+    const struct history *history, uint64_t billed_until_us)
+{
+    struct sim_world *world = bill->op->world;
+    const struct ledger_head *head = &bill->account.head;
+    uint64_t until_ms = sim_world_now_ms(world) + SETTLE_MS_MAX, sent = 0;
+    struct history before = *history;
+
+    while (before.count > 0 && (before.events[before.count - 1].kind != HISTORY_SEND ||
+                                   before.events[before.count - 1].completed_us > billed_until_us))
+        before.count--;
+    uint64_t sent_min = bounds_of(bill, &before).sent_min;
+    uint64_t sent_max = bounds_of(bill, history).sent_max;
+    while (ledger_account_decode(row_get(bill, LEDGER_ACCOUNT, instance.value), &bill->account) !=
+               STATUS_OK ||
+           head->is_gone == 0 || head->unsettled_seq < head->open_seq) {
+        if (sim_world_now_ms(world) >= until_ms)
+            return "C17: the last hour of the deleted instance does not close";
+        sim_world_run_until(world, env_sim_now_ns(world->sim) + 250 * MS);
+    }
+    for (uint32_t i = 0; i < bill->account.cursor_count; i++)
+        sent += bill->account.cursors[i].sent;
+    if (sent >= sent_min && sent <= sent_max)
+        return NULL;
+    (void)wrong(bill,
+        "C17: the deleted instance is billed %" PRIu64 " units as sent, not %" PRIu64
+        " to %" PRIu64,
+        sent, sent_min, sent_max);
+    return bill->why;
+}

@@ -17,5 +17,9 @@ void sim_bill_destroy(struct sim_bill *bill);
 void sim_bill_block(struct sim_bill *bill, const struct block_header *header, struct bytes raw);
 void sim_bill_message(struct sim_bill *bill, uint64_t value, const struct record_message *message);
 void sim_bill_delivery(struct sim_bill *bill, const struct record_consume *delivery);
+/* Waits until the deleted instance's last hour is closed. Sends that were acknowledged by
+ * `billed_until_us` have to be billed, and none that failed. NULL, or what is wrong. */
+const char *sim_bill_deleted(struct sim_bill *bill, struct instance_id instance,
+    const struct history *history, uint64_t billed_until_us);
 /* Clients have stopped. Waits until all is settled; NULL, or what is wrong. */
 const char *sim_bill_check(struct sim_bill *bill, const struct history *history);

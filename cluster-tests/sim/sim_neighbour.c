@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/sim_isolation.h"
+#include "cluster-tests/sim/sim_bill.h"
 #include "compute/ownership.h"
 
 #define NAME        "neighbour"
@@ -14,6 +15,7 @@
 #define STORM          2u  /* the option's value */
 #define STORM_TPS      40u /* half of it for sends */
 #define STORM_THINK_MS 2u
+#define COUNTED_MS     3000u /* a deletion that took longer may have given up on a shard */
 
 static void delete_begin(struct env_timer *timer);
 
@@ -25,6 +27,7 @@ static void delete_on_done(struct stub_meta_call *call)
     neighbour->is_calling = false;
     /* Not found: a try before this one was in doubt. */
     neighbour->is_deleted = call->status == STATUS_OK || call->status == STATUS_NOT_FOUND;
+    neighbour->deleted_us = sim_client_now_us(neighbour->clients);
     sim_world_say(world, "the neighbour is deleted: %s", status_name(call->status));
     if (!neighbour->is_deleted)
         env_timer_after_ms(world->operator_env, &neighbour->timer, AGAIN_MS, delete_begin);
@@ -34,6 +37,8 @@ static void delete_begin(struct env_timer *timer)
 {
     struct sim_neighbour *neighbour = CONTAINER_OF(timer, struct sim_neighbour, timer);
 
+    if (neighbour->asked_us == 0)
+        neighbour->asked_us = sim_client_now_us(neighbour->clients);
     neighbour->is_calling = true;
     neighbour->call = (struct stub_meta_call){ .method = META_COMMAND,
         .command = { .type = META_INSTANCE_DELETE,
@@ -207,6 +212,21 @@ static void wait_ms(struct sim_world *world, uint64_t ms)
     sim_world_run_until(world, env_sim_now_ns(world->sim) + ms * MS);
 }
 
+static const char *misbilled(struct sim_neighbour *neighbour)
+{
+    struct sim_bill *bill = sim_bill_create(neighbour->op);
+    bool is_counted = neighbour->deleted_us - neighbour->asked_us < COUNTED_MS * 1000;
+    const char *wrong = sim_bill_deleted(bill, neighbour->instance, &neighbour->clients->history,
+        is_counted ? neighbour->asked_us : 0);
+
+    sim_world_say(
+        neighbour->op->world, "its last hour %s", is_counted ? "is judged" : "may be short");
+    if (wrong != NULL)
+        (void)text_copy(neighbour->why, sizeof(neighbour->why), bytes_from_text(wrong));
+    sim_bill_destroy(bill);
+    return wrong == NULL ? NULL : neighbour->why;
+}
+
 const char *sim_neighbour_end(struct sim_neighbour *neighbour)
 {
     struct sim_world *world = neighbour->op->world;
@@ -229,6 +249,8 @@ const char *sim_neighbour_end(struct sim_neighbour *neighbour)
         wait_ms(world, 10);
     env_timer_stop(world->operator_env, &neighbour->timer);
     sim_client_stop(clients);
+    if (wrong == NULL)
+        wrong = misbilled(neighbour);
     sim_client_destroy(clients);
     neighbour->clients = NULL;
     return wrong;

@@ -17,6 +17,7 @@ struct sim_neighbour {
     struct stub_meta_call call;
     struct env_timer timer;
     bool is_calling, is_deleted;
+    uint64_t asked_us, deleted_us; /* the first try of the deletion began, the last one ended */
     char why[200];
 };
 
@@ -25,6 +26,6 @@ const char *sim_neighbour_start(
     struct sim_neighbour *neighbour, struct sim_operator *op, struct sim_clients *judged);
 /* When the faults are over. */
 const char *sim_neighbour_judge(struct sim_neighbour *neighbour);
-/* After the heal: it is deleted, its clients get nothing any more, and no node has anything of it.
- */
+/* After the heal: it is deleted, its clients get nothing any more, no node has anything of it,
+ * and what it sent before the deletion is billed. */
 const char *sim_neighbour_end(struct sim_neighbour *neighbour);

@@ -62,10 +62,12 @@ Test(campaign, a_neighbour_comes_and_goes, .timeout = 900)
 
         make(&run, seed, 8);
         run.options.neighbour = 1;
+        run.options.body_bytes = 2000; /* a unit each: its bill is judged to the message */
         sim_run(&run, &result);
         cr_assert_eq(result.exit, SIM_PASSED,
-            "%s\nrepeat: build/bin/cluster_sim --seed %lu --seconds=8 --neighbour=1", result.why,
-            seed);
+            "%s\nrepeat: build/bin/cluster_sim --seed %lu --seconds=8 --neighbour=1 "
+            "--body_bytes=2000",
+            result.why, seed);
     }
 }
 

@@ -2,6 +2,7 @@
 #include "compute/shard/meter.h"
 
 #define CAPACITY_FIRST 8u
+#define LOAD_GAP       UINT64_MAX /* of an overdue second: it and some behind it were left out */
 
 uint64_t meter_load(const struct meter *meter, uint64_t second)
 {
@@ -21,17 +22,45 @@ void meter_deinit(struct meter *meter, struct mem *mem)
 static void second_add(struct meter *meter, struct mem *mem, const struct meter_second *second)
 {
     if (meter->end == meter->capacity) {
-        uint32_t count = meter->end - meter->begin;
+        uint32_t count = meter->end - meter->overdue;
 
-        if (meter->begin > 0)
-            memmove(meter->seconds, meter->seconds + meter->begin, count * sizeof(*second));
-        meter->begin = 0;
+        if (meter->overdue > 0)
+            memmove(meter->seconds, meter->seconds + meter->overdue, count * sizeof(*second));
+        meter->begin -= meter->overdue;
+        meter->overdue = 0;
         meter->end = count;
         meter->capacity = count + count / 4 + CAPACITY_FIRST;
         meter->seconds = (struct meter_second *)mem_realloc(
             mem, meter->seconds, meter->capacity * sizeof(*second));
     }
     meter->seconds[meter->end++] = *second;
+}
+
+/* Of too many the oldest stay, for their hours close first; while nobody has said which hours are
+ * open, the newest. */
+static void overdue_trim(struct meter *meter)
+{
+    while (meter->overdue < meter->begin &&
+           meter->seconds[meter->overdue].second < meter->unsettled_second)
+        meter->overdue++;
+    if (meter->begin - meter->overdue <= METER_OVERDUE_MAX)
+        return;
+    if (meter->unsettled_second == 0) {
+        meter->overdue = meter->begin - METER_OVERDUE_MAX;
+        return;
+    }
+    uint32_t begin = meter->overdue + METER_OVERDUE_MAX;
+    meter->seconds[begin - 1].load = LOAD_GAP;
+    memmove(meter->seconds + begin, meter->seconds + meter->begin,
+        (meter->end - meter->begin) * sizeof(meter->seconds[0]));
+    meter->end -= meter->begin - begin;
+    meter->begin = begin;
+}
+
+void meter_settled(struct meter *meter, uint64_t second)
+{
+    meter->unsettled_second = second;
+    overdue_trim(meter);
 }
 
 bool meter_fold(
@@ -47,10 +76,11 @@ bool meter_fold(
         meter->first = position;
     if (meter->block == 0 || (!meter_has_block(meter, position) && second != meter_second(meter))) {
         if (meter->block != 0 && second < meter_second(meter))
-            meter->begin = meter->end; /* time was set back */
+            meter->overdue = meter->begin = meter->end; /* time was set back */
         while (meter->begin < meter->end &&
                meter->seconds[meter->begin].second + METER_SECONDS_KEPT <= second)
             meter->begin++;
+        overdue_trim(meter);
         second_add(meter, mem,
             &(struct meter_second){ second, position, meter->sent, meter->delivered, 0 });
     }
@@ -71,7 +101,7 @@ void meter_cut(const struct meter *meter, const struct bill_ask *ask, uint64_t e
     uint64_t durable, struct bill_buffer *out)
 {
     struct bill_cut cut = { .shard = ask->shard, .epoch = epoch };
-    uint32_t first = meter->begin, end = meter->end;
+    uint32_t first = meter->overdue, end = meter->end;
 
     while (end > first && (meter->seconds[end - 1].second >= ask->end_second ||
                               boundary(meter, end).position > durable))
@@ -79,6 +109,10 @@ void meter_cut(const struct meter *meter, const struct bill_ask *ask, uint64_t e
     while (first < end && (meter->seconds[first].second < ask->start_second ||
                               meter->seconds[first].position < ask->from))
         first++;
+    for (uint32_t i = first; i < end && i < meter->begin; i++) {
+        if (meter->seconds[i].load == LOAD_GAP)
+            first = i + 1;
+    }
     struct meter_second at = boundary(meter, end);
     if (at.position > durable) { /* nothing is known to be durable: no step forward */
         BILL_PUT(out, BILL_CUT, cut);

@@ -12,6 +12,8 @@
 #include "net/proto/record.h"
 
 #define METER_SECONDS_KEPT (BILL_HOUR_SECONDS + 600u) /* an hour, and time to settle it */
+/* Older ones, for hours that close late: one may have ended and one be open. */
+#define METER_OVERDUE_MAX (2 * BILL_HOUR_SECONDS + 1)
 
 struct meter_second {
     uint64_t second;
@@ -30,12 +32,18 @@ struct meter {
     /* private */
     struct meter_second *seconds; /* [begin, end), rising */
     uint32_t begin, end, capacity;
+    /* Not of the log: [overdue, begin) have left the state, and their hour may not be closed. */
+    uint32_t overdue;
+    uint64_t unsettled_second; /* 0: not known */
 };
 
 void meter_deinit(struct meter *meter, struct mem *mem);
 /* False: the record's counts are not the meter's. They are from now on. */
 bool meter_fold(
     struct meter *meter, struct mem *mem, const struct record_meter *record, uint64_t position);
+
+/* All hours before this second are closed. */
+void meter_settled(struct meter *meter, uint64_t second);
 
 static inline bool meter_has_block(const struct meter *meter, uint64_t position)
 {

@@ -9,6 +9,11 @@ void shard_meter_rules(struct shard *shard, const struct capacity *capacity)
                                        capacity_weight(capacity, META_TOPIC_FIFO) });
 }
 
+void shard_meter_settled(struct shard *shard, uint64_t second)
+{
+    meter_settled(&shard->core.state.meter, second);
+}
+
 /* What is durable stays true: so it does not matter if this owner was replaced meanwhile. */
 struct quota_load shard_meter_load(const struct shard *shard, uint64_t second)
 {
@@ -24,5 +29,5 @@ void shard_meter_cut(struct shard *shard, const struct bill_ask *ask, struct bil
         LOG_EVENT(shard->env, LOG_ERROR, "meter.disagrees", "shard=%llu records=%u",
             (unsigned long long)shard->options.id.value, meter->mismatch_count);
     meter->mismatch_count = 0;
-    meter_cut(meter, ask, shard->epoch, shard->log.durable, out);
+    meter_cut(meter, ask, shard->epoch, ask->is_final != 0 ? UINT64_MAX : shard->log.durable, out);
 }

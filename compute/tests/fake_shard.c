@@ -584,6 +584,12 @@ struct quota_load shard_meter_load(const struct shard *shard, uint64_t second)
     return (struct quota_load){ 0 };
 }
 
+void shard_meter_settled(struct shard *shard, uint64_t second)
+{
+    (void)shard;
+    fake_shard.unsettled_second = second;
+}
+
 void shard_meter_cut(struct shard *shard, const struct bill_ask *ask, struct bill_buffer *out)
 {
     struct bill_cut cut = { .shard = ask->shard, .position = ask->from + 1 };

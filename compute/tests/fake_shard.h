@@ -9,6 +9,7 @@
 
 struct fake_shard_script {
     uint32_t unit_bytes;   /* out: as a shard was told last */
+    uint64_t unsettled_second; /* that it was told last */
     bool is_held;          /* shards do not begin to serve */
     enum status next_send; /* of the next send, once; OK: none */
     enum status next_receive, next_ack, next_invisible;

@@ -6,50 +6,91 @@
 #include "compute/tests/compute_room.h"
 #include "net/proto/bill.h"
 
-static uint64_t outbound_bytes, cut_count;
+static struct compute_room room;
+static struct bill_order order = { .term = 1, .period = 60000, .again_ms = 100 };
+static uint64_t outbound_bytes, resent_bytes, cut_count;
 
 static struct bytes on_meter(struct bytes payload)
 {
-    /* Term 1, again in 100 ms; shard 11 from 5 on, and one that there is not. */
-    static const uint8_t answer[] = { BILL_ORDER, 3, 1, 0, 100, BILL_ASK, 2, 11, 5, BILL_ASK, 1,
-        99 };
+    /* Shard 11 from 5 on, and one that there is not. */
+    static const struct bill_ask asks[] = { { .shard = 11, .from = 5 }, { .shard = 99 } };
+    static uint8_t answer[128];
     struct reader in = { payload };
     struct bill_report report;
     struct bill_tally tally;
     struct bill_cut cut;
+    struct mem mem;
 
     cr_assert_eq(BILL_TAKE(&in, BILL_REPORT, report), STATUS_OK);
+    while (BILL_TAKE(&in, BILL_RESENT, tally) == STATUS_OK) {
+        cr_assert(tally.id == 1 && tally.part == 60000 && report.term == order.term);
+        resent_bytes += tally.value;
+    }
     while (BILL_TAKE(&in, BILL_OUTBOUND, tally) == STATUS_OK)
         outbound_bytes += tally.id == 1 ? tally.value : 0;
     for (; BILL_TAKE(&in, BILL_CUT, cut) == STATUS_OK; cut_count++)
         cr_assert(cut.shard == 11 && cut.position == 6);
     cr_assert_eq(reader_left(&in), 0);
-    return bytes_make(answer, sizeof(answer));
+    mem_init(&mem, 0);
+    struct bill_buffer out = { .mem = &mem };
+    BILL_PUT(&out, BILL_ORDER, order);
+    BILL_PUT(&out, BILL_ASK, asks[0]);
+    BILL_PUT(&out, BILL_ASK, asks[1]);
+    struct bytes copy = bytes_make(memcpy(answer, out.base, out.used_bytes), out.used_bytes);
+    bill_buffer_free(&out);
+    mem_deinit(&mem);
+    return copy;
 }
 
-static void run(const char *internal)
+/* One answer goes to a client outside. */
+static void begin(uint32_t format)
 {
-    static struct compute_room r;
-    struct meta_row cluster = { .table = META_TABLE_CLUSTER, .cluster = { .format = BILL_FORMAT } };
+    struct meta_row cluster = { .table = META_TABLE_CLUSTER, .cluster = { .format = format } };
 
-    compute_room_config(&r);
-    (void)text_copy(
-        r.config.internal_networks, sizeof(r.config.internal_networks), bytes_from_text(internal));
-    compute_room_open(&r, 1);
+    compute_room_config(&room);
+    (void)text_copy(room.config.internal_networks, sizeof(room.config.internal_networks),
+        BYTES_LITERAL("none"));
+    compute_room_open(&room, 1);
     fake_meta.on_meter = on_meter;
     fake_meta_put(&cluster);
-    compute_room_run_ms(&r, 1500);
-    (void)send_one(&r, "orders", "x");
-    compute_room_run_ms(&r, 1500);
+    compute_room_run_ms(&room, 1500);
+    (void)send_one(&room, "orders", "x");
+    compute_room_run_ms(&room, 1500);
     cr_assert_eq(fake_shard.unit_bytes, CAPACITY_UNIT_BYTES);
     cr_assert_gt(cut_count, 0);
-    compute_room_close(&r);
+}
+
+static void lead(uint64_t term, uint64_t period)
+{
+    order.term = term;
+    order.period = period;
+    compute_room_run_ms(&room, 500);
 }
 
 Test(metering, a_client_outside)
 {
-    run("none");
+    begin(BILL_FORMAT);
+    lead(2, 60000);
     cr_assert(outbound_bytes > 0 && outbound_bytes < 1000, "one answer, told once");
+    cr_assert_eq(resent_bytes, 0, "not in this format");
+    cr_assert_eq(fake_shard.unsettled_second, UINT64_MAX, "nobody would say when seconds may go");
+    compute_room_close(&room);
+}
+
+Test(metering, a_new_leader_hears_the_last_two_periods_again)
+{
+    order.unsettled_ms = 7000;
+    begin(BILL_FORMAT_2);
+    uint64_t told_bytes = outbound_bytes;
+    lead(1, 120000);
+    lead(2, 0);
+    cr_assert_eq(resent_bytes, 0, "it does not know the time yet");
+    lead(2, 180000);
+    cr_assert(told_bytes > 0 && resent_bytes == told_bytes);
+    lead(3, 180000);
+    cr_assert(resent_bytes == told_bytes && outbound_bytes == told_bytes);
+    cr_assert_eq(fake_shard.unsettled_second, 7);
+    compute_room_close(&room);
 }
 
 Test(metering, a_bad_list_of_networks_stops_the_start)

@@ -1,18 +1,17 @@
-/* See biller.h. Samples are taken in periods, sixty an hour; storage in the first of them. */
+/* See biller.h. */
 #include "meta/billing/biller.h"
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "meta/billing/closing.h"
-#include "meta/store_ledger.h"
+#include "meta/billing/biller_private.h"
 
 #define TICK_MS        250u
 #define LOOK_MS        1000u /* at the accounts, when nothing is known to be due */
 #define REPORT_MS_MAX  5000u
+#define COMPUTE_MS_MAX 1000u /* a deletion waits for its next report */
 #define WATERMARK_MS   200u  /* after an hour's end its records are durable, as a rule */
 #define GRACE_MS_MIN   3000u /* for a silent shard: a period, and a failover at least */
 #define COMMANDS_MAX   1024u
-#define SAMPLES_MAX    4096u /* of a period: half of `waiting-limit` stays for failovers */
 #define CLOSINGS_MAX   256u
 #define ASKS_MAX       1024u
 #define SHARDS_STEP    1024u
@@ -22,55 +21,11 @@
 #define ALL_HOURS_MAX  200000u /* that are kept, of all instances together */
 #define KEPT_HOURS_MIN 48u     /* of each, whatever their number */
 
-struct biller_node {
-    struct uuid uuid;
-    uint64_t life, number; /* of its last report */
-    uint64_t period;       /* of its last lists */
-    uint64_t asked_at;     /* the `generation` of its last asks */
-};
-
-struct biller_shard {
-    uint64_t instance, id;
-};
-
-struct biller {
-    struct env *env;
-    struct propose *propose;
-    struct reconcile *reconcile;
-    uint64_t hour_ms, period_ms;
-    bool is_disk_low;
-    struct env_timer timer;
-    struct arena arena;
-    uint32_t command_count;        /* in flight */
-    struct ledger_account account; /* room to read into */
-    struct ledger_hour hour;
-
-    uint64_t term; /* in which all below began; 0: we do not lead */
-    bool has_compute, is_due;
-    struct biller_shard *shards; /* that had an owner; read once in a look. NULL: not yet */
-    uint32_t shard_count;
-    uint64_t looked_ms;
-    uint64_t period; /* when it began, in cluster time */
-    uint64_t account_count;                     /* of instances that exist */
-    struct tallies outbound, clients, segments; /* of the period */
-    struct tallies stored;                      /* the segments by instance */
-    struct closing *closings;
-    uint32_t closing_count;
-    uint64_t generation; /* counts closings that began */
-    struct biller_node *nodes;
-    uint32_t node_count;
-};
-
 struct biller_command {
     struct propose_command op;
     struct biller *biller;
     struct bill_buffer groups;
 };
-
-static struct store_ledger *ledger_of(const struct biller *biller)
-{
-    return store_ledger(biller->propose->store);
-}
 
 static void closing_end(struct biller *biller, struct closing *closing)
 {
@@ -79,24 +34,16 @@ static void closing_end(struct biller *biller, struct closing *closing)
     closing_destroy(closing);
 }
 
-static void period_end(struct biller *biller)
-{
-    tallies_clear(&biller->outbound);
-    tallies_clear(&biller->clients);
-    tallies_clear(&biller->segments);
-    tallies_clear(&biller->stored);
-}
-
 static void term_end(struct biller *biller)
 {
     while (biller->closings != NULL)
         closing_end(biller, biller->closings);
-    period_end(biller);
+    biller_samples_forget(biller);
     mem_free(biller->env->mem, biller->nodes);
     biller->nodes = NULL;
     biller->node_count = 0;
-    biller->term = biller->period = 0;
-    biller->has_compute = false;
+    biller->term = biller->period = biller->unsettled_ms = 0;
+    biller->has_node = biller->has_compute = false;
 }
 
 static bool leads(struct biller *biller)
@@ -126,8 +73,7 @@ static void command_on_done(struct propose_command *op)
     mem_free(biller->env->mem, command);
 }
 
-/* `groups` become the command's. */
-static void submit(struct biller *biller, enum meta_command_type type, struct bill_buffer groups)
+void biller_submit(struct biller *biller, enum meta_command_type type, struct bill_buffer groups)
 {
     struct biller_command *command =
         (struct biller_command *)mem_alloc(biller->env->mem, sizeof(*command));
@@ -148,14 +94,15 @@ static void turn(struct biller *biller, uint64_t instance)
         u64_min(LEDGER_HOURS_MAX, u64_max(KEPT_HOURS_MIN, share)) };
 
     BILL_PUT(&groups, BILL_TURN, head);
-    submit(biller, META_BILL_TURN, groups);
+    biller_submit(biller, META_BILL_TURN, groups);
 }
 
 static void close_if_due(struct biller *biller, struct closing *closing)
 {
+    uint64_t until_ms = u64_min(closing->until_ms, biller_deletion_until_ms(biller, closing));
     uint32_t done_count = 0;
 
-    if (closing->cut_count < closing->shard_count && env_now_ms(biller->env) < closing->until_ms)
+    if (closing->cut_count < closing->shard_count && env_now_ms(biller->env) < until_ms)
         return;
     if (closing->cut_count < closing->shard_count)
         LOG_EVENT(biller->env, LOG_INFO, "bill.shards_late", "instance=%llu count=%u",
@@ -164,14 +111,18 @@ static void close_if_due(struct biller *biller, struct closing *closing)
         struct bill_buffer groups = { .mem = biller->env->mem };
 
         is_last = closing_command(closing, &done_count, &groups);
-        submit(biller, META_BILL_CLOSE, groups);
+        biller_submit(biller, META_BILL_CLOSE, groups);
+    }
+    if (closing->is_final) {
+        biller_sample_one(biller, closing->instance);
+        biller_deletions_release(biller, closing->instance);
     }
     closing_end(biller, closing);
 }
 
-/* ---- samples --------------------------------------------------------------------------------- */
+/* ---- hours ----------------------------------------------------------------------------------- */
 
-static MUST_USE enum status hour_read(struct biller *biller, uint64_t instance, uint64_t seq)
+enum status biller_hour_read(struct biller *biller, uint64_t instance, uint64_t seq)
 {
     struct bytes row;
 
@@ -180,49 +131,6 @@ static MUST_USE enum status hour_read(struct biller *biller, uint64_t instance, 
         ledger_of(biller), &biller->arena, LEDGER_HOUR, ledger_key(instance, seq), &row));
     return ledger_hour_decode(row, &biller->hour);
 }
-
-static bool stored_visit(void *context, const struct meta_row *row, struct bytes encoded)
-{
-    struct biller *biller = (struct biller *)context;
-
-    (void)encoded;
-    tallies_add(&biller->stored, (struct bill_tally){ row->shard.instance.value, 0,
-                                     tallies_sum(&biller->segments, row->shard.id.value) });
-    return true;
-}
-
-/* Only what is new becomes a command. */
-static bool sample_visit(void *context, uint64_t instance, struct bytes row)
-{
-    struct biller *biller = (struct biller *)context;
-    struct bill_buffer groups = { .mem = biller->env->mem };
-    struct bill_sample sample = { instance, tallies_sum(&biller->clients, instance),
-        tallies_sum(&biller->outbound, instance), tallies_sum(&biller->stored, instance),
-        biller->period };
-
-    if (sample.outbound_bytes == 0 && sample.stored_bytes == 0 &&
-        (sample.clients == 0 || ledger_account_decode(row, &biller->account) != STATUS_OK ||
-            hour_read(biller, instance, biller->account.head.open_seq) != STATUS_OK ||
-            sample.clients <= biller->hour.head.samples.clients))
-        return true;
-    BILL_PUT(&groups, BILL_SAMPLE, sample);
-    submit(biller, META_BILL_SAMPLE, groups);
-    return biller->command_count < SAMPLES_MAX;
-}
-
-static MUST_USE enum status sample_all(struct biller *biller)
-{
-    const struct bill_keys accounts = { LEDGER_ACCOUNT, 0, UINT64_MAX };
-    uint64_t a = 0, b = 0;
-    bool is_done;
-
-    if (biller->period % biller->hour_ms == 0)
-        TRY(store_each(
-            biller->propose->store, META_TABLE_SHARD, &a, &b, stored_visit, biller, &is_done));
-    return store_ledger_each(ledger_of(biller), &accounts, sample_visit, biller);
-}
-
-/* ---- hours ----------------------------------------------------------------------------------- */
 
 static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
 {
@@ -243,6 +151,7 @@ static void shards_forget(struct biller *biller)
 {
     mem_free(biller->env->mem, biller->shards);
     biller->shards = NULL;
+    biller->has_shards = false;
     biller->shard_count = 0;
 }
 
@@ -252,8 +161,9 @@ static MUST_USE enum status shards_read(struct biller *biller)
     uint64_t a = 0, b = 0;
     bool is_done;
 
-    if (biller->shards != NULL)
+    if (biller->has_shards)
         return STATUS_OK;
+    biller->has_shards = true;
     enum status status =
         store_each(biller->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, biller, &is_done);
     if (status != STATUS_OK)
@@ -261,24 +171,34 @@ static MUST_USE enum status shards_read(struct biller *biller)
     return status;
 }
 
-/* Of the oldest unsettled hour of biller->account. */
+static uint64_t grace_end_ms(struct biller *biller)
+{
+    return env_now_ms(biller->env) + u64_max(GRACE_MS_MIN, biller->period_ms);
+}
+
+/* Of the oldest unsettled hour of biller->account. If that is open, it is the final one. */
 static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now_ms)
 {
     uint64_t seq = biller->account.head.unsettled_seq;
+    bool is_final = seq == biller->account.head.open_seq;
     struct closing *closing;
 
     DL_SEARCH_SCALAR(biller->closings, closing, instance, instance);
     if (closing != NULL || biller->closing_count == CLOSINGS_MAX ||
-        hour_read(biller, instance, seq) != STATUS_OK)
+        biller_hour_read(biller, instance, seq) != STATUS_OK)
         return;
-    if (now_ms - biller->hour.head.end_ms < WATERMARK_MS) {
+    if (!is_final && now_ms - biller->hour.head.end_ms < WATERMARK_MS) {
         biller->is_due = true;
         return;
     }
     if (shards_read(biller) != STATUS_OK)
         return;
     closing = closing_create(biller->env->mem, instance, seq);
-    closing->until_ms = env_now_ms(biller->env) + u64_max(GRACE_MS_MIN, biller->period_ms);
+    closing->until_ms = grace_end_ms(biller);
+    /* After a start compute nodes may come late: the peak is worth an hour of waiting. */
+    if (!biller->has_compute && now_ms < biller->hour.head.end_ms + biller->hour_ms)
+        closing->until_ms = u64_max(closing->until_ms,
+            env_now_ms(biller->env) + biller->hour.head.end_ms + biller->hour_ms - now_ms);
     DL_APPEND(biller->closings, closing);
     biller->closing_count++;
     closing->generation = ++biller->generation;
@@ -288,6 +208,8 @@ static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now
             closing_add_shard(
                 closing, ledger_ask(&biller->account, &biller->hour, biller->shards[i].id));
     }
+    if (is_final)
+        closing_make_final(closing);
 }
 
 static bool account_visit(void *context, uint64_t instance, struct bytes row)
@@ -306,7 +228,7 @@ static bool account_visit(void *context, uint64_t instance, struct bytes row)
     if (ledger_is_due(head, status != STATUS_NOT_FOUND,
             u64_max(biller->period, u64_min(now_ms, head->start_ms))))
         turn(biller, instance);
-    if (head->unsettled_seq < head->open_seq)
+    if (head->unsettled_seq < head->open_seq || biller_is_deleting(biller, instance))
         closing_begin(biller, instance, now_ms);
     return biller->command_count < COMMANDS_MAX;
 }
@@ -314,11 +236,15 @@ static bool account_visit(void *context, uint64_t instance, struct bytes row)
 static bool count_visit(void *context, uint64_t instance, struct bytes row)
 {
     struct reader in = { row };
+    struct biller *biller = (struct biller *)context;
     struct ledger_head head;
 
     (void)instance;
-    if (BILL_TAKE(&in, BILL_ACCOUNT, head) == STATUS_OK && head.is_gone == 0)
-        ((struct biller *)context)->account_count++;
+    if (BILL_TAKE(&in, BILL_ACCOUNT, head) != STATUS_OK || head.is_gone != 0)
+        return true;
+    biller->account_count++;
+    biller->oldest_ms =
+        head.unsettled_seq < head.open_seq ? 0 : u64_min(biller->oldest_ms, head.start_ms);
     return true;
 }
 
@@ -344,7 +270,10 @@ static MUST_USE enum status look(struct biller *biller)
     biller->is_due = false;
     biller->looked_ms = env_now_ms(biller->env);
     biller->account_count = 0;
+    biller->oldest_ms = biller->period;
     TRY(store_ledger_each(ledger_of(biller), &accounts, count_visit, biller));
+    if (biller->oldest_ms != 0 && store_format(biller->propose->store) >= BILL_FORMAT_2)
+        biller->unsettled_ms = biller->oldest_ms;
     enum status status = store_ledger_each(ledger_of(biller), &accounts, account_visit, biller);
     shards_forget(biller);
     TRY(status);
@@ -361,14 +290,7 @@ static MUST_USE enum status step(struct biller *biller)
 
     if (biller->command_count > 0)
         return STATUS_OK;
-    if (period != biller->period) {
-        enum status status = sample_all(biller);
-
-        period_end(biller);
-        biller->period = period;
-        biller->is_due = true;
-        TRY(status);
-    }
+    TRY(biller_samples_step(biller, period));
     if (biller->is_due || env_now_ms(biller->env) - biller->looked_ms >= LOOK_MS)
         TRY(look(biller));
     DL_FOREACH_SAFE(biller->closings, closing, next)
@@ -383,8 +305,9 @@ static void on_timer(struct env_timer *timer)
     struct biller *biller = CONTAINER_OF(timer, struct biller, timer);
 
     env_timer_after_ms(biller->env, &biller->timer, TICK_MS, on_timer);
-    if (!leads(biller) || !biller->has_compute || !propose_knows_time(biller->propose) ||
-        biller->is_disk_low)
+    bool can_bill = leads(biller) && !biller->is_disk_low;
+    biller_deletions_expire(biller, can_bill ? env_now_ms(biller->env) : UINT64_MAX);
+    if (!can_bill || !biller->has_node || !propose_knows_time(biller->propose))
         return;
     enum status status = step(biller);
     if (status != STATUS_OK)
@@ -452,6 +375,7 @@ static MUST_USE enum status take_report(struct biller *biller, struct biller_nod
         node->period = report->period;
     if (!is_compute)
         return tallies_take(has_lists ? &biller->segments : NULL, in, BILL_SEGMENT);
+    TRY(biller_samples_resent(biller, in));
     TRY(tallies_take(&biller->outbound, in, BILL_OUTBOUND));
     TRY(tallies_take(has_lists ? &biller->clients : NULL, in, BILL_CLIENT));
     return take_cuts(biller, node, in);
@@ -483,7 +407,8 @@ static uint64_t again_ms(struct biller *biller, bool is_compute)
 
     if ((is_compute && biller->closings != NULL) || in_hour_ms < (is_compute ? 3 : 1) * TICK_MS)
         return TICK_MS;
-    return u64_min(REPORT_MS_MAX, biller->hour_ms - in_hour_ms + TICK_MS);
+    return u64_min(
+        is_compute ? COMPUTE_MS_MAX : REPORT_MS_MAX, biller->hour_ms - in_hour_ms + TICK_MS);
 }
 
 static MUST_USE enum status answer_report(
@@ -509,10 +434,15 @@ static MUST_USE enum status answer_report(
         return STATUS_DENIED;
     bool is_compute = row.node.role == META_ROLE_COMPUTE;
     struct biller_node *node = node_of(biller, uuid);
+    for (struct closing *closing = biller->closings;
+         closing != NULL && is_compute && !biller->has_compute; closing = closing->next)
+        closing->until_ms = grace_end_ms(biller);
+    biller->has_node = true;
     biller->has_compute |= is_compute;
     TRY(take_report(biller, node, &report, is_compute, &in));
     struct bill_order order = { biller->term, biller->period, again_ms(biller, is_compute),
-        node->period != biller->period && (is_compute || biller->period % biller->hour_ms == 0) };
+        node->period != biller->period && (is_compute || biller->period % biller->hour_ms == 0),
+        biller->unsettled_ms };
     BILL_PUT(out, BILL_ORDER, order);
     if (is_compute)
         put_asks(biller, node, out);
@@ -575,6 +505,7 @@ void biller_on_disk(struct biller *biller, bool is_low)
 void biller_stop(struct biller *biller)
 {
     env_timer_stop(biller->env, &biller->timer);
+    biller_deletions_expire(biller, UINT64_MAX);
 }
 
 void biller_destroy(struct biller *biller)

@@ -35,6 +35,15 @@ void closing_add_shard(struct closing *closing, struct bill_ask ask)
     closing->shards[closing->shard_count++] = (struct closing_shard){ .ask = ask };
 }
 
+void closing_make_final(struct closing *closing)
+{
+    closing->is_final = true;
+    for (uint32_t i = 0; i < closing->shard_count; i++) {
+        closing->shards[i].ask.is_final = 1;
+        closing->shards[i].ask.end_second += BILL_HOUR_SECONDS; /* it may end meanwhile */
+    }
+}
+
 struct closing_shard *closing_waits_for(struct closing *closing, uint64_t shard)
 {
     for (uint32_t i = 0; i < closing->shard_count; i++) {
@@ -64,8 +73,8 @@ bool closing_command(struct closing *closing, uint32_t *done_count, struct bill_
 {
     uint32_t first = *done_count,
              end = (uint32_t)u64_min(closing->cut_count, first + CUTS_PER_COMMAND);
-    struct bill_close head = { closing->instance, closing->seq, first, end == closing->cut_count,
-        tallies_highest(&closing->seconds) };
+    struct bill_close head = { closing->instance, closing->seq, first,
+        end == closing->cut_count && !closing->is_final, tallies_highest(&closing->seconds) };
 
     BILL_PUT(out, BILL_CLOSE, head);
     for (uint32_t i = 0, index = 0; i < closing->shard_count; i++) {
@@ -76,5 +85,5 @@ bool closing_command(struct closing *closing, uint32_t *done_count, struct bill_
         index++;
     }
     *done_count = end;
-    return head.is_last != 0;
+    return end == closing->cut_count;
 }

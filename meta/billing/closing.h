@@ -13,6 +13,7 @@ struct closing {
     uint64_t instance, seq;
     uint64_t until_ms;   /* the caller's: shards that are silent then come late */
     uint64_t generation; /* the caller's */
+    bool is_final;       /* see closing_make_final() */
     uint32_t shard_count, cut_count;
     struct closing_shard *shards;
     struct tallies seconds;
@@ -22,6 +23,9 @@ struct closing {
 struct closing *closing_create(struct mem *mem, uint64_t instance, uint64_t seq);
 void closing_destroy(struct closing *closing);
 void closing_add_shard(struct closing *closing, struct bill_ask ask);
+/* The hour is open and its instance is about to be deleted: the shards that were added are asked
+ * for all that they have, and the commands close nothing. */
+void closing_make_final(struct closing *closing);
 /* NULL: it is not waited for here. */
 struct closing_shard *closing_waits_for(struct closing *closing, uint64_t shard);
 /* A cut, with the SECONDs that come next. After a failure nothing has changed here. */

@@ -24,7 +24,7 @@ struct bill_ask ledger_ask(
     uint32_t i = cursor_index(account, shard);
 
     return (struct bill_ask){ shard, i < account->cursor_count ? account->cursors[i].position : 0,
-        hour->head.start_ms / 1000, hour->head.end_ms / 1000 };
+        hour->head.start_ms / 1000, hour->head.end_ms / 1000, 0 };
 }
 
 /* Counts fall only where records were lost and given up: then the shard's hour is free. */
@@ -68,6 +68,7 @@ void ledger_settle(
     hour->month = account->month;
     rate_hour(&hour->prices, &hour->head.samples, &account->month, out);
     account->cut_count = 0;
+    account->head.peak = 0;
     account->head.unsettled_seq++;
 }
 

@@ -31,6 +31,8 @@ struct ledger_head {
     uint64_t open_seq;         /* there is no such hour if the instance is gone */
     uint64_t start_ms, end_ms; /* of the last one that was opened */
     uint64_t is_gone;
+    uint64_t peak;       /* from format 8 on: that came with the cuts */
+    uint64_t sampled_ms; /* from format 8 on: the last period whose outbound bytes are booked */
 };
 
 struct ledger_account {

@@ -68,6 +68,14 @@ enum status tallies_take(struct tallies *tallies, struct reader *in, enum bill_t
     return status == STATUS_END ? STATUS_OK : status;
 }
 
+void tallies_zero(struct tallies *tallies, uint64_t id)
+{
+    for (uint32_t i = 0; i < tallies->count; i++) {
+        if (tallies->items[i].id == id)
+            tallies->items[i].value = 0;
+    }
+}
+
 uint64_t tallies_sum(struct tallies *tallies, uint64_t id)
 {
     uint64_t sum = 0;

@@ -18,6 +18,7 @@ void tallies_clear(struct tallies *tallies); /* it holds no memory then */
 /* All groups of this tag that come next; without `tallies` they are passed over. */
 MUST_USE enum status tallies_take(struct tallies *tallies, struct reader *in, enum bill_tag tag);
 void tallies_add(struct tallies *tallies, struct bill_tally tally);
+void tallies_zero(struct tallies *tallies, uint64_t id);
 /* Over all parts of an id. */
 uint64_t tallies_sum(struct tallies *tallies, uint64_t id);
 uint64_t tallies_highest(struct tallies *tallies);

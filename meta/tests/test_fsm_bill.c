@@ -162,6 +162,35 @@ Test(fsm_bill, a_new_leader_begins_the_parts_anew)
     cr_assert(hour_of(1)->range_count == 2 && hour.ranges[0].shard == 2);
 }
 
+static void delete_instance(void)
+{
+    struct meta_row row;
+
+    cr_assert_eq(store_get(room.store, &arena, META_TABLE_INSTANCE, 1, 0, &row), STATUS_OK);
+    row.deleted = true;
+    cr_assert(store_begin(room.store) == STATUS_OK && store_put(room.store, &row) == STATUS_OK &&
+              store_commit(room.store, ++room.index, 1) == STATUS_OK);
+}
+
+Test(fsm_bill, from_format_8_on_the_open_hour_takes_cuts_for_a_deletion)
+{
+    const struct bill_close early = { 1, 1, 0, 0, 7 }, last = { 1, 1, 0, 1, 0 };
+    const struct bill_cut cut = { .shard = 1, .position = 9, .sent = 59 };
+    struct rate_bill bill;
+
+    cr_assert_eq(turn(T0), STATUS_OK);
+    cr_assert_eq(close_part(early, cut), STATUS_CONFLICT);
+    fsm_room_raise(&room, BILL_FORMAT_2);
+    cr_assert_eq(close_part(last, cut), STATUS_CONFLICT, "it is open");
+    cr_assert_eq(close_part(early, cut), STATUS_OK);
+    delete_instance();
+    cr_assert_eq(turn(T0 + 1), STATUS_OK);
+    BILL_PUT(&groups, BILL_CLOSE, last);
+    cr_assert_eq(apply((struct meta_command){ .type = META_BILL_CLOSE }), STATUS_OK);
+    cr_assert_eq(ledger_bill_decode(row_of(LEDGER_BILL, 1), &bill), STATUS_OK);
+    cr_assert(bill.usage.sent == 59 && bill.usage.peak == 7);
+}
+
 Test(fsm_bill, prices_wait_for_the_next_hour)
 {
     struct rate_prices prices;
@@ -181,16 +210,11 @@ Test(fsm_bill, prices_wait_for_the_next_hour)
 
 Test(fsm_bill, old_hours_go_and_those_of_a_deleted_instance_stay_for_a_while)
 {
-    struct meta_row row;
-
     for (uint64_t seq = 0; seq <= 6; seq++)
         cr_assert(
             turn(T0 + seq * HOUR_MS) == STATUS_OK && (seq == 0 || close_hour(seq) == STATUS_OK));
     cr_assert(row_of(LEDGER_BILL, 2).size_bytes == 0 && row_of(LEDGER_BILL, 3).size_bytes > 0);
-    cr_assert_eq(store_get(room.store, &arena, META_TABLE_INSTANCE, 1, 0, &row), STATUS_OK);
-    row.deleted = true;
-    cr_assert(store_begin(room.store) == STATUS_OK && store_put(room.store, &row) == STATUS_OK &&
-              store_commit(room.store, ++room.index, 1) == STATUS_OK);
+    delete_instance();
     cr_assert(turn(now_ms + 1) == STATUS_OK && close_hour(7) == STATUS_OK);
     cr_assert_eq(turn(T0 + 6 * HOUR_MS + LEDGER_KEEP_MS), STATUS_CONFLICT);
     cr_assert_gt(row_of(LEDGER_BILL, 7).size_bytes, 0);

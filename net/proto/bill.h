@@ -6,7 +6,7 @@
  * Zeroes at a group's end are left out. So a struct may grow at its end, from a format on, and what
  * was written before stays as it is. More fields than are known here: VERSION.
  *
- *   META_METER       REPORT, OUTBOUND..., CLIENT..., SEGMENT..., (CUT, SECOND...)...
+ *   META_METER       REPORT, RESENT..., OUTBOUND..., CLIENT..., SEGMENT..., (CUT, SECOND...)...
  *                    answer: ORDER, ASK...
  *   META_LEDGER      KEYS; answer: (KEYS, text: the row)..., from the first key on as many as fit
  *   BILL_OWNER_CUT   ASK; answer: CUT, SECOND...
@@ -20,7 +20,8 @@
 #include "base/reader.h"
 #include "base/writer.h"
 
-#define BILL_FORMAT            7u     /* that brought all of it */
+#define BILL_FORMAT            7u     /* that brought the bill */
+#define BILL_FORMAT_2          8u     /* that brought what is marked (2) */
 #define BILL_OWNER_CUT         0x0330 /* to a compute node, from operator or meta */
 #define BILL_HOUR_SECONDS      3600u
 #define BILL_COMMAND_BYTES_MAX 3584u
@@ -51,6 +52,7 @@ enum bill_tag {
     BILL_RANGE = 20,
     BILL_USAGE = 21,
     BILL_LINE = 22,
+    BILL_RESENT = 23, /* (2) a tally: instance, period, outbound bytes told to an earlier leader */
 };
 
 struct bill_tally {
@@ -69,6 +71,7 @@ struct bill_order {
     uint64_t term, period;
     uint64_t again_ms;
     uint64_t wants_lists;
+    uint64_t unsettled_ms; /* (2) all hours before it are closed; 0: not known */
 };
 
 /* Where does the hour end in this shard's log? */
@@ -76,6 +79,7 @@ struct bill_ask {
     uint64_t shard;
     uint64_t from; /* log position: what is below it was settled */
     uint64_t start_second, end_second;
+    uint64_t is_final; /* (2) the log is about to be deleted: what is not durable yet counts, too */
 };
 
 /* A durable position of a shard's log, and the units of all that is below it. */
@@ -106,7 +110,8 @@ struct bill_sample {
     uint64_t stored_bytes, stored_at_ms;
 };
 
-/* Cuts come in parts; with the last one the hour is closed. */
+/* Cuts come in parts; with the last one the hour is closed. (2) Before an instance is deleted its
+ * open hour takes parts, too; a last one without cuts then closes the hour with these. */
 struct bill_close {
     uint64_t instance, seq;
     uint64_t before_count; /* cuts in the parts before; 0 begins anew */

@@ -65,7 +65,7 @@ static struct bill_cut cut_at(uint64_t from, uint64_t end_second, uint64_t durab
     struct bill_tally second;
     struct bill_cut cut;
 
-    meter_cut(meter, &(struct bill_ask){ 1, from, 0, end_second }, 1, durable, &out);
+    meter_cut(meter, &(struct bill_ask){ 1, from, 0, end_second, 0 }, 1, durable, &out);
     struct reader in = { bill_buffer_bytes(&out) };
     cr_assert_eq(BILL_TAKE(&in, BILL_CUT, cut), STATUS_OK);
     for (*peak = 0; BILL_TAKE(&in, BILL_SECOND, second) == STATUS_OK;)
@@ -190,6 +190,7 @@ Test(meter, cuts)
     cr_assert(cut.position == 1 && cut.sent == 1 && peak == 1, "what is durable");
     cut = cut_at(3, second + 9, 3, &peak);
     cr_assert(cut.position == 3 && cut.sent == 6 && peak == 0, "settled seconds do not come again");
+    meter_settled(&harness.core.state.meter, second + 9);
     pass_ms(METER_SECONDS_KEPT * 1000);
     send(1, META_TOPIC_NORMAL);
     cut = cut_at(0, UINT64_MAX, 4, &peak);
@@ -200,4 +201,74 @@ Test(meter, cuts)
     send(8192, META_TOPIC_NORMAL);
     cut = cut_at(0, second + 1, 5, &peak);
     cr_assert(cut.position == 5 && cut.sent == 9 && peak == 2, "time was set back");
+}
+
+/* A unit in each of the seconds [first, end), a block each; 9 in the first. */
+static void fold_seconds(struct meter *own, uint64_t first, uint64_t end)
+{
+    for (uint64_t second = first; second < end; second++) {
+        uint32_t units = second == first ? 9 : 1;
+        struct record_meter record = { second * 1000, { 4096, 5 }, 0, own->delivered,
+            { units, units } };
+
+        cr_assert(meter_fold(own, &harness.mem, &record, own->block));
+    }
+}
+
+/* Gives the number of seconds that come with the cut; *sum: their load. */
+static uint32_t cut_hour(
+    const struct meter *own, uint64_t hour, struct bill_cut *cut, uint64_t *sum)
+{
+    struct bill_ask ask = { .shard = 1,
+        .start_second = hour * BILL_HOUR_SECONDS,
+        .end_second = (hour + 1) * BILL_HOUR_SECONDS };
+    struct bill_buffer out = { .mem = &harness.mem };
+    struct bill_tally second;
+    uint32_t count = 0;
+
+    meter_cut(own, &ask, 1, UINT64_MAX, &out);
+    struct reader in = { bill_buffer_bytes(&out) };
+    cr_assert_eq(BILL_TAKE(&in, BILL_CUT, *cut), STATUS_OK);
+    for (*sum = 0; BILL_TAKE(&in, BILL_SECOND, second) == STATUS_OK; count++)
+        *sum += second.value;
+    bill_buffer_free(&out);
+    return count;
+}
+
+Test(meter, an_hour_that_closes_late_has_its_seconds_and_its_end)
+{
+    const uint64_t hour = BILL_HOUR_SECONDS;
+    struct meter own = { 0 };
+    struct bill_cut cut;
+    uint64_t sum;
+
+    meter_settled(&own, 10 * hour);
+    fold_seconds(&own, 10 * hour, 15 * hour);
+    cr_assert_eq(cut_hour(&own, 10, &cut, &sum), hour);
+    cr_assert(sum == hour + 8 && cut.position == hour && cut.delivered == sum);
+    cr_assert(cut_hour(&own, 11, &cut, &sum) == hour && cut.position == 2 * hour);
+    cr_assert(cut_hour(&own, 14, &cut, &sum) == hour && cut.peak_from == 4 * hour);
+    cr_assert_eq(cut_hour(&own, 12, &cut, &sum), 0, "memory has a bound");
+    cr_assert_eq(cut.peak_from, cut.position, "and replay knows what is left out");
+    cr_assert_leq(own.capacity, 5 * hour);
+    meter_settled(&own, 15 * hour);
+    fold_seconds(&own, 15 * hour, 20 * hour);
+    cr_assert_eq(cut_hour(&own, 10, &cut, &sum), 0, "a closed hour's seconds go");
+    cr_assert(cut_hour(&own, 15, &cut, &sum) == hour && sum == hour + 8);
+    meter_deinit(&own, &harness.mem);
+}
+
+/* The cluster was down, and a message comes before the leader has spoken. */
+Test(meter, a_new_owner_keeps_the_last_seconds)
+{
+    const uint64_t hour = BILL_HOUR_SECONDS;
+    struct meter own = { 0 };
+    struct bill_cut cut;
+    uint64_t sum;
+
+    fold_seconds(&own, 5 * hour, 10 * hour + 100);
+    fold_seconds(&own, 30 * hour, 30 * hour + 1);
+    cr_assert(cut_hour(&own, 10, &cut, &sum) == 100 && cut.position == 5 * hour + 100);
+    cr_assert_eq(cut_hour(&own, 6, &cut, &sum), 0);
+    meter_deinit(&own, &harness.mem);
 }

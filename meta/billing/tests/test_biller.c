@@ -1,6 +1,11 @@
-/* Goal: the leader takes a report once, and none that was meant for another leader; it leaves a low
- * disk alone. Method: a metadata node with the test as its compute node. */
+/* Goal: the leader takes a report once, and none that was meant for another leader; a change of
+ * leader or a deletion loses no usage; many instances neither stall it nor use up its disk. Method:
+ * a metadata node with the test as its other nodes. */
+#include <sqlite3.h>
+
+#include "base/text.h"
 #include "meta/billing/ledger.h"
+#include "meta/store_ledger.h"
 #include "meta/tests/meta_room.h"
 #include "meta/voter_private.h"
 
@@ -8,6 +13,11 @@ static struct meta_room room;
 static struct stub_meta_call call;
 static uint8_t result[4096];
 static bool is_done;
+static struct meta_room_answer answer;
+static struct ledger_account account;
+static struct ledger_hour hour;
+static struct bill_buffer groups; /* for the next report */
+static struct reader asks;        /* of the last one's answer */
 
 static void on_done(struct stub_meta_call *done)
 {
@@ -31,20 +41,51 @@ static struct reader ask(uint16_t method, struct bill_buffer *request)
     return (struct reader){ bytes_make(result, call.result.size_bytes) };
 }
 
-static struct bill_order report(uint64_t term, uint64_t number, uint64_t outbound_bytes)
+static struct bill_order report_of(uint8_t node, struct bill_report head)
 {
     struct bill_buffer request = { .mem = room.client_env->mem };
-    struct bill_report head = { .term = term, .number = number };
-    struct bill_tally tally = { 1, 0, outbound_bytes };
-    struct uuid uuid = meta_room_uuid(33);
+    struct uuid uuid = meta_room_uuid(node);
     struct bill_order order;
 
     memcpy(head.node, uuid.bytes, sizeof(head.node));
     BILL_PUT(&request, BILL_REPORT, head);
-    BILL_PUT(&request, BILL_OUTBOUND, tally);
-    struct reader in = ask(META_METER, &request);
-    cr_assert_eq(BILL_TAKE(&in, BILL_ORDER, order), STATUS_OK);
+    request.room_bytes = request.used_bytes + groups.used_bytes;
+    request.base = (uint8_t *)mem_realloc(request.mem, request.base, request.room_bytes);
+    if (groups.used_bytes > 0)
+        memcpy(request.base + request.used_bytes, groups.base, groups.used_bytes);
+    request.used_bytes = request.room_bytes;
+    bill_buffer_free(&groups);
+    asks = ask(META_METER, &request);
+    cr_assert_eq(BILL_TAKE(&asks, BILL_ORDER, order), STATUS_OK);
     return order;
+}
+
+static void tell(enum bill_tag tag, uint64_t id, uint64_t part, uint64_t value)
+{
+    struct bill_tally tally = { id, part, value };
+
+    BILL_PUT(&groups, tag, tally);
+}
+
+static struct bill_order report(uint64_t term, uint64_t number, uint64_t outbound_bytes)
+{
+    tell(BILL_OUTBOUND, 1, 0, outbound_bytes);
+    return report_of(33, (struct bill_report){ .term = term, .number = number });
+}
+
+/* As a node that follows its order. */
+static struct bill_order follow(uint8_t node, struct bill_order order)
+{
+    static uint64_t number = 100;
+
+    return report_of(
+        node, (struct bill_report){
+                  .term = order.term, .period = order.period, .number = ++number, .has_lists = 1 });
+}
+
+static struct bill_order order_now(uint8_t node)
+{
+    return follow(node, (struct bill_order){ 0 });
 }
 
 /* Renewals of two nodes give the leader its time. */
@@ -64,38 +105,104 @@ static void pass_s(uint64_t seconds)
     }
 }
 
-static void begin(void)
+static void command(struct meta_command wanted)
 {
-    static struct meta_room_answer answer;
+    meta_room_command(&room, &wanted, &answer);
+    cr_assert_eq(answer.status, STATUS_OK, "%s", answer.text);
+}
+
+/* Compute nodes 33 and 34, storage node 35; instance 1 has shard 1. */
+static void begin_at(uint64_t speed)
+{
     struct meta_command commands[] = { meta_room_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 33, 0),
         meta_room_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 34, 0),
+        meta_room_node(META_NODE_REGISTER, META_ROLE_STORAGE, 35, 0),
         meta_room_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, 33, 1),
         meta_room_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, 34, 1),
         meta_room_instance("default", 1) };
 
     commands[1].row.node.name = BYTES_LITERAL("second");
+    commands[2].row.node.name = BYTES_LITERAL("third");
     meta_room_init(&room, 1);
-    room.config.bill_speed = 600;
+    room.config.bill_speed = speed;
+    room.config.create_wait_ms = 1;
     cr_assert(meta_room_start(&room));
-    for (size_t i = 0; i < ARRAY_COUNT(commands); i++) {
-        meta_room_command(&room, &commands[i], &answer);
-        cr_assert_eq(answer.status, STATUS_OK, "%s", answer.text);
-    }
+    groups.mem = room.client_env->mem;
+    for (size_t i = 0; i < ARRAY_COUNT(commands); i++)
+        command(commands[i]);
 }
 
-static uint64_t open_seq(void)
+static void begin(void)
 {
-    static struct ledger_account account;
+    begin_at(600);
+}
+
+static void end(void)
+{
+    meta_room_close(&room);
+    meta_room_deinit(&room);
+}
+
+static struct bytes row_of(uint64_t kind, uint64_t key)
+{
     struct bill_buffer request = { .mem = room.client_env->mem };
-    struct bill_keys keys = { LEDGER_ACCOUNT, 0, UINT64_MAX };
+    struct bill_keys keys = { kind, key, key + 1 };
     struct bytes row;
 
     BILL_PUT(&request, BILL_KEYS, keys);
     struct reader in = ask(META_LEDGER, &request);
-    cr_assert_eq(BILL_TAKE(&in, BILL_KEYS, keys), STATUS_OK);
+    cr_assert_eq(BILL_TAKE(&in, BILL_KEYS, keys), STATUS_OK, "no row of kind %d", (int)kind);
     cr_assert_eq(bill_take_text(&in, BILL_ROW_BYTES_MAX, &row), STATUS_OK);
-    cr_assert_eq(ledger_account_decode(row, &account), STATUS_OK);
+    return row;
+}
+
+static uint64_t open_seq(void)
+{
+    cr_assert_eq(ledger_account_decode(row_of(LEDGER_ACCOUNT, 1), &account), STATUS_OK);
     return account.head.open_seq;
+}
+
+static const struct rate_samples *samples_of(uint64_t seq)
+{
+    cr_assert_eq(ledger_hour_decode(row_of(LEDGER_HOUR, ledger_key(1, seq)), &hour), STATUS_OK);
+    return &hour.head.samples;
+}
+
+/* Gives the shard's owner. */
+static uint8_t acquire(uint64_t shard)
+{
+    for (uint8_t node = 33;; node++) {
+        struct meta_command wanted = {
+            .type = META_SHARD_ACQUIRE, .shard = { shard }, .owner = { meta_room_uuid(node), 1 }
+        };
+
+        meta_room_command(&room, &wanted, &answer);
+        if (answer.status == STATUS_OK)
+            return node;
+        cr_assert_eq(node, 33, "%s", answer.text);
+    }
+}
+
+/* Until a period has just begun, the first of an hour if so wanted. */
+static struct bill_order next_period(bool is_first)
+{
+    uint64_t before = order_now(33).period, hour_ms = 3600000 / room.config.bill_speed;
+
+    for (;; pass_s(1)) {
+        struct bill_order order = order_now(33);
+
+        if (before != 0 && order.period != before && (!is_first || order.period % hour_ms == 0))
+            return order;
+        before = order.period;
+    }
+}
+
+static void change_leader(void)
+{
+    meta_room_crash(&room);
+    cr_assert(meta_room_start(&room));
+    while (order_now(33).period == 0)
+        pass_s(1);
 }
 
 Test(biller, the_ledger_does_not_use_up_a_low_disk)
@@ -112,13 +219,11 @@ Test(biller, the_ledger_does_not_use_up_a_low_disk)
     env_sim_disk_limit(room.node, MIB(1000));
     pass_s(15);
     cr_assert_gt(open_seq(), seq);
-    meta_room_close(&room);
-    meta_room_deinit(&room);
+    end();
 }
 
 Test(biller, a_report_counts_once)
 {
-    static struct ledger_hour hour;
     struct bill_keys keys = { LEDGER_HOUR, 0, UINT64_MAX };
     uint64_t outbound_bytes = 0;
     struct bytes row;
@@ -140,6 +245,212 @@ Test(biller, a_report_counts_once)
         outbound_bytes += hour.head.samples.outbound_bytes;
     }
     cr_assert_eq(outbound_bytes, 4020, "%llu", (unsigned long long)outbound_bytes);
-    meta_room_close(&room);
-    meta_room_deinit(&room);
+    end();
+}
+
+Test(biller, hours_turn_without_a_compute_node)
+{
+    begin();
+    (void)acquire(1);
+    (void)order_now(35);
+    pass_s(10);
+    uint64_t seq = open_seq();
+    for (unsigned i = 0; i < 30 && open_seq() == seq; i++)
+        pass_s(1);
+    pass_s(4);
+    cr_assert_eq(open_seq(), seq + 1);
+    cr_assert_eq(account.head.unsettled_seq, seq, "the peak waits for a compute node");
+    pass_s(4);
+    cr_assert(open_seq() > seq && account.head.unsettled_seq > seq, "but not for ever");
+    end();
+}
+
+Test(biller, clients_and_storage_outlive_the_leader)
+{
+    begin_at(4); /* periods of 15 s */
+    struct bill_order order = next_period(true);
+    tell(BILL_CLIENT, 1, 77, 1);
+    (void)follow(33, order);
+    tell(BILL_SEGMENT, 1, 1, 5000);
+    (void)follow(35, order);
+    pass_s(8);
+    change_leader();
+    const struct rate_samples *samples = samples_of(open_seq());
+    cr_assert(samples->clients == 1 && samples->stored_bytes == 5000);
+    cr_assert_eq(order_now(33).unsettled_ms, hour.head.start_ms);
+    end();
+}
+
+Test(biller, network_bytes_outlive_the_leader_and_count_once)
+{
+    uint64_t sum = 0;
+
+    begin_at(4);
+    struct bill_order booked = next_period(false);
+    tell(BILL_OUTBOUND, 1, 0, 20);
+    (void)follow(33, booked);
+    struct bill_order lost = next_period(false);
+    tell(BILL_OUTBOUND, 1, 0, 300);
+    (void)follow(33, lost);
+    change_leader();
+    struct bill_order order = order_now(33);
+    tell(BILL_RESENT, 1, booked.period, 20);
+    tell(BILL_RESENT, 1, lost.period, 300);
+    tell(BILL_RESENT, 1, order.period + 15000, 4000); /* it could not be known as booked */
+    (void)follow(33, order);
+    pass_s(17);
+    for (uint64_t seq = open_seq(); seq > 0; seq--)
+        sum += samples_of(seq)->outbound_bytes;
+    cr_assert_eq(sum, 320, "%llu", (unsigned long long)sum);
+    end();
+}
+
+static void on_deleted(struct stub_meta_call *done)
+{
+    cr_assert_eq(done->status, STATUS_OK);
+    *(bool *)done->context = true;
+}
+
+/* The shard's owner says 59 units, 7 in one second, if it answers. Gives the last hour's bill. */
+static struct rate_bill delete_instance(bool owner_answers)
+{
+    bool is_deleted = false;
+    struct stub_meta_call deletion = { .method = META_COMMAND,
+        .command = { .type = META_INSTANCE_DELETE,
+            .row = { .table = META_TABLE_INSTANCE,
+                .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } } },
+        .done = on_deleted,
+        .context = &is_deleted };
+    struct rate_bill bill;
+    struct bill_ask wanted;
+
+    begin_at(1);
+    uint8_t owner = acquire(1);
+    struct bill_order order = next_period(false);
+    tell(BILL_OUTBOUND, 1, 0, 300);
+    (void)follow(owner, order);
+    deletion.deadline_ns = env_now_ns(room.client_env) + 10000000000u; /* as tidectl's */
+    stub_meta_call(room.stub, &deletion);
+    while (!is_deleted) {
+        pass_s(1);
+        (void)follow(owner, order);
+        if (!owner_answers || BILL_TAKE(&asks, BILL_ASK, wanted) != STATUS_OK)
+            continue;
+        struct bill_cut cut = { .shard = 1, .epoch = 1, .position = 9, .sent = 59 };
+        BILL_PUT(&groups, BILL_CUT, cut);
+        tell(BILL_SECOND, wanted.start_second, 0, 7);
+        (void)follow(owner, order);
+        env_sim_run_until(room.world, env_sim_now_ns(room.world) + 300000000u);
+        break;
+    }
+    while (!is_deleted)
+        pass_s(1);
+    change_leader();
+    pass_s(3);
+    uint64_t seq = open_seq() - 1;
+    cr_assert_eq(ledger_bill_decode(row_of(LEDGER_BILL, ledger_key(1, seq)), &bill), STATUS_OK);
+    (void)samples_of(seq);
+    end();
+    return bill;
+}
+
+Test(biller, the_last_hour_of_a_deleted_instance_is_billed)
+{
+    struct rate_bill bill = delete_instance(true);
+
+    cr_assert(bill.usage.sent == 59 && bill.usage.peak == 7);
+    cr_assert_eq(hour.head.samples.outbound_bytes, 300);
+}
+
+Test(biller, a_silent_shard_does_not_stop_a_deletion)
+{
+    cr_assert_eq(delete_instance(false).usage.sent, 0);
+}
+
+/* ---- many instances -------------------------------------------------------------------------- */
+
+/* Written past the log: there is one voter. */
+static void put_accounts(uint64_t first, uint64_t count, struct ledger_head head)
+{
+    struct store *store = room.voter->store;
+
+    account = (struct ledger_account){ .head = head };
+    ledger_account_encode(&groups, &account);
+    cr_assert_eq(sql_exec(store_database(store), "BEGIN"), STATUS_OK);
+    for (uint64_t id = first; id < first + count; id++)
+        cr_assert_eq(
+            store_ledger_put(store_ledger(store), LEDGER_ACCOUNT, id, bill_buffer_bytes(&groups)),
+            STATUS_OK);
+    cr_assert_eq(sql_exec(store_database(store), "COMMIT"), STATUS_OK);
+    bill_buffer_free(&groups);
+}
+
+static const struct ledger_head deleted = { .end_ms = INT64_MAX, .is_gone = 1 };
+
+Test(biller, deleted_instances_do_not_shorten_the_history_of_others)
+{
+    begin();
+    pass_s(10);
+    put_accounts(2, 300, deleted);
+    put_accounts(
+        1, 1, (struct ledger_head){ .first_seq = 1, .unsettled_seq = 999, .open_seq = 999 });
+    (void)order_now(33);
+    pass_s(3);
+    cr_assert(open_seq() > 999 && account.head.first_seq == 1);
+    end();
+}
+
+Test(biller, samples_leave_room_for_other_commands)
+{
+    begin_at(20);
+    struct bill_order order = next_period(false);
+    put_accounts(2, 4500, deleted);
+    for (uint64_t id = 2; id < 4502; id++)
+        tell(BILL_OUTBOUND, id, 0, 1);
+    uint64_t before = room.voter->propose.count;
+    (void)follow(33, order);
+    pass_s(4);
+    uint64_t count = room.voter->propose.count - before;
+    cr_assert(count >= 4096 && count < 4110, "%llu", (unsigned long long)count);
+    end();
+}
+
+static uint64_t scan_count;
+
+static int on_statement(unsigned kind, void *context, void *statement, void *text)
+{
+    (void)kind;
+    (void)context;
+    (void)statement;
+    scan_count +=
+        strstr((const char *)text, "FROM shard") != NULL && strchr((const char *)text, '>') != NULL;
+    return 0;
+}
+
+static int trace(sqlite3 *database, char **error, const struct sqlite3_api_routines *api)
+{
+    (void)error;
+    (void)api;
+    return sqlite3_trace_v2(database, SQLITE_TRACE_STMT, on_statement, NULL);
+}
+
+Test(biller, hours_that_end_together_scan_the_shards_once)
+{
+    char name[16];
+
+    sql_process_init();
+    cr_assert_eq(sqlite3_auto_extension((void (*)(void))trace), SQLITE_OK);
+    begin();
+    for (unsigned i = 0; i < 60; i++) {
+        (void)text_format(name, sizeof(name), "shop%u", i);
+        command(meta_room_instance(name, 1));
+    }
+    (void)next_period(true);
+    pass_s(3);
+    uint64_t seq = open_seq();
+    scan_count = 0;
+    pass_s(6);
+    cr_assert(open_seq() == seq + 1 && account.head.unsettled_seq == seq + 1);
+    cr_assert(scan_count > 0 && scan_count < 10, "%llu", (unsigned long long)scan_count);
+    end();
 }

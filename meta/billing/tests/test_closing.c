@@ -22,7 +22,7 @@ Test(closing, parts)
         struct reader in = { bytes_make(seconds, sizeof(seconds)) },
                       torn = { bytes_make(seconds, sizeof(seconds) - 1) };
 
-        closing_add_shard(closing, (struct bill_ask){ shard, 0, 10, 20 });
+        closing_add_shard(closing, (struct bill_ask){ shard, 0, 10, 20, 0 });
         cr_assert_eq(
             closing_take(closing, closing_waits_for(closing, shard), &cut, &torn), STATUS_INVALID);
         cr_assert_eq(
