@@ -7,6 +7,7 @@
  *   --omit A,B,C-D   without these faults --history FILE the judged history, as JSON lines
  *   --verbose        what happens, when   --jobs N       runs side by side (with --seeds)
  *   --keep-going     after a failure too
+ *   --bill-events N  fails unless checked bills saw N each of failovers, hand-overs and new leaders
  *   --bug NAME       with a planted bug, in a build with TIDE_BUGS (cluster-tests/sim/hunt)
  *
  * Each run is a process of its own: an assertion ends that run alone. Exit status: 0 passed, 1
@@ -32,7 +33,7 @@ struct program {
     struct sim_run_options run;
     char arguments[16][64]; /* options given by hand, for the line that repeats the run */
     unsigned argument_count;
-    uint64_t first, count, seconds, jobs;
+    uint64_t first, count, seconds, jobs, bill_events;
     bool is_once, no_shrink, keeps_going;
     const char *bug;
     uint64_t passed, failed, virtual_ms;
@@ -47,7 +48,7 @@ NO_RETURN static void usage(const char *what)
         "cluster_sim: %s\n\n"
         "usage: cluster_sim --seed N | --seeds FIRST COUNT  [--seconds=N] [--once] [--no-shrink]\n"
         "       [--omit A,B,C-D] [--history FILE] [--verbose] [--jobs N] [--keep-going]\n"
-        "       [--bug NAME]\n\n",
+        "       [--bill-events N] [--bug NAME]\n\n",
         what);
     sim_options_help(stderr);
     exit(SIM_USAGE);
@@ -237,6 +238,12 @@ static void print_result(const struct sim_result *result)
         "shard unserved with nothing in the way, %llu ms of cluster time wrong\n",
         result->without_meta, (unsigned long long)result->settled_ms,
         (unsigned long long)result->unserved_ms, (unsigned long long)result->time_apart_ms);
+    printf(
+        "%llu hours of the bill equal their logs, after %llu failovers, %llu hand-overs and %llu "
+        "changes of leader\n",
+        (unsigned long long)result->bill.hours, (unsigned long long)result->bill.failovers,
+        (unsigned long long)result->bill.handovers,
+        (unsigned long long)result->bill.leader_changes);
     sim_quota_print(&result->quota, stdout);
 }
 
@@ -244,6 +251,10 @@ static void sum_up(struct program *program, const struct sim_result *result)
 {
     program->virtual_ms += result->virtual_ms;
     sim_quota_add(&program->sum.quota, &result->quota);
+    program->sum.bill.hours += result->bill.hours;
+    program->sum.bill.failovers += result->bill.failovers;
+    program->sum.bill.handovers += result->bill.handovers;
+    program->sum.bill.leader_changes += result->bill.leader_changes;
     program->sum.calls += result->calls;
     program->sum.sends_ok += result->sends_ok;
     program->sum.doubts += result->doubts;
@@ -373,6 +384,9 @@ static void parse(struct program *program, int argc, char **argv)
         } else if (strcmp(word, "--jobs") == 0) {
             program->jobs = u64_min(u64_max(number(next), 1), JOBS_MAX);
             i++;
+        } else if (strcmp(word, "--bill-events") == 0) {
+            program->bill_events = number(next);
+            i++;
         } else if (strcmp(word, "--omit") == 0 && next != NULL) {
             parse_omit(program, next);
             i++;
@@ -414,6 +428,20 @@ static uint64_t median_speed(const struct program *program)
     return speed;
 }
 
+static void judge_bill_events(struct program *program)
+{
+    const struct sim_bill_figures *bill = &program->sum.bill;
+
+    if (program->failed > 0 ||
+        u64_min(bill->failovers, u64_min(bill->handovers, bill->leader_changes)) >=
+            program->bill_events)
+        return;
+    printf("too few of these events: %llu of each are wanted; take more seeds\n",
+        (unsigned long long)program->bill_events);
+    program->failed++;
+    program->exit = SIM_USAGE;
+}
+
 int main(int argc, char **argv)
 {
     static struct program program = { .seconds = SECONDS, .jobs = 1 };
@@ -428,6 +456,7 @@ int main(int argc, char **argv)
         (unsigned long long)program.virtual_ms / 1000, (unsigned long long)spent / 1000,
         (unsigned long long)spent % 1000, (unsigned long long)(program.virtual_ms / spent),
         (unsigned long long)median_speed(&program));
+    judge_bill_events(&program);
     printf("%llu passed, %llu failed\n", (unsigned long long)program.passed,
         (unsigned long long)program.failed);
     return program.exit;

@@ -335,6 +335,13 @@ const char *sim_bill_check(struct sim_bill *bill, const struct history *history)
     return bill->why[0] == 0 ? NULL : bill->why;
 }
 
+uint64_t sim_bill_hours(const struct sim_bill *bill)
+{
+    const struct ledger_head *head = &bill->account.head;
+
+    return bill->blocks == NULL ? 0 : head->unsettled_seq - head->first_seq;
+}
+
 const char *sim_bill_deleted(struct sim_bill *bill, struct instance_id instance,
     const struct history *history, uint64_t billed_until_us)
 {

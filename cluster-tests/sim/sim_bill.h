@@ -11,12 +11,19 @@
 
 struct sim_bill;
 
+/* What bills went through that were equal to their logs. */
+struct sim_bill_figures {
+    uint64_t hours, failovers, handovers, leader_changes;
+};
+
 struct sim_bill *sim_bill_create(struct sim_operator *op);
 void sim_bill_destroy(struct sim_bill *bill);
 /* From the dump, each as often as replicas have it: a block, then its messages and deliveries. */
 void sim_bill_block(struct sim_bill *bill, const struct block_header *header, struct bytes raw);
 void sim_bill_message(struct sim_bill *bill, uint64_t value, const struct record_message *message);
 void sim_bill_delivery(struct sim_bill *bill, const struct record_consume *delivery);
+/* After a check that passed: the hours that were counted anew. 0: there was no dump. */
+uint64_t sim_bill_hours(const struct sim_bill *bill);
 /* Waits until the deleted instance's last hour is closed. Sends that were acknowledged by
  * `billed_until_us` have to be billed, and none that failed. NULL, or what is wrong. */
 const char *sim_bill_deleted(struct sim_bill *bill, struct instance_id instance,

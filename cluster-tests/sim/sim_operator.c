@@ -55,6 +55,15 @@ static void keep_shard(struct sim_operator *op, const struct meta_shard *shard)
     while (i < op->shard_count && op->shards[i].id.value != shard->id.value)
         i++;
     ASSERT(i < SIM_SHARDS_MAX);
+    const struct meta_shard *before = &op->shards[i];
+    /* Where rows were missed, nobody knows which it was. */
+    if (i < op->shard_count && !op->is_listing && before->epoch != 0 &&
+        shard->epoch == before->epoch + 1) {
+        if (uuid_is_zero(before->owner.node))
+            op->handovers++;
+        else if (!uuid_equal(before->owner.node, shard->owner.node))
+            op->failovers++;
+    }
     op->shards[i] = *shard;
     op->shard_count = i == op->shard_count ? i + 1 : op->shard_count;
 }

@@ -39,6 +39,7 @@ struct sim_operator {
     uint32_t rolls_most;    /* of these, without the first of each epoch */
     struct meta_shard shards[SIM_SHARDS_MAX];
     uint32_t shard_count;
+    uint32_t failovers, handovers; /* a shard was taken from another node, or after a release */
     enum meta_node_state storages[SIM_NODES_OF_CLUSTER]; /* by the world's order; as rows say */
     uint64_t placed_epochs[SIM_SHARDS_MAX];              /* the last whose first segment was seen */
     bool is_listing;          /* rows of a snapshot: what they say may be old */

@@ -4,7 +4,6 @@
 #include <stdarg.h>
 
 #include "base/text.h"
-#include "cluster-tests/sim/sim_bill.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_elastic.h"
 #include "cluster-tests/sim/sim_neighbour.h"
@@ -486,6 +485,9 @@ static void story(struct run *run)
     judge(run);
     run->result->of_clause[17] += misbilled != NULL;
     check_text(run, misbilled); /* last: a lost message is a wrong bill, too */
+    if (run->result->exit == SIM_PASSED && sim_bill_hours(bill) > 0)
+        run->result->bill = (struct sim_bill_figures){ sim_bill_hours(bill), run->op.failovers,
+            run->op.handovers, run->watch.leader_count - 1 };
     sim_bill_destroy(bill);
 }
 

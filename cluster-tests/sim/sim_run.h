@@ -3,6 +3,7 @@
 #pragma once
 
 #include "cluster-tests/checkers/check.h"
+#include "cluster-tests/sim/sim_bill.h"
 #include "cluster-tests/sim/sim_nemesis.h"
 #include "cluster-tests/sim/sim_quota.h"
 
@@ -38,6 +39,7 @@ struct sim_result {
     uint64_t time_apart_ms; /* cluster time from the true time */
     uint32_t without_meta;  /* 1: sends went on while all voters were dead */
     struct sim_quota_figures quota;
+    struct sim_bill_figures bill;
 };
 
 void sim_run(const struct sim_run_options *run, struct sim_result *out);

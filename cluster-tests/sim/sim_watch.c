@@ -170,6 +170,22 @@ static void look_at_time(struct sim_watch *watch)
     }
 }
 
+static void look_at_leader(struct sim_watch *watch)
+{
+    for (uint32_t i = 0; i < watch->world->count; i++) {
+        const struct sim_node *node = &watch->world->nodes[i];
+        struct voter_status status;
+
+        if (node->role != SIM_META || !is_up(node))
+            continue;
+        voter_status(node->voter, &status);
+        if (status.leads != 0 && status.raft.term > watch->term) {
+            watch->term = status.raft.term;
+            watch->leader_count++;
+        }
+    }
+}
+
 /* A segment is rolled away from replicas that are gone as long as others can take the next one,
  * however many of its set are gone. */
 static void look_at_roll(struct sim_watch *watch, uint32_t shard, bool is_rolling)
@@ -195,6 +211,7 @@ static void look(void *context)
     if (watch->op == NULL)
         return;
     look_at_time(watch);
+    look_at_leader(watch);
     uint32_t voters = count_down(world, SIM_META), storages = count_down(world, SIM_STORAGE);
     bool is_quiet = sim_nemesis_is_calm(watch->nemesis);
     bool can_roll = is_quiet && 2 * voters < world->options.meta &&
