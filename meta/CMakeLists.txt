@@ -8,6 +8,7 @@ tide_test(billing_tests
     SOURCES billing/tests/test_biller.c billing/tests/test_closing.c billing/tests/test_ledger.c billing/tests/test_price_file.c billing/tests/test_rate.c
         billing/tests/test_recount.c billing/tests/test_tallies.c tests/test_fsm_bill.c tests/fsm_room.c tests/meta_room.c
     USES tide_meta tide_env_sim)
+tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_billing)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
