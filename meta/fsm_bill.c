@@ -98,14 +98,12 @@ static MUST_USE enum status count_of(struct books *books, const char *what, uint
 static MUST_USE enum status observe(struct books *books, const struct meta_instance *instance)
 {
     struct rate_samples *samples = &books->hour.head.samples;
-    enum capacity_mode mode = capacity_mode(&instance->capacity);
     uint64_t topics, groups;
 
     TRY(count_of(books, "topics", &topics));
     TRY(count_of(books, "groups", &groups));
     samples->resources = u64_max(samples->resources, topics + groups);
-    if (mode == CAPACITY_RESERVED || mode == CAPACITY_DEDICATED)
-        samples->reserved = u64_max(samples->reserved, instance->capacity.reserved);
+    samples->reserved = u64_max(samples->reserved, ledger_reservation(&instance->capacity));
     return hour_put(books);
 }
 

@@ -1,6 +1,13 @@
 /* See ledger.h. */
 #include "meta/billing/ledger.h"
 
+uint64_t ledger_reservation(const struct capacity *capacity)
+{
+    enum capacity_mode mode = capacity_mode(capacity);
+
+    return mode == CAPACITY_RESERVED || mode == CAPACITY_DEDICATED ? capacity->reserved : 0;
+}
+
 bool ledger_is_due(const struct ledger_head *head, bool has_instance, uint64_t now_ms)
 {
     if (head->is_gone != 0)

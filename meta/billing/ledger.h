@@ -12,6 +12,7 @@
 #pragma once
 
 #include "meta/billing/rate.h"
+#include "net/proto/capacity.h"
 #include "net/proto/limits.h"
 
 #define LEDGER_HOURS_MAX 1500u /* closed ones that are kept of an instance: two months */
@@ -62,6 +63,8 @@ struct ledger_hour {
     struct ledger_range ranges[SHARDS_PER_INSTANCE_MAX];
 };
 
+/* What is billed as reserved; 0: the mode has none. */
+uint64_t ledger_reservation(const struct capacity *capacity);
 /* Is it time for bill_turn? */
 bool ledger_is_due(const struct ledger_head *head, bool has_instance, uint64_t now_ms);
 struct bill_ask ledger_ask(

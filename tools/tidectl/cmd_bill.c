@@ -116,6 +116,19 @@ static struct json_value *usage_json(const struct cmd_bill *bill, const struct r
     return object;
 }
 
+struct json_value *cmd_bill_line_json(const struct rate_line *line)
+{
+    struct json_value *entry = json_make_object();
+
+    json_put_text(entry, "item", rate_kind(line->item)->name);
+    json_put_u64(entry, "quantity", line->quantity);
+    json_put_text(entry, "unit", rate_kind(line->item)->unit);
+    json_put_u64(entry, "unitPrice", line->price);
+    json_put_u64(entry, "per", rate_kind(line->item)->per);
+    json_put_u64(entry, "amount", line->amount);
+    return entry;
+}
+
 static struct json_value *bill_json(const struct cmd_bill *bill, const struct rate_bill *lines)
 {
     struct json_value *object = json_make_object(), *array = json_make_array();
@@ -128,14 +141,8 @@ static struct json_value *bill_json(const struct cmd_bill *bill, const struct ra
     json_put_text(object, "hour", start);
     for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
          line++) {
-        struct json_value *entry = json_make_object();
+        struct json_value *entry = cmd_bill_line_json(line);
 
-        json_put_text(entry, "item", rate_kind(line->item)->name);
-        json_put_u64(entry, "quantity", line->quantity);
-        json_put_text(entry, "unit", rate_kind(line->item)->unit);
-        json_put_u64(entry, "unitPrice", line->price);
-        json_put_u64(entry, "per", rate_kind(line->item)->per);
-        json_put_u64(entry, "amount", line->amount);
         json_put_text(entry, "from", start);
         json_put_text(entry, "to", end);
         json_put(entry, "ranges", ranges_json(bill, line));

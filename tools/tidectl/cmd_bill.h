@@ -8,6 +8,7 @@
 #define BILL_PEERS_MAX 256u
 
 struct compress;
+struct json_value;
 
 /* One instance's books. */
 struct cmd_bill {
@@ -53,6 +54,9 @@ bool cmd_bill_is_retained(const struct cmd_bill *bill);
 int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out);
 
 int cmd_bill_prices(struct tool *tool, const struct tool_args *args);
+int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices *out);
+/* A line's item, quantity, unit, unitPrice, per and amount. */
+struct json_value *cmd_bill_line_json(const struct rate_line *line);
 /* "0.00033"; `out` has BILL_MONEY_BYTES. */
 #define BILL_MONEY_BYTES 32
 const char *cmd_bill_money(uint64_t billionths, char *out);

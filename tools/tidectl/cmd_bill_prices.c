@@ -70,7 +70,7 @@ static void prices_print(const struct rate_prices *prices)
     }
 }
 
-static int read_file(struct tool *tool, const char *path, struct rate_prices *out)
+int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices *out)
 {
     char why[PRICE_FILE_WHY_BYTES], *text;
     size_t size_bytes;
@@ -90,7 +90,7 @@ static int set(struct tool *tool, const char *path, struct tool_meta *meta)
     struct bill_buffer groups = { .mem = tool->mem };
     struct rate_prices prices = { 0 };
     struct tool_answer answer;
-    int code = read_file(tool, path, &prices);
+    int code = cmd_bill_prices_read(tool, path, &prices);
 
     if (code == TOOL_DONE && !tool->is_dry_run)
         code = tool_meta_open(tool, meta);

@@ -5,7 +5,9 @@
 #include "base/text.h"
 #include "net/json.h"
 #include "tools/tidectl/capacity_text.h"
+#include "tools/tidectl/cmd_bill.h"
 #include "tools/tidectl/whatif.h"
+#include "tools/tidectl/whatif_bill.h"
 
 #define FILE_BYTES_MAX (64u << 20)
 #define FILE_HINT      "tidectl instance usage NAME -o json >usage.json"
@@ -14,7 +16,8 @@ struct outcome {
     uint64_t sent, received, throttled_sent, throttled_received;
     uint64_t second_count, throttled_count; /* of seconds */
     uint32_t highest;
-    struct json_value *seconds, *history;
+    struct json_value *seconds, *history, *bill_json;
+    struct whatif_bill bill;
     struct tool_table changes;
 };
 
@@ -55,11 +58,13 @@ static void replay(const struct whatif_load *load, struct capacity *capacity, st
 
         if (is_recorded)
             outcome_add(out, &second, threshold);
+        whatif_bill_add(&out->bill, capacity, &second);
         if (change.reason != 0)
             capacity_text_change(&change, out->history, &out->changes);
         out->highest = u32_max(out->highest, capacity->threshold);
         out->second_count++;
     }
+    out->bill_json = whatif_bill_end(&out->bill);
 }
 
 static void print_json(
@@ -77,9 +82,32 @@ static void print_json(
     json_put_u64(object, "throttledSent", outcome->throttled_sent);
     json_put_u64(object, "throttledReceived", outcome->throttled_received);
     json_put_u64(object, "throttledSeconds", outcome->throttled_count);
+    json_put(object, "bill", outcome->bill_json);
     json_put(object, "history", outcome->history);
     json_put(object, "seconds", outcome->seconds);
     tool_print_json(tool, object);
+}
+
+static void print_bill(struct tool *tool, const struct whatif_bill *bill)
+{
+    char money[BILL_MONEY_BYTES], currency[4];
+    struct tool_table table;
+
+    printf("\n");
+    tool_table_init(&table, tool, 4, "ITEM", "QUANTITY", "UNIT", "AMOUNT");
+    for (uint64_t item = 0; item < RATE_ITEM_COUNT; item++) {
+        if (!bill->has_item[item])
+            continue;
+        tool_table_cell(&table, "%s", rate_kind(item)->name);
+        tool_table_cell(&table, "%" PRIu64, bill->sums[item].quantity);
+        tool_table_cell(&table, "%s", rate_kind(item)->unit);
+        tool_table_cell(&table, "%s", cmd_bill_money(bill->sums[item].amount, money));
+    }
+    tool_table_print(&table);
+    rate_currency(&bill->prices, currency);
+    printf("\nbill of the traffic: %s %s for %" PRIu64 " h%s\n", cmd_bill_money(bill->total, money),
+        currency, bill->hour_count,
+        bill->prices.head.is_example != 0 ? ", by example prices (--prices FILE.csv)" : "");
 }
 
 static void print_tables(
@@ -106,6 +134,7 @@ static void print_tables(
         outcome->throttled_received);
     printf("throttled in %" PRIu64 " of %" PRIu64 " seconds\n", outcome->throttled_count,
         outcome->second_count);
+    print_bill(tool, &outcome->bill);
 }
 
 static int load_file(struct tool *tool, const char *path, struct whatif_load *out)
@@ -133,10 +162,14 @@ static int run(struct tool *tool, const struct tool_args *args)
 {
     static const struct capacity_rules rules = CAPACITY_RULES_PUBLISHED;
     struct whatif_load load = { 0 };
+    struct rate_prices prices;
     struct capacity wanted;
     char why[ELASTIC_WHY_BYTES];
     int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &wanted);
 
+    rate_example(&prices);
+    if (code == TOOL_DONE && tool_args_has(args, "prices"))
+        code = cmd_bill_prices_read(tool, tool_args_text(args, "prices", ""), &prices);
     if (code == TOOL_DONE)
         code = load_file(tool, args->words[0], &load);
     if (code != TOOL_DONE)
@@ -146,7 +179,9 @@ static int run(struct tool *tool, const struct tool_args *args)
         return tool_fail(TOOL_USAGE, "whatif run", NULL, "%s", why);
     if (capacity.threshold == 0)
         tool_say("note: mode unlimited throttles nothing; --mode tries another one");
-    struct outcome outcome = { .seconds = json_make_array(), .history = json_make_array() };
+    struct outcome outcome = {
+        .seconds = json_make_array(), .history = json_make_array(), .bill.prices = prices
+    };
     tool_table_init(&outcome.changes, tool, 4, "AT", "FROM", "TO", "REASON");
     replay(&load, &capacity, &outcome);
     if (tool->output == TOOL_JSON)
@@ -158,12 +193,13 @@ static int run(struct tool *tool, const struct tool_args *args)
 
 static const struct tool_flag flags[] = {
     CAPACITY_TEXT_FLAGS,
+    { "prices", 0, TOOL_FLAG_TEXT, "FILE.csv", "as `bill prices` prints it (the example table)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_whatif[] = {
     { "whatif", "run", "USAGE.json [--policy P] [--mode M] [--reserved TPS] [--ratio R]",
-        "Shows what another specification makes of a recorded load",
+        "Shows what another specification makes of a recorded load, and its bill",
         "tidectl whatif run usage.json --mode reserved --reserved 5000 --policy standard", flags, 1,
         1, false, run },
     { 0 },

@@ -6,6 +6,7 @@
 #include "net/json.h"
 #include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/whatif.h"
+#include "tools/tidectl/whatif_bill.h"
 
 #define AT(time)     "{\"at\":\"1970-01-" time "Z\","
 #define IDLE(time)   AT(time) "\"sent\":0,\"received\":0}"
@@ -135,4 +136,38 @@ Test(whatif, policies_differ)
     cr_expect_eq(threshold, 75000);
     cr_expect_eq(throttled(CAPACITY_UNLIMITED, CAPACITY_INSTANT, &threshold), 0);
     cr_expect_eq(threshold, 0);
+}
+
+/* Three hours over a month's end, with 600 and 400 million units in one second of each. */
+static uint64_t total_of(struct capacity capacity, struct whatif_bill *bill)
+{
+    const uint64_t february = 31 * 24;
+
+    *bill = (struct whatif_bill){ 0 };
+    rate_example(&bill->prices);
+    for (uint64_t hour = february - 2; hour <= february; hour++) {
+        struct quota_second busy = {
+            .second = hour * 3600, .sent = 600000000, .received = 400000000
+        };
+
+        whatif_bill_add(bill, &capacity, &busy);
+        whatif_bill_add(bill, &capacity, &(struct quota_second){ .second = hour * 3600 + 3599 });
+    }
+    struct json_value *object = whatif_bill_end(bill);
+    cr_assert_eq(json_count(json_get(object, "hours")), 3);
+    uint64_t total = json_get_u64(object, "total", 0);
+    json_release(object);
+    return total;
+}
+
+Test(whatif, the_bill_has_hours_tiers_and_months)
+{
+    struct whatif_bill bill;
+
+    cr_assert_eq(total_of((struct capacity){ .mode = CAPACITY_CUMULATIVE }, &bill),
+        (300 + 200 + 300) * RATE_MONEY + 3 * 20000000);
+    cr_assert(!bill.has_item[RATE_RESERVED] && !bill.has_item[RATE_STORAGE]);
+    cr_assert_eq(total_of((struct capacity){ .mode = CAPACITY_RESERVED, .reserved = 1000 }, &bill),
+        3 * (1000 * UINT64_C(100000) + (1000000000 - 1000) * UINT64_C(930000)));
+    cr_assert(!bill.has_item[RATE_MESSAGES] && bill.sums[RATE_RESERVED].quantity == 3000);
 }
