@@ -10,4 +10,4 @@ uint32_t crc32c_portable(uint32_t crc, const void *base, size_t size_bytes); /* 
 uint32_t checksum_crc32(struct bytes bytes);
 uint64_t checksum_xxh3(struct bytes bytes);
 uint64_t checksum_xxh3_seeded(struct bytes bytes, uint64_t seed);
-uint64_t checksum_xxh64(struct bytes bytes); /* dedupe key of a body, RULINGS 4.6 */
+uint64_t checksum_xxh64(struct bytes bytes); /* dedupe key of a body */

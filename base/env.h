@@ -341,7 +341,7 @@ static inline void env_path_space(
 }
 
 /* At once: OK with *out; IN_USE with *holder_pid (0 if unknown); DENIED, INVALID, IO. A lock on an
- * abstract socket named by the port is taken first, so the holder can be named (RULINGS 4.14). */
+ * abstract socket named by the port is taken first, so the holder can be named. */
 static inline MUST_USE enum status env_listen(struct env *env,
     const struct env_listen_options *options, struct env_listener **out, uint32_t *holder_pid)
 {

@@ -1,6 +1,6 @@
 /* `MQv2-HMAC-SHA1 Credential=AK[/...], SignedHeaders=x-mq-date-time, Signature=hex`: the scheme is
- * not checked, the access key ends at the first `/`, the hex may be of either case (grpc-v2.md
- * §2.4). Keys are kept prepared per user; a changed user forgets them. */
+ * not checked, the access key ends at the first `/`, the hex may be of either case: SDKs differ in
+ * these. Keys are kept prepared per user; a changed user forgets them. */
 #define uthash_malloc(size)    mem_alloc(access->env->mem, size)
 #define uthash_free(ptr, size) mem_free(access->env->mem, ptr)
 

@@ -12,7 +12,7 @@ enum access_action { ACCESS_PUBLISH, ACCESS_SUBSCRIBE, ACCESS_SESSION, ACCESS_RO
 struct access_request {
     struct bytes
         authorization;      /* MQv2-HMAC-SHA1 Credential=..., SignedHeaders=..., Signature=... */
-    struct bytes date_time; /* raw x-mq-date-time: signed as it came, never parsed (RULINGS 4.9) */
+    struct bytes date_time; /* raw x-mq-date-time: signed as it came, never parsed */
     bool is_secure;         /* TLS */
     bool is_loopback;
 };

@@ -1,5 +1,5 @@
 /* Topics by name and by id, dead letters included: "%DLQ%" and a group's name is the topic of what
- * that group failed on (RULINGS 4.5). It has no row: one queue in each shard, it is there as long
+ * that group failed on. It has no row: one queue in each shard, it is there as long
  * as the group, and read like others; only shards write to it. Pointers stay valid as
  * cluster_view.h says. */
 #pragma once

@@ -1,6 +1,6 @@
 /* Receipt handles: self-contained, signed (HMAC-SHA256 cut to 16 bytes, key of the instance, two
  * generations, key id inside), base64url text of under 200 bytes. Valid on every node and across an
- * owner change; nobody can forge one, and one of another instance is refused (RULINGS 3.4, 4.7). */
+ * owner change; nobody can forge one, and one of another instance is refused. */
 #pragma once
 
 #include "base/bytes.h"

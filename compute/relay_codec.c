@@ -323,33 +323,33 @@ bool relay_codec_receipt_is_invisible(struct bytes payload)
     return relay_codec_receipt_decode(payload, &receipt) == STATUS_OK && receipt.is_invisible;
 }
 
+/* What names a delivery: a receipt, an ack and a change of the invisible time have it alike. */
+#define COPY_DELIVERY(to, from)                                                                    \
+    do {                                                                                           \
+        (to)->group = (from)->group;                                                               \
+        (to)->topic = (from)->topic;                                                               \
+        (to)->queue = (from)->queue;                                                               \
+        (to)->offset = (from)->offset;                                                             \
+        (to)->attempt = (from)->attempt;                                                           \
+    } while (0)
+
 void relay_codec_ack_encode(struct writer *out, struct shard_id shard, const struct shard_op *head)
 {
-    const struct shard_ack *op = (const struct shard_ack *)head;
-    const struct relay_receipt receipt = { .shard = shard,
-        .group = op->group,
-        .topic = op->topic,
-        .queue = op->queue,
-        .offset = op->offset,
-        .attempt = op->attempt };
+    struct relay_receipt receipt = { .shard = shard };
 
+    COPY_DELIVERY(&receipt, (const struct shard_ack *)head);
     relay_codec_receipt_encode(out, &receipt);
 }
 
 enum status relay_codec_ack_decode(
     struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
 {
-    struct shard_ack *op = (struct shard_ack *)head;
     struct relay_receipt receipt;
 
     (void)arena;
     TRY(relay_codec_receipt_decode(payload, &receipt));
     *shard = receipt.shard;
-    op->group = receipt.group;
-    op->topic = receipt.topic;
-    op->queue = receipt.queue;
-    op->offset = receipt.offset;
-    op->attempt = receipt.attempt;
+    COPY_DELIVERY((struct shard_ack *)head, &receipt);
     return STATUS_OK;
 }
 
@@ -357,15 +357,11 @@ void relay_codec_invisible_encode(
     struct writer *out, struct shard_id shard, const struct shard_op *head)
 {
     const struct shard_invisible *op = (const struct shard_invisible *)head;
-    const struct relay_receipt receipt = { .shard = shard,
-        .group = op->group,
-        .topic = op->topic,
-        .queue = op->queue,
-        .offset = op->offset,
-        .attempt = op->attempt,
-        .is_invisible = true,
-        .invisible_ms = op->invisible_ms };
+    struct relay_receipt receipt = {
+        .shard = shard, .is_invisible = true, .invisible_ms = op->invisible_ms
+    };
 
+    COPY_DELIVERY(&receipt, op);
     relay_codec_receipt_encode(out, &receipt);
 }
 
@@ -378,11 +374,7 @@ enum status relay_codec_invisible_decode(
     (void)arena;
     TRY(relay_codec_receipt_decode(payload, &receipt));
     *shard = receipt.shard;
-    op->group = receipt.group;
-    op->topic = receipt.topic;
-    op->queue = receipt.queue;
-    op->offset = receipt.offset;
-    op->attempt = receipt.attempt;
+    COPY_DELIVERY(op, &receipt);
     op->invisible_ms = receipt.invisible_ms;
     return STATUS_OK;
 }

@@ -166,8 +166,8 @@ enum status fsm_node_lose(struct fsm_call *call)
     return set_state(call, &row, META_NODE_LOST);
 }
 
-/* Its disk is gone for good, says a person: recovery stops waiting for what only it may have had
- * (RULINGS 1.10 f). A node that lives, or is expected back, is not removed. */
+/* Its disk is gone for good, says a person: recovery stops waiting for what only it may have had.
+ * A node that lives, or is expected back, is not removed. */
 enum status fsm_node_remove(struct fsm_call *call)
 {
     struct meta_row row;

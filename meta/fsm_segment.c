@@ -1,7 +1,7 @@
-/* Roll: seal a segment and open the next in one command (RULINGS 1.5). The seal of a segment is
+/* Roll: seal a segment and open the next in one command. The seal of a segment is
  * decided once (I3); at most one segment of a shard is OPEN, and it is the last one; bases are
- * contiguous (I9). The answer carries the rows as they are stored: the owner opens those
- * (RULINGS 1.10 a).
+ * contiguous (I9). The answer carries the rows as they are stored: the owner opens those,
+ * for a repeated request may name another set than the one that was applied.
  *
  * A new epoch that finds the last segment empty and names that segment's set takes its place: the
  * empty one is deleted and the next has its number (not its id: that has the epoch), on nodes that

@@ -25,6 +25,6 @@ int placement_owner(struct placement_node *nodes, uint32_t count);
 bool placement_move(const struct placement_node *nodes, uint32_t count, int *from, int *to);
 /* Live nodes first, then draining ones, then those that are down, each group in the order of ids
  * from a place that `spread` gives: so sets of different shards differ. UNAVAILABLE: fewer than
- * `replicas` nodes at all, or fewer than `quorum` there (RULINGS 1.4: never a smaller set). */
+ * `replicas` nodes at all, or fewer than `quorum` there (a set is never made smaller). */
 MUST_USE enum status placement_replicas(const struct placement_node *nodes, uint32_t count,
     uint32_t replicas, uint32_t quorum, uint64_t spread, struct uuid out[REPLICAS_MAX]);

@@ -1,5 +1,5 @@
 /* Snapshots for voters that are too far behind for the log. The leader copies its state beside its
- * work (RULINGS 3.3), keeps one copy, and lets it be fetched by chunks; a ticket in InstallSnapshot
+ * work, keeps one copy, and lets it be fetched by chunks; a ticket in InstallSnapshot
  * says how to know it. The other side fetches it into a file, proves it by the hash of the state,
  * and only then gives up its own log, in this order, so that a power cut in between goes on:
  *

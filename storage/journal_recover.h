@@ -1,4 +1,4 @@
-/* Reads the journal's directory back into the table (replication.md §5.4). It writes nothing but
+/* Reads the journal's directory back into the table. It writes nothing but
  * takes away files that never came to be (NNNNNNNN.new). At its end everything that was read is
  * durable (a commit that reached the disk's cache just before a kill is synced), volumes are open
  * and have their states, and `tail` says where the journal goes on. */

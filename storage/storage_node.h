@@ -1,7 +1,7 @@
 /* One storage node: its directory, the depot in it, its rpc and its line to meta. Everything
  * through the door; the program adds the event loop and the admin pages.
  *
- * Boot (replication.md §5.4): lock -> node.id, incarnation + 1 durable -> recover the journal ->
+ * Boot: lock -> node.id, incarnation + 1 durable -> recover the journal ->
  * what meta knows: epochs, seals, trims -> start the journal -> listen -> register -> activate ->
  * serving. */
 #pragma once

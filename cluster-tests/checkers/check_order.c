@@ -1,6 +1,6 @@
 /* C7 and C15: numbers that must follow real time. For each queue the offsets of sends, for each
  * shard the epochs of what was answered: what was invoked after another one had completed has a
- * higher offset, and no lower epoch. Exact for logs with unique offsets (contract.md 6.1). */
+ * higher offset, and no lower epoch. Exact for logs with unique offsets. */
 #include <stdlib.h>
 
 #include "cluster-tests/checkers/check_private.h"

@@ -1,4 +1,4 @@
-/* The one table from what happened inside to what a client reads. Rules behind it (grpc-v2.md 3):
+/* The one table from what happened inside to what a client reads. Rules behind it:
  * senders try again on every code, and codes that say "possibly stored" are for doubt only;
  * consumers try a receipt again each second for ever, except on INVALID_RECEIPT_HANDLE. */
 #include "compute/gateway/grpc_answer.h"

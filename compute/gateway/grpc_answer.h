@@ -8,7 +8,7 @@
 
 #define REFUSAL_TEXT_BYTES 448
 
-/* The protocol's codes that this gateway gives (grpc-v2.md, section 3). */
+/* The protocol's codes that this gateway gives. */
 enum client_code {
     CODE_OK = 20000,
     CODE_MULTIPLE_RESULTS = 30000,

@@ -1,4 +1,4 @@
-/* One SendMessage: the order of the checks is the protocol's (grpc-v2.md 5.9), since it decides
+/* One SendMessage: the order of the checks is the protocol's, since it decides
  * which code a message with two faults gets. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 

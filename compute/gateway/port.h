@@ -1,5 +1,5 @@
 /* The public port: one listener for TLS and clear text, gRPC and (a readable refusal of) classic
- * remoting and plain HTTP, told apart by their first bytes (RULINGS 4.9, 4.10). */
+ * remoting and plain HTTP, told apart by their first bytes. */
 #pragma once
 
 #include "compute/compute_node.h"

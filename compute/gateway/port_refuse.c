@@ -1,4 +1,4 @@
-/* A classic frame (remoting.md 1.1), big endian:
+/* A classic frame, big endian:
  *   0 length u32 (of all that follows)   4 mark u32: high byte header's form (0 JSON, 1 binary),
  * low three its length   8 header   then the body The answer is a JSON header, which every client
  * reads, with the request's `opaque`, flag 1, code 3 (request not supported) and a remark. */

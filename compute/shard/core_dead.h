@@ -1,6 +1,6 @@
 /* Core. A message that a group failed on as often as it may becomes one of the group's dead
  * letters: a message of the queue `dead_queue` of topic_dead(group), in the same shard, by one
- * record, so it is in one place at any time and never lost (RULINGS 4.5). Its bytes, id, tag, keys
+ * record, so it is in one place at any time and never lost. Its bytes, id, tag, keys
  * and properties stay, where it came from is told with it, attempts count from the start. */
 #pragma once
 

@@ -1,5 +1,5 @@
 /* Core. How far the open segment is durable: the ack_quorum-th longest prefix that its replicas
- * vouch for. A replica that is LIMBO or CORRUPT vouches for nothing (RULINGS 1.8 P9: the segment
+ * vouch for. A replica that is LIMBO or CORRUPT vouches for nothing (the segment
  * was opened before the doubt), and what it vouched for before counts no more. After a stop
  * (rolled, deposed) late answers count no more. */
 #pragma once

@@ -1,6 +1,6 @@
 /* Core. When a delivery that failed comes again, by its attempt: the same steps whether a client
  * says so itself, by what the settings told it, or the server sees that it fell silent. Apache's
- * ladder without its first two steps: 10 s first (RULINGS 4.8). */
+ * ladder without its first two steps: 10 s first. */
 #pragma once
 
 #include "base/base.h"

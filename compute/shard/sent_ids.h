@@ -1,6 +1,6 @@
 /* Core. Which messages of the last minute a shard has, by what a producer repeats when it sends one
  * again: (topic, host, message id, body). A message that is there already is not stored again, its
- * first place is the answer (RULINGS 4.6). At most SENT_IDS_MAX, oldest out first, none older than
+ * first place is the answer. At most SENT_IDS_MAX, oldest out first, none older than
  * SENT_IDS_MS: changed by the fold alone, by the messages' own times, so each owner knows the same.
  * Kept whole in a checkpoint's BEGIN: that is what bounds their number. */
 #pragma once

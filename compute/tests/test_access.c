@@ -1,5 +1,5 @@
-/* The choke point: every SDK's header (grpc-v2.md 2.3, 2.4) is taken, everything else refused with
- * one sentence; permissions. Method: signatures computed here by the formula of the page. */
+/* The choke point: every SDK's header is taken, everything else refused with
+ * one sentence; permissions. Method: signatures computed here by the formula that SDKs use. */
 #include "compute/access.h"
 
 #include <criterion/criterion.h>

@@ -144,7 +144,7 @@ Test(voter, refuses_what_is_taken_or_full)
     meta_room_deinit(&room);
 }
 
-/* Goal: RULINGS 3.2. A database that lost its tail, or an older copy of it, refuses to serve and
+/* Goal: a database that lost its tail, or an older copy of it, refuses to serve and
  * says the way out; so does one whose head file is gone. */
 Test(voter, a_database_behind_its_head_refuses_to_serve)
 {

@@ -16,7 +16,7 @@
  * 112 payload
  *
  * chain = crc32c over (previous chain, shard, epoch, segment_seq, index, record_count, base,
- * raw_bytes, payload_bytes, payload_crc): what all replicas share, never `lac` (RULINGS 1.8 P1) or
+ * raw_bytes, payload_bytes, payload_crc): what all replicas share, never `lac` or
  * `checkpoint`. The chain of index -1 is 0. The log position of a block is base + index. */
 #pragma once
 

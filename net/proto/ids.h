@@ -1,5 +1,5 @@
 /* Ids as one-field structs, so that two kinds cannot be mixed. Every id is issued by meta and never
- * reused; logs, receipts and indexes carry ids, never names (RULINGS 4.12). */
+ * reused; logs, receipts and indexes carry ids, never names. */
 #pragma once
 
 #include <string.h>
@@ -40,7 +40,7 @@ struct segment_id {
     uint32_t seq;
 };
 
-/* A group's dead letters are a topic of its own, with one queue in each shard (RULINGS 4.5). Its id
+/* A group's dead letters are a topic of its own, with one queue in each shard. Its id
  * is made of the group's, so it needs no row and is there as long as the group is; meta gives no id
  * with this bit. */
 #define TOPIC_DEAD_BIT (UINT64_C(1) << 63)

@@ -1,4 +1,4 @@
-/* Limits that several peers must agree on, and how they relate (RULINGS 2.5). */
+/* Limits that several peers must agree on, and how they relate. */
 #pragma once
 
 #include <assert.h>

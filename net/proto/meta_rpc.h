@@ -138,7 +138,7 @@ struct meta_instance {
     uint8_t route; /* enum meta_route */
     uint64_t retention_ms;
     uint64_t created_ms;
-    struct meta_receipt_key receipt_keys[2]; /* newest first (RULINGS 3.4) */
+    struct meta_receipt_key receipt_keys[2]; /* newest first */
     struct capacity capacity;
     struct bytes history; /* of its threshold, see capacity.h */
     uint64_t max_storage_bytes; /* 0: half of the space while other instances store something */
@@ -337,12 +337,12 @@ MUST_USE enum status meta_watch_decode(struct bytes in, struct meta_watch *out);
 
 struct meta_renew {
     struct owner_id node;
-    uint64_t watch_index; /* applied by the node: `create` waits for it (RULINGS 3.4) */
+    uint64_t watch_index; /* applied by the node: `create` waits for it */
     uint8_t state;        /* enum meta_node_state as the node sees itself */
     uint64_t rss_bytes;
     uint64_t tps; /* operations in the last second */
     uint32_t cpu_in_thousand;
-    uint64_t wall_ms; /* its clock; 0: unknown. The leader stamps with the median (RULINGS 3.5) */
+    uint64_t wall_ms; /* its clock; 0: unknown. The leader stamps with the median */
     uint32_t format;  /* the last that it reads; 0 (it does not say): the first */
     uint64_t time_ms; /* cluster time, since a leader has told it; 0: none has */
     uint64_t journal; /* storage: the last durable commit of its journal */

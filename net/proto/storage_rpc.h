@@ -1,6 +1,6 @@
 /* What owners ask of a storage node. Encoded by hand, little endian, checked when decoded. Requests
  * carry parts, one per shard; answers carry the same parts in the same order. All of one APPEND's
- * parts are one write and one commit (RULINGS 2.4). */
+ * parts are one write and one commit. */
 #pragma once
 
 #include "base/reader.h"
@@ -21,7 +21,7 @@ enum storage_health { STORAGE_CLEAN = 0, STORAGE_LIMBO = 1, STORAGE_CORRUPT = 2 
 
 /* ---- APPEND ---------------------------------------------------------------------------------
  * Accepted iff epoch >= fence, first == stored length, and the chain matches. count 0 carries only
- * lac, and is a journaled commit too (RULINGS 1.7). A segment nobody knows is created durably by
+ * lac, and is a journaled commit too. A segment nobody knows is created durably by
  * the first append, which names the replicas (P2). */
 struct storage_append_part {
     struct segment_id segment;

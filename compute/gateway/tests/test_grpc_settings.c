@@ -1,4 +1,4 @@
-/* What each kind of client is told (grpc-v2.md 4.1). Goal: no field that makes an SDK throw, spin
+/* What each kind of client is told. Goal: no field that makes an SDK throw, spin
  * or refuse. Method: merge, look at every field; no memory at every point. */
 #include "compute/gateway/grpc_settings.h"
 
