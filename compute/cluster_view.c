@@ -177,8 +177,10 @@ static void view_on_row(const struct meta_row *from, void *context)
     struct view_name_key name;
     struct view_row *row;
 
-    if (from->table == META_TABLE_CLUSTER)
+    if (from->table == META_TABLE_CLUSTER) {
         view->format = from->cluster.format;
+        view->is_elastic = from->cluster.provisioner != POOL_NONE;
+    }
     if (!row_keys(from, &id, &name))
         return;
     HASH_FIND(hh_id, view->by_id, &id, sizeof(id), row);
@@ -329,6 +331,11 @@ uint32_t cluster_view_instance_count(const struct cluster_view *view)
 uint32_t cluster_view_shard_count(const struct cluster_view *view)
 {
     return HASH_CNT(hh_number, view->by_number);
+}
+
+bool cluster_view_is_elastic(const struct cluster_view *view)
+{
+    return view->is_elastic;
 }
 
 const uint32_t *cluster_view_format(const struct cluster_view *view)

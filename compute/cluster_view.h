@@ -87,6 +87,8 @@ uint32_t cluster_view_instance_count(const struct cluster_view *view);
 uint32_t cluster_view_shard_count(const struct cluster_view *view);
 /* What may be written (net/proto/format.h). It rises while somebody borrows it. */
 const uint32_t *cluster_view_format(const struct cluster_view *view);
+/* Do compute nodes come and go by themselves? */
+bool cluster_view_is_elastic(const struct cluster_view *view);
 
 const struct view_instance *cluster_view_instance(struct cluster_view *view, struct instance_id id);
 const struct view_instance *cluster_view_instance_by_name(

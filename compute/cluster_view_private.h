@@ -57,6 +57,7 @@ struct cluster_view {
     bool has_time; /* from a leader */
     uint64_t ahead_ms[2]; /* of our time, at the leader's last two words */
     uint32_t format;
+    bool is_elastic;
     uint32_t instance_count;
 
     struct cluster_view_confirm *waiting;  /* for the barrier's answer */

@@ -42,6 +42,7 @@ struct membership {
     bool has_time;   /* the cluster's: what an owner stamps with */
     bool is_drained; /* it leaves because an operator said so */
     uint64_t surplus_ns; /* since when it is surplus and owns nothing; 0: it is not */
+    uint64_t given_ms;   /* until when simple consumers may acknowledge what they got here */
     uint32_t late_count;
     uint32_t refused_count; /* REGISTER in a row that may succeed later */
     void (*gone)(struct compute_node *node);
@@ -77,6 +78,14 @@ void membership_stop(struct membership *membership)
 void membership_used(struct membership *membership)
 {
     membership->used_ns = env_turn_ns(membership->env);
+}
+
+void membership_gave(struct membership *membership, uint64_t invisible_ms)
+{
+    uint64_t most_ms = u64_min(invisible_ms, membership->node->config->linger_max_ms);
+
+    membership->given_ms =
+        u64_max(membership->given_ms, env_turn_ns(membership->env) / 1000000u + most_ms);
 }
 
 bool membership_has_time(const struct membership *membership)
@@ -381,6 +390,25 @@ void membership_leave(struct membership *membership, void (*gone)(struct compute
         TELL_LIMIT_MS, on_told);
 }
 
+static void held_visit(struct session *session, void *context)
+{
+    *(bool *)context |= session->kind == SESSION_PUSH && session->held_count > 0;
+}
+
+/* Clients acknowledge where they have received, and nobody waits for the end of a surplus node. */
+static bool surplus_is_over(const struct membership *membership)
+{
+    uint64_t now_ms = env_now_ms(membership->env);
+    bool is_held = now_ms < membership->given_ms;
+
+    if (membership->surplus_ns == 0 || !linger_is_over(membership))
+        return false;
+    if (!is_held)
+        session_each(membership->node->sessions, held_visit, &is_held);
+    return !is_held ||
+           now_ms - membership->surplus_ns / 1000000u >= membership->node->config->linger_max_ms;
+}
+
 /* The row of this life says that it drains, and this node has not said so: an operator has, or the
  * autoscaler. */
 static void look_for_drain(struct membership *membership)
@@ -398,6 +426,6 @@ static void look_for_drain(struct membership *membership)
     else if (membership->surplus_ns == 0)
         membership->surplus_ns = env_now_ns(membership->env);
     membership->is_drained = drains && !is_surplus;
-    if (membership->is_drained || (membership->surplus_ns != 0 && linger_is_over(membership)))
+    if (membership->is_drained || surplus_is_over(membership))
         compute_node_stop(node);
 }

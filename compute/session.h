@@ -22,7 +22,7 @@ struct session {
     uint64_t number;     /* never given twice: tells a session from a later one of its client */
     uint32_t poll_count; /* receives that wait now */
     void *polls;         /* the gateway's: those receives */
-    uint32_t held_count; /* the gateway's: messages that a C# push consumer has */
+    uint32_t held_count; /* the gateway's: messages that a push consumer has */
     uint64_t held_ns;    /* when a part of them was last forgotten */
     void *telemetry;     /* the gateway's streams of this client, newest first, or NULL */
 };

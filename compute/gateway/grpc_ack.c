@@ -491,6 +491,7 @@ static void invisible_on_topic(struct grpc_op *op, const struct view_topic *topi
     struct ack_state *state = (struct ack_state *)op->state;
     state->is_invisible = true;
     state->invisible_ms = grpc_check_duration_ms(request->invisible_duration);
+    membership_gave(op->node->membership, state->invisible_ms);
     ack_start(op, topic, request->group->name, invisible_handle);
 }
 

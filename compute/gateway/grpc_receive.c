@@ -9,6 +9,7 @@
 #include "compute/consume.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
+#include "compute/membership.h"
 #include "compute/gateway/grpc_tenant.h"
 #include "compute/renewal.h"
 #include "compute/traffic.h"
@@ -120,8 +121,10 @@ static void receive_answer(struct grpc_op *op, struct consume *consume)
     }
     traffic_out(
         op->node->traffic, state->topic, state->group, consume->messages, consume->message_count);
-    if (op->language == CLIENT_DOTNET)
+    if (consume->client != 0)
         receive_taken(op, consume->message_count);
+    else
+        membership_gave(op->node->membership, consume->invisible_ms);
     if (op->given != NULL)
         grpc_given_is_whole(op->given);
     grpc_op_send_time(op);

@@ -243,6 +243,15 @@ static bool route_is_consumer(const struct grpc_op *op)
     return route_kind(op) == SESSION_PUSH || route_kind(op) == SESSION_SIMPLE;
 }
 
+/* Producers of Node.js and C++, and all clients of Rust, keep their first route for ever. Where
+ * nodes end by themselves it must name none of those. What a client is, is not known yet. */
+static bool route_must_last(const struct grpc_op *op)
+{
+    return cluster_view_is_elastic(op->node->view) &&
+           (op->language == CLIENT_NODE_JS || op->language == CLIENT_RUST ||
+               op->language == CLIENT_CPP);
+}
+
 /* `asked`: the endpoints of the request, what an access-point route gives back. */
 static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(Endpoints) * asked,
     bool is_assignment, struct route *route)
@@ -255,10 +264,10 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         grpc_op_fail(op, STATUS_UNAVAILABLE, ANSWER_RECEIVE);
         return false;
     }
-    bool is_echo = instance->route == META_ROUTE_ACCESS_POINT;
     bool is_received = is_assignment || (op->language == CLIENT_CPP && route_is_consumer(op));
     bool has_asked = asked != NULL && asked->n_addresses > 0 &&
                      asked->scheme != PB_ENUM(ADDRESS_SCHEME__ADDRESS_SCHEME_UNSPECIFIED);
+    bool is_echo = instance->route == META_ROUTE_ACCESS_POINT || (has_asked && route_must_last(op));
     if (is_echo && !has_asked) {
         grpc_op_refuse_with(op, CODE_ILLEGAL_ACCESS_POINT, "the request names no endpoints");
         return false;

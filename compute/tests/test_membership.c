@@ -230,3 +230,36 @@ Test(membership, a_surplus_node_lingers_as_a_member, .init = open_room)
         membership_is_surplus(r.node->membership) && !membership_is_drained(r.node->membership));
     compute_room_close(&r);
 }
+
+static void receive_at_surplus_node(bool is_push)
+{
+    V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 1);
+
+    r.config.linger_max_ms = 25000;
+    compute_room_second(&r);
+    give_all_to_second();
+    compute_room_run_ms(&r, 300);
+    cr_assert_eq(send_one(&r, "one", "x"), 0);
+    request->auto_renew = is_push;
+    request->invisible_duration = make_duration(&r, 15000);
+    ask(&r, &asked, "ReceiveMessage", &request->base);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    put_surplus();
+}
+
+/* Its clients acknowledge here, however long they work. */
+Test(membership, a_surplus_node_outlasts_the_invisible_time, .init = open_room)
+{
+    receive_at_surplus_node(false);
+    uint64_t ms = stop_ms();
+    cr_assert(ms >= 14500 && ms < 17000, "%llu", (unsigned long long)ms);
+    compute_room_close(&r);
+}
+
+Test(membership, a_surplus_node_waits_for_a_push_consumer_but_not_for_ever, .init = open_room)
+{
+    receive_at_surplus_node(true);
+    uint64_t ms = stop_ms();
+    cr_assert(ms >= 25000 && ms < 27000, "%llu", (unsigned long long)ms);
+    compute_room_close(&r);
+}

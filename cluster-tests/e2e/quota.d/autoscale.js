@@ -24,8 +24,9 @@ async function tide() {
   await allOwn();
   const {history, ...now} = await ask('compute capacity');
   check('ten times as much needs three, and the history says why', now.wanted === 3 && /TPS need/.test(history.at(-1).reason), history);
-  const direct = await shop.produce(steadily, 1, 40),
-        started = await pids(); // its route names all three
+  const at = ({address}) => Object.assign(Object.create(shop), {start: (Kind, more) => shop.start(Kind, {...more, endpoints: address})});
+  const direct = await Promise.all((await ask('compute list')).slice(1).map(node => at(node).produce(steadily, 1, 20)));
+  const late = await shop.produce(steadily, 1, 20), started = await pids(); // it keeps the route of the high tide for ever
   await high.stop();
   await nodesAre('scale-in', nodes => named(nodes, 'relaying') === 'compute-2,compute-3' && nodes[0].shards === 20);
   await sleep(3500);
@@ -34,12 +35,14 @@ async function tide() {
   await allOwn();
   check('and are taken back without a start', await pids() === started, await pids());
 
-  const loads = await Promise.all([low, high, direct, again, reading].map(load => load.stop()));
+  await Promise.all([again, ...direct].map(load => load.stop()));
   await oneIsLeft();
+  await sleep(1000);
+  const loads = await Promise.all([low, high, late, again, reading, ...direct].map(load => load.stop()));
   check('no error and no refusal', loads.every(load => load.errors.length + load.refused === 0), loads.map(load => [load.errors[0], load.refused]));
   const after = await places(), status = await ask('cluster status');
   check('no stored byte moved', status.storageBytesMoved === 0 && [...before].every(([key, nodes]) => (after.get(key) ?? nodes) === nodes), status);
-  check('without traffic two processes have ended', /^\d+,0,0$/.test(await pids()), await pids());
+  check('at low tide two processes have ended', /^\d+,0,0$/.test(await pids()), await pids());
   await must('instance delete shop --yes');
 }
 

@@ -519,6 +519,25 @@ Test(grpc_route, access_point, .init = open_room)
     compute_room_close(&r);
 }
 
+/* Who keeps a route for ever is not sent to nodes that end by themselves. */
+Test(grpc_route, some_stay_at_the_access_point_of_an_elastic_cluster, .init = open_room)
+{
+    static const char *const languages[] = { "NODE_JS", "RUST", "CPP", "JAVA", "GOLANG", "PYTHON" };
+
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
+        .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
+    compute_room_run_ms(&r, 50);
+    for (size_t i = 0; i < ARRAY_COUNT(languages); i++) {
+        const V2(Endpoints) *told = assignment_of(languages[i], "192.0.2.9")
+                                        ->assignments[0]
+                                        ->message_queue->broker->endpoints;
+
+        cr_assert_eq(told->n_addresses, 1);
+        cr_assert_eq(strcmp(told->addresses[0]->host, "192.0.2.9") == 0, i < 3, "%s", languages[i]);
+    }
+    compute_room_close(&r);
+}
+
 /* A push consumer's group comes into being with its first question too. */
 Test(grpc_route, assignment_makes_the_group, .init = open_room)
 {
