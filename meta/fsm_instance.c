@@ -146,6 +146,7 @@ enum status fsm_instance_create(struct fsm_call *call)
     row.instance.capacity = (struct capacity){ 0 };
     row.instance.history = BYTES_NONE;
     row.instance.is_full = false;
+    row.instance.is_asleep = false;
     if (!specify(call, &row.instance, history) || !limit_storage(call, &row.instance))
         return STATUS_OK;
     enum status status =

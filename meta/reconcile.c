@@ -422,6 +422,8 @@ static bool look_visit(void *context, const struct meta_row *row, struct bytes e
     bool is_settled = uuid_equal(shard->owner.node, shard->desired);
 
     (void)encoded;
+    if (shard->is_asleep)
+        return true;
     if (plan->shard_count == look->shard_room) {
         look->shard_room = u32_max(2 * look->shard_room, 64);
         plan->shards = (struct placement_shard *)mem_realloc(

@@ -106,6 +106,7 @@ static const struct field instance_fields[] = {
     { "stopped_by", FIELD_U8, AT(instance.capacity.stopped_by), CAPACITY_STOP_SHARDS, 8 },
     { "max_storage_bytes", FIELD_U64, AT(instance.max_storage_bytes), 0, 8 },
     { "is_full", FIELD_BOOL, AT(instance.is_full), 0, 8 },
+    { "is_asleep", FIELD_BOOL, AT(instance.is_asleep), 0, 8 },
 };
 
 static const struct field shard_fields[] = {
@@ -120,6 +121,7 @@ static const struct field shard_fields[] = {
     { "trim", FIELD_U64, AT(shard.trim), 0, 1 },
     { "next_seq", FIELD_U32, AT(shard.next_seq), 0, 1 },
     { "loss_epoch", FIELD_U64, AT(shard.loss_epoch), 0, 4 },
+    { "is_asleep", FIELD_BOOL, AT(shard.is_asleep), 0, 8 },
 };
 
 static const struct field segment_fields[] = {

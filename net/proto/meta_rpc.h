@@ -143,6 +143,7 @@ struct meta_instance {
     struct bytes history; /* of its threshold, see capacity.h */
     uint64_t max_storage_bytes; /* 0: half of the space while other instances store something */
     bool is_full;               /* it stores more than that: its sends are refused */
+    bool is_asleep;       /* scaled to zero: so are all its shards */
 };
 
 struct meta_shard {
@@ -156,6 +157,7 @@ struct meta_shard {
     uint64_t trim;         /* log position below which nothing is needed any more */
     uint32_t next_seq;
     uint64_t loss_epoch; /* the last one in which a person accepted a loss; 0: none */
+    bool is_asleep;      /* it is to have no owner: `desired` and `standby` are zero */
 };
 
 struct meta_segment {
