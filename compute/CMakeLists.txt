@@ -5,7 +5,7 @@ endif()
 tide_library(tide_compute
     SOURCES
         access.c admission.c admission_report.c rest.c throttle.c begin.c cache_share.c cluster_view.c cluster_view_confirm.c compute_config.c compute_node.c consume.c dead_topic.c
-        entrance.c forget.c
+        entrance.c forget.c sleeping.c
         membership.c metering.c traffic.c networks.c ownership.c produce.c receipt.c receives.c relay.c relay_codec.c relay_interest.c
         relay_read_codec.c relay_service.c renewal.c retry_policy.c router.c router_kind.c session.c shard_reports.c
         gateway/grpc_ack.c gateway/grpc_answer.c gateway/grpc_check.c
@@ -34,7 +34,7 @@ tide_test(compute_tests
         tests/test_renewal.c tests/test_retry_policy.c tests/test_router_kind.c tests/test_session.c tests/test_shard_reports.c
         tests/compute_room.c tests/fake_meta.c tests/fake_reads.c tests/fake_shard.c
         shard/message_record.c shard/retry.c
-        ../net/stub_peers.c tests/fake_standby.c tests/test_standbys.c tests/test_traffic.c
+        ../net/stub_peers.c tests/fake_sleep.c tests/test_sleeping.c tests/fake_standby.c tests/test_standbys.c tests/test_traffic.c
         ../net/tests/net_room.c ../base/tests/env_room.c
     USES tide_compute tide_env_uv tide_env_sim)
 

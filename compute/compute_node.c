@@ -22,6 +22,7 @@
 #include "compute/begin.h"
 #include "compute/forget.h"
 #include "compute/renewal.h"
+#include "compute/sleeping.h"
 #include "net/http_admin.h"
 #include "net/stub_meta.h"
 #include "net/stub_storage.h"
@@ -33,8 +34,7 @@
 
 static void compute_wake_waits(struct compute_node *node, enum status status);
 
-/* ---- stop -------------------------------------------------------------------------------------
- */
+/* ---- stop ------------------------------------------------------------------------------------ */
 
 static void compute_on_storage_closed(void *context)
 {
@@ -119,6 +119,7 @@ void compute_node_stop_for(struct compute_node *node, enum status reason, const 
     renewal_stop(node->renewal);
     forget_stop(node->forget);
     metering_stop(node->metering);
+    sleeping_stop(node->sleeping);
     compute_wake_waits(node, STATUS_CANCELLED);
     ownership_stop(node->ownership, compute_on_released, node);
 }
@@ -147,6 +148,7 @@ void compute_node_destroy(struct compute_node *node)
     renewal_destroy(node->renewal);
     forget_destroy(node->forget);
     metering_destroy(node->metering);
+    sleeping_destroy(node->sleeping);
     traffic_destroy(node->traffic);
     begin_destroy(node->begin);
     relay_destroy(node->relay);
@@ -161,8 +163,7 @@ void compute_node_destroy(struct compute_node *node)
     mem_free(env->mem, node);
 }
 
-/* ---- held requests ----------------------------------------------------------------------------
- */
+/* ---- held requests --------------------------------------------------------------------------- */
 
 static void wait_finish(struct compute_wait *wait, enum status status)
 {
@@ -328,8 +329,7 @@ void compute_node_registered(struct compute_node *node)
     cluster_view_shards(node->view, compute_each_shard, node);
 }
 
-/* ---- start -------------------------------------------------------------------------------------
- */
+/* ---- start ----------------------------------------------------------------------------------- */
 
 static void compute_sweep(struct env_timer *timer)
 {
@@ -556,6 +556,7 @@ static void compute_make_parts(struct compute_node *node, const struct stub_meta
     node->renewal = renewal_create(node);
     node->forget = forget_create(node);
     node->metering = metering_create(node);
+    node->sleeping = sleeping_create(node);
     node->begin = begin_create(node);
     compute_metrics_register(node);
     node->traffic = traffic_create(node);

@@ -65,6 +65,7 @@ struct compute_node {
     struct renewal *renewal;
     struct forget *forget;
     struct metering *metering;
+    struct sleeping *sleeping;
     struct traffic *traffic;
     struct receives receives; /* of push consumers, through this node */
     struct begin *begin;

@@ -16,9 +16,13 @@
 #include "base/text.h"
 #include "compute/dead_topic.h"
 #include "compute/retry_policy.h"
+#include "compute/sleeping.h"
 
 #define CONSUME_ROAM   8 /* one poll in so many begins wherever its first shard is */
 #define CONSUME_ASK_MS 1000
+#define CONSUME_WAKE_MS 3000u
+#define CONSUME_LOOK_MS                                                                            \
+    500u /* a poll that waits for a wake notices so soon that its client has gone */
 
 enum consume_state { ASKING, PARKED, SETTLED };
 
@@ -321,15 +325,43 @@ static void consume_on_begun(struct begin_wait *wait)
     consume_step(CONTAINER_OF(wait, struct consume, begin));
 }
 
-/* Dead letters are history: who reads them wants all. */
-static void consume_on_deferred(struct env_req *req)
-{
-    struct consume *op = CONTAINER_OF(req, struct consume, deferred);
+static void consume_begin(struct consume *op);
 
+static void consume_on_waited(struct compute_wait *wait)
+{
+    consume_begin(CONTAINER_OF(wait, struct consume, wait));
+}
+
+/* However short a poll is, it does not hear "no message" because its instance sleeps. */
+static bool consume_waits_for_wake(struct consume *op)
+{
+    if (op->cancelled || !sleeping_is_waking(op->node->sleeping, op->instance))
+        return false;
+    uint64_t now_ns = env_now_ns(op->node->env);
+    uint64_t until_ns = u64_max(op->poll_until_ns,
+        u64_min(op->deadline_ns, op->begun_ns + CONSUME_WAKE_MS * UINT64_C(1000000)));
+    if (now_ns >= until_ns)
+        return false;
+    op->wait = (struct compute_wait){ .done = consume_on_waited,
+        .until_ns = u64_min(until_ns, now_ns + CONSUME_LOOK_MS * UINT64_C(1000000)) };
+    compute_node_wait(op->node, &op->wait);
+    return true;
+}
+
+/* Dead letters are history: who reads them wants all. */
+static void consume_begin(struct consume *op)
+{
+    if (consume_waits_for_wake(op))
+        return;
     op->begin.done = consume_on_begun;
     if (op->cancelled || topic_is_dead(op->topic) ||
         !begin_submit(op->node->begin, op->group, op->topic, &op->begin))
         consume_step(op);
+}
+
+static void consume_on_deferred(struct env_req *req)
+{
+    consume_begin(CONTAINER_OF(req, struct consume, deferred));
 }
 
 static bool consume_is_here(const struct consume *op, uint32_t number)

@@ -53,6 +53,7 @@ struct consume {
     struct env_timer timer;
     struct env_req deferred;
     struct begin_wait begin;
+    struct compute_wait wait; /* for its instance to wake */
     bool cancelled;
     uint64_t begun_ns;
     struct quota_refusal throttled; /* of this round, the one that ends first; kind 0: none */

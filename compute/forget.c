@@ -112,6 +112,26 @@ static void on_time(struct env_timer *timer)
     cluster_view_confirm_submit(node->view, &forget->confirm);
 }
 
+struct search {
+    struct cluster_view *view;
+    bool is_found;
+};
+
+static void search_visit(struct topic_id topic, struct group_id group, void *context)
+{
+    struct search *search = (struct search *)context;
+
+    search->is_found = search->is_found || !is_there(search->view, topic, group);
+}
+
+bool forget_is_due(struct forget *forget, struct shard *shard)
+{
+    struct search search = { .view = forget->node->view };
+
+    shard_each_known(shard, search_visit, &search);
+    return search.is_found;
+}
+
 struct forget *forget_create(struct compute_node *node)
 {
     struct forget *forget = (struct forget *)mem_alloc(node->env->mem, sizeof(*forget));

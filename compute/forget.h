@@ -9,5 +9,7 @@
 struct forget;
 
 struct forget *forget_create(struct compute_node *node);
+/* The shard knows something that seems deleted. */
+bool forget_is_due(struct forget *forget, struct shard *shard);
 void forget_stop(struct forget *forget);
 void forget_destroy(struct forget *forget);

@@ -20,6 +20,7 @@
 #include "compute/relay.h"
 #include "compute/relay_service.h"
 #include "compute/shard/shard_meter.h"
+#include "compute/shard/shard_sleep.h"
 #include "compute/standbys.h"
 
 #define OWNERSHIP_RETRY_MS    100
@@ -378,6 +379,8 @@ void ownership_on_shard(struct ownership *ownership, const struct view_shard *ro
         owned_look_at_loss(owned, &row->row);
         return;
     }
+    if (owned->shard != NULL && row->row.is_asleep)
+        shard_sleep_begin(owned->shard);
     if (owned->shard != NULL)
         owned_close(owned, true);
     else if (!owned->is_closing)

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "compute/compute_node.h"
 #include "compute/entrance.h"
+#include "compute/sleeping.h"
 
 /* A node that can be asked, in the life that `incarnation` names (0: whichever). An owner that
  * metadata called lost, and which is there, serves until another one has fenced it: that word may
@@ -31,6 +32,10 @@ struct router_target router_find(struct compute_node *node, struct shard_id id)
     }
     if (row == NULL)
         return target;
+    if (row->row.is_asleep) {
+        sleeping_wake(node->sleeping, &row->row);
+        return target;
+    }
     if (can_ask(node, row->row.owner.node, row->row.owner.incarnation))
         target.node = row->row.owner.node;
     else if (can_ask(node, row->row.desired, 0))

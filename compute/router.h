@@ -20,6 +20,7 @@ struct router_target {
     struct shard_id id;
 };
 
+/* For a request: a shard that sleeps is woken. */
 struct router_target router_find(struct compute_node *node, struct shard_id id);
 /* `op` is the head of an operation that is filled in as for shard.h, with its kind; out fields that
  * no answer sets stay as they are. Its done comes exactly once, never inside submit. The target is

@@ -13,6 +13,7 @@ tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_b
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
     SOURCES
+        elastic/sleep.c fsm_sleep.c
         cluster_time.c command.c fsm.c fsm_group.c fsm_instance.c fsm_shard_accept.c fsm_node.c fsm_segment.c fsm_shard.c fsm_topic.c
         fsm_user.c lease.c meta_config.c name_rule.c placement.c propose.c raft_apply.c raft_check.c
         raft_codec.c raft_found.c raft_head.c raft_install.c raft_log.c raft_log_job.c raft_node.c raft_peers.c raft_receive.c
@@ -40,7 +41,7 @@ tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_http_ad
 
 tide_test(meta_sim_tests
     SOURCES tests/fsm_room.c tests/meta_cuts.c tests/meta_room.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
-        tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_voter.c tests/test_watch.c
+        elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_voter.c tests/test_watch.c
         ../net/tests/net_room.c ../base/tests/env_room.c
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
 tide_test(voters_sim_tests
@@ -49,7 +50,7 @@ tide_test(voters_sim_tests
 tide_test(meta_tests
     SOURCES
         tests/fsm_room.c tests/meta_room.c tests/test_command.c tests/test_fsm.c tests/test_fsm_format.c tests/test_fsm_group.c tests/test_fsm_limits.c tests/test_fsm_shard_accept.c tests/test_fsm_shard.c tests/test_fsm_user.c tests/test_lease.c
-        tests/test_name_rule.c tests/test_placement.c tests/test_raft_check.c tests/test_raft_check_peers.c
+        tests/test_fsm_sleep.c tests/test_name_rule.c tests/test_placement.c tests/test_raft_check.c tests/test_raft_check_peers.c
         tests/test_raft_codec.c tests/test_raft_log.c tests/test_raft_node.c
         tests/test_raft_record.c tests/test_raft_voters.c tests/test_space_rule.c tests/test_store.c tests/test_store_copy.c
         tests/test_fsm_capacity.c elastic/tests/test_elastic.c elastic/tests/test_scaler.c elastic/tests/test_shares.c elastic/tests/test_usage.c

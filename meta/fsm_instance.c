@@ -147,6 +147,7 @@ enum status fsm_instance_create(struct fsm_call *call)
     row.instance.history = BYTES_NONE;
     row.instance.is_full = false;
     row.instance.is_asleep = false;
+    row.instance.asleep_at_ms = 0;
     if (!specify(call, &row.instance, history) || !limit_storage(call, &row.instance))
         return STATUS_OK;
     enum status status =

@@ -53,7 +53,7 @@ enum status fsm_shard_assign(struct fsm_call *call)
     if (status == STATUS_NOT_FOUND || (status == STATUS_OK && node.node.role != META_ROLE_COMPUTE))
         return fsm_call_refuse(call, STATUS_NOT_FOUND, "no compute node has this uuid");
     TRY(status);
-    if (uuid_equal(row.shard.desired, call->command->desired)) {
+    if (row.shard.is_asleep || uuid_equal(row.shard.desired, call->command->desired)) {
         fsm_call_add(call, &row);
         fsm_call_say(call, "unchanged");
         return STATUS_OK;
@@ -64,7 +64,8 @@ enum status fsm_shard_assign(struct fsm_call *call)
 
 /* ---- hand-over: none of it touches owner or epoch, so none of it bears on safety ------------- */
 
-/* Shards that were deleted since the leader looked are passed over. The answer has no rows. */
+/* Shards that were deleted or fell asleep since the leader looked are passed over. The answer has
+ * no rows. */
 static MUST_USE enum status change_batch(struct fsm_call *call, bool is_standby)
 {
     struct reader ids = { call->command->shards };
@@ -84,7 +85,7 @@ static MUST_USE enum status change_batch(struct fsm_call *call, bool is_standby)
     while (reader_u64_le(&ids, &id) == STATUS_OK) {
         enum status status = store_get(call->store, call->arena, META_TABLE_SHARD, id, 0, &row);
 
-        if (status == STATUS_NOT_FOUND)
+        if (status == STATUS_NOT_FOUND || (status == STATUS_OK && row.shard.is_asleep))
             continue;
         TRY(status);
         struct uuid desired = is_standby ? row.shard.desired : to;
@@ -166,6 +167,8 @@ enum status fsm_shard_acquire(struct fsm_call *call)
             "incarnation %llu is over: node %.*s has registered %llu",
             (unsigned long long)owner->incarnation, fsm_call_name(node.node.name),
             (const char *)node.node.name.base, (unsigned long long)node.node.incarnation);
+    if (row.shard.is_asleep)
+        return fsm_call_refuse(call, STATUS_NOT_OWNER, "the shard is asleep");
     if (uuid_is_zero(row.shard.desired))
         row.shard.desired = owner->node;
     if (!uuid_equal(row.shard.desired, owner->node))

@@ -74,6 +74,15 @@ static void answer_not_leader(struct service *service, struct rpc_request *reque
     rpc_request_answer(request, STATUS_NOT_LEADER, is_known ? bytes_from_text(rpc) : BYTES_NONE);
 }
 
+/* Of a call that is answered already if it went well. */
+static void answer_failure(struct service *service, struct rpc_request *request, enum status status)
+{
+    if (status == STATUS_NOT_LEADER)
+        answer_not_leader(service, request);
+    else if (status != STATUS_OK)
+        rpc_request_answer(request, status, BYTES_NONE);
+}
+
 /* A node of ours that speaks for another one, or does what its role may not. A line for each
  * doubling. */
 static void note_denied(struct service *service, const struct tls_peer *peer, const char *why)
@@ -478,23 +487,22 @@ static void on_shares(struct rpc_request *request, void *context)
 static void on_usage(struct rpc_request *request, void *context)
 {
     struct service *service = (struct service *)context;
-    enum status status = scaler_on_usage(service->options.scaler, request);
 
-    if (status == STATUS_NOT_LEADER)
-        answer_not_leader(service, request);
-    else if (status != STATUS_OK)
-        rpc_request_answer(request, status, BYTES_NONE);
+    answer_failure(service, request, scaler_on_usage(service->options.scaler, request));
 }
 
 static void on_bill(struct rpc_request *request, void *context)
 {
     struct service *service = (struct service *)context;
-    enum status status = biller_on_call(service->options.biller, request);
 
-    if (status == STATUS_NOT_LEADER)
-        answer_not_leader(service, request);
-    else if (status != STATUS_OK)
-        rpc_request_answer(request, status, BYTES_NONE);
+    answer_failure(service, request, biller_on_call(service->options.biller, request));
+}
+
+static void on_sleep(struct rpc_request *request, void *context)
+{
+    struct service *service = (struct service *)context;
+
+    answer_failure(service, request, sleep_on_call(service->options.sleep, request));
 }
 
 static void on_space(struct rpc_request *request, void *context)
@@ -544,6 +552,9 @@ void service_register(struct service *service, struct rpc_server *server)
     rpc_server_handle(server, META_COMMAND, OF_ALL, on_command, service);
     rpc_server_handle(server, META_WATCH, OF_ALL, on_watch, service);
     rpc_server_handle(server, META_RENEW, OF_NODES, on_renew, service);
+    rpc_server_handle(server, META_IDLE, ROLE(TLS_ROLE_COMPUTE), on_sleep, service);
+    rpc_server_handle(
+        server, META_WAKE, ROLE(TLS_ROLE_COMPUTE) | ROLE(TLS_ROLE_OPERATOR), on_sleep, service);
     rpc_server_handle(server, META_BARRIER, OF_ALL, on_barrier, service);
     rpc_server_handle(server, META_STATUS, OF_ALL, on_status, service);
     rpc_server_handle(server, META_SHARES, ROLE(TLS_ROLE_COMPUTE), on_shares, service);

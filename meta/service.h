@@ -6,6 +6,7 @@
 
 #include "meta/billing/biller.h"
 #include "meta/elastic/scaler.h"
+#include "meta/elastic/sleep.h"
 #include "meta/propose.h"
 #include "meta/reconcile.h"
 #include "meta/watch.h"
@@ -21,6 +22,7 @@ struct service_options {
     struct reconcile *reconcile;
     struct scaler *scaler;
     struct biller *biller;
+    struct sleep *sleep;
     struct watch *watch;
     struct store *store;
     struct uuid cluster;

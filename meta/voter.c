@@ -217,6 +217,7 @@ static void close_store(struct voter *voter)
     if (voter->has_reconcile) {
         scaler_destroy(voter->scaler);
         biller_destroy(voter->biller);
+        sleep_destroy(voter->sleep);
         reconcile_deinit(&voter->reconcile);
     }
     if (voter->fsm != NULL)
@@ -285,6 +286,7 @@ void voter_close(struct voter *voter, void (*closed)(void *context))
     if (voter->has_reconcile) {
         scaler_stop(voter->scaler);
         biller_stop(voter->biller);
+        sleep_stop(voter->sleep);
         voter_leading_stop(&voter->leading);
         reconcile_stop(&voter->reconcile);
     }

@@ -191,6 +191,7 @@ static void open_start_raft(struct voter *voter)
         .reconcile = &voter->reconcile,
         .scaler = voter->scaler,
         .biller = voter->biller,
+        .sleep = voter->sleep,
         .watch = voter->watch,
         .store = voter->store,
         .cluster = voter->id.identity.cluster,
@@ -280,6 +281,8 @@ static void raft_begin_open(struct voter *voter)
     voter->scaler = scaler_create(voter->env, &voter->propose, &voter->reconcile, config);
     voter->biller =
         biller_create(voter->env, &voter->propose, &voter->reconcile, config->bill_speed);
+    voter->sleep = sleep_create(voter->env, &voter->propose, &voter->reconcile,
+        (struct sleep_rules){ config->sleep_after_ms, config->sleep_unlimited });
     voter->watch = watch_create(&(struct watch_options){ .env = voter->env,
         .store = voter->store,
         .ring_bytes = config->watch_ring_bytes,

@@ -61,6 +61,7 @@ struct voter {
     bool has_reconcile;
     struct scaler *scaler;             /* with it */
     struct biller *biller;             /* as well */
+    struct sleep *sleep;               /* as well */
     struct voter_leading leading;      /* one of several */
     struct voter_introduce *introduce; /* one of several; NULL: not yet, or closed */
     bool is_introduce_closing;

@@ -161,6 +161,8 @@ static enum status answer_decode(struct stub_meta_call *call, struct bytes paylo
         return meta_status_decode(&in, &call->status_result); /* as well */
     case META_SHARES:
     case META_USAGE:
+    case META_IDLE:
+    case META_WAKE:
     case META_SPACE:
     case META_STORED:
     case META_METER:
@@ -308,6 +310,8 @@ static void payload_encode(const struct stub_meta_call *call, struct writer *out
     case META_STATUS:
     case META_SHARES: /* the caller has encoded them */
     case META_USAGE:
+    case META_IDLE:
+    case META_WAKE:
     case META_SPACE:
     case META_STORED:
     case META_METER:

@@ -6,7 +6,7 @@ tide_library(tide_shard
         log_block.c log_copy.c log_fence.c log_reader.c log_recover.c log_replay.c log_rest.c log_tail.c message_record.c meter.c
         queue_index.c raw_block.c retry.c segment_map.c sent_ids.c shard.c shard_core.c
         shard_keep.c shard_life.c shard_log.c shard_loss.c shard_read.c shard_retention.c shard_state.c storage_link.c
-        shard_meter.c standby.c
+        shard_meter.c shard_sleep.c standby.c
     USES tide_proto)
 
 tide_test(shard_tests
@@ -23,7 +23,7 @@ tide_test(shard_tests
 tide_test(shard_sim_tests
     SOURCES tests/fake_peers.c tests/sim_clients.c tests/log_room.c tests/test_log_ops.c tests/test_log_rest.c
         tests/test_liars.c tests/test_shard.c tests/test_shard_idle.c tests/test_shard_keep.c tests/test_shard_retention.c tests/test_storage_link.c tests/test_shard_loss.c
-        tests/test_standby.c
+        tests/test_shard_sleep.c tests/test_standby.c
     USES tide_shard tide_env_sim LABEL sim)
 
 tide_bench(bench_shard SOURCES bench/bench_shard.c USES tide_shard tide_env_uv)

@@ -214,12 +214,18 @@ void shard_decided_receipt(struct shard *shard, struct shard_waiter *waiter, enu
     waiter_append(shard, waiter);
 }
 
-enum status shard_decide_begin(struct shard *shard)
+enum status shard_decide_unasked(struct shard *shard)
 {
     if (!shard_can_decide(shard))
         return STATUS_NOT_OWNER;
     look_at_time(shard);
     return STATUS_OK;
+}
+
+enum status shard_decide_begin(struct shard *shard)
+{
+    shard->is_used = true;
+    return shard_decide_unasked(shard);
 }
 
 void shard_send_submit(struct shard *shard, struct shard_send *op)
@@ -392,6 +398,7 @@ void shard_receive_cancel(struct shard_receive *op)
 void shard_interest_add(struct shard *shard, struct shard_interest *interest)
 {
     interest->shard = shard;
+    shard->is_used = true;
     look_at_time(shard);
     core_interest_add(&shard->core, interest);
     shard_turn_later(shard);

@@ -185,7 +185,8 @@ void shard_core_keep(struct shard_core *core, uint64_t now_ns)
     if (core->kept_ms == 0) {
         core->kept_ms = core->now_ms;
         if (shard_state_has_messages(&core->state, UINT64_MAX))
-            core->kept_ms = u64_min(core->now_ms, told_at(core, core->state.time_ms));
+            core->kept_ms = u64_min(
+                core->now_ms, u64_max(told_at(core, core->state.time_ms), core->slept_to_ms));
         core->kept_at_ns = now_ns;
         return;
     }

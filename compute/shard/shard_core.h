@@ -56,6 +56,7 @@ struct shard_core {
     uint64_t retention_ms;  /* 0: for ever */
     uint64_t kept_ms;       /* the time that retention goes by: shard_core_keep(); 0: now */
     uint64_t kept_at_ns;
+    uint64_t slept_to_ms; /* it came so far while the shard slept, which is no pause */
     uint32_t age_count; /* records that were written to say it */
     bool is_full;       /* storage has no room: sends are refused */
 

@@ -146,6 +146,7 @@ enum status shard_life_rows(struct shard *shard, const struct meta_answer *answe
             if (row.shard.epoch != shard->epoch)
                 return STATUS_FENCED; /* an older request's answer: acquired again since */
             shard->meta_trim = row.shard.trim;
+            shard->core.slept_to_ms = row.shard.sleep.kept_ms;
         }
         if (row.table != META_TABLE_SEGMENT ||
             row.segment.id.shard.value != shard->options.id.value)
@@ -421,11 +422,17 @@ static void on_released(struct log_command *op)
 
 static void release(struct shard *shard)
 {
-    sm_move(&shard->sm, SHARD_RELEASING);
-    shard->command.command = (struct meta_command){ .type = META_SHARD_RELEASE,
+    struct meta_command *command = &shard->command.command;
+
+    *command = (struct meta_command){ .type = META_SHARD_RELEASE,
         .owner = shard->options.owner,
         .shard = shard->options.id,
         .epoch = shard->epoch };
+    if (shard_sleep_tell(shard, &command->row.shard.sleep)) {
+        command->type = META_SHARD_SLEEP;
+        command->row.table = META_TABLE_SHARD;
+    }
+    sm_move(&shard->sm, SHARD_RELEASING);
     shard->command.done = on_released;
     log_command_submit(&shard->command);
 }

@@ -105,6 +105,12 @@ struct shard {
     uint32_t refused_count;             /* rolls in a row that meta refused */
     bool is_keep_on;                    /* retention_reader and trim are usable */
 
+    /* shard_sleep.c */
+    bool is_used;     /* by a client, since that was looked at */
+    uint64_t used_ns; /* 0: never */
+    bool is_idle;     /* at the last look */
+    bool is_asleep;
+
     /* life */
     uint64_t started_ns, acquired_ns, fenced_ns, replayed_ns, opened_ns;
     struct meta_segment open_row; /* what ACQUIRE said is open */
@@ -132,6 +138,8 @@ bool shard_can_decide(const struct shard *shard);
 
 /* Time for a decision, or NOT_OWNER. */
 MUST_USE enum status shard_decide_begin(struct shard *shard);
+/* The same for what no request asks for: that keeps no shard awake. */
+MUST_USE enum status shard_decide_unasked(struct shard *shard);
 /* OK: it waits for durability; else it ends with this. */
 void shard_decided(struct shard *shard, struct shard_waiter *waiter, enum status status);
 /* Of a receipt: one that is refused may be known to a later owner alone, and clients drop what is
@@ -202,3 +210,9 @@ void shard_retention_turn(struct shard *shard);
 /* The number of segments has changed. */
 void shard_retention_count(struct shard *shard);
 bool shard_retention_stop(struct shard *shard);
+/* Nothing that has expired is left to do. *oldest_ms as in meta_shard_sleep, in any case. */
+bool shard_retention_is_done(struct shard *shard, uint64_t *oldest_ms);
+
+/* shard_sleep.c */
+/* It is sealed, and about to be released. False: it does not sleep, or was used after all. */
+bool shard_sleep_tell(struct shard *shard, struct meta_shard_sleep *out);

@@ -274,7 +274,7 @@ void shard_read_each_known(struct shard *shard,
 
 void shard_read_forget(struct shard *shard, struct topic_id topic, struct group_id group)
 {
-    if (shard_decide_begin(shard) != STATUS_OK)
+    if (shard_decide_unasked(shard) != STATUS_OK)
         return;
     shard_core_forget(&shard->core, topic, group);
     shard_turn_later(shard);
@@ -284,7 +284,7 @@ void shard_read_forget(struct shard *shard, struct topic_id topic, struct group_
 
 void shard_read_clients(struct shard *shard, const struct shard_clients *clients)
 {
-    if (shard_decide_begin(shard) != STATUS_OK)
+    if (shard_decide_unasked(shard) != STATUS_OK)
         return;
     core_renew_seen(&shard->core, clients);
     shard_turn_later(shard);
@@ -292,7 +292,7 @@ void shard_read_clients(struct shard *shard, const struct shard_clients *clients
 
 void shard_read_client_gone(struct shard *shard, const struct shard_clients *clients)
 {
-    if (shard_decide_begin(shard) != STATUS_OK)
+    if (shard_decide_unasked(shard) != STATUS_OK)
         return;
     core_renew_gone(&shard->core, clients);
     shard_turn_later(shard);

@@ -107,15 +107,22 @@ static struct log_segment *segment_to_look_at(struct shard *shard, struct expire
     return NULL;
 }
 
+static bool is_worth_trim(const struct shard *shard, const struct expired *expired)
+{
+    const struct shard_state *state = &shard->core.state;
+
+    return expired->end > state->trim &&
+           (expired->count >= SPARE_SEGMENTS || expired->end - state->trim >= SPARE_BLOCKS ||
+               shard_state_has_messages(state, expired->end));
+}
+
 /* Or has done first what has to come before a trim. */
 static void trim_expired(struct shard *shard, const struct expired *expired)
 {
     const struct shard_state *state = &shard->core.state;
     uint64_t newest = shard->log.checkpoint == 0 ? 0 : shard->log.checkpoint - 1;
 
-    if (expired->end <= state->trim ||
-        (expired->count < SPARE_SEGMENTS && expired->end - state->trim < SPARE_BLOCKS &&
-            !shard_state_has_messages(state, expired->end)))
+    if (!is_worth_trim(shard, expired))
         return;
     if (shard->sm.now == SHARD_OPENING) {
         tell_meta(shard, u64_min(expired->end, shard->trim_limit));
@@ -265,6 +272,28 @@ void shard_retention_look(struct shard *shard)
         look_at(shard, segment, false);
     else if (!skip_pauses(shard))
         tell_age(shard);
+}
+
+bool shard_retention_is_done(struct shard *shard, uint64_t *oldest_ms)
+{
+    const struct expired all = { shard->core.next_position, shard->segments.count };
+    struct expired expired = { 0 };
+
+    shard_core_time(&shard->core, shard_time_ms(shard));
+    shard_core_keep(&shard->core, env_now_ns(shard->env));
+    *oldest_ms = 1;
+    if (shard->options.retention_ms != 0 &&
+        (segment_to_look_at(shard, &expired) != NULL || is_worth_trim(shard, &expired) ||
+            shard->meta_trim < shard->core.state.trim))
+        return false;
+    *oldest_ms = is_worth_trim(shard, &all) ? u64_max(shard->core.state.time_ms, 1) : 0;
+    if (!is_worth_trim(shard, &(struct expired){ all.end, 0 }))
+        return true; /* only the number of segments: one wake for all of them */
+    for (uint32_t i = expired.count; i < shard->segments.count; i++) {
+        if (shard->segments.segments[i].last_time_ms != 0)
+            *oldest_ms = u64_min(*oldest_ms, shard->segments.segments[i].last_time_ms);
+    }
+    return true;
 }
 
 /* ---- life ---------------------------------------------------------------------------- */

@@ -286,6 +286,8 @@ static void answer_call(struct stub_meta *stub, struct stub_meta_call *call)
         };
     } else if (call->method == META_METER && fake_meta.on_meter != NULL) {
         call->result = fake_meta.on_meter(call->payload);
+    } else if (call->method == META_WAKE) {
+        fake_meta.wake_count++;
     } else if (call->method == META_SHARES) {
         answer_shares(stub, call);
     } else if (call->command.type == META_NODE_REGISTER) {

@@ -20,7 +20,7 @@ struct fake_meta_script {
     bool has_later_life;      /* registering an older one is FENCED */
     enum status group_status; /* of META_GROUP_CREATE, beside the row that exists */
     struct bytes (*on_meter)(struct bytes report); /* gives the answer; NULL: refused */
-    unsigned barrier_count, group_count, register_count;
+    unsigned barrier_count, group_count, register_count, wake_count;
 };
 
 extern struct fake_meta_script fake_meta; /* zeroed by stub_meta_create() */

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "meta/billing/biller_private.h"
+#include "net/proto/sleep.h"
 
 #define TICK_MS        250u
 #define LOOK_MS        1000u /* at the accounts, when nothing is known to be due */
@@ -142,8 +143,8 @@ static bool shard_visit(void *context, const struct meta_row *row, struct bytes 
     if (biller->shard_count % SHARDS_STEP == 0)
         biller->shards = (struct biller_shard *)mem_realloc(biller->env->mem, biller->shards,
             (biller->shard_count + SHARDS_STEP) * sizeof(biller->shards[0]));
-    biller->shards[biller->shard_count++] =
-        (struct biller_shard){ row->shard.instance.value, row->shard.id.value };
+    biller->shards[biller->shard_count++] = (struct biller_shard){ row->shard.instance.value,
+        row->shard.id.value, sleep_metered(&row->shard) };
     return true;
 }
 
@@ -203,10 +204,11 @@ static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now
     biller->closing_count++;
     closing->generation = ++biller->generation;
     for (uint32_t i = 0; i < biller->shard_count; i++) {
-        if (biller->shards[i].instance == instance &&
-            closing->shard_count < SHARDS_PER_INSTANCE_MAX)
-            closing_add_shard(
-                closing, ledger_ask(&biller->account, &biller->hour, biller->shards[i].id));
+        if (biller->shards[i].instance != instance)
+            continue;
+        struct bill_ask ask = ledger_ask(&biller->account, &biller->hour, biller->shards[i].id);
+        if (biller->shards[i].metered > ask.from && closing->shard_count < SHARDS_PER_INSTANCE_MAX)
+            closing_add_shard(closing, ask); /* one that sleeps is woken: meta/elastic/sleep.c */
     }
     if (is_final)
         closing_make_final(closing);

@@ -14,6 +14,7 @@ struct biller_node {
 
 struct biller_shard {
     uint64_t instance, id;
+    uint64_t metered; /* sleep_metered() */
 };
 
 struct biller {

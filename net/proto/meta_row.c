@@ -51,6 +51,7 @@ static const struct field cluster_fields[] = {
     { "nodes_wanted", FIELD_U32, AT(cluster.nodes_wanted), 0, 8 },
     { "nodes_desired", FIELD_FIXED, AT(cluster.nodes_desired), sizeof(struct pool_names), 8 },
     { "node_history", FIELD_BLOB, AT(cluster.node_history), POOL_HISTORY_BYTES, 8 },
+    { "uptime_ms", FIELD_U64, AT(cluster.uptime_ms), 0, 8 },
 };
 
 static const struct field node_fields[] = {
@@ -107,6 +108,7 @@ static const struct field instance_fields[] = {
     { "max_storage_bytes", FIELD_U64, AT(instance.max_storage_bytes), 0, 8 },
     { "is_full", FIELD_BOOL, AT(instance.is_full), 0, 8 },
     { "is_asleep", FIELD_BOOL, AT(instance.is_asleep), 0, 8 },
+    { "asleep_at_ms", FIELD_U64, AT(instance.asleep_at_ms), 0, 8 },
 };
 
 static const struct field shard_fields[] = {
@@ -122,6 +124,11 @@ static const struct field shard_fields[] = {
     { "next_seq", FIELD_U32, AT(shard.next_seq), 0, 1 },
     { "loss_epoch", FIELD_U64, AT(shard.loss_epoch), 0, 4 },
     { "is_asleep", FIELD_BOOL, AT(shard.is_asleep), 0, 8 },
+    { "is_sealed", FIELD_BOOL, AT(shard.sleep.is_sealed), 0, 8 },
+    { "kept_ms", FIELD_U64, AT(shard.sleep.kept_ms), 0, 8 },
+    { "oldest_ms", FIELD_U64, AT(shard.sleep.oldest_ms), 0, 8 },
+    { "metered", FIELD_U64, AT(shard.sleep.metered), 0, 8 },
+    { "brief_epoch", FIELD_U64, AT(shard.sleep.brief_epoch), 0, 8 },
 };
 
 static const struct field segment_fields[] = {

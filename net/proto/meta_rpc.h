@@ -19,6 +19,8 @@ enum meta_method {
     META_STATUS = 0x0105,  /* any voter: meta_status_result */
     META_SHARES = 0x0106,  /* a compute node's use of quotas, see quota.h. Leader only */
     META_USAGE = 0x0107,   /* an instance's last seconds, see quota.h. Leader only */
+    META_IDLE = 0x010a,    /* a compute node's idle shards, see sleep.h. Leader only */
+    META_WAKE = 0x010b,    /* a request waits for an instance that sleeps. Leader only */
     META_SPACE = 0x010c,   /* what a storage node holds and has free, see space.h. Leader only */
     META_STORED = 0x010d,  /* what an instance stores, see space.h. Leader only */
     META_METER = 0x0110,   /* a node's report for the bill, see bill.h. Leader only */
@@ -83,6 +85,7 @@ struct meta_cluster {
     uint32_t nodes_wanted;           /* 0: one */
     struct pool_names nodes_desired; /* these should run; empty without a provisioner */
     struct bytes node_history;
+    uint64_t uptime_ms; /* grows while it runs and an instance sleeps, see meta/fsm_sleep.c */
 };
 #define META_REGION_DEFAULT "local"
 
@@ -144,6 +147,16 @@ struct meta_instance {
     uint64_t max_storage_bytes; /* 0: half of the space while other instances store something */
     bool is_full;               /* it stores more than that: its sends are refused */
     bool is_asleep;       /* scaled to zero: so are all its shards */
+    uint64_t asleep_at_ms; /* the cluster's uptime then */
+};
+
+/* What the last owner of a sleeping shard said of its log, see sleep.h. */
+struct meta_shard_sleep {
+    bool is_sealed;       /* it has said it; false while the shard is awake */
+    uint64_t kept_ms;     /* the time that retention has come to; a wake adds the sleep to it */
+    uint64_t oldest_ms;   /* a retention after it there is something to trim; 0: never */
+    uint64_t metered;     /* log position behind its last usage */
+    uint64_t brief_epoch; /* it was woken for no client: idle in this epoch until one comes */
 };
 
 struct meta_shard {
@@ -158,6 +171,7 @@ struct meta_shard {
     uint32_t next_seq;
     uint64_t loss_epoch; /* the last one in which a person accepted a loss; 0: none */
     bool is_asleep;      /* it is to have no owner: `desired` and `standby` are zero */
+    struct meta_shard_sleep sleep;
 };
 
 struct meta_segment {
@@ -282,7 +296,7 @@ MUST_USE enum status meta_command_decode(struct reader *in, struct meta_command 
 /* The first format that has all that is in it: below it, it may not be written. */
 uint32_t meta_command_format(const struct meta_command *command);
 #define META_COMMAND_BYTES_MAX 4096
-#define META_BATCH_SHARDS_MAX  480u /* they fit a command, and their rows a watch item of 64 KiB */
+#define META_BATCH_SHARDS_MAX  480u                         /* they fit a command */
 const char *meta_command_name(enum meta_command_type type); /* "topic_create"; "unknown" */
 
 /* ---- answers ----------------------------------------------------------------------------------

@@ -152,6 +152,11 @@ static enum status do_command(struct fake *fake, const struct meta_command *comm
     case META_SHARD_FOLLOW:
     case META_SHARD_READY:
         return STATUS_OK;
+    case META_SHARD_SLEEP:
+        fake->shard.sleep = command->row.shard.sleep;
+        fake->shard.sleep.is_sealed = true;
+        memset(&fake->shard.owner, 0, sizeof(fake->shard.owner));
+        return STATUS_OK;
     case META_SHARD_RELEASE:
         memset(&fake->shard.owner, 0, sizeof(fake->shard.owner));
         return STATUS_OK;

@@ -1,0 +1,89 @@
+/* See shard_sleep.h. Invisible times, retries and dead letters need no owner: each goes by the
+ * log's time, when a receive comes. */
+#include "compute/shard/shard_sleep.h"
+
+#include "compute/shard/shard_private.h"
+
+/* Each time awake leaves a segment until retention takes it. */
+#define SEGMENTS_MAX 1024u
+#define RENEWED_STEP 64u
+
+static bool has_waiters(const struct shard *shard)
+{
+    for (uint32_t i = 0; i < shard->core.interest_count; i++) {
+        if (shard->core.interests[i]->parked_count > 0)
+            return true;
+    }
+    return shard->pull_count > 0;
+}
+
+static bool is_renewed(const struct consumption *consumption, uint64_t now_ms)
+{
+    struct unacked *found[RENEWED_STEP];
+    uint64_t from = 0;
+    uint32_t count;
+
+    while ((count = consumption_renewed(consumption, from, found, RENEWED_STEP)) > 0) {
+        for (uint32_t i = 0; i < count; i++) {
+            if (found[i]->by_time.key > now_ms)
+                return true;
+        }
+        from = found[count - 1]->offset + 1;
+    }
+    return false;
+}
+
+/* A push consumer may work on a message for hours, and only an owner keeps it invisible. */
+static bool has_renewals(struct shard *shard)
+{
+    const struct shard_state *state = &shard->core.state;
+    uint64_t now_ms = shard_core_time_at(&shard->core, shard_time_ms(shard));
+
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        for (uint32_t k = 0; k < state->queues[i]->group_count; k++) {
+            const struct consumption *consumption = state->queues[i]->groups[k];
+
+            if (consumption->renewed_count > 0 && is_renewed(consumption, now_ms))
+                return true;
+        }
+    }
+    return false;
+}
+
+bool shard_sleep_is_idle(
+    struct shard *shard, uint64_t after_ms, uint64_t brief_epoch, struct sleep_idle *out)
+{
+    uint64_t now_ns = env_now_ns(shard->env), oldest_ms;
+
+    if (shard->is_used || has_waiters(shard))
+        shard->used_ns = now_ns;
+    shard->is_used = shard->is_idle = false;
+    if ((shard->used_ns != 0 || shard->epoch != brief_epoch) &&
+        (now_ns - u64_max(shard->used_ns, shard->opened_ns)) / 1000000u < after_ms)
+        return false;
+    if (shard->sm.now != SHARD_SERVING || shard->core.pending_bytes > 0 ||
+        shard->segments.count >= u64_min(SEGMENTS_MAX, shard->core.limits.age_segments_max) ||
+        has_renewals(shard))
+        return false;
+    if (!shard_retention_is_done(shard, &oldest_ms)) {
+        shard_retention_look(shard);
+        return false;
+    }
+    *out = (struct sleep_idle){ shard->options.id, shard->epoch, shard->core.state.meter.block };
+    return shard->is_idle = true;
+}
+
+void shard_sleep_begin(struct shard *shard)
+{
+    shard->is_asleep = true;
+}
+
+bool shard_sleep_tell(struct shard *shard, struct meta_shard_sleep *out)
+{
+    if (!shard->is_asleep || !shard->is_idle || shard->is_used || shard->sm.now != SHARD_SEALING)
+        return false;
+    (void)shard_retention_is_done(shard, &out->oldest_ms); /* else it is woken for it */
+    out->kept_ms = shard->core.kept_ms;
+    out->metered = shard->core.state.meter.block;
+    return true;
+}

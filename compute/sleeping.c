@@ -1,0 +1,208 @@
+/* See sleeping.h. */
+#define uthash_malloc(size)    mem_alloc(sleeping->node->env->mem, size)
+#define uthash_free(ptr, size) mem_free(sleeping->node->env->mem, ptr)
+
+#include "compute/sleeping.h"
+
+#include "base/hash.h"
+#include "compute/forget.h"
+#include "compute/ownership.h"
+#include "compute/router.h"
+#include "compute/shard/shard_sleep.h"
+#include "net/stub_meta.h"
+
+#define MS         UINT64_C(1000000)
+#define CALL_MS    1000u
+#define AGAIN_MS   100u
+#define OPENING_MS 2000u /* polls wait so long for the shards of an instance that has woken */
+
+struct wake {
+    struct instance_id instance;
+    struct sleeping *sleeping;
+    uint64_t asleep_ns; /* when it was last seen so */
+    struct env_timer timer;
+    struct stub_meta_call call;
+    uint8_t payload[sizeof(uint64_t)];
+    bool is_calling, has_called;
+    UT_hash_handle hh;
+};
+
+struct sleeping {
+    struct compute_node *node; /* borrowed */
+    struct wake *wakes;
+    struct sleep_rules rules; /* as the leader said last */
+    struct env_timer timer;
+    struct stub_meta_call call;
+    struct writer report; /* of the call; base NULL: none is in flight */
+    bool is_stopped;
+};
+
+/* ---- waking ---------------------------------------------------------------------------------- */
+
+static void wake_drop(struct wake *wake)
+{
+    struct sleeping *sleeping = wake->sleeping;
+
+    HASH_DELETE(hh, sleeping->wakes, wake);
+    mem_free(sleeping->node->env->mem, wake);
+}
+
+/* Whatever the answer is, the rows tell: the leader may have lost its place since. */
+static void wake_on_answer(struct stub_meta_call *call)
+{
+    ((struct wake *)call->context)->is_calling = false;
+}
+
+static void wake_call(struct wake *wake, struct shard_id shard)
+{
+    struct compute_node *node = wake->sleeping->node;
+    struct writer out = writer_make(wake->payload, sizeof(wake->payload));
+
+    if (wake->is_calling || (wake->has_called && BUG(node->env, wake_lost)))
+        return;
+    writer_u64_le(&out, shard.value);
+    wake->is_calling = wake->has_called = true;
+    wake->call = (struct stub_meta_call){ .method = META_WAKE,
+        .payload = writer_slice(&out),
+        .deadline_ns = env_now_ns(node->env) + CALL_MS * MS,
+        .done = wake_on_answer,
+        .context = wake };
+    stub_meta_call(node->meta, &wake->call);
+}
+
+static bool is_open(struct compute_node *node, struct instance_id instance)
+{
+    const struct view_shard *row;
+
+    for (uint32_t k = 0; (row = cluster_view_shard_by_number(node->view, instance, k)) != NULL;
+         k++) {
+        if (row->row.is_asleep || router_find(node, row->row.id).place == ROUTER_NOWHERE)
+            return false;
+    }
+    return true;
+}
+
+static void wake_on_timer(struct env_timer *timer)
+{
+    struct wake *wake = CONTAINER_OF(timer, struct wake, timer);
+    struct compute_node *node = wake->sleeping->node;
+    const struct view_shard *row = cluster_view_shard_by_number(node->view, wake->instance, 0);
+    uint64_t now_ns = env_now_ns(node->env);
+
+    if (row != NULL && row->row.is_asleep) {
+        wake->asleep_ns = now_ns;
+        wake_call(wake, row->row.id);
+    } else if (!wake->is_calling &&
+               (is_open(node, wake->instance) || now_ns - wake->asleep_ns > OPENING_MS * MS)) {
+        wake_drop(wake);
+        return;
+    }
+    env_timer_after_ms(node->env, &wake->timer, AGAIN_MS, wake_on_timer);
+}
+
+void sleeping_wake(struct sleeping *sleeping, const struct meta_shard *shard)
+{
+    struct env *env = sleeping->node->env;
+    struct wake *wake;
+
+    HASH_FIND(hh, sleeping->wakes, &shard->instance, sizeof(shard->instance), wake);
+    if (wake != NULL || sleeping->is_stopped)
+        return;
+    wake = (struct wake *)mem_alloc(env->mem, sizeof(*wake));
+    wake->instance = shard->instance;
+    wake->sleeping = sleeping;
+    wake->asleep_ns = env_now_ns(env);
+    HASH_ADD(hh, sleeping->wakes, instance, sizeof(wake->instance), wake);
+    env_timer_after_ms(env, &wake->timer, AGAIN_MS, wake_on_timer);
+    wake_call(wake, shard->id);
+}
+
+bool sleeping_is_waking(struct sleeping *sleeping, struct instance_id instance)
+{
+    const struct view_shard *row = cluster_view_shard_by_number(sleeping->node->view, instance, 0);
+    struct wake *wake;
+
+    if (row != NULL && row->row.is_asleep)
+        sleeping_wake(sleeping, &row->row);
+    HASH_FIND(hh, sleeping->wakes, &instance, sizeof(instance), wake);
+    return wake != NULL && !sleeping->is_stopped && !is_open(sleeping->node, instance);
+}
+
+/* ---- idle shards ----------------------------------------------------------------------------- */
+
+static void report_visit(const struct view_shard *row, void *context)
+{
+    struct sleeping *sleeping = (struct sleeping *)context;
+    struct compute_node *node = sleeping->node;
+    struct shard *shard =
+        uuid_equal(row->row.desired, node->uuid) ? compute_node_shard(node, row->row.id) : NULL;
+    const struct view_instance *instance =
+        shard == NULL ? NULL : cluster_view_instance(node->view, row->row.instance);
+    struct sleep_idle idle;
+
+    if (instance != NULL && sleep_is_allowed(&sleeping->rules, &instance->capacity) &&
+        shard_sleep_is_idle(shard, sleeping->rules.after_ms, row->row.sleep.brief_epoch, &idle) &&
+        !forget_is_due(node->forget, shard))
+        sleep_idle_encode(&sleeping->report, &idle); /* what does not fit comes later */
+}
+
+static void report_on_answer(struct stub_meta_call *call)
+{
+    struct sleeping *sleeping = (struct sleeping *)call->context;
+    struct reader in = { call->result };
+
+    if (call->status == STATUS_OK && sleep_rules_decode(&in, &sleeping->rules) != STATUS_OK)
+        sleeping->rules.after_ms = 0;
+    mem_free(sleeping->node->env->mem, sleeping->report.base);
+    sleeping->report.base = NULL;
+}
+
+static void report_on_timer(struct env_timer *timer)
+{
+    struct sleeping *sleeping = CONTAINER_OF(timer, struct sleeping, timer);
+    struct compute_node *node = sleeping->node;
+
+    env_timer_after_ms(
+        node->env, &sleeping->timer, sleep_period_ms(&sleeping->rules), report_on_timer);
+    if (sleeping->report.base != NULL || !node->is_registered ||
+        *cluster_view_format(node->view) < SLEEP_FORMAT)
+        return;
+    size_t room_bytes =
+        u64_min(ownership_count(node->ownership) + 1, SLEEP_IDLES_MAX) * SLEEP_IDLE_BYTES;
+    sleeping->report = writer_make(mem_alloc(node->env->mem, room_bytes), room_bytes);
+    if (sleeping->rules.after_ms != 0)
+        cluster_view_shards(node->view, report_visit, sleeping);
+    sleeping->call = (struct stub_meta_call){ .method = META_IDLE,
+        .payload = bytes_make(sleeping->report.base, sleeping->report.used_bytes),
+        .deadline_ns = env_now_ns(node->env) + CALL_MS * MS,
+        .done = report_on_answer,
+        .context = sleeping };
+    stub_meta_call(node->meta, &sleeping->call);
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+struct sleeping *sleeping_create(struct compute_node *node)
+{
+    struct sleeping *sleeping = (struct sleeping *)mem_alloc(node->env->mem, sizeof(*sleeping));
+
+    sleeping->node = node;
+    env_timer_after_ms(
+        node->env, &sleeping->timer, sleep_period_ms(&sleeping->rules), report_on_timer);
+    return sleeping;
+}
+
+void sleeping_stop(struct sleeping *sleeping)
+{
+    sleeping->is_stopped = true;
+    env_timer_stop(sleeping->node->env, &sleeping->timer);
+    for (struct wake *wake = sleeping->wakes; wake != NULL; wake = (struct wake *)wake->hh.next)
+        env_timer_stop(sleeping->node->env, &wake->timer);
+}
+
+void sleeping_destroy(struct sleeping *sleeping)
+{
+    while (sleeping->wakes != NULL)
+        wake_drop(sleeping->wakes);
+    mem_free(sleeping->node->env->mem, sleeping);
+}

@@ -1,0 +1,14 @@
+/* A compute node's part in scale to zero (net/proto/sleep.h). It tells the metadata leader which of
+ * its shards are idle, and asks it to wake the instances that requests wait for. */
+#pragma once
+
+#include "compute/compute_node.h"
+
+struct sleeping *sleeping_create(struct compute_node *node);
+void sleeping_stop(struct sleeping *sleeping);
+void sleeping_destroy(struct sleeping *sleeping); /* after the stub was closed */
+
+/* A request needs this shard, which is asleep. The leader is asked until it is not. */
+void sleeping_wake(struct sleeping *sleeping, const struct meta_shard *shard);
+/* Wakes it if it sleeps. True: it does, or this node woke it and some shard has no owner yet. */
+bool sleeping_is_waking(struct sleeping *sleeping, struct instance_id instance);

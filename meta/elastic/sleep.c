@@ -1,0 +1,369 @@
+/* See sleep.h. */
+#define uthash_malloc(size)    mem_alloc(sleep->env->mem, size)
+#define uthash_free(ptr, size) mem_free(sleep->env->mem, ptr)
+
+#include "meta/elastic/sleep.h"
+
+#include "base/assert.h"
+#include "base/hash.h"
+#include "meta/billing/ledger.h"
+#include "meta/store_ledger.h"
+
+#define SEAL_MS         5000u /* for owners to give their shards back: above what a release takes */
+#define HEARD_MS        5000u /* without a compute node for longer, the cluster is not up */
+#define UPTIME_MS_MAX   60000u /* between two commands: a new leader loses so much of it */
+#define RETENTION_PARTS 8u     /* an instance is woken for retention so often in one, at most */
+#define OWN_MAX         64u    /* commands in flight that nobody waits for */
+#define COMMANDS_MAX    1024u
+#define ARENA_BYTES     (1u << 20)
+
+enum reason {
+    REASON_IDLE,
+    REASON_REQUEST,
+    REASON_UNSEALED,
+    REASON_SETTING,
+    REASON_BILL,
+    REASON_RETENTION
+};
+static const char *const reason_names[] = { "idle", "request", "unsealed", "setting", "bill",
+    "retention" };
+
+struct idle_shard {
+    struct sleep_idle told;
+    uint64_t until_ms; /* it is believed */
+    UT_hash_handle hh;
+};
+
+struct sleep {
+    struct env *env;
+    struct propose *propose;
+    struct reconcile *reconcile;
+    struct sleep_rules rules;
+    struct env_timer timer;
+    struct arena arena;
+    struct ledger_account account; /* room to read into */
+    uint32_t command_count;        /* in flight */
+
+    uint64_t term; /* in which all below began; 0: we do not lead */
+    struct idle_shard *idles;
+    bool has_sleepers; /* or it is not known */
+    uint64_t uptime_ms, counted_ms;
+    uint64_t stored_ms; /* the uptime that was proposed last */
+    uint64_t heard_ms;  /* of a compute node */
+};
+
+struct sleep_command {
+    struct propose_command op;
+    struct sleep *sleep;
+    struct instance_id instance;
+    enum reason reason;
+};
+
+/* ---- terms ----------------------------------------------------------------------------------- */
+
+static void idles_expire(struct sleep *sleep, uint64_t now_ms)
+{
+    struct idle_shard *idle, *next;
+
+    HASH_ITER(hh, sleep->idles, idle, next)
+    {
+        if (idle->until_ms > now_ms)
+            continue;
+        HASH_DELETE(hh, sleep->idles, idle);
+        mem_free(sleep->env->mem, idle);
+    }
+}
+
+/* Do we lead a cluster that has the format? Then what is here is of this term, and of now. */
+static bool leads(struct sleep *sleep)
+{
+    struct raft_node_status raft = { 0 };
+    uint64_t now_ms = env_now_ms(sleep->env);
+    struct meta_row row;
+
+    if (sleep->reconcile->is_leading && store_format(sleep->propose->store) >= SLEEP_FORMAT)
+        raft_node_status(sleep->propose->raft, &raft);
+    if (raft.term != sleep->term) {
+        idles_expire(sleep, UINT64_MAX);
+        arena_reset(&sleep->arena);
+        sleep->term = 0;
+        if (raft.term == 0 || store_get(sleep->propose->store, &sleep->arena, META_TABLE_CLUSTER, 1,
+                                  0, &row) != STATUS_OK)
+            return false;
+        sleep->term = raft.term;
+        sleep->has_sleepers = true;
+        sleep->uptime_ms = sleep->stored_ms = row.cluster.uptime_ms;
+        sleep->counted_ms = sleep->heard_ms = now_ms;
+    }
+    uint64_t up_ms = u64_min(now_ms, sleep->heard_ms + HEARD_MS);
+    sleep->uptime_ms += up_ms - u64_min(up_ms, sleep->counted_ms);
+    sleep->counted_ms = now_ms;
+    return sleep->term != 0;
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+/* What was refused is decided anew with the next look, or asked for again. */
+static void command_on_done(struct propose_command *op)
+{
+    struct sleep_command *command = CONTAINER_OF(op, struct sleep_command, op);
+    struct sleep *sleep = command->sleep;
+    unsigned long long instance = command->instance.value;
+
+    sleep->has_sleepers |= op->command.type == META_INSTANCE_SLEEP;
+    if (op->status == STATUS_OK && op->command.type == META_INSTANCE_SLEEP)
+        LOG_EVENT(sleep->env, LOG_INFO, "instance.sleeps", "instance=%llu", instance);
+    if (op->status == STATUS_OK && op->command.type == META_INSTANCE_WAKE)
+        LOG_EVENT(sleep->env, LOG_INFO, "instance.wakes", "instance=%llu reason=%s", instance,
+            reason_names[command->reason]);
+    ASSERT(sleep->command_count > 0);
+    sleep->command_count--;
+    mem_free(sleep->env->mem, command);
+}
+
+static void submit(struct sleep *sleep, enum meta_command_type type, const struct meta_shard *shard,
+    enum reason reason)
+{
+    struct sleep_command *command =
+        (struct sleep_command *)mem_alloc(sleep->env->mem, sizeof(*command));
+
+    command->sleep = sleep;
+    command->instance = shard->instance;
+    command->reason = reason;
+    command->op.command = (struct meta_command){ .type = type,
+        .shard = shard->id,
+        .position = sleep->uptime_ms,
+        .epoch = reason == REASON_BILL || reason == REASON_RETENTION };
+    command->op.done = command_on_done;
+    sleep->command_count++;
+    propose_submit(sleep->propose, NULL, &command->op);
+}
+
+/* ---- looks ----------------------------------------------------------------------------------- */
+
+/* The shards of an instance stand together. */
+struct look {
+    struct sleep *sleep;
+    uint64_t retention_ms_min; /* of those that sleep; UINT64_MAX: none does */
+
+    struct meta_instance instance; /* without its slices; id 0: nothing is to be done for it */
+    bool is_hour_over;             /* and not closed: sleep->account is its */
+    enum reason wake;              /* REASON_IDLE: no reason */
+    uint32_t idle_count;
+};
+
+static void look_at_instance(struct look *look, const struct meta_shard *first)
+{
+    struct sleep *sleep = look->sleep;
+    struct store *store = sleep->propose->store;
+    struct idle_shard *idle;
+    struct meta_row row;
+    struct bytes account;
+
+    *look = (struct look){ .sleep = sleep, .retention_ms_min = look->retention_ms_min };
+    HASH_FIND(hh, sleep->idles, &first->id, sizeof(first->id), idle);
+    arena_reset(&sleep->arena);
+    if ((idle == NULL && !first->is_asleep) || store_get(store, &sleep->arena, META_TABLE_INSTANCE,
+                                                   first->instance.value, 0, &row) != STATUS_OK)
+        return;
+    look->instance = row.instance;
+    look->is_hour_over = store_ledger_get(store_ledger(store), &sleep->arena, LEDGER_ACCOUNT,
+                             first->instance.value, &account) == STATUS_OK &&
+                         ledger_account_decode(account, &sleep->account) == STATUS_OK &&
+                         sleep->account.head.unsettled_seq < sleep->account.head.open_seq;
+    if (row.instance.is_asleep)
+        look->retention_ms_min = u64_min(look->retention_ms_min, row.instance.retention_ms);
+}
+
+/* An hour waits for this shard's owner to say what was used in it. */
+static bool bill_waits(const struct look *look, struct shard_id shard, uint64_t metered)
+{
+    const struct ledger_account *account = &look->sleep->account;
+    uint64_t settled = 0;
+
+    if (!look->is_hour_over)
+        return false;
+    for (uint32_t i = 0; i < account->cursor_count; i++) {
+        if (account->cursors[i].shard == shard.value)
+            settled = account->cursors[i].position;
+    }
+    return metered > settled;
+}
+
+static enum reason reason_to_wake(const struct look *look, const struct meta_shard *shard)
+{
+    struct sleep *sleep = look->sleep;
+    uint64_t retention_ms = look->instance.retention_ms;
+    uint64_t slept_ms = sleep->uptime_ms - u64_min(sleep->uptime_ms, look->instance.asleep_at_ms);
+
+    if (!sleep_is_allowed(&sleep->rules, &look->instance.capacity))
+        return REASON_SETTING;
+    if (!shard->sleep.is_sealed)
+        return uuid_is_zero(shard->owner.node) || slept_ms > SEAL_MS ? REASON_UNSEALED
+                                                                     : REASON_IDLE;
+    if (bill_waits(look, shard->id, shard->sleep.metered) && !BUG(sleep->env, sleep_unbilled))
+        return REASON_BILL;
+    if (shard->sleep.oldest_ms == 0 || retention_ms == 0 ||
+        slept_ms < retention_ms / RETENTION_PARTS || BUG(sleep->env, sleep_keeps_all))
+        return REASON_IDLE;
+    uint64_t kept_ms = sleep_kept_ms(&shard->sleep, slept_ms, propose_time_ms(sleep->propose));
+    /* After a whole retention in any case: time may have been set back. */
+    return kept_ms > shard->sleep.oldest_ms + retention_ms || slept_ms > retention_ms
+               ? REASON_RETENTION
+               : REASON_IDLE;
+}
+
+static bool is_idle(const struct look *look, const struct meta_shard *shard)
+{
+    struct sleep *sleep = look->sleep;
+    struct idle_shard *idle;
+
+    HASH_FIND(hh, sleep->idles, &shard->id, sizeof(shard->id), idle);
+    return idle != NULL && idle->told.epoch == shard->epoch && !uuid_is_zero(shard->owner.node) &&
+           uuid_equal(shard->owner.node, shard->desired) &&
+           !bill_waits(look, shard->id, idle->told.metered);
+}
+
+static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct look *look = (struct look *)context;
+    const struct meta_shard *shard = &row->shard;
+    struct sleep *sleep = look->sleep;
+
+    (void)encoded;
+    if (shard->number == 0)
+        look_at_instance(look, shard);
+    if (look->instance.id.value != shard->instance.value)
+        return true;
+    if (!shard->is_asleep)
+        look->idle_count += is_idle(look, shard);
+    else if (look->wake == REASON_IDLE)
+        look->wake = reason_to_wake(look, shard);
+    if (shard->number + 1 < look->instance.shard_count || sleep->command_count >= OWN_MAX)
+        return true;
+    if (look->wake != REASON_IDLE)
+        submit(sleep, META_INSTANCE_WAKE, shard, look->wake);
+    else if (look->idle_count == look->instance.shard_count &&
+             sleep_is_allowed(&sleep->rules, &look->instance.capacity))
+        submit(sleep, META_INSTANCE_SLEEP, shard, REASON_IDLE);
+    return true;
+}
+
+static MUST_USE enum status look_at_all(struct sleep *sleep)
+{
+    struct look look = { .sleep = sleep, .retention_ms_min = UINT64_MAX };
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    TRY(store_each(sleep->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, &look, &is_done));
+    sleep->has_sleepers = look.retention_ms_min != UINT64_MAX;
+    if (sleep->has_sleepers &&
+        sleep->uptime_ms - sleep->stored_ms >= u64_min(UPTIME_MS_MAX, look.retention_ms_min / 16)) {
+        sleep->stored_ms = sleep->uptime_ms;
+        submit(sleep, META_CLUSTER_UPTIME, &(struct meta_shard){ 0 }, REASON_IDLE);
+    }
+    return STATUS_OK;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct sleep *sleep = CONTAINER_OF(timer, struct sleep, timer);
+
+    env_timer_after_ms(sleep->env, &sleep->timer, sleep_period_ms(&sleep->rules), on_timer);
+    if (!leads(sleep))
+        return;
+    idles_expire(sleep, env_now_ms(sleep->env));
+    if ((sleep->idles == NULL && !sleep->has_sleepers) || sleep->reconcile->is_disk_full ||
+        !propose_knows_time(sleep->propose) || sleep->command_count >= OWN_MAX)
+        return;
+    enum status status = look_at_all(sleep);
+    if (status != STATUS_OK)
+        LOG_EVENT(sleep->env, LOG_WARN, "sleep.not_decided", "status=%s", status_name(status));
+}
+
+/* ---- calls ----------------------------------------------------------------------------------- */
+
+static MUST_USE enum status answer_idle(struct sleep *sleep, struct rpc_request *request)
+{
+    struct reader in = { request->payload };
+    uint8_t bytes[SLEEP_RULES_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct sleep_idle told;
+
+    if (reader_left(&in) % SLEEP_IDLE_BYTES != 0 ||
+        reader_left(&in) > SLEEP_IDLES_MAX * SLEEP_IDLE_BYTES)
+        return STATUS_INVALID;
+    sleep->heard_ms = env_now_ms(sleep->env);
+    while (sleep_idle_decode(&in, &told) == STATUS_OK) {
+        struct idle_shard *idle;
+
+        HASH_FIND(hh, sleep->idles, &told.shard, sizeof(told.shard), idle);
+        if (idle == NULL) {
+            idle = (struct idle_shard *)mem_alloc(sleep->env->mem, sizeof(*idle));
+            idle->told.shard = told.shard;
+            HASH_ADD(hh, sleep->idles, told.shard, sizeof(told.shard), idle);
+        }
+        idle->told = told;
+        idle->until_ms = sleep->heard_ms + sleep_period_ms(&sleep->rules) * 3 / 2;
+    }
+    sleep_rules_encode(&out, &sleep->rules);
+    ASSERT(!out.failed);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+    return STATUS_OK;
+}
+
+static MUST_USE enum status answer_wake(struct sleep *sleep, struct rpc_request *request)
+{
+    struct reader in = { request->payload };
+    struct meta_row row;
+    uint64_t id;
+
+    if (reader_u64_le(&in, &id) != STATUS_OK || reader_left(&in) != 0)
+        return STATUS_INVALID;
+    arena_reset(&sleep->arena);
+    TRY(store_get(sleep->propose->store, &sleep->arena, META_TABLE_SHARD, id, 0, &row));
+    if (sleep->reconcile->is_disk_full)
+        return STATUS_FULL;
+    if (sleep->command_count >= COMMANDS_MAX)
+        return STATUS_OVERLOAD;
+    if (row.shard.is_asleep)
+        submit(sleep, META_INSTANCE_WAKE, &row.shard, REASON_REQUEST);
+    rpc_request_answer(request, STATUS_OK, BYTES_NONE);
+    return STATUS_OK;
+}
+
+enum status sleep_on_call(struct sleep *sleep, struct rpc_request *request)
+{
+    if (!leads(sleep))
+        return sleep->reconcile->is_leading ? STATUS_VERSION : STATUS_NOT_LEADER;
+    return request->method == META_IDLE ? answer_idle(sleep, request) : answer_wake(sleep, request);
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+struct sleep *sleep_create(
+    struct env *env, struct propose *propose, struct reconcile *reconcile, struct sleep_rules rules)
+{
+    struct sleep *sleep = (struct sleep *)mem_alloc(env->mem, sizeof(*sleep));
+
+    sleep->env = env;
+    sleep->propose = propose;
+    sleep->reconcile = reconcile;
+    sleep->rules = rules;
+    arena_init(&sleep->arena, env->mem, ARENA_BYTES);
+    env_timer_after_ms(env, &sleep->timer, sleep_period_ms(&rules), on_timer);
+    return sleep;
+}
+
+void sleep_stop(struct sleep *sleep)
+{
+    env_timer_stop(sleep->env, &sleep->timer);
+}
+
+void sleep_destroy(struct sleep *sleep)
+{
+    ASSERT(sleep->command_count == 0);
+    idles_expire(sleep, UINT64_MAX);
+    arena_deinit(&sleep->arena);
+    mem_free(sleep->env->mem, sleep);
+}

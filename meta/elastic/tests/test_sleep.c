@@ -1,0 +1,102 @@
+/* Goal: the leader puts an instance to sleep only on the word of all its present owners, wakes one
+ * whose owners do not seal, and refuses what is no report. Method: a metadata node with the test as
+ * its compute nodes. Whole clusters sleep in cluster-tests/sim/sim_sleep.c. */
+#include "meta/tests/meta_desk.h"
+#include "meta/voter_private.h"
+
+static struct meta_room room;
+
+static enum status ask(enum meta_method method, struct bytes payload)
+{
+    struct call call = { .stub.payload = payload };
+
+    call_begin(&room, &call, method);
+    return call_wait(&room, &call);
+}
+
+/* Shards 1 to `count` are said to be idle in that epoch. */
+static void pass_ms(uint64_t ms, uint64_t count, uint64_t epoch)
+{
+    uint8_t bytes[2 * SLEEP_IDLE_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    for (uint64_t id = 1; id <= count; id++)
+        sleep_idle_encode(&out, &(struct sleep_idle){ .shard = { id }, .epoch = epoch });
+    for (uint64_t at = 0; at < ms; at += 250) {
+        for (uint8_t node = 33; node <= 34; node++) {
+            struct call call = { .stub.renew = { .node = { meta_room_uuid(node), 1 },
+                                     .state = META_NODE_ACTIVE,
+                                     .wall_ms = 1,
+                                     .format = FORMAT_LAST } };
+
+            call_begin(&room, &call, META_RENEW);
+            cr_assert_eq(call_wait(&room, &call), STATUS_OK);
+        }
+        cr_assert_eq(ask(META_IDLE, writer_slice(&out)), STATUS_OK);
+        run_ms(&room, 250);
+    }
+}
+
+static struct meta_shard shard(uint64_t id)
+{
+    struct arena arena;
+    struct meta_row row;
+
+    arena_init(&arena, room.client_env->mem, 1u << 16);
+    cr_assert_eq(store_get(room.voter->store, &arena, META_TABLE_SHARD, id, 0, &row), STATUS_OK);
+    arena_deinit(&arena);
+    return row.shard;
+}
+
+static void begin(bool with_unlimited)
+{
+    meta_room_init(&room, 5);
+    room.config.sleep_unlimited = with_unlimited;
+    cr_assert(meta_room_start(&room));
+    join(&room, META_ROLE_COMPUTE, 33);
+    join(&room, META_ROLE_COMPUTE, 34);
+    cr_assert_eq(command(&room, meta_room_instance("default", 2)), STATUS_OK);
+    for (uint64_t id = 1; id <= 2; id++) {
+        const struct meta_command acquisition = {
+            .type = META_SHARD_ACQUIRE, .shard = { id }, .owner = { shard(id).desired, 1 }
+        };
+
+        cr_assert_eq(command(&room, acquisition), STATUS_OK);
+    }
+}
+
+Test(sleep, all_owners_have_to_say_so_and_to_seal)
+{
+    begin(true);
+    pass_ms(8000, 1, 1);
+    pass_ms(3000, 2, 7);
+    cr_assert(!shard(1).is_asleep);
+    pass_ms(2500, 2, 1);
+    cr_assert(shard(1).is_asleep && shard(2).is_asleep);
+    pass_ms(7000, 0, 0);
+    cr_assert(!shard(1).is_asleep, "nobody sealed");
+    cr_assert(!uuid_is_zero(shard(1).desired));
+    meta_room_deinit(&room);
+}
+
+Test(sleep, an_unlimited_instance_stays_awake)
+{
+    begin(false);
+    for (unsigned i = 0; i < 12; i++) {
+        pass_ms(1000, 2, 1);
+        cr_assert(!shard(1).is_asleep);
+    }
+    meta_room_deinit(&room);
+}
+
+Test(sleep, calls_that_are_none)
+{
+    static const uint8_t bytes[SLEEP_IDLE_BYTES + 1] = { 99 };
+
+    begin(true);
+    cr_assert_eq(ask(META_IDLE, bytes_make(bytes, sizeof(bytes))), STATUS_INVALID);
+    cr_assert_eq(ask(META_WAKE, bytes_make(bytes, 7)), STATUS_INVALID);
+    cr_assert_eq(ask(META_WAKE, bytes_make(bytes, 9)), STATUS_INVALID);
+    cr_assert_eq(ask(META_WAKE, bytes_make(bytes, 8)), STATUS_NOT_FOUND);
+    meta_room_deinit(&room);
+}
