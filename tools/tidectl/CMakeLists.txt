@@ -20,7 +20,7 @@ tide_library(tide_ctl
         cmd_cluster.c cmd_cluster_time.c cmd_dev.c cmd_group.c cmd_instance.c cmd_message.c cmd_message_receive.c cmd_message_tail.c
         cmd_shard.c cmd_shard_loss.c cmd_storage.c cmd_topic.c cmd_user.c dev_certificate.c dev_cluster.c dev_control.c dev_count.c dev_elastic.c dev_first.c dev_left.c
         dev_probe.c dev_running.c dev_settings.c dev_spawn.c dev_supervisor.c dev_up.c message_from.c message_text.c tool.c tool_args.c tool_call.c tool_client.c tool_context.c
-        cmd_compute.c tool_help.c tool_meta.c tool_secret.c cmd_cluster_region.c cmd_instance_delete.c cmd_instance_endpoints.c
+        cmd_compute.c tool_help.c tool_meta.c tool_secret.c cmd_cluster_region.c cmd_instance_delete.c cmd_instance_wake.c cmd_instance_endpoints.c
         capacity_text.c cmd_instance_capacity.c cmd_whatif.c whatif.c whatif_bill.c
     USES tide_billing tide_elastic tide_json tide_stubs tide_grpc tide_env_uv)
 set_source_files_properties(tool_help.c PROPERTIES COMPILE_DEFINITIONS

@@ -2,8 +2,10 @@
  * on a copy, with what the shards' owners say now. */
 #include "base/text.h"
 #include "meta/billing/tallies.h"
+#include "net/proto/sleep.h"
 #include "net/tls_context.h"
 #include "tools/tidectl/cmd_bill.h"
+#include "tools/tidectl/cmd_instance.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 200u
@@ -241,17 +243,40 @@ static enum status ask_owner(struct cmd_bill *bill, const struct meta_shard *sha
     return tallies_take(seconds, &in, BILL_SECOND);
 }
 
+/* Of the instance, and it may have usage that is not settled. */
+static bool is_asked(
+    const struct cmd_bill *bill, const struct ledger_account *account, const struct meta_row *row)
+{
+    return row->table == META_TABLE_SHARD && row->shard.instance.value == bill->instance &&
+           row->shard.epoch != 0 &&
+           sleep_metered(&row->shard) > ledger_ask(account, &bill->hour, row->shard.id.value).from;
+}
+
+/* One that does not wake in time has silent shards. */
+static void wake_if_asked(struct cmd_bill *bill, const struct ledger_account *account)
+{
+    uint64_t deadline_ns = env_now_ns(bill->meta.tool->env) + CALL_MS * UINT64_C(1000000);
+    const struct meta_row *row = NULL;
+
+    do
+        row = tool_view_next(&bill->meta.view, META_TABLE_SHARD, row);
+    while (row != NULL && !(row->shard.is_asleep && is_asked(bill, account, row)));
+    if (row != NULL &&
+        cmd_instance_wake_up(&bill->meta, row->shard.instance, deadline_ns) != STATUS_OK)
+        tool_say("the instance sleeps, and did not wake in time");
+}
+
 static void draft(struct cmd_bill *bill, struct ledger_account *account)
 {
     struct tallies seconds = { .mem = bill->meta.tool->mem, .is_sum = true };
 
+    wake_if_asked(bill, account);
     account->cut_count = bill->silent_count = 0;
     for (unsigned i = 0; i < bill->meta.view.count && account->cut_count < SHARDS_PER_INSTANCE_MAX;
          i++) {
         const struct meta_row row = bill->meta.view.rows[i];
 
-        if (row.table == META_TABLE_SHARD && row.shard.instance.value == bill->instance &&
-            row.shard.epoch != 0)
+        if (is_asked(bill, account, &row))
             bill->silent_count += ask_owner(bill, &row.shard, account, &seconds) != STATUS_OK;
     }
     ledger_settle(account, &bill->hour, tallies_highest(&seconds), &bill->draft);

@@ -14,6 +14,11 @@
 #define STORED_NS             1500000000u /* storage nodes report each second */
 #define INSTANCE_RETENTION_MS (72ull * 3600 * 1000)
 
+static const char *state_name(const struct meta_row *row)
+{
+    return row->instance.is_asleep ? "asleep" : "awake";
+}
+
 static struct json_value *instance_json(const struct meta_row *row)
 {
     struct json_value *object = json_make_object();
@@ -30,6 +35,7 @@ static struct json_value *instance_json(const struct meta_row *row)
         object, "route", row->instance.route == META_ROUTE_DIRECT ? "direct" : "access-point");
     json_put_u64(object, "retentionMs", row->instance.retention_ms);
     json_put_text(object, "created", created);
+    json_put_text(object, "state", state_name(row));
     capacity_text_put(object, &row->instance.capacity);
     if (row->instance.max_storage_bytes != 0)
         json_put_u64(object, "maxStorageBytes", row->instance.max_storage_bytes);
@@ -111,8 +117,8 @@ static int update(struct tool *tool, const struct tool_args *args)
 
 static void heads(struct tool_table *table, struct tool *tool)
 {
-    tool_table_init(table, tool, 10, "INSTANCE", "SHARDS", "REPLICAS", "ROUTE", "RETENTION", "MODE",
-        "POLICY", "RESERVED", "RATIO", "MAX-TPS");
+    tool_table_init(table, tool, 11, "INSTANCE", "SHARDS", "REPLICAS", "ROUTE", "RETENTION", "MODE",
+        "POLICY", "RESERVED", "RATIO", "MAX-TPS", "STATE");
 }
 
 static void cells(struct tool_table *table, const struct meta_row *row)
@@ -134,6 +140,7 @@ static void cells(struct tool_table *table, const struct meta_row *row)
     tool_table_cell(table, "%.0u", capacity->reserved); /* 0 is none, and an empty cell a dash */
     tool_table_cell(table, "%s", ratio);
     tool_table_cell(table, "%.0u", capacity->max_tps);
+    tool_table_cell(table, "%s", state_name(row));
 }
 
 static int list(struct tool *tool, const struct tool_args *args)
@@ -266,6 +273,8 @@ const struct tool_command tool_cmd_instance[] = {
         list },
     { "instance", "show", "NAME", "Shows one instance", "tidectl instance show default -o json",
         NULL, 1, 1, false, show },
+    { "instance", "wake", "NAME", "Wakes one that sleeps, as its first request would",
+        "tidectl instance wake shop", NULL, 1, 1, false, cmd_instance_wake },
     { "instance", "delete", "NAME [--dry-run] [--yes]",
         "Deletes a tenant with its users, topics, groups and messages",
         "tidectl instance delete shop --dry-run", NULL, 1, 1, false, cmd_instance_delete },

@@ -58,6 +58,11 @@ static enum status ask(struct look *look)
         return STATUS_NOT_FOUND;
     cmd_shard_name(&look->meta->view, shard, look->name);
     const struct meta_row *owner = node_row(&look->meta->view, shard->shard.desired);
+    if (shard->shard.is_asleep) { /* only an owner finds out what is lost */
+        struct tool_answer woken;
+
+        tool_meta_wake(look->meta, shard->shard.id, tool_deadline_ns(look->tool), &woken);
+    }
     if (owner == NULL)
         return STATUS_NOT_OWNER;
     writer_u64_le(&out, shard->shard.id.value);

@@ -299,6 +299,18 @@ void tool_meta_stored(struct tool_meta *meta, struct instance_id instance, uint6
     call_run(meta, meta->stub, &waiting, out);
 }
 
+void tool_meta_wake(
+    struct tool_meta *meta, struct shard_id shard, uint64_t deadline_ns, struct tool_answer *out)
+{
+    struct waiting waiting = { .call = { .method = META_WAKE, .deadline_ns = deadline_ns } };
+    uint8_t request[sizeof(uint64_t)];
+    struct writer writer = writer_make(request, sizeof(request));
+
+    writer_u64_le(&writer, shard.value);
+    waiting.call.payload = writer_slice(&writer);
+    call_run(meta, meta->stub, &waiting, out);
+}
+
 /* ---- the view ----------------------------------------------------------------------------------
  */
 

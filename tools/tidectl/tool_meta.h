@@ -60,6 +60,9 @@ void tool_meta_usage(struct tool_meta *meta, struct instance_id instance, uint64
     struct tool_answer *out);
 void tool_meta_stored(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
     struct tool_answer *out);
+/* Asks that the shard's instance be woken; the view tells when it is. */
+void tool_meta_wake(
+    struct tool_meta *meta, struct shard_id shard, uint64_t deadline_ns, struct tool_answer *out);
 /* meta->view is what is at the moment of the call or later. It changes only in calls from here. */
 MUST_USE enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns);
 /* Says why (nothing for OK) and gives the exit code. `what`: "topic orders". */
