@@ -8,6 +8,7 @@ set(sim_whole sim_bill.c sim_client.c sim_consumer.c sim_drain.c sim_dump.c sim_
     sim_producer.c sim_retention.c sim_run.c sim_tls.c sim_upgrade.c sim_watch.c sim_world.c)
 list(APPEND sim_whole sim_elastic.c sim_isolation.c)
 list(APPEND sim_whole sim_quota.c sim_quota_check.c sim_threshold.c)
+list(APPEND sim_whole sim_sleep.c)
 tide_library(tide_sim SOURCES ${sim_whole}
     USES tide_checkers tide_compute tide_shard tide_meta tide_storage tide_stubs tide_grpc
         tide_http_admin tide_env_sim)

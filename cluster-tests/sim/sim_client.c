@@ -312,7 +312,9 @@ static void on_timer(struct env_timer *timer)
     if (!process->is_on)
         return;
     ASSERT(!process->is_busy);
-    if (process->kind == SIM_PRODUCER)
+    if (process->clients->world->is_pause)
+        sim_client_next(process, 1 + prng_below(&process->prng, 100));
+    else if (process->kind == SIM_PRODUCER)
         sim_producer_step(process);
     else if (process->kind == SIM_PROBE)
         sim_isolation_step(process);

@@ -5,6 +5,7 @@
 #include "base/reader.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_client.h"
+#include "cluster-tests/sim/sim_sleep.h"
 #include "net/pb.h"
 
 #define ANSWER_MS    4000u
@@ -173,6 +174,8 @@ void sim_consumer_step(struct sim_process *process)
         consumer_answer(process);
         return;
     }
+    if (process->clients->world->options.sleep_ms != 0)
+        poll_ms %= SIM_SLEEP_POLL_MS;
     if (sim_client_link(process) == NULL)
         return;
     topic.name = (char *)(uintptr_t)sim_operator_topic(process->topic, topic_name);

@@ -61,6 +61,8 @@ static void draw_late(struct sim_options *options)
     if (options->stays_full == 1 && options->storage == 4 && options->trouble_ms == 1000)
         options->stays_full = prng_between(&prng, 1, 2);
     options->drains = prng_chance(&prng, 400);
+    prng_init(&prng, options->seed ^ 0x51ee9125u);
+    options->sleep_ms = prng_chance(&prng, 250) ? prng_between(&prng, 300, 1500) : 0;
 }
 
 /* A wide range by its powers of two, a narrow one evenly. */

@@ -34,7 +34,9 @@ void sim_retention_goes(struct sim_retention *retention)
 
     retention->why[0] = 0;
     /* A dead letter may be a retention younger than its source. */
+    retention->world->is_pause = retention->world->options.sleep_ms != 0;
     wait_ms(retention, 3 * retention->world->options.retention_s * 1000);
+    retention->world->is_pause = false;
     for (uint32_t i = 0; i < op->shard_count; i++) {
         uint32_t count = 0;
 
@@ -100,7 +102,9 @@ void sim_retention_stays(struct sim_retention *retention)
     sim_client_send_again(clients);
     wait_ms(retention, SEND_MS);
     clients->only_drain = true;
-    wait_ms(retention, ANSWERED_MS);
+    retention->world->is_pause = retention->world->options.sleep_ms != 0;
+    wait_ms(retention, ANSWERED_MS + retention->world->options.sleep_ms);
+    retention->world->is_pause = false;
     hold_all(retention->world, true);
     wait_ms(retention, 3 * retention->world->options.retention_s * 1000);
     hold_all(retention->world, false);

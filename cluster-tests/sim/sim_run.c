@@ -9,6 +9,7 @@
 #include "cluster-tests/sim/sim_neighbour.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "cluster-tests/sim/sim_retention.h"
+#include "cluster-tests/sim/sim_sleep.h"
 #include "cluster-tests/sim/sim_upgrade.h"
 #include "cluster-tests/sim/sim_watch.h"
 #include "compute/ownership.h"
@@ -35,6 +36,7 @@ struct run {
     struct sim_elastic elastic;
     struct sim_clients *clients;
     struct sim_neighbour neighbour;
+    struct sim_sleep sleep;
     uint64_t healed_ms;
     uint64_t drained_us; /* all that was there then is done in all groups */
 };
@@ -450,8 +452,10 @@ static void story(struct run *run)
     check_text(run, sim_quota_begin(&run->quota, &run->op));
     check_text(run, sim_elastic_begin(&run->elastic));
     sim_client_start(run->clients);
+    sim_sleep_start(&run->sleep, &run->op, run->clients);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     check_text(run, sim_neighbour_judge(&run->neighbour));
+    check_text(run, sim_sleep_end(&run->sleep));
     sim_nemesis_heal(&run->nemesis);
     sim_operator_replace(&run->op);
     run->healed_ms = sim_world_now_ms(&run->world);
@@ -463,6 +467,11 @@ static void story(struct run *run)
     settle(run);
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
+    if (run->world.options.sleep_ms != 0) {
+        check_text(run, sim_sleep_once(&run->sleep));
+        run->healed_ms = sim_world_now_ms(&run->world);
+        settle(run);
+    }
     must_serve_without_meta(run);
     check_text(run, sim_quota_end(&run->quota, &run->op));
     drain(run, false);
@@ -471,6 +480,7 @@ static void story(struct run *run)
     drain(run, true);
     run->drained_us = sim_client_now_us(run->clients);
     sim_client_stop(run->clients);
+    run->world.is_pause = true;
     add_groups(run);
     if (run->nemesis.has_lied)
         run->op.liar = run->world.nodes[run->nemesis.atlas].uuid;

@@ -226,7 +226,8 @@ static void look(void *context)
         look_at_roll(watch, i, can_roll && state != NULL && strcmp(state, "rolling") == 0);
         if (watch->calm_ns == 0)
             continue;
-        if (state != NULL && strcmp(state, "serving") == 0)
+        if ((state != NULL && strcmp(state, "serving") == 0) ||
+            (world->is_pause && watch->op->shards[i].is_asleep))
             watch->served_ns[i] = now_ns;
         uint64_t ms = (now_ns - u64_max(watch->calm_ns, watch->served_ns[i])) / MS;
 

@@ -106,6 +106,8 @@ static void configure_meta(struct sim_node *node)
     config->ack_quorum = node->world->options.quorum;
     config->snapshot_entries = node->world->options.snapshot;
     config->trailing_entries = 257;
+    config->sleep_after_ms = node->world->options.sleep_ms;
+    config->sleep_unlimited = true;
 }
 
 static void configure_storage(struct sim_node *node)
@@ -193,6 +195,8 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
 
     memset(world, 0, sizeof(*world));
     world->options = *options;
+    if (options->quota != 0 || options->elastic != 0 || options->neighbour != 0)
+        world->options.sleep_ms = 0; /* their judges count on clients that go on */
     world->is_verbose = is_verbose;
     sql_process_init();
     env_sim_options_default(&sim, options->seed);

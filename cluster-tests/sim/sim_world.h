@@ -64,6 +64,7 @@ struct sim_world {
     struct uuid cluster;
     bool is_verbose;
     bool keeps_all; /* surplus nodes are started again, too */
+    bool is_pause; /* clients begin no call: sim_sleep.h */
     uint64_t start_ns;
     /* Of who looks on, or NULL: at each turn of the supervisors, and at each ERROR (env_sim.h). */
     void (*look)(void *context);
