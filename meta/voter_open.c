@@ -281,7 +281,7 @@ static void raft_begin_open(struct voter *voter)
     voter->scaler = scaler_create(voter->env, &voter->propose, &voter->reconcile, config);
     voter->biller =
         biller_create(voter->env, &voter->propose, &voter->reconcile, config->bill_speed);
-    voter->sleep = sleep_create(voter->env, &voter->propose, &voter->reconcile,
+    voter->sleep = sleep_create(voter->env, &voter->propose, &voter->reconcile, voter->biller,
         (struct sleep_rules){ config->sleep_after_ms, config->sleep_unlimited });
     voter->watch = watch_create(&(struct watch_options){ .env = voter->env,
         .store = voter->store,

@@ -72,7 +72,6 @@ MUST_USE enum status biller_samples_resent(struct biller *biller, struct reader 
 void biller_samples_forget(struct biller *biller);
 
 /* biller_deletions.c */
-bool biller_is_deleting(const struct biller *biller, uint64_t instance);
 /* How long this closing may wait for shards; UINT64_MAX: no deletion waits for it. */
 uint64_t biller_deletion_until_ms(const struct biller *biller, const struct closing *closing);
 /* These two propose what was held: of an instance; for too long, or in vain. */

@@ -38,6 +38,7 @@ struct sleep {
     struct env *env;
     struct propose *propose;
     struct reconcile *reconcile;
+    const struct biller *biller;
     struct sleep_rules rules;
     struct env_timer timer;
     struct arena arena;
@@ -170,7 +171,8 @@ static void look_at_instance(struct look *look, const struct meta_shard *first)
     look->is_hour_over = store_ledger_get(store_ledger(store), &sleep->arena, LEDGER_ACCOUNT,
                              first->instance.value, &account) == STATUS_OK &&
                          ledger_account_decode(account, &sleep->account) == STATUS_OK &&
-                         sleep->account.head.unsettled_seq < sleep->account.head.open_seq;
+                         (sleep->account.head.unsettled_seq < sleep->account.head.open_seq ||
+                             biller_is_deleting(sleep->biller, first->instance.value));
     if (row.instance.is_asleep)
         look->retention_ms_min = u64_min(look->retention_ms_min, row.instance.retention_ms);
 }
@@ -341,14 +343,15 @@ enum status sleep_on_call(struct sleep *sleep, struct rpc_request *request)
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-struct sleep *sleep_create(
-    struct env *env, struct propose *propose, struct reconcile *reconcile, struct sleep_rules rules)
+struct sleep *sleep_create(struct env *env, struct propose *propose, struct reconcile *reconcile,
+    const struct biller *biller, struct sleep_rules rules)
 {
     struct sleep *sleep = (struct sleep *)mem_alloc(env->mem, sizeof(*sleep));
 
     sleep->env = env;
     sleep->propose = propose;
     sleep->reconcile = reconcile;
+    sleep->biller = biller;
     sleep->rules = rules;
     arena_init(&sleep->arena, env->mem, ARENA_BYTES);
     env_timer_after_ms(env, &sleep->timer, sleep_period_ms(&rules), on_timer);

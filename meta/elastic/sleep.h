@@ -4,6 +4,7 @@
  * besides the rows begins anew with each term. */
 #pragma once
 
+#include "meta/billing/biller.h"
 #include "meta/propose.h"
 #include "meta/reconcile.h"
 #include "net/proto/sleep.h"
@@ -13,7 +14,7 @@ struct sleep;
 
 /* It works while `reconcile` leads. All is borrowed. */
 struct sleep *sleep_create(struct env *env, struct propose *propose, struct reconcile *reconcile,
-    struct sleep_rules rules);
+    const struct biller *biller, struct sleep_rules rules);
 void sleep_stop(struct sleep *sleep);
 void sleep_destroy(struct sleep *sleep); /* stopped, no command in flight */
 

@@ -3,6 +3,7 @@
  * its compute nodes. Whole clusters sleep in cluster-tests/sim/sim_sleep.c. */
 #include "meta/tests/meta_desk.h"
 #include "meta/voter_private.h"
+#include "net/proto/bill.h"
 
 static struct meta_room room;
 
@@ -76,6 +77,42 @@ Test(sleep, all_owners_have_to_say_so_and_to_seal)
     pass_ms(7000, 0, 0);
     cr_assert(!shard(1).is_asleep, "nobody sealed");
     cr_assert(!uuid_is_zero(shard(1).desired));
+    meta_room_deinit(&room);
+}
+
+Test(sleep, its_last_hour_is_asked_for_before_it_is_deleted)
+{
+    struct bill_report head = { 0 };
+    struct uuid node = meta_room_uuid(33);
+    struct call deletion = {
+        .stub.command = { .type = META_INSTANCE_DELETE,
+            .row = { .table = META_TABLE_INSTANCE,
+                .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } } }
+    };
+
+    begin(true);
+    struct bill_buffer report = { .mem = room.client_env->mem };
+    memcpy(head.node, node.bytes, sizeof(head.node));
+    BILL_PUT(&report, BILL_REPORT, head);
+    cr_assert_eq(ask(META_METER, bill_buffer_bytes(&report)), STATUS_OK);
+    bill_buffer_free(&report);
+    pass_ms(8000, 0, 0);
+    pass_ms(2500, 2, 1);
+    for (uint64_t id = 1; id <= 2; id++) {
+        const struct meta_command seal = { .type = META_SHARD_SLEEP,
+            .shard = { id },
+            .owner = shard(id).owner,
+            .epoch = 1,
+            .row = { .table = META_TABLE_SHARD, .shard.sleep.metered = 5 } };
+
+        cr_assert_eq(command(&room, seal), STATUS_OK);
+    }
+    pass_ms(7000, 0, 0);
+    cr_assert(shard(1).is_asleep);
+    call_begin(&room, &deletion, META_COMMAND);
+    pass_ms(1500, 0, 0);
+    cr_assert(!shard(1).is_asleep);
+    (void)call_wait(&room, &deletion);
     meta_room_deinit(&room);
 }
 
