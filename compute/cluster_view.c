@@ -209,6 +209,9 @@ static void view_on_row(const struct meta_row *from, void *context)
         HASH_ADD(hh_name, view->by_name, name_key, view_name_key_bytes(&row->name_key), row);
     bool was_storage = is_storage(row);
     uint32_t queue_count = row->table == META_TABLE_TOPIC ? row->topic.queue_count : 0;
+    if (row->table == META_TABLE_SHARD && row->shard.row.id.value != 0 &&
+        !uuid_equal(row->shard.row.desired, from->shard.desired))
+        row->shard.moved_ns = env_now_ns(view->env);
     fill_row(row, from);
     if (!was_storage && is_storage(row))
         LL_APPEND2(view->storages, row, next_storage);

@@ -286,7 +286,7 @@ static void compute_on_instance(const struct view_instance *instance, void *cont
 static void compute_on_shard_gone(const struct view_shard *shard, void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
-    const struct view_shard unwanted = { { .id = shard->row.id } };
+    const struct view_shard unwanted = { .row = { .id = shard->row.id } };
 
     ownership_on_shard(node->ownership, &unwanted);
     compute_node_look_again(node);

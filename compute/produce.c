@@ -11,6 +11,7 @@
 #include "compute/shard/sent_ids.h"
 
 #define PRODUCE_ATTEMPTS_MAX 64
+#define PRODUCE_ROUTE_NS     UINT64_C(35000000000) /* clients ask for the route each 30 s */
 #define PRODUCE_AGAIN_MS     30000u
 
 _Static_assert(PRODUCE_AGAIN_MS < SENT_IDS_MS, "a repetition comes while the first is remembered");
@@ -93,6 +94,13 @@ static void produce_on_send(struct shard_op *head)
     op->done(op);
 }
 
+static bool produce_is_unknown(const struct produce *op, const struct view_shard *row)
+{
+    return cluster_view_is_elastic(op->node->view) &&
+           (!op->follows_routes || (row->moved_ns != 0 && env_turn_ns(op->node->env) <
+                                                              row->moved_ns + PRODUCE_ROUTE_NS));
+}
+
 /* The queue and where it is: one that is served here, else one that is served elsewhere. */
 static struct router_target produce_choose(
     struct produce *op, const struct view_topic *topic, uint32_t shard_count, uint32_t *queue)
@@ -121,6 +129,8 @@ static struct router_target produce_choose(
             best = target;
             *queue = candidate;
         }
+        if (i == 0 && target.place == ROUTER_THERE && produce_is_unknown(op, row))
+            break;
         if (is_grouped || target.place == ROUTER_HERE)
             break; /* a group's queue is its own: order is worth more than an answer now */
     }

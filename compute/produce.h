@@ -2,7 +2,9 @@
  * the queues whose shard is served here, or by another node if there is none; a message group
  * always the same queue), submits to its shard wherever it is, and answers once per request. All
  * messages of one request go to one queue. What is in doubt is sent again to the same shard until
- * the deadline: a shard stores an id once. */
+ * the deadline: a shard stores an id once.  Clients spread their sends over the nodes by the route.
+ * Where nodes come by themselves, that would leave new ones without work: there a send also goes to
+ * a shard elsewhere that its client cannot know to be there. */
 #pragma once
 
 #include "compute/compute_node.h"
@@ -14,6 +16,7 @@ struct produce {
     const struct shard_message *messages; /* in, borrowed until done */
     uint32_t message_count;               /* in */
     uint64_t deadline_ns;             /* in: held until then while no shard of the topic serves */
+    bool follows_routes;              /* in: its client is told the owners, and asks again */
     void (*done)(struct produce *op); /* in */
     void *context;                    /* in */
     enum status status;               /* out: as shard_send, NOT_FOUND (topic gone), UNAVAILABLE (no

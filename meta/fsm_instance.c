@@ -118,6 +118,8 @@ static bool limit_storage(struct fsm_call *call, struct meta_instance *instance)
         (void)fsm_call_refuse(call, STATUS_INVALID, "a limit on storage is 1MiB or more");
         return false;
     }
+    if (wanted == SPACE_LIMIT_DEFAULT || call->command->type == META_INSTANCE_CREATE)
+        instance->has_default_limit = call->format >= SPACE_FORMAT;
     if (wanted != 0)
         instance->max_storage_bytes = wanted == SPACE_LIMIT_DEFAULT ? 0 : wanted;
     return true;
@@ -195,6 +197,7 @@ enum status fsm_instance_update(struct fsm_call *call)
         return STATUS_OK;
     if (row.instance.retention_ms == before.retention_ms &&
         row.instance.max_storage_bytes == before.max_storage_bytes &&
+        row.instance.has_default_limit == before.has_default_limit &&
         row.instance.capacity.revision == before.capacity.revision) {
         add_without_secrets(call, row);
         fsm_call_say(call, "unchanged");

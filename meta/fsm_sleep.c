@@ -91,7 +91,6 @@ enum status fsm_instance_wake(struct fsm_call *call)
         TRY(store_put(call->store, &row));
     }
     instance.instance.is_asleep = false;
-    instance.instance.asleep_at_ms = 0;
     return instance_put(call, &instance);
 }
 

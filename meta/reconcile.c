@@ -176,8 +176,8 @@ static uint64_t slack_tps(const struct reconcile *reconcile)
 
 void reconcile_on_second(struct reconcile *reconcile)
 {
-    if (loads_fade(&reconcile->loads) > slack_tps(reconcile) || reconcile->loaded_seconds > 0)
-        reconcile->loaded_seconds++;
+    if (loads_second(&reconcile->loads) > slack_tps(reconcile) || reconcile->loaded_seconds > 0)
+        reconcile->loaded_seconds += reconcile->packs;
     if (reconcile->loaded_seconds >= PACK_SECONDS)
         look_soon(reconcile);
 }
@@ -509,7 +509,7 @@ static void assign_shards(struct reconcile *reconcile)
         .has_standbys = is_batched,
         .assigned_max = is_batched ? UINT32_MAX : COMMANDS_AT_ONCE,
         .evened_max = is_batched ? UINT32_MAX : 1,
-        .slack_tps = is_batched ? slack_tps(reconcile) : 0,
+        .slack_tps = is_batched && reconcile->packs ? slack_tps(reconcile) : 0,
         .is_overdue = reconcile->standby_until_ns != 0 &&
                       env_now_ns(reconcile->env) >= reconcile->standby_until_ns };
     reconcile->loaded_seconds = 0;

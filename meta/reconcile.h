@@ -13,6 +13,7 @@
 struct reconcile {
     struct lease lease; /* out: liveness, for who wants to know */
     struct loads loads; /* in: as owners report them */
+    bool packs; /* in: by them. Only where nodes spread sends: else load stays where clients are */
 
     /* private */
     struct env *env;
@@ -46,7 +47,7 @@ MUST_USE enum status reconcile_start(struct reconcile *reconcile);
 void reconcile_stop(struct reconcile *reconcile);
 /* A row changed. */
 void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row);
-/* A second has passed: loads fade, and now and then shards are packed by them. */
+/* A second has passed: now and then shards are packed by their loads. */
 void reconcile_on_second(struct reconcile *reconcile);
 /* A node's connection went. */
 void reconcile_peer_gone(struct reconcile *reconcile, struct uuid uuid);

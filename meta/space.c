@@ -12,6 +12,7 @@
 #include "net/proto/space.h"
 
 #define SILENT_MS    3000u  /* beyond its interval: a report says nothing any more */
+#define AWAY_MS      3600000u /* ... but its room: a restart must not make an instance full */
 #define PATIENCE_MS  15000u /* for a node that serves and has not reported */
 #define EARLY_MS     100u   /* the next report of the same node is not too early for a look */
 #define COMMANDS_MAX 256u
@@ -150,15 +151,17 @@ static uint64_t sum_nodes(struct space *space, struct tallies *segments)
     DL_FOREACH_SAFE(space->nodes, node, next)
     {
         struct reader in = { bytes_make(node->segments, node->segments_bytes) };
+        bool is_away = env_now_ms(space->env) > node->until_ms;
 
-        if (env_now_ms(space->env) > node->until_ms || count == ARRAY_COUNT(rooms)) {
+        if (env_now_ms(space->env) > node->until_ms + AWAY_MS || count == ARRAY_COUNT(rooms)) {
             node_drop(space, node);
             continue;
         }
         rooms[count] = node->free_bytes;
         for (; BILL_TAKE(&in, BILL_SEGMENT, tally) == STATUS_OK; segment_count++) {
             rooms[count] = rate_add(rooms[count], tally.value);
-            tallies_add(segments, tally);
+            if (!is_away) /* they may have been trimmed since */
+                tallies_add(segments, tally);
         }
         count++;
     }

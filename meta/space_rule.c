@@ -3,7 +3,7 @@
 
 #include "meta/billing/rate.h"
 
-/* Free space moves with whatever else is on a disk: a full instance has to get clear of half. */
+/* A full instance has to get clear of its limit, or each trim would let a few sends in. */
 #define CLEAR_PARTS 32u
 
 uint64_t space_rule_fits(const uint64_t *room_bytes, uint32_t count, uint32_t replicas)
@@ -26,14 +26,12 @@ uint64_t space_rule_limit(
 {
     if (instance->max_storage_bytes != 0)
         return instance->max_storage_bytes;
-    return others_bytes == 0 ? 0 : u64_max(fits_bytes / 2, 1);
+    return others_bytes == 0 || !instance->has_default_limit ? 0 : u64_max(fits_bytes / 2, 1);
 }
 
 bool space_rule_is_full(
     const struct meta_instance *instance, uint64_t stored_bytes, uint64_t limit_bytes)
 {
-    bool has_to_clear = instance->is_full && instance->max_storage_bytes == 0;
-
     return limit_bytes != 0 &&
-           stored_bytes > limit_bytes - (has_to_clear ? limit_bytes / CLEAR_PARTS : 0);
+           stored_bytes > limit_bytes - (instance->is_full ? limit_bytes / CLEAR_PARTS : 0);
 }

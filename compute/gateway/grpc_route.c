@@ -252,6 +252,15 @@ static bool route_must_last(const struct grpc_op *op)
                op->language == CLIENT_CPP);
 }
 
+bool grpc_route_is_followed(const struct grpc_op *op)
+{
+    const struct view_instance *instance =
+        cluster_view_instance(op->node->view, op->grant.instance);
+
+    return instance != NULL && instance->route == META_ROUTE_DIRECT && op->language != CLIENT_ANY &&
+           !route_must_last(op);
+}
+
 /* `asked`: the endpoints of the request, what an access-point route gives back. */
 static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(Endpoints) * asked,
     bool is_assignment, struct route *route)

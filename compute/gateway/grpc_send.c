@@ -257,6 +257,7 @@ static void send_on_topic(struct grpc_op *op, const struct view_topic *topic)
         .messages = state->messages,
         .message_count = (uint32_t)state->request->n_messages,
         .deadline_ns = op->until_ns,
+        .follows_routes = cluster_view_is_elastic(op->node->view) && grpc_route_is_followed(op),
         .done = send_on_produced,
         .context = op };
     grpc_op_hold(op);

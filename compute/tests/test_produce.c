@@ -25,18 +25,25 @@ static void on_done(struct produce *op)
     done_count++;
 }
 
-static void submit(struct produce *op, const struct shard_message *messages, uint32_t count,
-    uint64_t topic, uint64_t hold_ms)
+static void submit_as(struct produce *op, const struct shard_message *messages, uint32_t count,
+    uint64_t topic, uint64_t hold_ms, bool follows_routes)
 {
     *op = (struct produce){ .instance = { 1 },
         .topic = { topic },
         .messages = messages,
         .message_count = count,
         .deadline_ns = env_now_ns(r.room.env) + hold_ms * 1000000u,
+        .follows_routes = follows_routes,
         .done = on_done };
     is_inside = true;
     produce_submit(r.node, op);
     is_inside = false;
+}
+
+static void submit(struct produce *op, const struct shard_message *messages, uint32_t count,
+    uint64_t topic, uint64_t hold_ms)
+{
+    submit_as(op, messages, count, topic, hold_ms, true);
 }
 
 static struct shard_message message_of(const char *group)
@@ -79,6 +86,43 @@ Test(produce, groups_keep_their_queue, .init = open_room)
         compute_room_run_ms(&r, 5);
         cr_assert_eq(op.queue, queue);
     }
+    compute_room_close(&r);
+}
+
+static unsigned relayed_of_100(bool follows_routes)
+{
+    struct shard_message plain = message_of(NULL);
+    uint64_t before = r.node->metrics.relay_count;
+    struct produce op;
+    char id[16];
+
+    for (unsigned i = 0; i < 100; i++) {
+        (void)text_format(id, sizeof(id), "id-%u", i);
+        plain.message_id = bytes_from_text(id);
+        submit_as(&op, &plain, 1, 101, 1000, follows_routes);
+        compute_room_run_ms(&r, 20);
+        cr_assert_eq(op.status, STATUS_OK);
+    }
+    return (unsigned)(r.node->metrics.relay_count - before);
+}
+
+/* Goal: a node that came by itself has its part of the sends at once, and is not sent twice as much
+ * when clients know it. */
+Test(produce, new_nodes_get_work_before_clients_know_them, .init = open_room)
+{
+    compute_room_second(&r);
+    compute_room_shard(&r, 11, CR_SECOND, CR_SECOND);
+    compute_room_shard(&r, 12, CR_SECOND, CR_SECOND);
+    compute_room_run_ms(&r, 300);
+    cr_assert_eq(relayed_of_100(false), 0, "an operator's nodes");
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
+        .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
+    compute_room_run_ms(&r, 50);
+    unsigned part = relayed_of_100(true);
+    cr_assert(part > 30 && part < 70, "%u", part);
+    compute_room_run_ms(&r, 35000);
+    cr_assert_eq(relayed_of_100(true), 0);
+    cr_assert_eq(relayed_of_100(false), part);
     compute_room_close(&r);
 }
 

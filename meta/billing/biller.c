@@ -185,7 +185,8 @@ static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now
     struct closing *closing;
 
     DL_SEARCH_SCALAR(biller->closings, closing, instance, instance);
-    if (closing != NULL || biller->closing_count == CLOSINGS_MAX ||
+    if (closing != NULL ||
+        (biller->closing_count >= CLOSINGS_MAX && !biller_is_deleting(biller, instance)) ||
         biller_hour_read(biller, instance, seq) != STATUS_OK)
         return;
     if (!is_final && now_ms - biller->hour.head.end_ms < WATERMARK_MS) {

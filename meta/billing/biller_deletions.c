@@ -107,8 +107,12 @@ void biller_deletions_expire(struct biller *biller, uint64_t now_ms)
 
     DL_FOREACH_SAFE(biller->deletions, deletion, next)
     {
-        if (now_ms - deletion->since_ms >= HOLD_MS ||
-            !will_delete(biller, deletion->peer, &deletion->op->command))
+        bool is_late = now_ms - deletion->since_ms >= HOLD_MS;
+
+        if (is_late && biller->reconcile->is_leading)
+            LOG_EVENT(biller->env, LOG_WARN, "bill.deleted_uncounted", "instance=%llu",
+                (unsigned long long)deletion->instance);
+        if (is_late || !will_delete(biller, deletion->peer, &deletion->op->command))
             release(biller, deletion);
     }
 }

@@ -2,10 +2,12 @@
 #include "meta/console/console.h"
 
 #include "base/assert.h"
+#include "base/text.h"
 #include "meta/console/console_files.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
 
+#define LOOP_PARTS  20u /* one address may use this part of the loop, in the long run */
 #define ARENA_BYTES (4u << 20)
 #define OPERATOR    "@operator" /* no access key has an @ */
 
@@ -178,9 +180,24 @@ static void serve(struct console *console, struct http_admin_request *request,
     }
 }
 
-void console_on_request(struct console *console, struct http_admin_request *request)
+/* In a large cluster an answer reads many rows, on the loop that Raft needs. */
+static void serve_login(
+    struct console *console, struct http_admin_request *request, const struct console_route *route)
 {
     struct instance_id user = { 0 };
+    uint64_t begun_ns = env_now_ns(console->env);
+    char peer[ENV_HOST_BYTES_MAX];
+
+    (void)text_copy(peer, sizeof(peer), bytes_from_text(request->peer)); /* an answer ends it */
+    if (!log_in(console, request, &user))
+        return;
+    serve(console, request, route, user);
+    console_access_charge(&console->debts, peer, env_now_ms(console->env),
+        (env_now_ns(console->env) - begun_ns) * LOOP_PARTS / 1000000u);
+}
+
+void console_on_request(struct console *console, struct http_admin_request *request)
+{
     struct console_route route;
     const char *type;
     struct bytes body;
@@ -199,8 +216,10 @@ void console_on_request(struct console *console, struct http_admin_request *requ
             "there is no such page: /api/v1/openapi.json lists those of the API");
     else if (console->store == NULL)
         console_refuse_unreadable(console, request);
-    else if (!request->is_secure || log_in(console, request, &user))
-        serve(console, request, &route, user);
+    else if (request->is_secure)
+        serve_login(console, request, &route);
+    else
+        serve(console, request, &route, (struct instance_id){ 0 });
     arena_reset(&console->arena);
 }
 

@@ -6,11 +6,13 @@
 #include "meta/billing/tallies.h"
 #include "meta/console/console_private.h"
 #include "meta/store_ledger.h"
+#include "net/proto/sleep.h"
 
 #define UNSETTLED_MAX 4u
 #define ARENA_BYTES   (1u << 20)
 
 struct draft_shard {
+    uint64_t metered;
     struct draft *draft;
     uint64_t id;
     struct uuid owner;
@@ -115,6 +117,8 @@ static void owners_ask(struct draft *draft)
         struct bill_ask ask = ledger_ask(&draft->account, &draft->hour, shard->id);
         struct bill_buffer payload = { .mem = console->env->mem };
 
+        if (shard->metered <= ask.from) /* it sleeps, and had no usage since */
+            continue;
         if (shard->node.role == 0) {
             draft->silent_count++;
             continue;
@@ -163,9 +167,10 @@ static bool shard_visit(void *context, const struct meta_row *row, struct bytes 
 
     (void)encoded;
     if (row->shard.instance.value == draft->instance.value && row->shard.epoch != 0)
-        draft->shards[draft->shard_count++] = (struct draft_shard){
-            .draft = draft, .id = row->shard.id.value, .owner = row->shard.owner.node
-        };
+        draft->shards[draft->shard_count++] = (struct draft_shard){ .draft = draft,
+            .id = row->shard.id.value,
+            .owner = row->shard.owner.node,
+            .metered = sleep_metered(&row->shard) };
     return draft->shard_count < SHARDS_PER_INSTANCE_MAX;
 }
 

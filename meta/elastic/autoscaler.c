@@ -252,6 +252,7 @@ struct autoscaler *autoscaler_create(struct env *env, struct propose *propose,
         .window_ms = config->node_window_ms / config->elastic_speed,
         .start_ms = config->node_start_ms,
         .is_provisioned = autoscaler->provisioner != POOL_NONE };
+    reconcile->packs = autoscaler->rules.is_provisioned;
     return autoscaler;
 }
 

@@ -6,10 +6,11 @@
 
 #include "base/hash.h"
 
-#define FADE 16u /* a load loses this part in each second: half in eleven */
+#define SECONDS 10u
 
 struct loads_entry {
-    struct quota_load load;
+    struct quota_load load; /* of the second that is being reported */
+    uint64_t sum;           /* SECONDS times the mean */
     UT_hash_handle hh;
 };
 
@@ -51,18 +52,28 @@ void loads_add(struct loads *loads, const struct quota_load *load)
         entry->load.tps = u32_max(entry->load.tps, load->tps);
 }
 
-uint64_t loads_fade(struct loads *loads)
+uint64_t loads_second(struct loads *loads)
 {
     struct loads_entry *entry, *next;
-    uint64_t sum = 0;
+    uint64_t reported = 0, sum = 0;
 
     HASH_ITER(hh, loads->entries, entry, next)
     {
-        sum += entry->load.tps;
-        if (entry->load.tps <= 1)
-            drop(loads, entry);
+        reported += entry->load.tps;
+        sum += entry->sum / SECONDS;
+    }
+    bool is_leap = reported > 2 * sum;
+    sum = 0;
+    HASH_ITER(hh, loads->entries, entry, next)
+    {
+        if (is_leap && entry->load.tps > 0)
+            entry->sum = (uint64_t)entry->load.tps * SECONDS;
         else
-            entry->load.tps -= u32_max(entry->load.tps / FADE, 1);
+            entry->sum += entry->load.tps - (entry->sum + SECONDS - 1) / SECONDS;
+        entry->load.tps = 0;
+        sum += entry->sum / SECONDS;
+        if (entry->sum == 0)
+            drop(loads, entry);
     }
     return sum;
 }
@@ -71,5 +82,5 @@ uint32_t loads_of(const struct loads *loads, struct shard_id shard)
 {
     const struct loads_entry *entry = find(loads, shard);
 
-    return entry == NULL ? 0 : entry->load.tps;
+    return entry == NULL ? 0 : (uint32_t)u64_min(entry->sum / SECONDS, UINT32_MAX);
 }

@@ -1,5 +1,6 @@
-/* Core: what each shard carries, as its owners report it; in the leader's memory. A load rises at
- * once and fades over some tens of seconds, so that a pause in the traffic moves no shard. */
+/* Core: what each shard carries, as its owners report it; in the leader's memory. A load is the
+ * mean of the last ten seconds or so, so that bursts and pauses move no shard. When the traffic as
+ * a whole leaps, its last second counts at once: the nodes that come for it need the figures. */
 #pragma once
 
 #include "base/mem.h"
@@ -16,6 +17,6 @@ struct loads {
 void loads_init(struct loads *loads, struct mem *mem);
 void loads_clear(struct loads *loads); /* also its end */
 void loads_add(struct loads *loads, const struct quota_load *load);
-/* Once a second. Returns the sum of all loads before it. */
-uint64_t loads_fade(struct loads *loads);
+/* The reports of a second are here. Returns the sum of all loads. */
+uint64_t loads_second(struct loads *loads);
 uint32_t loads_of(const struct loads *loads, struct shard_id shard);

@@ -66,7 +66,9 @@ void pools_second_begin(struct pools *pools)
 
 void pools_second_add(struct pools *pools, const struct pools_demand *demand)
 {
-    struct pool *pool = find_or_add(pools, demand->dedicated_to);
+    bool waits =
+        demand->has_slept && demand->held_tps == 0 && find(pools, demand->dedicated_to) == NULL;
+    struct pool *pool = find_or_add(pools, waits ? 0 : demand->dedicated_to);
     uint64_t most = (uint64_t)demand->shard_count * pools->rules.node_tps;
 
     pool->held_tps += u64_min(demand->held_tps, most);

@@ -35,6 +35,7 @@ struct pools_demand {
     uint32_t shard_count;
     uint64_t held_tps;   /* what it has or may use now */
     uint64_t wanted_tps; /* the same after the scale-out that is under way */
+    bool has_slept; /* it may be awake for a moment only: its own node comes with its traffic */
 };
 
 struct pool {

@@ -192,6 +192,7 @@ static struct pools_demand demand_of(
     return (struct pools_demand){
         .dedicated_to = capacity_mode(now) == CAPACITY_DEDICATED ? instance->id.value : 0,
         .shard_count = instance->shard_count,
+        .has_slept = instance->asleep_at_ms != 0,
         .held_tps = now->threshold > now->lossless ? now->threshold
                     : now->threshold != 0          ? u64_min(traffic, now->threshold)
                                                    : traffic,
@@ -238,7 +239,7 @@ static bool decide_visit(void *context, const struct meta_row *row, struct bytes
     }
     bool is_changed = elastic_step(&scaler->times, &capacity, need, decision->end * 1000, &change);
     struct pools_demand demand = demand_of(&row->instance, &capacity, traffic);
-    if (decision->pools != NULL)
+    if (decision->pools != NULL && !row->instance.is_asleep)
         pools_second_add(decision->pools, &demand);
     if (decision->pools != NULL && decision->pools->rules.is_provisioned &&
         capacity.threshold > row->instance.capacity.threshold)

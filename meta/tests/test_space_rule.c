@@ -22,6 +22,8 @@ Test(space_rule, half_of_the_space_only_beside_others)
 {
     struct meta_instance instance = { 0 };
 
+    cr_expect_eq(space_rule_limit(&instance, 6400, 1), 0, "an upgrade refuses no send");
+    instance.has_default_limit = true;
     cr_expect_eq(space_rule_limit(&instance, 6400, 0), 0);
     cr_expect(!space_rule_is_full(&instance, UINT64_MAX, 0));
     cr_expect_eq(space_rule_limit(&instance, 6400, 1), 3200);
@@ -33,6 +35,8 @@ Test(space_rule, half_of_the_space_only_beside_others)
     instance.max_storage_bytes = 9000;
     cr_expect_eq(space_rule_limit(&instance, 6400, 0), 9000);
     cr_expect_eq(space_rule_limit(&instance, 6400, 1), 9000);
+    cr_expect(space_rule_is_full(&instance, 8800, 9000));
+    instance.is_full = false;
     cr_expect(!space_rule_is_full(&instance, 9000, 9000));
 }
 
@@ -49,6 +53,19 @@ static enum status apply(enum meta_command_type type, uint64_t max_bytes, bool i
     command.row.instance.max_storage_bytes = max_bytes;
     command.row.instance.is_full = is_full;
     return fsm_room_apply(&room, &command, &heard);
+}
+
+Test(space_rule, an_instance_of_an_earlier_version_has_the_default_when_it_is_asked_for)
+{
+    fsm_room_init(&room);
+    fsm_room_raise(&room, SPACE_FORMAT - 1);
+    cr_assert_eq(apply(META_INSTANCE_CREATE, 0, false), STATUS_OK);
+    fsm_room_raise(&room, SPACE_FORMAT);
+    cr_assert_eq(apply(META_INSTANCE_CREATE, 0, false), STATUS_OK, "the same again");
+    cr_expect(!heard.rows[0].instance.has_default_limit);
+    cr_assert_eq(apply(META_INSTANCE_UPDATE, SPACE_LIMIT_DEFAULT, false), STATUS_OK);
+    cr_expect(heard.rows[0].instance.has_default_limit);
+    fsm_room_deinit(&room);
 }
 
 Test(space_rule, the_limit_is_the_operators_and_the_mark_the_leaders)

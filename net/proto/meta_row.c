@@ -107,6 +107,7 @@ static const struct field instance_fields[] = {
     { "stopped_by", FIELD_U8, AT(instance.capacity.stopped_by), CAPACITY_STOP_SHARDS, 8 },
     { "max_storage_bytes", FIELD_U64, AT(instance.max_storage_bytes), 0, 8 },
     { "is_full", FIELD_BOOL, AT(instance.is_full), 0, 8 },
+    { "has_default_limit", FIELD_BOOL, AT(instance.has_default_limit), 0, 8 },
     { "is_asleep", FIELD_BOOL, AT(instance.is_asleep), 0, 8 },
     { "asleep_at_ms", FIELD_U64, AT(instance.asleep_at_ms), 0, 8 },
 };

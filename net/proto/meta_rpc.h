@@ -145,9 +145,10 @@ struct meta_instance {
     struct capacity capacity;
     struct bytes history; /* of its threshold, see capacity.h */
     uint64_t max_storage_bytes; /* 0: half of the space while other instances store something */
+    bool has_default_limit;     /* else 0 above is none: it was made before there were limits */
     bool is_full;               /* it stores more than that: its sends are refused */
     bool is_asleep;       /* scaled to zero: so are all its shards */
-    uint64_t asleep_at_ms; /* the cluster's uptime then */
+    uint64_t asleep_at_ms; /* the cluster's uptime when it fell asleep last; 0: never */
 };
 
 /* What the last owner of a sleeping shard said of its log, see sleep.h. */

@@ -201,6 +201,8 @@ static void stored_print(const struct meta_instance *instance, const struct tool
         printf(" of %s", limit);
     else if (answer != NULL && answer->limit_bytes != 0)
         printf(" of %.1f MiB, half of the space", (double)answer->limit_bytes / (double)MIB(1));
+    else if (!instance->has_default_limit)
+        printf(", without a limit");
     else if (answer != NULL)
         printf(", without a limit while no other instance stores anything");
     printf("%s\n", instance->is_full ? "; full: sends are refused until there is room" : "");

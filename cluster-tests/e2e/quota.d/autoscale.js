@@ -1,7 +1,9 @@
 'use strict';
 // The parts of ../autoscale. usage: node autoscale.js ROOT CLUSTER_DIR short 1 rules|timed
 const fs = require('fs');
+const {get} = require('http');
 const net = require('net');
+const {text} = require('stream/consumers');
 const {dir, part, sleep, tidectl, must, ask, until, Tenant, steadily} = require('./rig');
 
 const check = (what, holds, found = '') => console.log(holds ? `ok - autoscale: ${what}` : `not ok - autoscale: ${what}: ${JSON.stringify(found)}`);
@@ -24,6 +26,7 @@ async function tide() {
   await allOwn();
   const {history, ...now} = await ask('compute capacity');
   check('ten times as much needs three, and the history says why', now.wanted === 3 && /TPS need/.test(history.at(-1).reason), history);
+  await Promise.all(['compute-2', 'compute-3'].map(firstAcknowledged));
   const at = ({address}) => Object.assign(Object.create(shop), {start: (Kind, more) => shop.start(Kind, {...more, endpoints: address})});
   const direct = await Promise.all((await ask('compute list')).slice(1).map(node => at(node).produce(steadily, 1, 20)));
   const late = await shop.produce(steadily, 1, 20), started = await pids(); // it keeps the route of the high tide for ever
@@ -78,6 +81,12 @@ async function dedicated() {
     ({own, shards}) => own.length === 1 && shards.every(s => s.owner && (s.owner === own[0]) === s.shard.startsWith('bank-s')));
   await load.stop();
   check('a dedicated instance is alone on a node of its own', own[0] !== 'compute-1' && load.errors.length === 0, [own, load.errors[0]]);
+  await oneIsLeft();
+  check('asleep it has no process', (await ask('instance show bank')).state === 'asleep' && /^\d+(,0)+$/.test(await pids()), await pids());
+  const woken = await bank.produce(steadily, 1, 20);
+  await nodesAre('its node again', nodes => nodes.some(node => node.dedicatedTo === 'bank' && node.shards === 4));
+  await woken.stop();
+  check('the shared node serves it until its own is back', woken.passed > 0 && woken.errors.length === 0, woken.errors[0]);
   await must('instance delete bank --yes');
   await until('its node to go', () => ask('compute capacity'), now => now.wanted === 1 && now.nodes === 1);
 }
@@ -118,11 +127,12 @@ const watched = (load, send) => steadily(load, dueMs => {
   flying.add(one);
   return one;
 });
+const metricsAt = address => new Promise(done => get(`http://${address}/metrics`, answer => done(text(answer))).on('error', () => done(''))).catch(() => '');
 async function firstAcknowledged(name) {
   for (const begun = Date.now(); Date.now() - begun < 60000; await sleep(10)) {
     const http = JSON.parse(fs.readFileSync(`${dir}/cluster.json`)).nodes.find(node => node.name === name && node.pid > 0)?.http;
-    const text = http ? await fetch(`http://${http}/metrics`).then(answer => answer.text()).catch(() => '') : '';
-    if (/^tidemq_compute_units_sent_total [1-9]/m.test(text)) return Promise.all(flying).then(() => Date.now());
+    const metrics = http ? await metricsAt(http) : '';
+    if (/^tidemq_compute_units_sent_total [1-9]/m.test(metrics)) return Promise.all(flying).then(() => Date.now());
   }
   throw new Error(`${name} has admitted nothing`);
 }

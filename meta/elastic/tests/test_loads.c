@@ -1,9 +1,9 @@
-/* Goal: a load rises at once, outlasts a pause, and is forgotten in the end. */
+/* Goal: a load follows a leap at once and no burst, and is forgotten in the end. */
 #include "meta/elastic/loads.h"
 
 #include <criterion/criterion.h>
 
-Test(loads, rise_at_once_and_fade)
+Test(loads, means_and_leaps)
 {
     const struct shard_id busy = { 7 }, other = { 8 };
     struct loads loads;
@@ -11,18 +11,22 @@ Test(loads, rise_at_once_and_fade)
 
     mem_init(&mem, 0);
     loads_init(&loads, &mem);
-    loads_add(&loads, &(struct quota_load){ busy, 100 });
-    loads_add(&loads, &(struct quota_load){ busy, 10000 });
-    loads_add(&loads, &(struct quota_load){ busy, 5 });
-    cr_assert_eq(loads_of(&loads, other), 0);
-    loads_add(&loads, &(struct quota_load){ other, 1 });
-    cr_assert_eq(loads_fade(&loads), 10001);
-    for (unsigned second = 1; second < 5; second++)
-        (void)loads_fade(&loads);
-    cr_assert_gt(loads_of(&loads, busy), 7000);
+    loads_add(&loads, &(struct quota_load){ busy, 1000 });
+    loads_add(&loads, &(struct quota_load){ busy, 1000 }); /* the same report again */
+    loads_add(&loads, &(struct quota_load){ other, 9000 });
+    cr_assert_eq(loads_second(&loads), 10000);
+    for (unsigned second = 0; second < 60; second++) { /* a consumer comes by every fifth second */
+        loads_add(&loads, &(struct quota_load){ busy, second % 5 == 4 ? 3000 : 500 });
+        loads_add(&loads, &(struct quota_load){ other, 9000 });
+        (void)loads_second(&loads);
+        cr_assert(loads_of(&loads, busy) > 750 && loads_of(&loads, busy) < 1200);
+    }
+    loads_add(&loads, &(struct quota_load){ busy, 90000 });
+    (void)loads_second(&loads);
+    cr_assert_eq(loads_of(&loads, busy), 90000);
     for (unsigned second = 0; second < 200; second++)
-        (void)loads_fade(&loads);
-    cr_assert_eq(loads_fade(&loads), 0);
+        (void)loads_second(&loads);
+    cr_assert_eq(loads_of(&loads, busy), 0);
     cr_assert_eq(mem.used_bytes, 0);
     mem_deinit(&mem);
 }

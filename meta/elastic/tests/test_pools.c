@@ -11,7 +11,7 @@ static struct pools_rules rules = { 1000, 1, 4, 30000, 10000, true };
 static struct pools pools;
 static struct pools_node nodes[NODES];
 static uint64_t now_ms = 5000;
-static bool provisions = true;
+static bool provisions = true, has_slept;
 static uint32_t shard_count = 16;
 static int64_t own_tps = -1; /* of the dedicated instance; -1: there is none */
 
@@ -30,9 +30,10 @@ static const char *run(uint64_t tps, unsigned seconds)
     for (unsigned second = 0; second < seconds; second++) {
         now_ms += 1000;
         pools_second_begin(&pools);
-        pools_second_add(&pools, &(struct pools_demand){ 0, shard_count, tps, 0 });
+        pools_second_add(&pools, &(struct pools_demand){ 0, shard_count, tps, 0, false });
         if (own_tps >= 0)
-            pools_second_add(&pools, &(struct pools_demand){ OWN, 2, (uint64_t)own_tps, 0 });
+            pools_second_add(
+                &pools, &(struct pools_demand){ OWN, 2, (uint64_t)own_tps, 0, has_slept });
         pools_second_end(&pools, now_ms);
         pools_plan(&pools, nodes, NODES, now_ms);
         for (uint32_t i = 0; i < NODES && provisions; i++) {
@@ -142,6 +143,18 @@ Test(pools, a_dedicated_instance_has_its_own)
     cr_assert_str_eq(run(9000, 1), "ssdd--", "they take turns at what there can be");
     own_tps = -1;
     cr_assert_str_eq(run(0, 40), "srrr--");
+}
+
+Test(pools, a_wake_without_traffic_starts_no_node)
+{
+    begin(1);
+    has_slept = true;
+    own_tps = 0;
+    cr_assert_str_eq(run(0, 3), "s-----");
+    own_tps = 1;
+    cr_assert_str_eq(run(0, 1), "sd----");
+    own_tps = 0;
+    cr_assert_str_eq(run(0, 100), "sd----", "until it sleeps");
 }
 
 Test(pools, without_a_provisioner_it_advises_and_dedicates)
