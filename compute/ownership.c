@@ -27,6 +27,7 @@
 #define OWNERSHIP_DOUBLINGS   5u     /* 3.2 s: a replica that comes back is not waited for longer */
 #define OWNERSHIP_SERVED_MS   10000u /* who served for so long begins anew */
 #define OWNERSHIP_SHARE_MS    10u /* the cache is shared anew once for all that come or go in it */
+#define ELASTIC_CHECKPOINTS   8u  /* times as many: a node that comes reads all since the last */
 #define AGE_SEGMENTS          32768u /* of all shards: the storage nodes have room for more */
 #define OWNERSHIP_HANDOVER_MS 5000   /* above what a release may take: shard_life.c */
 
@@ -300,7 +301,8 @@ static void ownership_open(struct owned_shard *owned)
             .cache_bytes_max = owned_cache_bytes(owned),
             .segment_bytes_max = node->config->segment_bytes,
             .trouble_ms_max = (uint32_t)node->config->trouble_ms,
-            .checkpoint_bytes = node->config->checkpoint_bytes,
+            .checkpoint_bytes = node->config->checkpoint_bytes /
+                                (cluster_view_is_elastic(node->view) ? ELASTIC_CHECKPOINTS : 1),
             .age_segments_max =
                 u32_max(AGE_SEGMENTS / u32_max(cluster_view_shard_count(node->view), 1), 16) },
         .on_serving = owned_on_serving,
