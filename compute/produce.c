@@ -129,7 +129,8 @@ static struct router_target produce_choose(
             best = target;
             *queue = candidate;
         }
-        if (i == 0 && target.place == ROUTER_THERE && produce_is_unknown(op, row))
+        if (i == 0 && op->attempt_count == 1 && target.place == ROUTER_THERE &&
+            produce_is_unknown(op, row))
             break;
         if (is_grouped || target.place == ROUTER_HERE)
             break; /* a group's queue is its own: order is worth more than an answer now */

@@ -18,6 +18,7 @@
 #include "compute/shard_reports.h"
 #include "net/rpc_server.h"
 
+#define SEND_HOLD_MS          250u
 #define RELAY_REQUESTS_MAX    65536
 #define RELAY_INTERESTS_MAX   (RELAY_REQUESTS_MAX / 4 * 3) /* parked polls of other nodes */
 #define RELAY_OP_ARENA_BYTES  (64u << 20)
@@ -27,6 +28,7 @@
 enum relay_op_state { OP_WAITING, OP_RUNNING };
 
 struct relay_op {
+    uint64_t begun_ns;
     struct relay_service *service;
     struct rpc_request *request;
     struct shard_id shard;
@@ -153,6 +155,10 @@ static void op_step(struct relay_op *op)
                             ? op->request->deadline_ns
                             : now_ns + (uint64_t)RELAY_WAIT_MS_MAX * 1000000u;
 
+    /* It may have been sent here for balance alone, by a node that has a shard that serves. */
+    if (op->any.head.kind == SHARD_OP_SEND && op->request->method != RELAY_INTEREST &&
+        cluster_view_is_elastic(node->view))
+        until_ns = u64_min(until_ns, op->begun_ns + SEND_HOLD_MS * UINT64_C(1000000));
     op->state = OP_RUNNING;
     if (shard != NULL) {
         op_submit(op, shard);
@@ -244,6 +250,7 @@ static void service_on_request(struct rpc_request *request, void *context)
     op = (struct relay_op *)mem_alloc(service->env->mem, sizeof(*op));
     op->service = service;
     op->request = request;
+    op->begun_ns = env_turn_ns(service->env);
     op->state = OP_RUNNING;
     arena_init(&op->arena, service->env->mem, RELAY_OP_ARENA_BYTES);
     DL_APPEND(service->ops, op);

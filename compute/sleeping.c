@@ -23,6 +23,7 @@ struct wake {
     struct env_timer timer;
     struct stub_meta_call call;
     uint8_t payload[sizeof(uint64_t)];
+    uint64_t failed_count;
     bool is_calling, has_called;
     UT_hash_handle hh;
 };
@@ -50,7 +51,16 @@ static void wake_drop(struct wake *wake)
 /* Whatever the answer is, the rows tell: the leader may have lost its place since. */
 static void wake_on_answer(struct stub_meta_call *call)
 {
-    ((struct wake *)call->context)->is_calling = false;
+    struct wake *wake = (struct wake *)call->context;
+    struct sleeping *sleeping = wake->sleeping;
+
+    wake->is_calling = false;
+    if (call->status == STATUS_OK || sleeping->is_stopped)
+        return;
+    uint64_t count = ++wake->failed_count;
+    if ((count & (count - 1)) == 0) /* a line for each doubling */
+        LOG_EVENT(sleeping->node->env, LOG_WARN, "instance.not_woken", "instance=%llu status=%s",
+            (unsigned long long)wake->instance.value, status_name(call->status));
 }
 
 static void wake_call(struct wake *wake, struct shard_id shard)

@@ -245,6 +245,8 @@ void grpc_offset_on_update(struct grpc_call *call, struct bytes message, void *c
 void grpc_pull_on_message(struct grpc_call *call, struct bytes message, void *context);
 /* The node stops: parked pulls are answered empty. */
 void grpc_pull_stop(struct grpc_gateway *gateway);
+/* Is its client told only the address that it asked at, because it would keep any other? */
+bool grpc_route_must_last(const struct grpc_op *op);
 /* Is its client told the owners of the shards, and known to ask for them again? */
 bool grpc_route_is_followed(const struct grpc_op *op);
 void grpc_route_on_query(struct grpc_call *call, struct bytes message, void *context);

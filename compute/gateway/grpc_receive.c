@@ -19,7 +19,7 @@
 #define RECEIVE_SHORT_MS 1000
 #define RECEIVE_HELD_MAX 2048 /* twice what a C# push consumer wants to have */
 #define RECEIVE_HELD_MS  600000
-#define RECEIVE_UNKNOWN_BYTES 1024 /* of a request that is held without credentials */
+#define RECEIVE_UNKNOWN_BYTES 4096 /* of a request that is held without credentials; Go's: 1,200 */
 
 struct receive_state {
     const PB(ReceiveMessageRequest) * request;
@@ -304,7 +304,7 @@ static uint64_t receive_client(const struct grpc_op *op)
     const struct receive_state *state = (const struct receive_state *)op->state;
     struct bytes client_id = bytes_from_text(op->client_id);
     bool is_anywhere =
-        op->language == CLIENT_RUST ||
+        op->language == CLIENT_RUST || grpc_route_must_last(op) ||
         (op->language == CLIENT_CPP && receive_can_move(state->request->message_queue->broker));
 
     return is_anywhere ? renewal_client(op->grant.instance, client_id)

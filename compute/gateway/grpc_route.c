@@ -92,6 +92,32 @@ static const char *route_live(struct grpc_op *op, struct uuid uuid, uint64_t inc
     return row->advertise;
 }
 
+struct route_turn {
+    struct grpc_op *op;
+    uint32_t wanted, count;
+    const char *address;
+};
+
+static void route_turn_visit(const struct view_node *node, void *context)
+{
+    struct route_turn *turn = (struct route_turn *)context;
+    const char *address = route_live(turn->op, node->uuid, 0);
+
+    if (address != NULL && turn->count++ == turn->wanted)
+        turn->address = address;
+}
+
+/* Any node wakes a sleeping shard. They take turns, for some clients keep their first route. */
+static const char *route_asleep(struct grpc_op *op, uint32_t number)
+{
+    struct route_turn all = { op, UINT32_MAX, 0, NULL };
+
+    cluster_view_each_compute(op->node->view, route_turn_visit, &all);
+    struct route_turn turn = { op, number % u32_max(all.count, 1), 0, NULL };
+    cluster_view_each_compute(op->node->view, route_turn_visit, &turn);
+    return turn.address;
+}
+
 /* The owner's address while it is alive; else that of who is about to own it; else ours: a route
  * never names who is not there. A node that leaves does not name itself. */
 static const char *route_address(struct grpc_op *op, const struct view_shard *shard)
@@ -102,6 +128,8 @@ static const char *route_address(struct grpc_op *op, const struct view_shard *sh
         address = route_live(op, shard->row.owner.node, shard->row.owner.incarnation);
     if (address == NULL && shard != NULL)
         address = route_live(op, shard->row.desired, 0);
+    if (address == NULL && shard != NULL && shard->row.is_asleep)
+        address = route_asleep(op, shard->row.number);
     if (address == NULL && (membership_is_leaving(op->node->membership) ||
                                membership_is_surplus(op->node->membership))) {
         const struct view_node *other = cluster_view_live_compute(op->node->view, op->node->uuid);
@@ -245,7 +273,7 @@ static bool route_is_consumer(const struct grpc_op *op)
 
 /* Producers of Node.js and C++, and all clients of Rust, keep their first route for ever. Where
  * nodes end by themselves it must name none of those. What a client is, is not known yet. */
-static bool route_must_last(const struct grpc_op *op)
+bool grpc_route_must_last(const struct grpc_op *op)
 {
     return cluster_view_is_elastic(op->node->view) &&
            (op->language == CLIENT_NODE_JS || op->language == CLIENT_RUST ||
@@ -258,7 +286,7 @@ bool grpc_route_is_followed(const struct grpc_op *op)
         cluster_view_instance(op->node->view, op->grant.instance);
 
     return instance != NULL && instance->route == META_ROUTE_DIRECT && op->language != CLIENT_ANY &&
-           !route_must_last(op);
+           !grpc_route_must_last(op);
 }
 
 /* `asked`: the endpoints of the request, what an access-point route gives back. */
@@ -276,7 +304,8 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
     bool is_received = is_assignment || (op->language == CLIENT_CPP && route_is_consumer(op));
     bool has_asked = asked != NULL && asked->n_addresses > 0 &&
                      asked->scheme != PB_ENUM(ADDRESS_SCHEME__ADDRESS_SCHEME_UNSPECIFIED);
-    bool is_echo = instance->route == META_ROUTE_ACCESS_POINT || (has_asked && route_must_last(op));
+    bool is_echo =
+        instance->route == META_ROUTE_ACCESS_POINT || (has_asked && grpc_route_must_last(op));
     if (is_echo && !has_asked) {
         grpc_op_refuse_with(op, CODE_ILLEGAL_ACCESS_POINT, "the request names no endpoints");
         return false;

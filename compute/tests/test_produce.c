@@ -126,6 +126,30 @@ Test(produce, new_nodes_get_work_before_clients_know_them, .init = open_room)
     compute_room_close(&r);
 }
 
+/* Goal: a shard elsewhere that does not open costs time, and no send. */
+Test(produce, what_is_spread_comes_back_from_a_shard_that_does_not_open, .init = open_room)
+{
+    struct shard_message plain = message_of(NULL);
+    struct produce op;
+    char id[16];
+
+    compute_room_second(&r);
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
+        .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
+    fake_shard.is_held = true;
+    compute_room_shard(&r, 11, CR_SECOND, CR_SECOND);
+    compute_room_run_ms(&r, 300);
+    for (unsigned i = 0; i < 20; i++) {
+        (void)text_format(id, sizeof(id), "id-%u", i);
+        plain.message_id = bytes_from_text(id);
+        submit_as(&op, &plain, 1, 101, 3000, false);
+        compute_room_run_ms(&r, 400);
+        cr_assert(done_count == i + 1 && op.status == STATUS_OK, "%u", i);
+    }
+    cr_assert_gt(r.node->metrics.relay_count, 0);
+    compute_room_close(&r);
+}
+
 Test(produce, outcomes, .init = open_room)
 {
     const struct shard_message plain = message_of(NULL);

@@ -239,6 +239,10 @@ static bool decide_visit(void *context, const struct meta_row *row, struct bytes
     }
     bool is_changed = elastic_step(&scaler->times, &capacity, need, decision->end * 1000, &change);
     struct pools_demand demand = demand_of(&row->instance, &capacity, traffic);
+    /* No more nodes would come when its traffic does: it has those for its threshold. */
+    if (decision->pools != NULL && !decision->pools->rules.is_provisioned &&
+        demand.dedicated_to != 0)
+        demand.wanted_tps = capacity.threshold;
     if (decision->pools != NULL && !row->instance.is_asleep)
         pools_second_add(decision->pools, &demand);
     if (decision->pools != NULL && decision->pools->rules.is_provisioned &&

@@ -246,6 +246,8 @@ static bool shard_visit(void *context, const struct meta_row *row, struct bytes 
     if (look->wake != REASON_IDLE)
         submit(sleep, META_INSTANCE_WAKE, shard, look->wake);
     else if (look->idle_count == look->instance.shard_count &&
+             look->instance.capacity.threshold <=
+                 look->instance.capacity.lossless && /* it holds nodes */
              sleep_is_allowed(&sleep->rules, &look->instance.capacity))
         submit(sleep, META_INSTANCE_SLEEP, shard, REASON_IDLE);
     return true;

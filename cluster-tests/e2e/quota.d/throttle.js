@@ -91,7 +91,7 @@ async function caps() {
 // One quota over all compute nodes. Behind an access point the client goes on offering all of it when another node dies.
 async function nodes() {
   const count = (await ask('cluster status')).nodes.filter(one => one.role === 'compute').length;
-  const flags = '--mode dedicated --reserved 20000 --shards 16', name = `${count} compute node${count > 1 ? 's' : ''}`;
+  const flags = '--mode cumulative --max-tps 30000 --shards 16', name = `${count} compute node${count > 1 ? 's' : ''}`;
   const direct = await Tenant.create('direct', flags);
   await until(`a shard on each of ${name}`, () => direct.capacity(), now => now.nodes === count);
   const whole = await (await direct.produce(steadily, 75, 300)).lasts(SECONDS);

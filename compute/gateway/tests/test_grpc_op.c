@@ -244,14 +244,19 @@ Test(grpc_op, consumers_of_a_deleted_instance_are_answered_slowly, .init = open_
         uint64_t timeout_ms, least_ms, most_ms;
     } cases[] = { { "GO", 20000, 900, 1200 }, { "RUST", 20000, 900, 1200 }, { "GO", 500, 0, 499 },
         { "JAVA", 20000, 0, 200 } };
+    char id[200] = ""; /* three times: as large as Go's sixteen headers */
 
+    memset(id, 'x', sizeof(id) - 1);
+    id[0] = '/';
     delete_default();
     compute_room_run_ms(&r, 500);
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         uint64_t began_ms = compute_room_now_ms(&r);
 
         ask_start(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base,
-            &(struct caller){ .language = cases[i].language }, cases[i].timeout_ms);
+            &(struct caller){
+                .language = cases[i].language, .client_id = id, .scope = id, .version = id },
+            cases[i].timeout_ms);
         ask_wait(&asked);
         uint64_t took_ms = compute_room_now_ms(&r) - began_ms;
         cr_expect_eq(asked_code(&asked, 0), 40100, "case %u", i);

@@ -538,6 +538,18 @@ Test(grpc_route, some_stay_at_the_access_point_of_an_elastic_cluster, .init = op
     compute_room_close(&r);
 }
 
+Test(grpc_route, a_sleeping_instance_is_at_all_nodes, .init = open_room)
+{
+    compute_room_second(&r);
+    for (uint32_t number = 0; number < CR_SHARDS; number++)
+        fake_meta_put(&(struct meta_row){ .table = META_TABLE_SHARD,
+            .shard = {
+                .id = { 11 + number }, .instance = { 1 }, .number = number, .is_asleep = true } });
+    compute_room_run_ms(&r, 50);
+    cr_assert_eq(assignment("orders", "g")->n_assignments, 2);
+    compute_room_close(&r);
+}
+
 /* A push consumer's group comes into being with its first question too. */
 Test(grpc_route, assignment_makes_the_group, .init = open_room)
 {
