@@ -396,3 +396,8 @@ void admission_destroy(struct admission *admission)
     admission_report_deinit(admission);
     mem_free(admission->env->mem, admission);
 }
+
+void admission_close(struct admission *admission, void (*closed)(void *context), void *context)
+{
+    admission_report_close(admission, closed, context);
+}

@@ -82,4 +82,6 @@ struct admission_quota *admission_report_quota(struct admission *admission,
     struct admission_tenant *tenant, struct quota_key key, uint32_t limit);
 /* A request does not fit its share: the leader hears of it at once. */
 void admission_report_soon(struct admission *admission);
+void admission_report_close(
+    struct admission *admission, void (*closed)(void *context), void *context);
 void admission_report_deinit(struct admission *admission);

@@ -347,7 +347,8 @@ static void on_timer(struct env_timer *timer)
         plan(admission);
 }
 
-void admission_close(struct admission *admission, void (*closed)(void *context), void *context)
+void admission_report_close(
+    struct admission *admission, void (*closed)(void *context), void *context)
 {
     ASSERT(admission->is_stopped);
     admission->closed = closed;

@@ -13,7 +13,7 @@ tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_b
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
     SOURCES
-        elastic/sleep.c fsm_sleep.c
+        elastic/sleep.c fsm_cluster_uptime.c
         cluster_time.c command.c fsm.c fsm_group.c fsm_instance.c fsm_shard_accept.c fsm_node.c fsm_segment.c fsm_shard.c fsm_topic.c
         fsm_user.c lease.c meta_config.c name_rule.c placement.c propose.c raft_apply.c raft_check.c
         raft_codec.c raft_found.c raft_head.c raft_install.c raft_log.c raft_log_job.c raft_node.c raft_peers.c raft_receive.c

@@ -4,6 +4,7 @@
 #include "meta/name_rule.h"
 #include "meta/placement.h"
 #include "net/proto/space.h"
+#include "net/proto/sleep.h"
 
 #define INSTANCE_RETENTION_MS_MIN 60000u
 
@@ -249,4 +250,82 @@ enum status fsm_instance_scale(struct fsm_call *call)
     if (capacity_change_decode(&entry, &change) == STATUS_OK)
         row.instance.history = capacity_history_add(row.instance.history, &change, history);
     return store_put(call->store, &row);
+}
+
+/* ---- scale to zero (net/proto/sleep.h): it touches no epoch, so no safety hangs on it -------- */
+
+/* The instance of the command's shard, whose shards have the ids from *first on. */
+static MUST_USE enum status instance_of(
+    struct fsm_call *call, struct meta_row *instance, uint64_t *first)
+{
+    struct meta_row row;
+    enum status status =
+        store_get(call->store, call->arena, META_TABLE_SHARD, call->command->shard.value, 0, &row);
+
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "the instance was deleted");
+    TRY(status);
+    *first = row.shard.id.value - row.shard.number;
+    return store_get(
+        call->store, call->arena, META_TABLE_INSTANCE, row.shard.instance.value, 0, instance);
+}
+
+static MUST_USE enum status instance_put(struct fsm_call *call, struct meta_row *row)
+{
+    TRY(store_put(call->store, row));
+    meta_row_hide_secrets(row);
+    fsm_call_add(call, row);
+    return STATUS_OK;
+}
+
+enum status fsm_instance_sleep(struct fsm_call *call)
+{
+    struct meta_row instance = { .table = META_TABLE_INSTANCE }, row;
+    uint64_t first = 0;
+
+    TRY(instance_of(call, &instance, &first));
+    if (call->status != STATUS_OK)
+        return STATUS_OK;
+    if (instance.instance.is_asleep)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the instance is asleep already");
+    for (uint32_t i = 0; i < instance.instance.shard_count; i++) {
+        TRY(store_get(call->store, call->arena, META_TABLE_SHARD, first + i, 0, &row));
+        row.shard.is_asleep = true;
+        row.shard.desired = row.shard.standby = (struct uuid){ { 0 } };
+        TRY(store_put(call->store, &row));
+    }
+    instance.instance.is_asleep = true;
+    instance.instance.asleep_at_ms = call->command->position;
+    TRY(instance_put(call, &instance));
+    return fsm_cluster_uptime(call);
+}
+
+/* The shards get their nodes as all do that have none. */
+enum status fsm_instance_wake(struct fsm_call *call)
+{
+    const struct meta_command *command = call->command;
+    struct meta_row instance = { .table = META_TABLE_INSTANCE }, row;
+    uint64_t first = 0;
+
+    TRY(instance_of(call, &instance, &first));
+    if (call->status != STATUS_OK)
+        return STATUS_OK;
+    if (!instance.instance.is_asleep)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the instance is awake already");
+    uint64_t slept_ms =
+        command->position - u64_min(command->position, instance.instance.asleep_at_ms);
+    for (uint32_t i = 0; i < instance.instance.shard_count; i++) {
+        TRY(store_get(call->store, call->arena, META_TABLE_SHARD, first + i, 0, &row));
+        struct meta_shard_sleep sleep = { .kept_ms = row.shard.sleep.kept_ms };
+
+        if (row.shard.sleep.is_sealed && !BUG(call, sleep_is_pause))
+            sleep.kept_ms = sleep_kept_ms(&row.shard.sleep, slept_ms, command->time_ms);
+        if (command->epoch != 0)
+            sleep.brief_epoch = row.shard.epoch + 1;
+        row.shard.is_asleep = false;
+        row.shard.sleep = sleep;
+        TRY(store_put(call->store, &row));
+    }
+    instance.instance.is_asleep = false;
+    return instance_put(call, &instance);
 }

@@ -280,3 +280,21 @@ enum status fsm_shard_trim(struct fsm_call *call)
     trim.shard.shard.trim = position;
     return fsm_call_put(call, &trim.shard);
 }
+
+/* A release. The instance may have woken meanwhile: then it is no more than that. */
+enum status fsm_shard_sleep(struct fsm_call *call)
+{
+    const struct meta_shard_sleep *told = &call->command->row.shard.sleep;
+    struct meta_row row;
+
+    TRY(fsm_shard_check_owner(call, call->command->shard, call->command->epoch, &row));
+    if (call->status != STATUS_OK)
+        return STATUS_OK;
+    memset(&row.shard.owner, 0, sizeof(row.shard.owner));
+    if (row.shard.is_asleep)
+        row.shard.sleep = (struct meta_shard_sleep){ .is_sealed = true,
+            .kept_ms = told->kept_ms,
+            .oldest_ms = told->oldest_ms,
+            .metered = told->metered };
+    return fsm_call_put(call, &row);
+}

@@ -288,7 +288,7 @@ static void on_command(struct rpc_request *request, void *context)
     request->context = command;
     request->on_cancel = waiting_on_cancel;
     service->command_count++;
-    if (!biller_holds(service->options.biller, &request->peer, &command->op))
+    if (!biller_deletions_hold(service->options.biller, &request->peer, &command->op))
         propose_submit(service->options.propose, &request->peer, &command->op);
 }
 

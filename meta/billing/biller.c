@@ -100,7 +100,7 @@ static void turn(struct biller *biller, uint64_t instance)
 
 static void close_if_due(struct biller *biller, struct closing *closing)
 {
-    uint64_t until_ms = u64_min(closing->until_ms, biller_deletion_until_ms(biller, closing));
+    uint64_t until_ms = u64_min(closing->until_ms, biller_deletions_until_ms(biller, closing));
     uint32_t done_count = 0;
 
     if (closing->cut_count < closing->shard_count && env_now_ms(biller->env) < until_ms)
@@ -115,7 +115,7 @@ static void close_if_due(struct biller *biller, struct closing *closing)
         biller_submit(biller, META_BILL_CLOSE, groups);
     }
     if (closing->is_final) {
-        biller_sample_one(biller, closing->instance);
+        biller_samples_one(biller, closing->instance);
         biller_deletions_release(biller, closing->instance);
     }
     closing_end(biller, closing);
@@ -186,7 +186,7 @@ static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now
 
     DL_SEARCH_SCALAR(biller->closings, closing, instance, instance);
     if (closing != NULL ||
-        (biller->closing_count >= CLOSINGS_MAX && !biller_is_deleting(biller, instance)) ||
+        (biller->closing_count >= CLOSINGS_MAX && !biller_deletions_have(biller, instance)) ||
         biller_hour_read(biller, instance, seq) != STATUS_OK)
         return;
     if (!is_final && now_ms - biller->hour.head.end_ms < WATERMARK_MS) {
@@ -231,7 +231,7 @@ static bool account_visit(void *context, uint64_t instance, struct bytes row)
     if (ledger_is_due(head, status != STATUS_NOT_FOUND,
             u64_max(biller->period, u64_min(now_ms, head->start_ms))))
         turn(biller, instance);
-    if (head->unsettled_seq < head->open_seq || biller_is_deleting(biller, instance))
+    if (head->unsettled_seq < head->open_seq || biller_deletions_have(biller, instance))
         closing_begin(biller, instance, now_ms);
     return biller->command_count < COMMANDS_MAX;
 }

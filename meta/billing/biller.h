@@ -21,6 +21,7 @@ void biller_destroy(struct biller *biller); /* nothing in flight */
 MUST_USE enum status biller_on_call(struct biller *biller, struct rpc_request *request);
 /* True: `op` deletes an instance, and is proposed from here when the last hour is counted, within
  * seconds. Both are borrowed until op->done. */
-bool biller_holds(struct biller *biller, const struct tls_peer *peer, struct propose_command *op);
+bool biller_deletions_hold(
+    struct biller *biller, const struct tls_peer *peer, struct propose_command *op);
 /* Such a deletion waits. */
-bool biller_is_deleting(const struct biller *biller, uint64_t instance);
+bool biller_deletions_have(const struct biller *biller, uint64_t instance);

@@ -46,7 +46,8 @@ static bool is_unused(struct biller *biller, uint64_t instance)
            is_done;
 }
 
-bool biller_holds(struct biller *biller, const struct tls_peer *peer, struct propose_command *op)
+bool biller_deletions_hold(
+    struct biller *biller, const struct tls_peer *peer, struct propose_command *op)
 {
     if (!biller->reconcile->is_leading || store_format(biller->propose->store) < BILL_FORMAT_2 ||
         !will_delete(biller, peer, &op->command) ||
@@ -72,12 +73,12 @@ static struct biller_deletion *find(const struct biller *biller, uint64_t instan
     return deletion;
 }
 
-bool biller_is_deleting(const struct biller *biller, uint64_t instance)
+bool biller_deletions_have(const struct biller *biller, uint64_t instance)
 {
     return find(biller, instance) != NULL;
 }
 
-uint64_t biller_deletion_until_ms(const struct biller *biller, const struct closing *closing)
+uint64_t biller_deletions_until_ms(const struct biller *biller, const struct closing *closing)
 {
     const struct biller_deletion *deletion = find(biller, closing->instance);
 

@@ -66,14 +66,14 @@ MUST_USE enum status biller_hour_read(struct biller *biller, uint64_t instance, 
 /* Books what is due, now that it is this period. */
 MUST_USE enum status biller_samples_step(struct biller *biller, uint64_t period);
 /* Books the period so far, for an instance that will not see its end. */
-void biller_sample_one(struct biller *biller, uint64_t instance);
+void biller_samples_one(struct biller *biller, uint64_t instance);
 /* The RESENT groups that come next. */
 MUST_USE enum status biller_samples_resent(struct biller *biller, struct reader *in);
 void biller_samples_forget(struct biller *biller);
 
 /* biller_deletions.c */
 /* How long this closing may wait for shards; UINT64_MAX: no deletion waits for it. */
-uint64_t biller_deletion_until_ms(const struct biller *biller, const struct closing *closing);
+uint64_t biller_deletions_until_ms(const struct biller *biller, const struct closing *closing);
 /* These two propose what was held: of an instance; for too long, or in vain. */
 void biller_deletions_release(struct biller *biller, uint64_t instance);
 void biller_deletions_expire(struct biller *biller, uint64_t now_ms);

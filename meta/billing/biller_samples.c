@@ -92,7 +92,7 @@ enum status biller_samples_step(struct biller *biller, uint64_t period)
     return status;
 }
 
-void biller_sample_one(struct biller *biller, uint64_t instance)
+void biller_samples_one(struct biller *biller, uint64_t instance)
 {
     enum status status = book(biller, instance, instance + 1, true);
 

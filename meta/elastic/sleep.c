@@ -172,7 +172,7 @@ static void look_at_instance(struct look *look, const struct meta_shard *first)
                              first->instance.value, &account) == STATUS_OK &&
                          ledger_account_decode(account, &sleep->account) == STATUS_OK &&
                          (sleep->account.head.unsettled_seq < sleep->account.head.open_seq ||
-                             biller_is_deleting(sleep->biller, first->instance.value));
+                             biller_deletions_have(sleep->biller, first->instance.value));
     if (row.instance.is_asleep)
         look->retention_ms_min = u64_min(look->retention_ms_min, row.instance.retention_ms);
 }

@@ -132,7 +132,7 @@ Test(shares, one_large_request_at_a_time_may_exceed_the_limit, .init = begin, .f
     cr_assert(ask(2, 400).may_exceed);
     earlier = NODES;
     (void)ask(0, 300);
-    cr_assert_not(ask(2, 400).may_exceed, "more than 80 % were offered");
+    cr_assert_not(ask(2, 400).may_exceed, "more than 80 percent were offered");
 }
 
 Test(shares, no_node_keeps_a_part_of_a_request, .init = begin, .fini = end)
