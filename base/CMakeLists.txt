@@ -1,12 +1,9 @@
 # tide_base: no I/O of its own. tide_env_uv: linked by programs only. tide_env_sim: by tests and tools of proof.
 tide_library(tide_base
-    SOURCES
-        arena.c assert.c checksum.c compress.c config.c crc32c.c heap.c log.c mem.c mem_slab.c metrics.c
-        prng.c read_order.c sql.c status.c text.c window.c
+    SOURCES *.c
     USES PkgConfig::libzstd PkgConfig::sqlite3 PkgConfig::libxxhash PkgConfig::zlib)
 tide_library(tide_env_uv
-    SOURCES
-        env_uv.c env_uv_config.c env_uv_file.c env_uv_listen.c env_uv_poll.c env_uv_port.c env_uv_process.c env_uv_stream.c env_uv_work.c
+    SOURCES env_uv/*.c
     USES tide_base PkgConfig::libuv)
 
 tide_test(base_tests
@@ -19,9 +16,7 @@ tide_test(base_tests
 tide_bench(bench_checksum SOURCES bench/bench_checksum.c USES tide_env_uv)
 tide_fuzz(fuzz_text SOURCES fuzz/fuzz_text.c CORPUS fuzz/corpus_text USES tide_base)
 tide_library(tide_env_sim
-    SOURCES
-        env_sim.c env_sim_connect.c env_sim_disk.c env_sim_file.c env_sim_names.c env_sim_pages.c
-        env_sim_sql.c env_sim_stream.c
+    SOURCES env_sim/*.c
     USES tide_base PkgConfig::sqlite3)
 # Both rooms keep one contract; the rest of the suite is what only the production room has.
 tide_test(env_contract_tests

@@ -5,7 +5,7 @@
 #include "base/hash.h"
 #include "compute/admission.h"
 #include "compute/compute_node.h"
-#include "compute/throttle.h"
+#include "compute/core/throttle.h"
 #include "net/stub_meta.h"
 
 /* An instance that had traffic here lately. */

@@ -17,7 +17,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "compute/dead_topic.h"
-#include "compute/router.h"
+#include "compute/router/router.h"
 
 #define BEGIN_BEFORE_MS (10u * 60 * 1000)
 #define BEGIN_AHEAD_MS  60000u /* more than nodes differ by in time */

@@ -8,7 +8,7 @@
 #include "compute/begin.h"
 #include "compute/compute_node.h"
 #include "compute/rest.h"
-#include "compute/router.h"
+#include "compute/router/router.h"
 
 struct consume_interest;
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/env_uv.h"
-#include "base/env_uv_process.h"
+#include "base/env_uv/env_uv.h"
+#include "base/env_uv/env_uv_process.h"
 #include "base/text.h"
 #include "compute/compute_node.h"
 #include "compute/membership.h"

@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "compute/membership.h"
-#include "compute/shard/sent_ids.h"
+#include "compute/shard/core/sent_ids.h"
 
 #define PRODUCE_ATTEMPTS_MAX 64
 #define PRODUCE_ROUTE_NS     UINT64_C(35000000000) /* clients ask for the route each 30 s */

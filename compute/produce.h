@@ -8,7 +8,7 @@
 #pragma once
 
 #include "compute/compute_node.h"
-#include "compute/router.h"
+#include "compute/router/router.h"
 
 struct produce {
     struct instance_id instance;          /* in */

@@ -5,8 +5,8 @@
 
 #include "base/checksum.h"
 #include "base/mem.h"
-#include "compute/relay.h"
-#include "compute/shard/core_renew.h"
+#include "compute/router/relay.h"
+#include "compute/shard/core/core_renew.h"
 
 #define PLACES_MAX       1024u
 #define PLACED_NS        1000000000u /* they are looked up so often at most */

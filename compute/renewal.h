@@ -6,7 +6,7 @@
 #pragma once
 
 #include "compute/compute_node.h"
-#include "compute/relay_read_codec.h"
+#include "compute/router/relay_read_codec.h"
 
 struct renewal;
 

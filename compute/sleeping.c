@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "compute/forget.h"
 #include "compute/ownership.h"
-#include "compute/router.h"
+#include "compute/router/router.h"
 #include "compute/shard/shard_sleep.h"
 #include "net/stub_meta.h"
 

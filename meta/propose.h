@@ -3,9 +3,9 @@
 #pragma once
 
 #include "meta/cluster_time.h"
-#include "meta/command.h"
-#include "meta/fsm.h"
-#include "meta/raft_node.h"
+#include "meta/state/command.h"
+#include "meta/state/fsm.h"
+#include "meta/raft/raft_node.h"
 
 struct propose {
     struct env *env;

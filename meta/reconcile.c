@@ -2,7 +2,7 @@
 #include "meta/reconcile.h"
 
 #include "base/assert.h"
-#include "meta/placement_plan.h"
+#include "meta/state/placement_plan.h"
 
 #define TICK_MS          100
 #define COMMANDS_AT_ONCE 64

@@ -4,7 +4,7 @@
  * for one to go on. */
 #pragma once
 
-#include "meta/elastic/loads.h"
+#include "meta/elastic/core/loads.h"
 #include "meta/lease.h"
 #include "meta/propose.h"
 

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "base/env.h"
-#include "meta/raft_node.h"
+#include "meta/raft/raft_node.h"
 #include "net/tls_context.h"
 #include "net/proto/ids.h"
 

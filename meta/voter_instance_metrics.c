@@ -2,7 +2,7 @@
  * over the voters counts nothing twice. */
 #include "base/metrics_family.h"
 #include "base/text.h"
-#include "meta/elastic/usage.h"
+#include "meta/elastic/core/usage.h"
 #include "meta/voter_private.h"
 
 enum figure {

@@ -3,7 +3,7 @@
  * over, or another disk under this name, is refused by the state machine and ends the voter. */
 #pragma once
 
-#include "meta/raft_voters.h"
+#include "meta/raft/raft_voters.h"
 #include "net/proto/meta_rpc.h"
 #include "net/stub_meta.h"
 

@@ -5,7 +5,7 @@
 #include "meta/voter_introduce.h"
 #include "meta/voter_leading.h"
 #include "meta/service.h"
-#include "meta/store_copy.h"
+#include "meta/state/store_copy.h"
 #include "meta/voter.h"
 #include "net/node_identity.h"
 

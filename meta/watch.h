@@ -6,7 +6,7 @@
  * changes. Secrets go to compute nodes that ask. */
 #pragma once
 
-#include "meta/store.h"
+#include "meta/state/store.h"
 #include "net/rpc_server.h"
 
 #define WATCH_WATCHERS_MAX 1024

@@ -8,7 +8,7 @@
 
 #include "storage/journal.h"
 #include "storage/journal_recover.h"
-#include "storage/segment_rules.h"
+#include "storage/core/segment_rules.h"
 #include "storage/volume_file.h"
 
 struct depot_options {

@@ -16,7 +16,7 @@
  * is left in old volumes goes there as well: it makes room, and can move on (journal_room.h). */
 #pragma once
 
-#include "storage/segment_table.h"
+#include "storage/core/segment_table.h"
 
 /* Appends that wait for so long hold up a quorum: the node is no place for new segments. */
 #define JOURNAL_SLOW_NS           2000000000u

@@ -3,7 +3,7 @@
  * like a block: one behind damage counts only with those that follow, up to the entry's end. */
 #pragma once
 
-#include "storage/journal_format.h"
+#include "storage/core/journal_format.h"
 
 /* The next entry; false: there is none, and `in` is as it was. *has_gap: something else than
  * padding was passed over. */

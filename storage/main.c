@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/env_uv.h"
-#include "base/env_uv_process.h"
+#include "base/env_uv/env_uv.h"
+#include "base/env_uv/env_uv_process.h"
 #include "base/text.h"
 #include "net/http_admin.h"
 #include "net/tls_files.h"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "net/proto/bill.h"
-#include "storage/segment_table.h"
+#include "storage/core/segment_table.h"
 
 /* Of its durable blocks that are not trimmed, with their headers. Where a trim or a seal falls into
  * the blocks of a full volume, they are taken to be of one size. */

@@ -6,7 +6,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "storage/volume_file.h"
-#include "storage/volume_rows.h"
+#include "storage/core/volume_rows.h"
 #include "storage/volumes_return.h"
 
 /* The tables' own memory is the node's too: a node that loses its power takes it along. */

@@ -14,7 +14,7 @@
 #include "base/env.h"
 #include "base/hash.h"
 #include "net/proto/ids.h"
-#include "storage/journal_format.h"
+#include "storage/core/journal_format.h"
 
 #define VOLUME_NAME_BYTES      16
 #define VOLUME_FILL_STEP_BYTES KIB(256)

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/compress.h"
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 #include "base/prng.h"
 
 #define BODY_BYTES_MAX (256 * 1024)

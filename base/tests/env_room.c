@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/env_uv.h"
-#include "base/env_sim.h"
+#include "base/env_uv/env_uv.h"
+#include "base/env_sim/env_sim.h"
 
 /* ---- the rooms ------------------------------------------------------------------------------- */
 

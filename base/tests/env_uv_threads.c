@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 
 #define LANES          8
 #define ROUNDS         200

@@ -3,7 +3,7 @@
 
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 
 #define SIM_WAIT_NS 60000000000u
 #define SIM_RW      (ENV_FILE_READ | ENV_FILE_WRITE)

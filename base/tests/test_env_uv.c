@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/env_uv_private.h"
+#include "base/env_uv/env_uv_private.h"
 #include "base/tests/env_room.h"
 
 static struct room the_room;

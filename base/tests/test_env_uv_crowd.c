@@ -4,7 +4,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/env_uv_private.h"
+#include "base/env_uv/env_uv_private.h"
 #include "base/tests/env_room.h"
 
 #define CROWD_MAX 64u

@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/env_uv.h"
-#include "base/env_uv_process.h"
+#include "base/env_uv/env_uv.h"
+#include "base/env_uv/env_uv_process.h"
 
 #define NOBODY 65534
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "cluster-tests/flood/flood_bytes.h"

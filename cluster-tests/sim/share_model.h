@@ -4,8 +4,8 @@
 #pragma once
 
 #include "base/prng.h"
-#include "compute/throttle.h"
-#include "meta/elastic/shares.h"
+#include "compute/core/throttle.h"
+#include "meta/elastic/core/shares.h"
 
 #define MODEL_NODES_MAX   8u
 #define MODEL_WAITING_MAX 4096u

@@ -6,7 +6,7 @@
 
 #include "base/sql.h"
 #include "base/text.h"
-#include "compute/shard/storage_link.h"
+#include "compute/shard/log/storage_link.h"
 
 #define RENEW_MS   100u
 #define RETRY_MS   100u

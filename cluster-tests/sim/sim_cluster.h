@@ -4,7 +4,7 @@
  * again on its disk. */
 #pragma once
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/prng.h"
 #include "compute/shard/tests/sim_clients.h"
 #include "meta/voter.h"

@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/throttle.h"
+#include "compute/core/throttle.h"
 
 #define MS_US UINT64_C(1000)
 /* Clocks drift: a node's second may be a little shorter than a true one. */

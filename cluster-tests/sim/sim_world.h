@@ -3,7 +3,7 @@
  * stand beside them and are never hurt themselves; their links are. */
 #pragma once
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/prng.h"
 #include "cluster-tests/sim/sim_options.h"
 #include "compute/compute_node.h"

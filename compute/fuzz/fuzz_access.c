@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/text.h"
 #include "compute/access.h"
 #include "compute/tests/fake_meta.h"

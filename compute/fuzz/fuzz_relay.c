@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "compute/relay_codec.h"
+#include "compute/router/relay_codec.h"
 
 #define MEMORY_BYTES (16u << 20)
 

@@ -10,8 +10,8 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
-#include "compute/router.h"
-#include "compute/shard/retry.h"
+#include "compute/router/router.h"
+#include "compute/shard/core/retry.h"
 
 #define ACK_ENTRIES_MAX  256
 #define ACK_ATTEMPTS_MAX 64

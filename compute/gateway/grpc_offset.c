@@ -4,7 +4,7 @@
 
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
-#include "compute/router.h"
+#include "compute/router/router.h"
 
 struct offset_state {
     struct grpc_place place;

@@ -13,7 +13,7 @@
 #include "compute/compute_node.h"
 #include "compute/gateway/grpc_answer.h"
 #include "compute/gateway/grpc_gateway.h"
-#include "compute/router.h"
+#include "compute/router/router.h"
 #include "net/grpc_server.h"
 
 /* Names of generated code, short enough to read; usable where a *.pb-c.h was included. */

@@ -8,7 +8,7 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/rest.h"
-#include "compute/router.h"
+#include "compute/router/router.h"
 #include "compute/traffic.h"
 
 #define NS_PER_MS UINT64_C(1000000)

@@ -28,7 +28,7 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
-#include "compute/relay.h"
+#include "compute/router/relay.h"
 
 #define BROKER_NAME_BYTES (NAME_BYTES_MAX + 32)
 

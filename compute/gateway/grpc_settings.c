@@ -7,7 +7,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "compute/gateway/grpc_private.h"
-#include "compute/shard/retry.h"
+#include "compute/shard/core/retry.h"
 #include "net/proto/group_defaults.h"
 
 #define PRODUCER_ATTEMPTS 3

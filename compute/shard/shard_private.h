@@ -11,12 +11,12 @@
 #pragma once
 
 #include "base/sm.h"
-#include "compute/shard/core_interest.h"
-#include "compute/shard/core_receive.h"
-#include "compute/shard/log_command.h"
-#include "compute/shard/log_fence.h"
-#include "compute/shard/log_replay.h"
-#include "compute/shard/shard_log.h"
+#include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_receive.h"
+#include "compute/shard/log/log_command.h"
+#include "compute/shard/log/log_fence.h"
+#include "compute/shard/log/log_replay.h"
+#include "compute/shard/log/shard_log.h"
 
 enum shard_state_name {
     SHARD_ACQUIRING,

@@ -3,7 +3,7 @@
 #include "compute/shard/standby_private.h"
 
 #include "base/assert.h"
-#include "compute/shard/log_command.h"
+#include "compute/shard/log/log_command.h"
 
 #define ROUNDS_MAX      8u         /* an owner may write faster than this one reads */
 #define CAUGHT_UP_BYTES (1u << 20) /* of log in a round: a part of that was written meanwhile */

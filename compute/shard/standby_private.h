@@ -1,7 +1,7 @@
 /* What a shard takes from its standby. */
 #pragma once
 
-#include "compute/shard/log_replay.h"
+#include "compute/shard/log/log_replay.h"
 #include "compute/shard/standby.h"
 
 /* Its state and cache go to a core that is new, and *out says how far they have come. Nothing

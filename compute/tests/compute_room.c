@@ -4,7 +4,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/text.h"
 #include "net/hmac.h"
 #include "net/pb.h"

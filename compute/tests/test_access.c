@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/text.h"
 #include "compute/tests/fake_meta.h"
 #include "net/hmac.h"

@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "compute/tests/fake_meta.h"
 
 static struct env_sim_world *world;

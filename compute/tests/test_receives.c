@@ -4,7 +4,7 @@
 
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/tests/env_room.h"
 
 #define PERIOD_MS 60000u

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 
 static struct env_sim_world *world;
 static struct env *env;

@@ -3,7 +3,7 @@
 
 #include "meta/billing/biller.h"
 #include "meta/billing/closing.h"
-#include "meta/store_ledger.h"
+#include "meta/state/store_ledger.h"
 
 struct biller_node {
     struct uuid uuid;

@@ -5,7 +5,7 @@
 #include "meta/billing/ledger.h"
 #include "meta/billing/tallies.h"
 #include "meta/console/console_private.h"
-#include "meta/store_ledger.h"
+#include "meta/state/store_ledger.h"
 #include "net/proto/sleep.h"
 
 #define UNSETTLED_MAX 4u

@@ -3,7 +3,7 @@
 
 #include "meta/console/console.h"
 #include "meta/console/console_access.h"
-#include "meta/store.h"
+#include "meta/state/store.h"
 #include "net/json.h"
 #include "net/stub_peers.h"
 

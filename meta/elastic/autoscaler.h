@@ -3,7 +3,7 @@
  * for a provisioner, and what exists is what registers. The scaler (scaler.h) drives it. */
 #pragma once
 
-#include "meta/elastic/pools.h"
+#include "meta/elastic/core/pools.h"
 #include "meta/propose.h"
 #include "meta/reconcile.h"
 

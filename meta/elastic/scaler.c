@@ -3,9 +3,9 @@
 
 #include "base/assert.h"
 #include "meta/elastic/autoscaler.h"
-#include "meta/elastic/elastic.h"
-#include "meta/elastic/shares.h"
-#include "meta/elastic/usage.h"
+#include "meta/elastic/core/elastic.h"
+#include "meta/elastic/core/shares.h"
+#include "meta/elastic/core/usage.h"
 #include "meta/voter.h"
 
 #define TICK_MS      100u

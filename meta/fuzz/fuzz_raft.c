@@ -4,10 +4,10 @@
  * is reached. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "meta/raft_check.h"
-#include "meta/raft_codec.h"
-#include "meta/raft_head.h"
-#include "meta/raft_record.h"
+#include "meta/raft/raft_check.h"
+#include "meta/raft/raft_codec.h"
+#include "meta/raft/raft_head.h"
+#include "meta/raft/raft_record.h"
 
 #define INPUT_BYTES_MAX 16384
 #define HEAD_CRC_AT     52

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "base/prng.h"
-#include "meta/raft_node_private.h"
+#include "meta/raft/raft_node_private.h"
 #include "meta/tests/meta_room.h"
 
 #define CUTS_PER_WORLD    12

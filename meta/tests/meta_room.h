@@ -4,7 +4,7 @@
 
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/sql.h"
 #include "meta/voter.h"
 #include "net/stub_meta.h"

@@ -1,5 +1,5 @@
 /* The stamps of commands. */
-#include "meta/tests/fsm_room.h"
+#include "meta/state/tests/fsm_room.h"
 #include "meta/tests/meta_desk.h"
 #include "meta/voter_private.h"
 

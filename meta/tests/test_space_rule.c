@@ -1,7 +1,7 @@
 /* Goal: the limit on an instance's storage, and how it is kept. Method: a table for the rule;
  * commands to a state machine. cluster-tests/sim/test_tenants.c has the whole way. */
 #include "meta/space_rule.h"
-#include "meta/tests/fsm_room.h"
+#include "meta/state/tests/fsm_room.h"
 #include "meta/tests/meta_room.h"
 #include "net/proto/space.h"
 

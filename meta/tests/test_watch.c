@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "meta/raft_node_private.h"
+#include "meta/raft/raft_node_private.h"
 #include "meta/tests/meta_room.h"
 #include "meta/voter_private.h"
 

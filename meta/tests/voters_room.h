@@ -13,7 +13,7 @@
 #pragma once
 
 #include "base/prng.h"
-#include "meta/raft_node_private.h"
+#include "meta/raft/raft_node_private.h"
 #include "meta/tests/meta_room.h"
 #include "meta/voter_private.h"
 

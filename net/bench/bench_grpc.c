@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 #include "net/grpc_client.h"
 #include "net/grpc_server.h"
 #include "net/h2.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 #include "net/rpc_client.h"
 #include "net/rpc_server.h"
 #include "net/tls_context.h"

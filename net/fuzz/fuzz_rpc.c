@@ -4,7 +4,7 @@
  * nothing left. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/reader.h"
 #include "net/frame.h"
 #include "net/rpc_server.h"

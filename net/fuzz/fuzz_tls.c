@@ -1,7 +1,7 @@
 /* The first bytes of strangers at both kinds of TLS server and at a client, cut as the first byte
  * says: a refusal or a wait, never a finished handshake, never more memory than what came. */
 #include "base/assert.h"
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/tls.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);

@@ -74,7 +74,7 @@ struct meta_cluster {
     struct uuid uuid;
     uint64_t created_ms;
     uint32_t format; /* what may be written, see net/proto/format.h */
-    /* Of deleted instances, see meta/fsm_instance_delete.c. */
+    /* Of deleted instances, see meta/state/fsm_instance_delete.c. */
     uint64_t deleted_shard_max; /* a shard up to this id that has no row was deleted */
     uint8_t sweep_table;        /* enum meta_table where their rows are looked for next; 0: done */
     uint64_t sweep_id;

@@ -3,7 +3,7 @@
 
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/prng.h"
 
 #define HOUR_MS 3600000ull

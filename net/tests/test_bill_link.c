@@ -3,7 +3,7 @@
  * test's, which answers each call by hand. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/bill_link.h"
 
 static struct stub_meta_call *pending;

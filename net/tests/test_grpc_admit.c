@@ -3,7 +3,7 @@
  * the door's own count. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/tests/grpc_room.h"
 
 #define H(name, value)                                                                             \

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/env_uv_private.h"
+#include "base/env_uv/env_uv_private.h"
 #include "net/http_admin.h"
 #include "net/tests/net_room.h"
 

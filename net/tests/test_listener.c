@@ -3,7 +3,7 @@
  * peers are not loopback. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/tests/net_room.h"
 
 #define STREAMS_MAX 16

@@ -2,7 +2,7 @@
  * one. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/node_identity.h"
 
 struct fixture {

@@ -3,7 +3,7 @@
  * one. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/checksum.h"
 #include "net/frame.h"
 #include "net/tests/rpc_room.h"

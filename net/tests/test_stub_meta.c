@@ -3,7 +3,7 @@
  * going. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/rpc_server.h"
 #include "net/stub_meta.h"
 

@@ -3,7 +3,7 @@
  * two servers on the simulated network. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/rpc_server.h"
 #include "net/stub_storage.h"
 #include "net/tests/net_room.h"

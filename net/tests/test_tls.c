@@ -3,7 +3,7 @@
  * Method: two sessions in one room; the handshake is altered on its way. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/tests/net_room.h"
 #include "net/tls.h"
 #include "net/tls_certificate.h"

@@ -3,7 +3,7 @@
  * Method: a simulated node whose wall clock is moved by days; files are written under it. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/text.h"
 #include "net/tests/net_room.h"
 #include "net/tls_files.h"

@@ -12,7 +12,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 #include "base/text.h"
 #include "storage/depot.h"
 

@@ -4,7 +4,7 @@
  * was. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "storage/segment_rules.h"
+#include "storage/core/segment_rules.h"
 
 #define OPS_MAX     64
 #define BLOCKS_MAX  4

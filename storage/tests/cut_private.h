@@ -1,7 +1,7 @@
 /* The inside of a campaign, for cut_*.c alone. */
 #pragma once
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "storage/tests/cut_model.h"
 
 #define OPS_MAX 6

@@ -2,7 +2,7 @@
  * made from (segment, index) alone, so that any test can name what it expects. */
 #pragma once
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "storage/depot.h"
 
 #define ROOM_BYTES_MAX  (600u << 10)

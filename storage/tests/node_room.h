@@ -2,7 +2,7 @@
  * and a client of the node. Clear connections: certificates are net's business. */
 #pragma once
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "net/stub_storage.h"
 #include "storage/storage_node.h"
 

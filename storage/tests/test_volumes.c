@@ -2,7 +2,7 @@
  * used one gets a new life. Method: one preparation at a time on the simulated disk. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "storage/journal.h"
 
 struct bench {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 #include "base/text.h"
 #include "net/tls_context.h"
 #include "tools/tidebench/bench_load.h"

@@ -4,7 +4,7 @@
  * from top to bottom. Exit codes and sentences are a contract with scripts (docs/CLI.md). */
 #pragma once
 
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 #include "tools/tidectl/tool_args.h"
 
 #define TOOL_PATH_BYTES 1024

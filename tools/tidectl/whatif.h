@@ -4,7 +4,7 @@
 #pragma once
 
 #include "base/mem.h"
-#include "meta/elastic/elastic.h"
+#include "meta/elastic/core/elastic.h"
 
 #define WHATIF_SPAN_SECONDS_MAX (7u * 24 * 3600)
 #define WHATIF_ERROR_BYTES      320

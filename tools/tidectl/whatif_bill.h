@@ -4,7 +4,7 @@
 #pragma once
 
 #include "meta/billing/rate.h"
-#include "meta/elastic/elastic.h"
+#include "meta/elastic/core/elastic.h"
 
 struct json_value;
 

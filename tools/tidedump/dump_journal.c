@@ -1,5 +1,5 @@
-/* Volumes, commits and entries, as storage/journal_format.h has them. A bad commit with a valid one
- * of the same life behind it is damage; without one it is where the volume ends. */
+/* Volumes, commits and entries, as storage/core/journal_format.h has them. A bad commit with a
+ * valid one of the same life behind it is damage; without one it is where the volume ends. */
 #include <dirent.h>
 #include <stdarg.h>
 #include <errno.h>
@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "net/proto/block.h"
-#include "storage/journal_format.h"
+#include "storage/core/journal_format.h"
 #include "tools/tidedump/dump.h"
 
 struct dump {

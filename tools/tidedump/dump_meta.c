@@ -6,9 +6,9 @@
 
 #include "base/sql.h"
 #include "base/text.h"
-#include "meta/raft_head.h"
-#include "meta/raft_record.h"
-#include "meta/store.h"
+#include "meta/raft/raft_head.h"
+#include "meta/raft/raft_record.h"
+#include "meta/state/store.h"
 #include "tools/tidedump/dump.h"
 
 #define PATH_BYTES 4096

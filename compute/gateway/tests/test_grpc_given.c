@@ -3,7 +3,7 @@
  * leaves the node while nothing passes to the client, or while the client goes away. */
 #include <criterion/criterion.h>
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "compute/tests/compute_room.h"
 
 static struct compute_room r;

@@ -6,13 +6,13 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/env_uv.h"
+#include "base/env_uv/env_uv.h"
 #include "base/prng.h"
 #include "base/text.h"
-#include "compute/shard/block_pack.h"
-#include "compute/shard/core_ack.h"
-#include "compute/shard/core_receive.h"
-#include "compute/shard/core_send.h"
+#include "compute/shard/log/block_pack.h"
+#include "compute/shard/core/core_ack.h"
+#include "compute/shard/core/core_receive.h"
+#include "compute/shard/core/core_send.h"
 
 #define BODY_BYTES 1024
 #define BODIES     64

@@ -4,10 +4,10 @@
  * a state that its own hash and checkpoint can walk. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "compute/shard/block_pack.h"
-#include "compute/shard/checkpoint.h"
-#include "compute/shard/fold.h"
-#include "compute/shard/raw_block.h"
+#include "compute/shard/log/block_pack.h"
+#include "compute/shard/core/checkpoint.h"
+#include "compute/shard/core/fold.h"
+#include "compute/shard/core/raw_block.h"
 
 #define INPUT_BYTES_MAX 65536
 #define RAW_BYTES_MAX   (1u << 20)

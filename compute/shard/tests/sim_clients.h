@@ -7,7 +7,7 @@
  * An operation that a crash swallowed, or that ended in doubt, may have happened or not. */
 #pragma once
 
-#include "base/env_sim.h"
+#include "base/env_sim/env_sim.h"
 #include "base/prng.h"
 #include "compute/shard/shard.h"
 

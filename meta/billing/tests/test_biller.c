@@ -5,7 +5,7 @@
 
 #include "base/text.h"
 #include "meta/billing/ledger.h"
-#include "meta/store_ledger.h"
+#include "meta/state/store_ledger.h"
 #include "meta/tests/meta_room.h"
 #include "meta/voter_private.h"
 

@@ -4,7 +4,7 @@
 
 #include <criterion/criterion.h>
 
-#include "meta/elastic/elastic.h"
+#include "meta/elastic/core/elastic.h"
 #include "meta/voter.h"
 
 Test(scaler, defaults_are_the_published_values)

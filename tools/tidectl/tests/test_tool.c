@@ -5,8 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tools/tidectl/dev_control.h"
-#include "tools/tidectl/dev_supervisor.h"
+#include "tools/tidectl/dev/dev_control.h"
+#include "tools/tidectl/dev/dev_supervisor.h"
 #include "tools/tidectl/tool.h"
 
 /* Goal: every status has an exit code that scripts can tell apart, and only OK is 0. */

@@ -1,0 +1,596 @@
+/* The production room: the loop, its clock, timers and deferred requests; creation and end. The
+ * order within a turn is described in env_uv_private.h. */
+#include "base/env_uv/env_uv_private.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/random.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/text.h"
+
+#define NS_PER_S             1000000000u
+#define NS_PER_MS            1000000u
+#define LOG_RING_LINES       4096
+#define THREAD_COUNT         "4"
+#define CRASH_REPORT_SECONDS 3
+
+static_assert(sizeof(struct heap_node) <= ENV_TIMER_IMPL_BYTES, "a timer is a heap node");
+
+/* ---- status, clocks, randomness -------------------------------------------------------------- */
+
+enum status env_uv_status(int code)
+{
+    switch (code < 0 ? -code : code) {
+    case 0:
+        return STATUS_OK;
+    case ENOSPC:
+    case EDQUOT:
+    case EFBIG:
+        return STATUS_FULL;
+    case EACCES:
+    case EPERM:
+    case EROFS:
+    case EISDIR:
+        return STATUS_DENIED;
+    case ENOENT:
+    case ENOTDIR:
+        return STATUS_NOT_FOUND;
+    case EEXIST:
+    case ENOTEMPTY:
+        return STATUS_EXISTS;
+    case EWOULDBLOCK: /* of flock */
+    case EADDRINUSE:
+    case EBUSY:
+    case ETXTBSY:
+        return STATUS_IN_USE;
+    case ECONNREFUSED:
+    case EHOSTUNREACH:
+    case EHOSTDOWN:
+    case ENETUNREACH:
+    case ENETDOWN:
+    case EADDRNOTAVAIL:
+    case ETIMEDOUT:
+        return STATUS_UNAVAILABLE;
+    case ECONNRESET:
+    case ECONNABORTED:
+    case EPIPE:
+    case ENOTCONN:
+        return STATUS_DISCONNECTED;
+    case ECANCELED:
+        return STATUS_CANCELLED;
+    case EMFILE:
+    case ENFILE:
+    case ENOBUFS:
+        return STATUS_OVERLOAD;
+    case ENOMEM:
+        return STATUS_NO_MEMORY;
+    case ENAMETOOLONG:
+    case ELOOP:
+    case EAFNOSUPPORT:
+        return STATUS_INVALID;
+    default:
+        return STATUS_IO;
+    }
+}
+
+static uint64_t clock_ns(clockid_t clock)
+{
+    struct timespec now;
+
+    int failed = clock_gettime(clock, &now);
+    ASSERT(failed == 0);
+    return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
+}
+
+uint64_t env_uv_now_ns(struct env *env)
+{
+    (void)env;
+    return clock_ns(CLOCK_BOOTTIME);
+}
+
+static uint64_t wall_ms(struct env *env)
+{
+    (void)env;
+    return clock_ns(CLOCK_REALTIME) / NS_PER_MS;
+}
+
+static uint64_t log_wall_ms(void *context)
+{
+    (void)context;
+    return clock_ns(CLOCK_REALTIME) / NS_PER_MS;
+}
+
+static uint64_t random_next(struct env *env)
+{
+    return prng_next(&env_uv_of(env)->prng);
+}
+
+static void secret(struct env *env, void *out, size_t size_bytes)
+{
+    size_t done_bytes = 0;
+
+    (void)env;
+    while (done_bytes < size_bytes) {
+        ssize_t got = getrandom((uint8_t *)out + done_bytes, size_bytes - done_bytes, 0);
+        ASSERT(got > 0 || (got < 0 && errno == EINTR));
+        done_bytes += got > 0 ? (size_t)got : 0;
+    }
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+void *env_uv_begin(struct env_uv *uv, struct env_req *req)
+{
+    ASSERT(req->cb != NULL);
+    ASSERT(!req->inflight);
+    req->inflight = true;
+    req->owner = uv;
+    uv->inflight_count++;
+    struct env_uv_op *op = (struct env_uv_op *)(void *)req->impl;
+    op->settle = env_uv_complete;
+    return req->impl;
+}
+
+void env_uv_complete(struct env_req *req)
+{
+    struct env_uv *uv = (struct env_uv *)req->owner;
+
+    ASSERT(req->inflight);
+    ASSERT(uv->inflight_count > 0);
+    req->inflight = false;
+    uv->inflight_count--;
+    req->cb(req);
+}
+
+void env_uv_defer(struct env_uv *uv, struct env_req *req)
+{
+    ASSERT(req->inflight);
+    DL_APPEND(uv->deferred, req);
+}
+
+void env_uv_end_later(struct env_uv *uv, struct env_req *req, enum status status)
+{
+    struct env_uv_op *op = (struct env_uv_op *)(void *)req->impl;
+
+    op->settle = env_uv_complete;
+    req->status = status;
+    env_uv_defer(uv, req);
+}
+
+static void defer(struct env *env, struct env_req *req)
+{
+    struct env_uv *uv = env_uv_of(env);
+
+    env_uv_begin(uv, req);
+    env_uv_defer(uv, req);
+}
+
+static void deferred_run(struct env_uv *uv)
+{
+    for (unsigned round = 0; round < ENV_UV_DEFER_ROUNDS_MAX && uv->deferred != NULL; round++) {
+        struct env_req *batch = uv->deferred;
+        uv->deferred = NULL;
+        while (batch != NULL) {
+            struct env_req *req = batch;
+            DL_DELETE(batch, req);
+            ((struct env_uv_op *)(void *)req->impl)->settle(req);
+        }
+    }
+}
+
+/* ---- timers ---------------------------------------------------------------------------------- */
+
+static struct heap_node *timer_node(struct env_timer *timer)
+{
+    return (struct heap_node *)(void *)timer->impl;
+}
+
+void env_uv_timer_start(struct env *env, struct env_timer *timer, uint64_t at_ns)
+{
+    struct env_uv *uv = env_uv_of(env);
+    struct heap_node *node = timer_node(timer);
+
+    ASSERT(timer->cb != NULL);
+    if (heap_contains(node))
+        heap_remove(&uv->timers, node);
+    node->key = at_ns;
+    heap_insert(&uv->timers, node);
+}
+
+void env_uv_timer_stop(struct env *env, struct env_timer *timer)
+{
+    if (heap_contains(timer_node(timer)))
+        heap_remove(&env_uv_of(env)->timers, timer_node(timer));
+}
+
+/* At most as many as there were: a timer that starts itself again "now" waits for the next turn. */
+static void timers_run(struct env_uv *uv)
+{
+    uint64_t now_ns = uv->env.turn_ns = env_uv_now_ns(&uv->env);
+    uint32_t limit = uv->timers.count;
+
+    for (uint32_t i = 0; i < limit; i++) {
+        struct heap_node *node = heap_first(&uv->timers);
+        if (node == NULL || node->key > now_ns)
+            return;
+        heap_remove(&uv->timers, node);
+        struct env_timer *timer = CONTAINER_OF(node, struct env_timer, impl);
+        timer->cb(timer);
+    }
+}
+
+static void timer_on_wake(uv_timer_t *timer)
+{
+    (void)timer; /* it only ended the wait: turn_on_prepare() runs what is due */
+}
+
+static void wait_bound(struct env_uv *uv)
+{
+    struct heap_node *first = heap_first(&uv->timers);
+
+    if (first == NULL) {
+        uv_timer_stop(&uv->timer);
+        return;
+    }
+    uint64_t now_ns = env_uv_now_ns(&uv->env);
+    uint64_t wait_ms = first->key <= now_ns ? 0 : (first->key - now_ns - 1) / NS_PER_MS + 1;
+    uv_update_time(&uv->loop);
+    uv_timer_start(&uv->timer, timer_on_wake, u64_min(wait_ms, ENV_UV_WAIT_MS_MAX), 0);
+}
+
+static void idle_on_turn(uv_idle_t *idle)
+{
+    (void)idle;
+}
+
+/* The end of a turn, right before libuv waits. */
+static void turn_on_prepare(uv_prepare_t *prepare)
+{
+    struct env_uv *uv = CONTAINER_OF(prepare, struct env_uv, prepare);
+
+    read_order_turn(&uv->order);
+    timers_run(uv);
+    deferred_run(uv);
+    if (uv->prompt != NULL) {
+        env_uv_file_prompt(uv);
+        deferred_run(uv);
+    }
+    if (uv->deferred != NULL || uv->prompt != NULL)
+        uv_idle_start(&uv->idle, idle_on_turn);
+    else
+        uv_idle_stop(&uv->idle);
+    wait_bound(uv);
+    uv->env.turn_ns = 0; /* nobody knows how long it waits */
+}
+
+/* ---- creation and end ------------------------------------------------------------------------ */
+
+static const struct env_ops env_uv_ops = {
+    .now_ns = env_uv_now_ns,
+    .wall_ms = wall_ms,
+    .random = random_next,
+    .secret = secret,
+    .timer_start = env_uv_timer_start,
+    .timer_stop = env_uv_timer_stop,
+    .defer = defer,
+    .file_open = env_uv_file_open,
+    .file_close = env_uv_file_close,
+    .file_read = env_uv_file_read,
+    .file_write = env_uv_file_write,
+    .file_sync = env_uv_file_sync,
+    .file_size = env_uv_file_size,
+    .file_truncate = env_uv_file_truncate,
+    .path_rename = env_uv_file_rename,
+    .path_unlink = env_uv_file_unlink,
+    .dir_make = env_uv_file_dir_make,
+    .dir_list = env_uv_file_dir_list,
+    .dir_sync = env_uv_file_dir_sync,
+    .path_space = env_uv_file_space,
+    .listen = env_uv_listen_open,
+    .listener_address = env_uv_listen_address,
+    .listener_close = env_uv_listen_close,
+    .connect = env_uv_stream_connect,
+    .stream_peer = env_uv_stream_peer,
+    .stream_read_start = env_uv_stream_read_start,
+    .stream_read_stop = env_uv_stream_read_stop,
+    .stream_group = env_uv_stream_group,
+    .stream_write = env_uv_stream_write,
+    .stream_close = env_uv_stream_close,
+    .work = env_uv_work_submit,
+    .sql_open = env_uv_work_sql_open,
+    .sql_close = env_uv_work_sql_close,
+    .sql = env_uv_work_sql,
+    .sql_vfs = env_uv_work_sql_vfs,
+    .poll_start = env_uv_poll_start,
+    .poll_stop = env_uv_poll_stop,
+};
+
+/* Whole or not at all, but for a terminal or a disk that had room for a part. */
+static bool log_put(struct env_uv *uv, const char *text, size_t size_bytes)
+{
+    struct pollfd room = { uv->log_descriptor, POLLOUT, 0 };
+    ssize_t wrote;
+
+    do {
+        if (poll(&room, 1, 0) <= 0)
+            return false;
+        wrote = write(uv->log_descriptor, text, size_bytes);
+    } while (wrote < 0 && errno == EINTR);
+    uv->is_log_cut = wrote > 0 ? (size_t)wrote < size_bytes : uv->is_log_cut;
+    return wrote == (ssize_t)size_bytes;
+}
+
+/* A log that cannot be written must not stop the node, nor may one that nobody reads: what does not
+ * go out at once is dropped and counted, and the count goes out before the next line that does. */
+static void log_write(void *context, enum log_level level, const char *line, size_t size_bytes)
+{
+    struct env_uv *uv = (struct env_uv *)context;
+    char note[128], at[TEXT_TIME_BYTES];
+
+    (void)level;
+    if (uv->log_dropped_count > uv->log_dropped_said) {
+        text_time(log_wall_ms(NULL), at);
+        (void)text_format(note, sizeof(note), "%s%s WARN log.dropped lines=%llu\n",
+            uv->is_log_cut ? "\n" : "", at,
+            (unsigned long long)(uv->log_dropped_count - uv->log_dropped_said));
+        if (log_put(uv, note, strlen(note)))
+            uv->log_dropped_said = uv->log_dropped_count;
+    }
+    if (uv->log_dropped_count > uv->log_dropped_said || !log_put(uv, line, size_bytes))
+        uv->log_dropped_count++;
+}
+
+/* The flags of stderr belong to whoever started us, too. So a pipe or a terminal is opened once
+ * more, for writes that never wait; a file is not: both openings would write over each other. */
+static int log_stderr(void)
+{
+    struct stat info;
+
+    if (fstat(STDERR_FILENO, &info) != 0 || (!S_ISFIFO(info.st_mode) && !S_ISCHR(info.st_mode)))
+        return STDERR_FILENO;
+    int descriptor = open("/proc/self/fd/2", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    return descriptor < 0 ? STDERR_FILENO : descriptor;
+}
+
+static void metrics_register_own(struct env_uv *uv)
+{
+    const struct metric own[] = {
+        { .name = "tidemq_env_memory_bytes",
+            .help = "Memory in use",
+            .kind = METRIC_GAUGE,
+            .value = &uv->mem.used_bytes },
+        { .name = "tidemq_env_request_count",
+            .help = "Requests to the system in flight",
+            .kind = METRIC_GAUGE,
+            .value = &uv->inflight_count },
+        { .name = "tidemq_env_stream_count",
+            .help = "Open connections, both directions",
+            .kind = METRIC_GAUGE,
+            .value = &uv->stream_count },
+        { .name = "tidemq_env_accepted_total",
+            .help = "Connections accepted",
+            .kind = METRIC_COUNTER,
+            .value = &uv->accepted_count },
+        { .name = "tidemq_env_refused_total",
+            .help = "Connections refused because descriptors ran out",
+            .kind = METRIC_COUNTER,
+            .value = &uv->refused_count },
+        { .name = "tidemq_env_log_dropped_total",
+            .help = "Log lines dropped because nobody took them",
+            .kind = METRIC_COUNTER,
+            .value = &uv->log_dropped_count },
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(own); i++)
+        metrics_register(uv->env.metrics, &own[i]);
+}
+
+/* The crash report may wait for a reader of stderr; the end of the process must not. */
+static void crash_ends_soon(void)
+{
+    (void)signal(SIGALRM, SIG_DFL);
+    (void)alarm(CRASH_REPORT_SECONDS);
+}
+
+static void process_limits_set(void)
+{
+    struct rlimit limit;
+
+    assert_begin_with(crash_ends_soon);
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGXFSZ, SIG_IGN); /* a file size limit then reads as FULL */
+    setenv("UV_THREADPOOL_SIZE", THREAD_COUNT, 0);
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < limit.rlim_max) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
+static void loop_handles_init(struct env_uv *uv)
+{
+    uv_prepare_init(&uv->loop, &uv->prepare);
+    uv_idle_init(&uv->loop, &uv->idle);
+    uv_timer_init(&uv->loop, &uv->timer);
+    uv_prepare_start(
+        &uv->prepare, turn_on_prepare); /* active: uv_run() goes on with nothing else */
+    env_uv_work_init(uv);
+    env_uv_poll_init(uv);
+}
+
+enum status env_uv_create(const struct env_uv_options *options, struct env **out)
+{
+    process_limits_set();
+    /* Pages of its own: the struct mem that owns all else lives in it. Zeroed. */
+    struct env_uv *uv = (struct env_uv *)mmap(
+        NULL, sizeof(*uv), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if ((void *)uv == MAP_FAILED)
+        return STATUS_NO_MEMORY;
+    int code = uv_loop_init(&uv->loop);
+    if (code != 0) {
+        munmap(uv, sizeof(*uv));
+        return env_uv_status(code);
+    }
+    uv->log_descriptor =
+        options->log_path == NULL
+            ? log_stderr()
+            : open(options->log_path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    uv->is_log_owned = uv->log_descriptor != STDERR_FILENO;
+    if (uv->log_descriptor < 0) {
+        enum status status = env_uv_status(errno);
+        uv_loop_close(&uv->loop);
+        munmap(uv, sizeof(*uv));
+        return status;
+    }
+    mem_init(&uv->mem, options->memory_limit_bytes);
+    uv->env.ops = &env_uv_ops;
+    uv->env.mem = &uv->mem;
+    uv->env.log = log_create(&uv->mem, &(struct log_options){
+                                           .level = options->log_level,
+                                           .write = log_write,
+                                           .wall_ms = log_wall_ms,
+                                           .context = uv,
+                                           .ring_lines = LOG_RING_LINES,
+                                       });
+    uv->env.metrics = metrics_create(&uv->mem);
+    metrics_register_own(uv);
+    uint64_t seed;
+    secret(&uv->env, &seed, sizeof(seed));
+    prng_init(&uv->prng, seed);
+    heap_init(&uv->timers, &uv->mem);
+    uv->read_buffer = (uint8_t *)mem_alloc(&uv->mem, ENV_UV_READ_BUFFER_BYTES);
+    uv->reserve_descriptor = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    loop_handles_init(uv);
+    *out = &uv->env;
+    return STATUS_OK;
+}
+
+void env_uv_run(struct env *env)
+{
+    struct env_uv *uv = env_uv_of(env);
+
+    while (!uv->is_stopping)
+        uv_run(&uv->loop, UV_RUN_DEFAULT);
+    uv->is_stopping = false;
+}
+
+void env_uv_stop(struct env *env)
+{
+    struct env_uv *uv = env_uv_of(env);
+
+    uv->is_stopping = true;
+    uv_stop(&uv->loop);
+}
+
+void env_uv_on_signal(struct env *env, void (*on_signal)(void *context, int signal), void *context)
+{
+    struct env_uv *uv = env_uv_of(env);
+
+    uv->on_signal = on_signal;
+    uv->on_signal_context = context;
+    env_uv_poll_signals_start(uv);
+}
+
+void env_uv_destroy(struct env *env)
+{
+    struct env_uv *uv = env_uv_of(env);
+
+    ASSERT(uv->inflight_count == 0);
+    ASSERT(uv->deferred == NULL);
+    env_uv_stream_close_left(uv);
+    env_uv_listen_close_left(uv);
+    env_uv_poll_close_left(uv);
+    env_uv_file_close_left(uv);
+    env_uv_work_close_left(uv);
+    uv_close((uv_handle_t *)&uv->prepare, NULL);
+    uv_close((uv_handle_t *)&uv->idle, NULL);
+    uv_close((uv_handle_t *)&uv->timer, NULL);
+    while (uv_run(&uv->loop, UV_RUN_DEFAULT) != 0) /* until every handle is closed */
+        ;
+    int code = uv_loop_close(&uv->loop);
+    ASSERT(code == 0);
+    ASSERT(uv->stream_count == 0);
+    ASSERT(uv->port_locks == NULL);
+    env_uv_work_deinit(uv);
+
+    while (heap_first(&uv->timers) != NULL)
+        heap_remove(&uv->timers, heap_first(&uv->timers));
+    heap_deinit(&uv->timers);
+    mem_free(&uv->mem, uv->read_buffer);
+    metrics_destroy(uv->env.metrics);
+    log_destroy(uv->env.log);
+    mem_deinit(&uv->mem);
+    if (uv->reserve_descriptor >= 0)
+        close(uv->reserve_descriptor);
+    if (uv->is_log_owned)
+        close(uv->log_descriptor);
+    munmap(uv, sizeof(*uv));
+}
+
+/* ---- before the loop ------------------------------------------------------------------------- */
+
+static enum status descriptor_read_all(
+    struct env *env, int descriptor, size_t limit_bytes, char **out, size_t *out_bytes)
+{
+    struct stat info;
+
+    if (fstat(descriptor, &info) != 0)
+        return env_uv_status(errno);
+    if (S_ISDIR(info.st_mode))
+        return STATUS_DENIED;
+    if ((uint64_t)info.st_size > limit_bytes)
+        return STATUS_TOO_LARGE;
+    size_t size_bytes = (size_t)info.st_size;
+    char *text = (char *)mem_alloc(env->mem, size_bytes + 1);
+    size_t done_bytes = 0;
+    while (done_bytes < size_bytes) {
+        ssize_t got = read(descriptor, text + done_bytes, size_bytes - done_bytes);
+        if (got < 0 && errno == EINTR)
+            continue;
+        if (got < 0) {
+            enum status status = env_uv_status(errno);
+            mem_free(env->mem, text);
+            return status;
+        }
+        if (got == 0)
+            break;
+        done_bytes += (size_t)got;
+    }
+    text[done_bytes] = '\0';
+    *out = text;
+    *out_bytes = done_bytes;
+    /* As an editor saved it; what is no text is for its reader to judge. */
+    char *decoded = (char *)mem_alloc(env->mem, TEXT_DECODED_BYTES(done_bytes));
+    if (text_decode(bytes_make(text, done_bytes), decoded, out_bytes) == STATUS_OK) {
+        *out = decoded;
+        decoded = text;
+    }
+    mem_free(env->mem, decoded);
+    return STATUS_OK;
+}
+
+enum status env_uv_load_file(
+    struct env *env, const char *path, size_t limit_bytes, char **out, size_t *out_bytes)
+{
+    int descriptor = open(path, O_RDONLY | O_CLOEXEC);
+
+    if (descriptor < 0)
+        return env_uv_status(errno);
+    enum status status = descriptor_read_all(env, descriptor, limit_bytes, out, out_bytes);
+    close(descriptor);
+    return status;
+}
+
+uint64_t env_uv_descriptor_limit(void)
+{
+    struct rlimit limit;
+
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? (uint64_t)limit.rlim_cur : 0;
+}

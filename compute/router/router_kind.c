@@ -1,0 +1,181 @@
+/* See router_kind.h. The byte layouts are in relay_codec.h and relay_read_codec.h. */
+#include "compute/router/router_kind.h"
+
+#include "base/assert.h"
+#include "compute/router/relay_read_codec.h"
+
+static void send_submit(struct shard *shard, struct shard_op *op)
+{
+    shard_send_submit(shard, (struct shard_send *)op);
+}
+
+static void receive_submit(struct shard *shard, struct shard_op *op)
+{
+    shard_receive_submit(shard, (struct shard_receive *)op);
+}
+
+static void ack_submit(struct shard *shard, struct shard_op *op)
+{
+    shard_ack_submit(shard, (struct shard_ack *)op);
+}
+
+static void invisible_submit(struct shard *shard, struct shard_op *op)
+{
+    shard_invisible_submit(shard, (struct shard_invisible *)op);
+}
+
+static void dead_submit(struct shard *shard, struct shard_op *op)
+{
+    shard_dead_submit(shard, (struct shard_dead *)op);
+}
+
+static void query_submit(struct shard *shard, struct shard_op *op)
+{
+    shard_query_submit(shard, (struct shard_query *)op);
+}
+
+static void offset_set_submit(struct shard *shard, struct shard_op *op)
+{
+    shard_offset_set_submit(shard, (struct shard_offset_set *)op);
+}
+
+static void pull_submit(struct shard *shard, struct shard_op *op)
+{
+    shard_pull_submit(shard, (struct shard_pull *)op);
+}
+
+static void receive_cancel(struct shard_op *op)
+{
+    shard_receive_cancel((struct shard_receive *)op);
+}
+
+static void pull_cancel(struct shard_op *op)
+{
+    shard_pull_cancel((struct shard_pull *)op);
+}
+
+static enum status receive_cancel_status(const struct shard_op *op)
+{
+    (void)op;
+    return STATUS_CANCELLED;
+}
+
+/* The answer of a pull that does not wait is on its way, and may be a message. */
+static enum status pull_cancel_status(const struct shard_op *op)
+{
+    return ((const struct shard_pull *)op)->is_waiting ? STATUS_NOT_FOUND : STATUS_OK;
+}
+
+static void throttled_encode(struct writer *out, const struct shard_op *op)
+{
+    quota_refusal_encode(out, &op->refusal);
+}
+
+static enum status throttled_decode(struct bytes in, struct arena *arena, struct shard_op *op)
+{
+    (void)arena;
+    return quota_refusal_decode(in, &op->refusal);
+}
+
+static const struct router_answer throttled = { NULL, throttled_encode, throttled_decode };
+static const struct router_answer sent = { NULL, relay_codec_send_result_encode,
+    relay_codec_send_result_decode };
+static const struct router_answer received = { relay_codec_receive_result_bytes,
+    relay_codec_receive_result_encode, relay_codec_receive_result_decode };
+static const struct router_answer changed = { NULL, relay_codec_invisible_result_encode,
+    relay_codec_invisible_result_decode };
+static const struct router_answer queried = { NULL, relay_read_codec_queried,
+    relay_read_codec_queried_decode };
+static const struct router_answer pulled = { relay_read_codec_pulled_bytes, relay_read_codec_pulled,
+    relay_read_codec_pulled_decode };
+
+static const struct router_kind kinds[] = {
+    [SHARD_OP_SEND] = { .method = RELAY_SEND,
+        .request = { relay_codec_send_bytes, relay_codec_send_encode, relay_codec_send_decode },
+        .answer = &sent,
+        .failures = { { STATUS_THROTTLED, &throttled } },
+        .submit = send_submit },
+    [SHARD_OP_RECEIVE] = { .method = RELAY_RECEIVE,
+        .request = { relay_codec_receive_bytes, relay_codec_receive_encode,
+            relay_codec_receive_decode },
+        .answer = &received,
+        .failures = { { STATUS_THROTTLED, &throttled } },
+        .submit = receive_submit,
+        .cancel = receive_cancel,
+        .cancel_status = receive_cancel_status },
+    [SHARD_OP_ACK] = { .method = RELAY_ACK,
+        .request = { NULL, relay_codec_ack_encode, relay_codec_ack_decode },
+        .submit = ack_submit },
+    [SHARD_OP_INVISIBLE] = { .method = RELAY_ACK,
+        .request = { NULL, relay_codec_invisible_encode, relay_codec_invisible_decode },
+        .answer = &changed,
+        .pads_failures = true,
+        .submit = invisible_submit },
+    [SHARD_OP_DEAD] = { .method = RELAY_DEAD,
+        .request = { NULL, relay_read_codec_dead, relay_read_codec_dead_decode },
+        .submit = dead_submit },
+    [SHARD_OP_QUERY] = { .method = RELAY_QUERY,
+        .request = { NULL, relay_read_codec_query, relay_read_codec_query_decode },
+        .answer = &queried,
+        .pads_failures = true,
+        .submit = query_submit },
+    [SHARD_OP_OFFSET_SET] = { .method = RELAY_SET,
+        .request = { NULL, relay_read_codec_set, relay_read_codec_set_decode },
+        .submit = offset_set_submit },
+    [SHARD_OP_PULL] = { .method = RELAY_PULL,
+        .request = { relay_read_codec_pull_bytes, relay_read_codec_pull,
+            relay_read_codec_pull_decode },
+        .answer = &pulled,
+        .failures = { { STATUS_NOT_FOUND, &pulled }, { STATUS_INVALID, &pulled },
+            { STATUS_THROTTLED, &throttled } },
+        .pads_failures = true,
+        .submit = pull_submit,
+        .cancel = pull_cancel,
+        .cancel_status = pull_cancel_status },
+};
+
+const struct router_kind *router_kind_of(const struct shard_op *op)
+{
+    ASSERT(op->kind >= SHARD_OP_SEND);
+    ASSERT(op->kind < ARRAY_COUNT(kinds));
+    return &kinds[op->kind];
+}
+
+const struct router_answer *router_kind_answer(const struct shard_op *op, enum status status)
+{
+    const struct router_kind *kind = router_kind_of(op);
+
+    if (status == STATUS_OK)
+        return kind->answer;
+    for (unsigned i = 0; i < ROUTER_KIND_FAILURES_MAX; i++) {
+        if (kind->failures[i].status == status)
+            return kind->failures[i].answer;
+    }
+    return NULL;
+}
+
+uint16_t router_kind_next_method(uint16_t after)
+{
+    uint16_t next = 0;
+
+    for (unsigned kind = SHARD_OP_SEND; kind < ARRAY_COUNT(kinds); kind++) {
+        if (kinds[kind].method > after && (next == 0 || kinds[kind].method < next))
+            next = kinds[kind].method;
+    }
+    return next;
+}
+
+enum status router_kind_decode(uint16_t method, struct bytes request, struct arena *arena,
+    struct shard_id *shard, union router_any_op *op)
+{
+    unsigned kind = SHARD_OP_SEND;
+
+    while (kind < ARRAY_COUNT(kinds) && kinds[kind].method != method)
+        kind++;
+    if (kind == ARRAY_COUNT(kinds))
+        return STATUS_UNSUPPORTED;
+    if (kind == SHARD_OP_ACK && relay_codec_receipt_is_invisible(request))
+        kind = SHARD_OP_INVISIBLE; /* the two share a method */
+    op->head.kind = (enum shard_op_kind)kind;
+    return kinds[kind].request.decode(request, arena, shard, &op->head);
+}

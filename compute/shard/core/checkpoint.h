@@ -1,0 +1,45 @@
+/* Core. A checkpoint: BEGIN, parts, END, as records between normal ones. A part holds all objects
+ * from the end of the part before up to a key, as they are when the part is appended. The writer
+ * names that key, so that objects which are born meanwhile fall on the right side.
+ *
+ * An object in a part: kind:u8 (1 queue, 2 group of a queue), topic queue [group], then
+ *   queue: next_offset min_offset created_ms last_time_ms last_position, index (queue_index.h)
+ *   group: consumption (consumption.h) */
+#pragma once
+
+#include "compute/shard/core/shard_state.h"
+
+#define CHECKPOINT_PART_BYTES (256u << 10) /* an object that is larger has a part of its own */
+
+static_assert(20 + 24 * QUEUE_INDEX_ENTRIES_MAX + 128 < RECORD_PART_BYTES_MAX, "a queue fits");
+static_assert(30 + CONSUMPTION_ENTRY_BYTES * CONSUMPTION_UNACKED_MAX + 128 < RECORD_PART_BYTES_MAX,
+    "a group fits");
+
+/* How far the owner is in writing one. */
+struct checkpoint_writer {
+    bool is_open;
+    bool is_done; /* all parts are out: END is next */
+    uint64_t id;
+    uint32_t part_bytes;
+    uint32_t part_count;
+    struct state_key at; /* the next part begins here */
+};
+
+void checkpoint_object_encode(struct writer *out, const struct shard_queue *queue,
+    const struct consumption *consumption); /* NULL: the queue itself */
+size_t checkpoint_object_bytes(
+    const struct shard_queue *queue, const struct consumption *consumption);
+
+/* BEGIN of checkpoint `id` (not 0), in parts of `part_bytes`. Here and below: what is longer than a
+ * few bytes is in *buffer, which grows as needed and is the caller's to mem_free(). */
+void checkpoint_begin(struct checkpoint_writer *writer, const struct shard_state *state,
+    uint64_t id, uint32_t part_bytes, uint8_t **buffer, size_t *buffer_bytes,
+    struct record_checkpoint *out);
+/* The next PART, or END (then the writer is closed). */
+void checkpoint_next(struct checkpoint_writer *writer, const struct shard_state *state,
+    uint8_t **buffer, size_t *buffer_bytes, struct record_checkpoint *out);
+
+/* One object of a part's content into the state: for the fold. Foreign bytes: it can be what the
+ * fold could have made, or it is refused. */
+MUST_USE enum status checkpoint_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key);

@@ -1,0 +1,349 @@
+/* Deliveries in a sorted array with holes, and in a heap by time. */
+#include "compute/shard/core/consumption.h"
+
+#include "base/assert.h"
+
+#define CAPACITY_FIRST 8
+
+void consumption_init(struct consumption *consumption, struct mem *mem, struct group_id group)
+{
+    *consumption = (struct consumption){ .group = group };
+    heap_init(&consumption->by_time, mem);
+    heap_init(&consumption->ready, mem);
+}
+
+void consumption_deinit(struct consumption *consumption)
+{
+    struct mem *mem = consumption->by_time.mem;
+
+    heap_deinit(&consumption->by_time);
+    heap_deinit(&consumption->ready);
+    for (uint32_t i = 0; i < consumption->count; i++)
+        mem_free(mem, consumption->slots[consumption->first + i].entry);
+    mem_free(mem, consumption->slots);
+}
+
+/* Index (from `first`) of the first slot whose offset is >= `offset`. */
+static uint32_t slot_index(const struct consumption *consumption, uint64_t offset)
+{
+    const struct unacked_slot *slots = consumption->slots + consumption->first;
+    uint32_t low = 0, high = consumption->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (slots[middle].offset < offset)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct unacked *consumption_find(const struct consumption *consumption, uint64_t offset)
+{
+    if (consumption->count == 0)
+        return NULL;
+    uint32_t i = slot_index(consumption, offset);
+    const struct unacked_slot *slot = consumption->slots + consumption->first + i;
+    return i < consumption->count && slot->offset == offset ? slot->entry : NULL;
+}
+
+struct unacked *consumption_first_due(const struct consumption *consumption)
+{
+    struct heap_node *node = heap_first(&consumption->by_time);
+    struct heap_node *ready = heap_first(&consumption->ready);
+
+    if (node == NULL || (ready != NULL && ready->key < node->key))
+        node = ready;
+    return node == NULL ? NULL : CONTAINER_OF(node, struct unacked, by_time);
+}
+
+static struct heap *heap_of(struct consumption *consumption, const struct unacked *entry)
+{
+    return entry->is_ready ? &consumption->ready : &consumption->by_time;
+}
+
+uint32_t consumption_due(
+    struct consumption *consumption, uint64_t now_ms, struct unacked **out, uint32_t max)
+{
+    uint32_t count = 0;
+    struct unacked *first;
+
+    while (count < max && (first = consumption_first_due(consumption)) != NULL &&
+           first->by_time.key <= now_ms) {
+        heap_remove(heap_of(consumption, first), &first->by_time);
+        out[count++] = first;
+    }
+    for (uint32_t i = 0; i < count; i++)
+        heap_insert(heap_of(consumption, out[i]), &out[i]->by_time);
+    return count;
+}
+
+uint32_t consumption_announce(struct consumption *consumption, uint64_t now_ms)
+{
+    struct heap_node *first;
+    uint32_t count = 0;
+
+    while ((first = heap_first(&consumption->by_time)) != NULL && first->key <= now_ms) {
+        heap_remove(&consumption->by_time, first);
+        CONTAINER_OF(first, struct unacked, by_time)->is_ready = true;
+        heap_insert(&consumption->ready, first);
+        count++;
+    }
+    return count;
+}
+
+uint64_t consumption_wake_at_ms(const struct consumption *consumption)
+{
+    const struct heap_node *first = heap_first(&consumption->by_time);
+
+    return first == NULL ? UINT64_MAX : first->key;
+}
+
+/* Holes out, the rest down; grows only if more than half is in use. */
+static void make_room(struct consumption *consumption)
+{
+    if (consumption->first + consumption->count < consumption->capacity)
+        return;
+    if (consumption->unacked_count > consumption->capacity / 2 || consumption->capacity == 0) {
+        uint32_t capacity = consumption->capacity == 0 ? CAPACITY_FIRST : 2 * consumption->capacity;
+
+        consumption->slots = (struct unacked_slot *)mem_realloc(
+            consumption->by_time.mem, consumption->slots, capacity * sizeof(consumption->slots[0]));
+        consumption->capacity = capacity;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        struct unacked_slot slot = consumption->slots[consumption->first + i];
+
+        if (slot.entry != NULL)
+            consumption->slots[kept++] = slot;
+    }
+    ASSERT(kept == consumption->unacked_count);
+    consumption->first = 0;
+    consumption->count = kept;
+}
+
+enum status consumption_add(
+    struct consumption *consumption, uint64_t offset, uint32_t attempt, uint64_t visible_at_ms)
+{
+    if (consumption->unacked_count >= CONSUMPTION_UNACKED_MAX)
+        return STATUS_CORRUPT; /* no owner writes that */
+    make_room(consumption);
+    struct unacked_slot *slot = consumption->slots + consumption->first + consumption->count;
+    if (consumption->count > 0 && slot[-1].offset >= offset)
+        return STATUS_CORRUPT;
+    struct unacked *entry =
+        (struct unacked *)mem_alloc(consumption->by_time.mem, sizeof(struct unacked));
+    entry->offset = offset;
+    entry->attempt = attempt;
+    entry->by_time.key = visible_at_ms;
+    heap_insert(&consumption->by_time, &entry->by_time);
+    *slot = (struct unacked_slot){ offset, entry };
+    consumption->count++;
+    consumption->unacked_count++;
+    return STATUS_OK;
+}
+
+void consumption_move(struct consumption *consumption, struct unacked *entry, uint32_t attempt,
+    uint64_t visible_at_ms)
+{
+    heap_remove(heap_of(consumption, entry), &entry->by_time);
+    entry->is_ready = false;
+    entry->attempt = attempt;
+    entry->by_time.key = visible_at_ms;
+    heap_insert(&consumption->by_time, &entry->by_time);
+}
+
+void consumption_set_client(struct consumption *consumption, struct unacked *entry, uint64_t client,
+    uint64_t renew_until_ms, uint64_t receive)
+{
+    consumption->renewed_count += client != 0;
+    consumption->renewed_count -= entry->client != 0;
+    entry->client = client;
+    entry->renew_until_ms = client == 0 ? 0 : renew_until_ms;
+    consumption_arrived(consumption, entry);
+    entry->receive = client == 0 ? 0 : receive;
+    consumption->unsure_count += entry->receive != 0;
+}
+
+void consumption_arrived(struct consumption *consumption, struct unacked *entry)
+{
+    consumption->unsure_count -= entry->receive != 0;
+    entry->receive = 0;
+}
+
+uint32_t consumption_renewed(
+    const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max)
+{
+    uint32_t count = 0;
+
+    if (consumption->renewed_count == 0)
+        return 0;
+    for (uint32_t i = slot_index(consumption, from); i < consumption->count && count < max; i++) {
+        struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry != NULL && entry->client != 0)
+            out[count++] = entry;
+    }
+    return count;
+}
+
+static void drop_slot(struct consumption *consumption, struct unacked_slot *slot)
+{
+    if (slot->entry == NULL)
+        return;
+    heap_remove(heap_of(consumption, slot->entry), &slot->entry->by_time);
+    consumption_set_client(consumption, slot->entry, 0, 0, 0);
+    mem_free(consumption->by_time.mem, slot->entry);
+    slot->entry = NULL;
+    ASSERT(consumption->unacked_count > 0);
+    consumption->unacked_count--;
+}
+
+/* Holes at the front are no slots any more. */
+static void advance(struct consumption *consumption)
+{
+    while (consumption->count > 0 && consumption->slots[consumption->first].entry == NULL) {
+        consumption->first++;
+        consumption->count--;
+    }
+    if (consumption->count == 0)
+        consumption->first = 0;
+}
+
+void consumption_remove(struct consumption *consumption, uint64_t offset)
+{
+    if (consumption->count == 0)
+        return;
+    uint32_t i = slot_index(consumption, offset);
+    struct unacked_slot *slot = consumption->slots + consumption->first + i;
+    if (i < consumption->count && slot->offset == offset)
+        drop_slot(consumption, slot);
+    advance(consumption);
+}
+
+void consumption_trim(struct consumption *consumption, uint64_t offset)
+{
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        struct unacked_slot *slot = consumption->slots + consumption->first + i;
+
+        if (slot->offset >= offset)
+            break;
+        drop_slot(consumption, slot);
+    }
+    advance(consumption);
+    consumption->next = u64_max(consumption->next, offset);
+}
+
+void consumption_set_back(struct consumption *consumption, uint64_t back_ms)
+{
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry == NULL)
+            continue;
+        /* In place: all keys change alike, and heaps are ordered by what differs. */
+        entry->by_time.key -= u64_min(entry->by_time.key, back_ms);
+        entry->renew_until_ms -= u64_min(entry->renew_until_ms, back_ms);
+    }
+}
+
+void consumption_reset(struct consumption *consumption, uint64_t offset)
+{
+    for (uint32_t i = 0; i < consumption->count; i++)
+        drop_slot(consumption, consumption->slots + consumption->first + i);
+    advance(consumption);
+    consumption->next = offset;
+    consumption->read_offset = 0;
+    consumption->read_position = 0;
+    consumption->is_cold = false;
+}
+
+uint64_t consumption_committed(const struct consumption *consumption)
+{
+    if (consumption->count == 0)
+        return consumption->next;
+    return consumption->slots[consumption->first].offset; /* advance(): never a hole */
+}
+
+size_t consumption_bytes(const struct consumption *consumption)
+{
+    return 30 + (size_t)consumption->unacked_count * CONSUMPTION_ENTRY_BYTES;
+}
+
+enum consumption_form consumption_form(const struct consumption *consumption)
+{
+    if (consumption->renewed_count == 0)
+        return CONSUMPTION_PLAIN;
+    return consumption->unsure_count == 0 ? CONSUMPTION_CLIENTS : CONSUMPTION_RECEIVES;
+}
+
+void consumption_encode(
+    struct writer *out, const struct consumption *consumption, enum consumption_form form)
+{
+    uint64_t last_offset = 0;
+
+    writer_varint(out, consumption->next);
+    writer_varint(out, consumption->unacked_count);
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        const struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry == NULL)
+            continue;
+        writer_varint(out, entry->offset - last_offset);
+        writer_varint(out, entry->attempt);
+        writer_varint(out, entry->by_time.key);
+        if (form >= CONSUMPTION_CLIENTS)
+            writer_u64_le(out, entry->client);
+        if (form >= CONSUMPTION_CLIENTS && entry->client != 0)
+            writer_varint(out, entry->renew_until_ms);
+        if (form >= CONSUMPTION_RECEIVES && entry->client != 0)
+            writer_u64_le(out, entry->receive);
+        last_offset = entry->offset;
+    }
+}
+
+static enum status client_decode(
+    struct reader *in, struct consumption *consumption, enum consumption_form form)
+{
+    struct unacked *entry = consumption->slots[consumption->first + consumption->count - 1].entry;
+    uint64_t client, renew_until_ms = 0, receive = 0;
+
+    TRY(reader_u64_le(in, &client));
+    if (client != 0)
+        TRY(reader_varint(in, &renew_until_ms));
+    if (client != 0 && form >= CONSUMPTION_RECEIVES)
+        TRY(reader_u64_le(in, &receive));
+    consumption_set_client(consumption, entry, client, renew_until_ms, receive);
+    return STATUS_OK;
+}
+
+enum status consumption_decode(
+    struct reader *in, struct consumption *consumption, enum consumption_form form)
+{
+    uint64_t count, offset = 0;
+
+    ASSERT(consumption->count == 0);
+    TRY(reader_varint(in, &consumption->next));
+    TRY(reader_varint(in, &count));
+    if (count > CONSUMPTION_UNACKED_MAX || count > reader_left(in) / 3)
+        return STATUS_INVALID;
+    for (uint64_t i = 0; i < count; i++) {
+        uint64_t delta, attempt, visible_at_ms;
+
+        TRY(reader_varint(in, &delta));
+        TRY(reader_varint(in, &attempt));
+        TRY(reader_varint(in, &visible_at_ms));
+        if (delta > UINT64_MAX - offset || attempt == 0 || attempt > UINT32_MAX)
+            return STATUS_INVALID;
+        offset += delta;
+        if (offset >= consumption->next)
+            return STATUS_INVALID;
+        TRY(consumption_add(consumption, offset, (uint32_t)attempt, visible_at_ms));
+        if (form >= CONSUMPTION_CLIENTS)
+            TRY(client_decode(in, consumption, form));
+    }
+    return STATUS_OK;
+}

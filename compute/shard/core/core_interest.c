@@ -1,0 +1,250 @@
+/* Sets of parked polls in one sorted array; `firing` is the list of those to be told. */
+#include "compute/shard/core/core_interest.h"
+
+#include "base/assert.h"
+#include "base/list.h"
+
+bool core_interest_matches(
+    const struct bytes *tags, uint32_t tag_count, bool has_tag, struct bytes tag)
+{
+    if (tag_count == 0)
+        return true;
+    for (uint32_t i = 0; i < tag_count && has_tag; i++) {
+        if (bytes_equal(tags[i], tag))
+            return true;
+    }
+    return false;
+}
+
+/* Index of the first set that is not before (topic, group). */
+static uint32_t set_index(
+    const struct shard_core *core, struct topic_id topic, struct group_id group)
+{
+    uint32_t low = 0, high = core->interest_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        const struct interest_set *set = core->interests[middle];
+
+        if (set->topic.value < topic.value ||
+            (set->topic.value == topic.value && set->group.value < group.value))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static struct interest_set *set_find(
+    const struct shard_core *core, struct topic_id topic, struct group_id group)
+{
+    uint32_t i = set_index(core, topic, group);
+
+    if (i == core->interest_count || core->interests[i]->topic.value != topic.value ||
+        core->interests[i]->group.value != group.value)
+        return NULL;
+    return core->interests[i];
+}
+
+static struct interest_set *set_make(
+    struct shard_core *core, struct topic_id topic, struct group_id group)
+{
+    struct interest_set *set = set_find(core, topic, group);
+
+    if (set != NULL)
+        return set;
+    uint32_t i = set_index(core, topic, group);
+    if (core->interest_count == core->interest_capacity) {
+        core->interest_capacity = core->interest_capacity == 0 ? 8 : 2 * core->interest_capacity;
+        core->interests = (struct interest_set **)mem_realloc(
+            core->mem, core->interests, core->interest_capacity * sizeof(core->interests[0]));
+    }
+    memmove(core->interests + i + 1, core->interests + i,
+        (core->interest_count - i) * sizeof(core->interests[0]));
+    set = (struct interest_set *)mem_alloc(core->mem, sizeof(*set));
+    set->topic = topic;
+    set->group = group;
+    core->interests[i] = set;
+    core->interest_count++;
+    return set;
+}
+
+static void set_release(struct shard_core *core, struct interest_set *set)
+{
+    uint32_t i = set_index(core, set->topic, set->group);
+
+    if (set->parked_count > 0)
+        return;
+    ASSERT(core->interests[i] == set);
+    memmove(core->interests + i, core->interests + i + 1,
+        (core->interest_count - i - 1) * sizeof(core->interests[0]));
+    core->interest_count--;
+    mem_free(core->mem, set);
+}
+
+/* Out of its set and into `firing`. The set may be gone afterwards. */
+static void fire(struct shard_core *core, struct shard_interest *interest)
+{
+    struct interest_set *set = interest->set;
+
+    DL_DELETE(set->parked, interest);
+    set->parked_count--;
+    interest->set = NULL;
+    interest->is_firing = true;
+    DL_APPEND(core->firing, interest);
+    set_release(core, set);
+}
+
+/* Fresh messages that may be delivered. */
+static bool has_room(const struct shard_core *core, const struct shard_queue *queue,
+    const struct consumption *consumption)
+{
+    return consumption->next < queue->next_offset &&
+           consumption->unacked_count < core->limits.unacked_max;
+}
+
+/* Something this group could get now, tags aside. */
+static bool is_available(
+    const struct shard_core *core, struct topic_id topic, struct group_id group)
+{
+    const struct shard_state *state = &core->state;
+
+    for (uint32_t i = shard_state_queue_index(state, topic, 0);
+         i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+        const struct shard_queue *queue = state->queues[i];
+        const struct consumption *consumption =
+            shard_state_consumption(state, group, topic, queue->queue);
+
+        if (consumption == NULL) {
+            if (queue->next_offset > queue->min_offset)
+                return true;
+            continue;
+        }
+        const struct unacked *due = consumption_first_due(consumption);
+        if (due != NULL && due->by_time.key <= core->now_ms)
+            return true;
+        if (has_room(core, queue, consumption))
+            return true;
+    }
+    return false;
+}
+
+void core_interest_add(struct shard_core *core, struct shard_interest *interest)
+{
+    struct interest_set *set = set_make(core, interest->topic, interest->group);
+
+    interest->set = set;
+    interest->is_firing = false;
+    DL_APPEND(set->parked, interest);
+    set->parked_count++;
+    if (is_available(core, interest->topic, interest->group))
+        fire(core, interest); /* what came while the caller looked elsewhere */
+}
+
+void core_interest_remove(struct shard_core *core, struct shard_interest *interest)
+{
+    struct interest_set *set = interest->set;
+
+    if (interest->is_firing) { /* the hint is for somebody: pass it on */
+        DL_DELETE(core->firing, interest);
+        interest->is_firing = false;
+        set = set_find(core, interest->topic, interest->group);
+        if (set != NULL)
+            fire(core, set->parked);
+    } else if (set != NULL) {
+        DL_DELETE(set->parked, interest);
+        set->parked_count--;
+        interest->set = NULL;
+        set_release(core, set);
+    }
+}
+
+void core_interest_forget(struct shard_core *core)
+{
+    struct shard_interest *interest;
+
+    while (core->interest_count > 0)
+        fire(core, core->interests[core->interest_count - 1]->parked);
+    while ((interest = core_interest_take(core)) != NULL)
+        interest->shard = NULL;
+}
+
+struct shard_interest *core_interest_take(struct shard_core *core)
+{
+    struct shard_interest *interest = core->firing;
+
+    if (interest == NULL)
+        return NULL;
+    DL_DELETE(core->firing, interest);
+    interest->is_firing = false;
+    return interest;
+}
+
+void core_interest_on_message(
+    struct shard_core *core, struct topic_id topic, bool has_tag, struct bytes tag)
+{
+    uint32_t i = set_index(core, topic, (struct group_id){ 0 });
+
+    while (i < core->interest_count && core->interests[i]->topic.value == topic.value) {
+        struct interest_set *set = core->interests[i];
+        struct shard_interest *interest;
+        uint32_t count = core->interest_count;
+
+        DL_FOREACH(set->parked, interest)
+        {
+            if (core_interest_matches(interest->tags, interest->tag_count, has_tag, tag))
+                break;
+        }
+        if (interest != NULL)
+            fire(core, interest);
+        if (core->interest_count == count) /* else the set is gone, the next one is here */
+            i++;
+    }
+}
+
+void core_interest_on_time(struct shard_core *core)
+{
+    const struct consumption *due;
+    uint32_t left;
+
+    while ((due = shard_state_announce(&core->state, core->now_ms, &left)) != NULL) {
+        struct interest_set *set;
+
+        while (left-- > 0 && (set = set_find(core, due->queue->topic, due->group)) != NULL)
+            fire(core, set->parked);
+    }
+}
+
+void core_interest_on_ack(
+    struct shard_core *core, struct topic_id topic, struct group_id group, uint32_t queue)
+{
+    struct interest_set *set = set_find(core, topic, group);
+
+    if (set == NULL)
+        return;
+    const struct shard_queue *found = shard_state_queue(&core->state, topic, queue);
+    const struct consumption *consumption =
+        shard_state_consumption(&core->state, group, topic, queue);
+    if (consumption != NULL && has_room(core, found, consumption))
+        fire(core, set->parked);
+}
+
+void core_interest_offer(struct shard_core *core, struct topic_id topic, struct group_id group)
+{
+    struct interest_set *set = set_find(core, topic, group);
+
+    if (set != NULL && is_available(core, topic, group))
+        fire(core, set->parked);
+}
+
+void core_interest_look_again(struct shard_core *core)
+{
+    for (uint32_t i = core->interest_count; i-- > 0;) {
+        struct interest_set *set = core->interests[i];
+
+        if (!is_available(core, set->topic, set->group))
+            continue;
+        for (uint32_t left = set->parked_count; left > 0; left--) /* the last takes the set along */
+            fire(core, set->parked);
+    }
+}

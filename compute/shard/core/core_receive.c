@@ -1,0 +1,587 @@
+/* Looks, takes, and writes one DELIVERY record per queue and pass; see core_receive.h. */
+#include "compute/shard/core/core_receive.h"
+
+#include "base/assert.h"
+#include "compute/shard/core/core_dead.h"
+#include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/message_record.h"
+#include "compute/shard/core/retry.h"
+
+#define SCAN_MESSAGES_MAX     2048u /* looked at in one call; then the loop gets its turn */
+#define BURY_MAX              32u   /* dead letters in one call */
+#define RECEIVE_BYTES_DEFAULT BODY_BYTES_MAX
+#define ARENA_BYTES_MAX       (8u << 20)
+
+void core_receive_init(struct receive_work *work, struct shard_receive *op, struct mem *mem)
+{
+    *work = (struct receive_work){ .op = op };
+    arena_init(&work->arena, mem, ARENA_BYTES_MAX);
+    if (op->bytes_max == 0)
+        op->bytes_max = RECEIVE_BYTES_DEFAULT;
+}
+
+void core_receive_deinit(struct receive_work *work)
+{
+    for (uint32_t i = 0; i < work->taken_count; i++)
+        raw_block_unref(work->taken[i].block);
+    work->taken_count = 0;
+    arena_deinit(&work->arena);
+}
+
+/* ---- misses --------------------------------------------------------------------------- */
+
+/* A miss: what is in memory is gone on with, and the first miss is loaded. group NULL: it is about
+ * to start. */
+static void note_miss(struct shard_core *core, struct receive_work *work,
+    const struct shard_queue *queue, struct consumption *group, uint64_t offset, uint64_t position)
+{
+    enum status status = shard_core_unreadable(core, position);
+
+    if (status != STATUS_AGAIN) {
+        work->failure = status;
+        return;
+    }
+    if (group != NULL && !group->is_cold) {
+        group->is_cold = true;
+        group->cold_offset = offset;
+        group->cold_position = position;
+    }
+    if (work->load_position != RECEIVE_NO_POSITION)
+        return;
+    work->load_position = position;
+    work->has_walk = true;
+    work->walk_queue = queue->queue;
+    work->walk_offset = offset;
+    work->walk_position = position;
+}
+
+/* Where the last call's walk for this very message stopped, if it was this one. */
+static void go_on(const struct receive_work *work, const struct shard_queue *queue, uint64_t offset,
+    struct message_cursor *cursor)
+{
+    if (work->has_walk && work->walk_queue == queue->queue && work->walk_offset == offset)
+        cursor->position = u64_max(cursor->position, work->walk_position);
+}
+
+/* ---- where a new group begins -------------------------------------------------------- */
+
+/* AGAIN: a block is missing, or the budget is used up; the work knows how far the walk came. */
+static enum status start_by_time(struct shard_core *core, struct receive_work *work,
+    const struct shard_queue *queue, uint64_t time_ms, uint64_t *offset)
+{
+    const struct queue_index_entry *entry = queue_index_find_time(&queue->index, time_ms);
+
+    *offset = queue->min_offset;
+    if (entry == NULL)
+        return STATUS_OK; /* all that is left is younger */
+    struct message_cursor cursor = { .position = entry->position };
+    *offset = entry->offset;
+    if (work->has_walk && work->walk_queue == queue->queue) {
+        *offset = u64_max(*offset, work->walk_offset);
+        cursor.position = u64_max(cursor.position, work->walk_position);
+    }
+    for (;;) {
+        struct record_message message;
+        enum status status = core_find(core, queue, *offset, &cursor);
+
+        if (status == STATUS_NOT_FOUND) {
+            *offset = queue->next_offset;
+            return STATUS_OK;
+        }
+        if (status == STATUS_AGAIN) {
+            note_miss(core, work, queue, NULL, *offset, cursor.position);
+            return work->load_position == RECEIVE_NO_POSITION ? work->failure : status;
+        }
+        if (work->scan_left == 0) {
+            work->has_walk = true;
+            work->walk_queue = queue->queue;
+            work->walk_offset = *offset;
+            work->walk_position = cursor.position;
+            return STATUS_AGAIN;
+        }
+        work->scan_left--;
+        TRY(record_message_peek(core_find_body(&cursor), &message));
+        *offset = message.offset;
+        if (message.store_time_ms >= time_ms)
+            return STATUS_OK;
+        *offset = message.offset + 1;
+    }
+}
+
+/* With the group's first receive a record says where it begins in the queue. */
+static enum status group_start(
+    struct shard_core *core, struct receive_work *work, const struct shard_queue *queue)
+{
+    const struct shard_receive *op = work->op;
+    uint64_t offset;
+
+    if (shard_state_consumption(&core->state, op->group, op->topic, queue->queue) != NULL)
+        return STATUS_OK;
+    if (queue->min_offset == 0 && queue->created_ms + SHARD_YOUNG_MS > core->now_ms)
+        offset = 0;
+    else if (queue->last_time_ms < op->group_created_ms)
+        offset = queue->next_offset;
+    else
+        TRY(start_by_time(core, work, queue, op->group_created_ms, &offset));
+    struct record_offset record = { core->now_ms, op->group, op->topic, queue->queue, offset,
+        false };
+    struct writer out_record = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
+    record_offset_encode(&out_record, &record);
+    shard_core_record_end(core, &out_record, core->now_ms);
+    return STATUS_OK;
+}
+
+/* ---- taking -------------------------------------------------------------------------- */
+
+struct receive_plan {
+    struct record_consume delivery;
+    struct record_consume done; /* delivered before, but gone, or not for this filter any more */
+};
+
+static void plan_init(struct receive_plan *plan, const struct receive_work *work,
+    const struct shard_queue *queue, const struct consumption *group)
+{
+    plan->delivery.group = work->op->group;
+    plan->delivery.topic = work->op->topic;
+    plan->delivery.queue = queue->queue;
+    plan->delivery.next = group->next;
+    plan->delivery.visible_at_ms = work->visible_at_ms;
+    plan->delivery.client = work->op->client;
+    plan->delivery.renew_until_ms = work->renew_until_ms;
+    plan->delivery.receive = work->op->receive;
+    plan->delivery.count = 0;
+    plan->done.group = work->op->group;
+    plan->done.topic = work->op->topic;
+    plan->done.queue = queue->queue;
+    plan->done.count = 0;
+}
+
+static void plan_write(struct shard_core *core, struct receive_work *work,
+    struct receive_plan *plan, struct consumption *group, enum consumption_kind kind)
+{
+    plan->delivery.units = work->units;
+    work->units = (struct record_units){ 0 };
+    if (plan->done.count > 0)
+        shard_core_consume_record(core, RECORD_ACK, &plan->done);
+    if (plan->delivery.count > 0 || plan->delivery.next > group->next)
+        shard_core_consume_record(core, RECORD_DELIVERY, &plan->delivery);
+    if (plan->delivery.count > 0) {
+        work->op->head.wait.position = shard_core_position(core);
+        group->gave_turn[kind] = ++core->turn;
+    }
+    core->delivery_count += plan->delivery.count;
+}
+
+/* Deliveries of one record have one time: the next ones have this. */
+static void plan_time(struct shard_core *core, struct receive_work *work, struct receive_plan *plan,
+    struct consumption *group, uint64_t visible_at_ms)
+{
+    if (plan->delivery.count > 0 && plan->delivery.visible_at_ms != visible_at_ms) {
+        plan_write(core, work, plan, group, CONSUMPTION_DUE);
+        plan->delivery.count = plan->done.count = 0;
+    }
+    plan->delivery.visible_at_ms = visible_at_ms;
+}
+
+/* A push delivery that nobody renews, and nobody acknowledges, failed: it comes again no sooner
+ * than one of which a client says so. */
+static uint64_t visible_at_ms(
+    const struct shard_core *core, const struct shard_receive *op, uint32_t attempt)
+{
+    uint64_t invisible_ms = op->invisible_ms;
+
+    if (op->client != 0)
+        invisible_ms =
+            u64_max(invisible_ms, retry_delay_ms(op->retry.kind, op->retry.fixed_ms, attempt));
+    return core->now_ms + invisible_ms;
+}
+
+static void plan_done(struct receive_plan *plan, const struct unacked *unacked)
+{
+    ASSERT(plan->done.count < RECORD_ENTRIES_MAX);
+    plan->done.entries[plan->done.count++] =
+        (struct record_entry){ unacked->offset, unacked->attempt };
+}
+
+static bool has_room(const struct receive_work *work)
+{
+    return work->taken_count < work->op->message_max && !work->is_throttled;
+}
+
+enum look { LOOK_TAKE, LOOK_SKIP, LOOK_STOP };
+
+/* Filter and budget for the message under the cursor. */
+static enum status look_at(
+    struct receive_work *work, const struct message_cursor *cursor, enum look *out)
+{
+    struct record_message message;
+    const struct shard_receive *op = work->op;
+    struct bytes body = core_find_body(cursor);
+
+    TRY(record_message_peek(body, &message));
+    *out = LOOK_TAKE;
+    if (message.store_time_ms < work->expired_ms ||
+        !core_interest_matches(op->tags, op->tag_count, message.has_tag, message.tag))
+        *out = LOOK_SKIP;
+    else if (work->taken_count > 0 && work->bytes + body.size_bytes > op->bytes_max)
+        *out = LOOK_STOP;
+    else
+        work->is_throttled =
+            !shard_op_may_take(&work->op->head, message.type, message.body.size_bytes);
+    if (work->is_throttled)
+        *out = LOOK_STOP;
+    if (*out == LOOK_TAKE)
+        work->bytes += body.size_bytes;
+    work->looked = (struct record_units){ 0 };
+    record_units_add(&work->looked, work->rules, &message);
+    return STATUS_OK;
+}
+
+static void take(struct receive_work *work, struct receive_plan *plan,
+    const struct message_cursor *cursor, uint32_t attempt)
+{
+    uint64_t offset = core_find_offset(cursor);
+
+    ASSERT(work->taken_count < RECEIVE_MESSAGES_MAX);
+    work->units.plain += work->looked.plain;
+    work->units.weighted += work->looked.weighted;
+    work->taken[work->taken_count++] = (struct receive_taken){ raw_block_ref(cursor->block),
+        cursor->message, plan->delivery.queue, offset, attempt, plan->delivery.visible_at_ms };
+    plan->delivery.entries[plan->delivery.count++] = (struct record_entry){ offset, attempt };
+}
+
+static bool is_dead(const struct shard_receive *op, const struct unacked *unacked)
+{
+    return op->retry.attempt_max > 0 && unacked->attempt >= op->retry.attempt_max;
+}
+
+/* It was delivered as often as it may. LOOK_STOP: not now. */
+static enum status bury(struct shard_core *core, struct receive_work *work,
+    struct consumption *group, const struct message_cursor *cursor, uint32_t attempt,
+    enum look *out)
+{
+    enum status status = core_dead_move(core, group, &work->op->retry, cursor, attempt);
+
+    *out = LOOK_SKIP;
+    if (work->bury_left > 0)
+        work->bury_left--;
+    if (work->bury_left == 0) {
+        *out = LOOK_STOP;
+        work->scan_left = 0; /* the rest in another turn */
+    }
+    if (status == STATUS_OVERLOAD) {
+        core->is_refusing = true;
+        work->failure = status;
+        *out = LOOK_STOP;
+    }
+    return status == STATUS_CORRUPT ? status : STATUS_OK;
+}
+
+/* Deliveries of one queue whose time ran out; first the one that the last call loaded for: those of
+ * one time come in any order. */
+static uint32_t list_due(struct shard_core *core, const struct receive_work *work,
+    const struct shard_queue *queue, struct consumption *group, struct unacked **due)
+{
+    uint32_t count = consumption_due(group, core->now_ms, due, work->op->message_max);
+    struct unacked *first = NULL;
+
+    if (work->has_walk && work->walk_queue == queue->queue)
+        first = consumption_find(group, work->walk_offset);
+    if (first == NULL || first->by_time.key > core->now_ms)
+        return count;
+    uint32_t i = 0;
+    while (i < count - 1 && due[i] != first)
+        i++;
+    due[i] = due[0];
+    due[0] = first;
+    return count;
+}
+
+/* What was taken is written, whatever happens behind it. */
+static enum status take_due(struct shard_core *core, struct receive_work *work,
+    struct shard_queue *queue, struct consumption *group)
+{
+    struct unacked *due[RECEIVE_MESSAGES_MAX];
+    struct receive_plan plan;
+    uint32_t count = list_due(core, work, queue, group, due);
+    enum look look = LOOK_TAKE;
+    enum status failure = STATUS_OK;
+
+    plan_init(&plan, work, queue, group);
+    for (uint32_t i = 0; i < count && has_room(work) && look != LOOK_STOP; i++) {
+        struct message_cursor cursor = core_find_from(queue, due[i]->offset);
+        go_on(work, queue, due[i]->offset, &cursor);
+        enum status status = core_find(core, queue, due[i]->offset, &cursor);
+
+        if (status == STATUS_AGAIN) {
+            note_miss(core, work, queue, group, due[i]->offset, cursor.position);
+            continue;
+        }
+        if (status == STATUS_NOT_FOUND || core_find_offset(&cursor) != due[i]->offset) {
+            plan_done(&plan, due[i]); /* trimmed */
+            continue;
+        }
+        if (is_dead(work->op, due[i])) {
+            failure = bury(core, work, group, &cursor, due[i]->attempt, &look);
+            if (failure != STATUS_OK)
+                break;
+            continue;
+        }
+        failure = look_at(work, &cursor, &look);
+        if (failure != STATUS_OK)
+            break;
+        if (look == LOOK_SKIP) {
+            plan_done(&plan, due[i]);
+        } else if (look == LOOK_TAKE) {
+            uint32_t attempt = due[i]->attempt + 1;
+
+            plan_time(core, work, &plan, group, visible_at_ms(core, work->op, attempt));
+            take(work, &plan, &cursor, attempt);
+        }
+    }
+    if (count == work->op->message_max && work->taken_count == 0)
+        work->has_more = true; /* behind those that are over */
+    plan_write(core, work, &plan, group, CONSUMPTION_DUE);
+    return failure;
+}
+
+static struct message_cursor fresh_cursor(
+    const struct shard_queue *queue, const struct consumption *group)
+{
+    struct message_cursor cursor = core_find_from(queue, group->next);
+
+    if (group->next >= group->read_offset)
+        cursor.position = u64_max(cursor.position, group->read_position);
+    return cursor;
+}
+
+/* Messages of one queue that this group never got. What was taken is written, whatever happens
+ * behind it. */
+static enum status take_fresh(struct shard_core *core, struct receive_work *work,
+    struct shard_queue *queue, struct consumption *group)
+{
+    struct receive_plan plan;
+    struct message_cursor cursor = fresh_cursor(queue, group);
+    enum status failure = STATUS_OK;
+
+    plan_init(&plan, work, queue, group);
+    plan.delivery.visible_at_ms = visible_at_ms(core, work->op, 1);
+    while (plan.delivery.next < queue->next_offset && has_room(work) && work->scan_left > 0 &&
+           group->unacked_count + plan.delivery.count < core->limits.unacked_max) {
+        enum look look;
+        enum status status = core_find(core, queue, plan.delivery.next, &cursor);
+
+        if (status == STATUS_AGAIN) {
+            note_miss(core, work, queue, group, plan.delivery.next, cursor.position);
+            break;
+        }
+        if (status == STATUS_NOT_FOUND) { /* the last ones were lost, and given up */
+            plan.delivery.next = queue->next_offset;
+            break;
+        }
+        failure = look_at(work, &cursor, &look);
+        if (failure != STATUS_OK || look == LOOK_STOP)
+            break;
+        work->scan_left--;
+        plan.delivery.next = core_find_offset(&cursor) + 1;
+        if (look == LOOK_TAKE)
+            take(work, &plan, &cursor, 1);
+    }
+    group->read_offset = plan.delivery.next;
+    group->read_position = cursor.position;
+    plan_write(core, work, &plan, group, CONSUMPTION_FRESH);
+    return failure;
+}
+
+/* ---- the whole ----------------------------------------------------------------------- */
+
+/* How many queues of the topic are here, and each: by number, since dead letters may bring a new
+ * queue while one walks. */
+static uint32_t queue_count(const struct shard_core *core, struct topic_id topic)
+{
+    const struct shard_state *state = &core->state;
+    uint32_t first = shard_state_queue_index(state, topic, 0), count = 0;
+
+    while (first + count < state->queue_count &&
+           state->queues[first + count]->topic.value == topic.value)
+        count++;
+    return count;
+}
+
+static struct shard_queue *queue_at(
+    const struct shard_core *core, struct topic_id topic, uint32_t i)
+{
+    return core->state.queues[shard_state_queue_index(&core->state, topic, 0) + i];
+}
+
+static struct consumption *group_in(
+    const struct shard_core *core, const struct receive_work *work, const struct shard_queue *queue)
+{
+    return shard_state_consumption(&core->state, work->op->group, work->op->topic, queue->queue);
+}
+
+/* The queue behind the one that gave this group something last. */
+static uint32_t first_queue(const struct shard_core *core, const struct receive_work *work,
+    uint32_t count, enum consumption_kind kind)
+{
+    uint64_t last_turn = 0;
+    uint32_t first = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        const struct consumption *group = group_in(core, work, queue_at(core, work->op->topic, i));
+
+        if (group != NULL && group->gave_turn[kind] > last_turn) {
+            last_turn = group->gave_turn[kind];
+            first = (i + 1) % count;
+        }
+    }
+    return first;
+}
+
+static void take_from(struct shard_core *core, struct receive_work *work, struct shard_queue *queue,
+    enum consumption_kind kind)
+{
+    struct consumption *group = queue == NULL ? NULL : group_in(core, work, queue);
+
+    if (group == NULL || !has_room(work))
+        return; /* it could not start, or was deleted while a block was loaded */
+    enum status status = kind == CONSUMPTION_DUE ? take_due(core, work, queue, group)
+                                                 : take_fresh(core, work, queue, group);
+    if (status != STATUS_OK)
+        work->failure = status == STATUS_INVALID ? STATUS_CORRUPT : status;
+}
+
+static void take_from_each(
+    struct shard_core *core, struct receive_work *work, uint32_t count, enum consumption_kind kind)
+{
+    uint32_t first = has_room(work) ? first_queue(core, work, count, kind) : 0;
+
+    for (uint32_t i = 0; i < count && has_room(work); i++)
+        take_from(core, work, queue_at(core, work->op->topic, (first + i) % count), kind);
+}
+
+/* AGAIN: nothing is taken before all that can start have started. */
+static enum status start_each(struct shard_core *core, struct receive_work *work, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        enum status status = group_start(core, work, queue_at(core, work->op->topic, i));
+
+        if (status == STATUS_AGAIN)
+            return status;
+        if (status != STATUS_OK)
+            work->failure = status == STATUS_INVALID ? STATUS_CORRUPT : status;
+    }
+    return STATUS_OK;
+}
+
+/* The next queue that an earlier receive of the group passed over: this one begins there. */
+static void choose_cold(struct shard_core *core, struct receive_work *work, uint32_t count)
+{
+    uint32_t first = first_queue(core, work, count, CONSUMPTION_FRESH);
+
+    for (uint32_t i = 0; i < count && !work->is_cold; i++) {
+        const struct shard_queue *queue = queue_at(core, work->op->topic, (first + i) % count);
+        struct consumption *group = group_in(core, work, queue);
+
+        if (group == NULL || !group->is_cold)
+            continue;
+        group->is_cold = false; /* said again, if it is so */
+        work->is_cold = work->has_walk = true;
+        work->walk_queue = queue->queue;
+        work->walk_offset = group->cold_offset;
+        work->walk_position = group->cold_position;
+    }
+}
+
+/* True: its block has to be loaded, before the others take all there is room for. */
+static bool take_cold(struct shard_core *core, struct receive_work *work)
+{
+    struct shard_queue *queue = shard_state_queue(&core->state, work->op->topic, work->walk_queue);
+
+    take_from(core, work, queue, CONSUMPTION_DUE);
+    take_from(core, work, queue, CONSUMPTION_FRESH);
+    return work->taken_count == 0 && work->load_position != RECEIVE_NO_POSITION;
+}
+
+enum status core_receive(struct shard_core *core, struct receive_work *work)
+{
+    ASSERT(work->taken_count == 0);
+    ASSERT(work->op->message_max >= 1);
+    ASSERT(work->op->message_max <= RECEIVE_MESSAGES_MAX);
+    if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false)) {
+        core->is_refusing = true;
+        return STATUS_OVERLOAD;
+    }
+    work->load_position = RECEIVE_NO_POSITION;
+    work->failure = STATUS_OK;
+    work->scan_left = SCAN_MESSAGES_MAX;
+    work->expired_ms = shard_core_expired_ms(core);
+    work->bytes = 0;
+    work->rules = shard_core_metering(core);
+    work->bury_left = BURY_MAX;
+    work->has_more = work->is_throttled = false;
+    work->visible_at_ms = core->now_ms + work->op->invisible_ms;
+    work->renew_until_ms = core->now_ms + work->op->renew_ms_max;
+    uint32_t count = queue_count(core, work->op->topic);
+    TRY(start_each(core, work, count));
+    if (!work->is_started)
+        choose_cold(core, work, count);
+    work->is_started = true;
+    if (work->is_cold && take_cold(core, work))
+        return STATUS_AGAIN;
+    take_from_each(core, work, count, CONSUMPTION_DUE);
+    take_from_each(core, work, count, CONSUMPTION_FRESH);
+    if (work->taken_count > 0)
+        return STATUS_OK;
+    if (work->is_throttled)
+        return STATUS_THROTTLED;
+    bool is_again = work->load_position != RECEIVE_NO_POSITION || work->scan_left == 0;
+    if (is_again || (work->has_more && work->failure == STATUS_OK))
+        return STATUS_AGAIN;
+    return work->failure != STATUS_OK ? work->failure : STATUS_NOT_FOUND;
+}
+
+void core_receive_unreadable(struct shard_core *core, uint64_t position, enum status status)
+{
+    core->unreadable_position = position;
+    core->unreadable_until_ms = core->now_ms + SHARD_UNREADABLE_MS;
+    core->unreadable_status = status == STATUS_CORRUPT ? STATUS_CORRUPT : STATUS_UNAVAILABLE;
+}
+
+enum status core_receive_answer(struct receive_work *work)
+{
+    for (uint32_t i = 0; i < work->taken_count; i++) {
+        const struct receive_taken *taken = &work->taken[i];
+        struct record_message record;
+
+        TRY(record_message_decode(
+            raw_block_body(taken->block, taken->message), &work->arena, &record));
+        ASSERT(record.offset == taken->offset);
+        ASSERT(record.queue == taken->queue);
+        message_record_to(&record, &work->messages[i]);
+        work->messages[i].attempt = taken->attempt;
+        work->messages[i].invisible_until_ms = taken->visible_at_ms;
+    }
+    work->op->messages = work->messages;
+    work->op->message_count = work->taken_count;
+    return STATUS_OK;
+}
+
+void core_receive_give_back(struct shard_core *core, struct receive_work *work)
+{
+    uint64_t visible_at_ms = core->now_ms + SHARD_CANCEL_MS;
+
+    if (visible_at_ms >= work->visible_at_ms)
+        return;
+    for (uint32_t i = 0; i < work->taken_count; i++) {
+        const struct receive_taken *taken = &work->taken[i];
+        struct record_consume change = { .group = work->op->group,
+            .topic = work->op->topic,
+            .queue = taken->queue,
+            .visible_at_ms = visible_at_ms,
+            .count = 1,
+            .entries = { { taken->offset, taken->attempt } } };
+
+        shard_core_consume_record(core, RECORD_INVISIBLE, &change);
+    }
+}

@@ -1,0 +1,69 @@
+/* Core. A receive: what is visible to a group now, in all queues of a topic that this shard has.
+ * Deliveries whose time ran out first, then fresh messages; each taken message is in a DELIVERY
+ * record before anybody can see it, so the next receive does not take it again. A message that is
+ * in no memory is loaded first: AGAIN with its position, and the same call again. If something else
+ * can be taken meanwhile it is; the next receive of the group then begins with what was passed
+ * over, so that traffic does not keep old messages away. A queue that cannot be read does not stop
+ * the others. What was delivered as often as it may becomes a dead letter instead. */
+#pragma once
+
+#include "compute/shard/core/shard_core.h"
+
+#define RECEIVE_NO_POSITION UINT64_MAX
+
+struct receive_taken {
+    struct raw_block *block; /* a reference */
+    uint32_t message;        /* index in the block */
+    uint32_t queue;
+    uint64_t offset;
+    uint32_t attempt;
+    uint64_t visible_at_ms;
+};
+
+/* One receive's own memory, from submit to done. */
+struct receive_work {
+    struct shard_receive *op; /* borrowed */
+    bool is_cancelled;
+    bool is_started;
+    bool is_cold;           /* begins with `walk_queue`, which an earlier receive passed over */
+    uint64_t load_position; /* out of AGAIN; RECEIVE_NO_POSITION: just call again. Out of OK: what
+                             * was passed over, worth loading for the next receive */
+    enum status failure;    /* of a queue that was passed over */
+    /* How far a walk came that stopped for a load: the blocks behind it may be gone by the next
+     * call. */
+    bool has_walk;
+    uint32_t walk_queue;
+    uint64_t walk_offset, walk_position;
+    uint64_t visible_at_ms; /* of what it takes, the earliest */
+    uint64_t renew_until_ms;
+    bool has_more;       /* due deliveries that were not looked at */
+    bool is_throttled;   /* the allowance stopped it */
+    uint32_t bury_left;  /* dead letters that may still be written in this call */
+    uint64_t bytes;      /* taken so far */
+    uint32_t scan_left;  /* messages that may still be looked at in this call */
+    uint64_t expired_ms; /* older ones are passed over */
+    struct record_rules rules;
+    struct record_units looked; /* of the message that was looked at last */
+    struct record_units units;  /* of what was taken and is in no record yet */
+    uint32_t taken_count;
+    struct receive_taken taken[RECEIVE_MESSAGES_MAX];
+
+    /* the answer */
+    struct arena arena;
+    struct shard_message messages[RECEIVE_MESSAGES_MAX];
+
+    struct receive_work *prev, *next; /* of the shard: waits for a load */
+};
+
+void core_receive_init(struct receive_work *work, struct shard_receive *op, struct mem *mem);
+void core_receive_deinit(struct receive_work *work);
+/* OK: taken, op->wait.position is set; answer when it is durable. NOT_FOUND, OVERLOAD, THROTTLED:
+ * the answer. AGAIN: nothing taken yet, see load_position. CORRUPT, UNAVAILABLE: what is there
+ * cannot be read, and nothing else is there. */
+MUST_USE enum status core_receive(struct shard_core *core, struct receive_work *work);
+/* The block at `position` cannot be loaded. Call those that wait for it again. */
+void core_receive_unreadable(struct shard_core *core, uint64_t position, enum status status);
+/* Fills op->messages from what was taken; blocks are closed by now. */
+MUST_USE enum status core_receive_answer(struct receive_work *work);
+/* Nobody waits for what was taken: visible again in SHARD_CANCEL_MS. */
+void core_receive_give_back(struct shard_core *core, struct receive_work *work);

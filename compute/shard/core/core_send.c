@@ -1,0 +1,93 @@
+/* Checks all messages of a send, then writes those that are not there yet. */
+#include "compute/shard/core/core_send.h"
+
+#include "base/assert.h"
+#include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/message_record.h"
+
+static struct record_message to_record(
+    const struct shard_send *op, const struct shard_message *message)
+{
+    struct record_message record;
+
+    message_record_from(message, op->topic, &record);
+    record.queue = op->queue;
+    return record;
+}
+
+/* What its fold and its readers would refuse is refused here. */
+static bool fits(const struct record_message *record)
+{
+    if (record->key_count > RECORD_KEYS_MAX || record->property_count > RECORD_PROPERTIES_MAX)
+        return false;
+    size_t text = record->message_id.size_bytes | record->tag.size_bytes |
+                  record->born_host.size_bytes | record->trace.size_bytes |
+                  record->group.size_bytes;
+    for (uint32_t i = 0; i < record->key_count; i++)
+        text |= record->keys[i].size_bytes;
+    for (uint32_t i = 0; i < 2 * record->property_count; i++)
+        text |= record->properties[i].size_bytes;
+    return text < RECORD_TEXT_BYTES_MAX && record->body.size_bytes <= BODY_BYTES_MAX &&
+           record_message_bytes(record) + RECORD_MOVE_BYTES_MAX <= BLOCK_RAW_BYTES_MAX;
+}
+
+/* True: appended; false: it is there since a moment ago, and its place is the answer. */
+static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i)
+{
+    struct record_message record = to_record(op, &op->messages[i]);
+    const struct sent_id *before = NULL;
+    uint64_t key = 0;
+
+    if (record.message_id.size_bytes > 0) {
+        key = sent_ids_key(&record);
+        before = sent_ids_find(&core->state.ids, key, op->store_time_ms);
+    }
+    if (before != NULL) {
+        op->offsets[i] = before->offset;
+        if (i == 0)
+            op->queue = before->queue;
+        return false;
+    }
+    const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
+    record.offset = queue == NULL ? 0 : queue->next_offset;
+    record.store_time_ms = op->store_time_ms;
+    op->offsets[i] = record.offset;
+    struct writer out = shard_core_metered_begin(core, record_message_bytes(&record));
+    record_message_encode(&out, &record);
+    core->state.sent_key = key;
+    shard_core_record_end(core, &out, op->store_time_ms);
+    core->state.sent_key = 0;
+    core_interest_on_message(core, op->topic, record.has_tag, record.tag);
+    return true;
+}
+
+enum status core_send(struct shard_core *core, struct shard_send *op)
+{
+    uint64_t size_bytes = 0;
+
+    ASSERT(op->message_count >= 1);
+    ASSERT(op->message_count <= SEND_MESSAGES_MAX);
+    if (core->is_full)
+        return STATUS_FULL;
+    for (uint32_t i = 0; i < op->message_count; i++) {
+        struct record_message record = to_record(op, &op->messages[i]);
+
+        if (!fits(&record))
+            return STATUS_TOO_LARGE;
+        size_bytes += record_message_bytes(&record);
+    }
+    if (shard_core_is_overloaded(core, size_bytes, true))
+        return STATUS_OVERLOAD;
+
+    shard_core_batch(core, size_bytes);
+    op->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
+    uint32_t appended_count = 0;
+    for (uint32_t i = 0; i < op->message_count; i++)
+        appended_count += send_one(core, op, i);
+    core->message_count += appended_count;
+    core->duplicate_count += op->message_count - appended_count;
+    op->first_offset = op->offsets[0];
+    op->head.wait.position =
+        appended_count > 0 ? shard_core_position(core) : shard_core_barrier(core);
+    return STATUS_OK;
+}

@@ -1,0 +1,176 @@
+/* Core. Decides: an event in, records in the open block and an answer out. It is the only author of
+ * records; each is folded when it is written, so the state is that of the log's tail, and an answer
+ * waits (in shard.c) until the block with its last record is durable. No I/O, no callback, time is
+ * given.
+ *
+ * Blocks: one is open; shard_core_close() ends it; what is full ends by itself. Closed ones wait to
+ * be taken by the log. A block's position in the log is known when it opens: positions never
+ * change. */
+#pragma once
+
+#include "compute/shard/core/block_cache.h"
+#include "compute/shard/core/checkpoint.h"
+#include "compute/shard/core/fold.h"
+#include "compute/shard/shard.h"
+
+#define SHARD_PENDING_BYTES_DEFAULT    (32u << 20)
+#define SHARD_CACHE_BYTES_DEFAULT      (32u << 20)
+#define SHARD_UNACKED_DEFAULT          20000u
+#define SHARD_SEGMENT_BYTES_DEFAULT    (256u << 20)
+#define SHARD_TROUBLE_MS_DEFAULT       30000u
+#define SHARD_CHECKPOINT_BYTES_DEFAULT (8u << 20)
+#define SHARD_COMPRESS_INLINE_DEFAULT  (16u << 10)
+/* Message ids do not compress, and there are as many as messages: a checkpoint that has them comes
+ * less often. */
+#define SHARD_IDS_CHECKPOINT_SHARE 64u
+/* A block is a page of the journal at least, and a next owner reads them all: few messages a second
+ * make a short log that takes long. */
+#define SHARD_BLOCK_LOG_BYTES 4096u
+#define SHARD_YOUNG_MS        3600000u
+#define SHARD_UNREADABLE_MS   5000u
+#define SHARD_AHEAD_MS        60000u /* more than that is no drift of clocks */
+#define SHARD_CANCEL_MS       1000u  /* what nobody waits for is visible again after it */
+
+struct core_client {
+    uint64_t id;
+    uint64_t seen_ms;
+};
+
+struct interest_set {
+    struct topic_id topic;
+    struct group_id group;
+    struct shard_interest *parked; /* oldest first */
+    uint32_t parked_count;
+};
+
+struct shard_core {
+    struct mem *mem;
+    const char *bug;            /* base/bug.h */
+    struct shard_limits limits; /* resolved: no zero */
+    struct shard_state state;
+    struct block_cache cache;
+    uint64_t now_ms;        /* the log's time: never falls, but by shard_core_set_back() */
+    uint64_t ahead_ms;      /* it is so far ahead of cluster time */
+    uint64_t clock_ms;      /* cluster time when `ahead_ms` was looked at last; 0: not yet */
+    const uint32_t *format; /* borrowed: see shard_options */
+    uint64_t retention_ms;  /* 0: for ever */
+    uint64_t kept_ms;       /* the time that retention goes by: shard_core_keep(); 0: now */
+    uint64_t kept_at_ns;
+    uint64_t slept_to_ms; /* it came so far while the shard slept, which is no pause */
+    uint32_t age_count; /* records that were written to say it */
+    bool is_full;       /* storage has no room: sends are refused */
+
+    struct record_rules rules; /* the instance's; unit_bytes 0: not told */
+    uint64_t metered_block;    /* 1 + position of the last one whose METER names them */
+
+    struct raw_block *open;                 /* NULL: none */
+    struct raw_block *closed, *closed_last; /* a reference each, by next_closed */
+    uint64_t next_position;                 /* of the next block to open */
+    uint32_t usual_bytes;                   /* of a block: the last one's, and a little */
+    uint64_t open_bytes_max; /* where the open block ends, if it is above the target */
+    uint64_t pending_bytes;  /* raw, not durable yet */
+
+    struct checkpoint_writer checkpoint;
+    uint8_t *part; /* buffer for parts */
+    size_t part_bytes;
+    uint64_t checkpoint_begin; /* position of the block in which the one being written begins */
+
+    struct interest_set **interests; /* owned, by (topic, group) */
+    uint32_t interest_count, interest_capacity;
+    struct shard_interest *firing; /* to be told in this turn */
+    uint64_t turn;                 /* of receives that took something */
+    bool is_refusing;              /* a receive was refused as OVERLOAD, and it still is */
+
+    /* A block that could not be loaded: passed over, as if it were not there, for a while. */
+    uint64_t unreadable_position, unreadable_until_ms;
+    enum status unreadable_status;
+
+    /* Clients that gateways said live, by the number that deliveries carry. Not of the log. */
+    struct core_client *clients; /* by id */
+    uint32_t client_count, client_capacity;
+
+    uint64_t message_count, delivery_count, ack_count; /* since it serves */
+    uint64_t duplicate_count, dead_count, renew_count;
+};
+
+/* The limits with their defaults in place of zeroes. */
+struct shard_limits shard_core_limits(const struct shard_limits *limits);
+/* The state is empty until replay filled it; `limits` resolved. */
+void shard_core_init(struct shard_core *core, struct mem *mem, const struct shard_limits *limits);
+void shard_core_deinit(struct shard_core *core);
+/* Replay is over: the next block has this position. */
+void shard_core_start(struct shard_core *core, uint64_t next_position);
+/* Cluster time is `clock_ms`. Where the log is ahead of it, since all clocks were wrong or another
+ * owner's was, the log's time does not stand until it is caught up with: nothing would become
+ * visible again. It goes on a little slower. */
+void shard_core_time(struct shard_core *core, uint64_t clock_ms);
+/* The log's time at that cluster time, from now on. */
+uint64_t shard_core_time_at(const struct shard_core *core, uint64_t clock_ms);
+/* Cluster time was set back: a record says it, and deadlines move with it. False: it was not. */
+bool shard_core_set_back(struct shard_core *core);
+/* Retention goes by a time that runs at most twice as fast as a monotonic clock (`now_ns`), from
+ * that of the log's last record on: all clocks may leap, and a topic must not be empty before
+ * somebody sees it. */
+void shard_core_keep(struct shard_core *core, uint64_t now_ns);
+/* What came before `time_ms` was here for long enough: it goes on from where that has gone. */
+void shard_core_skip(struct shard_core *core, uint64_t time_ms);
+/* An AGE record tells the next owner how far retention has come, where that is much more than the
+ * log says; otherwise a quiet shard whose owner changes often would keep its messages for ever.
+ * `is_soon`: after some minutes, since this owner may not live for long. */
+bool shard_core_age(struct shard_core *core, bool is_soon);
+/* Messages stored before it are not given any more, whether they were trimmed yet or not. */
+uint64_t shard_core_expired_ms(const struct shard_core *core);
+
+/* Room for a record of at most `size_bytes`; then, when it is written, its end: folds it. */
+struct writer shard_core_record_begin(struct shard_core *core, size_t size_bytes);
+void shard_core_record_end(struct shard_core *core, const struct writer *out, uint64_t time_ms);
+/* What records may be written. */
+static inline uint32_t shard_core_format(const struct shard_core *core)
+{
+    return core->format == NULL ? FORMAT_FIRST : *core->format;
+}
+void shard_core_rules(struct shard_core *core, struct record_rules rules);
+/* By what usage is counted now; unit_bytes 0: it is not. */
+static inline struct record_rules shard_core_metering(const struct shard_core *core)
+{
+    return shard_core_format(core) >= BILL_FORMAT ? core->rules : (struct record_rules){ 0 };
+}
+/* shard_core_record_begin() for a record of usage: its block gets a METER first. */
+struct writer shard_core_metered_begin(struct shard_core *core, size_t size_bytes);
+/* shard_core_barrier() for a pull that hands these out. */
+uint64_t shard_core_pulled(struct shard_core *core, struct record_units units);
+/* The next records, of at most `size_bytes` together, are in one block if one may be so large. */
+void shard_core_batch(struct shard_core *core, uint64_t size_bytes);
+/* Position of the block that has the record written last. */
+uint64_t shard_core_position(const struct shard_core *core);
+/* More than what waits for durability allows: OVERLOAD. Small records have a reserve. */
+bool shard_core_is_overloaded(const struct shard_core *core, uint64_t more_bytes, bool is_send);
+void shard_core_consume_record(
+    struct shard_core *core, enum record_type type, struct record_consume *consume);
+/* A record that says nothing: when it is durable, this owner still was one after it. Its block's
+ * position. */
+uint64_t shard_core_barrier(struct shard_core *core);
+
+/* Ends the open block, if it has a record. */
+void shard_core_close(struct shard_core *core);
+/* The oldest closed block, the caller's reference; NULL: none. */
+struct raw_block *shard_core_take(struct shard_core *core);
+/* In a block of `raw_bytes` everything is durable now. */
+void shard_core_durable(struct shard_core *core, uint64_t raw_bytes);
+/* A block by position, open, closed or cached; NULL: it has to be loaded. */
+struct raw_block *shard_core_block(struct shard_core *core, uint64_t position);
+/* Why a block that is not in memory should not be loaded now: a load of it just failed. AGAIN: it
+ * should. */
+MUST_USE enum status shard_core_unreadable(const struct shard_core *core, uint64_t position);
+
+/* Enough log since the newest complete checkpoint, whoever wrote it: a multiple of its size. */
+bool shard_core_wants_checkpoint(const struct shard_core *core);
+/* Writes the next record of a checkpoint: BEGIN, a part, or END (true). */
+bool shard_core_checkpoint_step(struct shard_core *core);
+/* A TRIM record: blocks below `position` are gone. */
+/* Metadata has it no longer. Nothing where nothing is known of it. */
+void shard_core_forget(struct shard_core *core, struct topic_id topic, struct group_id group);
+void shard_core_trim(struct shard_core *core, uint64_t position);
+
+/* Earliest time at which an expiry may wake an interest; UINT64_MAX: none. */
+uint64_t shard_core_wake_at_ms(const struct shard_core *core);

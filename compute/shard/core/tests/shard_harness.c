@@ -1,0 +1,146 @@
+/* See shard_harness.h. */
+#include "compute/shard/core/tests/shard_harness.h"
+
+#include <criterion/criterion.h>
+
+#include "base/text.h"
+
+void harness_init(struct harness *harness, const struct shard_limits *limits)
+{
+    struct shard_limits resolved = shard_core_limits(limits);
+
+    *harness = (struct harness){ .now_ms = HARNESS_START_MS };
+    mem_init(&harness->mem, 0);
+    shard_core_init(&harness->core, &harness->mem, &resolved);
+    shard_core_start(&harness->core, 0);
+    shard_core_time(&harness->core, harness->now_ms);
+    harness->blocks = (struct harness_block *)mem_alloc(
+        &harness->mem, HARNESS_BLOCKS_MAX * sizeof(*harness->blocks));
+}
+
+void harness_deinit(struct harness *harness)
+{
+    for (uint64_t i = 0; i < harness->block_count; i++)
+        mem_free(&harness->mem, harness->blocks[i].raw);
+    mem_free(&harness->mem, harness->blocks);
+    shard_core_deinit(&harness->core);
+    mem_deinit(&harness->mem);
+}
+
+void harness_flush(struct harness *harness)
+{
+    struct raw_block *block;
+
+    shard_core_close(&harness->core);
+    while ((block = shard_core_take(&harness->core)) != NULL) {
+        cr_assert_eq(block->position, harness->block_count);
+        cr_assert_lt(harness->block_count, HARNESS_BLOCKS_MAX);
+        struct harness_block *kept = &harness->blocks[harness->block_count++];
+        kept->raw = (uint8_t *)mem_alloc(&harness->mem, block->raw_bytes);
+        memcpy(kept->raw, block->raw, block->raw_bytes);
+        kept->raw_bytes = block->raw_bytes;
+        kept->record_count = block->record_count;
+        kept->checkpoint = harness->checkpoint;
+        shard_core_durable(&harness->core, block->raw_bytes);
+        raw_block_unref(block);
+    }
+}
+
+uint64_t harness_send(
+    struct harness *harness, uint64_t topic, uint32_t queue, const char *body, const char *tag)
+{
+    char id[24];
+    (void)text_format(id, sizeof(id), "id-%llu", (unsigned long long)harness->send_count++);
+    struct shard_message message = { .message_id = bytes_from_text(id),
+        .body = bytes_from_text(body),
+        .has_tag = tag != NULL,
+        .tag = bytes_from_text(tag),
+        .message_type = 1 };
+    struct shard_send op = {
+        .topic = { topic }, .queue = queue, .messages = &message, .message_count = 1
+    };
+
+    shard_core_time(&harness->core, harness->now_ms);
+    cr_assert_eq(core_send(&harness->core, &op), STATUS_OK);
+    return op.first_offset;
+}
+
+void harness_load(struct harness *harness, uint64_t position)
+{
+    struct raw_block *block;
+
+    cr_assert(position >= harness->core.state.trim, "a trimmed block is asked for");
+    cr_assert_lt(position, harness->block_count);
+    const struct harness_block *kept = &harness->blocks[position];
+    uint8_t *raw = (uint8_t *)mem_alloc(&harness->mem, kept->raw_bytes);
+    memcpy(raw, kept->raw, kept->raw_bytes);
+    cr_assert_eq(
+        raw_block_load(&harness->mem, position, raw, kept->raw_bytes, kept->record_count, &block),
+        STATUS_OK);
+    block_cache_add(&harness->core.cache, block, true);
+    raw_block_unref(block);
+    harness->load_count++;
+}
+
+enum status harness_receive(
+    struct harness *harness, struct receive_work *work, struct shard_receive *op)
+{
+    enum status status;
+
+    core_receive_init(work, op, &harness->mem);
+    shard_core_time(&harness->core, harness->now_ms);
+    while ((status = core_receive(&harness->core, work)) == STATUS_AGAIN) {
+        if (work->load_position != RECEIVE_NO_POSITION)
+            harness_load(harness, work->load_position);
+    }
+    harness_flush(harness);
+    if (status == STATUS_OK)
+        cr_assert_eq(core_receive_answer(work), STATUS_OK);
+    return status;
+}
+
+enum status harness_ack(struct harness *harness, uint64_t group, uint64_t topic, uint32_t queue,
+    uint64_t offset, uint32_t attempt)
+{
+    struct shard_ack op = {
+        .group = { group }, .topic = { topic }, .queue = queue, .offset = offset, .attempt = attempt
+    };
+
+    shard_core_time(&harness->core, harness->now_ms);
+    return core_ack(&harness->core, &op);
+}
+
+void harness_take_over(struct harness *harness)
+{
+    struct shard_limits limits = harness->core.limits;
+    bool from_checkpoint = harness->checkpoint != 0;
+
+    shard_core_deinit(&harness->core);
+    shard_core_init(&harness->core, &harness->mem, &limits);
+    shard_state_deinit(&harness->core.state);
+    shard_state_init(&harness->core.state, &harness->mem, from_checkpoint);
+    for (uint64_t i = from_checkpoint ? harness->checkpoint - 1 : 0; i < harness->block_count; i++)
+        cr_assert_eq(fold_block(&harness->core.state,
+                         bytes_make(harness->blocks[i].raw, harness->blocks[i].raw_bytes),
+                         harness->blocks[i].record_count, i),
+            STATUS_OK);
+    shard_core_start(&harness->core, harness->block_count);
+}
+
+uint64_t harness_replay(struct harness *harness, uint64_t from, bool from_checkpoint)
+{
+    struct shard_state state;
+
+    shard_state_init(&state, &harness->mem, from_checkpoint);
+    for (uint64_t i = from; i < harness->block_count; i++) {
+        const struct harness_block *block = &harness->blocks[i];
+
+        cr_assert_eq(
+            fold_block(&state, bytes_make(block->raw, block->raw_bytes), block->record_count, i),
+            STATUS_OK);
+    }
+    cr_assert(!state.is_loading);
+    uint64_t hash = shard_state_hash(&state);
+    shard_state_deinit(&state);
+    return hash;
+}

@@ -1,0 +1,116 @@
+/* zstd and checksums around one block; see block_pack.h. */
+#include "compute/shard/log/block_pack.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+
+#define COMPRESS_BYTES_MIN 128 /* below it nothing is gained */
+
+void block_pack_pool_init(struct block_pack_pool *pool, struct mem *mem)
+{
+    *pool = (struct block_pack_pool){ .mem = mem };
+}
+
+void block_pack_pool_deinit(struct block_pack_pool *pool)
+{
+    while (pool->count > 0)
+        compress_destroy(pool->free[--pool->count]);
+}
+
+struct compress *block_pack_take(struct block_pack_pool *pool)
+{
+    return pool->count > 0 ? pool->free[--pool->count] : compress_create(pool->mem);
+}
+
+void block_pack_return(struct block_pack_pool *pool, struct compress *compress)
+{
+    if (pool->count < ARRAY_COUNT(pool->free))
+        pool->free[pool->count++] = compress;
+    else
+        compress_destroy(compress);
+}
+
+void block_pack_run(void *argument)
+{
+    struct block_pack *pack = (struct block_pack *)argument;
+    size_t used_bytes = pack->raw.size_bytes; /* longer than raw is no gain */
+    enum status status = STATUS_TOO_LARGE;
+
+    ASSERT(pack->raw.size_bytes > 0);
+    ASSERT(pack->raw.size_bytes <= BLOCK_RAW_BYTES_MAX);
+    pack->frame =
+        (uint8_t *)mem_realloc(pack->mem, NULL, BLOCK_HEADER_BYTES + pack->raw.size_bytes);
+    uint8_t *payload = pack->frame + BLOCK_HEADER_BYTES;
+    if (pack->raw.size_bytes >= COMPRESS_BYTES_MIN)
+        status = compress_encode(pack->compress, pack->raw, payload, &used_bytes);
+    if (status == STATUS_OK && used_bytes < pack->raw.size_bytes) {
+        pack->codec = BLOCK_CODEC_ZSTD;
+    } else {
+        pack->codec = BLOCK_CODEC_NONE;
+        used_bytes = pack->raw.size_bytes;
+        memcpy(payload, pack->raw.base, used_bytes);
+    }
+    if (used_bytes < pack->raw.size_bytes / 4 * 3)
+        pack->frame =
+            (uint8_t *)mem_realloc(pack->mem, pack->frame, BLOCK_HEADER_BYTES + used_bytes);
+    pack->payload_bytes = (uint32_t)used_bytes;
+    pack->payload_crc = crc32c(0, pack->frame + BLOCK_HEADER_BYTES, used_bytes);
+    pack->raw_crc = crc32c(0, pack->raw.base, pack->raw.size_bytes);
+}
+
+/* Whether it hangs on the block before it, as far as that is known. */
+static bool is_chained(const struct block_unpack *unpack, const struct block_header *header)
+{
+    if (unpack->count > 0)
+        return header->chain == block_chain(unpack->out[unpack->count - 1].header.chain, header);
+    return header->index > 0 || header->chain == block_chain(0, header);
+}
+
+static enum status unpack_one(struct block_unpack *unpack, struct bytes *rest)
+{
+    struct block_unpacked *out = &unpack->out[unpack->count];
+    struct block_header header;
+    size_t block_bytes;
+
+    TRY(block_verify(*rest, &header, &block_bytes));
+    if (!segment_equal(header.segment, unpack->segment) || header.base != unpack->base ||
+        header.index != unpack->index + unpack->count || !is_chained(unpack, &header))
+        return STATUS_CORRUPT;
+    const uint8_t *payload = rest->base + BLOCK_HEADER_BYTES;
+    uint8_t *raw = (uint8_t *)mem_realloc(unpack->mem, NULL, u64_max(header.raw_bytes, 1));
+    enum status status = STATUS_OK;
+    if (header.codec == BLOCK_CODEC_ZSTD)
+        status = compress_decode(
+            unpack->compress, bytes_make(payload, header.payload_bytes), raw, header.raw_bytes);
+    else if (header.payload_bytes == header.raw_bytes)
+        memcpy(raw, payload, header.raw_bytes);
+    else
+        status = STATUS_CORRUPT;
+    if (status == STATUS_OK && crc32c(0, raw, header.raw_bytes) != header.raw_crc)
+        status = STATUS_CORRUPT;
+    if (status != STATUS_OK) {
+        mem_free(unpack->mem, raw);
+        return status;
+    }
+    *out = (struct block_unpacked){ header, raw };
+    *rest = bytes_make(rest->base + block_bytes, rest->size_bytes - block_bytes);
+    return STATUS_OK;
+}
+
+void block_pack_unpack_run(void *argument)
+{
+    struct block_unpack *unpack = (struct block_unpack *)argument;
+    struct bytes rest = unpack->blocks;
+    uint64_t raw_bytes = 0;
+
+    unpack->count = 0;
+    unpack->status = STATUS_OK;
+    while (unpack->count < unpack->count_max && unpack->count < BLOCK_UNPACK_MAX &&
+           raw_bytes <= unpack->raw_bytes_max) {
+        unpack->status = unpack_one(unpack, &rest);
+        if (unpack->status != STATUS_OK)
+            return;
+        raw_bytes += unpack->out[unpack->count].header.raw_bytes;
+        unpack->count++;
+    }
+}

@@ -1,0 +1,50 @@
+/* Operation: fences the open segment on all of its replicas under the new epoch; the answers are
+ * the recovery read. Asks again who did not answer, copies a tail that stands on too few nodes, and
+ * ends when log_recover says where the segment ends or that nobody may decide. */
+#pragma once
+
+#include "base/env.h"
+#include "compute/shard/log/log_copy.h"
+#include "compute/shard/log/core/log_recover.h"
+#include "compute/shard/log/storage_link.h"
+
+struct log_fence;
+typedef void (*log_fence_cb)(struct log_fence *op);
+
+struct log_fence_call {
+    struct rpc_call call;
+    struct log_fence *op;
+    uint8_t replica;
+    bool is_inflight;
+    uint8_t request[256];
+};
+
+struct log_fence {
+    struct env *env;             /* in, once: borrowed */
+    struct storage_link *link;   /* in, once: borrowed */
+    struct owner_id owner;       /* in */
+    uint64_t epoch;              /* in */
+    uint8_t ack_quorum;          /* in */
+    struct meta_segment segment; /* in: the open one */
+    bool is_quiet;               /* in: what it finds was found, and told, before */
+    log_fence_cb done;           /* in: never inside submit */
+    /* out: OK with `length`; FENCED, COLLISION: DEPOSED; CORRUPT: DATA_SUSPECT or frozen */
+    enum status status;
+    uint64_t length;
+
+    /* private */
+    bool is_done, is_copying;
+    bool is_said; /* that it waits for a person */
+    uint64_t started_ns;
+    struct log_copy copy;
+    uint64_t quorum_at_ns; /* when enough had answered; 0: not yet */
+    struct log_recover recover;
+    struct log_fence_call calls[REPLICAS_MAX];
+    struct env_timer timer;
+    uint32_t attempt_count, copy_failures, full_count;
+    uint64_t full_until_ns; /* a replica had no room for a copy */
+};
+
+void log_fence_submit(struct log_fence *op);
+/* No done comes; nothing is in flight afterwards. */
+void log_fence_cancel(struct log_fence *op);

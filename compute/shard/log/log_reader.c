@@ -1,0 +1,293 @@
+/* States: log_reader.h. */
+#include "compute/shard/log/log_reader.h"
+
+#include "base/assert.h"
+
+#define DEADLINE_MS   5000u
+#define RETRY_MS      50u
+#define ABSENT_ROUNDS 10u
+
+enum reader_state { IDLE, CALLING, WAITING, UNPACKING, SETTLING };
+
+static const struct sm_state reader_states[] = {
+    [IDLE] = { "idle", SM_TO(CALLING) | SM_TO(SETTLING) },
+    [CALLING] = { "calling", SM_TO(WAITING) | SM_TO(UNPACKING) | SM_TO(SETTLING) },
+    [WAITING] = { "waiting", SM_TO(CALLING) | SM_TO(SETTLING) },
+    [UNPACKING] = { "unpacking", SM_TO(IDLE) | SM_TO(WAITING) },
+    [SETTLING] = { "settling", SM_TO(IDLE) },
+};
+
+static void read_call(struct log_reader *reader);
+
+void log_reader_init(struct log_reader *reader)
+{
+    sm_init(&reader->sm, reader_states, ARRAY_COUNT(reader_states), IDLE);
+    memset(&reader->timer, 0, sizeof(reader->timer));
+    reader->blocks = (struct block_unpacked *)mem_alloc(
+        reader->env->mem, BLOCK_UNPACK_MAX * sizeof(reader->blocks[0]));
+    reader->bytes = NULL;
+    reader->count = 0;
+    reader->is_cancelled = false;
+}
+
+/* What the caller of the last read did not take. */
+static void blocks_drop(struct log_reader *reader)
+{
+    for (uint32_t i = 0; i < reader->count; i++)
+        mem_free(reader->env->mem, reader->blocks[i].raw);
+    reader->count = 0;
+}
+
+void log_reader_deinit(struct log_reader *reader)
+{
+    ASSERT(reader->sm.now == IDLE);
+    env_timer_stop(reader->env, &reader->timer);
+    blocks_drop(reader);
+    mem_free(reader->env->mem, reader->blocks);
+}
+
+bool log_reader_is_idle(const struct log_reader *reader)
+{
+    return reader->sm.now == IDLE;
+}
+
+static void finish(struct log_reader *reader, enum status status)
+{
+    reader->status = reader->is_cancelled ? STATUS_CANCELLED : status;
+    sm_move(&reader->sm, IDLE);
+    reader->done(reader);
+}
+
+static void on_settle(struct env_req *req)
+{
+    struct log_reader *reader = CONTAINER_OF(req, struct log_reader, work);
+
+    finish(reader, reader->status);
+}
+
+static void settle(struct log_reader *reader, enum status status)
+{
+    reader->status = status;
+    sm_move(&reader->sm, SETTLING);
+    env_defer(reader->env, &reader->work, on_settle);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    read_call(CONTAINER_OF(timer, struct log_reader, timer));
+}
+
+/* A person gave this block up, if no replica has it. */
+static bool is_given_up(const struct log_reader *reader)
+{
+    uint64_t index = reader->position - reader->segment.base;
+
+    return index >= reader->segment.lost_first && index < reader->segment.lost_end;
+}
+
+/* No copy is left to hope for: one that is away may be good, one that was removed is not there. */
+static bool is_corrupt(const struct log_reader *reader)
+{
+    uint32_t gone = reader->corrupt;
+
+    for (uint8_t i = 0; i < reader->segment.replica_count; i++) {
+        struct uuid node = reader->segment.replicas[i];
+
+        if (storage_link_is_removed(reader->link, node) ||
+            (is_given_up(reader) && (reader->segment.lost_without >> i & 1) != 0 &&
+                reader->is_patient && !storage_link_is_up(reader->link, node)))
+            gone |= 1u << i;
+    }
+    return gone == (1u << reader->segment.replica_count) - 1;
+}
+
+/* A replica of a sealed segment that never got this block says so. It may be on its way from the
+ * last owner, so that counts after a while; for what follows in the segment it does at once. */
+static bool is_absent(const struct log_reader *reader, enum status status)
+{
+    return reader->is_patient && reader->segment.state == META_SEGMENT_SEALED &&
+           (status == STATUS_AGAIN || status == STATUS_NOT_FOUND);
+}
+
+/* An empty block stands in for one that was given up. */
+static enum status lost(struct log_reader *reader)
+{
+    if (!is_given_up(reader))
+        return STATUS_CORRUPT;
+    reader->blocks[0] =
+        (struct block_unpacked){ .header = { .segment = reader->segment.id,
+                                     .index = reader->position - reader->segment.base,
+                                     .base = reader->segment.base } };
+    reader->count = 1;
+    reader->is_lost = true;
+    return STATUS_OK;
+}
+
+/* Another replica, at once; when none had it all of them again, a little later; or this is the
+ * answer. */
+static void failed(struct log_reader *reader, enum status status)
+{
+    uint32_t round = ++reader->attempt_count / reader->segment.replica_count;
+    bool is_round_over = reader->attempt_count % reader->segment.replica_count == 0;
+
+    reader->is_patient |= round >= ABSENT_ROUNDS;
+    if (status == STATUS_CORRUPT || is_absent(reader, status))
+        reader->corrupt |= 1u << reader->replica;
+    if (is_round_over && (round & (round - 1)) == 0 && !reader->is_quiet) /* 1, 2, 4, 8... */
+        LOG_EVENT(reader->env, LOG_WARN, "log_read.failed",
+            "shard=%llu position=%llu replica=%u status=%s attempt=%u",
+            (unsigned long long)reader->segment.id.shard.value,
+            (unsigned long long)reader->position, reader->replica, status_name(status),
+            reader->attempt_count);
+    sm_move(&reader->sm, WAITING);
+    bool is_over = reader->is_cancelled || is_corrupt(reader) ||
+                   (reader->attempt_max > 0 && reader->attempt_count >= reader->attempt_max);
+    if (status == STATUS_VERSION) { /* its checksum is right: no other copy says anything else */
+        settle(reader, status);
+        return;
+    }
+    if (is_over) {
+        settle(reader, is_corrupt(reader) ? lost(reader) : STATUS_UNAVAILABLE);
+        return;
+    }
+    reader->replica = (uint8_t)((reader->replica + 1) % reader->segment.replica_count);
+    env_timer_after_ms(reader->env, &reader->timer, is_round_over ? RETRY_MS : 0, on_timer);
+}
+
+static void unpacked(struct log_reader *reader)
+{
+    block_pack_return(storage_link_pool(reader->link), reader->unpack.compress);
+    mem_free(reader->env->mem, reader->bytes);
+    reader->bytes = NULL;
+    reader->count = reader->unpack.count;
+    if (reader->count == 0)
+        failed(reader, reader->unpack.status == STATUS_OK ? STATUS_CORRUPT : reader->unpack.status);
+    else
+        finish(reader, STATUS_OK);
+}
+
+static void on_unpacked(struct env_req *req)
+{
+    unpacked(CONTAINER_OF(req, struct log_reader, work));
+}
+
+static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
+{
+    struct reader in = { answer };
+    struct storage_read_result result;
+
+    TRY(storage_read_result_decode(&in, &result));
+    if (result.count == 0)
+        return STATUS_AGAIN;
+    reader->durable_length = result.durable_length;
+    reader->unpack = (struct block_unpack){
+        .mem = reader->env->mem,
+        .blocks = result.blocks,
+        .count_max = result.count,
+        .raw_bytes_max = LOG_READER_RAW_BYTES_MAX,
+        .segment = reader->segment.id,
+        .index = reader->position - reader->segment.base,
+        .base = reader->segment.base,
+        .out = reader->blocks,
+    };
+    if (reader->segment.state == META_SEGMENT_SEALED) /* truncation is logical */
+        reader->unpack.count_max =
+            (uint32_t)u64_min(result.count, reader->segment.length - reader->unpack.index);
+    reader->unpack.compress = block_pack_take(storage_link_pool(reader->link));
+    return STATUS_OK;
+}
+
+static void on_call(struct rpc_call *call)
+{
+    struct log_reader *reader = CONTAINER_OF(call, struct log_reader, call);
+    enum status status = call->status;
+
+    if (status == STATUS_OK)
+        status = unpack_begin(reader, call->answer);
+    if (status != STATUS_OK) {
+        failed(reader, status == STATUS_INVALID ? STATUS_CORRUPT : status);
+        return;
+    }
+    sm_move(&reader->sm, UNPACKING);
+    if (reader->unpack.blocks.size_bytes <= reader->inline_bytes) {
+        block_pack_unpack_run(&reader->unpack);
+        unpacked(reader);
+        return;
+    }
+    size_t size_bytes = reader->unpack.blocks.size_bytes;
+    reader->bytes = (uint8_t *)mem_realloc(reader->env->mem, NULL, size_bytes);
+    memcpy(reader->bytes, reader->unpack.blocks.base, size_bytes);
+    reader->unpack.blocks = bytes_make(reader->bytes, size_bytes);
+    env_work(reader->env, &reader->work, block_pack_unpack_run, &reader->unpack, on_unpacked);
+}
+
+/* A replica that is up, if there is one. */
+static void choose_replica(struct log_reader *reader)
+{
+    for (uint8_t i = 0; i < reader->segment.replica_count; i++) {
+        uint8_t replica = (uint8_t)((reader->replica + i) % reader->segment.replica_count);
+
+        if (storage_link_is_up(reader->link, reader->segment.replicas[replica])) {
+            reader->replica = replica;
+            return;
+        }
+    }
+}
+
+static void read_call(struct log_reader *reader)
+{
+    struct storage_read_request request = { .segment = reader->segment.id,
+        .index = reader->position - reader->segment.base,
+        .bytes_max = reader->bytes_max };
+    struct writer out = writer_make(reader->request, sizeof(reader->request));
+
+    sm_move(&reader->sm, CALLING);
+    choose_replica(reader);
+    storage_read_encode(&out, &request);
+    ASSERT(!out.failed);
+    reader->call = (struct rpc_call){ .method = STORAGE_READ,
+        .payload = writer_slice(&out),
+        .deadline_ns = env_now_ns(reader->env) + DEADLINE_MS * 1000000ull,
+        .done = on_call };
+    storage_link_call(reader->link, reader->segment.replicas[reader->replica], &reader->call);
+}
+
+void log_reader_read(struct log_reader *reader)
+{
+    const struct log_segment *segment = segment_map_find(reader->segments, reader->position);
+
+    ASSERT(reader->sm.now == IDLE);
+    blocks_drop(reader);
+    reader->is_cancelled = false;
+    reader->attempt_count = 0;
+    reader->corrupt = 0;
+    reader->is_lost = false;
+    if (segment == NULL) {
+        settle(reader, STATUS_NOT_FOUND);
+        return;
+    }
+    /* Who answered last is asked first: another one may never have had this part. */
+    if (!segment_equal(reader->segment.id, segment->row.id) ||
+        reader->replica >= segment->row.replica_count)
+        reader->replica = 0;
+    reader->is_patient &= segment_equal(reader->segment.id, segment->row.id);
+    reader->segment = segment->row;
+    if (is_corrupt(reader)) /* all of its replicas were removed */
+        settle(reader, lost(reader));
+    else
+        read_call(reader);
+}
+
+void log_reader_cancel(struct log_reader *reader)
+{
+    if (reader->sm.now == IDLE || reader->is_cancelled)
+        return;
+    reader->is_cancelled = true;
+    if (reader->sm.now == CALLING) {
+        storage_link_cancel(reader->link, reader->segment.replicas[reader->replica], &reader->call);
+        settle(reader, STATUS_CANCELLED);
+    } else if (reader->sm.now == WAITING) {
+        env_timer_stop(reader->env, &reader->timer);
+        settle(reader, STATUS_CANCELLED);
+    }
+}

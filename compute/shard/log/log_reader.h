@@ -1,0 +1,61 @@
+/* Operation: reads blocks of the log from a position on, from a replica of the segment that has it:
+ * verified, decompressed (in a worker above a size), ready for the fold or the cache. Another
+ * replica, later, after a failure; for ever, or a few times.
+ *
+ *   IDLE --read--> CALLING --answer--> UNPACKING --> IDLE
+ *                     ^  failure: WAITING --> CALLING
+ */
+#pragma once
+
+#include "base/env.h"
+#include "base/sm.h"
+#include "compute/shard/core/segment_map.h"
+#include "compute/shard/log/storage_link.h"
+
+#define LOG_READER_RAW_BYTES_MAX (4u << 20) /* one block more may pass it */
+
+struct log_reader;
+typedef void (*log_reader_cb)(struct log_reader *reader);
+
+struct log_reader {
+    struct env *env;                    /* in, once: borrowed */
+    struct storage_link *link;          /* in, once: borrowed */
+    const struct segment_map *segments; /* in, once: borrowed */
+    uint32_t inline_bytes;              /* in, once: answers above it are unpacked by a worker */
+    uint64_t position;                  /* in */
+    uint32_t bytes_max;                 /* in: of blocks in one answer */
+    uint32_t attempt_max;               /* in: 0: for ever */
+    bool is_quiet;                      /* in: its failures were told before */
+    log_reader_cb done;                 /* in: never inside log_reader_read() */
+    void *context;                      /* in */
+    /* out: OK with >= 1 block from `position` on, `raw` is the caller's to take; NOT_FOUND: no
+     * segment has it; CANCELLED; CORRUPT; UNAVAILABLE: the attempts are used up. */
+    enum status status;
+    bool is_lost; /* beside OK: the block is empty, it stands for one that nobody has any more */
+    uint32_t count;
+    uint64_t durable_length; /* beside OK: of the segment, says the replica that answered */
+    struct block_unpacked *blocks;
+
+    /* private */
+    struct sm sm;
+    bool is_cancelled;
+    bool is_patient; /* it has waited for a block that a replica of this segment does not have */
+    uint32_t attempt_count;
+    uint32_t corrupt; /* replicas whose copy is bad, as bits */
+    uint8_t replica;
+    struct meta_segment segment;
+    uint8_t request[64];
+    struct rpc_call call;
+    struct env_timer timer;
+    struct env_req work;
+    struct block_unpack unpack;
+    uint8_t *bytes; /* the answer, while a worker reads it */
+};
+
+/* The fields marked "once" are set. */
+void log_reader_init(struct log_reader *reader);
+void log_reader_deinit(struct log_reader *reader); /* idle */
+void log_reader_read(struct log_reader *reader);
+bool log_reader_is_idle(const struct log_reader *reader);
+/* done still comes, with CANCELLED, from the loop. */
+void log_reader_cancel(struct log_reader *reader);

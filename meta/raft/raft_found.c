@@ -1,0 +1,315 @@
+/* See raft_found.h. */
+#include "meta/raft/raft_found.h"
+
+#include "base/assert.h"
+#include "base/text.h"
+
+#define VERSION      1
+#define ASK_MS       100
+#define ANSWER_MS    1000
+#define HELLO_BYTES  41
+#define ANSWER_BYTES (32 + 2 * (RAFT_CONFIGURATION_BYTES + 8))
+
+struct asked {
+    struct raft_found *found;
+    uint64_t id;
+    struct uuid disk; /* zero: no answer yet */
+    bool is_asking;
+    struct rpc_call call;
+};
+
+struct raft_found {
+    struct raft_node *node; /* NULL: stopped, waits for its calls */
+    struct env *env;
+    struct env_timer timer;
+    uint32_t inflight;
+    struct asked list[RAFT_VOTERS_MAX];
+    uint32_t count;
+};
+
+struct answer {
+    uint64_t id;
+    struct uuid disk;
+    struct bytes configuration;
+    struct bytes first;
+};
+
+static void on_timer(struct env_timer *timer);
+
+/* ---- entry 1 --------------------------------------------------------------------------------- */
+
+static void entry_stage(struct raft_node *node, struct bytes configuration)
+{
+    if (node->log.state.term == 0)
+        raft_log_vote(&node->log, 1, 0);
+    raft_log_append(&node->log, 1, RAFT_RECORD_CHANGE, configuration);
+    raft_log_flush(&node->log);
+}
+
+/* All are blank and known: the lowest id decides who they are. */
+static void found(struct raft_found *found)
+{
+    struct raft_node *node = found->node;
+    struct raft_voters voters = node->options.voters;
+    struct raft_configuration conf;
+    struct raft_buffer bytes;
+    char address[RAFT_VOTERS_ADDRESS_BYTES + TEXT_UUID_BYTES];
+
+    for (uint32_t i = 0; i < found->count; i++)
+        raft_voters_find(&voters, found->list[i].id)->disk = found->list[i].disk;
+    raft_voters_find(&voters, node->options.id)->disk = node->options.disk;
+    raft_node_heap_enter(node);
+    raft_configuration_init(&conf);
+    for (uint32_t i = 0; i < voters.count; i++) {
+        ASSERT(!uuid_is_zero(voters.list[i].disk));
+        raft_voters_address(&voters.list[i], address, sizeof(address));
+        int code = raft_configuration_add(&conf, voters.list[i].id, address, RAFT_VOTER);
+        ASSERT(code == 0);
+    }
+    int code = raft_configuration_encode(&conf, &bytes);
+    ASSERT(code == 0);
+    LOG_EVENT(node->env, LOG_INFO, "raft.founded", "voters=%u", voters.count);
+    raft_found_stop(node);
+    entry_stage(node, bytes_make(bytes.base, bytes.len));
+    raft_free(bytes.base);
+    raft_configuration_close(&conf);
+    raft_node_heap_leave();
+}
+
+/* A member says who votes. */
+static void adopt(struct raft_node *node, const struct answer *answer)
+{
+    struct raft_voters voters;
+    char reason[512];
+
+    if (raft_check_configuration(answer->configuration) != STATUS_OK ||
+        raft_voters_read(answer->configuration, &voters) != STATUS_OK)
+        return; /* bytes of a peer: asked again */
+    const struct raft_voter *us = raft_voters_find(&voters, node->options.id);
+    const struct raft_voter *them = raft_voters_find(&voters, answer->id);
+    if (them == NULL || !uuid_equal(them->disk, answer->disk))
+        return;
+    if (us == NULL || !uuid_equal(us->disk, node->options.disk)) {
+        (void)text_format(reason, sizeof(reason),
+            us == NULL
+                ? "the cluster has no voter %llu: %s says so"
+                : "voter %llu of this cluster has another disk, says %s: this one was emptied or"
+                  " exchanged and has forgotten what it voted for, so it has no vote. Put the old"
+                  " disk back, or let a voter with a new id take its place",
+            (unsigned long long)node->options.id, them->address);
+        raft_node_fail(node, STATUS_CONFLICT, reason);
+        return;
+    }
+    raft_found_stop(node);
+    if (answer->first.size_bytes > 0 && raft_check_configuration(answer->first) == STATUS_OK) {
+        entry_stage(node, answer->first);
+        return;
+    }
+    node->voters = voters; /* the log comes as a snapshot */
+    raft_start_run(node);
+}
+
+/* ---- asking ---------------------------------------------------------------------------------- */
+
+static MUST_USE enum status answer_decode(struct bytes payload, struct answer *out)
+{
+    struct reader in = { payload };
+    uint8_t version;
+
+    TRY(reader_u8(&in, &version));
+    if (version != VERSION)
+        return STATUS_VERSION;
+    TRY(reader_u64_le(&in, &out->id));
+    TRY(reader_copy(&in, out->disk.bytes, sizeof(struct uuid)));
+    TRY(reader_blob(&in, RAFT_CONFIGURATION_BYTES, &out->configuration));
+    TRY(reader_blob(&in, RAFT_CONFIGURATION_BYTES, &out->first));
+    return reader_left(&in) == 0 && !uuid_is_zero(out->disk) ? STATUS_OK : STATUS_INVALID;
+}
+
+static bool is_all_known(const struct raft_found *found)
+{
+    for (uint32_t i = 0; i < found->count; i++) {
+        if (uuid_is_zero(found->list[i].disk))
+            return false;
+    }
+    return true;
+}
+
+static void take_answer(struct asked *asked, const struct rpc_call *call)
+{
+    struct raft_found *found_now = asked->found;
+    struct raft_node *node = found_now->node;
+    struct answer answer;
+
+    if (call->status == STATUS_CONFLICT) {
+        raft_node_fail(node, STATUS_CONFLICT,
+            "another voter was given other --voters than this one: they must be the same"
+            " everywhere");
+        return;
+    }
+    if (call->status != STATUS_OK || answer_decode(call->answer, &answer) != STATUS_OK ||
+        answer.id != asked->id)
+        return;
+    if (answer.configuration.size_bytes > 0) {
+        adopt(node, &answer);
+        return;
+    }
+    asked->disk = answer.disk;
+    bool is_lowest = node->options.voters.list[0].id == node->options.id;
+    if (is_lowest && is_all_known(found_now))
+        found(found_now);
+}
+
+static void on_done(struct rpc_call *call)
+{
+    struct asked *asked = CONTAINER_OF(call, struct asked, call);
+    struct raft_found *found_now = asked->found;
+
+    asked->is_asking = false;
+    if (found_now->node != NULL)
+        take_answer(asked, call);
+    found_now->inflight--; /* until here it keeps what we stand in */
+    if (found_now->node == NULL && found_now->inflight == 0)
+        mem_free(found_now->env->mem, found_now);
+}
+
+static void ask(struct raft_found *found_now, struct asked *asked)
+{
+    struct raft_node *node = found_now->node;
+    struct rpc_client *client = raft_peers_client(node->peers, asked->id);
+    uint8_t bytes[HELLO_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    if (asked->is_asking || client == NULL || !rpc_client_is_up(client))
+        return;
+    writer_u8(&out, VERSION);
+    writer_u64_le(&out, node->options.id);
+    writer_copy(&out, node->options.disk.bytes, sizeof(struct uuid));
+    writer_u64_le(&out, asked->id);
+    writer_u64_le(&out, raft_voters_digest(&node->options.voters));
+    ASSERT(!out.failed);
+    asked->is_asking = true;
+    found_now->inflight++;
+    asked->call = (struct rpc_call){ .method = RAFT_METHOD_HELLO,
+        .payload = writer_slice(&out),
+        .deadline_ns = env_now_ns(node->env) + (uint64_t)ANSWER_MS * 1000000u,
+        .done = on_done };
+    rpc_client_call(client, &asked->call);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct raft_found *found_now = CONTAINER_OF(timer, struct raft_found, timer);
+
+    for (uint32_t i = 0; i < found_now->count; i++)
+        ask(found_now, &found_now->list[i]);
+    env_timer_after_ms(found_now->env, &found_now->timer, ASK_MS, on_timer);
+}
+
+void raft_found_begin(struct raft_node *node)
+{
+    struct raft_found *found_now =
+        (struct raft_found *)mem_alloc(node->env->mem, sizeof(*found_now));
+    const struct raft_voters *voters = &node->options.voters;
+
+    ASSERT(node->phase == FOUNDING);
+    found_now->node = node;
+    found_now->env = node->env;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        struct asked *asked = &found_now->list[found_now->count];
+
+        if (voters->list[i].id == node->options.id)
+            continue;
+        asked->found = found_now;
+        asked->id = voters->list[i].id;
+        found_now->count++;
+    }
+    node->found = found_now;
+    env_timer_after_ms(node->env, &found_now->timer, 1, on_timer);
+}
+
+void raft_found_stop(struct raft_node *node)
+{
+    struct raft_found *found_now = node->found;
+
+    if (found_now == NULL)
+        return;
+    node->found = NULL;
+    found_now->node = NULL;
+    env_timer_stop(found_now->env, &found_now->timer);
+    if (found_now->inflight == 0)
+        mem_free(found_now->env->mem, found_now);
+}
+
+/* ---- answering ------------------------------------------------------------------------------- */
+
+static MUST_USE enum status hello_check(struct raft_node *node, struct bytes payload)
+{
+    struct reader in = { payload };
+    struct uuid disk;
+    uint64_t from, to, digest;
+    uint8_t version;
+
+    TRY(reader_u8(&in, &version));
+    if (version != VERSION)
+        return STATUS_VERSION;
+    TRY(reader_u64_le(&in, &from));
+    TRY(reader_copy(&in, disk.bytes, sizeof(disk.bytes)));
+    TRY(reader_u64_le(&in, &to));
+    TRY(reader_u64_le(&in, &digest));
+    if (reader_left(&in) != 0 || from == 0)
+        return STATUS_INVALID;
+    if (to != node->options.id)
+        return STATUS_DENIED;
+    const struct raft_voter *voter = raft_voters_find(&node->voters, from);
+    if (node->voters.count == 0)
+        return digest == raft_voters_digest(&node->options.voters) ? STATUS_OK : STATUS_CONFLICT;
+    if (voter == NULL || !uuid_equal(voter->disk, disk))
+        LOG_EVENT(
+            node->env, LOG_WARN, "voter.unknown_disk", "voter=%llu", (unsigned long long)from);
+    return STATUS_OK;
+}
+
+static struct bytes newest_configuration(const struct raft_node *node)
+{
+    struct bytes found_bytes = node->log.snapshot.configuration;
+
+    for (uint64_t i = raft_log_last(&node->log); i >= raft_log_first(&node->log); i--) {
+        const struct raft_log_entry *entry = raft_log_at(&node->log, i);
+
+        if (entry == NULL || i == 0)
+            break;
+        if (entry->type == RAFT_RECORD_CHANGE)
+            return entry->payload;
+    }
+    return found_bytes;
+}
+
+void raft_found_on_hello(struct rpc_request *request, void *context)
+{
+    struct raft_node *node = (struct raft_node *)context;
+    const struct raft_log_entry *first = raft_log_at(&node->log, 1);
+    struct bytes newest = newest_configuration(node);
+    uint8_t bytes[ANSWER_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    enum status status = STATUS_UNAVAILABLE;
+
+    if (node->phase == RUNNING || node->phase == FOUNDING)
+        status = hello_check(node, request->payload);
+    /* What is being written is not said yet: it must not be taken back. */
+    if (status == STATUS_OK && node->phase == FOUNDING && raft_log_last(&node->log) > 0)
+        status = STATUS_UNAVAILABLE;
+    if (status != STATUS_OK) {
+        rpc_request_answer(request, status, BYTES_NONE);
+        return;
+    }
+    writer_u8(&out, VERSION);
+    writer_u64_le(&out, node->options.id);
+    writer_copy(&out, node->options.disk.bytes, sizeof(struct uuid));
+    writer_blob(&out, newest);
+    /* Where it is still who votes: else the log comes as a snapshot. */
+    bool is_first = first != NULL && bytes_equal(first->payload, newest);
+    writer_blob(&out, is_first ? newest : BYTES_NONE);
+    ASSERT(!out.failed);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+}

@@ -1,0 +1,527 @@
+/* See raft_node.h. libraft allocates from its process-wide heap: each entrance sets this node's, so
+ * that its memory is counted and goes with the node. */
+#include "base/assert.h"
+#include "base/list.h"
+#include "meta/raft/raft_apply.h"
+#include "meta/raft/raft_found.h"
+#include "meta/raft/raft_receive.h"
+#include "meta/raft/raft_snapshot.h"
+#include "meta/raft/raft_submit.h"
+
+#define CAPACITY_KIB UINT16_MAX
+
+/* ---- libraft's heap -------------------------------------------------------------------------- */
+
+static void *heap_malloc(void *data, size_t size_bytes)
+{
+    return mem_alloc((struct mem *)data, size_bytes);
+}
+
+static void heap_free(void *data, void *pointer)
+{
+    mem_free((struct mem *)data, pointer);
+}
+
+static void *heap_calloc(void *data, size_t count, size_t size_bytes)
+{
+    ASSERT(size_bytes == 0 || count <= SIZE_MAX / size_bytes);
+    return mem_alloc((struct mem *)data, count * size_bytes);
+}
+
+static void *heap_realloc(void *data, void *pointer, size_t size_bytes)
+{
+    return mem_realloc((struct mem *)data, pointer, size_bytes);
+}
+
+static void *heap_aligned_alloc(void *data, size_t align_bytes, size_t size_bytes)
+{
+    return mem_alloc_aligned((struct mem *)data, size_bytes, align_bytes);
+}
+
+static void heap_aligned_free(void *data, size_t align_bytes, void *pointer)
+{
+    (void)align_bytes;
+    mem_free((struct mem *)data, pointer);
+}
+
+void raft_node_heap_enter(struct raft_node *node)
+{
+    raft_heap_set(&node->heap);
+}
+
+void raft_node_heap_leave(void)
+{
+    raft_heap_set_default();
+}
+
+/* ---- proposals ------------------------------------------------------------------------------- */
+
+void raft_node_propose(struct raft_node *node, struct raft_proposal *proposal)
+{
+    ASSERT(proposal->done != NULL);
+    proposal->index = proposal->term = 0;
+    proposal->status = STATUS_OK;
+    if (node->proposal_count >= node->options.waiting_limit)
+        proposal->status = STATUS_OVERLOAD;
+    else if (proposal->command.size_bytes > RAFT_ENTRY_BYTES_MAX)
+        proposal->status = STATUS_TOO_LARGE;
+    node->proposal_count++;
+    DL_APPEND(node->staged, proposal);
+    raft_node_turn(node);
+}
+
+/* ---- failure --------------------------------------------------------------------------------- */
+
+void raft_node_fail(struct raft_node *node, enum status status, const char *reason)
+{
+    if (node->phase == FAILED || node->phase == CLOSING)
+        return;
+    LOG_EVENT(node->env, LOG_ERROR, "raft.failed", "status=%s reason=\"%s\"", status_name(status),
+        reason);
+    node->phase = FAILED;
+    node->is_leader = false;
+    env_timer_stop(node->env, &node->timer);
+    raft_found_stop(node);
+    if (!node->is_opened) {
+        node->is_opened = true;
+        node->options.on_open(node->options.context, status, reason);
+        return;
+    }
+    raft_submit_end_all(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
+    node->options.on_failed(node->options.context, status, reason);
+}
+
+/* ---- one event in, its consequences out ------------------------------------------------------ */
+
+static void on_timer(struct env_timer *timer);
+
+static void node_arm(struct raft_node *node)
+{
+    uint64_t now_ms = env_now_ms(node->env);
+    uint64_t wake_ms = raft_check_wake_ms((enum raft_state)raft_state(&node->raft),
+        raft_timeout(&node->raft), now_ms, RAFT_NODE_HEARTBEAT_MS);
+
+    env_timer_start(node->env, &node->timer, wake_ms * 1000000u, on_timer);
+}
+
+static void node_take_state(struct raft_node *node)
+{
+    bool is_leader = raft_state(&node->raft) == RAFT_LEADER;
+
+    if (is_leader == node->is_leader)
+        return;
+    node->is_leader = is_leader;
+    LOG_EVENT(node->env, LOG_INFO, is_leader ? "raft.leading" : "raft.deposed", "id=%llu term=%llu",
+        (unsigned long long)node->options.id, (unsigned long long)raft_current_term(&node->raft));
+    if (!is_leader)
+        raft_submit_end_all(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
+    node->options.on_state(node->options.context, is_leader, raft_current_term(&node->raft));
+}
+
+/* false: the node has failed. */
+static bool node_take_entries(struct raft_node *node, const struct raft_update *update)
+{
+    if (update->entries.index <= node->applied_index) {
+        raft_node_fail(node, STATUS_CORRUPT,
+            "the leader's log contradicts what was applied here: a disk of one of them lost what it"
+            " had answered");
+        return false;
+    }
+    ASSERT(!node->is_installing);
+    raft_log_cut(&node->log, update->entries.index);
+    node->conf_seen = u64_min(node->conf_seen, update->entries.index - 1);
+    ASSERT(update->entries.index == raft_log_last(&node->log) + 1);
+    for (unsigned i = 0; i < update->entries.n; i++) {
+        const struct raft_entry *entry = &update->entries.batch[i];
+
+        raft_log_append(&node->log, entry->term, (enum raft_record_type)entry->type,
+            bytes_make(entry->buf.base, entry->buf.len));
+    }
+    return true;
+}
+
+static void node_stage_messages(
+    struct raft_node *node, const struct raft_update *update, bool is_stale)
+{
+    for (unsigned i = 0; i < update->messages.n; i++) {
+        struct raft_message message = update->messages.batch[i];
+
+        raft_check_outgoing(&message, raft_current_term(&node->raft), is_stale);
+        ASSERT(node->peers != NULL);
+        if (message.type == RAFT_INSTALL_SNAPSHOT)
+            raft_snapshot_send(node->snapshot, &message);
+        else
+            raft_peers_stage(node->peers, &message, &node->log, NULL, NULL);
+    }
+}
+
+/* A message of a leader that is none any more: what the core answers is not all set. */
+static bool event_is_stale(const struct raft_node *node, const struct raft_event *event)
+{
+    const struct raft_message *message;
+    raft_term term = raft_current_term(&node->raft);
+
+    if (event->type != RAFT_RECEIVE)
+        return false;
+    message = event->receive.message;
+    return (message->type == RAFT_APPEND_ENTRIES && message->append_entries.term < term) ||
+           (message->type == RAFT_INSTALL_SNAPSHOT && message->install_snapshot.term < term);
+}
+
+/* Term and vote are durable before anything else of this or a later update leaves; until then
+ * events wait. */
+static void node_take_vote(struct raft_node *node)
+{
+    if (raft_current_term(&node->raft) == node->log.state.term &&
+        raft_voted_for(&node->raft) == node->log.state.vote)
+        return;
+    raft_log_vote(&node->log, raft_current_term(&node->raft), raft_voted_for(&node->raft));
+    node->is_voting = !BUG(node->env, vote_not_awaited);
+}
+
+/* libraft's code of a refused event; 0: done. */
+int raft_node_step_code(struct raft_node *node, struct raft_event *event)
+{
+    struct raft_update update;
+    bool is_stale = event_is_stale(node, event);
+
+    ASSERT(node->phase == RUNNING);
+    ASSERT(!node->is_voting);
+    memset(&update, 0, sizeof(update));
+    event->time = env_now_ms(node->env);
+    event->capacity = CAPACITY_KIB;
+    raft_check_before(&node->check, &node->raft, event);
+    raft_node_heap_enter(node);
+    int code = raft_step(&node->raft, event, &update);
+    raft_check_after(&node->check, &node->raft, event, &update, code);
+    raft_node_heap_leave();
+    if (code != 0)
+        return code;
+
+    node_take_vote(node);
+    if ((update.flags & (RAFT_UPDATE_ENTRIES)) != 0) {
+        bool is_taken = node_take_entries(node, &update);
+
+        raft_node_heap_enter(node);
+        if (event->type != RAFT_SUBMIT) /* a peer's, or the core's barrier */
+            raft_free(update.entries.batch[0].batch);
+        raft_node_heap_leave();
+        if (!is_taken)
+            return 0;
+    }
+    if ((update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0) {
+        node->is_installing = true;
+        raft_snapshot_install(node->snapshot, &update);
+    }
+    node_stage_messages(node, &update, is_stale);
+    raft_log_flush(&node->log);
+    if (!node->is_voting && node->peers != NULL)
+        raft_peers_release(node->peers);
+    node_arm(node);
+    if ((update.flags & (RAFT_UPDATE_STATE)) != 0)
+        node_take_state(node);
+    if ((update.flags & (RAFT_UPDATE_COMMIT_INDEX)) != 0)
+        raft_node_turn(node);
+    return 0;
+}
+
+void raft_node_step(struct raft_node *node, struct raft_event *event)
+{
+    int code = raft_node_step_code(node, event);
+
+    if (code != 0)
+        raft_node_fail(node, STATUS_CORRUPT, raft_strerror(code));
+}
+
+void raft_node_restart(struct raft_node *node)
+{
+    ASSERT(node->phase == RUNNING);
+    raft_node_heap_enter(node);
+    raft_close(&node->raft, NULL);
+    memset(&node->raft, 0, sizeof(node->raft));
+    raft_node_heap_leave();
+    node->is_init = node->is_installing = false;
+    node->has_snapshot_row = node->is_snapshotting = false;
+    raft_start_run(node);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct raft_node *node = CONTAINER_OF(timer, struct raft_node, timer);
+    struct raft_event event = { .type = RAFT_TIMEOUT };
+
+    if (!node->is_voting) /* else armed again when it is durable */
+        raft_node_step(node, &event);
+}
+
+static void close_begin(struct raft_node *node);
+
+/* What the log has made durable since, as far as it still stands. */
+static void take_persisted(struct raft_node *node)
+{
+    struct raft_event event = { .type = RAFT_PERSISTED_ENTRIES };
+
+    if (node->is_installing || node->log.durable_index <= node->check.persisted)
+        return;
+    event.persisted_entries.index = node->log.durable_index;
+    raft_node_step(node, &event);
+}
+
+static void turn_run(struct raft_node *node)
+{
+    if (node->is_voting)
+        return; /* goes on when it is durable */
+    take_persisted(node);
+    if (node->phase == RUNNING && !node->is_voting && node->has_snapshot_row) {
+        node->has_snapshot_row = false;
+        node->is_snapshotting = false;
+        if (!node->is_installing)
+            raft_apply_snapshot_written(node);
+    }
+    if (node->phase == RUNNING)
+        raft_receive_some(node);
+    if (node->phase == RUNNING && !node->is_voting)
+        raft_apply_some(node);
+}
+
+static void turn(struct env_req *req)
+{
+    struct raft_node *node = CONTAINER_OF(req, struct raft_node, turn);
+
+    node->has_turn = false;
+    if (node->phase == CLOSING) {
+        close_begin(node);
+        return;
+    }
+    if (node->phase == RUNNING)
+        turn_run(node);
+    if (node->phase == RUNNING && !node->is_ready_told &&
+        (!node->is_sole_voter || node->applied_index >= raft_commit_index(&node->raft))) {
+        node->is_ready_told = true;
+        node->options.on_ready(node->options.context);
+    }
+    if (node->phase == RUNNING && !node->is_voting)
+        raft_submit_staged(node);
+    else if (node->phase != RUNNING)
+        raft_submit_refuse(node);
+    if ((node->staged != NULL && !node->is_voting) || node->phase == CLOSING)
+        raft_node_turn(node);
+}
+
+void raft_node_turn(struct raft_node *node)
+{
+    if (node->has_turn)
+        return;
+    node->has_turn = true;
+    env_defer(node->env, &node->turn, turn);
+}
+
+void raft_node_snapshot(struct raft_node *node, uint64_t index)
+{
+    raft_apply_snapshot(node, index);
+}
+
+/* ---- the log's callbacks, opening, closing --------------------------------------------------- */
+
+static void log_on_failed(void *context, enum status status)
+{
+    struct raft_node *node = (struct raft_node *)context;
+
+    raft_node_fail(node, status, node->log.reason);
+}
+
+static void log_on_written(void *context, const struct raft_log_written *written)
+{
+    struct raft_node *node = (struct raft_node *)context;
+
+    if (node->phase == PREPARING || node->phase == FOUNDING) {
+        if (raft_log_is_idle(&node->log))
+            raft_start_on_written(node);
+        return;
+    }
+    if (node->phase != RUNNING)
+        return;
+    if (written->has_vote) {
+        node->is_voting = false;
+        if (node->peers != NULL)
+            raft_peers_release(node->peers);
+        node_arm(node);
+    }
+    if (written->snapshot_index > 0 && node->is_installing &&
+        written->snapshot_index == raft_log_first(&node->log) - 1) {
+        raft_snapshot_written(node->snapshot);
+        return;
+    }
+    node->has_snapshot_row = node->has_snapshot_row || written->snapshot_index > 0;
+    if (!node->is_voting && !node->is_installing && node->log.durable_index > node->check.persisted)
+        take_persisted(node); /* answers leave at once; the rest is for the end of the turn */
+    raft_node_turn(node);
+}
+
+static const char *node_why_not(
+    void *context, const struct tls_peer *peer, const struct raft_envelope *envelope)
+{
+    struct raft_node *node = (struct raft_node *)context;
+
+    if (node->options.why_not == NULL)
+        return NULL;
+    return node->options.why_not(node->options.context, peer, envelope);
+}
+
+static void node_on_fetch(struct rpc_request *request, void *context)
+{
+    raft_snapshot_on_fetch(request, ((struct raft_node *)context)->snapshot);
+}
+
+struct raft_node *raft_node_create(const struct raft_node_options *options)
+{
+    struct raft_node *node = (struct raft_node *)mem_alloc(options->env->mem, sizeof(*node));
+
+    ASSERT(options->id > 0);
+    ASSERT(options->trailing_entries > RAFT_NODE_INFLIGHT_MAX); /* T11 */
+    ASSERT(raft_version_number() == RAFT_VERSION_NUMBER);
+    node->options = *options;
+    node->env = options->env;
+    node->applied_index = options->applied_index;
+    node->heap = (struct raft_heap){ node->env->mem, heap_malloc, heap_free, heap_calloc,
+        heap_realloc, heap_aligned_alloc, heap_aligned_free };
+    return node;
+}
+
+void raft_node_open(struct raft_node *node)
+{
+    struct raft_log_options log = { .env = node->env,
+        .directory = node->options.directory,
+        .create = node->options.bootstrap,
+        .on_open = raft_start_on_open,
+        .on_written = log_on_written,
+        .on_failed = log_on_failed,
+        .context = node };
+
+    raft_log_open(&node->log, &log);
+}
+
+enum status raft_node_start(struct raft_node *node, uint64_t incarnation, uint32_t *holder_pid)
+{
+    struct raft_peers_options peers = { .env = node->env,
+        .tls = node->options.tls,
+        .cluster = node->options.cluster,
+        .id = node->options.id,
+        .disk = node->options.disk,
+        .incarnation = incarnation,
+        .listen = node->options.address,
+        .on_message = raft_receive_on_message,
+        .why_not = node_why_not,
+        .on_hello = raft_found_on_hello,
+        .on_fetch = node_on_fetch,
+        .context = node };
+
+    ASSERT(node->phase == OPEN);
+    if (node->options.voters.count > 1) {
+        node->snapshot = raft_snapshot_create(node);
+        node->peers = raft_peers_create(&peers);
+        TRY(raft_peers_listen(node->peers, holder_pid));
+    }
+    if (node->voters.count > 0) {
+        raft_start_run(node);
+        return STATUS_OK;
+    }
+    node->phase = FOUNDING;
+    raft_peers_set(node->peers, &node->options.voters, &node->options.voters);
+    raft_found_begin(node);
+    return STATUS_OK;
+}
+
+void raft_node_status(struct raft_node *node, struct raft_node_status *out)
+{
+    memset(out, 0, sizeof(*out));
+    out->id = node->options.id;
+    out->is_leader = node->is_leader;
+    if (node->is_init && node->phase == RUNNING) {
+        raft_id leader = 0;
+        const char *address = NULL;
+
+        raft_leader(&node->raft, &leader, &address);
+        out->leader_id = leader;
+        out->commit_index = raft_commit_index(&node->raft);
+    }
+    out->term = node->log.state.term;
+    out->applied_index = node->applied_index;
+    out->first_index = raft_log_first(&node->log);
+    out->last_index = raft_log_last(&node->log);
+    out->snapshot_index = node->log.snapshot.index;
+    out->batch_count = node->log.written_count;
+    out->waiting_count = node->proposal_count;
+    out->install_count = node->install_count;
+    if (node->peers != NULL)
+        raft_peers_counts(node->peers, &out->peers);
+}
+
+bool raft_node_voter_disk(struct raft_node *node, uint64_t id, struct uuid *out)
+{
+    const struct raft_voter *voter = raft_voters_find(&node->voters, id);
+
+    if (voter == NULL || uuid_is_zero(voter->disk))
+        return false;
+    *out = voter->disk;
+    return true;
+}
+
+struct rpc_server *raft_node_server(struct raft_node *node)
+{
+    return node->peers == NULL ? NULL : raft_peers_server(node->peers);
+}
+
+static void log_on_closed(void *context)
+{
+    struct raft_node *node = (struct raft_node *)context;
+    void (*closed)(void *context) = node->closed;
+    void *closed_context = node->options.context;
+
+    if (node->is_init) {
+        raft_node_heap_enter(node);
+        raft_close(&node->raft, NULL);
+        raft_node_heap_leave();
+    }
+    mem_free(node->env->mem, node);
+    closed(closed_context);
+}
+
+static void peers_on_closed(void *context)
+{
+    struct raft_node *node = (struct raft_node *)context;
+
+    node->peers = NULL;
+    raft_snapshot_destroy(node->snapshot);
+    raft_log_close(&node->log, log_on_closed);
+}
+
+static void close_begin(struct raft_node *node)
+{
+    if (node->snapshot != NULL) {
+        raft_snapshot_stop(node->snapshot);
+        if (!raft_snapshot_is_idle(node->snapshot))
+            return; /* another turn comes */
+    }
+    if (node->is_closing)
+        return;
+    node->is_closing = true;
+    raft_submit_end_all(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
+    ASSERT(node->staged == NULL); /* a closing node is not proposed to */
+    raft_receive_clear(node);
+    if (node->peers != NULL)
+        raft_peers_close(node->peers, peers_on_closed);
+    else
+        raft_log_close(&node->log, log_on_closed);
+}
+
+void raft_node_close(struct raft_node *node, void (*closed)(void *context))
+{
+    ASSERT(node->phase != CLOSING);
+    node->phase = CLOSING;
+    node->is_leader = false;
+    node->closed = closed;
+    env_timer_stop(node->env, &node->timer);
+    raft_found_stop(node);
+    raft_node_turn(node);
+}

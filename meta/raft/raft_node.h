@@ -1,0 +1,112 @@
+/* Drives libraft by raft_step() alone: events in, consequences out in order. Owns the log, its head
+ * file and the lines to the other voters; knows the commands that wait for (index, term), and read
+ * barriers. A sole voter makes term + 1 and its own vote durable before it starts (T3), then leads
+ * at once; several elect.
+ *
+ * Invariants
+ *  - term and vote are durable before anything else of that or a later update leaves
+ *  - entries are applied up to min(commit index, durable here), in order, once
+ *  - a proposal's done() comes exactly once, never inside raft_node_propose(), and OK only after
+ * apply
+ *  - after a failed write the node takes nothing more; who waits is told IN_DOUBT
+ *
+ *   OPENING -> (PREPARING) -> OPEN -> (FOUNDING) -> RUNNING -> CLOSING;  any -> FAILED -> CLOSING
+ */
+#pragma once
+
+#include "meta/raft/raft_peers.h"
+
+struct raft_node;
+struct raft_proposal;
+
+struct raft_node_copy { /* what a copy of the state holds */
+    uint64_t index;
+    uint64_t hash;
+};
+
+struct raft_node_options {
+    struct env *env;
+    const char *directory;     /* borrowed until on_open */
+    uint64_t id;               /* of this voter, > 0, never reused */
+    const char *address;       /* "host:port" for the peers; borrowed while the node lives */
+    struct raft_voters voters; /* where they are; fewer than two: this voter is alone */
+    struct uuid cluster;
+    struct uuid disk;          /* what this voter swears on */
+    struct tls_context *tls;   /* borrowed; NULL: clear, tests only */
+    bool bootstrap;            /* write the first entry: the directory is new */
+    uint64_t applied_index;    /* what the state machine holds */
+    uint32_t waiting_limit;    /* proposals; above it OVERLOAD */
+    uint64_t trailing_entries; /* kept below a snapshot; > 256 */
+
+    /* OK: what is on disk is whole, and nothing was said to anybody yet. Else `reason` is one
+     * sentence. */
+    void (*on_open)(void *context, enum status status, const char *reason);
+    /* After raft_node_start(): a sole voter leads and has applied all; one of several takes part.
+     */
+    void (*on_ready)(void *context);
+    /* The state machine: a group of entries between begin and end. A failure stops the node. */
+    enum status (*apply_begin)(void *context);
+    enum status (*apply)(void *context, uint64_t index, uint64_t term, struct bytes command,
+        struct raft_proposal *proposal);
+    enum status (*apply_end)(void *context, uint64_t index, uint64_t term);
+    void (*on_state)(void *context, bool is_leader, uint64_t term);
+    /* The state as a file, between groups of entries: made in steps, proven, put in place of ours
+     * (durable when it returns). One of several voters has them. */
+    enum status (*copy_begin)(void *context, const char *path);
+    enum status (*copy_step)(void *context, bool *is_done, struct raft_node_copy *out);
+    void (*copy_end)(void *context);
+    enum status (*copy_verify)(void *context, const char *path, struct raft_node_copy *out);
+    enum status (*copy_restore)(void *context, const char *path, uint64_t index);
+    /* NULL: this node may speak for that disk, in this life; else why not. May be NULL itself. */
+    const char *(*why_not)(
+        void *context, const struct tls_peer *peer, const struct raft_envelope *envelope);
+    /* Once, after on_open(OK): nothing more is accepted; close it. */
+    void (*on_failed)(void *context, enum status status, const char *reason);
+    void *context;
+};
+
+struct raft_proposal {
+    struct bytes command; /* in, borrowed until done; empty: a read barrier */
+    void (*done)(struct raft_proposal *proposal); /* in */
+    void *context;                                /* in */
+    enum status status; /* out: OK; NOT_LEADER, OVERLOAD, TOO_LARGE (nothing happened); DEPOSED (in
+                         * doubt: it may be applied after a restart) */
+    uint64_t index;     /* out, once submitted */
+    uint64_t term;
+
+    /* private */
+    struct raft_proposal *prev, *next;
+};
+
+struct raft_node_status {
+    uint64_t id;
+    uint64_t leader_id; /* 0: none */
+    uint64_t term;
+    uint64_t commit_index;
+    uint64_t applied_index;
+    uint64_t first_index; /* of the log */
+    uint64_t last_index;
+    uint64_t snapshot_index;
+    uint64_t batch_count; /* transactions of raft.db */
+    uint32_t waiting_count;
+    bool is_leader;
+    struct raft_peers_counts peers;
+    uint64_t install_count; /* snapshots of others put in place, since the start */
+};
+
+struct raft_node *raft_node_create(const struct raft_node_options *options);
+void raft_node_open(struct raft_node *node);
+/* After on_open(OK). `incarnation`: of this start, durable by now. IN_USE (holder), DENIED,
+ * INVALID: the address cannot be listened at. */
+MUST_USE enum status raft_node_start(
+    struct raft_node *node, uint64_t incarnation, uint32_t *holder_pid);
+/* What the voters' port answers besides; NULL: this voter is alone. */
+struct rpc_server *raft_node_server(struct raft_node *node);
+/* false: no such voter, or its disk is not known. */
+bool raft_node_voter_disk(struct raft_node *node, uint64_t id, struct uuid *out);
+void raft_node_propose(struct raft_node *node, struct raft_proposal *proposal);
+/* The state machine is durable up to `index` (<= applied): the log below it may go. */
+void raft_node_snapshot(struct raft_node *node, uint64_t index);
+void raft_node_status(struct raft_node *node, struct raft_node_status *out);
+/* Waiting proposals end DEPOSED; the node is freed when `closed` fires. */
+void raft_node_close(struct raft_node *node, void (*closed)(void *context));

@@ -1,0 +1,86 @@
+/* What raft_node.c and the files around it share: the node itself. */
+#pragma once
+
+#include "meta/raft/raft_check.h"
+#include "meta/raft/raft_log.h"
+#include "meta/raft/raft_node.h"
+#include "meta/raft/raft_private.h"
+
+#define RAFT_NODE_ELECTION_MS  250
+#define RAFT_NODE_HEARTBEAT_MS 50
+#define RAFT_NODE_INFLIGHT_MAX 256
+
+#define RAFT_NODE_INSTALL_MS 60000
+
+enum raft_node_phase {
+    OPENING,
+    PREPARING, /* a sole voter's term and vote, or a first entry, is on its way to disk */
+    OPEN,      /* told; waits for raft_node_start() */
+    FOUNDING,  /* a blank voter learns who is there, see raft_found.h */
+    RUNNING,
+    FAILED,
+    CLOSING,
+};
+
+struct raft_found;     /* raft_found.c */
+struct raft_snapshots; /* raft_snapshot.c */
+
+struct raft_node {
+    struct raft_node_options options;
+    struct env *env;
+    struct raft_heap heap;
+    struct raft raft;
+    bool is_init; /* raft_init() was called */
+    struct raft_check check;
+    struct raft_log log;
+    enum raft_node_phase phase;
+    bool is_opened; /* on_open was told */
+    bool is_ready_told;
+    bool is_sole_voter;
+    bool is_leader;
+    bool is_voting;                 /* term or vote is on its way to disk: events wait */
+    struct raft_voters voters;      /* of the newest configuration in the log; empty: blank */
+    struct raft_peers *peers;       /* NULL: alone */
+    struct raft_found *found;       /* while FOUNDING */
+    struct raft_received *received; /* not fed yet */
+    uint32_t received_count;
+    size_t received_bytes;
+    struct raft_snapshots *snapshot;         /* NULL: alone */
+    uint64_t receiving_from;                 /* who sent the message that is being fed */
+    uint32_t forgot_counts[RAFT_VOTERS_MAX]; /* answers of each voter that forgot something */
+    bool is_installing;                      /* a snapshot is being fetched: apply nothing */
+    uint64_t install_count;
+    bool has_snapshot_row; /* it is durable, the core was not told */
+    bool has_turn;         /* the deferred turn is submitted */
+    uint64_t applied_index;
+    bool is_snapshotting; /* the snapshot's row is on its way */
+    uint64_t conf_seen;   /* entries up to here were looked at for configurations */
+    uint64_t conf_index;  /* of the configuration applied last */
+    uint8_t conf[RAFT_CONFIGURATION_BYTES];
+    size_t conf_bytes;
+    struct raft_proposal *staged;  /* not submitted yet */
+    struct raft_proposal *waiting; /* by index */
+    uint32_t proposal_count;
+    struct env_req turn;
+    struct env_timer timer;
+    bool is_closing; /* lines and log are being closed */
+    void (*closed)(void *context);
+};
+
+/* libraft's heap is process-wide: this node's, for the calls between. */
+void raft_node_heap_enter(struct raft_node *node);
+void raft_node_heap_leave(void);
+/* Stops the node; on_open or on_failed tells. */
+void raft_node_fail(struct raft_node *node, enum status status, const char *reason);
+/* One event in, its consequences out: libraft's code of a refusal, 0: done. */
+int raft_node_step_code(struct raft_node *node, struct raft_event *event);
+/* The same; a refusal fails the node. */
+void raft_node_step(struct raft_node *node, struct raft_event *event);
+/* The core begins again with what is on disk: an install was given up. */
+void raft_node_restart(struct raft_node *node);
+void raft_node_turn(struct raft_node *node); /* at the end of this turn: apply, submit */
+
+/* raft_start.c. The log was opened: verify, bootstrap, make term + 1 and our vote durable (T3). */
+void raft_start_on_open(void *context, enum status status);
+void raft_start_on_written(struct raft_node *node); /* what PREPARING or FOUNDING waits for */
+void raft_start_run(struct raft_node *node);        /* RAFT_START with what is on disk */

@@ -1,0 +1,249 @@
+/* How a node starts: what the disk says is verified; an empty log gets its first entry (alone) or
+ * waits for it (raft_found.h); a sole voter makes term + 1 and its own vote durable before the core
+ * sees anything (T3). */
+#include "base/assert.h"
+#include "base/text.h"
+#include "meta/raft/raft_apply.h"
+#include "meta/raft/raft_found.h"
+#include "meta/raft/raft_install.h"
+#include "meta/raft/raft_receive.h"
+
+static bool is_blank(const struct raft_node *node)
+{
+    return raft_log_last(&node->log) == 0 && node->log.snapshot.index == 0;
+}
+
+static bool is_several(const struct raft_node *node)
+{
+    return node->options.voters.count > 1;
+}
+
+/* The newest configuration on disk: who votes, by its word. */
+static enum status configuration_find(struct raft_node *node)
+{
+    struct bytes bytes = node->log.snapshot.configuration;
+
+    for (uint64_t i = raft_log_first(&node->log); i <= raft_log_last(&node->log); i++) {
+        const struct raft_log_entry *entry = raft_log_at(&node->log, i);
+
+        ASSERT(entry != NULL);
+        if (entry->type != RAFT_RECORD_CHANGE)
+            continue;
+        TRY(raft_check_configuration(entry->payload));
+        bytes = entry->payload;
+    }
+    if (bytes.size_bytes == 0)
+        return STATUS_CORRUPT; /* the first entry is one, and a snapshot has one */
+    TRY(raft_check_configuration(bytes));
+    return raft_voters_read(bytes, &node->voters);
+}
+
+static struct raft_entry *entries_for_start(struct raft_node *node, unsigned *count)
+{
+    uint64_t first = raft_log_first(&node->log);
+    uint64_t total = raft_log_last(&node->log) + 1 - first;
+    struct raft_entry *entries =
+        (struct raft_entry *)mem_alloc(node->env->mem, (total + 1) * sizeof(*entries));
+
+    for (uint64_t i = 0; i < total; i++) {
+        const struct raft_log_entry *entry = raft_log_at(&node->log, first + i);
+
+        ASSERT(entry != NULL);
+        entries[i].term = entry->term;
+        entries[i].type = (enum raft_entry_type)entry->type;
+        entries[i].buf.base = (void *)(uintptr_t)entry->payload.base;
+        entries[i].buf.len = entry->payload.size_bytes;
+        entries[i].batch = entries[i].buf.base;
+    }
+    *count = (unsigned)total;
+    return entries;
+}
+
+static void raft_set_up(struct raft_node *node)
+{
+    raft_node_heap_enter(node);
+    int code = raft_init(&node->raft, NULL, NULL, node->options.id, node->options.address);
+    raft_node_heap_leave();
+    ASSERT(code == 0);
+    node->is_init = true;
+    node->raft.tracer = NULL;
+    raft_seed(&node->raft, (unsigned)env_random(node->env));
+    raft_set_pre_vote(&node->raft, true);
+    raft_set_election_timeout(&node->raft, RAFT_NODE_ELECTION_MS);
+    raft_set_heartbeat_timeout(&node->raft, RAFT_NODE_HEARTBEAT_MS);
+    raft_set_install_snapshot_timeout(&node->raft, RAFT_NODE_INSTALL_MS);
+    raft_set_max_inflight_entries(&node->raft, RAFT_NODE_INFLIGHT_MAX);
+    node->check = (struct raft_check){ .id = node->options.id,
+        .is_sole_voter = node->is_sole_voter,
+        .inflight_max = RAFT_NODE_INFLIGHT_MAX };
+}
+
+/* RAFT_START with what is on disk. */
+void raft_start_run(struct raft_node *node)
+{
+    struct raft_event event = { .type = RAFT_START };
+    struct raft_snapshot_metadata metadata;
+    const struct raft_record_snapshot *snapshot = &node->log.snapshot;
+    unsigned count;
+
+    if (node->peers != NULL)
+        raft_peers_set(node->peers, &node->voters, &node->options.voters);
+    raft_set_up(node);
+    event.start.term = node->log.state.term;
+    event.start.voted_for = node->log.state.vote;
+    event.start.start_index = raft_log_first(&node->log);
+    node->conf_seen = raft_log_first(&node->log) - 1;
+    if (snapshot->index > 0) {
+        struct raft_buffer bytes = { (void *)(uintptr_t)snapshot->configuration.base,
+            snapshot->configuration.size_bytes };
+
+        metadata.index = snapshot->index;
+        metadata.term = snapshot->term;
+        metadata.configuration_index = snapshot->configuration_index;
+        raft_node_heap_enter(node);
+        int code = raft_configuration_decode(&bytes, &metadata.configuration);
+        raft_node_heap_leave();
+        ASSERT(code == 0); /* checked by configuration_find() */
+        event.start.metadata = &metadata;
+        if (!raft_apply_remember(node, snapshot->configuration_index, snapshot->configuration))
+            return;
+    }
+    struct raft_entry *entries = entries_for_start(node, &count);
+    event.start.entries = entries;
+    event.start.n_entries = count;
+    node->phase = RUNNING;
+    raft_node_step(node, &event);
+    mem_free(node->env->mem, entries);
+    raft_node_turn(node);
+}
+
+/* Entry 1: the configuration that names us alone. */
+static void bootstrap_stage(struct raft_node *node)
+{
+    struct raft_configuration conf;
+    struct raft_buffer bytes;
+
+    raft_node_heap_enter(node);
+    raft_configuration_init(&conf);
+    int code = raft_configuration_add(&conf, node->options.id, node->options.address, RAFT_VOTER);
+    ASSERT(code == 0);
+    code = raft_configuration_encode(&conf, &bytes);
+    ASSERT(code == 0);
+    raft_log_vote(&node->log, 1, 0);
+    raft_log_append(&node->log, 1, RAFT_RECORD_CHANGE, bytes_make(bytes.base, bytes.len));
+    raft_free(bytes.base);
+    raft_configuration_close(&conf);
+    raft_node_heap_leave();
+}
+
+/* Are we who the configuration says, and is it of the kind that this program was told to run? */
+static enum status voters_verify(struct raft_node *node, const char **reason)
+{
+    const struct raft_voter *us = raft_voters_find(&node->voters, node->options.id);
+
+    if (us == NULL) {
+        *reason = "raft.db names no voter of this id: it is another voter's, or --voter is wrong";
+        return STATUS_CONFLICT;
+    }
+    if (node->voters.count > 1 && !uuid_equal(us->disk, node->options.disk)) {
+        *reason = "raft.db is of a voter with another disk: it was copied from another directory";
+        return STATUS_CONFLICT;
+    }
+    if (is_several(node) != (node->voters.count > 1)) {
+        *reason = is_several(node)
+                      ? "raft.db is of a voter that is alone, and --voters names several: a cluster"
+                        " of one is not made larger yet"
+                      : "raft.db is of a voter with peers: --voters must say where they are";
+        return STATUS_UNSUPPORTED;
+    }
+    return STATUS_OK;
+}
+
+/* raft.db holds a snapshot that state.db does not: was the power cut between the two? Then the file
+ * is there (raft_snapshot.h). What is applied now. */
+static uint64_t install_go_on(struct raft_node *node)
+{
+    uint64_t index = node->log.snapshot.index;
+    char path[ENV_PATH_BYTES_MAX];
+
+    (void)text_format(path, sizeof(path), "%s/" RAFT_INSTALL_NAME, node->options.directory);
+    enum status status = node->options.copy_restore(node->options.context, path, index);
+    if (status == STATUS_OK)
+        node->applied_index = index;
+    LOG_EVENT(node->env, status == STATUS_OK ? LOG_INFO : LOG_WARN, "snapshot.goes_on",
+        "index=%llu status=%s", (unsigned long long)index, status_name(status));
+    return node->applied_index;
+}
+
+static enum status open_verify(struct raft_node *node, const char **reason)
+{
+    uint64_t applied = node->applied_index;
+
+    if (applied > raft_log_last(&node->log)) {
+        *reason =
+            "state.db is ahead of raft.db: one of them is from another copy of the directory."
+            " Restore the whole directory from a backup, or start over with an empty directory"
+            " and --bootstrap (topics, groups and users are lost)";
+        return STATUS_CORRUPT;
+    }
+    if (applied < node->log.state.base_index && is_several(node))
+        applied = install_go_on(node);
+    if (applied < u64_max(node->log.state.base_index, node->log.snapshot.index)) {
+        *reason = "state.db is older than the log goes back: it was restored or lost. Restore the"
+                  " whole directory from a backup, or start over with an empty directory and"
+                  " --bootstrap (topics, groups and users are lost)";
+        return STATUS_CORRUPT;
+    }
+    if (is_blank(node) && is_several(node))
+        return STATUS_OK;
+    *reason = "raft.db names no configuration that can be read";
+    TRY(configuration_find(node));
+    return voters_verify(node, reason);
+}
+
+static void open_report(struct raft_node *node)
+{
+    node->phase = OPEN;
+    node->is_opened = true;
+    node->options.on_open(node->options.context, STATUS_OK, "");
+}
+
+void raft_start_on_open(void *context, enum status status)
+{
+    struct raft_node *node = (struct raft_node *)context;
+    const char *reason = node->log.reason;
+
+    if (status == STATUS_OK && node->options.bootstrap && !is_several(node))
+        bootstrap_stage(node);
+    if (status == STATUS_OK)
+        status = open_verify(node, &reason);
+    if (status != STATUS_OK) {
+        raft_node_fail(node, status, reason);
+        return;
+    }
+    node->is_sole_voter = node->voters.count == 1;
+    node->phase = PREPARING;
+    if (node->is_sole_voter)
+        raft_log_vote(&node->log, node->log.state.term + 1, node->options.id); /* T3 */
+    else if (is_blank(node)) /* the head file proves from now on that there is a log */
+        raft_log_vote(&node->log, node->log.state.term, node->log.state.vote);
+    else
+        open_report(node);
+    if (node->phase == PREPARING)
+        raft_log_flush(&node->log);
+}
+
+void raft_start_on_written(struct raft_node *node)
+{
+    const char *reason = "the first entry cannot be read";
+
+    if (node->phase == PREPARING) {
+        open_report(node);
+        return;
+    }
+    enum status status = open_verify(node, &reason);
+    if (status != STATUS_OK)
+        raft_node_fail(node, status, reason);
+    else if (node->voters.count > 0)
+        raft_start_run(node);
+}

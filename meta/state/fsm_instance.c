@@ -1,0 +1,331 @@
+/* Instances and the shards that come with them. */
+#include "meta/elastic/core/elastic.h"
+#include "meta/state/fsm_call.h"
+#include "meta/state/name_rule.h"
+#include "meta/state/placement.h"
+#include "net/proto/space.h"
+#include "net/proto/sleep.h"
+
+#define INSTANCE_RETENTION_MS_MIN 60000u
+
+struct owners {
+    struct placement_node *nodes;
+    uint32_t count;
+};
+
+static bool node_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct owners *owners = (struct owners *)context;
+
+    (void)encoded;
+    if (row->node.role != META_ROLE_COMPUTE || row->node.state == META_NODE_REMOVED)
+        return true;
+    owners->nodes[owners->count++] = (struct placement_node){ .uuid = row->node.uuid,
+        .id = row->node.id,
+        .is_live = row->node.state == META_NODE_ACTIVE && row->node.mark == META_MARK_NONE };
+    return owners->count < PLACEMENT_NODES_MAX;
+}
+
+static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct owners *owners = (struct owners *)context;
+
+    (void)encoded;
+    for (uint32_t i = 0; i < owners->count; i++) {
+        if (uuid_equal(owners->nodes[i].uuid, row->shard.desired))
+            owners->nodes[i].load++;
+    }
+    return true;
+}
+
+static MUST_USE enum status owners_load(struct fsm_call *call, struct owners *owners)
+{
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    owners->count = 0;
+    owners->nodes = (struct placement_node *)arena_alloc(
+        call->arena, PLACEMENT_NODES_MAX * sizeof(struct placement_node));
+    ASSERT(owners->nodes != NULL);
+    TRY(store_each(call->store, META_TABLE_NODE, &a, &b, node_visit, owners, &is_done));
+    a = b = 0;
+    return store_each(call->store, META_TABLE_SHARD, &a, &b, shard_visit, owners, &is_done);
+}
+
+static bool has_same_settings(const struct meta_instance *a, const struct meta_instance *b)
+{
+    return a->shard_count == b->shard_count && a->replicas == b->replicas &&
+           a->ack_quorum == b->ack_quorum && a->route == b->route &&
+           a->retention_ms == b->retention_ms && a->max_storage_bytes == b->max_storage_bytes &&
+           elastic_is_same(&a->capacity, &b->capacity);
+}
+
+static void add_without_secrets(struct fsm_call *call, struct meta_row row)
+{
+    meta_row_hide_secrets(&row);
+    fsm_call_add(call, &row);
+}
+
+static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta_instance *instance)
+{
+    struct owners owners;
+
+    TRY(owners_load(call, &owners));
+    for (uint32_t i = 0; i < instance->shard_count; i++) {
+        struct meta_row row = { .table = META_TABLE_SHARD };
+        int owner = placement_owner(owners.nodes, owners.count);
+
+        TRY(store_count(call->store, BYTES_LITERAL("shard"), 1, &row.shard.id.value));
+        row.shard.instance = instance->id;
+        row.shard.number = i;
+        row.shard.next_seq = 1;
+        if (owner >= 0)
+            row.shard.desired = owners.nodes[owner].uuid;
+        TRY(store_put(call->store, &row));
+    }
+    return STATUS_OK;
+}
+
+/* What the command asks for goes into `instance`, and into its history, which is in `room` then.
+ * False: refused. */
+static bool specify(struct fsm_call *call, struct meta_instance *instance, uint8_t *room)
+{
+    const struct meta_command *command = call->command;
+    const struct capacity before = instance->capacity;
+    static const struct capacity_rules published = CAPACITY_RULES_PUBLISHED;
+    const struct capacity_rules *rules =
+        command->rules.unit_bytes != 0 ? &command->rules : &published;
+    char why[ELASTIC_WHY_BYTES];
+
+    if (!elastic_specify(rules, &command->row.instance.capacity, &instance->capacity, why)) {
+        (void)fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+        return false;
+    }
+    const struct capacity_change change = { .at_ms = command->time_ms,
+        .from = before.threshold,
+        .to = instance->capacity.threshold,
+        .reason = command->type == META_INSTANCE_CREATE ? CAPACITY_CREATED : CAPACITY_UPDATED };
+    if (instance->capacity.revision != before.revision && (change.from != 0 || change.to != 0))
+        instance->history = capacity_history_add(instance->history, &change, room);
+    return true;
+}
+
+/* False: refused. */
+static bool limit_storage(struct fsm_call *call, struct meta_instance *instance)
+{
+    uint64_t wanted = call->command->row.instance.max_storage_bytes;
+
+    if (wanted != 0 && wanted < SPACE_LIMIT_BYTES_MIN) {
+        (void)fsm_call_refuse(call, STATUS_INVALID, "a limit on storage is 1MiB or more");
+        return false;
+    }
+    if (wanted == SPACE_LIMIT_DEFAULT || call->command->type == META_INSTANCE_CREATE)
+        instance->has_default_limit = call->format >= SPACE_FORMAT;
+    if (wanted != 0)
+        instance->max_storage_bytes = wanted == SPACE_LIMIT_DEFAULT ? 0 : wanted;
+    return true;
+}
+
+enum status fsm_instance_create(struct fsm_call *call)
+{
+    struct meta_row row = call->command->row;
+    struct meta_row before;
+    uint8_t history[CAPACITY_HISTORY_BYTES];
+    const char *why;
+
+    if (row.table != META_TABLE_INSTANCE)
+        return fsm_call_refuse(call, STATUS_INVALID, "an instance's settings are missing");
+    why = name_rule_instance(row.instance.name);
+    if (why != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    if (row.instance.shard_count < 1 || row.instance.shard_count > SHARDS_PER_INSTANCE_MAX)
+        return fsm_call_refuse(
+            call, STATUS_INVALID, "an instance has 1 to %d shards", SHARDS_PER_INSTANCE_MAX);
+    if (row.instance.replicas < 1 || row.instance.ack_quorum < 1 ||
+        row.instance.ack_quorum > row.instance.replicas ||
+        row.instance.ack_quorum * 2 <= row.instance.replicas)
+        return fsm_call_refuse(call, STATUS_INVALID,
+            "an instance has 1 to %d replicas and a majority of them as its quorum", REPLICAS_MAX);
+    row.instance.capacity = (struct capacity){ 0 };
+    row.instance.history = BYTES_NONE;
+    row.instance.is_full = false;
+    row.instance.is_asleep = false;
+    row.instance.asleep_at_ms = 0;
+    if (!specify(call, &row.instance, history) || !limit_storage(call, &row.instance))
+        return STATUS_OK;
+    enum status status =
+        store_find(call->store, call->arena, META_TABLE_INSTANCE, 0, row.instance.name, &before);
+    if (status == STATUS_OK) {
+        bool is_same = has_same_settings(&before.instance, &row.instance);
+
+        add_without_secrets(call, before);
+        if (!is_same)
+            return fsm_call_refuse(call, STATUS_CONFLICT,
+                "instance %.*s is there with other settings", fsm_call_name(before.instance.name),
+                (const char *)before.instance.name.base);
+        fsm_call_say(call, "unchanged");
+        return STATUS_OK;
+    }
+    if (status != STATUS_NOT_FOUND)
+        return status;
+    TRY(store_count(call->store, BYTES_LITERAL("instance"), 1, &row.instance.id.value));
+    row.instance.created_ms = call->command->time_ms;
+    TRY(store_put(call->store, &row));
+    add_without_secrets(call, row);
+    return make_shards(call, &row.instance);
+}
+
+/* Only what may change later is looked at, and what is 0 stays. */
+enum status fsm_instance_update(struct fsm_call *call)
+{
+    const struct meta_instance *wanted = &call->command->row.instance;
+    uint8_t history[CAPACITY_HISTORY_BYTES];
+    struct meta_row row;
+
+    enum status status =
+        store_find(call->store, call->arena, META_TABLE_INSTANCE, 0, wanted->name, &row);
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND,
+            "there is no instance %.*s; `tidectl instance list` shows all",
+            fsm_call_name(wanted->name), (const char *)wanted->name.base);
+    TRY(status);
+    if (wanted->retention_ms != 0 && wanted->retention_ms < INSTANCE_RETENTION_MS_MIN)
+        return fsm_call_refuse(call, STATUS_INVALID, "a retention is one minute or more");
+    const struct meta_instance before = row.instance;
+    if (wanted->retention_ms != 0)
+        row.instance.retention_ms = wanted->retention_ms;
+    if (!specify(call, &row.instance, history) || !limit_storage(call, &row.instance))
+        return STATUS_OK;
+    if (row.instance.retention_ms == before.retention_ms &&
+        row.instance.max_storage_bytes == before.max_storage_bytes &&
+        row.instance.has_default_limit == before.has_default_limit &&
+        row.instance.capacity.revision == before.capacity.revision) {
+        add_without_secrets(call, row);
+        fsm_call_say(call, "unchanged");
+        return STATUS_OK;
+    }
+    TRY(store_put(call->store, &row));
+    add_without_secrets(call, row);
+    return STATUS_OK;
+}
+
+enum status fsm_instance_full(struct fsm_call *call)
+{
+    const struct meta_instance *wanted = &call->command->row.instance;
+    struct meta_row row;
+
+    enum status status =
+        store_get(call->store, call->arena, META_TABLE_INSTANCE, wanted->id.value, 0, &row);
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
+    TRY(status);
+    if (wanted->max_storage_bytes != row.instance.max_storage_bytes)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the limit was changed meanwhile");
+    row.instance.is_full = wanted->is_full;
+    return store_put(call->store, &row);
+}
+
+enum status fsm_instance_scale(struct fsm_call *call)
+{
+    const struct meta_instance *wanted = &call->command->row.instance;
+    struct reader entry = { wanted->history };
+    uint8_t history[CAPACITY_HISTORY_BYTES];
+    struct capacity_change change;
+    struct meta_row row;
+
+    enum status status =
+        store_get(call->store, call->arena, META_TABLE_INSTANCE, wanted->id.value, 0, &row);
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
+    TRY(status);
+    struct capacity *capacity = &row.instance.capacity;
+    if (wanted->capacity.revision != capacity->revision)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the capacity was changed meanwhile");
+    capacity->threshold = wanted->capacity.threshold;
+    capacity->target = wanted->capacity.target;
+    capacity->ready_ms = wanted->capacity.ready_ms;
+    capacity->step_in = wanted->capacity.step_in;
+    capacity->stopped_by = wanted->capacity.stopped_by;
+    capacity->revision++;
+    if (capacity_change_decode(&entry, &change) == STATUS_OK)
+        row.instance.history = capacity_history_add(row.instance.history, &change, history);
+    return store_put(call->store, &row);
+}
+
+/* ---- scale to zero (net/proto/sleep.h): it touches no epoch, so no safety hangs on it -------- */
+
+/* The instance of the command's shard, whose shards have the ids from *first on. */
+static MUST_USE enum status instance_of(
+    struct fsm_call *call, struct meta_row *instance, uint64_t *first)
+{
+    struct meta_row row;
+    enum status status =
+        store_get(call->store, call->arena, META_TABLE_SHARD, call->command->shard.value, 0, &row);
+
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "the instance was deleted");
+    TRY(status);
+    *first = row.shard.id.value - row.shard.number;
+    return store_get(
+        call->store, call->arena, META_TABLE_INSTANCE, row.shard.instance.value, 0, instance);
+}
+
+static MUST_USE enum status instance_put(struct fsm_call *call, struct meta_row *row)
+{
+    TRY(store_put(call->store, row));
+    meta_row_hide_secrets(row);
+    fsm_call_add(call, row);
+    return STATUS_OK;
+}
+
+enum status fsm_instance_sleep(struct fsm_call *call)
+{
+    struct meta_row instance = { .table = META_TABLE_INSTANCE }, row;
+    uint64_t first = 0;
+
+    TRY(instance_of(call, &instance, &first));
+    if (call->status != STATUS_OK)
+        return STATUS_OK;
+    if (instance.instance.is_asleep)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the instance is asleep already");
+    for (uint32_t i = 0; i < instance.instance.shard_count; i++) {
+        TRY(store_get(call->store, call->arena, META_TABLE_SHARD, first + i, 0, &row));
+        row.shard.is_asleep = true;
+        row.shard.desired = row.shard.standby = (struct uuid){ { 0 } };
+        TRY(store_put(call->store, &row));
+    }
+    instance.instance.is_asleep = true;
+    instance.instance.asleep_at_ms = call->command->position;
+    TRY(instance_put(call, &instance));
+    return fsm_cluster_uptime(call);
+}
+
+/* The shards get their nodes as all do that have none. */
+enum status fsm_instance_wake(struct fsm_call *call)
+{
+    const struct meta_command *command = call->command;
+    struct meta_row instance = { .table = META_TABLE_INSTANCE }, row;
+    uint64_t first = 0;
+
+    TRY(instance_of(call, &instance, &first));
+    if (call->status != STATUS_OK)
+        return STATUS_OK;
+    if (!instance.instance.is_asleep)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "the instance is awake already");
+    uint64_t slept_ms =
+        command->position - u64_min(command->position, instance.instance.asleep_at_ms);
+    for (uint32_t i = 0; i < instance.instance.shard_count; i++) {
+        TRY(store_get(call->store, call->arena, META_TABLE_SHARD, first + i, 0, &row));
+        struct meta_shard_sleep sleep = { .kept_ms = row.shard.sleep.kept_ms };
+
+        if (row.shard.sleep.is_sealed && !BUG(call, sleep_is_pause))
+            sleep.kept_ms = sleep_kept_ms(&row.shard.sleep, slept_ms, command->time_ms);
+        if (command->epoch != 0)
+            sleep.brief_epoch = row.shard.epoch + 1;
+        row.shard.is_asleep = false;
+        row.shard.sleep = sleep;
+        TRY(store_put(call->store, &row));
+    }
+    instance.instance.is_asleep = false;
+    return instance_put(call, &instance);
+}

@@ -1,0 +1,348 @@
+/* Roll: seal a segment and open the next in one command. The seal of a segment is
+ * decided once (I3); at most one segment of a shard is OPEN, and it is the last one; bases are
+ * contiguous (I9). The answer carries the rows as they are stored: the owner opens those,
+ * for a repeated request may name another set than the one that was applied.
+ *
+ * A new epoch that finds the last segment empty and names that segment's set takes its place: the
+ * empty one is deleted and the next has its number (not its id: that has the epoch), on nodes that
+ * are chosen anew. So owners that come and go add no segments to a quiet shard. Since format 2. */
+#include "meta/state/fsm_call.h"
+#include "meta/state/placement.h"
+
+#define SEGMENTS_PER_SHARD_MAX (META_ANSWER_ROWS_MAX - 1)
+
+struct roll {
+    struct fsm_call *call;
+    const struct meta_roll *asked;
+    struct meta_row shard;
+    struct meta_row last; /* the shard's last segment */
+    bool has_last;
+};
+
+struct storages {
+    struct placement_node *nodes; /* by id */
+    uint32_t count;
+    bool with_removed; /* too few others: a new segment lacks a copy until a node is added */
+};
+
+static bool node_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct storages *storages = (struct storages *)context;
+
+    (void)encoded;
+    if (row->node.role != META_ROLE_STORAGE ||
+        (row->node.state != META_NODE_ACTIVE && row->node.state != META_NODE_DRAINING &&
+            row->node.state != META_NODE_LOST &&
+            !(storages->with_removed && row->node.state == META_NODE_REMOVED)))
+        return true;
+    storages->nodes[storages->count++] = (struct placement_node){ .uuid = row->node.uuid,
+        .id = row->node.id,
+        .is_live = row->node.state == META_NODE_ACTIVE,
+        .is_draining = row->node.state == META_NODE_DRAINING };
+    return storages->count < PLACEMENT_NODES_MAX;
+}
+
+static bool set_is_known(const struct storages *storages, const struct meta_roll *asked)
+{
+    for (uint32_t i = 0; i < asked->replica_count; i++) {
+        bool is_known = false;
+
+        for (uint32_t k = 0; k < storages->count; k++)
+            is_known = is_known || uuid_equal(storages->nodes[k].uuid, asked->replicas[i]);
+        for (uint32_t k = 0; k < i; k++)
+            is_known = is_known && !uuid_equal(asked->replicas[k], asked->replicas[i]);
+        if (!is_known)
+            return false;
+    }
+    return true;
+}
+
+/* The next segment takes the place of the last one. */
+static bool takes_place(const struct roll *roll)
+{
+    const struct meta_segment *last = &roll->last.segment;
+
+    return roll->call->format >= 2 && roll->has_last && last->state == META_SEGMENT_SEALED &&
+           last->length == 0 && last->id.epoch < roll->asked->epoch &&
+           roll->asked->replica_count == last->replica_count &&
+           memcmp(roll->asked->replicas, last->replicas,
+               last->replica_count * sizeof(last->replicas[0])) == 0;
+}
+
+/* The replica set of a new segment; a refusal is in call->status. */
+static MUST_USE enum status place(struct roll *roll, struct meta_segment *segment)
+{
+    struct fsm_call *call = roll->call;
+    struct storages storages = { 0 };
+    struct meta_row instance;
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    TRY(store_get(call->store, call->arena, META_TABLE_INSTANCE, roll->shard.shard.instance.value,
+        0, &instance));
+    storages.nodes = (struct placement_node *)arena_alloc(
+        call->arena, PLACEMENT_NODES_MAX * sizeof(struct placement_node));
+    ASSERT(storages.nodes != NULL);
+    TRY(store_each(call->store, META_TABLE_NODE, &a, &b, node_visit, &storages, &is_done));
+    if (storages.count < instance.instance.replicas) {
+        storages = (struct storages){ .nodes = storages.nodes, .with_removed = true };
+        a = b = 0;
+        TRY(store_each(call->store, META_TABLE_NODE, &a, &b, node_visit, &storages, &is_done));
+    }
+    segment->replica_count = instance.instance.replicas;
+    if (roll->asked->replica_count > 0 && !takes_place(roll)) {
+        if (roll->asked->replica_count != instance.instance.replicas ||
+            !set_is_known(&storages, roll->asked))
+            return fsm_call_refuse(call, STATUS_INVALID,
+                "the next set must be %u different storage nodes", instance.instance.replicas);
+        memcpy(segment->replicas, roll->asked->replicas, sizeof(segment->replicas));
+        return STATUS_OK;
+    }
+    uint32_t live = 0;
+    for (uint32_t i = 0; i < storages.count; i++) {
+        live += storages.nodes[i].is_live || storages.nodes[i].is_draining;
+        storages.nodes[i].is_live |= BUG(call, full_node_chosen) && storages.nodes[i].is_draining;
+    }
+    enum status status =
+        placement_replicas(storages.nodes, storages.count, instance.instance.replicas,
+            instance.instance.ack_quorum, roll->shard.shard.id.value, segment->replicas);
+    if (status == STATUS_OK)
+        return STATUS_OK;
+    if (live == 0)
+        return fsm_call_refuse(call, STATUS_UNAVAILABLE, "no storage node is live");
+    return fsm_call_refuse(call, STATUS_UNAVAILABLE,
+        "%u storage nodes of %u are live: the instance wants %u replicas, %u of them live", live,
+        storages.count, instance.instance.replicas, instance.instance.ack_quorum);
+}
+
+struct segments {
+    uint64_t shard;
+    uint32_t first, count; /* its first one's seq; counted only if `is_counting` */
+    bool is_counting;
+};
+
+static bool segment_visit(void *context, const struct meta_row *row, struct bytes encoded)
+{
+    struct segments *segments = (struct segments *)context;
+
+    (void)encoded;
+    if (row->segment.id.shard.value != segments->shard)
+        return false;
+    if (segments->count++ == 0)
+        segments->first = row->segment.id.seq;
+    return segments->is_counting;
+}
+
+/* Numbers say how many there are, unless empty ones went from between: then they are counted. */
+static MUST_USE enum status is_crowded(const struct roll *roll, bool *out)
+{
+    const struct meta_shard *shard = &roll->shard.shard;
+    struct segments segments = { .shard = shard->id.value };
+    uint64_t a = shard->id.value, b = 0;
+    bool is_done;
+
+    TRY(store_each(
+        roll->call->store, META_TABLE_SEGMENT, &a, &b, segment_visit, &segments, &is_done));
+    *out = segments.count > 0 && shard->next_seq - segments.first >= SEGMENTS_PER_SHARD_MAX;
+    if (!*out || roll->call->format < 6)
+        return STATUS_OK;
+    segments = (struct segments){ .shard = shard->id.value, .is_counting = true };
+    a = shard->id.value;
+    b = 0;
+    TRY(store_each(
+        roll->call->store, META_TABLE_SEGMENT, &a, &b, segment_visit, &segments, &is_done));
+    *out = segments.count >= SEGMENTS_PER_SHARD_MAX;
+    return STATUS_OK;
+}
+
+/* The last one goes, the next has its number and begins where it began. */
+static MUST_USE enum status open_instead(struct roll *roll)
+{
+    struct fsm_call *call = roll->call;
+    struct meta_row next = { .table = META_TABLE_SEGMENT };
+    uint32_t seq = roll->last.segment.id.seq;
+
+    TRY(place(roll, &next.segment));
+    if (call->status != STATUS_OK)
+        return STATUS_OK;
+    next.segment.id = (struct segment_id){ roll->shard.shard.id, roll->asked->epoch, seq };
+    next.segment.state = META_SEGMENT_OPEN;
+    next.segment.base = roll->last.segment.base;
+    roll->last.segment.state = META_SEGMENT_TRIMMED;
+    roll->last.deleted = true;
+    fsm_call_add(call, &roll->shard);
+    TRY(fsm_call_put(call, &roll->last));
+    return fsm_call_put(call, &next);
+}
+
+/* What an owner seals without an entry in it goes at once. The next one has a number of its own, or
+ * late appends would be taken for its. */
+static bool is_own_empty(const struct roll *roll)
+{
+    const struct meta_segment *last = &roll->last.segment;
+
+    return roll->call->format >= 6 && roll->has_last && last->seal_index == roll->call->index &&
+           last->length == 0 && last->id.epoch == roll->asked->epoch;
+}
+
+/* Opens a segment behind the last one. */
+static MUST_USE enum status open_next(struct roll *roll)
+{
+    struct fsm_call *call = roll->call;
+    struct meta_shard *shard = &roll->shard.shard;
+    struct meta_row next = { .table = META_TABLE_SEGMENT };
+    bool is_full;
+
+    if (takes_place(roll))
+        return open_instead(roll);
+    TRY(is_crowded(roll, &is_full));
+    if (is_full)
+        return fsm_call_refuse(call, STATUS_UNAVAILABLE,
+            "the shard has %d segments, the limit: retention has to trim some first",
+            SEGMENTS_PER_SHARD_MAX);
+    TRY(place(roll, &next.segment));
+    if (call->status != STATUS_OK)
+        return STATUS_OK;
+    next.segment.id = (struct segment_id){ shard->id, roll->asked->epoch, shard->next_seq };
+    next.segment.state = META_SEGMENT_OPEN;
+    next.segment.base =
+        roll->has_last ? roll->last.segment.base + roll->last.segment.length : shard->trim;
+    ASSERT_IF(roll->has_last, roll->last.segment.state == META_SEGMENT_SEALED);
+    shard->next_seq++;
+    if (is_own_empty(roll)) {
+        roll->last.segment.state = META_SEGMENT_TRIMMED;
+        roll->last.deleted = true;
+    }
+    TRY(fsm_call_put(call, &roll->shard));
+    if (roll->has_last && roll->last.segment.seal_index == call->index)
+        TRY(fsm_call_put(call, &roll->last)); /* sealed by this very command */
+    else if (roll->has_last)
+        fsm_call_add(call, &roll->last);
+    return fsm_call_put(call, &next);
+}
+
+/* What is stored already is the answer. */
+static enum status answer_stored(struct roll *roll, const struct meta_row *sealed)
+{
+    struct fsm_call *call = roll->call;
+
+    fsm_call_add(call, &roll->shard);
+    if (sealed != NULL)
+        fsm_call_add(call, sealed);
+    if (roll->has_last &&
+        (sealed == NULL || !segment_equal(roll->last.segment.id, sealed->segment.id)))
+        fsm_call_add(call, &roll->last);
+    fsm_call_say(call, "unchanged");
+    return STATUS_OK;
+}
+
+/* The segment was sealed before: the same length again is OK, if nothing came after its successor.
+ */
+static MUST_USE enum status roll_again(struct roll *roll, const struct meta_row *sealed)
+{
+    struct fsm_call *call = roll->call;
+    bool is_last = segment_equal(sealed->segment.id, roll->last.segment.id);
+
+    if (sealed->segment.length != roll->asked->length)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "the segment was sealed at %llu entries, not at %llu",
+            (unsigned long long)sealed->segment.length, (unsigned long long)roll->asked->length);
+    if (is_last && roll->asked->open_next)
+        return open_next(roll);
+    if (!is_last && (roll->last.segment.id.seq != sealed->segment.id.seq + 1 ||
+                        roll->last.segment.state != META_SEGMENT_OPEN ||
+                        roll->last.segment.id.epoch != roll->asked->epoch))
+        return fsm_call_refuse(
+            call, STATUS_CONFLICT, "the shard has moved on since this segment was sealed");
+    return answer_stored(roll, sealed);
+}
+
+static MUST_USE enum status roll_open_first(struct roll *roll)
+{
+    struct fsm_call *call = roll->call;
+
+    if (!roll->asked->open_next)
+        return fsm_call_refuse(call, STATUS_INVALID, "nothing to seal and nothing to open");
+    if (roll->has_last && roll->last.segment.state == META_SEGMENT_OPEN) {
+        if (roll->last.segment.id.epoch == roll->asked->epoch)
+            return answer_stored(roll, NULL);
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "segment %u is open since epoch %llu: it has to be sealed first",
+            roll->last.segment.id.seq, (unsigned long long)roll->last.segment.id.epoch);
+    }
+    return open_next(roll);
+}
+
+/* It was asked for before, and what was sealed then had no entry. */
+static bool is_next_there(const struct roll *roll)
+{
+    const struct meta_segment *last = &roll->last.segment;
+    const struct segment_id *id = &roll->asked->segment;
+
+    return roll->call->format >= 6 && roll->has_last && roll->asked->open_next &&
+           roll->asked->length == 0 && last->state == META_SEGMENT_OPEN &&
+           last->id.epoch == roll->asked->epoch && id->epoch == last->id.epoch &&
+           last->id.seq == id->seq + 1;
+}
+
+static MUST_USE enum status roll_seal(struct roll *roll)
+{
+    struct fsm_call *call = roll->call;
+    const struct segment_id *id = &roll->asked->segment;
+    struct meta_row segment;
+
+    enum status status =
+        store_get(call->store, call->arena, META_TABLE_SEGMENT, id->shard.value, id->seq, &segment);
+    bool is_replaced = status == STATUS_OK && segment.segment.id.epoch == roll->asked->epoch &&
+                       segment.segment.id.epoch > id->epoch &&
+                       segment.segment.state == META_SEGMENT_OPEN && roll->asked->length == 0;
+    if (is_replaced && roll->asked->open_next)
+        return answer_stored(roll, NULL); /* asked again */
+    if (status == STATUS_NOT_FOUND && is_next_there(roll)) {
+        segment = roll->last;
+        segment.segment.id = *id;
+        segment.segment.state = META_SEGMENT_TRIMMED;
+        segment.deleted = true;
+        return answer_stored(roll, &segment);
+    }
+    if (status == STATUS_NOT_FOUND ||
+        (status == STATUS_OK && segment.segment.id.epoch != id->epoch))
+        return fsm_call_refuse(
+            call, STATUS_NOT_FOUND, "no such segment (never opened, or trimmed)");
+    TRY(status);
+    ASSERT(roll->has_last);
+    if (segment.segment.state != META_SEGMENT_OPEN)
+        return roll_again(roll, &segment);
+    ASSERT(segment_equal(segment.segment.id, roll->last.segment.id)); /* I9 */
+    segment.segment.state = META_SEGMENT_SEALED;
+    segment.segment.length = roll->asked->length;
+    segment.segment.seal_index = call->index;
+    fsm_shard_accept_seal(&segment.segment);
+    roll->last = segment;
+    if (roll->asked->open_next)
+        return open_next(roll);
+    fsm_call_add(call, &roll->shard);
+    return fsm_call_put(call, &segment);
+}
+
+enum status fsm_segment_roll(struct fsm_call *call)
+{
+    struct roll roll = { .call = call, .asked = &call->command->roll };
+    const struct segment_id *id = &roll.asked->segment;
+
+    if (id->shard.value == 0)
+        return fsm_call_refuse(call, STATUS_INVALID, "a roll names its shard");
+    TRY(fsm_shard_check_owner(call, id->shard, roll.asked->epoch, &roll.shard));
+    if (BUG(call, sealed_by_anybody))
+        call->status = STATUS_OK;
+    if (call->status != STATUS_OK)
+        return STATUS_OK;
+    enum status status = store_get(call->store, call->arena, META_TABLE_SEGMENT, id->shard.value,
+        roll.shard.shard.next_seq - 1, &roll.last);
+    roll.has_last = status == STATUS_OK;
+    if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+        return status;
+    if (id->seq == 0 && id->epoch == 0)
+        return roll_open_first(&roll);
+    return roll_seal(&roll);
+}

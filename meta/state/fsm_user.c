@@ -1,0 +1,108 @@
+/* Users: an access key names one user of one instance in the whole cluster, because a client's
+ * tenant comes from its credential alone. A command touches users of the instance that it names:
+ * what another one has is not there. Secrets come inside the command: the leader draws them. */
+#include "meta/state/fsm_call.h"
+#include "meta/state/name_rule.h"
+
+#define SECRET_BYTES_MIN 8u
+
+static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
+{
+    return store_find(
+        call->store, call->arena, META_TABLE_USER, 0, call->command->row.user.access_key, out);
+}
+
+/* ... of the command's instance; the first format looked at the access key alone. */
+static MUST_USE enum status find_own(struct fsm_call *call, struct meta_row *out)
+{
+    struct meta_row row;
+
+    if (call->command->row.table != META_TABLE_USER)
+        return STATUS_NOT_FOUND;
+    TRY(find(call, &row));
+    if (call->format >= 2 && row.user.instance.value != call->command->row.user.instance.value)
+        return STATUS_NOT_FOUND;
+    *out = row;
+    return STATUS_OK;
+}
+
+static enum status refuse_unknown(struct fsm_call *call)
+{
+    return fsm_call_refuse(call, STATUS_NOT_FOUND, "no user of this instance has this access key");
+}
+
+static enum status refuse_taken(struct fsm_call *call, struct instance_id holder)
+{
+    struct bytes key = call->command->row.user.access_key;
+    char flag[FSM_FLAG_BYTES];
+
+    if (holder.value != call->command->row.user.instance.value)
+        return fsm_call_refuse(
+            call, STATUS_EXISTS, "the access key is in use in this cluster: choose another one");
+    TRY(fsm_call_flag(call, holder, flag));
+    return fsm_call_refuse(call, STATUS_EXISTS,
+        "the access key is in use; give it a new secret with: tidectl user rotate %.*s%s",
+        fsm_call_name(key), (const char *)key.base, flag);
+}
+
+enum status fsm_user_create(struct fsm_call *call)
+{
+    struct meta_row row = call->command->row;
+    struct meta_row before, instance;
+
+    if (row.table != META_TABLE_USER)
+        return fsm_call_refuse(call, STATUS_INVALID, "a user's settings are missing");
+    const char *why = name_rule_access_key(row.user.access_key);
+    if (why != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    if (row.user.secret_key.size_bytes < SECRET_BYTES_MIN)
+        return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
+    enum status status = store_get(
+        call->store, call->arena, META_TABLE_INSTANCE, row.user.instance.value, 0, &instance);
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
+    TRY(status);
+    status = find(call, &before);
+    if (status == STATUS_OK)
+        return refuse_taken(call, before.user.instance);
+    if (status != STATUS_NOT_FOUND)
+        return status;
+    bool has_room;
+    TRY(fsm_call_one_more(call, "users", row.user.instance, FSM_USERS_MAX, &has_room));
+    if (!has_room)
+        return STATUS_OK;
+    TRY(store_count(call->store, BYTES_LITERAL("user"), 1, &row.user.id.value));
+    row.user.enabled = true;
+    row.user.created_ms = call->command->time_ms;
+    return fsm_call_put(call, &row);
+}
+
+enum status fsm_user_rotate(struct fsm_call *call)
+{
+    struct meta_row row;
+    enum status status = find_own(call, &row);
+
+    if (status == STATUS_NOT_FOUND)
+        return refuse_unknown(call);
+    TRY(status);
+    if (call->command->row.user.secret_key.size_bytes < SECRET_BYTES_MIN)
+        return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
+    row.user.secret_key = call->command->row.user.secret_key;
+    return fsm_call_put(call, &row);
+}
+
+enum status fsm_user_delete(struct fsm_call *call)
+{
+    struct meta_row row;
+    enum status status = find_own(call, &row);
+
+    if (status == STATUS_NOT_FOUND)
+        return refuse_unknown(call);
+    TRY(status);
+    row.deleted = true;
+    TRY(fsm_call_one_less(call, "users", row.user.instance));
+    TRY(store_put(call->store, &row));
+    meta_row_hide_secrets(&row);
+    fsm_call_add(call, &row);
+    return STATUS_OK;
+}

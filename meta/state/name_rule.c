@@ -1,0 +1,107 @@
+/* See name_rule.h. */
+#include "meta/state/name_rule.h"
+
+#include "net/proto/limits.h"
+
+#define ACCESS_KEY_BYTES_MAX NAME_BYTES_MAX
+
+static const char *const topic_reserved[] = { "TBW102", "BenchmarkTest", "SELF_TEST_TOPIC",
+    "OFFSET_MOVED_EVENT", "SCHEDULE_TOPIC_XXXX", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRACE_TOPIC",
+    "RMQ_SYS_TRANS_OP_HALF_TOPIC" };
+static const char *const topic_reserved_prefixes[] = { "rmq_sys_", "rocketmq-broker-",
+    "rocketmq-proxy-" };
+static const char topic_reserved_suffix[] = "_REPLY_TOPIC";
+static const char *const group_reserved[] = { "DEFAULT_CONSUMER", "DEFAULT_PRODUCER",
+    "TOOLS_CONSUMER", "FILTERSRV_CONSUMER", "__MONITOR_CONSUMER", "CLIENT_INNER_PRODUCER",
+    "SELF_TEST_P_GROUP", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY", "CID_ONSAPI_PERMISSION",
+    "CID_ONSAPI_OWNER", "CID_ONSAPI_PULL", "CID_RMQ_SYS_TRANS" };
+static const char *const group_reserved_prefixes[] = { "CID_RMQ_SYS_", "CID_HOUSEKEEPING" };
+
+static bool is_letter_or_digit(uint8_t c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+}
+
+static bool has_name_characters(struct bytes name)
+{
+    for (size_t i = 0; i < name.size_bytes; i++) {
+        uint8_t c = name.base[i];
+
+        if (!is_letter_or_digit(c) && c != '_' && c != '-')
+            return false;
+    }
+    return true;
+}
+
+static bool is_one_of(struct bytes name, const char *const *list, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal_text(name, list[i]))
+            return true;
+    }
+    return false;
+}
+
+static bool begins_with_one_of(struct bytes name, const char *const *list, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct bytes prefix = bytes_from_text(list[i]);
+
+        if (name.size_bytes >= prefix.size_bytes &&
+            memcmp(name.base, prefix.base, prefix.size_bytes) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool ends_with(struct bytes name, struct bytes suffix)
+{
+    return name.size_bytes >= suffix.size_bytes &&
+           memcmp(name.base + name.size_bytes - suffix.size_bytes, suffix.base,
+               suffix.size_bytes) == 0;
+}
+
+const char *name_rule_instance(struct bytes name)
+{
+    if (name.size_bytes == 0 || name.size_bytes > NAME_RULE_INSTANCE_BYTES_MAX)
+        return "an instance's name has 1 to 64 characters";
+    if (!has_name_characters(name))
+        return "an instance's name has letters, digits, '_' and '-' only";
+    return NULL;
+}
+
+const char *name_rule_topic(struct bytes name)
+{
+    if (name.size_bytes == 0 || name.size_bytes > TOPIC_NAME_BYTES_MAX)
+        return "a topic's name has 1 to 128 characters";
+    if (!has_name_characters(name))
+        return "a topic's name has letters, digits, '_' and '-' only";
+    if (is_one_of(name, topic_reserved, ARRAY_COUNT(topic_reserved)) ||
+        begins_with_one_of(name, topic_reserved_prefixes, ARRAY_COUNT(topic_reserved_prefixes)) ||
+        ends_with(name, bytes_make(topic_reserved_suffix, sizeof(topic_reserved_suffix) - 1)))
+        return "this topic name is reserved for the system";
+    return NULL;
+}
+
+const char *name_rule_group(struct bytes name)
+{
+    if (name.size_bytes == 0 || name.size_bytes > GROUP_NAME_BYTES_MAX)
+        return "a group's name has 1 to 120 characters";
+    if (!has_name_characters(name))
+        return "a group's name has letters, digits, '_' and '-' only";
+    if (is_one_of(name, group_reserved, ARRAY_COUNT(group_reserved)) ||
+        begins_with_one_of(name, group_reserved_prefixes, ARRAY_COUNT(group_reserved_prefixes)))
+        return "this group name is reserved for the system";
+    return NULL;
+}
+
+const char *name_rule_access_key(struct bytes name)
+{
+    if (name.size_bytes == 0 || name.size_bytes > ACCESS_KEY_BYTES_MAX)
+        return "an access key has 1 to 255 characters";
+    for (size_t i = 0; i < name.size_bytes; i++) {
+        if (!is_letter_or_digit(name.base[i]))
+            return "an access key has letters and digits only";
+    }
+    return NULL;
+}

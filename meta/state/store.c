@@ -1,0 +1,566 @@
+/* See store.h. Tables of rows are alike: (a, b) is the key, (scope, name) a second unique one where
+ * the kind has a name. */
+#include "meta/state/store.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/sql.h"
+#include "meta/state/store_ledger.h"
+#include "meta/state/store_schema.h"
+
+#define CACHE_KIB   8192
+#define STATE_BYTES 48
+
+struct store {
+    struct mem *mem;
+    struct sql *sql;
+    uint64_t max_requests;
+    uint64_t applied_index;
+    uint64_t applied_term;
+    uint64_t durable_index;
+    uint64_t hash;
+    uint64_t time_ms;
+    uint32_t format;
+    uint64_t request_count;
+    bool in_transaction;
+    struct store_changes changes;
+    struct store_ledger ledger;
+    uint8_t row_bytes[META_ROW_BYTES_MAX];
+};
+
+/* ---- the hash -----------------------------------------------------------------------------------
+ */
+
+static uint64_t hash_named(uint8_t kind, struct bytes name, struct bytes value)
+{
+    uint64_t seed = checksum_xxh3_seeded(name, kind);
+
+    return checksum_xxh3_seeded(value, seed);
+}
+
+static uint64_t hash_row(struct bytes encoded)
+{
+    return checksum_xxh3_seeded(encoded, 1);
+}
+
+static uint64_t hash_counter(struct bytes name, uint64_t value)
+{
+    return hash_named(2, name, bytes_make(&value, sizeof(value)));
+}
+
+static uint64_t hash_request(struct bytes request, uint64_t index, struct bytes answer)
+{
+    return hash_named(3, request, bytes_make(&index, sizeof(index))) ^
+           checksum_xxh3_seeded(answer, 4);
+}
+
+/* ---- life ---------------------------------------------------------------------------------------
+ */
+
+/* state: format u32 (the cluster's: an earlier version sees here that it cannot read the rest),
+ * applied index u64, term u64, hash u64, time u64; one row, proven by its crc.
+ */
+static MUST_USE enum status state_write(struct store *store)
+{
+    uint8_t bytes[STATE_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct sql_stmt *stmt = sql_prepare(store->sql,
+        "INSERT INTO state(id, row) VALUES(1, ?) ON CONFLICT(id) DO UPDATE SET row = excluded.row");
+
+    writer_u32_le(&out, store->format);
+    writer_u64_le(&out, store->applied_index);
+    writer_u64_le(&out, store->applied_term);
+    writer_u64_le(&out, store->hash);
+    writer_u64_le(&out, store->time_ms);
+    writer_u32_le(&out, crc32c(0, bytes, out.used_bytes));
+    ASSERT(!out.failed);
+    sql_bind_bytes(stmt, 0, writer_slice(&out));
+    return sql_run(stmt);
+}
+
+static MUST_USE enum status state_decode(struct store *store, struct bytes row)
+{
+    struct reader in = { row };
+    uint32_t crc;
+
+    if (reader_u32_le(&in, &store->format) != STATUS_OK ||
+        reader_u64_le(&in, &store->applied_index) != STATUS_OK ||
+        reader_u64_le(&in, &store->applied_term) != STATUS_OK ||
+        reader_u64_le(&in, &store->hash) != STATUS_OK ||
+        reader_u64_le(&in, &store->time_ms) != STATUS_OK || reader_u32_le(&in, &crc) != STATUS_OK ||
+        reader_left(&in) != 0)
+        return STATUS_CORRUPT;
+    if (crc32c(0, row.base, row.size_bytes - sizeof(crc)) != crc)
+        return STATUS_CORRUPT;
+    return store->format <= FORMAT_LAST ? STATUS_OK : STATUS_VERSION;
+}
+
+static MUST_USE enum status state_read(struct store *store)
+{
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "SELECT row FROM state WHERE id = 1 ORDER BY id");
+    enum status status = sql_step(stmt);
+
+    if (status == STATUS_OK)
+        status = state_decode(store, sql_column_bytes(stmt, 0));
+    sql_reset(stmt);
+    return status;
+}
+
+/* Reads everything once: what the file says must be what its hash says. The hash is of rows, and
+ * names are found by indexes: those are verified before. */
+static MUST_USE enum status hash_verify(struct store *store)
+{
+    uint64_t hash = 0;
+    enum status status;
+
+    TRY(sql_verify(store->sql));
+    for (enum meta_table table = META_TABLE_CLUSTER; table <= META_TABLE_LAST;
+         table = (enum meta_table)(table + 1)) {
+        struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_all(table));
+
+        while ((status = sql_step(stmt)) == STATUS_OK)
+            hash += hash_row(sql_column_bytes(stmt, 0));
+        sql_reset(stmt);
+        if (status != STATUS_END)
+            return status;
+    }
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "SELECT name, value FROM counter ORDER BY name");
+    while ((status = sql_step(stmt)) == STATUS_OK)
+        hash += hash_counter(sql_column_bytes(stmt, 0), sql_column_u64(stmt, 1));
+    sql_reset(stmt);
+    if (status != STATUS_END)
+        return status;
+    stmt = sql_prepare(store->sql, "SELECT id, idx, answer FROM request ORDER BY idx");
+    while ((status = sql_step(stmt)) == STATUS_OK) {
+        hash += hash_request(
+            sql_column_bytes(stmt, 0), sql_column_u64(stmt, 1), sql_column_bytes(stmt, 2));
+        store->request_count++;
+    }
+    sql_reset(stmt);
+    if (status != STATUS_END)
+        return status;
+    TRY(store_ledger_load(&store->ledger, &hash));
+    return hash == store->hash ? STATUS_OK : STATUS_CORRUPT;
+}
+
+static MUST_USE enum status set_up(struct store *store, bool read_only)
+{
+    store_ledger_init(&store->ledger, store->sql, &store->hash);
+    TRY(sql_schema(store->sql, store_schema_text()));
+    enum status status = state_read(store);
+    if (read_only)
+        return status == STATUS_OK ? hash_verify(store) : status;
+    if (status == STATUS_END)
+        return state_write(store); /* a new file */
+    TRY(status);
+    TRY(hash_verify(store));
+    return store_checkpoint(store);
+}
+
+enum status store_open(const struct store_options *options, struct store **out)
+{
+    struct sql_options sql = { .vfs = options->vfs,
+        .sync = SQL_SYNC_NORMAL,
+        .cache_kib = CACHE_KIB,
+        .read_only = options->read_only };
+    struct store *store = (struct store *)mem_alloc(options->mem, sizeof(*store));
+
+    store->mem = options->mem;
+    store->format = FORMAT_FIRST;
+    store->max_requests = options->max_requests == 0 ? STORE_REQUESTS_MAX : options->max_requests;
+    enum status status = sql_open(options->mem, options->path, &sql, &store->sql);
+    if (status == STATUS_OK)
+        status = set_up(store, options->read_only);
+    if (status != STATUS_OK) {
+        store_close(store);
+        return status;
+    }
+    *out = store;
+    return STATUS_OK;
+}
+
+void store_close(struct store *store)
+{
+    sql_close(store->sql);
+    mem_free(store->mem, store->changes.bytes);
+    mem_free(store->mem, store);
+}
+
+struct sql *store_database(struct store *store)
+{
+    return store->sql;
+}
+
+struct store_ledger *store_ledger(struct store *store)
+{
+    return &store->ledger;
+}
+
+enum status store_reload(struct store *store)
+{
+    ASSERT(!store->in_transaction);
+    store->request_count = 0;
+    store_changes_reset(store);
+    enum status status = state_read(store);
+    if (status == STATUS_END)
+        return STATUS_CORRUPT;
+    TRY(status);
+    TRY(hash_verify(store));
+    return store_checkpoint(store);
+}
+
+uint64_t store_applied_index(const struct store *store)
+{
+    return store->applied_index;
+}
+
+uint64_t store_applied_term(const struct store *store)
+{
+    return store->applied_term;
+}
+
+uint64_t store_durable_index(const struct store *store)
+{
+    return store->durable_index;
+}
+
+uint64_t store_hash(const struct store *store)
+{
+    return store->hash;
+}
+
+uint32_t store_format(const struct store *store)
+{
+    return store->format;
+}
+
+uint64_t store_time_ms(const struct store *store)
+{
+    return store->time_ms;
+}
+
+void store_set_time_ms(struct store *store, uint64_t time_ms)
+{
+    store->time_ms = time_ms;
+}
+
+const char *store_error_text(const struct store *store)
+{
+    return sql_error_text(store->sql);
+}
+
+/* ---- transactions -------------------------------------------------------------------------------
+ */
+
+enum status store_begin(struct store *store)
+{
+    ASSERT(!store->in_transaction);
+    TRY(sql_exec(store->sql, "BEGIN IMMEDIATE"));
+    store->in_transaction = true;
+    return STATUS_OK;
+}
+
+enum status store_commit(struct store *store, uint64_t index, uint64_t term)
+{
+    ASSERT(store->in_transaction);
+    ASSERT(index > store->applied_index);
+    store->applied_index = index;
+    store->applied_term = term;
+    TRY(state_write(store));
+    TRY(sql_exec(store->sql, "COMMIT"));
+    store->in_transaction = false;
+    return STATUS_OK;
+}
+
+/* The fields in memory are ahead of the file now: only store_close() may follow. */
+void store_rollback(struct store *store)
+{
+    enum status status = STATUS_OK;
+
+    if (store->in_transaction)
+        status = sql_exec(store->sql, "ROLLBACK");
+    MAYBE(status == STATUS_OK); /* a disk that failed may fail here too: nothing was committed */
+    store->in_transaction = false;
+}
+
+enum status store_checkpoint(struct store *store)
+{
+    ASSERT(!store->in_transaction);
+    TRY(sql_checkpoint(store->sql));
+    store->durable_index = store->applied_index;
+    return STATUS_OK;
+}
+
+/* ---- changes ------------------------------------------------------------------------------------
+ */
+
+struct store_changes *store_changes(struct store *store)
+{
+    return &store->changes;
+}
+
+void store_changes_reset(struct store *store)
+{
+    store->changes.used_bytes = 0;
+    store->changes.row_count = 0;
+}
+
+static void changes_add(struct store *store, struct bytes encoded)
+{
+    struct store_changes *changes = &store->changes;
+    size_t need = changes->used_bytes + encoded.size_bytes;
+
+    if (need > changes->room_bytes) {
+        changes->room_bytes = need * 2;
+        changes->bytes = (uint8_t *)mem_realloc(store->mem, changes->bytes, changes->room_bytes);
+    }
+    memcpy(changes->bytes + changes->used_bytes, encoded.base, encoded.size_bytes);
+    changes->used_bytes += encoded.size_bytes;
+    changes->row_count++;
+}
+
+/* ---- rows ---------------------------------------------------------------------------------------
+ */
+
+/* Takes the row with this key out of the hash; *was_there: there was one. */
+static MUST_USE enum status hash_take_out(
+    struct store *store, const struct store_schema_key *key, enum meta_table table, bool *was_there)
+{
+    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_get(table));
+
+    sql_bind_u64(stmt, 0, key->a);
+    sql_bind_u64(stmt, 1, key->b);
+    enum status status = sql_step(stmt);
+    *was_there = status == STATUS_OK;
+    if (status == STATUS_OK)
+        store->hash -= hash_row(sql_column_bytes(stmt, 0));
+    sql_reset(stmt);
+    return status == STATUS_END ? STATUS_OK : status;
+}
+
+static MUST_USE enum status row_remove(
+    struct store *store, enum meta_table table, const struct store_schema_key *key)
+{
+    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_delete(table));
+
+    sql_bind_u64(stmt, 0, key->a);
+    sql_bind_u64(stmt, 1, key->b);
+    return sql_run(stmt);
+}
+
+static MUST_USE enum status row_write(struct store *store, enum meta_table table,
+    const struct store_schema_key *key, struct bytes encoded)
+{
+    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_put(table));
+
+    sql_bind_u64(stmt, 0, key->a);
+    sql_bind_u64(stmt, 1, key->b);
+    if (key->has_name) {
+        sql_bind_u64(stmt, 2, key->scope);
+        sql_bind_bytes(stmt, 3, key->name);
+    } else {
+        sql_bind_null(stmt, 2);
+        sql_bind_null(stmt, 3);
+    }
+    sql_bind_bytes(stmt, 4, encoded);
+    TRY(sql_run(stmt));
+    store->hash += hash_row(encoded);
+    return STATUS_OK;
+}
+
+enum status store_put(struct store *store, const struct meta_row *row)
+{
+    struct store_schema_key key = store_schema_key(row);
+    struct writer out = writer_make(store->row_bytes, sizeof(store->row_bytes));
+    bool was_there;
+
+    ASSERT(store->in_transaction);
+    ASSERT(key.a > 0); /* ids begin at 1 */
+    meta_row_encode(&out, row);
+    ASSERT(!out.failed); /* the state machine checks the length of texts */
+    TRY(hash_take_out(store, &key, row->table, &was_there));
+    ASSERT_IF(row->deleted, was_there);
+    if (row->deleted)
+        TRY(row_remove(store, row->table, &key));
+    else
+        TRY(row_write(store, row->table, &key, writer_slice(&out)));
+    if (row->table == META_TABLE_CLUSTER)
+        store->format = row->cluster.format;
+    changes_add(store, writer_slice(&out));
+    return STATUS_OK;
+}
+
+/* Rows that a later version wrote are not damaged: whoever reads says so. */
+static MUST_USE enum status row_read(struct reader *in, enum meta_table table, struct meta_row *out)
+{
+    enum status status = meta_row_decode(in, out);
+
+    if (status == STATUS_OK && out->table == table)
+        return STATUS_OK;
+    return status == STATUS_VERSION ? STATUS_VERSION : STATUS_CORRUPT;
+}
+
+/* Copies the statement's row into the arena and decodes it there. */
+static MUST_USE enum status row_take(
+    struct sql_stmt *stmt, struct arena *arena, enum meta_table table, struct meta_row *out)
+{
+    enum status status = sql_step(stmt);
+
+    if (status == STATUS_OK) {
+        struct reader in = { arena_copy(arena, sql_column_bytes(stmt, 0)) };
+
+        if (in.rest.base == NULL)
+            status = STATUS_NO_MEMORY;
+        else
+            status = row_read(&in, table, out);
+    } else if (status == STATUS_END) {
+        status = STATUS_NOT_FOUND;
+    }
+    sql_reset(stmt);
+    return status;
+}
+
+enum status store_get(struct store *store, struct arena *arena, enum meta_table table, uint64_t a,
+    uint64_t b, struct meta_row *out)
+{
+    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_get(table));
+
+    sql_bind_u64(stmt, 0, a);
+    sql_bind_u64(stmt, 1, b);
+    return row_take(stmt, arena, table, out);
+}
+
+enum status store_find(struct store *store, struct arena *arena, enum meta_table table,
+    uint64_t scope, struct bytes name, struct meta_row *out)
+{
+    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_find(table));
+
+    sql_bind_u64(stmt, 0, scope);
+    sql_bind_bytes(stmt, 1, name);
+    return row_take(stmt, arena, table, out);
+}
+
+enum status store_each(struct store *store, enum meta_table table, uint64_t *a, uint64_t *b,
+    store_visit visit, void *context, bool *is_done)
+{
+    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_from(table));
+    enum status status;
+    bool goes_on = true;
+
+    sql_bind_u64(stmt, 0, *a);
+    sql_bind_u64(stmt, 1, *b);
+    while (goes_on && (status = sql_step(stmt)) == STATUS_OK) {
+        struct bytes encoded = sql_column_bytes(stmt, 0);
+        struct reader in = { encoded };
+        struct meta_row row;
+
+        status = row_read(&in, table, &row);
+        if (status != STATUS_OK)
+            break;
+        struct store_schema_key key = store_schema_key(&row);
+        *a = key.a;
+        *b = key.b + 1;
+        goes_on = visit(context, &row, encoded);
+    }
+    sql_reset(stmt);
+    *is_done = goes_on && status == STATUS_END;
+    return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* ---- counters and answers -----------------------------------------------------------------------
+ */
+
+enum status store_count(struct store *store, struct bytes name, uint64_t add, uint64_t *out)
+{
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "SELECT value FROM counter WHERE name = ? ORDER BY name");
+    uint64_t value = 0;
+
+    sql_bind_bytes(stmt, 0, name);
+    enum status status = sql_step(stmt);
+    if (status == STATUS_OK) {
+        value = sql_column_u64(stmt, 0);
+        store->hash -= hash_counter(name, value);
+    }
+    sql_reset(stmt);
+    if (status != STATUS_OK && status != STATUS_END)
+        return status;
+    value += add;
+    stmt = sql_prepare(store->sql, "INSERT INTO counter(name, value) VALUES(?, ?)"
+                                   " ON CONFLICT(name) DO UPDATE SET value = excluded.value");
+    sql_bind_bytes(stmt, 0, name);
+    sql_bind_u64(stmt, 1, value);
+    TRY(sql_run(stmt));
+    store->hash += hash_counter(name, value);
+    *out = value;
+    return STATUS_OK;
+}
+
+enum status store_count_drop(struct store *store, struct bytes name)
+{
+    uint64_t value;
+
+    TRY(store_count(store, name, 0, &value));
+    struct sql_stmt *stmt = sql_prepare(store->sql, "DELETE FROM counter WHERE name = ?");
+    sql_bind_bytes(stmt, 0, name);
+    store->hash -= hash_counter(name, value);
+    return sql_run(stmt);
+}
+
+enum status store_request_get(
+    struct store *store, struct arena *arena, const uint8_t request[16], struct bytes *out)
+{
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "SELECT answer FROM request WHERE id = ? ORDER BY id");
+
+    sql_bind_bytes(stmt, 0, bytes_make(request, 16));
+    enum status status = sql_step(stmt);
+    if (status == STATUS_OK) {
+        *out = arena_copy(arena, sql_column_bytes(stmt, 0));
+        status = out->base == NULL ? STATUS_NO_MEMORY : STATUS_OK;
+    } else if (status == STATUS_END) {
+        status = STATUS_NOT_FOUND;
+    }
+    sql_reset(stmt);
+    return status;
+}
+
+static MUST_USE enum status request_drop_oldest(struct store *store)
+{
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "SELECT id, idx, answer FROM request ORDER BY idx LIMIT 1");
+    uint64_t index = 0;
+
+    enum status status = sql_step(stmt);
+    if (status == STATUS_OK) {
+        index = sql_column_u64(stmt, 1);
+        store->hash -= hash_request(sql_column_bytes(stmt, 0), index, sql_column_bytes(stmt, 2));
+    }
+    sql_reset(stmt);
+    TRY(status);
+    stmt = sql_prepare(store->sql, "DELETE FROM request WHERE idx = ?");
+    sql_bind_u64(stmt, 0, index);
+    store->request_count--;
+    return sql_run(stmt);
+}
+
+enum status store_request_put(
+    struct store *store, const uint8_t request[16], uint64_t index, struct bytes answer)
+{
+    struct bytes id = bytes_make(request, 16);
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "INSERT INTO request(id, idx, answer) VALUES(?, ?, ?)");
+
+    ASSERT(answer.size_bytes <= STORE_ANSWER_BYTES_MAX);
+    sql_bind_bytes(stmt, 0, id);
+    sql_bind_u64(stmt, 1, index);
+    sql_bind_bytes(stmt, 2, answer);
+    TRY(sql_run(stmt));
+    store->hash += hash_request(id, index, answer);
+    store->request_count++;
+    while (store->request_count > store->max_requests)
+        TRY(request_drop_oldest(store));
+    return STATUS_OK;
+}

@@ -1,0 +1,420 @@
+/* Layout: journal_format.h. Nothing here does I/O; bytes of a disk are checked, never asserted. */
+#include "storage/core/journal_format.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+
+#define HEAD_MAGIC     0x56514D54u /* "TMQV" */
+#define COMMIT_MAGIC   0x43514D54u /* "TMQC" */
+#define FORMAT_VERSION 1
+#define HEAD_CRC_AT    (JOURNAL_PAGE_BYTES - 4)
+#define COMMIT_CRC_AT  76
+#define HEALTH_MAX     2
+
+static void uuid_encode(struct writer *out, const struct uuid *uuid)
+{
+    writer_copy(out, uuid->bytes, sizeof(uuid->bytes));
+}
+
+static MUST_USE enum status uuid_decode(struct reader *in, struct uuid *out)
+{
+    return reader_copy(in, out->bytes, sizeof(out->bytes));
+}
+
+static void segment_encode(struct writer *out, struct segment_id id)
+{
+    writer_u64_le(out, id.shard.value);
+    writer_u64_le(out, id.epoch);
+    writer_u32_le(out, id.seq);
+}
+
+static MUST_USE enum status segment_decode(struct reader *in, struct segment_id *out)
+{
+    TRY(reader_u64_le(in, &out->shard.value));
+    TRY(reader_u64_le(in, &out->epoch));
+    return reader_u32_le(in, &out->seq);
+}
+
+static MUST_USE enum status flag_decode(struct reader *in, bool *out)
+{
+    uint8_t value;
+
+    TRY(reader_u8(in, &value));
+    if (value > 1)
+        return STATUS_INVALID;
+    *out = value == 1;
+    return STATUS_OK;
+}
+
+static MUST_USE enum status health_decode(struct reader *in, uint8_t *out)
+{
+    uint8_t value;
+
+    TRY(reader_u8(in, &value));
+    if (value > HEALTH_MAX)
+        return STATUS_INVALID;
+    *out = value;
+    return STATUS_OK;
+}
+
+uint32_t journal_format_seed(struct uuid volume, uint64_t generation)
+{
+    uint8_t text[24];
+    struct writer out = writer_make(text, sizeof(text));
+
+    uuid_encode(&out, &volume);
+    writer_u64_le(&out, generation);
+    return crc32c(0, text, sizeof(text));
+}
+
+/* ---- head ------------------------------------------------------------------------------------ */
+
+void journal_format_head_encode(const struct journal_head *head, uint8_t out[JOURNAL_PAGE_BYTES])
+{
+    struct writer writer = writer_make(out, JOURNAL_PAGE_BYTES);
+
+    memset(out, 0, JOURNAL_PAGE_BYTES);
+    writer_u32_le(&writer, HEAD_MAGIC);
+    writer_u16_le(&writer, FORMAT_VERSION);
+    writer_u16_le(&writer, 0);
+    uuid_encode(&writer, &head->cluster);
+    uuid_encode(&writer, &head->node);
+    uuid_encode(&writer, &head->disk);
+    uuid_encode(&writer, &head->volume);
+    writer_u32_le(&writer, head->number);
+    writer_u32_le(&writer, 0);
+    writer_u64_le(&writer, head->generation);
+    writer_u64_le(&writer, head->bytes);
+    ASSERT(!writer.failed);
+    writer.used_bytes = HEAD_CRC_AT;
+    writer_u32_le(&writer, crc32c(0, out, HEAD_CRC_AT));
+}
+
+enum status journal_format_head_decode(struct bytes in, struct journal_head *out)
+{
+    struct reader reader = { in };
+    struct reader tail;
+    struct journal_head head;
+    uint32_t magic, zero, crc;
+    uint16_t version, zero16;
+
+    if (in.size_bytes < JOURNAL_PAGE_BYTES)
+        return STATUS_INVALID;
+    tail.rest = bytes_make(in.base + HEAD_CRC_AT, 4);
+    TRY(reader_u32_le(&reader, &magic));
+    if (magic != HEAD_MAGIC)
+        return STATUS_INVALID;
+    TRY(reader_u16_le(&reader, &version));
+    TRY(reader_u16_le(&reader, &zero16));
+    TRY(reader_u32_le(&tail, &crc));
+    if (crc != crc32c(0, in.base, HEAD_CRC_AT))
+        return STATUS_CORRUPT;
+    if (version != FORMAT_VERSION)
+        return STATUS_VERSION;
+    TRY(uuid_decode(&reader, &head.cluster));
+    TRY(uuid_decode(&reader, &head.node));
+    TRY(uuid_decode(&reader, &head.disk));
+    TRY(uuid_decode(&reader, &head.volume));
+    TRY(reader_u32_le(&reader, &head.number));
+    TRY(reader_u32_le(&reader, &zero));
+    TRY(reader_u64_le(&reader, &head.generation));
+    TRY(reader_u64_le(&reader, &head.bytes));
+    if (head.bytes < JOURNAL_VOLUME_BYTES_MIN || head.bytes > JOURNAL_VOLUME_BYTES_MAX)
+        return STATUS_CORRUPT;
+    if (head.bytes % JOURNAL_PAGE_BYTES != 0)
+        return STATUS_CORRUPT;
+    *out = head;
+    return STATUS_OK;
+}
+
+/* ---- commit ---------------------------------------------------------------------------------- */
+
+void journal_format_commit_seal(uint8_t *base, uint32_t seed, const struct journal_commit *commit)
+{
+    uint64_t size_bytes = journal_format_commit_bytes(commit->body_bytes);
+    uint64_t used_bytes = JOURNAL_COMMIT_HEADER_BYTES + (uint64_t)commit->body_bytes;
+    struct writer out = writer_make(base, JOURNAL_COMMIT_HEADER_BYTES);
+
+    memset(base + used_bytes, 0, size_bytes - used_bytes);
+    memset(base, 0, JOURNAL_COMMIT_HEADER_BYTES);
+    writer_u32_le(&out, COMMIT_MAGIC);
+    writer_u16_le(&out, FORMAT_VERSION);
+    writer_u16_le(&out, 0);
+    writer_u64_le(&out, commit->seq);
+    writer_u64_le(&out, commit->previous_seq);
+    writer_u64_le(&out, commit->last_durable_seq);
+    writer_u64_le(&out, commit->generation);
+    writer_u64_le(&out, commit->incarnation);
+    writer_u64_le(&out, commit->position);
+    writer_u32_le(&out, commit->entry_count);
+    writer_u32_le(&out, commit->body_bytes);
+    ASSERT(!out.failed);
+    out.used_bytes = COMMIT_CRC_AT;
+    writer_u32_le(&out, crc32c(seed, base, size_bytes));
+}
+
+/* The crc with its own field as zero. */
+static uint32_t commit_crc(const uint8_t *base, uint64_t size_bytes, uint32_t seed)
+{
+    static const uint8_t zeroes[4] = { 0 };
+    uint32_t crc = crc32c(seed, base, COMMIT_CRC_AT);
+
+    crc = crc32c(crc, zeroes, sizeof(zeroes));
+    return crc32c(crc, base + COMMIT_CRC_AT + 4, size_bytes - COMMIT_CRC_AT - 4);
+}
+
+enum status journal_format_commit_decode(struct bytes in, uint32_t seed, uint64_t generation,
+    uint64_t position, struct journal_commit *out, struct bytes *entries)
+{
+    struct reader reader = { in };
+    struct journal_commit commit;
+    uint32_t magic, crc;
+    uint16_t version, zero;
+    uint64_t zeroes;
+
+    TRY(reader_u32_le(&reader, &magic));
+    if (magic != COMMIT_MAGIC)
+        return STATUS_INVALID;
+    TRY(reader_u16_le(&reader, &version));
+    TRY(reader_u16_le(&reader, &zero));
+    TRY(reader_u64_le(&reader, &commit.seq));
+    TRY(reader_u64_le(&reader, &commit.previous_seq));
+    TRY(reader_u64_le(&reader, &commit.last_durable_seq));
+    TRY(reader_u64_le(&reader, &commit.generation));
+    if (commit.generation != generation)
+        return STATUS_INVALID; /* an earlier life, or damage: the crc below cannot tell either */
+    TRY(reader_u64_le(&reader, &commit.incarnation));
+    TRY(reader_u64_le(&reader, &commit.position));
+    TRY(reader_u32_le(&reader, &commit.entry_count));
+    TRY(reader_u32_le(&reader, &commit.body_bytes));
+    TRY(reader_u64_le(&reader, &zeroes));
+    TRY(reader_u32_le(&reader, &magic));
+    TRY(reader_u32_le(&reader, &crc));
+    uint64_t size_bytes = journal_format_commit_bytes(commit.body_bytes);
+    if (size_bytes > in.size_bytes)
+        return STATUS_CORRUPT;
+    if (crc != commit_crc(in.base, size_bytes, seed) || commit.position != position)
+        return STATUS_CORRUPT;
+    *out = commit;
+    *entries = bytes_make(in.base + JOURNAL_COMMIT_HEADER_BYTES, commit.body_bytes);
+    return version == FORMAT_VERSION ? STATUS_OK : STATUS_VERSION;
+}
+
+void journal_format_commit_peek(struct bytes in, struct journal_commit *out)
+{
+    uint64_t *const fields[] = { &out->seq, &out->previous_seq, &out->last_durable_seq,
+        &out->generation, &out->incarnation, &out->position };
+    uint32_t *const counts[] = { &out->entry_count, &out->body_bytes };
+
+    ASSERT(in.size_bytes >= JOURNAL_PAGE_BYTES);
+    struct reader reader = { bytes_make(in.base + 8, 6 * 8 + 2 * 4) };
+    enum status status = STATUS_OK;
+    for (size_t i = 0; i < ARRAY_COUNT(fields) && status == STATUS_OK; i++)
+        status = reader_u64_le(&reader, fields[i]);
+    for (size_t i = 0; i < ARRAY_COUNT(counts) && status == STATUS_OK; i++)
+        status = reader_u32_le(&reader, counts[i]);
+    ASSERT(status == STATUS_OK);
+}
+
+/* ---- entries --------------------------------------------------------------------------------- */
+
+size_t journal_format_big_begin(struct writer *out, enum journal_entry_type type)
+{
+    size_t start = out->used_bytes;
+
+    writer_u16_le(out, (uint16_t)type);
+    writer_u16_le(out, 0);
+    writer_u32_le(out, 0);
+    writer_u32_le(out, 0);
+    writer_u32_le(out, 0);
+    return start;
+}
+
+static void entry_end(struct writer *out, uint32_t seed, size_t start, size_t tail_bytes)
+{
+    if (out->failed)
+        return;
+    size_t fields_bytes = out->used_bytes - start;
+    uint8_t *base = out->base + start;
+    struct writer fix = writer_make(base + 4, 12);
+
+    writer_u32_le(&fix, (uint32_t)fields_bytes);
+    writer_u32_le(&fix, (uint32_t)tail_bytes);
+    uint32_t crc = crc32c(seed, base, 12);
+    crc = crc32c(crc, base + JOURNAL_ENTRY_HEADER_BYTES, fields_bytes - JOURNAL_ENTRY_HEADER_BYTES);
+    writer_u32_le(&fix, crc);
+}
+
+void journal_format_big_end(struct writer *out, uint32_t seed, size_t start)
+{
+    entry_end(out, seed, start, 0);
+}
+
+void journal_format_entry_encode(
+    struct writer *out, uint32_t seed, const struct journal_entry *entry)
+{
+    size_t start = journal_format_big_begin(out, entry->type);
+
+    if (entry->type != JOURNAL_FENCE)
+        segment_encode(out, entry->segment);
+    switch (entry->type) {
+    case JOURNAL_APPEND:
+        writer_u64_le(out, entry->durable_upto);
+        writer_u64_le(out, entry->lac);
+        writer_u64_le(out, entry->first);
+        writer_u64_le(out, entry->base);
+        writer_u32_le(out, entry->count);
+        break;
+    case JOURNAL_SEGMENT:
+        writer_u64_le(out, entry->base);
+        writer_u8(out, entry->replica_count);
+        for (unsigned i = 0; i < entry->replica_count; i++)
+            uuid_encode(out, &entry->replicas[i]);
+        break;
+    case JOURNAL_FENCE:
+        writer_u64_le(out, entry->shard.value);
+        writer_u64_le(out, entry->epoch);
+        uuid_encode(out, &entry->owner.node);
+        writer_u64_le(out, entry->owner.incarnation);
+        break;
+    case JOURNAL_SEALED:
+        writer_u64_le(out, entry->length);
+        writer_u64_le(out, entry->seal_index);
+        break;
+    case JOURNAL_TRIM:
+        writer_u64_le(out, entry->first);
+        break;
+    case JOURNAL_MARK:
+        writer_u64_le(out, entry->length);
+        writer_u64_le(out, entry->suspect_length);
+        writer_u8(out, entry->health);
+        writer_u8(out, entry->is_cut);
+        break;
+    case JOURNAL_TABLE:
+    case JOURNAL_FOOTER:
+        ASSERT(false && "written in place");
+    }
+    entry_end(out, seed, start, entry->blocks.size_bytes);
+    writer_bytes(out, entry->blocks);
+}
+
+static MUST_USE enum status segment_fields(struct reader *in, struct journal_entry *out)
+{
+    TRY(reader_u64_le(in, &out->base));
+    TRY(reader_u8(in, &out->replica_count));
+    if (out->replica_count > REPLICAS_MAX)
+        return STATUS_INVALID;
+    for (unsigned i = 0; i < out->replica_count; i++)
+        TRY(uuid_decode(in, &out->replicas[i]));
+    return STATUS_OK;
+}
+
+static MUST_USE enum status append_fields(struct reader *in, struct journal_entry *out)
+{
+    TRY(reader_u64_le(in, &out->durable_upto));
+    TRY(reader_u64_le(in, &out->lac));
+    TRY(reader_u64_le(in, &out->first));
+    TRY(reader_u64_le(in, &out->base));
+    TRY(reader_u32_le(in, &out->count));
+    return out->first > UINT64_MAX - out->count ? STATUS_INVALID : STATUS_OK; /* tail: below */
+}
+
+static MUST_USE enum status fence_fields(struct reader *in, struct journal_entry *out)
+{
+    TRY(reader_u64_le(in, &out->shard.value));
+    TRY(reader_u64_le(in, &out->epoch));
+    TRY(uuid_decode(in, &out->owner.node));
+    return reader_u64_le(in, &out->owner.incarnation);
+}
+
+static MUST_USE enum status mark_fields(struct reader *in, struct journal_entry *out)
+{
+    TRY(reader_u64_le(in, &out->length));
+    TRY(reader_u64_le(in, &out->suspect_length));
+    TRY(health_decode(in, &out->health));
+    return flag_decode(in, &out->is_cut);
+}
+
+static MUST_USE enum status entry_fields(
+    struct reader *in, uint16_t type, struct journal_entry *out)
+{
+    if (type >= JOURNAL_APPEND && type <= JOURNAL_MARK && type != JOURNAL_FENCE)
+        TRY(segment_decode(in, &out->segment));
+    switch (type) {
+    case JOURNAL_APPEND:
+        return append_fields(in, out);
+    case JOURNAL_SEGMENT:
+        return segment_fields(in, out);
+    case JOURNAL_FENCE:
+        return fence_fields(in, out);
+    case JOURNAL_SEALED:
+        TRY(reader_u64_le(in, &out->length));
+        return reader_u64_le(in, &out->seal_index);
+    case JOURNAL_TRIM:
+        return reader_u64_le(in, &out->first);
+    case JOURNAL_MARK:
+        return mark_fields(in, out);
+    case JOURNAL_TABLE:
+    case JOURNAL_FOOTER:
+        return reader_bytes(in, reader_left(in), &out->payload);
+    default:
+        return STATUS_VERSION;
+    }
+}
+
+enum status journal_format_entry_decode(struct reader *in, uint32_t seed, struct journal_entry *out)
+{
+    struct reader probe = *in;
+    const uint8_t *base = probe.rest.base;
+    struct journal_entry entry = { .type = JOURNAL_APPEND };
+    uint16_t type, zero;
+    uint32_t fields_bytes, tail_bytes, crc;
+    struct bytes slice;
+
+    TRY(reader_u16_le(&probe, &type));
+    TRY(reader_u16_le(&probe, &zero));
+    TRY(reader_u32_le(&probe, &fields_bytes));
+    TRY(reader_u32_le(&probe, &tail_bytes));
+    TRY(reader_u32_le(&probe, &crc));
+    if (fields_bytes < JOURNAL_ENTRY_HEADER_BYTES)
+        return STATUS_INVALID;
+    TRY(reader_bytes(&probe, fields_bytes - JOURNAL_ENTRY_HEADER_BYTES, &slice));
+    if (crc != crc32c(crc32c(seed, base, 12), slice.base, slice.size_bytes))
+        return STATUS_CORRUPT;
+    struct reader fields = { slice };
+    TRY(entry_fields(&fields, type, &entry));
+    if (reader_left(&fields) != 0)
+        return STATUS_INVALID;
+    entry.type = (enum journal_entry_type)type;
+    TRY(reader_bytes(&probe, tail_bytes, &entry.blocks));
+    if (tail_bytes > 0 && entry.count == 0)
+        return STATUS_INVALID;
+    if (entry.count > tail_bytes / BLOCK_HEADER_BYTES)
+        return STATUS_INVALID;
+    *out = entry;
+    *in = probe;
+    return STATUS_OK;
+}
+
+/* ---- pages that cannot be read ----------------------------------------------------------------
+ */
+
+void journal_format_lose(uint8_t *page, uint32_t seed)
+{
+    const uint32_t word = ~seed;
+
+    for (uint32_t at = 0; at < JOURNAL_PAGE_BYTES; at += sizeof(word))
+        memcpy(page + at, &word, sizeof(word));
+}
+
+bool journal_format_has_lost(struct bytes bytes, uint32_t seed)
+{
+    uint8_t lost[JOURNAL_PAGE_BYTES];
+
+    journal_format_lose(lost, seed);
+    for (size_t at = 0; at + sizeof(lost) <= bytes.size_bytes; at += sizeof(lost)) {
+        if (memcmp(bytes.base + at, lost, sizeof(lost)) == 0)
+            return true;
+    }
+    return false;
+}

@@ -1,0 +1,123 @@
+/* One segment as this node has it. Lengths, all counts of blocks from index 0:
+ *   first <= durable <= stored
+ *   stored   accepted, its last blocks may still be in the journal's queue (`vlen`)
+ *   durable  covered by commits that returned OK
+ * A segment in doubt has corrupt_at < durable: the valid prefix ends there.
+ *
+ * Where its blocks lie is kept in two parts, so that memory does not grow with the blocks that are
+ * kept (ADR 0016):
+ *   [first, tail_first)   runs (segment_runs.h): one entry for all blocks in one volume; where each
+ *                         of them lies is in that volume's footer. A gap between runs is lost.
+ *   [tail_first, stored)  the tail: a small entry for each block that is queued or lies in the
+ *                         volume that is written */
+#pragma once
+
+#include "base/hash.h"
+#include "base/status.h"
+#include "net/proto/block.h"
+#include "net/proto/storage_rpc.h"
+#include "storage/core/segment_runs.h"
+
+#define SEGMENT_OPEN        UINT64_MAX /* sealed_length of an open one */
+#define SEGMENT_NOT_CORRUPT UINT64_MAX
+#define SEGMENT_BLOCKS_MAX  (1u << 24) /* kept at once; more is no segment of ours */
+
+struct segment_table;
+
+struct segment_key {
+    uint64_t shard, epoch, seq;
+};
+
+struct segment {
+    struct segment_id id;
+    uint64_t base;
+    uint8_t replica_count;
+    struct uuid replicas[REPLICAS_MAX];
+    uint64_t first;
+    uint32_t first_chain; /* at first - 1; 0: as the rows say */
+    uint64_t stored, durable;
+    uint64_t corrupt_at;
+    uint32_t corrupt_chain;  /* at corrupt_at - 1 */
+    uint64_t suspect_length; /* 0: none */
+    uint64_t lac;            /* highest seen */
+    uint64_t durable_upto;   /* recovery: what this node itself said was durable */
+    uint64_t sealed_length;
+    uint64_t seal_index;
+    uint64_t trim_wanted; /* meta's, before the journal takes it; 0: none */
+    enum storage_health health;
+    bool is_cut;      /* a tail was cut at a boot since it was opened */
+    bool is_recorded; /* its SEGMENT entry is durable, or in the volume's TABLE */
+    bool is_seal_recorded;
+    bool is_unsure;    /* recovery: a damaged commit may have held more of it */
+    bool is_deleted;   /* its TRIM is queued: nobody finds it any more */
+    bool is_expected;  /* boot: meta names this node for it, the journal does not know it */
+    uint64_t snapshot; /* of metadata: the last one that named it */
+    bool has_bad;      /* sealed, and a block of it cannot be given; the others can */
+    uint64_t bad_at;   /* with has_bad: one that has a place, and is not what it should be */
+    uint8_t repair_vain_count; /* no replica had it, so often in a row */
+    uint8_t repair_vain_row;   /* bad blocks that were looked for in vain */
+    bool is_replica_away;      /* it was not asked then */
+    uint64_t repair_ns;   /* what is missing is looked for from then on; 0: it was not missed yet */
+    uint64_t repair_from; /* bad blocks below were looked for in vain, since `repair_ns` */
+
+    /* private */
+    uint32_t pending_count; /* items of the journal's queue that name it */
+    struct segment_runs runs;
+    uint64_t tail_first;
+    uint32_t tail_chain;        /* at tail_first - 1 */
+    struct volume *tail_volume; /* where the durable ones of the tail lie */
+    uint32_t tail_capacity;
+    struct volume_row *tail;
+    struct segment_key key;
+    UT_hash_handle hh;
+};
+
+struct segment_place {
+    struct volume *volume;
+    struct volume_row row;
+};
+
+/* Where a durable block lies. CORRUPT: lost; AGAIN: out->volume's rows have to be loaded. */
+MUST_USE enum status segment_find(
+    const struct segment *segment, uint64_t index, struct segment_place *out);
+/* Chain at `length` - 1; first <= length <= stored. OK, AGAIN: as above; CORRUPT: lost. */
+MUST_USE enum status segment_find_chain(
+    const struct segment *segment, uint64_t length, uint32_t *chain, struct volume **volume);
+/* The same for what is always known: `stored`, the valid length, the tail. */
+uint32_t segment_chain(const struct segment *segment, uint64_t length);
+/* Bytes of a block of the tail: queued, or in the volume that is written. */
+uint32_t segment_tail_bytes(const struct segment *segment, uint64_t index);
+/* A further block at `stored`, of which nothing is durable. */
+void segment_push(
+    struct segment_table *table, struct segment *segment, uint32_t bytes, uint32_t chain);
+/* Its place is known: durable, or found by recovery. All of a tail lies in one volume. */
+void segment_place(
+    struct segment *segment, uint64_t index, struct volume *volume, uint32_t position);
+/* The durable part of the tail becomes a run, whose rows begin at `rows_at`. */
+void segment_fold(struct segment_table *table, struct segment *segment, uint32_t rows_at);
+/* What was queued will not be written. */
+void segment_unqueue(struct segment *segment);
+/* Blocks from `length` on are no longer its; `chain` at length - 1. Nothing is queued. */
+void segment_cut(struct segment *segment, uint64_t length, uint32_t chain);
+/* Blocks up to `length` were here and are lost; it goes on behind them. The tail is folded. */
+void segment_skip(struct segment *segment, uint64_t length);
+/* Blocks below `first` are let go. At most up to what is durable. */
+void segment_trim(struct segment_table *table, struct segment *segment, uint64_t first);
+/* The first index below the tail that lies nowhere, or was not found where it should lie;
+ * tail_first if there is none. */
+uint64_t segment_first_lost(const struct segment *segment, uint64_t from);
+/* The block at `index` could not be validated: the valid prefix ends there. What is behind it stays
+ * until the seal says whether it counts. */
+void segment_doubt(struct segment *segment, uint64_t index);
+/* With nothing queued: where nothing valid is behind it, a doubt becomes the length, and the next
+ * append goes on there. */
+void segment_settle_doubt(struct segment *segment);
+/* A doubt is about a tail: a seal that is no longer than what is here ends it. What is sealed is
+ * given block by block, whatever is bad before. */
+void segment_settle_seal(struct segment *segment);
+/* Valid and durable, seal or not. */
+uint64_t segment_valid_length(const struct segment *segment);
+/* min(valid, SEALED): truncation is logical. */
+uint64_t segment_effective_length(const struct segment *segment);
+void segment_row(const struct segment *segment, struct journal_segment_row *row);
+void segment_invariants(const struct segment *segment);

@@ -1,0 +1,70 @@
+/* What this node holds: segments with the place of each of their blocks, and the fence of each
+ * shard. A core: no I/O; the journal makes it durable and recovery builds it again. */
+#pragma once
+
+#include "base/mem.h"
+#include "storage/core/segment.h"
+
+#define SEGMENTS_MAX 65536u
+#define FENCES_MAX   262144u
+
+struct fence {
+    struct shard_id shard;
+    uint64_t epoch;
+    struct owner_id owner; /* zero uuid: only the epoch is known (meta's, at boot) */
+    bool is_recorded;
+    uint64_t trim;        /* log positions below it are not needed, says meta */
+    uint64_t snapshot;    /* depot_names.c: the last one that named the shard */
+    uint64_t named_epoch; /* as it said */
+    uint32_t next_seq;
+
+    /* private */
+    uint64_t key;
+    UT_hash_handle hh;
+};
+
+struct segment_table {
+    struct mem *mem;          /* borrowed */
+    struct segment *segments; /* in order of creation */
+    struct fence *fences;
+    uint32_t segment_count, fence_count;
+    uint64_t index_bytes; /* of memory, for the places of blocks: runs and tails */
+    uint64_t runs_bytes;  /* of it, what stays until retention */
+    bool has_doubt;       /* this node cannot say "no": an unknown segment is LIMBO (I11) */
+};
+
+void segment_table_init(struct segment_table *table, struct mem *mem);
+void segment_table_deinit(struct segment_table *table);
+struct segment *segment_table_find(struct segment_table *table, struct segment_id id);
+/* Not yet there. */
+struct segment *segment_table_add(struct segment_table *table, struct segment_id id, uint64_t base);
+/* Nothing of it is queued any more. */
+void segment_table_remove(struct segment_table *table, struct segment *segment);
+struct fence *segment_table_fence(struct segment_table *table, struct shard_id shard);
+/* Raises to (epoch, owner), never lowers; *out as it is now. */
+struct fence *segment_table_raise(
+    struct segment_table *table, struct shard_id shard, uint64_t epoch, struct owner_id owner);
+/* Of a deleted shard. Nothing points at it any more. */
+void segment_table_remove_fence(struct segment_table *table, struct fence *fence);
+/* Bytes of a TABLE entry that describes all of it. */
+uint64_t segment_table_row_bytes(const struct segment_table *table);
+
+/* A run of blocks below the tail. */
+void segment_table_put(
+    struct segment_table *table, struct segment *segment, const struct segment_run *run);
+/* Blocks that were durable were written once more: the first at `position`, `gap_bytes` between one
+ * and the next. */
+void segment_table_move(struct segment_table *table, struct segment *segment, struct volume *volume,
+    uint32_t position, uint64_t first, struct bytes blocks, uint32_t gap_bytes);
+/* [from, to) lies nowhere any more: no volume is kept for it. */
+void segment_table_lose(
+    struct segment_table *table, struct segment *segment, uint64_t from, uint64_t to);
+/* Runs were let go: their memory, too. */
+void segment_table_shrink(struct segment_table *table, struct segment *segment);
+/* The volume is full and has no footer: its rows are kept in memory. */
+void segment_table_fold(struct segment_table *table);
+void segment_table_fold_one(struct segment_table *table, struct segment *segment);
+
+/* As a TABLE had it: nobody knows where its blocks lie. No segment of that id is there. */
+struct segment *segment_table_restore(
+    struct segment_table *table, const struct journal_segment_row *row);

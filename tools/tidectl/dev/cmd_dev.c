@@ -1,0 +1,409 @@
+/* tidectl dev: a cluster on one machine. Here: everything but `up`, by orders to its supervisor. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "net/json.h"
+#include "tools/tidectl/dev/dev_certificate.h"
+#include "tools/tidectl/dev/dev_cluster.h"
+#include "tools/tidectl/dev/dev_control.h"
+#include "tools/tidectl/dev/dev_elastic.h"
+#include "tools/tidectl/dev/dev_left.h"
+#include "tools/tidectl/dev/dev_probe.h"
+#include "tools/tidectl/dev/dev_supervisor.h"
+#include "tools/tidectl/dev/dev_up.h"
+
+#define DOWN_TIMEOUT_MS 60000u /* three roles, 10 s each, and some */
+#define KILL_TIMEOUT_MS 15000u
+#define FOLLOW_NS       (100u * 1000 * 1000)
+
+/* Sends an order; what it answers, or why not, is said. */
+static int order(const struct dev_cluster *cluster, const char *what, const char *text,
+    uint64_t timeout_ms, struct json_value **out)
+{
+    char answer[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES];
+    struct json_value *object = NULL;
+    enum status status = dev_supervisor_ask(cluster->dir, text, timeout_ms, answer);
+
+    if (status == STATUS_UNAVAILABLE)
+        return tool_fail(TOOL_UNREACHABLE, what, "`tidectl dev up` starts it",
+            "the cluster in %s does not run", cluster->dir);
+    if (status == STATUS_OK)
+        status = json_parse(bytes_from_text(answer), &object, error);
+    if (status != STATUS_OK)
+        return tool_fail(TOOL_IN_DOUBT, what, "`tidectl dev status` shows what happened",
+            "the supervisor gave no answer");
+    if (!json_get_bool(object, "ok", false)) {
+        int code = tool_fail(TOOL_FAILED, what, NULL, "%s",
+            json_get_text(object, "error", "the supervisor refused"));
+
+        json_release(object);
+        return code;
+    }
+    *out = object;
+    return TOOL_DONE;
+}
+
+static int find_node(
+    struct tool *tool, const char *name, struct dev_cluster *cluster, struct dev_node **out)
+{
+    int code = dev_cluster_open(tool, cluster);
+
+    if (code != TOOL_DONE)
+        return code;
+    *out = dev_node_find(cluster, name);
+    if (*out == NULL)
+        return tool_fail(TOOL_NOT_FOUND, name, "`tidectl dev status` names them", "no such node");
+    return TOOL_DONE;
+}
+
+/* ---- down, status, env --------------------------------------------------------------------------
+ */
+
+/* Without a supervisor: what a killed one left, if nobody is about to start it again. */
+static int end_left(struct tool *tool, struct dev_cluster *cluster)
+{
+    int lock, pid;
+
+    if (!dev_supervisor_lock(cluster->dir, &lock, &pid))
+        return tool_fail(TOOL_CONFLICT, cluster->dir, "try again in a moment",
+            "process %d has the directory and takes no orders yet", pid);
+    tool_say("it does not run");
+    int code = dev_left_end(tool, cluster);
+    (void)close(lock);
+    return code;
+}
+
+static int down(struct tool *tool, const struct tool_args *args)
+{
+    struct dev_cluster cluster;
+    struct json_value *answer = NULL;
+    char text[DEV_CONTROL_BYTES];
+    bool wipes = tool_args_has(args, "wipe");
+    int code = dev_cluster_open(tool, &cluster);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (dev_supervisor_ask(cluster.dir, "status", 2000, text) == STATUS_UNAVAILABLE)
+        code = end_left(tool, &cluster);
+    else
+        code = order(&cluster, "dev down", "down",
+            tool_args_number(args, "timeout", DOWN_TIMEOUT_MS), &answer);
+    json_release(answer);
+    if (code != TOOL_DONE || !wipes)
+        return code;
+    return dev_up_wipe(cluster.dir);
+}
+
+static void status_row(struct tool_table *table, const struct dev_node *node,
+    const struct json_value *kept, const char *ready)
+{
+    uint64_t pid = json_get_u64(kept, "pid", 0);
+
+    tool_table_cell(table, "%s", node->name);
+    tool_table_cell(table, "%s", json_get_text(kept, "state", "stopped"));
+    tool_table_cell(table, pid > 0 ? "%" PRIu64 : "-", pid);
+    tool_table_cell(table, "%s", ready);
+    tool_table_cell(table, "%s", node->role == META_ROLE_COMPUTE ? node->grpc : node->rpc);
+    tool_table_cell(table, "http://%s/metrics", node->http);
+    tool_table_cell(table, "%" PRIu64, json_get_u64(kept, "exits", 0));
+}
+
+static void status_print(
+    struct tool *tool, const struct dev_cluster *cluster, const struct json_value *answer)
+{
+    const struct json_value *nodes = json_get(answer, "nodes");
+    struct json_value *object = json_make_object();
+    struct json_value *list = json_make_array();
+    struct tool_table table;
+
+    tool_table_init(
+        &table, tool, 7, "NODE", "STATE", "PID", "READY", "ADDRESS", "METRICS", "EXITS");
+    json_put_text(object, "dir", cluster->dir);
+    json_put_u64(object, "supervisor", json_get_u64(answer, "supervisor", 0));
+    if (cluster->elastic.max_compute != 0)
+        json_put_u64(object, "provisioner", json_get_u64(answer, "provisioner", 0));
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        const struct dev_node *node = &cluster->nodes[i];
+        const struct json_value *kept = json_at(nodes, i);
+        struct json_value *item = json_make_object();
+        char reason[256] = "stopped";
+        bool is_ready =
+            json_get_u64(kept, "pid", 0) > 0 && dev_probe_ready(node->http, 500, reason);
+
+        json_put_text(item, "name", node->name);
+        json_put_text(item, "role", dev_role_name(node->role));
+        json_put_text(item, "state", json_get_text(kept, "state", "stopped"));
+        json_put_u64(item, "pid", json_get_u64(kept, "pid", 0));
+        json_put_bool(item, "ready", is_ready);
+        json_put_u64(item, "exits", json_get_u64(kept, "exits", 0));
+        if (node->role == META_ROLE_COMPUTE)
+            json_put_text(item, "grpc", node->grpc);
+        json_put_text(item, "rpc", node->rpc);
+        json_put_text(item, "http", node->http);
+        json_append(list, item);
+        status_row(&table, node, kept, is_ready ? "yes" : reason);
+    }
+    json_put(object, "nodes", list);
+    if (tool->output == TOOL_JSON)
+        tool_print_json(tool, object);
+    else
+        tool_table_print(&table);
+    json_release(object);
+}
+
+static int status(struct tool *tool, const struct tool_args *args)
+{
+    struct dev_cluster cluster;
+    struct json_value *answer = NULL;
+    char text[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES];
+    int code = dev_cluster_open(tool, &cluster);
+
+    (void)args;
+    if (code != TOOL_DONE)
+        return code;
+    bool runs = dev_supervisor_ask(cluster.dir, "status", 5000, text) == STATUS_OK &&
+                json_parse(bytes_from_text(text), &answer, error) == STATUS_OK;
+    status_print(tool, &cluster, answer);
+    json_release(answer);
+    if (runs)
+        return TOOL_DONE;
+    return tool_fail(TOOL_UNREACHABLE, "dev status", "`tidectl dev up` starts it",
+        "the cluster in %s does not run", cluster.dir);
+}
+
+static int print_environment(struct tool *tool, const struct tool_args *args)
+{
+    struct dev_cluster cluster;
+    struct dev_client client;
+    int code = dev_cluster_open(tool, &cluster);
+
+    (void)args;
+    if (code != TOOL_DONE)
+        return code;
+    if (dev_client_load(tool, &cluster, &client) != STATUS_OK)
+        return tool_fail(TOOL_NOT_FOUND, "client.json", "`tidectl dev up` writes it",
+            "the cluster was never ready");
+    for (unsigned i = 0; i < cluster.node_count; i++) {
+        if (cluster.nodes[i].role != META_ROLE_COMPUTE)
+            continue;
+        printf("export TIDEMQ_ENDPOINT='%s'\nexport NAMESRV_ADDR='%s'\n", cluster.nodes[i].grpc,
+            cluster.nodes[i].grpc);
+        break;
+    }
+    printf("export TIDEMQ_ACCESS_KEY='%s'\nexport TIDEMQ_SECRET_KEY='%s'\n"
+           "export TIDEMQ_CA='%s/ca.pem'\nexport TIDEMQ_DIR='%s'\n",
+        client.access_key, client.secret_key, cluster.dir, cluster.dir);
+    return TOOL_DONE;
+}
+
+/* ---- faults -------------------------------------------------------------------------------------
+ */
+
+static int kill_node(struct tool *tool, const struct tool_args *args)
+{
+    const char *name = args->words[0];
+    const char *signal_name = tool_args_text(args, "signal", "KILL");
+    struct dev_cluster cluster;
+    struct dev_node *node;
+    struct json_value *answer = NULL;
+    char text[128];
+    int code = find_node(tool, name, &cluster, &node);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (dev_control_signal(signal_name) == 0)
+        return tool_fail(
+            TOOL_USAGE, "--signal", "KILL, TERM, STOP or CONT", "%s is none", signal_name);
+    (void)text_format(text, sizeof(text), "kill %s %s", node->name, signal_name);
+    code = order(&cluster, name, text, KILL_TIMEOUT_MS, &answer);
+    if (code == TOOL_DONE && json_get_bool(answer, "leaving", false))
+        printf("%s is leaving: it hands over, and relays for clients that still use it; "
+               "`tidectl dev status` shows when it has gone\n",
+            name);
+    else if (code == TOOL_DONE)
+        printf("%s %s\n", name,
+            json_get_bool(answer, "unchanged", false) ? "unchanged: it did not run" : signal_name);
+    json_release(answer);
+    return code;
+}
+
+static int start_node(struct tool *tool, const struct tool_args *args)
+{
+    const char *name = args->words[0];
+    struct dev_cluster cluster;
+    struct dev_node *node;
+    struct json_value *answer = NULL;
+    char text[128], reason[256] = "";
+    int code = find_node(tool, name, &cluster, &node);
+
+    if (code != TOOL_DONE)
+        return code;
+    uint64_t begun_ns = env_now_ns(tool->env);
+    (void)text_format(text, sizeof(text), "start %s", node->name);
+    code = order(&cluster, name, text, KILL_TIMEOUT_MS, &answer);
+    if (code != TOOL_DONE)
+        return code;
+    bool is_unchanged = json_get_bool(answer, "unchanged", false);
+    json_release(answer);
+    if (!tool_args_has(args, "no-wait") &&
+        !dev_up_wait_ready(tool, node->http, tool_deadline_ns(tool), reason))
+        return tool_fail(TOOL_UNREACHABLE, name, "`tidectl dev logs NODE` says more",
+            "it was started and is not ready in time: %s", reason);
+    printf("%s %s %" PRIu64 " ms\n", name, is_unchanged ? "unchanged: it runs" : "started",
+        (env_now_ns(tool->env) - begun_ns) / 1000000u);
+    return TOOL_DONE;
+}
+
+/* What `dev add` may add: voters are named when a cluster is made. */
+static int add_role(const char *name, enum meta_role *role)
+{
+    if (strcmp(name, "compute") == 0)
+        *role = META_ROLE_COMPUTE;
+    else if (strcmp(name, "storage") == 0)
+        *role = META_ROLE_STORAGE;
+    else
+        return tool_fail(TOOL_USAGE, "dev add", "`dev add compute`, `dev add storage`",
+            "%s is no role that can be added", name);
+    return TOOL_DONE;
+}
+
+static int add_node(struct tool *tool, const struct tool_args *args)
+{
+    struct dev_cluster cluster;
+    struct json_value *answer = NULL;
+    enum meta_role role = META_ROLE_COMPUTE;
+    char text[128], reason[256] = "", uuid[TEXT_UUID_BYTES];
+    uint64_t begun_ns = env_now_ns(tool->env);
+    int code = add_role(args->words[0], &role);
+
+    if (code == TOOL_DONE)
+        code = dev_cluster_open(tool, &cluster);
+    if (code == TOOL_DONE && cluster.node_count == DEV_NODES_MAX)
+        code = tool_fail(TOOL_REFUSED, "dev add", NULL, "%u nodes are the limit", DEV_NODES_MAX);
+    if (code != TOOL_DONE)
+        return code;
+    struct dev_node *node = dev_node_add(tool, &cluster, role);
+    dev_cluster_place(&cluster);
+    code = dev_certificate_make(tool, &cluster, false);
+    if (code != TOOL_DONE)
+        return code;
+    dev_certificate_adopt(tool, &cluster, node);
+    text_hex(node->uuid.bytes, sizeof(node->uuid.bytes), false, uuid);
+    (void)text_format(text, sizeof(text), "add %s %s", args->words[0], uuid);
+    code = order(&cluster, node->name, text, KILL_TIMEOUT_MS, &answer);
+    json_release(answer);
+    if (code != TOOL_DONE)
+        return code;
+    if (!tool_args_has(args, "no-wait") &&
+        !dev_up_wait_ready(tool, node->http, tool_deadline_ns(tool), reason))
+        return tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
+            "it was started and is not ready in time: %s", reason);
+    printf("%s added %" PRIu64 " ms\n", node->name, (env_now_ns(tool->env) - begun_ns) / 1000000u);
+    return TOOL_DONE;
+}
+
+static int logs(struct tool *tool, const struct tool_args *args)
+{
+    struct dev_cluster cluster;
+    struct dev_node *node;
+    char path[DEV_PATH_BYTES], block[16384];
+    int code = find_node(tool, args->words[0], &cluster, &node);
+
+    if (code != TOOL_DONE)
+        return code;
+    dev_path(&cluster, path, sizeof(path), "%s/log", node->name);
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0)
+        return tool_fail(TOOL_NOT_FOUND, path, NULL, "%s", strerror(errno));
+    (void)signal(SIGPIPE, SIG_DFL); /* `| head` ends it */
+    for (;;) {
+        ssize_t got = read(file, block, sizeof(block));
+
+        if (got > 0) {
+            (void)fwrite(block, 1, (size_t)got, stdout);
+            continue;
+        }
+        (void)fflush(stdout);
+        if (got < 0 || !tool_args_has(args, "follow"))
+            break;
+        (void)tool_wait(tool, env_now_ns(tool->env) + FOLLOW_NS);
+    }
+    (void)close(file);
+    return TOOL_DONE;
+}
+
+/* ---- commands -----------------------------------------------------------------------------------
+ */
+
+static const struct tool_flag up_flags[] = {
+    { "port-base", 0, TOOL_FLAG_NUMBER, "P",
+        "ports P to P+7, + 100 a node, instead of the well-known ones" },
+    { "detach", 0, TOOL_FLAG_BOOL, "", "return when it is ready; else it runs until Ctrl-C" },
+    { "advertise", 0, TOOL_FLAG_TEXT, "HOST:PORT", "the address that clients reach" },
+    { "allow-clear", 0, TOOL_FLAG_BOOL, "", "credentials in clear text beyond loopback" },
+    { "insecure", 0, TOOL_FLAG_BOOL, "", "ask for no credentials" },
+    { "config", 0, TOOL_FLAG_TEXT, "FILE",
+        "settings of the nodes: lines storage.NAME = value, or NAME = value for each role" },
+    { "region", 0, TOOL_FLAG_TEXT, "NAME", "the cluster's region, such as cn-hangzhou (local)" },
+    { "reset", 0, TOOL_FLAG_BOOL, "", "remove what is there and begin anew" },
+    { "replicated", 0, TOOL_FLAG_BOOL, "", "3 + 3 + 2 nodes, three copies" },
+    { "meta", 0, TOOL_FLAG_NUMBER, "N", "metadata nodes (1)" },
+    { "storage", 0, TOOL_FLAG_NUMBER, "N", "storage nodes (1)" },
+    { "compute", 0, TOOL_FLAG_NUMBER, "N", "compute nodes (1); with --elastic: at least" },
+    { "elastic", 0, TOOL_FLAG_BOOL, "", "compute nodes come and go with the traffic" },
+    { "max-compute", 0, TOOL_FLAG_NUMBER, "N", "... at most so many (the cores of this machine)" },
+    { "node-tps", 0, TOOL_FLAG_NUMBER, "N", "... one for each so many TPS (25000)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag down_flags[] = {
+    { "wipe", 0, TOOL_FLAG_BOOL, "", "remove the directory with all messages" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag kill_flags[] = {
+    { "signal", 0, TOOL_FLAG_TEXT, "NAME", "KILL (default), TERM, STOP or CONT" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag start_flags[] = {
+    { "no-wait", 0, TOOL_FLAG_BOOL, "", "do not wait until it is ready" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag logs_flags[] = {
+    { "follow", 'f', TOOL_FLAG_BOOL, "", "go on with what comes" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag supervise_flags[] = {
+    { "lock", 0, TOOL_FLAG_NUMBER, "FD", "descriptor of the directory's lock" },
+    { "with-parent", 0, TOOL_FLAG_BOOL, "", "end when the parent ends" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_dev[] = {
+    { "dev", "up", "[--detach] [--dir D] [--port-base P] [--reset]",
+        "Makes or resumes a cluster on this machine and waits until a send would succeed",
+        "tidectl dev up --detach", up_flags, 0, 0, false, dev_up },
+    { "dev", "down", "[--wipe]", "Stops the cluster in order: compute, storage, metadata",
+        "tidectl dev down", down_flags, 0, 0, false, down },
+    { "dev", "status", "", "Shows nodes, processes and ports", "tidectl dev status -o json", NULL,
+        0, 0, false, status },
+    { "dev", "env", "", "Prints endpoint and credentials for a shell",
+        "eval \"$(tidectl dev env)\"", NULL, 0, 0, false, print_environment },
+    { "dev", "kill", "NODE [--signal KILL|TERM|STOP|CONT]",
+        "Sends a node a signal; one that died of it stays down", "tidectl dev kill compute-1",
+        kill_flags, 1, 1, false, kill_node },
+    { "dev", "start", "NODE [--no-wait]", "Starts a node again on its data",
+        "tidectl dev start compute-1", start_flags, 1, 1, false, start_node },
+    { "dev", "add", "compute|storage [--no-wait]", "Starts one more node of a role; it joins",
+        "tidectl dev add compute", start_flags, 1, 1, false, add_node },
+    { "dev", "logs", "NODE [-f]", "Prints a node's log", "tidectl dev logs storage-1 -f",
+        logs_flags, 1, 1, false, logs },
+    { "dev", "supervise", "--lock FD", "What `dev up` starts", "tidectl dev up", supervise_flags, 0,
+        0, true, dev_up_supervise },
+    { "dev", "provision", "", "What the supervisor of `dev up --elastic` starts",
+        "tidectl dev up --elastic", NULL, 0, 0, true, dev_elastic_provision },
+    { 0 },
+};

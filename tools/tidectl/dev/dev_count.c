@@ -1,0 +1,95 @@
+/* See dev_count.h. */
+#include "tools/tidectl/dev/dev_count.h"
+
+#include <inttypes.h>
+
+#include "base/text.h"
+
+static const char *const flags[] = {
+    [META_ROLE_META] = "meta",
+    [META_ROLE_STORAGE] = "storage",
+    [META_ROLE_COMPUTE] = "compute",
+};
+
+int dev_count_parse(const struct tool_args *args, struct dev_count *out)
+{
+    static const unsigned replicated[] = { 0, 3, 3, 2 };
+    bool is_replicated = tool_args_has(args, "replicated");
+    uint64_t total = 0;
+
+    for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
+        uint64_t count = tool_args_number(args, flags[role], is_replicated ? replicated[role] : 1);
+
+        if (count == 0 || count > DEV_NODES_MAX)
+            return tool_fail(
+                TOOL_USAGE, flags[role], NULL, "%" PRIu64 " nodes: 1 to %u", count, DEV_NODES_MAX);
+        if (role == META_ROLE_META && count != 1 && count != 3 && count != 5)
+            return tool_fail(TOOL_USAGE, "--meta",
+                "a majority decides, so an even number buys nothing",
+                "%" PRIu64 " metadata nodes: 1, 3 or 5", count);
+        total += count;
+        out->roles[role] = (unsigned)count;
+    }
+    if (total > DEV_NODES_MAX)
+        return tool_fail(TOOL_USAGE, "dev up", NULL, "%" PRIu64 " nodes: at most %u in all", total,
+            DEV_NODES_MAX);
+    return TOOL_DONE;
+}
+
+void dev_count_make(struct tool *tool, const struct dev_count *count, struct dev_cluster *cluster)
+{
+    for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
+        for (unsigned i = 0; i < count->roles[role]; i++)
+            (void)dev_node_add(tool, cluster, (enum meta_role)role);
+    }
+}
+
+int dev_count_compare(const struct tool_args *args, const struct dev_cluster *cluster)
+{
+    struct dev_count wanted, found = { { 0 } };
+    bool is_replicated = tool_args_has(args, "replicated");
+    int code = dev_count_parse(args, &wanted);
+
+    if (code != TOOL_DONE)
+        return code;
+    for (unsigned i = 0; i < cluster->node_count; i++)
+        found.roles[cluster->nodes[i].role]++;
+    for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
+        bool is_minimum = role == META_ROLE_COMPUTE && tool_args_has(args, "elastic");
+        bool is_said = tool_args_has(args, flags[role]) && !is_minimum;
+        bool is_less =
+            is_replicated && found.roles[role] < wanted.roles[role]; /* some were added */
+
+        if (is_less || (is_said && wanted.roles[role] != found.roles[role]))
+            code = tool_fail(TOOL_CONFLICT, cluster->dir,
+                "`tidectl dev up` without it resumes what is there, --reset begins anew",
+                "the cluster there has %u %s node%s, not %u", found.roles[role],
+                dev_role_name((enum meta_role)role), found.roles[role] == 1 ? "" : "s",
+                wanted.roles[role]);
+    }
+    return code;
+}
+
+void dev_count_meta(const struct dev_cluster *cluster, char *out, size_t out_bytes)
+{
+    size_t used = 0;
+
+    out[0] = 0;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (cluster->nodes[i].role != META_ROLE_META)
+            continue;
+        (void)text_format(
+            out + used, out_bytes - used, "%s%s", used > 0 ? "," : "", cluster->nodes[i].rpc);
+        used = strlen(out);
+    }
+}
+
+void dev_count_replicas(const struct dev_cluster *cluster, uint8_t *replicas, uint8_t *quorum)
+{
+    unsigned storage = 0;
+
+    for (unsigned i = 0; i < cluster->node_count; i++)
+        storage += cluster->nodes[i].role == META_ROLE_STORAGE;
+    *replicas = storage >= 3 ? 3 : 1;
+    *quorum = storage >= 3 ? 2 : 1;
+}

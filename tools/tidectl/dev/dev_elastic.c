@@ -1,0 +1,263 @@
+/* See dev_elastic.h. */
+#include "tools/tidectl/dev/dev_elastic.h"
+
+#include <inttypes.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "net/json.h"
+#include "tools/tidectl/dev/dev_certificate.h"
+#include "tools/tidectl/dev/dev_count.h"
+#include "tools/tidectl/dev/dev_supervisor.h"
+#include "tools/tidectl/tool_meta.h"
+
+#define LOOK_NS      500000000u /* at the processes, where the row does not change */
+#define ORDER_MS 5000u
+#define PAUSE_MS_MIN 250u /* between two attempts to bring a node that is named all the time */
+#define PAUSE_MS_MAX 30000u
+
+/* ---- flags ----------------------------------------------------------------------------------- */
+
+static uint64_t core_count(void)
+{
+    cpu_set_t set;
+
+    return sched_getaffinity(0, sizeof(set), &set) == 0 ? (uint64_t)CPU_COUNT(&set) : 1;
+}
+
+int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
+{
+    const struct dev_elastic last = cluster->elastic;
+    struct dev_elastic *out = &cluster->elastic;
+    static const char *const flags[] = { "node-tps", "max-compute" };
+    uint64_t room = DEV_NODES_MAX;
+    struct dev_count count;
+    int code = dev_count_parse(args, &count);
+
+    *out = (struct dev_elastic){ 0 };
+    for (size_t i = 0; i < ARRAY_COUNT(flags) && !tool_args_has(args, "elastic"); i++) {
+        if (tool_args_has(args, flags[i]))
+            return tool_fail(TOOL_USAGE, "dev up", NULL, "--%s goes with --elastic", flags[i]);
+    }
+    if (code != TOOL_DONE || !tool_args_has(args, "elastic"))
+        return code;
+    for (unsigned i = 0; i < cluster->node_count; i++)
+        room -= cluster->nodes[i].role != META_ROLE_COMPUTE;
+    out->min_compute = count.roles[META_ROLE_COMPUTE];
+    if (!tool_args_has(args, "compute"))
+        out->min_compute = u64_max(out->min_compute, last.min_compute);
+    uint64_t usual = last.max_compute != 0 ? last.max_compute : core_count();
+    out->max_compute =
+        tool_args_number(args, "max-compute", u64_min(u64_max(usual, out->min_compute), room));
+    out->node_tps = tool_args_number(args, "node-tps", last.node_tps);
+    if (out->max_compute < out->min_compute || out->max_compute > room)
+        return tool_fail(TOOL_USAGE, "--max-compute", NULL,
+            "%" PRIu64 " to %" PRIu64 " here: at least --compute, and %u nodes in all",
+            out->min_compute, room, DEV_NODES_MAX);
+    if (tool_args_has(args, "node-tps") && (out->node_tps < 1 || out->node_tps > CAPACITY_TPS_MAX))
+        return tool_fail(TOOL_USAGE, "--node-tps", NULL, "1 to %u", CAPACITY_TPS_MAX);
+    return TOOL_DONE;
+}
+
+int dev_elastic_compare(const struct tool_args *args, const struct dev_elastic *running)
+{
+    static const char hint[] = "`tidectl dev down` first, or leave the flag out";
+    const struct {
+        const char *flag;
+        uint64_t value;
+    } numbers[] = { { "max-compute", running->max_compute }, { "node-tps", running->node_tps },
+        { "compute", running->min_compute } };
+    int code = TOOL_DONE;
+
+    if (running->max_compute == 0 &&
+        (tool_args_has(args, "elastic") || tool_args_has(args, "max-compute") ||
+            tool_args_has(args, "node-tps")))
+        return tool_fail(TOOL_CONFLICT, "--elastic", hint, "the cluster runs without it");
+    for (size_t i = 0; i < ARRAY_COUNT(numbers) && tool_args_has(args, "elastic"); i++) {
+        if (tool_args_number(args, numbers[i].flag, numbers[i].value) != numbers[i].value)
+            code = tool_fail(TOOL_CONFLICT, "dev up", hint, "the cluster runs with another --%s",
+                numbers[i].flag);
+    }
+    return code;
+}
+
+/* ---- the provisioner ------------------------------------------------------------------------- */
+
+struct attempt {
+    uint64_t at_ms, pause_ms;
+};
+
+struct provisioner {
+    struct tool *tool;
+    struct tool_meta meta;
+    struct dev_cluster cluster;
+    struct pool_names desired;
+    struct attempt attempts[POOL_NODES_MAX + 1];
+    bool is_changed;
+};
+
+int dev_elastic_spawn(const struct tool *tool, const struct dev_cluster *cluster)
+{
+    char program[TOOL_PATH_BYTES + 16];
+    sigset_t none;
+
+    (void)text_format(program, sizeof(program), "%s/tidectl", tool->program_dir);
+    pid_t pid = fork();
+    if (pid != 0)
+        return (int)pid;
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)execl(program, "tidectl", "dev", "provision", "--dir", cluster->dir, (char *)NULL);
+    _exit(127);
+}
+
+/* NULL: no answer. */
+static struct json_value *ask(const struct provisioner *provisioner, const char *order)
+{
+    char answer[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES];
+    struct json_value *object = NULL;
+
+    if (dev_supervisor_ask(provisioner->cluster.dir, order, ORDER_MS, answer) != STATUS_OK ||
+        json_parse(bytes_from_text(answer), &object, error) != STATUS_OK)
+        return NULL;
+    return object;
+}
+
+static bool order(const struct provisioner *provisioner, const char *verb, const char *what)
+{
+    char text[128];
+
+    (void)text_format(text, sizeof(text), "%s %s", verb, what);
+    struct json_value *answer = ask(provisioner, text);
+    bool is_done = json_get_bool(answer, "ok", false);
+    json_release(answer);
+    return is_done;
+}
+
+/* As `dev add compute`. Why not, or NULL. */
+static const char *add(struct provisioner *provisioner, const char *name)
+{
+    struct dev_cluster *cluster = &provisioner->cluster;
+    char error[TOOL_ERROR_BYTES], dir[TOOL_PATH_BYTES], uuid[TEXT_UUID_BYTES];
+
+    memcpy(dir, cluster->dir, sizeof(dir));
+    enum status status = dev_cluster_load(provisioner->tool, dir, cluster, error);
+    memcpy(cluster->dir, dir, sizeof(dir));
+    if (status != STATUS_OK)
+        return "cluster.json cannot be read";
+    if (cluster->node_count == DEV_NODES_MAX)
+        return "this machine has as many nodes as it may";
+    struct dev_node *node = dev_node_add(provisioner->tool, cluster, META_ROLE_COMPUTE);
+    if (strcmp(node->name, name) != 0)
+        return "a node with a lower number is missing here";
+    dev_cluster_place(cluster);
+    if (dev_certificate_make(provisioner->tool, cluster, false) != TOOL_DONE)
+        return "its certificate cannot be made";
+    dev_certificate_adopt(provisioner->tool, cluster, node);
+    text_hex(node->uuid.bytes, sizeof(node->uuid.bytes), false, uuid);
+    return order(provisioner, "add compute", uuid) ? NULL : "the supervisor has not added it";
+}
+
+/* "" of a node that is not there. */
+static const char *state_of(const struct json_value *nodes, const char *name)
+{
+    for (size_t i = 0; i < json_count(nodes); i++) {
+        if (strcmp(json_get_text(json_at(nodes, i), "name", ""), name) == 0)
+            return json_get_text(json_at(nodes, i), "state", "");
+    }
+    return "";
+}
+
+static void bring(struct provisioner *provisioner, const struct json_value *nodes, uint32_t ordinal)
+{
+    struct attempt *attempt = &provisioner->attempts[ordinal];
+    uint64_t now_ms = env_now_ms(provisioner->tool->env);
+    char name[POOL_NAME_BYTES], at[TEXT_TIME_BYTES];
+
+    pool_name(ordinal, name);
+    const char *state = state_of(nodes, name), *why = NULL;
+    bool is_held = strcmp(state, "held") == 0, is_stopped = strcmp(state, "stopped") == 0;
+    if ((state[0] != 0 && !is_held && !is_stopped) || now_ms < attempt->at_ms + attempt->pause_ms)
+        return;
+    bool was_steady = now_ms > attempt->at_ms + 2 * PAUSE_MS_MAX;
+    attempt->pause_ms = was_steady
+                            ? PAUSE_MS_MIN
+                            : u64_min(u64_max(2 * attempt->pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
+    attempt->at_ms = now_ms;
+    if (is_held)
+        why = "it was killed or drained by name, and waits for `tidectl dev start`";
+    else if (!is_stopped)
+        why = add(provisioner, name);
+    else if (!order(provisioner, "start", name))
+        why = "the supervisor has not started it";
+    text_time(env_wall_ms(provisioner->tool->env), at);
+    if (why != NULL && attempt->pause_ms == PAUSE_MS_MIN)
+        (void)fprintf(
+            stderr, "%s WARN node.not_provisioned node=%s reason=\"%s\"\n", at, name, why);
+}
+
+static void bring_all(struct provisioner *provisioner)
+{
+    struct json_value *status = ask(provisioner, "status");
+
+    for (uint32_t ordinal = 1; ordinal <= POOL_NODES_MAX; ordinal++) {
+        if (!pool_names_has(&provisioner->desired, ordinal))
+            provisioner->attempts[ordinal] = (struct attempt){ 0 };
+        else if (!json_get_bool(status, "goingDown", true))
+            bring(provisioner, json_get(status, "nodes"), ordinal);
+    }
+    json_release(status);
+}
+
+static void on_snapshot_begin(void *context)
+{
+    (void)context;
+}
+
+static void on_row(const struct meta_row *row, void *context)
+{
+    struct provisioner *provisioner = (struct provisioner *)context;
+
+    if (row->table != META_TABLE_CLUSTER)
+        return;
+    provisioner->desired = row->cluster.nodes_desired;
+    provisioner->is_changed = true;
+}
+
+static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *context)
+{
+    struct provisioner *provisioner = (struct provisioner *)context;
+
+    (void)index;
+    (void)time_ms;
+    (void)is_snapshot;
+    if (provisioner->is_changed)
+        tool_wake(provisioner->tool);
+}
+
+int dev_elastic_provision(struct tool *tool, const struct tool_args *args)
+{
+    struct provisioner *provisioner =
+        (struct provisioner *)mem_alloc(tool->mem, sizeof(*provisioner));
+    const struct stub_meta_watch_handlers handlers = { on_snapshot_begin, on_row, on_index,
+        provisioner };
+    int code = dev_cluster_open(tool, &provisioner->cluster);
+
+    (void)args;
+    provisioner->tool = tool;
+    if (code == TOOL_DONE)
+        code = tool_meta_open(tool, &provisioner->meta);
+    if (code != TOOL_DONE)
+        return code;
+    stub_meta_watch(provisioner->meta.stub, &handlers, false);
+    for (;;) {
+        (void)tool_wait(tool, env_now_ns(tool->env) + LOOK_NS);
+        provisioner->is_changed = false;
+        bring_all(provisioner);
+    }
+}

@@ -1,0 +1,249 @@
+/* First things of a cluster; see dev_first.h. */
+#include "tools/tidectl/dev/dev_first.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/proto/group_defaults.h"
+#include "tools/tidectl/cmd_cluster.h"
+#include "tools/tidectl/cmd_message.h"
+#include "tools/tidectl/dev/dev_count.h"
+#include "tools/tidectl/dev/dev_supervisor.h"
+#include "tools/tidectl/tool_meta.h"
+#include "tools/tidectl/tool_secret.h"
+
+#define DEV_SHARDS       4
+#define DEV_RETENTION_MS (72ull * 3600 * 1000)
+#define DEV_QUEUES       8
+#define POLL_NS          (4u * 1000 * 1000)
+#define REFUSED_NS       UINT64_C(1000000000) /* no node is behind for so long */
+
+static int make_instance(struct tool_meta *meta, const struct dev_cluster *cluster,
+    uint64_t deadline_ns, struct instance_id *out)
+{
+    struct meta_command command = { .type = META_INSTANCE_CREATE };
+    struct meta_instance *instance = &command.row.instance;
+    struct tool_answer answer;
+
+    command.row.table = META_TABLE_INSTANCE;
+    instance->name = BYTES_LITERAL("default");
+    instance->shard_count = DEV_SHARDS;
+    dev_count_replicas(cluster, &instance->replicas, &instance->ack_quorum);
+    instance->route = META_ROUTE_DIRECT;
+    instance->retention_ms = DEV_RETENTION_MS;
+    tool_meta_command(meta, &command, deadline_ns, &answer);
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, "instance default", answer.text);
+    if (answer.row_count == 0 || answer.rows[0].table != META_TABLE_INSTANCE)
+        return tool_fail(TOOL_FAILED, "instance default", NULL, "the answer does not name it");
+    *out = answer.rows[0].instance.id;
+    return TOOL_DONE;
+}
+
+/* A user that is there from an attempt that was cut off gets a new secret: the old one is lost. */
+static int make_user(struct tool_meta *meta, uint64_t deadline_ns, struct instance_id instance,
+    const struct dev_client *client)
+{
+    struct meta_command command = { .type = META_USER_CREATE, .row = { .table = META_TABLE_USER } };
+    struct tool_answer answer;
+
+    command.row.user.instance = instance;
+    command.row.user.access_key = bytes_from_text(client->access_key);
+    command.row.user.secret_key = bytes_from_text(client->secret_key);
+    tool_meta_command(meta, &command, deadline_ns, &answer);
+    if (answer.status == STATUS_EXISTS) {
+        command.type = META_USER_ROTATE;
+        tool_meta_command(meta, &command, deadline_ns, &answer);
+    }
+    return tool_meta_report(answer.status, "user default", answer.text);
+}
+
+static int make_topic(struct tool_meta *meta, uint64_t deadline_ns, struct instance_id instance)
+{
+    struct meta_command command = { .type = META_TOPIC_CREATE };
+    struct tool_answer answer;
+
+    command.row.table = META_TABLE_TOPIC;
+    command.row.topic.instance = instance;
+    command.row.topic.name = BYTES_LITERAL("demo");
+    command.row.topic.type = META_TOPIC_NORMAL;
+    command.row.topic.permission = META_PERM_READ_WRITE;
+    command.row.topic.queue_count = DEV_QUEUES;
+    tool_meta_command(meta, &command, deadline_ns, &answer);
+    return tool_meta_report(answer.status, "topic demo", answer.text);
+}
+
+static int make_group(struct tool_meta *meta, uint64_t deadline_ns, struct instance_id instance)
+{
+    struct meta_command command = { .type = META_GROUP_CREATE };
+    struct tool_answer answer;
+
+    command.row.table = META_TABLE_GROUP;
+    command.row.group.instance = instance;
+    command.row.group.name = BYTES_LITERAL("demo-group");
+    command.row.group.max_attempts = GROUP_ATTEMPTS_DEFAULT;
+    command.row.group.retry = META_RETRY_LADDER;
+    command.row.group.max_renew_ms = GROUP_RENEW_MS_DEFAULT;
+    tool_meta_command(meta, &command, deadline_ns, &answer);
+    return tool_meta_report(answer.status, "group demo-group", answer.text);
+}
+
+/* The one connection of this run: to this cluster, whatever --meta says. */
+static int open_meta(struct tool *tool, const struct dev_cluster *cluster, struct tool_meta *meta)
+{
+    tool->dir = cluster->dir;
+    tool->meta = tool->tls = tool->context = NULL;
+    return tool_meta_open(tool, meta);
+}
+
+int dev_first_make(struct tool *tool, const struct dev_cluster *cluster, uint64_t deadline_ns)
+{
+    struct dev_client client = { .access_key = "default" };
+    struct instance_id instance = { 0 };
+    struct tool_meta meta;
+    char secret[TOOL_SECRET_BYTES];
+    int code = open_meta(tool, cluster, &meta);
+
+    tool_secret_draw(tool, secret);
+    (void)text_copy(client.secret_key, sizeof(client.secret_key), bytes_from_text(secret));
+    if (code == TOOL_DONE)
+        code = make_instance(&meta, cluster, deadline_ns, &instance);
+    if (code == TOOL_DONE)
+        code = make_user(&meta, deadline_ns, instance, &client);
+    if (code == TOOL_DONE)
+        code = make_topic(&meta, deadline_ns, instance);
+    if (code == TOOL_DONE)
+        code = make_group(&meta, deadline_ns, instance);
+    if (code != TOOL_DONE)
+        return code;
+    enum status status = dev_client_save(tool, cluster, &client);
+    if (status != STATUS_OK)
+        return tool_fail(tool_exit_of(status), "client.json", NULL, "%s", status_text(status));
+    return TOOL_DONE;
+}
+
+static int set_region(struct tool_meta *meta, const char *name, uint64_t deadline_ns)
+{
+    struct meta_command command;
+    struct tool_answer answer;
+    int code = cmd_cluster_region_command(name, &command);
+
+    if (code != TOOL_DONE)
+        return code;
+    for (;;) { /* after an upgrade the cluster has the format for it within seconds */
+        uint64_t again_ns = env_now_ns(meta->tool->env) + REFUSED_NS / 10;
+
+        tool_meta_command(meta, &command, deadline_ns, &answer);
+        if (answer.status != STATUS_VERSION || again_ns + REFUSED_NS >= deadline_ns)
+            return tool_meta_report(answer.status, "--region", answer.text);
+        (void)tool_wait(meta->tool, again_ns);
+    }
+}
+
+int dev_first_region(struct tool *tool, const struct tool_args *args,
+    const struct dev_cluster *cluster, bool is_running, uint64_t deadline_ns)
+{
+    const char *name = tool_args_text(args, "region", NULL);
+
+    if (name == NULL)
+        return TOOL_DONE;
+    /* Its connection and its watch go on while the run does. */
+    struct tool_meta *meta = (struct tool_meta *)mem_alloc(tool->mem, sizeof(*meta));
+    int code = open_meta(tool, cluster, meta);
+    if (code == TOOL_DONE)
+        code = tool_meta_report(tool_meta_view(meta, deadline_ns), "--region", NULL);
+    if (code != TOOL_DONE)
+        return code;
+    struct bytes region = cmd_cluster_region_of(&meta->view);
+    if (bytes_equal_text(region, name))
+        return TOOL_DONE;
+    if (is_running)
+        return tool_fail(TOOL_CONFLICT, "--region", "`tidectl cluster region NAME` changes it",
+            "the cluster runs with %.*s, not %s", (int)region.size_bytes, (const char *)region.base,
+            name);
+    return set_region(meta, name, deadline_ns);
+}
+
+void dev_first_ids(struct tool *tool, const struct dev_cluster *cluster, uint64_t deadline_ns)
+{
+    char order[1024] = "ids", answer[DEV_CONTROL_BYTES];
+    const struct meta_row *row = NULL;
+    struct tool_meta meta;
+
+    if (open_meta(tool, cluster, &meta) != TOOL_DONE ||
+        tool_meta_view(&meta, deadline_ns) != STATUS_OK)
+        return;
+    while ((row = tool_view_next(&meta.view, META_TABLE_NODE, row)) != NULL) {
+        size_t used = strlen(order);
+
+        (void)text_format(order + used, sizeof(order) - used, " %.*s=%u",
+            (int)row->node.name.size_bytes, (const char *)row->node.name.base, row->node.id);
+    }
+    if (dev_supervisor_ask(cluster->dir, order, 2000, answer) != STATUS_OK)
+        tool_say("note: cluster.json has no node ids yet");
+}
+
+/* Is the topic's route given? An enum tool_exit; *client is there for the next try, or NULL. */
+static enum tool_exit ask_route(struct tool *tool, const struct tool_client_config *config,
+    uint64_t deadline_ns, struct tool_client **client, char *text)
+{
+    enum tool_exit outcome = TOOL_UNREACHABLE;
+
+    if (*client == NULL)
+        (void)tool_client_open(tool, config, deadline_ns, true, client);
+    if (*client != NULL)
+        outcome = cmd_message_route(*client, config->topic, 3000, NULL, text);
+    if (*client != NULL && outcome == TOOL_UNREACHABLE) {
+        tool_client_close(*client);
+        *client = NULL;
+    }
+    return outcome;
+}
+
+static void local_endpoint(const struct dev_cluster *cluster, char *out, size_t out_bytes)
+{
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (cluster->nodes[i].role == META_ROLE_COMPUTE) {
+            dev_node_local(&cluster->nodes[i], out, out_bytes); /* advertised may be elsewhere */
+            return;
+        }
+    }
+}
+
+int dev_first_reach(
+    struct tool *tool, const struct dev_cluster *cluster, bool is_old, uint64_t deadline_ns)
+{
+    struct tool_client_config config;
+    struct tool_client *client = NULL;
+    char path[DEV_PATH_BYTES], text[256] = "no answer", local[DEV_ADDRESS_BYTES] = "";
+    uint64_t refused_ns = 0; /* when it was first */
+
+    dev_path(cluster, path, sizeof(path), "client.json");
+    int code = tool_client_load(tool, path, &config);
+    if (code != TOOL_DONE)
+        return code;
+    local_endpoint(cluster, local, sizeof(local));
+    config.endpoint = local;
+    for (;;) {
+        enum tool_exit outcome = ask_route(tool, &config, deadline_ns, &client, text);
+        uint64_t now_ns = env_now_ns(tool->env);
+        bool is_refused = outcome == TOOL_NOT_FOUND || outcome == TOOL_DENIED;
+
+        if (is_refused && refused_ns == 0)
+            refused_ns = now_ns;
+        if (is_old && is_refused && now_ns - refused_ns >= REFUSED_NS) {
+            tool_say("note: client.json does not fit any more: %s", text);
+            outcome = TOOL_DONE;
+        }
+        if (outcome == TOOL_DONE || now_ns >= deadline_ns) {
+            if (client != NULL)
+                tool_client_close(client);
+            return outcome == TOOL_DONE
+                       ? TOOL_DONE
+                       : tool_fail(outcome, local, "`tidectl dev logs compute-1` says more",
+                             "no route of topic %s in time: %s", config.topic, text);
+        }
+        (void)tool_wait(tool, now_ns + (is_refused ? REFUSED_NS / 10 : POLL_NS));
+    }
+}

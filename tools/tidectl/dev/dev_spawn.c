@@ -1,0 +1,170 @@
+/* fork and exec of a role; see dev_spawn.h. */
+#include "tools/tidectl/dev/dev_spawn.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "tools/tidectl/dev/dev_count.h"
+#include "tools/tidectl/dev/dev_settings.h"
+
+#define WORDS_MAX   40
+#define WORD_BYTES  DEV_PATH_BYTES
+#define VOTER_BYTES 16
+
+struct command_line {
+    char words[WORDS_MAX][WORD_BYTES];
+    char *argv[WORDS_MAX + 1];
+    unsigned count;
+};
+
+bool dev_spawn_program(const struct tool *tool, enum meta_role role, char *out, size_t out_bytes)
+{
+    return text_format(out, out_bytes, "%s/tidemq-%s", tool->program_dir, dev_role_name(role)) &&
+           access(out, X_OK) == 0;
+}
+
+static void word(struct command_line *line, const char *text)
+{
+    ASSERT(line->count < WORDS_MAX);
+    bool fits = text_copy(line->words[line->count], WORD_BYTES, bytes_from_text(text));
+    ASSERT(fits);
+    line->argv[line->count] = line->words[line->count];
+    line->argv[++line->count] = NULL;
+}
+
+static void pair(struct command_line *line, const char *name, const char *value)
+{
+    word(line, name);
+    word(line, value);
+}
+
+static void number(struct command_line *line, const char *name, uint64_t value)
+{
+    char text[24];
+
+    (void)text_format(text, sizeof(text), "%" PRIu64, value);
+    if (value != 0)
+        pair(line, name, text);
+}
+
+/* "1@127.0.0.1:9700,2@..." of all metadata nodes; *voter: the number of this one. */
+static void voters_of(const struct dev_cluster *cluster, const struct dev_node *node, char *out,
+    size_t out_bytes, char *voter)
+{
+    size_t used = 0;
+    unsigned count = 0;
+
+    out[0] = 0;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (cluster->nodes[i].role != META_ROLE_META)
+            continue;
+        (void)text_format(out + used, out_bytes - used, "%s%u@%s", used > 0 ? "," : "", ++count,
+            cluster->nodes[i].raft);
+        used = strlen(out);
+        if (strcmp(cluster->nodes[i].name, node->name) == 0)
+            (void)text_format(voter, VOTER_BYTES, "%u", count);
+    }
+}
+
+static void line_make(struct command_line *line, const struct tool *tool,
+    const struct dev_cluster *cluster, const struct dev_node *node)
+{
+    char text[DEV_PATH_BYTES], meta[DEV_PATH_BYTES], voter[VOTER_BYTES] = "1";
+
+    (void)dev_spawn_program(tool, node->role, text, sizeof(text));
+    word(line, text);
+    pair(line, "--name", node->name);
+    dev_path(cluster, text, sizeof(text), "%s/tls", node->name);
+    pair(line, "--tls", text);
+    pair(line, "--http", node->http);
+    if (dev_settings_path(cluster, node->role, text, sizeof(text)))
+        pair(line, "--config", text);
+    dev_count_meta(cluster, meta, sizeof(meta));
+    dev_path(cluster, text, sizeof(text), "%s/data", node->name);
+    switch (node->role) {
+    case META_ROLE_META:
+        pair(line, "--data", text);
+        pair(line, "--listen", node->rpc);
+        pair(line, "--raft", node->raft);
+        voters_of(cluster, node, text, sizeof(text), voter);
+        pair(line, "--voters", text);
+        pair(line, "--voter", voter);
+        if (cluster->elastic.max_compute != 0)
+            pair(line, "--provisioner", pool_provisioner_name(POOL_PROCESS));
+        number(line, "--min-compute", cluster->elastic.min_compute);
+        number(line, "--max-compute", cluster->elastic.max_compute);
+        number(line, "--node-tps", cluster->elastic.node_tps);
+        dev_path(cluster, text, sizeof(text), "%s/data/node.id", node->name);
+        if (access(text, F_OK) != 0) {
+            word(line, "--bootstrap");
+            text_hex(cluster->uuid.bytes, sizeof(cluster->uuid.bytes), false, text);
+            pair(line, "--cluster", text);
+        }
+        break;
+    case META_ROLE_STORAGE:
+        pair(line, "--data", text);
+        pair(line, "--listen", node->rpc);
+        pair(line, "--meta", meta);
+        break;
+    case META_ROLE_COMPUTE:
+        pair(line, "--meta", meta);
+        pair(line, "--listen", node->listen);
+        pair(line, "--rpc", node->rpc);
+        pair(line, "--advertise", node->grpc);
+        if (cluster->allow_clear)
+            word(line, "--allow-clear");
+        if (cluster->is_insecure)
+            word(line, "--insecure");
+        break;
+    }
+}
+
+NO_RETURN static void child_run(
+    const struct dev_cluster *cluster, const struct dev_node *node, struct command_line *line)
+{
+    char path[DEV_PATH_BYTES];
+    sigset_t none;
+    int nothing = open("/dev/null", O_RDONLY);
+
+    dev_path(cluster, path, sizeof(path), "%s/log", node->name);
+    int log = open(path, O_WRONLY | O_APPEND | O_CREAT, 0600);
+    (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
+    (void)signal(SIGPIPE, SIG_DFL);
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)setpgid(0, 0); /* a terminal's Ctrl-C is for the supervisor to pass on, in order */
+    if (nothing < 0 || log < 0 || dup2(nothing, 0) < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
+        _exit(127);
+    (void)execv(line->argv[0], line->argv);
+    (void)dprintf(2, "%s cannot be started\n", line->argv[0]);
+    _exit(127);
+}
+
+int dev_spawn(struct tool *tool, const struct dev_cluster *cluster, const struct dev_node *node)
+{
+    struct command_line *line = (struct command_line *)mem_alloc(tool->mem, sizeof(*line));
+    char path[DEV_PATH_BYTES], text[16];
+
+    line_make(line, tool, cluster, node);
+    pid_t pid = fork();
+    if (pid == 0)
+        child_run(cluster, node, line);
+    mem_free(tool->mem, line);
+    if (pid < 0)
+        return -1;
+    dev_path(cluster, path, sizeof(path), "%s/run/pid", node->name);
+    (void)text_format(text, sizeof(text), "%d\n", (int)pid);
+    int file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (file >= 0) { /* for people; cluster.json is what counts */
+        (void)!write(file, text, strlen(text));
+        (void)close(file);
+    }
+    return (int)pid;
+}

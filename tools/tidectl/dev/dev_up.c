@@ -1,0 +1,550 @@
+/* Making, resuming and starting a cluster; see dev_up.h. */
+#include "tools/tidectl/dev/dev_up.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "net/json.h"
+#include "tools/tidectl/dev/dev_certificate.h"
+#include "tools/tidectl/dev/dev_count.h"
+#include "tools/tidectl/dev/dev_elastic.h"
+#include "tools/tidectl/dev/dev_first.h"
+#include "tools/tidectl/dev/dev_left.h"
+#include "tools/tidectl/dev/dev_probe.h"
+#include "tools/tidectl/dev/dev_running.h"
+#include "tools/tidectl/dev/dev_spawn.h"
+#include "tools/tidectl/dev/dev_supervisor.h"
+#include "tools/tidectl/tool_context.h"
+#include "tools/tidectl/tool_secret.h"
+
+#define UP_TIMEOUT_MS   30000u
+#define STOP_TIMEOUT_MS 60000u
+#define SPACE_BYTES_MIN (256ull << 20)
+#define POLL_NS         (4u * 1000 * 1000)
+#define LOOK_EVERY      12 /* polls between two looks at the processes */
+#define EXITS_MAX       3  /* a node that ended so often will not come */
+
+struct up {
+    struct tool *tool;
+    const struct tool_args *args;
+    struct dev_cluster cluster;
+    struct dev_count count; /* of a new one */
+    uint64_t begun_ns, deadline_ns;
+    pid_t supervisor;
+    int lock;
+    struct dev_settings settings;
+    bool is_new, is_detached, is_running;
+};
+
+static uint64_t ms_since(const struct up *up, uint64_t from_ns)
+{
+    return (env_now_ns(up->tool->env) - from_ns) / 1000000u;
+}
+
+/* ---- directory ----------------------------------------------------------------------------------
+ */
+
+static int wipe_visit(const char *path, const struct stat *found, int kind, struct FTW *at)
+{
+    (void)found;
+    (void)kind;
+    (void)at;
+    return remove(path);
+}
+
+int dev_up_wipe(const char *dir)
+{
+    if (nftw(dir, wipe_visit, 32, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0 || errno == ENOENT)
+        return TOOL_DONE;
+    return tool_fail(TOOL_FAILED, dir, NULL, "it cannot be removed: %s", strerror(errno));
+}
+
+static int make_parents(const char *dir)
+{
+    char path[TOOL_PATH_BYTES];
+
+    if (!text_copy(path, sizeof(path) - 64, bytes_from_text(dir)))
+        return tool_fail(TOOL_USAGE, "--dir", NULL, "the path is too long");
+    for (char *at = path + 1;; at++) {
+        if (*at != '/' && *at != 0)
+            continue;
+        char was = *at;
+        *at = 0;
+        if (mkdir(path, 0700) != 0 && errno != EEXIST)
+            return tool_fail(errno == EACCES || errno == EROFS ? TOOL_DENIED : TOOL_FAILED, path,
+                "--dir names another place", "it cannot be made: %s", strerror(errno));
+        if (was == 0)
+            return TOOL_DONE;
+        *at = was;
+    }
+}
+
+/* Nothing in it, or what a `dev up` that was cut off left behind. */
+static bool dir_is_ours(const char *dir)
+{
+    bool is_empty = true, has_lock = false;
+    DIR *folder = opendir(dir);
+    const struct dirent *entry;
+
+    while (folder != NULL && (entry = readdir(folder)) != NULL) {
+        if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
+            continue;
+        is_empty = false;
+        has_lock = has_lock || strcmp(entry->d_name, "tidemq.lock") == 0;
+    }
+    if (folder != NULL)
+        (void)closedir(folder);
+    return is_empty || has_lock;
+}
+
+/* Who has it already: its process in *pid, and the code is TOOL_DONE. */
+static int take_lock(struct up *up, const char *dir, int *pid)
+{
+    if (dev_supervisor_lock(dir, &up->lock, pid) || *pid > 0)
+        return TOOL_DONE;
+    return tool_fail(TOOL_DENIED, dir, "--dir names another place", "tidemq.lock: %s",
+        errno == ELOOP ? "it is a link" : strerror(errno));
+}
+
+static int check_space(const char *dir)
+{
+    struct statvfs found;
+
+    if (statvfs(dir, &found) != 0)
+        return TOOL_DONE;
+    uint64_t free_bytes = (uint64_t)found.f_bavail * found.f_frsize;
+    if (free_bytes >= SPACE_BYTES_MIN)
+        return TOOL_DONE;
+    return tool_fail(TOOL_REFUSED, dir, "make room, or name another disk with --dir",
+        "too little space: %" PRIu64 " MiB are free, 256 MiB are needed", free_bytes >> 20);
+}
+
+static int check_port(const char *node, const char *address)
+{
+    char what[DEV_ADDRESS_BYTES + 64];
+    int pid;
+
+    if (address[0] == 0 || dev_probe_port_is_free(address, &pid))
+        return TOOL_DONE;
+    (void)text_format(what, sizeof(what), "port of %s", node);
+    if (pid > 0)
+        return tool_fail(TOOL_CONFLICT, what,
+            "--port-base 20000 moves all ports, e.g. to 20000-20007", "%s is in use by process %d",
+            address, pid);
+    return tool_fail(TOOL_CONFLICT, what, "--port-base 20000 moves all ports, e.g. to 20000-20007",
+        "%s is in use", address);
+}
+
+static int check_ports(const struct dev_cluster *cluster)
+{
+    int code = TOOL_DONE;
+
+    for (unsigned i = 0; code == TOOL_DONE && i < cluster->node_count; i++) {
+        const struct dev_node *node = &cluster->nodes[i];
+        const char *const addresses[] = { node->listen, node->rpc, node->http, node->raft };
+
+        if (dev_node_is_elastic(cluster, node))
+            continue;
+        for (unsigned k = 0; code == TOOL_DONE && k < ARRAY_COUNT(addresses); k++)
+            code = check_port(node->name, addresses[k]);
+    }
+    return code;
+}
+
+static int check_programs(const struct up *up)
+{
+    static const enum meta_role roles[] = { META_ROLE_META, META_ROLE_STORAGE, META_ROLE_COMPUTE };
+    char path[DEV_PATH_BYTES];
+
+    for (unsigned i = 0; i < ARRAY_COUNT(roles); i++) {
+        if (!dev_spawn_program(up->tool, roles[i], path, sizeof(path)))
+            return tool_fail(TOOL_FAILED, path, "tidectl expects the roles' programs beside itself",
+                "the program is not there");
+    }
+    return TOOL_DONE;
+}
+
+/* ---- settings -----------------------------------------------------------------------------------
+ */
+
+/* What the flags say now goes before what the directory remembers. */
+static int apply_flags(struct up *up)
+{
+    struct dev_cluster *cluster = &up->cluster;
+    const char *advertise = tool_args_text(up->args, "advertise", cluster->advertise);
+    char host[ENV_HOST_BYTES_MAX];
+    uint16_t port;
+
+    cluster->port_base = tool_args_number(up->args, "port-base", cluster->port_base);
+    if (cluster->port_base != 0 && (cluster->port_base < 1024 || cluster->port_base > 65000))
+        return tool_fail(TOOL_USAGE, "--port-base", NULL, "1024 to 65000");
+    if (advertise[0] != 0 &&
+        text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--advertise",
+            "--advertise mq.example.com:8081, or [2001:db8::1]:8081", "%s is no HOST:PORT",
+            advertise);
+    if (advertise != cluster->advertise)
+        (void)text_copy(cluster->advertise, sizeof(cluster->advertise), bytes_from_text(advertise));
+    /* What opens the cluster holds for the start that asks for it. */
+    if (cluster->allow_clear && !tool_args_has(up->args, "allow-clear"))
+        tool_say("note: --allow-clear of the last start has ended with it");
+    cluster->allow_clear = tool_args_has(up->args, "allow-clear");
+    cluster->is_insecure = tool_args_has(up->args, "insecure");
+    if (cluster->is_insecure && !dev_cluster_is_local(cluster))
+        return tool_fail(TOOL_USAGE, "--insecure", "--advertise= takes the address back",
+            "without credentials anybody who reaches %s could read and write", cluster->advertise);
+    if (cluster->elastic.max_compute != 0 && !tool_args_has(up->args, "elastic"))
+        tool_say("note: --elastic of the last start has ended with it: all compute nodes run");
+    int code = dev_elastic_parse(up->args, cluster);
+    dev_cluster_place(cluster);
+    return code;
+}
+
+static int load_or_make(struct up *up, const char *dir)
+{
+    char error[TOOL_ERROR_BYTES] = "";
+    enum status status = dev_cluster_load(up->tool, dir, &up->cluster, error);
+
+    if (status == STATUS_OK)
+        return dev_count_compare(up->args, &up->cluster);
+    if (status != STATUS_NOT_FOUND)
+        return tool_fail(TOOL_FAILED, dir, "`tidectl dev up --reset` begins anew",
+            "cluster.json cannot be used: %s", error[0] != 0 ? error : status_text(status));
+    up->is_new = true;
+    up->cluster.uuid = tool_secret_uuid(up->tool);
+    dev_count_make(up->tool, &up->count, &up->cluster);
+    return TOOL_DONE;
+}
+
+static int begin_anew(struct up *up, const char *dir)
+{
+    char error[TOOL_ERROR_BYTES];
+    int code = TOOL_DONE, pid = 0;
+
+    if (dev_cluster_load(up->tool, dir, &up->cluster, error) == STATUS_OK)
+        code = dev_left_end(up->tool, &up->cluster);
+    if (code == TOOL_DONE)
+        code = dev_up_wipe(dir); /* the lock goes with it, and is taken again */
+    if (code == TOOL_DONE)
+        code = make_parents(dir);
+    (void)close(up->lock);
+    if (code == TOOL_DONE)
+        code = take_lock(up, dir, &pid);
+    if (code == TOOL_DONE && pid > 0)
+        return tool_fail(TOOL_CONFLICT, dir, NULL, "process %d took it meanwhile", pid);
+    return code;
+}
+
+static int prepare(struct up *up)
+{
+    const char *dir = tool_dir(up->tool);
+    int code = dev_count_parse(up->args, &up->count), pid = 0;
+
+    if (code == TOOL_DONE)
+        code = dev_settings_read(up->tool, up->args, &up->settings);
+    if (code == TOOL_DONE)
+        code = check_programs(up);
+    if (code == TOOL_DONE)
+        code = make_parents(dir);
+    if (code == TOOL_DONE)
+        code = tool_dir_check(dir);
+    if (code != TOOL_DONE)
+        return code;
+    if (!dir_is_ours(dir))
+        return tool_fail(TOOL_CONFLICT, dir, "--dir names an empty place",
+            "there are files in it and no cluster");
+    code = take_lock(up, dir, &pid);
+    up->is_running = pid > 0;
+    if (up->is_running)
+        return dev_running_join(up->tool, up->args, &up->settings, pid, up->deadline_ns);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool_args_has(up->args, "reset"))
+        code = begin_anew(up, dir);
+    if (code == TOOL_DONE)
+        code = load_or_make(up, dir);
+    if (code == TOOL_DONE)
+        code = dev_left_end(up->tool, &up->cluster);
+    if (code == TOOL_DONE)
+        code = apply_flags(up);
+    if (code == TOOL_DONE)
+        code = check_space(dir);
+    if (code == TOOL_DONE)
+        code = check_ports(&up->cluster);
+    if (code == TOOL_DONE)
+        code = dev_certificate_make(up->tool, &up->cluster, up->is_new);
+    if (code == TOOL_DONE)
+        code = dev_settings_write(up->tool, &up->settings, &up->cluster);
+    if (code != TOOL_DONE)
+        return code;
+    enum status status = dev_cluster_save(up->tool, &up->cluster);
+    if (status != STATUS_OK)
+        return tool_fail(tool_exit_of(status), dir, NULL, "cluster.json: %s", status_text(status));
+    return TOOL_DONE;
+}
+
+/* ---- supervisor ---------------------------------------------------------------------------------
+ */
+
+NO_RETURN static void supervisor_run(struct up *up)
+{
+    char path[DEV_PATH_BYTES], program[TOOL_PATH_BYTES + 16], lock[16];
+    int nothing = open("/dev/null", O_RDONLY);
+
+    dev_path(&up->cluster, path, sizeof(path), "supervisor.log");
+    int log = open(path, O_WRONLY | O_APPEND | O_CREAT, 0600);
+    (void)setsid();
+    if (nothing < 0 || log < 0 || dup2(nothing, 0) < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0 ||
+        fcntl(up->lock, F_SETFD, 0) != 0)
+        _exit(127);
+    (void)close(nothing);
+    (void)close(log);
+    (void)text_format(program, sizeof(program), "%s/tidectl", up->tool->program_dir);
+    (void)text_format(lock, sizeof(lock), "%d", up->lock);
+    (void)execl(program, "tidectl", "dev", "supervise", "--dir", up->cluster.dir, "--lock", lock,
+        up->is_detached ? (char *)NULL : "--with-parent", (char *)NULL);
+    _exit(127);
+}
+
+static int start(struct up *up)
+{
+    (void)fflush(NULL);
+    up->supervisor = fork();
+    if (up->supervisor == 0)
+        supervisor_run(up);
+    (void)close(up->lock);
+    if (up->supervisor < 0)
+        return tool_fail(
+            TOOL_FAILED, "dev up", NULL, "no process can be made: %s", strerror(errno));
+    return TOOL_DONE;
+}
+
+int dev_up_supervise(struct tool *tool, const struct tool_args *args)
+{
+    return dev_supervisor_run(tool, tool_dir(tool), (int)tool_args_number(args, "lock", 0),
+        tool_args_has(args, "with-parent"));
+}
+
+/* ---- waiting ------------------------------------------------------------------------------------
+ */
+
+/* The last line of a node's log that is not an event below ERROR: what it said when it gave up. */
+static void last_words(const struct up *up, const char *node, char *out, size_t out_bytes)
+{
+    char path[DEV_PATH_BYTES], line[1024];
+
+    out[0] = 0;
+    dev_path(&up->cluster, path, sizeof(path), "%s/log", node);
+    FILE *file = fopen(path, "re");
+    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
+        line[strcspn(line, "\n")] = 0;
+        if (strncmp(line, "tidemq-", 7) == 0 || strstr(line, " ERROR ") != NULL || out[0] == 0)
+            (void)text_copy(out, out_bytes, bytes_from_text(line));
+    }
+    if (file != NULL)
+        (void)fclose(file);
+}
+
+/* A node that ends again and again, or no supervisor at all. An enum tool_exit. */
+static int look_at_processes(const struct up *up)
+{
+    char answer[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES], words[600];
+    struct json_value *status = NULL;
+    int code = TOOL_DONE;
+
+    if (waitpid(up->supervisor, NULL, WNOHANG) != 0)
+        return tool_fail(
+            TOOL_FAILED, up->cluster.dir, "supervisor.log there says why", "the supervisor ended");
+    if (dev_supervisor_ask(up->cluster.dir, "status", 1000, answer) != STATUS_OK ||
+        json_parse(bytes_from_text(answer), &status, error) != STATUS_OK)
+        return TOOL_DONE; /* it is still coming */
+    const struct json_value *nodes = json_get(status, "nodes");
+    for (size_t i = 0; code == TOOL_DONE && i < json_count(nodes); i++) {
+        const char *name = json_get_text(json_at(nodes, i), "name", "");
+
+        if (json_get_u64(json_at(nodes, i), "exits", 0) < EXITS_MAX)
+            continue;
+        last_words(up, name, words, sizeof(words));
+        code = tool_fail(TOOL_FAILED, name, "`tidectl dev logs NODE` shows all of it",
+            "it ends again and again: %s", words);
+    }
+    json_release(status);
+    return code;
+}
+
+static int wait_ready(struct up *up, const char *name, const char *address)
+{
+    char reason[256];
+    unsigned polls = 0;
+
+    while (!dev_probe_ready(address, 1000, reason)) {
+        if (++polls % LOOK_EVERY == 0) {
+            int code = look_at_processes(up);
+
+            if (code != TOOL_DONE)
+                return code;
+        }
+        if (env_now_ns(up->tool->env) >= up->deadline_ns)
+            return tool_fail(TOOL_UNREACHABLE, name, "`tidectl dev logs NODE` says more",
+                "it is not ready in time: %s", reason);
+        (void)tool_wait(up->tool, env_now_ns(up->tool->env) + POLL_NS);
+    }
+    return TOOL_DONE;
+}
+
+bool dev_up_wait_ready(struct tool *tool, const char *address, uint64_t deadline_ns, char *reason)
+{
+    while (!dev_probe_ready(address, 1000, reason)) {
+        if (env_now_ns(tool->env) >= deadline_ns)
+            return false;
+        (void)tool_wait(tool, env_now_ns(tool->env) + POLL_NS);
+    }
+    return true;
+}
+
+static int wait_role(struct up *up, enum meta_role role)
+{
+    int code = TOOL_DONE;
+
+    for (unsigned i = 0; code == TOOL_DONE && i < up->cluster.node_count; i++) {
+        const struct dev_node *node = &up->cluster.nodes[i];
+
+        if (node->role == role && !dev_node_is_elastic(&up->cluster, node))
+            code = wait_ready(up, node->name, node->http);
+    }
+    return code;
+}
+
+static int wait_all(struct up *up)
+{
+    struct dev_client client;
+    uint64_t from_ns = env_now_ns(up->tool->env);
+    bool is_made = dev_client_load(up->tool, &up->cluster, &client) == STATUS_OK;
+    int code = TOOL_DONE;
+
+    if (is_made && dev_client_save(up->tool, &up->cluster, &client) != STATUS_OK)
+        return tool_fail(TOOL_FAILED, "client.json", NULL, "it cannot be written");
+    if (!is_made) {
+        code = wait_role(up, META_ROLE_META);
+        if (code == TOOL_DONE)
+            tool_say("metadata service ready  %5" PRIu64 " ms", ms_since(up, from_ns));
+        from_ns = env_now_ns(up->tool->env);
+    }
+    if (code == TOOL_DONE)
+        code = wait_role(up, META_ROLE_STORAGE);
+    if (code == TOOL_DONE)
+        code = wait_role(up, META_ROLE_COMPUTE);
+    if (code == TOOL_DONE)
+        code = dev_first_region(up->tool, up->args, &up->cluster, false, up->deadline_ns);
+    if (code == TOOL_DONE && !is_made) { /* all are there: shards are spread over them */
+        tool_say("storage, compute ready  %5" PRIu64 " ms", ms_since(up, from_ns));
+        from_ns = env_now_ns(up->tool->env);
+        code = dev_first_make(up->tool, &up->cluster, up->deadline_ns);
+        if (code == TOOL_DONE)
+            tool_say("instance, user, topic   %5" PRIu64 " ms", ms_since(up, from_ns));
+        from_ns = env_now_ns(up->tool->env);
+    }
+    if (code == TOOL_DONE)
+        code = dev_first_reach(up->tool, &up->cluster, is_made, up->deadline_ns);
+    if (code == TOOL_DONE)
+        tool_say("shards are served       %5" PRIu64 " ms", ms_since(up, from_ns));
+    if (code == TOOL_DONE && !is_made)
+        dev_first_ids(up->tool, &up->cluster, up->deadline_ns);
+    return code;
+}
+
+/* ---- the end of it ------------------------------------------------------------------------------
+ */
+
+static void remember_context(struct up *up)
+{
+    struct tool_context context = { .meta = "" };
+
+    dev_count_meta(&up->cluster, context.meta, sizeof(context.meta));
+    dev_path(&up->cluster, context.tls, sizeof(context.tls), "operator");
+    dev_path(&up->cluster, context.client, sizeof(context.client), "client.json");
+    tool_context_write(up->tool, "dev", &context);
+}
+
+static void stop(const struct up *up)
+{
+    char answer[DEV_CONTROL_BYTES];
+
+    if (dev_supervisor_ask(up->cluster.dir, "down", STOP_TIMEOUT_MS, answer) != STATUS_OK)
+        tool_say("note: the supervisor gave no answer; `tidectl dev status` shows what runs");
+}
+
+static int stay(struct up *up)
+{
+    sigset_t set;
+    int signal = 0;
+
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGTERM);
+    (void)sigaddset(&set, SIGHUP);
+    (void)sigaddset(&set, SIGCHLD);
+    while (waitpid(up->supervisor, NULL, WNOHANG) == 0) {
+        (void)sigwait(&set, &signal);
+        if (signal == SIGCHLD)
+            continue;
+        tool_say("stopping");
+        stop(up);
+        (void)waitpid(up->supervisor, NULL, 0);
+        return TOOL_DONE;
+    }
+    return TOOL_DONE; /* somebody else's `dev down` */
+}
+
+static int bring_up(struct up *up)
+{
+    sigset_t set;
+    int code = prepare(up);
+
+    if (code != TOOL_DONE || up->is_running)
+        return code;
+    (void)sigfillset(&set);
+    if (!up->is_detached) /* Ctrl-C while it starts stops it in order, too */
+        (void)sigprocmask(SIG_BLOCK, &set, NULL);
+    code = start(up);
+    if (code == TOOL_DONE)
+        code = wait_all(up);
+    if (code != TOOL_DONE) {
+        stop(up);
+        return code;
+    }
+    remember_context(up);
+    tool_say("ready                   %5" PRIu64 " ms", ms_since(up, up->begun_ns));
+    tool_say("console                 http://%s/", up->cluster.nodes[0].http);
+    dev_running_say_open(&up->cluster);
+    printf("%s\n", up->cluster.dir);
+    (void)fflush(stdout);
+    return up->is_detached ? TOOL_DONE : stay(up);
+}
+
+int dev_up(struct tool *tool, const struct tool_args *args)
+{
+    struct up *up = (struct up *)mem_alloc(tool->mem, sizeof(*up));
+
+    up->tool = tool;
+    up->args = args;
+    up->begun_ns = env_now_ns(tool->env);
+    up->is_detached = tool_args_has(args, "detach");
+    up->deadline_ns = up->begun_ns + tool_args_number(args, "timeout", UP_TIMEOUT_MS) * 1000000u;
+    int code = bring_up(up);
+    mem_free(tool->mem, up);
+    return code;
+}

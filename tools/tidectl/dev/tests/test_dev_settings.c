@@ -1,0 +1,125 @@
+/* `dev up --config FILE`: which role gets which line, and what each refusal names. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "tools/tidectl/dev/dev_settings.h"
+
+static const struct tool_flag flags[] = {
+    { "config", 0, TOOL_FLAG_TEXT, "FILE", "" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static struct tool tool;
+static struct dev_cluster cluster;
+
+static void setup(void)
+{
+    const struct env_uv_options options = { .log_level = LOG_ERROR };
+
+    cr_assert_eq(env_uv_create(&options, &tool.env), STATUS_OK);
+    tool.mem = tool.env->mem;
+    (void)snprintf(cluster.dir, sizeof(cluster.dir), "/tmp/tidectl-XXXXXX");
+    cr_assert_not_null(mkdtemp(cluster.dir));
+}
+
+static void teardown(void)
+{
+    char command[128];
+
+    (void)snprintf(command, sizeof(command), "rm -r %.64s", cluster.dir);
+    cr_assert_eq(system(command), 0);
+    env_uv_destroy(tool.env); /* asserts that no memory is left */
+}
+
+TestSuite(dev_settings, .init = setup, .fini = teardown);
+
+/* What is said on stderr goes to *said (512 bytes). */
+static int settings_of(const char *text, struct dev_settings *out, char *said)
+{
+    char path[128], error[TOOL_ERROR_BYTES];
+    char flag[] = "--config";
+    char *words[] = { flag, path };
+    struct tool_args args;
+    int ends[2], before = dup(STDERR_FILENO);
+
+    (void)snprintf(path, sizeof(path), "%.64s/file", cluster.dir);
+    cr_assert_eq(tool_file_replace(&tool, path, bytes_from_text(text), 0600), STATUS_OK);
+    cr_assert_eq(tool_args_parse(&args, flags, NULL, 2, words, error), STATUS_OK);
+    cr_assert_eq(pipe(ends), 0);
+    cr_assert_eq(dup2(ends[1], STDERR_FILENO), STDERR_FILENO);
+    int code = dev_settings_read(&tool, &args, out);
+    (void)fputc('\n', stderr);
+    cr_assert_eq(dup2(before, STDERR_FILENO), STDERR_FILENO);
+    ssize_t got = read(ends[0], said, 511);
+    said[got > 0 ? got : 0] = 0;
+    (void)close(ends[0]);
+    (void)close(ends[1]);
+    (void)close(before);
+    return code;
+}
+
+/* Goal: a line goes to its role, or to each role that has the setting; the role's own one wins. */
+Test(dev_settings, each_role_gets_its_lines)
+{
+    struct dev_settings settings;
+    char said[512], path[DEV_PATH_BYTES];
+
+    cr_assert_eq(settings_of("log-level = debug\nCompute.Log_Level = \"warn\" # less\n"
+                             "storage.volume-bytes = 32MiB\nrenew = 50ms\n",
+                     &settings, said),
+        TOOL_DONE, "%s", said);
+    cr_expect_str_eq(settings.texts[META_ROLE_META], "log-level = \"debug\"\n");
+    cr_expect_str_eq(settings.texts[META_ROLE_STORAGE],
+        "log-level = \"debug\"\nvolume-bytes = \"32MiB\"\nrenew = \"50ms\"\n");
+    cr_expect_str_eq(settings.texts[META_ROLE_COMPUTE], "log-level = \"warn\"\nrenew = \"50ms\"\n");
+    cr_expect_not(dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)));
+    cr_assert_eq(dev_settings_write(&tool, &settings, &cluster), TOOL_DONE);
+    cr_expect(dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)));
+    cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_DONE);
+    dev_settings_free(&tool, &settings);
+
+    cr_assert_eq(settings_of("LOG-LEVEL = DEBUG\nRENEW = 50ms\nstorage.volume-bytes = 33554432\n"
+                             "compute.log-level = Warn\nmeta.waiting-limit = 8192\n",
+                     &settings, said),
+        TOOL_DONE, "%s", said);
+    cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_DONE, "in other words");
+    dev_settings_free(&tool, &settings);
+    cr_assert_eq(settings_of("log-level = debug\n", &settings, said), TOOL_DONE);
+    cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_CONFLICT, "less");
+    dev_settings_free(&tool, &settings);
+    cr_assert_eq(settings_of("compute.renew = 60ms\n", &settings, said), TOOL_DONE);
+    cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_CONFLICT, "another");
+    dev_settings_free(&tool, &settings);
+    cr_assert_eq(dev_settings_write(&tool, &settings, &cluster), TOOL_DONE);
+    cr_expect_not(
+        dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)), "ended with its start");
+}
+
+Test(dev_settings, refusals)
+{
+    static const char *const rows[][2] = {
+        { "\nstorage.volum-bytes = 1", "line 2: storage.volum-bytes: there is no such setting; did "
+                                       "you mean storage.volume-bytes?" },
+        { "storag.volume-bytes = 1", "did you mean storage.volume-bytes?" },
+        { "meta.volume-bytes = 1", "line 1: meta.volume-bytes: there is no such setting" },
+        { "log-levle = info", "did you mean log-level?" },
+        { "zzzzzzzz = 1", "line 1: zzzzzzzz: there is no such setting (" },
+        { "storage.volume-bytes = 1KiB", "line 1: volume-bytes: 1KiB is below 32MiB" },
+        { "compute.listen = 0.0.0.0:1", "line 1: listen: `dev up` sets it itself" },
+        { "insecure = true", "line 1: insecure: `dev up` sets it itself" },
+        { "renew = 20ms\nrenew = 30ms", "line 2: renew: it is given twice" },
+        { "compute.log-level = loud", "line 1: log-level: debug, info, warn or error" },
+        { "log-level", "line 1: it is no line `name = value`" },
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        struct dev_settings settings;
+        char said[512];
+
+        cr_expect_eq(settings_of(rows[i][0], &settings, said), TOOL_USAGE, "%s", rows[i][0]);
+        cr_expect_not_null(strstr(said, rows[i][1]), "%s: %s", rows[i][0], said);
+        dev_settings_free(&tool, &settings);
+    }
+}
