@@ -18,10 +18,10 @@ tide_fuzz(fuzz_text SOURCES fuzz/fuzz_text.c CORPUS fuzz/corpus_text USES tide_b
 tide_library(tide_env_sim
     SOURCES env_sim/*.c
     USES tide_base PkgConfig::sqlite3)
-# Both rooms keep one contract; the rest of the suite is what only the production room has.
+# Both backends keep one contract; the rest of the suite is what only the production backend has.
 tide_test(env_contract_tests
     SOURCES
-        tests/env_room.c tests/test_env_contract.c tests/test_env_contract_stream.c tests/test_env_uv.c tests/test_env_uv_crowd.c
+        tests/env_fixture.c tests/test_env_contract.c tests/test_env_contract_stream.c tests/test_env_uv.c tests/test_env_uv_crowd.c
         tests/test_env_uv_process.c
     USES tide_env_uv tide_env_sim)
 # A plain main: what TSan judges (TIDE_SANITIZE=thread).

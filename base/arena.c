@@ -1,5 +1,5 @@
 /* A list of chunks, the newest first; allocation bumps a position in the newest. What is too big
- * for a normal chunk gets one of its own behind the newest, so that its room is not given up. */
+ * for a normal chunk gets one of its own behind the newest, so that its space is not given up. */
 #include "base/arena.h"
 
 #include "base/assert.h"
@@ -30,7 +30,7 @@ static struct arena_chunk *chunk_new(struct arena *arena, size_t size_bytes)
     return chunk;
 }
 
-static struct arena_chunk *chunk_with_room(struct arena *arena, size_t size_bytes)
+static struct arena_chunk *chunk_with_space(struct arena *arena, size_t size_bytes)
 {
     struct arena_chunk *newest = arena->chunks;
 
@@ -96,27 +96,27 @@ void arena_deinit(struct arena *arena)
     arena->used_bytes = 0;
 }
 
-void *arena_room(struct arena *arena, size_t size_bytes)
+void *arena_space(struct arena *arena, size_t size_bytes)
 {
     size_t left_bytes =
         arena->limit_bytes > arena->used_bytes ? arena->limit_bytes - arena->used_bytes : 0;
 
     if (size_bytes > left_bytes || size_bytes > SIZE_MAX / 2)
         return NULL;
-    size_t room_bytes = (size_t)u64_align_up(size_bytes == 0 ? 1 : size_bytes, ARENA_ALIGN_BYTES);
-    struct arena_chunk *chunk = chunk_with_room(arena, room_bytes);
+    size_t space_bytes = (size_t)u64_align_up(size_bytes == 0 ? 1 : size_bytes, ARENA_ALIGN_BYTES);
+    struct arena_chunk *chunk = chunk_with_space(arena, space_bytes);
     if (chunk == NULL)
         return NULL;
-    ASSERT(room_bytes <= chunk->size_bytes - chunk->used_bytes);
+    ASSERT(space_bytes <= chunk->size_bytes - chunk->used_bytes);
     uint8_t *pointer = chunk_base(chunk) + chunk->used_bytes;
-    chunk->used_bytes += room_bytes;
-    arena->used_bytes += room_bytes;
+    chunk->used_bytes += space_bytes;
+    arena->used_bytes += space_bytes;
     return pointer;
 }
 
 void *arena_alloc(struct arena *arena, size_t size_bytes)
 {
-    void *pointer = arena_room(arena, size_bytes);
+    void *pointer = arena_space(arena, size_bytes);
 
     if (pointer != NULL)
         memset(pointer, 0, size_bytes);
@@ -127,7 +127,7 @@ struct bytes arena_copy(struct arena *arena, struct bytes bytes)
 {
     if (bytes.size_bytes == SIZE_MAX)
         return BYTES_NONE;
-    uint8_t *copy = (uint8_t *)arena_room(arena, bytes.size_bytes + 1);
+    uint8_t *copy = (uint8_t *)arena_space(arena, bytes.size_bytes + 1);
     if (copy == NULL)
         return BYTES_NONE;
     copy[bytes.size_bytes] = 0;

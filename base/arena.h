@@ -21,6 +21,6 @@ void arena_deinit(struct arena *arena);
 /* Zeroed, aligned for any type, or NULL above the limit. */
 MUST_USE void *arena_alloc(struct arena *arena, size_t size_bytes);
 /* The same, not zeroed: for what is written whole. */
-MUST_USE void *arena_room(struct arena *arena, size_t size_bytes);
+MUST_USE void *arena_space(struct arena *arena, size_t size_bytes);
 /* A copy with a NUL behind it (not counted in size_bytes); base is NULL above the limit. */
 struct bytes arena_copy(struct arena *arena, struct bytes bytes);

@@ -25,8 +25,8 @@
 NO_RETURN void assert_failed(
     const char *expression, const char *file, int line, const char *function);
 
-/* Once, by the production room: `print` writes the last log lines to stderr in a crash report. NULL
- * takes it away. */
+/* Once, by the production backend: `print` writes the last log lines to stderr in a crash report.
+ * NULL takes it away. */
 void assert_report_with(void (*print)(void *context), void *context);
 /* `begin` runs before the first word of a report, which may wait where nobody reads it. */
 void assert_begin_with(void (*begin)(void));

@@ -1,8 +1,8 @@
 /* Planted bugs: wrong versions of single lines, as somebody might have written them. Simulation
  * must find each of them without having been told (docs/TESTING.md). One at a time, by its name:
- * the simulated room gives it to the env of each node it starts. `holder` is that env, or what took
- * the name from there. Without TIDE_BUGS, as in every release, the wrong lines are not compiled in.
- */
+ * the simulated backend gives it to the env of each node it starts. `holder` is that env, or what
+ * took the name from there. Without TIDE_BUGS, as in every release, the wrong lines are not
+ * compiled in.  */
 #pragma once
 
 #include <stdbool.h>

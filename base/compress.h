@@ -13,9 +13,9 @@ struct compress *compress_create(struct mem *mem);
 void compress_destroy(struct compress *compress);
 /* Most bytes that `raw_bytes` can become. */
 size_t compress_bound(size_t raw_bytes);
-/* Level 1. out_bytes: room in, used out. TOO_LARGE if it does not fit. */
+/* Level 1. out_bytes: space in, used out. TOO_LARGE if it does not fit. */
 MUST_USE enum status compress_encode(
     struct compress *compress, struct bytes raw, void *out, size_t *out_bytes);
-/* `out` has room for exactly raw_bytes, which the frame must match. CORRUPT otherwise. */
+/* `out` has space for exactly raw_bytes, which the frame must match. CORRUPT otherwise. */
 MUST_USE enum status compress_decode(
     struct compress *compress, struct bytes frame, void *out, size_t raw_bytes);

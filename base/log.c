@@ -33,12 +33,12 @@ struct line {
 static const char *const level_names[] = { "DEBUG", "INFO", "WARN", "ERROR" };
 _Static_assert(ARRAY_COUNT(level_names) == LEVEL_COUNT, "a name for each level");
 
-/* Room is kept for the mark, the newline and the NUL. */
+/* Space is kept for the mark, the newline and the NUL. */
 static bool line_add(struct line *line, const void *base, size_t size_bytes)
 {
-    size_t room_bytes = LINE_BYTES_MAX - sizeof(CUT_MARK) - 1 - line->used_bytes;
+    size_t space_bytes = LINE_BYTES_MAX - sizeof(CUT_MARK) - 1 - line->used_bytes;
 
-    if (line->is_cut || size_bytes > room_bytes) {
+    if (line->is_cut || size_bytes > space_bytes) {
         line->is_cut = true;
         return false;
     }

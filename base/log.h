@@ -8,7 +8,7 @@
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR };
 
-struct log; /* sink, level, ring; made by the door's room and hung on env */
+struct log; /* sink, level, ring; made by the env's backend and hung on env */
 
 /* `write` gets one whole line with its newline; `wall_ms` is asked for each line. */
 struct log_options {

@@ -143,12 +143,12 @@ static void cell_free(struct mem *mem, struct mem_cell *cell)
     mem_unlock(mem);
 }
 
-/* In place if the cell has the room. */
+/* In place if the cell has the space. */
 static void *cell_realloc(struct mem *mem, struct mem_cell *cell, size_t size_bytes)
 {
     size_t kept_bytes = (size_t)u64_min(cell->size_bytes, size_bytes);
 
-    if (is_small(size_bytes) && size_bytes <= mem_slab_room(cell)) {
+    if (is_small(size_bytes) && size_bytes <= mem_slab_space(cell)) {
         mem_lock(mem);
         uncount_locked(mem, cell->size_bytes);
         count_locked(mem, size_bytes);
@@ -182,21 +182,21 @@ static NO_RETURN void out_of_memory(const struct mem *mem, size_t size_bytes)
 
 /* Large blocks have eight sizes a doubling, so that a freed one fits the next, still warm. Returns
  * 1 + the class; 0: it is not kept, and exactly as large as asked. */
-static uint32_t kept_class(size_t size_bytes, size_t *room_bytes)
+static uint32_t kept_class(size_t size_bytes, size_t *space_bytes)
 {
-    *room_bytes = size_bytes;
+    *space_bytes = size_bytes;
     if (KEPT_BYTES_MAX == 0 || size_bytes <= MEM_SLAB_CELL_BYTES_MAX ||
         size_bytes > KEPT_BLOCK_BYTES_MAX)
         return 0;
     uint32_t doubling = 63 - (uint32_t)__builtin_clzll(size_bytes - 1);
     size_t eighths = (size_bytes - 1) >> (doubling - 3);
-    *room_bytes = (eighths + 1) << (doubling - 3);
+    *space_bytes = (eighths + 1) << (doubling - 3);
     return 1 + (doubling - 10) * 8 + (uint32_t)eighths - 8;
 }
 _Static_assert(MEM_SLAB_CELL_BYTES_MAX == 1 << 10, "the first class begins there");
 _Static_assert(KEPT_BLOCK_BYTES_MAX == 1 << (10 + MEM_KEPT_LISTS / 8), "the last class ends there");
 
-static size_t kept_room(const struct mem_block *block)
+static size_t kept_space(const struct mem_block *block)
 {
     uint32_t number = block->kept_class - 1;
 
@@ -210,7 +210,7 @@ static struct mem_block *kept_pop_locked(struct mem *mem, uint32_t list)
     if (block == NULL)
         return NULL;
     mem->kept[list] = block->next;
-    mem->kept_bytes -= kept_room(block);
+    mem->kept_bytes -= kept_space(block);
     return block;
 }
 
@@ -222,7 +222,7 @@ static struct mem_block *kept_give_locked(struct mem *mem, struct mem_block *blo
 
     if (block->kept_class == 0)
         return block;
-    while (mem->kept_bytes + kept_room(block) > KEPT_BYTES_MAX) {
+    while (mem->kept_bytes + kept_space(block) > KEPT_BYTES_MAX) {
         mem->kept_hand = (mem->kept_hand + 1) % MEM_KEPT_LISTS;
         struct mem_block *old = kept_pop_locked(mem, mem->kept_hand);
         if (old == NULL)
@@ -233,7 +233,7 @@ static struct mem_block *kept_give_locked(struct mem *mem, struct mem_block *blo
     block->mark = BLOCK_MARK_FREED;
     block->next = mem->kept[block->kept_class - 1];
     mem->kept[block->kept_class - 1] = block;
-    mem->kept_bytes += kept_room(block);
+    mem->kept_bytes += kept_space(block);
     return evicted;
 }
 
@@ -272,14 +272,14 @@ static void *block_new(struct mem *mem, size_t size_bytes, size_t padding_bytes,
         return NULL;
     if (padding_bytes == 0 && is_small(size_bytes))
         return cell_new(mem, size_bytes, zeroed);
-    size_t room_bytes = size_bytes;
-    uint32_t kind = padding_bytes == 0 ? kept_class(size_bytes, &room_bytes) : 0;
+    size_t space_bytes = size_bytes;
+    uint32_t kind = padding_bytes == 0 ? kept_class(size_bytes, &space_bytes) : 0;
     if (kind > 0) {
         void *kept = kept_new(mem, size_bytes, kind, zeroed);
         if (kept != NULL)
             return kept;
     }
-    size_t raw_bytes = padding_bytes + sizeof(struct mem_block) + room_bytes;
+    size_t raw_bytes = padding_bytes + sizeof(struct mem_block) + space_bytes;
     uint8_t *raw = (uint8_t *)(zeroed ? calloc(1, raw_bytes) : malloc(raw_bytes));
     if (raw == NULL)
         return NULL;
@@ -387,7 +387,7 @@ static struct mem_block *block_resize(struct mem *mem, struct mem_block *block, 
 
 void *mem_realloc(struct mem *mem, void *pointer, size_t size_bytes)
 {
-    size_t room_bytes, old_bytes = 0;
+    size_t space_bytes, old_bytes = 0;
 
     if (size_bytes > BLOCK_BYTES_MAX)
         out_of_memory(mem, size_bytes);
@@ -398,7 +398,7 @@ void *mem_realloc(struct mem *mem, void *pointer, size_t size_bytes)
 
         ASSERT(block->padding_bytes == 0); /* an aligned block would lose its alignment */
         old_bytes = block->size_bytes;
-        uint32_t kind = kept_class(size_bytes, &room_bytes);
+        uint32_t kind = kept_class(size_bytes, &space_bytes);
         if (kind > 0 && kind == block->kept_class) {
             mem_lock(mem);
             uncount_locked(mem, old_bytes);

@@ -12,9 +12,9 @@
 #define COARSE_BYTES 64u
 
 struct mem_slab {
-    struct mem_slab *prev, *next;             /* of all */
-    struct mem_slab *roomy_prev, *roomy_next; /* of its size class; while it is roomy */
-    struct mem_cell *free;                    /* given back; the next one stands behind each head */
+    struct mem_slab *prev, *next;                 /* of all */
+    struct mem_slab *partial_prev, *partial_next; /* of its size class; while it has a free cell */
+    struct mem_cell *free; /* given back; the next one stands behind each head */
     uint32_t kind;
     uint32_t cell_bytes;
     uint32_t fresh_offset; /* of the first cell that was never taken */
@@ -47,7 +47,7 @@ static struct mem_cell **next_of(struct mem_cell *cell)
     return (struct mem_cell **)(void *)(cell + 1);
 }
 
-static bool slab_is_roomy(const struct mem_slab *slab)
+static bool slab_has_space(const struct mem_slab *slab)
 {
     return slab->free != NULL || slab->fresh_offset + slab->cell_bytes <= SLAB_BYTES;
 }
@@ -59,19 +59,19 @@ static struct mem_slab *slab_new(struct mem_slabs *slabs, uint32_t kind)
     if (slab == NULL)
         return NULL;
     *slab = (struct mem_slab){ .kind = kind,
-        /* behind a head there must be room for a pointer */
+        /* behind a head there must be space for a pointer */
         .cell_bytes = (uint32_t)u64_max(class_bytes(kind), 32),
         .fresh_offset = (uint32_t)sizeof(struct mem_slab) };
     DL_APPEND(slabs->all, slab);
     slabs->count++;
-    DL_APPEND2(slabs->roomy[kind], slab, roomy_prev, roomy_next);
+    DL_APPEND2(slabs->partial[kind], slab, partial_prev, partial_next);
     return slab;
 }
 
 struct mem_cell *mem_slab_take(struct mem_slabs *slabs, size_t size_bytes)
 {
     uint32_t kind = class_of(size_bytes);
-    struct mem_slab *slab = slabs->roomy[kind];
+    struct mem_slab *slab = slabs->partial[kind];
 
     ASSERT(kind < MEM_SLAB_CLASSES);
     if (slab == NULL)
@@ -88,32 +88,32 @@ struct mem_cell *mem_slab_take(struct mem_slabs *slabs, size_t size_bytes)
     }
     cell->size_bytes = (uint32_t)size_bytes;
     slab->used_count++;
-    if (!slab_is_roomy(slab))
-        DL_DELETE2(slabs->roomy[kind], slab, roomy_prev, roomy_next);
+    if (!slab_has_space(slab))
+        DL_DELETE2(slabs->partial[kind], slab, partial_prev, partial_next);
     return cell;
 }
 
 void mem_slab_give(struct mem_slabs *slabs, struct mem_cell *cell)
 {
     struct mem_slab *slab = slab_of(cell);
-    struct mem_slab **roomy = &slabs->roomy[slab->kind];
+    struct mem_slab **partial = &slabs->partial[slab->kind];
 
     ASSERT(slab->used_count > 0);
-    if (!slab_is_roomy(
+    if (!slab_has_space(
             slab)) /* in front: the fewer slabs are in use, the sooner others are empty */
-        DL_PREPEND2(*roomy, slab, roomy_prev, roomy_next);
+        DL_PREPEND2(*partial, slab, partial_prev, partial_next);
     *next_of(cell) = slab->free;
     slab->free = cell;
     slab->used_count--;
-    if (slab->used_count > 0 || (*roomy)->roomy_next == NULL)
+    if (slab->used_count > 0 || (*partial)->partial_next == NULL)
         return;
-    DL_DELETE2(*roomy, slab, roomy_prev, roomy_next);
+    DL_DELETE2(*partial, slab, partial_prev, partial_next);
     DL_DELETE(slabs->all, slab);
     slabs->count--;
     free(slab);
 }
 
-size_t mem_slab_room(const struct mem_cell *cell)
+size_t mem_slab_space(const struct mem_cell *cell)
 {
     return class_bytes(class_of(cell->size_bytes)) - sizeof(*cell);
 }

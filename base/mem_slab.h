@@ -2,7 +2,7 @@
  * small, short-lived and many. Private to mem.c, which holds its lock around each call.
  *
  * A slab is one libc allocation; it goes back when its last cell is free and another slab of its
- * class has room. Cells carry a head of 16 bytes, whose mark says what they are. */
+ * class has space. Cells carry a head of 16 bytes, whose mark says what they are. */
 #pragma once
 
 #include "base/base.h"
@@ -15,7 +15,7 @@ struct mem_slab;
 struct mem_slabs {
     struct mem_slab *all;
     uint32_t count;
-    struct mem_slab *roomy[MEM_SLAB_CLASSES]; /* with free cells */
+    struct mem_slab *partial[MEM_SLAB_CLASSES]; /* with free cells */
 };
 
 struct mem_cell {
@@ -31,6 +31,6 @@ _Static_assert(sizeof(struct mem_cell) == 16, "small blocks are common");
 struct mem_cell *mem_slab_take(struct mem_slabs *slabs, size_t size_bytes);
 void mem_slab_give(struct mem_slabs *slabs, struct mem_cell *cell);
 /* What the cell could hold without moving. */
-size_t mem_slab_room(const struct mem_cell *cell);
+size_t mem_slab_space(const struct mem_cell *cell);
 /* All slabs go back to libc, with all that is in them. */
 void mem_slab_release_all(struct mem_slabs *slabs);

@@ -1,4 +1,4 @@
-/* SQLite in our words: databases open with the VFS that the door names, WAL, EXCLUSIVE locking;
+/* SQLite in our words: databases open with the VFS that the env names, WAL, EXCLUSIVE locking;
  * cached statements; codes become status. A database is used from one thread at a time: raft.db
  * from its env_sql thread, state.db from the loop. Every SELECT of ours has ORDER BY. */
 #pragma once

@@ -2,7 +2,7 @@
  *
  * RETRY     nothing happened; the same request may be made again (perhaps later)
  * REROUTE   nothing happened; somebody else has to be asked
- * IN_DOUBT  it may or may not have happened: never reported as a definite failure
+ * UNCERTAIN  it may or may not have happened: never reported as a definite failure
  * FINAL     nothing happened and asking again will not help
  * FATAL     the disk, the memory or the bytes are broken: the component stops
  *
@@ -22,9 +22,9 @@
     X(NOT_OWNER, REROUTE, "not the owner")                                                         \
     X(SEALED, REROUTE, "sealed")                                                                   \
     X(FENCED, REROUTE, "fenced by a later epoch")                                                  \
-    X(TIMEOUT, IN_DOUBT, "no answer in time")                                                      \
-    X(DISCONNECTED, IN_DOUBT, "connection lost before the answer")                                 \
-    X(DEPOSED, IN_DOUBT, "ownership was lost before the answer")                                   \
+    X(TIMEOUT, UNCERTAIN, "no answer in time")                                                     \
+    X(DISCONNECTED, UNCERTAIN, "connection lost before the answer")                                \
+    X(DEPOSED, UNCERTAIN, "ownership was lost before the answer")                                  \
     X(INVALID, FINAL, "invalid")                                                                   \
     X(TOO_LARGE, FINAL, "too large")                                                               \
     X(DENIED, FINAL, "not allowed")                                                                \
@@ -55,7 +55,7 @@ enum status_class {
     STATUS_CLASS_OK,
     STATUS_CLASS_RETRY,
     STATUS_CLASS_REROUTE,
-    STATUS_CLASS_IN_DOUBT,
+    STATUS_CLASS_UNCERTAIN,
     STATUS_CLASS_FINAL,
     STATUS_CLASS_FATAL,
 };

@@ -28,24 +28,24 @@ static inline MUST_USE enum status writer_done(const struct writer *out)
     return out->failed ? STATUS_TOO_LARGE : STATUS_OK;
 }
 
-/* Room for `size_bytes` to be filled by the caller, or NULL (and failed). */
+/* Space for `size_bytes` to be filled by the caller, or NULL (and failed). */
 static inline void *writer_reserve(struct writer *out, size_t size_bytes)
 {
     if (out->failed || size_bytes > out->size_bytes - out->used_bytes) {
         out->failed = true;
         return NULL;
     }
-    void *room = out->base + out->used_bytes;
+    void *space = out->base + out->used_bytes;
     out->used_bytes += size_bytes;
-    return room;
+    return space;
 }
 
 static inline void writer_copy(struct writer *out, const void *from, size_t size_bytes)
 {
-    void *room = writer_reserve(out, size_bytes);
+    void *space = writer_reserve(out, size_bytes);
 
-    if (room != NULL && size_bytes > 0)
-        memcpy(room, from, size_bytes);
+    if (space != NULL && size_bytes > 0)
+        memcpy(space, from, size_bytes);
 }
 
 static inline void writer_bytes(struct writer *out, struct bytes slice)

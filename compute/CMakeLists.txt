@@ -1,4 +1,4 @@
-# The compute role. tide_compute: all but main, without libuv. The program joins it with the door.
+# The compute role. tide_compute: all but main, without libuv. The program joins it with the env.
 if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/shard/CMakeLists.txt")
     add_subdirectory(shard)
 endif()
@@ -10,21 +10,21 @@ tide_library(tide_compute
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
 tide_test(compute_tests
     SOURCES tests/*.c core/tests/*.c gateway/tests/*.c router/tests/*.c
-        shard/core/message_record.c shard/core/retry.c ../net/stub_peers.c ../net/tests/net_room.c ../base/tests/env_room.c
+        shard/core/message_record.c shard/core/retry.c ../net/rpc_peers.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_compute tide_env_uv tide_env_sim)
 
 tide_fuzz(fuzz_access
     SOURCES fuzz/fuzz_access.c tests/fake_meta.c
     CORPUS fuzz/corpus_access USES tide_compute tide_env_sim)
-tide_fuzz(fuzz_relay SOURCES fuzz/fuzz_relay.c shard/core/message_record.c
-    CORPUS fuzz/corpus_relay USES tide_compute)
+tide_fuzz(fuzz_forward SOURCES fuzz/fuzz_forward.c shard/core/message_record.c
+    CORPUS fuzz/corpus_forward USES tide_compute)
 tide_fuzz(fuzz_check
     SOURCES gateway/fuzz/fuzz_check.c CORPUS gateway/fuzz/corpus_check USES tide_compute)
 tide_fuzz(fuzz_port SOURCES gateway/fuzz/fuzz_port.c CORPUS gateway/fuzz/corpus_port USES tide_compute)
 tide_fuzz(fuzz_receipt SOURCES fuzz/fuzz_receipt.c CORPUS fuzz/corpus_receipt USES tide_compute)
 
-# The program: the parts that the tests replace, the door, and a face for operators.
+# The program: the parts that the tests replace, the env, and a face for operators.
 if(TARGET tide_shard)
     tide_program(tidemq-compute SOURCES main.c
-        USES tide_compute tide_shard tide_stubs tide_http_admin tide_env_uv)
+        USES tide_compute tide_shard tide_clients tide_http_admin tide_env_uv)
 endif()

@@ -48,7 +48,7 @@ static struct instance_id instance_of(struct admission *admission, struct shard_
     return row == NULL ? (struct instance_id){ 0 } : row->row.instance;
 }
 
-/* The cap and the instance's quota, where there is one. False: there is no room to keep it. */
+/* The cap and the instance's quota, where there is one. False: there is no space to keep it. */
 static bool find_quotas(struct admission *admission, struct admission_tenant *tenant,
     struct quota_key cap_key, uint32_t cap, struct admission_quota *out[2])
 {

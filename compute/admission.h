@@ -20,7 +20,7 @@ void admission_stop(struct admission *admission);
  * the leader was told the last usage; perhaps at once. Who ends sooner is taken for crashed, and
  * its last second is granted again. */
 void admission_close(struct admission *admission, void (*closed)(void *context), void *context);
-void admission_destroy(struct admission *admission); /* after the metadata stub was closed */
+void admission_destroy(struct admission *admission); /* after the metadata client was closed */
 void admission_on_instance(struct admission *admission, const struct view_instance *instance);
 
 /* True: the caller gives it to the shard now. False: it is taken care of; it reaches the shard

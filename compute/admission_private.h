@@ -6,7 +6,7 @@
 #include "compute/admission.h"
 #include "compute/compute_node.h"
 #include "compute/core/throttle.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 /* An instance that had traffic here lately. */
 struct admission_tenant {
@@ -47,11 +47,11 @@ struct admission {
 
     /* admission_report.c */
     struct quota_second *seconds; /* complete, and not confirmed by a leader */
-    uint32_t second_count, second_room;
+    uint32_t second_count, second_space;
     uint64_t second_serial; /* of seconds[0] */
     struct env_timer timer;
     uint64_t due_ms; /* of the timer; 0: it does not run */
-    struct stub_meta_call call;
+    struct meta_client_call call;
     uint8_t *payload; /* of the call; NULL: none is in flight */
     uint64_t serial, reported_ms;
     uint64_t reported_end; /* serial behind its seconds */

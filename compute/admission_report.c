@@ -95,10 +95,10 @@ static void second_close(struct admission *admission, struct admission_tenant *t
     if (tenant->second.second != 0 && *cluster_view_format(admission->node->view) >= QUOTAS_SINCE) {
         if (admission->second_count == QUOTA_SECONDS_MAX) /* no leader for long: the oldest go */
             seconds_forget(admission, QUOTA_SECONDS_MAX / 4);
-        if (admission->second_count == admission->second_room) {
-            admission->second_room = u32_max(admission->second_room * 2, 8);
+        if (admission->second_count == admission->second_space) {
+            admission->second_space = u32_max(admission->second_space * 2, 8);
             admission->seconds = (struct quota_second *)mem_realloc(admission->env->mem,
-                admission->seconds, admission->second_room * sizeof(*admission->seconds));
+                admission->seconds, admission->second_space * sizeof(*admission->seconds));
         }
         admission->seconds[admission->second_count++] = tenant->second;
     }
@@ -227,7 +227,7 @@ static void on_closed(struct env_timer *timer)
     admission->closed(admission->closed_context);
 }
 
-static void on_answer(struct stub_meta_call *call)
+static void on_answer(struct meta_client_call *call)
 {
     struct admission *admission = (struct admission *)call->context;
     struct quota_answer answer;
@@ -235,7 +235,7 @@ static void on_answer(struct stub_meta_call *call)
 
     mem_free(admission->env->mem, admission->payload);
     admission->payload = NULL;
-    if (admission->is_last) { /* the stub is not closed from within its own call */
+    if (admission->is_last) { /* the client is not closed from within its own call */
         env_timer_after_ms(admission->env, &admission->timer, 0, on_closed);
         return;
     }
@@ -296,12 +296,12 @@ static void report(struct admission *admission)
     ASSERT(!out.failed);
     mem_free(mem, report.claims);
     mem_free(mem, report.loads);
-    admission->call = (struct stub_meta_call){ .method = META_SHARES,
+    admission->call = (struct meta_client_call){ .method = META_SHARES,
         .payload = writer_slice(&out),
         .deadline_ns = env_now_ns(admission->env) + REPORT_LIMIT_MS * UINT64_C(1000000),
         .done = on_answer,
         .context = admission };
-    stub_meta_call(node->meta, &admission->call);
+    meta_client_call(node->meta, &admission->call);
 }
 
 /* Nothing is forgotten while a report is out: its answer would be taken for a newer claim's. */

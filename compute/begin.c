@@ -42,7 +42,7 @@ struct begin_run;
 struct begin_call {
     struct begin_run *run;
     struct shard_query query;
-    struct relay_call call;
+    struct forward_call call;
     bool is_open;
 };
 

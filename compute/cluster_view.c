@@ -257,7 +257,7 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
 }
 
 struct cluster_view *cluster_view_create(
-    struct env *env, struct stub_meta *meta, const struct cluster_view_handlers *handlers)
+    struct env *env, struct meta_client *meta, const struct cluster_view_handlers *handlers)
 {
     struct cluster_view *view = (struct cluster_view *)mem_alloc(env->mem, sizeof(*view));
 
@@ -267,13 +267,13 @@ struct cluster_view *cluster_view_create(
     view->format = FORMAT_FIRST;
     view->time_ms = env_wall_ms(env);
     view->time_at_ns = env_now_ns(env);
-    view->watch = (struct stub_meta_watch_handlers){
+    view->watch = (struct meta_client_watch_handlers){
         .on_snapshot_begin = view_on_snapshot_begin,
         .on_row = view_on_row,
         .on_index = view_on_index,
         .context = view,
     };
-    stub_meta_watch(meta, &view->watch, true);
+    meta_client_watch(meta, &view->watch, true);
     return view;
 }
 

@@ -7,7 +7,7 @@
 #include "base/env.h"
 #include "net/proto/meta_rpc.h"
 
-struct stub_meta;
+struct meta_client;
 struct cluster_view;
 
 /* Rows with memory of their own; texts are NUL-terminated copies. */
@@ -49,7 +49,7 @@ struct view_group {
     uint8_t retry;
     uint64_t retry_fixed_ms, max_renew_ms, created_ms;
     uint32_t max_receive_tps; /* 0: no cap */
-    struct view_topic dead; /* dead_topic.c fills it in when it is asked for */
+    struct view_topic dead;   /* dead_topic.c fills it in when it is asked for */
 };
 struct view_user {
     struct user_id id;
@@ -73,8 +73,8 @@ struct cluster_view_handlers {
 };
 
 struct cluster_view *cluster_view_create(
-    struct env *env, struct stub_meta *meta, const struct cluster_view_handlers *handlers);
-void cluster_view_destroy(struct cluster_view *view); /* after the stub was closed */
+    struct env *env, struct meta_client *meta, const struct cluster_view_handlers *handlers);
+void cluster_view_destroy(struct cluster_view *view); /* after the client was closed */
 bool cluster_view_is_ready(const struct cluster_view *view);
 /* Cluster time in ms: the leader's word, and from then on our monotonic clock. It falls only where
  * a person has set it back. Before a leader speaks it is what the watch says. */

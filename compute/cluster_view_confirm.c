@@ -87,7 +87,7 @@ void cluster_view_confirm_reach(
     cluster_view_confirm_settle(view);
 }
 
-static void confirm_on_barrier(struct stub_meta_call *call)
+static void confirm_on_barrier(struct meta_client_call *call)
 {
     struct cluster_view *view = (struct cluster_view *)call->context;
 
@@ -124,9 +124,9 @@ void cluster_view_confirm_submit(struct cluster_view *view, struct cluster_view_
     if (view->barrier_inflight)
         return;
     view->barrier_inflight = true;
-    view->barrier = (struct stub_meta_call){ .method = META_BARRIER,
+    view->barrier = (struct meta_client_call){ .method = META_BARRIER,
         .deadline_ns = now_ns + CONFIRM_LIMIT_NS,
         .done = confirm_on_barrier,
         .context = view };
-    stub_meta_call(view->meta, &view->barrier);
+    meta_client_call(view->meta, &view->barrier);
 }

@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "compute/cluster_view.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 struct view_name_key {
     uint64_t instance;
@@ -46,15 +46,15 @@ struct view_row {
 };
 struct cluster_view {
     struct env *env;
-    struct stub_meta *meta; /* borrowed */
+    struct meta_client *meta; /* borrowed */
     struct cluster_view_handlers handlers;
-    struct stub_meta_watch_handlers watch; /* the stub borrows it */
+    struct meta_client_watch_handlers watch; /* the client borrows it */
     struct view_row *by_id, *by_name, *by_number;
     struct view_row *storages; /* nodes: asked for in turns of shards, where topics are many */
     bool is_ready, in_snapshot;
     uint64_t index;
     uint64_t time_ms, time_at_ns;
-    bool has_time; /* from a leader */
+    bool has_time;        /* from a leader */
     uint64_t ahead_ms[2]; /* of our time, at the leader's last two words */
     uint32_t format;
     bool is_elastic;
@@ -63,7 +63,7 @@ struct cluster_view {
     struct cluster_view_confirm *waiting;  /* for the barrier's answer */
     struct cluster_view_confirm *reaching; /* for the watch to reach their index */
     struct cluster_view_confirm *cached;   /* answered from the cache, deferred */
-    struct stub_meta_call barrier;
+    struct meta_client_call barrier;
     bool barrier_inflight;
     uint64_t barrier_index, barrier_at_ns;
     struct env_req deferred;

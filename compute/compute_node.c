@@ -3,7 +3,7 @@
  *
  * Stop: it leaves (membership.h) -> shards that are left are sealed and released -> GOAWAY, calls
  * end
- * -> port, http, internal rpc -> the last report of quotas -> stubs -> on_stopped. */
+ * -> port, http, internal rpc -> the last report of quotas -> clients -> on_stopped. */
 #include "compute/compute_node.h"
 
 #include "base/assert.h"
@@ -17,15 +17,15 @@
 #include "compute/metering.h"
 #include "compute/traffic.h"
 #include "compute/ownership.h"
-#include "compute/router/relay.h"
-#include "compute/router/relay_service.h"
+#include "compute/router/forward.h"
+#include "compute/router/forward_service.h"
 #include "compute/begin.h"
 #include "compute/forget.h"
 #include "compute/renewal.h"
 #include "compute/sleeping.h"
 #include "net/http_admin.h"
-#include "net/stub_meta.h"
-#include "net/stub_storage.h"
+#include "net/meta_client.h"
+#include "net/storage_client.h"
 #include "net/tls_context.h"
 
 #define COMPUTE_LOOK_MS   30 /* how long a view that is behind is believed */
@@ -49,17 +49,17 @@ static void compute_on_meta_closed(void *context)
     struct compute_node *node = (struct compute_node *)context;
 
     node->meta = NULL;
-    stub_storage_close(node->storage, compute_on_storage_closed, node);
+    storage_client_close(node->storage, compute_on_storage_closed, node);
 }
 
 static void compute_on_admission_closed(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
-    stub_meta_close(node->meta, compute_on_meta_closed, node);
+    meta_client_close(node->meta, compute_on_meta_closed, node);
 }
 
-static void compute_on_relay_stopped(void *context)
+static void compute_on_forward_stopped(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
@@ -71,10 +71,10 @@ static void compute_on_service_closed(void *context)
     struct compute_node *node = (struct compute_node *)context;
 
     node->service = NULL;
-    relay_stop(node->relay, compute_on_relay_stopped, node);
+    forward_stop(node->forwarder, compute_on_forward_stopped, node);
 }
 
-static void compute_close_stubs(void *context)
+static void compute_close_clients(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
@@ -83,7 +83,7 @@ static void compute_close_stubs(void *context)
         http_admin_close(node->http);
     node->http = NULL;
     if (node->service != NULL)
-        relay_service_close(node->service, compute_on_service_closed, node);
+        forward_service_close(node->service, compute_on_service_closed, node);
     else
         compute_on_service_closed(node);
 }
@@ -93,9 +93,9 @@ static void compute_on_gateway_stopped(void *context)
     struct compute_node *node = (struct compute_node *)context;
 
     if (node->port != NULL)
-        port_close(node->port, compute_close_stubs, node);
+        port_close(node->port, compute_close_clients, node);
     else
-        compute_close_stubs(node);
+        compute_close_clients(node);
 }
 
 static void compute_on_released(void *context)
@@ -151,7 +151,7 @@ void compute_node_destroy(struct compute_node *node)
     sleeping_destroy(node->sleeping);
     traffic_destroy(node->traffic);
     begin_destroy(node->begin);
-    relay_destroy(node->relay);
+    forward_destroy(node->forwarder);
     ownership_destroy(node->ownership);
     storage_link_destroy(node->link);
     access_destroy(node->access);
@@ -252,7 +252,7 @@ static void compute_on_shard(const struct view_shard *shard, void *context)
 
     if (node->is_registered && membership_has_time(node->membership))
         ownership_on_shard(node->ownership, shard);
-    relay_on_shard(node->relay, shard);
+    forward_on_shard(node->forwarder, shard);
     compute_node_look_again(node);
 }
 
@@ -261,16 +261,16 @@ static void compute_on_node(const struct view_node *row, void *context)
     struct compute_node *node = (struct compute_node *)context;
     struct env_address address;
 
-    relay_on_node(node->relay, row);
+    forward_on_node(node->forwarder, row);
     if (row->role == META_ROLE_COMPUTE)
         compute_node_look_again(node);
     if (row->role != META_ROLE_STORAGE || node->storage == NULL)
         return;
     if (text_parse_address(bytes_from_text(row->rpc), address.host, sizeof(address.host),
             &address.port) == STATUS_OK)
-        stub_storage_node(node->storage, row->uuid, &address);
+        storage_client_node(node->storage, row->uuid, &address);
     if (row->state == META_NODE_REMOVED)
-        stub_storage_remove(node->storage, row->uuid);
+        storage_client_remove(node->storage, row->uuid);
 }
 
 static void compute_on_instance(const struct view_instance *instance, void *context)
@@ -476,12 +476,12 @@ static bool compute_open_service(struct compute_node *node)
         return false;
     }
     if (status == STATUS_OK)
-        status = relay_service_open(node, &address, &node->service, &holder_pid);
+        status = forward_service_open(node, &address, &node->service, &holder_pid);
     if (status != STATUS_OK) {
         compute_fail(node, status, "--rpc", node->config->rpc, holder_pid);
         return false;
     }
-    relay_service_address(node->service, &address);
+    forward_service_address(node->service, &address);
     compute_say_address(advertise, &address, node->rpc, sizeof(node->rpc));
     return true;
 }
@@ -507,12 +507,12 @@ static bool compute_open_http(struct compute_node *node)
     return status == STATUS_OK;
 }
 
-/* Parses --meta into the stub's addresses; false: not of the form. */
-static bool compute_meta_addresses(const char *text, struct stub_meta_options *out)
+/* Parses --meta into the client's addresses; false: not of the form. */
+static bool compute_meta_addresses(const char *text, struct meta_client_options *out)
 {
     struct bytes rest = bytes_from_text(text);
 
-    while (rest.size_bytes > 0 && out->address_count < STUB_META_ADDRESSES_MAX) {
+    while (rest.size_bytes > 0 && out->address_count < META_CLIENT_ADDRESSES_MAX) {
         const uint8_t *comma = (const uint8_t *)memchr(rest.base, ',', rest.size_bytes);
         size_t head = comma == NULL ? rest.size_bytes : (size_t)(comma - rest.base);
         struct env_address *to = &out->addresses[out->address_count++];
@@ -526,18 +526,18 @@ static bool compute_meta_addresses(const char *text, struct stub_meta_options *o
     return out->address_count > 0 && rest.size_bytes == 0;
 }
 
-static void compute_make_parts(struct compute_node *node, const struct stub_meta_options *meta)
+static void compute_make_parts(struct compute_node *node, const struct meta_client_options *meta)
 {
-    const struct stub_storage_options storage = {
+    const struct storage_client_options storage = {
         .env = node->env, .tls = node->tls_internal, .cluster = node->cluster
     };
 
-    node->meta = stub_meta_create(meta);
-    node->storage = stub_storage_create(&storage);
+    node->meta = meta_client_create(meta);
+    node->storage = storage_client_create(&storage);
     node->link = storage_link_create(node->env, node->storage);
     node->membership = membership_create(node);
     node->ownership = ownership_create(node);
-    node->relay = relay_create(node);
+    node->forwarder = forward_create(node);
     node->admission = admission_create(node);
     node->sessions = session_table_create(node->env, (uint32_t)node->config->client_limit);
     node->gateway = grpc_gateway_create(node);
@@ -567,7 +567,7 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
 {
     struct env *env = options->env;
     struct compute_node *node = (struct compute_node *)mem_alloc(env->mem, sizeof(*node));
-    struct stub_meta_options meta = {
+    struct meta_client_options meta = {
         .env = env, .tls = options->tls_internal, .cluster = options->cluster
     };
 

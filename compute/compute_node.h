@@ -26,17 +26,17 @@ struct grpc_gateway;
 struct port;
 struct http_admin;
 struct membership;
-struct relay;
-struct relay_service;
-struct stub_meta;
-struct stub_storage;
+struct forwarder;
+struct forward_service;
+struct meta_client;
+struct storage_client;
 struct tls_context;
 struct ownership;
 
 struct compute_metrics {
     uint64_t send_count, send_message_count, send_failed_count, send_again_count;
     uint64_t receive_count, receive_message_count, ack_count, invisible_count, dead_count;
-    uint64_t relay_count, relay_doubt_count, relay_served_count;
+    uint64_t forward_count, forward_uncertain_count, forward_served_count;
     uint64_t sent_units, received_units, throttled_sent_units, throttled_received_units;
     uint64_t send_held_count;
     uint64_t poll_parked;      /* gauge */
@@ -53,14 +53,14 @@ struct compute_node {
     uint64_t incarnation;             /* given by meta at registration */
     struct tls_context *tls_internal; /* node certificate */
     struct tls_context *tls_public;   /* public port's certificate */
-    struct stub_meta *meta;
-    struct stub_storage *storage;
+    struct meta_client *meta;
+    struct storage_client *storage;
     struct cluster_view *view;
     struct storage_link *link;
     struct membership *membership;
-    struct ownership *ownership;   /* shards owned here */
-    struct relay *relay;           /* to other compute nodes */
-    struct relay_service *service; /* from them; NULL: not open */
+    struct ownership *ownership;     /* shards owned here */
+    struct forwarder *forwarder;     /* to other compute nodes */
+    struct forward_service *service; /* from them; NULL: not open */
     struct admission *admission;
     struct renewal *renewal;
     struct forget *forget;
@@ -108,7 +108,7 @@ struct compute_node_options {
 /* Registers, watches, listens, acquires. A failure to start comes as on_stopped with one sentence.
  */
 struct compute_node *compute_node_create(const struct compute_node_options *options);
-/* Orderly: out of routes, shards handed over, a relay for a while, then clients get GOAWAY;
+/* Orderly: out of routes, shards handed over, a forwarder for a while, then clients get GOAWAY;
  * on_stopped(OK) last. Called again it does not linger. */
 void compute_node_stop(struct compute_node *node);
 /* At once, for a reason; private to the parts of the node. */

@@ -18,8 +18,8 @@
 #include "compute/retry_policy.h"
 #include "compute/sleeping.h"
 
-#define CONSUME_ROAM   8 /* one poll in so many begins wherever its first shard is */
-#define CONSUME_ASK_MS 1000
+#define CONSUME_ROAM    8 /* one poll in so many begins wherever its first shard is */
+#define CONSUME_ASK_MS  1000
 #define CONSUME_WAKE_MS 3000u
 #define CONSUME_LOOK_MS                                                                            \
     500u /* a poll that waits for a wake notices so soon that its client has gone */
@@ -33,7 +33,7 @@ static const struct sm_state consume_states[] = {
 };
 
 struct consume_interest {
-    struct relay_interest interest;
+    struct forward_interest interest;
     uint32_t number;
     struct consume *op;
 };
@@ -75,7 +75,7 @@ static void consume_unpark(struct consume *op)
     ASSERT(op->sm.now == PARKED);
     env_timer_stop(op->node->env, &op->timer); /* who asks looks at the time himself */
     for (uint32_t i = 0; op->rest.count == NULL && i < op->shard_count; i++)
-        relay_interest_remove(&op->interests[i].interest);
+        forward_interest_remove(&op->interests[i].interest);
     rest_end(&op->rest);
     DL_DELETE(op->node->parked, op);
     op->node->metrics.poll_parked--;
@@ -92,7 +92,7 @@ static void consume_ask_again(struct consume *op)
     consume_step(op);
 }
 
-static void consume_on_ready(struct relay_interest *interest)
+static void consume_on_ready(struct forward_interest *interest)
 {
     struct consume_interest *from = CONTAINER_OF(interest, struct consume_interest, interest);
     struct consume *op = from->op;
@@ -174,20 +174,20 @@ static void consume_park(struct consume *op, const struct view_topic *topic)
             continue;
         to->op = op;
         to->number = number;
-        to->interest = (struct relay_interest){ .shard = row->row.id,
+        to->interest = (struct forward_interest){ .shard = row->row.id,
             .at = { .group = op->group,
                 .topic = op->topic,
                 .tags = op->tags,
                 .tag_count = op->tag_count },
             .ready = consume_on_ready };
-        relay_interest_add(op->node->relay, &to->interest);
+        forward_interest_add(op->node->forwarder, &to->interest);
     }
 }
 
 static bool may_have_taken(enum status status)
 {
     return status == STATUS_OK || status == STATUS_CANCELLED ||
-           status_class(status) == STATUS_CLASS_IN_DOUBT;
+           status_class(status) == STATUS_CLASS_UNCERTAIN;
 }
 
 static void consume_on_receive(struct shard_op *head)
@@ -280,7 +280,7 @@ static bool consume_ask(
 static bool consume_can_wait(enum status status)
 {
     return status_class(status) == STATUS_CLASS_REROUTE ||
-           status_class(status) == STATUS_CLASS_IN_DOUBT;
+           status_class(status) == STATUS_CLASS_UNCERTAIN;
 }
 
 static void consume_step(struct consume *op)

@@ -42,7 +42,7 @@ struct consume {
     struct consume *prev, *next; /* in node->parked */
     struct sm sm;
     struct shard_receive receive;
-    struct relay_call call;
+    struct forward_call call;
     struct consume_interest *interests; /* one per shard of the instance, made at the first park */
     uint32_t shard_count;
     uint32_t first; /* shard number that this round asks first */

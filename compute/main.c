@@ -1,4 +1,4 @@
-/* tidemq-compute: parse, make the door, run one node. Errors at start print one sentence and exit
+/* tidemq-compute: parse, make the env, run one node. Errors at start print one sentence and exit
  * 1; SIGTERM and SIGINT stop in order and exit 0. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -144,9 +144,9 @@ int main(int argc, char **argv)
 
     env_uv_process_begin();
     parse(&program.config, argc, argv);
-    const struct env_uv_options door = { .log_level = level_of(program.config.log_level) };
+    const struct env_uv_options env_options = { .log_level = level_of(program.config.log_level) };
     tls_process_init();
-    if (env_uv_create(&door, &program.env) != STATUS_OK)
+    if (env_uv_create(&env_options, &program.env) != STATUS_OK)
         die("the event loop could not be made: too few descriptors or too little memory", "");
     if (!program.config.core_dumps)
         env_uv_process_seal();

@@ -17,15 +17,15 @@
 #define HANDING_MS_MAX 8000 /* several shards, one release after the other */
 #define LEAVE_TICK_MS  50
 
-enum membership_state { REGISTERING, ACTIVATING, MEMBER, TELLING, HANDING, RELAYING, GONE };
+enum membership_state { REGISTERING, ACTIVATING, MEMBER, TELLING, HANDING, FORWARDING, GONE };
 
 static const struct sm_state membership_states[] = {
     [REGISTERING] = { "registering", SM_TO(ACTIVATING) | SM_TO(GONE) },
     [ACTIVATING] = { "activating", SM_TO(REGISTERING) | SM_TO(MEMBER) | SM_TO(GONE) },
     [MEMBER] = { "member", SM_TO(REGISTERING) | SM_TO(TELLING) | SM_TO(HANDING) | SM_TO(GONE) },
     [TELLING] = { "telling", SM_TO(HANDING) | SM_TO(GONE) },
-    [HANDING] = { "handing", SM_TO(RELAYING) | SM_TO(GONE) },
-    [RELAYING] = { "relaying", SM_TO(GONE) },
+    [HANDING] = { "handing", SM_TO(FORWARDING) | SM_TO(GONE) },
+    [FORWARDING] = { "forwarding", SM_TO(GONE) },
     [GONE] = { "gone", 0 },
 };
 
@@ -33,14 +33,14 @@ struct membership {
     struct compute_node *node;
     struct env *env;
     struct sm sm;
-    struct stub_meta_call call, leave_call;
+    struct meta_client_call call, leave_call;
     struct env_timer timer, leave_timer;
     struct env_req deferred;
     uint64_t started_ns, left_ns, used_ns, operations;
     uint64_t renewed_ns; /* when the renewal in flight left */
     bool renew_inflight, is_stopped;
-    bool has_time;   /* the cluster's: what an owner stamps with */
-    bool is_drained; /* it leaves because an operator said so */
+    bool has_time;       /* the cluster's: what an owner stamps with */
+    bool is_drained;     /* it leaves because an operator said so */
     uint64_t surplus_ns; /* since when it is surplus and owns nothing; 0: it is not */
     uint64_t given_ms;   /* until when simple consumers may acknowledge what they got here */
     uint32_t late_count;
@@ -110,7 +110,7 @@ bool membership_is_surplus(const struct membership *membership)
 
 /* ---- renewal --------------------------------------------------------------------------------- */
 
-static void on_renewed(struct stub_meta_call *call);
+static void on_renewed(struct meta_client_call *call);
 
 static void renew(struct env_timer *timer)
 {
@@ -124,10 +124,10 @@ static void renew(struct env_timer *timer)
         return;
     membership->renew_inflight = true;
     membership->renewed_ns = env_now_ns(node->env);
-    membership->call = (struct stub_meta_call){
+    membership->call = (struct meta_client_call){
         .method = META_RENEW,
         .renew = { .node = { node->uuid, node->incarnation },
-            .watch_index = stub_meta_watch_index(node->meta),
+            .watch_index = meta_client_watch_index(node->meta),
             .state = membership_is_leaving(membership) ? META_NODE_DRAINING : META_NODE_ACTIVE,
             .rss_bytes = node->env->mem->used_bytes,
             .wall_ms = env_wall_ms(node->env),
@@ -139,7 +139,7 @@ static void renew(struct env_timer *timer)
         .context = membership,
     };
     membership->operations = operations;
-    stub_meta_call(node->meta, &membership->call);
+    meta_client_call(node->meta, &membership->call);
 }
 
 /* Meta does not know this life any more: it was silent for too long. If a later one has registered,
@@ -159,7 +159,7 @@ static void on_forgotten(struct membership *membership)
     membership_register(membership);
 }
 
-static void on_renewed(struct stub_meta_call *call)
+static void on_renewed(struct meta_client_call *call)
 {
     struct membership *membership = (struct membership *)call->context;
     struct compute_node *node = membership->node;
@@ -189,13 +189,13 @@ static void on_renewed(struct stub_meta_call *call)
 
 /* ---- registration ---------------------------------------------------------------------------- */
 
-static void command(struct membership *membership, struct stub_meta_call *call,
+static void command(struct membership *membership, struct meta_client_call *call,
     enum meta_command_type type, enum meta_node_state state, uint64_t limit_ms,
-    void (*done)(struct stub_meta_call *call))
+    void (*done)(struct meta_client_call *call))
 {
     struct compute_node *node = membership->node;
 
-    *call = (struct stub_meta_call){
+    *call = (struct meta_client_call){
         .method = META_COMMAND,
         .command = { .type = type,
             .row = { .table = META_TABLE_NODE,
@@ -213,7 +213,7 @@ static void command(struct membership *membership, struct stub_meta_call *call,
         .done = done,
         .context = membership,
     };
-    stub_meta_call(node->meta, call);
+    meta_client_call(node->meta, call);
 }
 
 static void on_retry(struct env_timer *timer)
@@ -221,7 +221,7 @@ static void on_retry(struct env_timer *timer)
     membership_register(CONTAINER_OF(timer, struct membership, timer));
 }
 
-static void on_activated(struct stub_meta_call *call)
+static void on_activated(struct meta_client_call *call)
 {
     struct membership *membership = (struct membership *)call->context;
     struct compute_node *node = membership->node;
@@ -243,7 +243,7 @@ static void on_activated(struct stub_meta_call *call)
         compute_node_registered(node); /* else shards wait for the time: on_renewed() */
 }
 
-static void on_registered(struct stub_meta_call *call)
+static void on_registered(struct meta_client_call *call)
 {
     struct membership *membership = (struct membership *)call->context;
     struct compute_node *node = membership->node;
@@ -345,17 +345,17 @@ static void leave_tick(struct env_timer *timer)
     if (membership->sm.now == HANDING && (owned == 0 || left_ms >= HANDING_MS_MAX)) {
         LOG_EVENT(membership->env, LOG_INFO, "node.handed_over", "left=%u after_ms=%llu", owned,
             (unsigned long long)left_ms);
-        sm_move(&membership->sm, RELAYING);
+        sm_move(&membership->sm, FORWARDING);
     }
     if ((!somebody_stays(membership) && !is_needed) ||
-        (membership->sm.now == RELAYING && (owned > 0 || linger_is_over(membership)))) {
+        (membership->sm.now == FORWARDING && (owned > 0 || linger_is_over(membership)))) {
         leave_end(membership);
         return;
     }
     env_timer_after_ms(membership->env, &membership->leave_timer, LEAVE_TICK_MS, leave_tick);
 }
 
-static void on_told(struct stub_meta_call *call)
+static void on_told(struct meta_client_call *call)
 {
     struct membership *membership = (struct membership *)call->context;
 

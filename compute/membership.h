@@ -1,11 +1,11 @@
 /* The node's standing with meta: it registers, renews, and leaves.
  *
- *   REGISTERING -> ACTIVATING -> MEMBER -> TELLING -> HANDING -> RELAYING -> GONE
+ *   REGISTERING -> ACTIVATING -> MEMBER -> TELLING -> HANDING -> FORWARDING -> GONE
  *        ^------ refused ---'      |
  *        ^---- lost (silent for a while, paused): the same life registers again
  *
  * Leaving has two clocks. Ownership goes at once: meta is told, desires the shards
- * elsewhere, they are sealed and released. The process stays as a pure relay,
+ * elsewhere, they are sealed and released. The process stays as a pure forward,
  * out of all routes, until no request came for `linger-idle`, `linger-min` at least and
  * `linger-max` at most. A node that nobody can take over from leaves both at once.
  *
@@ -18,7 +18,7 @@
 
 #include "base/sm.h"
 #include "compute/compute_node.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 struct membership;
 

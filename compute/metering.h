@@ -16,4 +16,4 @@ void metering_serve(struct metering *metering, struct rpc_server *server);
 void metering_answered(struct metering *metering, struct instance_id instance,
     const struct grpc_call *call, uint64_t size_bytes);
 void metering_stop(struct metering *metering);
-void metering_destroy(struct metering *metering); /* after the stub was closed */
+void metering_destroy(struct metering *metering); /* after the client was closed */

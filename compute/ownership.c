@@ -3,7 +3,7 @@
  *   WAITING -> OPEN (its struct shard acquires or serves) -> CLOSING -> WAITING, or gone
  *
  * It waits while another node that lives still owns the shard: that one seals and releases, and no
- * request is left in doubt. It waits OWNERSHIP_HANDOVER_MS at most; an acquire fences whoever is
+ * request is left uncertain. It waits OWNERSHIP_HANDOVER_MS at most; an acquire fences whoever is
  * late. A shard that was deposed while meta still wants it here waits a moment (jittered) and is
  * acquired again under the next epoch; each time that it did not serve for a while, twice as long:
  * an epoch is a command to meta and a fence on its storage nodes. A shard that opens takes what its
@@ -17,8 +17,8 @@
 #include "base/hash.h"
 #include "compute/cache_share.h"
 #include "compute/compute_node.h"
-#include "compute/router/relay.h"
-#include "compute/router/relay_service.h"
+#include "compute/router/forward.h"
+#include "compute/router/forward_service.h"
 #include "compute/shard/shard_meter.h"
 #include "compute/shard/shard_sleep.h"
 #include "compute/standbys.h"
@@ -28,7 +28,7 @@
 #define OWNERSHIP_SERVED_MS   10000u /* who served for so long begins anew */
 #define OWNERSHIP_SHARE_MS    10u /* the cache is shared anew once for all that come or go in it */
 #define ELASTIC_CHECKPOINTS   8u  /* times as many: a node that comes reads all since the last */
-#define AGE_SEGMENTS          32768u /* of all shards: the storage nodes have room for more */
+#define AGE_SEGMENTS          32768u /* of all shards: the storage nodes have space for more */
 #define OWNERSHIP_HANDOVER_MS 5000   /* above what a release may take: shard_life.c */
 
 struct owned_shard {
@@ -194,9 +194,9 @@ static void owned_close(struct owned_shard *owned, bool release)
     owned->is_closing = true;
     shard_loss_report(owned->shard, &owned->report);
     owned->alike_count = owned->report.state == state ? owned->alike_count + 1 : 0;
-    relay_interest_shard_gone(owned->ownership->node->relay, owned->shard);
+    forward_interest_shard_gone(owned->ownership->node->forwarder, owned->shard);
     if (owned->ownership->node->service != NULL)
-        relay_service_shard_gone(owned->ownership->node->service, owned->shard);
+        forward_service_shard_gone(owned->ownership->node->service, owned->shard);
     shard_close(owned->shard, release, owned_on_closed, owned);
 }
 

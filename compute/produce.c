@@ -1,8 +1,8 @@
 /* Sends go to one queue each. Which one is this server's business: clients' queue ids are advice.
  * A shard that stopped owning before anything was appended costs a second
- * try on another one. After a doubtful outcome only that shard is asked, wherever it is by then: it
+ * try on another one. After an unknown outcome only that shard is asked, wherever it is by then: it
  * knows the ids of the last minute, and an attempt that was late to one owner is fenced, or known
- * to the next. What such a repetition is refused with clears no doubt. */
+ * to the next. What such a repetition is refused with clears no uncertainty. */
 #include "compute/produce.h"
 
 #include "base/assert.h"
@@ -28,7 +28,7 @@ static void produce_on_refused(struct env_timer *timer)
 
 static void produce_refuse(struct produce *op, enum status status)
 {
-    op->status = op->doubt != STATUS_OK ? op->doubt : status;
+    op->status = op->uncertain != STATUS_OK ? op->uncertain : status;
     env_timer_after_ms(op->node->env, &op->refusal, 0, produce_on_refused);
 }
 
@@ -42,7 +42,7 @@ static void produce_on_wait(struct compute_wait *wait)
 
 static bool produce_is_over(const struct produce *op)
 {
-    uint64_t until_ns = op->doubt == STATUS_OK ? op->deadline_ns : op->again_ns_max;
+    uint64_t until_ns = op->uncertain == STATUS_OK ? op->deadline_ns : op->again_ns_max;
 
     return op->node->is_stopping || env_turn_ns(op->node->env) >= until_ns;
 }
@@ -55,7 +55,7 @@ static void produce_again(struct produce *op)
     for (uint32_t i = 0; i < op->message_count; i++)
         has_ids = has_ids && op->messages[i].message_id.size_bytes > 0;
     if (!has_ids || op->is_cancelled || produce_is_over(op)) {
-        op->status = op->doubt;
+        op->status = op->uncertain;
         op->done(op);
         return;
     }
@@ -69,9 +69,9 @@ static void produce_on_send(struct shard_op *head)
     struct produce *op = (struct produce *)head->context;
 
     op->is_sending = false;
-    if (status_class(head->status) == STATUS_CLASS_IN_DOUBT)
-        op->doubt = head->status;
-    if (op->doubt != STATUS_OK && head->status != STATUS_OK) {
+    if (status_class(head->status) == STATUS_CLASS_UNCERTAIN)
+        op->uncertain = head->status;
+    if (op->uncertain != STATUS_OK && head->status != STATUS_OK) {
         produce_again(op);
         return;
     }
@@ -157,24 +157,24 @@ static void produce_step(struct produce *op)
         produce_refuse(op, STATUS_NOT_FOUND);
         return;
     }
-    bool is_doubtful = op->doubt != STATUS_OK, is_over = produce_is_over(op);
-    if (instance->is_full && !is_doubtful) { /* a doubt is cleared by the shard alone */
+    bool is_uncertain = op->uncertain != STATUS_OK, is_over = produce_is_over(op);
+    if (instance->is_full && !is_uncertain) { /* an unknown outcome is cleared by the shard alone */
         op->is_instance_full = true;
         produce_refuse(op, STATUS_FULL);
         return;
     }
     struct router_target target;
-    if (is_doubtful && !BUG(op->node->env, doubt_sent_again)) {
+    if (is_uncertain && !BUG(op->node->env, uncertain_sent_again)) {
         target = router_find(op->node, op->shard);
         queue = op->send.queue;
     } else {
         target = produce_choose(op, topic, instance->shard_count, &queue);
     }
-    if (target.place == ROUTER_NOWHERE || (is_over && (op->was_elsewhere || is_doubtful))) {
+    if (target.place == ROUTER_NOWHERE || (is_over && (op->was_elsewhere || is_uncertain))) {
         if (is_over)
             produce_refuse(op, STATUS_UNAVAILABLE);
         else
-            produce_wait(op, is_doubtful ? op->again_ns_max : op->deadline_ns);
+            produce_wait(op, is_uncertain ? op->again_ns_max : op->deadline_ns);
         return;
     }
     op->was_elsewhere = target.place == ROUTER_THERE;
@@ -197,7 +197,7 @@ void produce_submit(struct compute_node *node, struct produce *op)
     membership_used(node->membership);
     op->node = node;
     op->attempt_count = 0;
-    op->doubt = STATUS_OK;
+    op->uncertain = STATUS_OK;
     op->again_ns_max =
         u64_min(op->deadline_ns, env_turn_ns(node->env) + PRODUCE_AGAIN_MS * UINT64_C(1000000));
     op->is_waiting = op->is_sending = op->is_cancelled = false;

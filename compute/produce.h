@@ -1,7 +1,7 @@
 /* Neutral sends: chooses the queue (by the message id, so that a resend finds what it repeats: of
  * the queues whose shard is served here, or by another node if there is none; a message group
  * always the same queue), submits to its shard wherever it is, and answers once per request. All
- * messages of one request go to one queue. What is in doubt is sent again to the same shard until
+ * messages of one request go to one queue. What is uncertain is sent again to the same shard until
  * the deadline: a shard stores an id once.  Clients spread their sends over the nodes by the route.
  * Where nodes come by themselves, that would leave new ones without work: there a send also goes to
  * a shard elsewhere that its client cannot know to be there. */
@@ -30,17 +30,17 @@ struct produce {
     /* private */
     struct compute_node *node;
     struct shard_send send;
-    struct relay_call call;
+    struct forward_call call;
     struct env_timer refusal; /* a request would be ten times as large */
     struct compute_wait wait;
     uint32_t attempt_count;
     struct shard_id shard; /* of the last attempt */
-    enum status doubt;     /* of an attempt that may have stored it; OK: none */
+    enum status uncertain; /* of an attempt that may have stored it; OK: none */
     uint64_t again_ns_max; /* until when its ids are surely known */
     bool is_waiting, is_sending, is_cancelled;
     bool was_elsewhere; /* the last attempt went to another node */
 };
 void produce_submit(struct compute_node *node, struct produce *op);
 /* Nobody waits for it any more: if it is only held, done fires with CANCELLED and nothing was
- * stored, or with its doubt. What a shard has already goes its way, and is not sent again. */
+ * stored, or with its uncertainty. What a shard has already goes its way, and is not sent again. */
 void produce_cancel(struct produce *op);

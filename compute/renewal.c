@@ -5,7 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/mem.h"
-#include "compute/router/relay.h"
+#include "compute/router/forward.h"
 #include "compute/shard/core/core_renew.h"
 
 #define PLACES_MAX       1024u
@@ -24,7 +24,7 @@ struct renewal {
     /* Of one tick; `capacity` of each. */
     struct heard *heard;
     uint64_t *clients;
-    struct relay_clients_of *instances;
+    struct forward_clients_of *instances;
     uint32_t count, capacity;
     uint64_t places[PLACES_MAX];
     uint32_t place_count;
@@ -77,11 +77,11 @@ static void find_places(struct renewal *renewal)
 
 struct taking {
     struct compute_node *node;
-    const struct relay_clients *clients;
+    const struct forward_clients *clients;
 };
 
 static struct shard_clients told_of(
-    const struct relay_clients *clients, struct instance_id instance)
+    const struct forward_clients *clients, struct instance_id instance)
 {
     struct shard_clients told = clients->told;
     uint32_t first = 0;
@@ -116,7 +116,7 @@ static void take_one(const struct view_shard *row, void *context)
         shard_client_gone(shard, &told);
 }
 
-void renewal_take(struct compute_node *node, const struct relay_clients *clients)
+void renewal_take(struct compute_node *node, const struct forward_clients *clients)
 {
     struct taking taking = { node, clients };
 
@@ -124,13 +124,13 @@ void renewal_take(struct compute_node *node, const struct relay_clients *clients
     cluster_view_shards(node->view, take_one, &taking);
 }
 
-static void tell_all(struct renewal *renewal, const struct relay_clients *clients)
+static void tell_all(struct renewal *renewal, const struct forward_clients *clients)
 {
-    struct relay_clients sent = *clients;
+    struct forward_clients sent = *clients;
 
     renewal_take(renewal->node, clients);
     sent.has_instances = *cluster_view_format(renewal->node->view) >= INSTANCES_FORMAT;
-    relay_tell_clients(renewal->node->relay, &sent);
+    forward_tell_clients(renewal->node->forwarder, &sent);
 }
 
 /* Streams and polls end with their connection: a client that has neither may be gone, and has to
@@ -148,7 +148,7 @@ static void add_number(struct renewal *renewal, struct instance_id instance, uin
 {
     struct env *env = renewal->node->env;
 
-    if (renewal->count == RELAY_CLIENTS_MAX)
+    if (renewal->count == FORWARD_CLIENTS_MAX)
         return;
     if (renewal->count == renewal->capacity) {
         renewal->capacity = renewal->capacity == 0 ? 64 : 2 * renewal->capacity;
@@ -156,7 +156,7 @@ static void add_number(struct renewal *renewal, struct instance_id instance, uin
             env->mem, renewal->clients, renewal->capacity * sizeof(renewal->clients[0]));
         renewal->heard = (struct heard *)mem_realloc(
             env->mem, renewal->heard, renewal->capacity * sizeof(renewal->heard[0]));
-        renewal->instances = (struct relay_clients_of *)mem_realloc(
+        renewal->instances = (struct forward_clients_of *)mem_realloc(
             env->mem, renewal->instances, renewal->capacity * sizeof(renewal->instances[0]));
     }
     renewal->heard[renewal->count] = (struct heard){ instance, number, renewal->count };
@@ -173,7 +173,7 @@ static int heard_compare(const void *left, const void *right)
 }
 
 /* What was added, one instance after the other. */
-static void list_clients(struct renewal *renewal, struct relay_clients *out)
+static void list_clients(struct renewal *renewal, struct forward_clients *out)
 {
     uint32_t count = 0;
 
@@ -183,7 +183,7 @@ static void list_clients(struct renewal *renewal, struct relay_clients *out)
         struct instance_id instance = renewal->heard[i].instance;
 
         if (count == 0 || renewal->instances[count - 1].instance.value != instance.value)
-            renewal->instances[count++] = (struct relay_clients_of){ instance, 0 };
+            renewal->instances[count++] = (struct forward_clients_of){ instance, 0 };
         renewal->instances[count - 1].count++;
         renewal->clients[i] = renewal->heard[i].number;
     }
@@ -218,11 +218,11 @@ static void add_receiver(struct session *session, void *context)
 void renewal_tell(struct renewal *renewal)
 {
     struct compute_node *node = renewal->node;
-    struct relay_clients clients = { .has_receives = *cluster_view_format(node->view) >= 4 };
+    struct forward_clients clients = { .has_receives = *cluster_view_format(node->view) >= 4 };
 
     renewal->count = 0;
     session_each(node->sessions, add_session, renewal);
-    session_each(node->sessions, add_receiver, renewal); /* as far as there is room */
+    session_each(node->sessions, add_receiver, renewal); /* as far as there is space */
     list_clients(renewal, &clients);
     clients.told.period_ms = node->config->invisible_push_ms;
     bool is_due = receives_tell(&node->receives, node->env, &clients.told);
@@ -266,8 +266,8 @@ void renewal_destroy(struct renewal *renewal)
 void renewal_goodbye(struct renewal *renewal, struct instance_id instance, struct bytes client_id)
 {
     uint64_t id = renewal_client(instance, client_id);
-    const struct relay_clients_of own = { instance, 1 };
-    const struct relay_clients clients = { .is_gone = true,
+    const struct forward_clients_of own = { instance, 1 };
+    const struct forward_clients clients = { .is_gone = true,
         .has_instances = true,
         .instance_count = 1,
         .instances = &own,

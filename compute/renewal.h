@@ -6,7 +6,7 @@
 #pragma once
 
 #include "compute/compute_node.h"
-#include "compute/router/relay_read_codec.h"
+#include "compute/router/forward_read_codec.h"
 
 struct renewal;
 
@@ -23,4 +23,4 @@ uint64_t renewal_receiver(
 void renewal_tell(struct renewal *renewal);
 void renewal_goodbye(struct renewal *renewal, struct instance_id instance, struct bytes client_id);
 /* What another node heard, for the shards here. */
-void renewal_take(struct compute_node *node, const struct relay_clients *clients);
+void renewal_take(struct compute_node *node, const struct forward_clients *clients);

@@ -9,7 +9,7 @@
 #include "compute/ownership.h"
 #include "compute/router/router.h"
 #include "compute/shard/shard_sleep.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 #define MS         UINT64_C(1000000)
 #define CALL_MS    1000u
@@ -21,7 +21,7 @@ struct wake {
     struct sleeping *sleeping;
     uint64_t asleep_ns; /* when it was last seen so */
     struct env_timer timer;
-    struct stub_meta_call call;
+    struct meta_client_call call;
     uint8_t payload[sizeof(uint64_t)];
     uint64_t failed_count;
     bool is_calling, has_called;
@@ -33,7 +33,7 @@ struct sleeping {
     struct wake *wakes;
     struct sleep_rules rules; /* as the leader said last */
     struct env_timer timer;
-    struct stub_meta_call call;
+    struct meta_client_call call;
     struct writer report; /* of the call; base NULL: none is in flight */
     bool is_stopped;
 };
@@ -49,7 +49,7 @@ static void wake_drop(struct wake *wake)
 }
 
 /* Whatever the answer is, the rows tell: the leader may have lost its place since. */
-static void wake_on_answer(struct stub_meta_call *call)
+static void wake_on_answer(struct meta_client_call *call)
 {
     struct wake *wake = (struct wake *)call->context;
     struct sleeping *sleeping = wake->sleeping;
@@ -72,12 +72,12 @@ static void wake_call(struct wake *wake, struct shard_id shard)
         return;
     writer_u64_le(&out, shard.value);
     wake->is_calling = wake->has_called = true;
-    wake->call = (struct stub_meta_call){ .method = META_WAKE,
+    wake->call = (struct meta_client_call){ .method = META_WAKE,
         .payload = writer_slice(&out),
         .deadline_ns = env_now_ns(node->env) + CALL_MS * MS,
         .done = wake_on_answer,
         .context = wake };
-    stub_meta_call(node->meta, &wake->call);
+    meta_client_call(node->meta, &wake->call);
 }
 
 static bool is_open(struct compute_node *node, struct instance_id instance)
@@ -156,7 +156,7 @@ static void report_visit(const struct view_shard *row, void *context)
         sleep_idle_encode(&sleeping->report, &idle); /* what does not fit comes later */
 }
 
-static void report_on_answer(struct stub_meta_call *call)
+static void report_on_answer(struct meta_client_call *call)
 {
     struct sleeping *sleeping = (struct sleeping *)call->context;
     struct reader in = { call->result };
@@ -177,17 +177,17 @@ static void report_on_timer(struct env_timer *timer)
     if (sleeping->report.base != NULL || !node->is_registered ||
         *cluster_view_format(node->view) < SLEEP_FORMAT)
         return;
-    size_t room_bytes =
+    size_t space_bytes =
         u64_min(ownership_count(node->ownership) + 1, SLEEP_IDLES_MAX) * SLEEP_IDLE_BYTES;
-    sleeping->report = writer_make(mem_alloc(node->env->mem, room_bytes), room_bytes);
+    sleeping->report = writer_make(mem_alloc(node->env->mem, space_bytes), space_bytes);
     if (sleeping->rules.after_ms != 0)
         cluster_view_shards(node->view, report_visit, sleeping);
-    sleeping->call = (struct stub_meta_call){ .method = META_IDLE,
+    sleeping->call = (struct meta_client_call){ .method = META_IDLE,
         .payload = bytes_make(sleeping->report.base, sleeping->report.used_bytes),
         .deadline_ns = env_now_ns(node->env) + CALL_MS * MS,
         .done = report_on_answer,
         .context = sleeping };
-    stub_meta_call(node->meta, &sleeping->call);
+    meta_client_call(node->meta, &sleeping->call);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */

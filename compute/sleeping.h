@@ -6,7 +6,7 @@
 
 struct sleeping *sleeping_create(struct compute_node *node);
 void sleeping_stop(struct sleeping *sleeping);
-void sleeping_destroy(struct sleeping *sleeping); /* after the stub was closed */
+void sleeping_destroy(struct sleeping *sleeping); /* after the client was closed */
 
 /* A request needs this shard, which is asleep. The leader is asked until it is not. */
 void sleeping_wake(struct sleeping *sleeping, const struct meta_shard *shard);

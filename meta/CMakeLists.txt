@@ -5,7 +5,7 @@ tide_library(tide_elastic SOURCES elastic/core/elastic.c USES tide_proto)
 tide_library(tide_billing
     SOURCES billing/ledger.c billing/price_file.c billing/rate.c billing/recount.c billing/tallies.c USES tide_proto)
 tide_test(billing_tests
-    SOURCES billing/tests/*.c state/tests/test_fsm_bill.c state/tests/fsm_room.c tests/meta_room.c
+    SOURCES billing/tests/*.c state/tests/test_fsm_bill.c state/tests/fsm_fixture.c tests/meta_fixture.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_billing)
 
@@ -13,7 +13,7 @@ tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_b
 tide_library(tide_meta
     SOURCES *.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller*.c billing/closing.c
     EXCEPT main.c elastic/core/elastic.c
-    USES tide_billing tide_elastic tide_stubs tide_net tide_proto tide_base -l:libraft.a)
+    USES tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
 # The console. Its page and the chart library become part of the program.
 find_file(TIDE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
@@ -29,15 +29,15 @@ tide_test(console_tests SOURCES console/tests/test_console_access.c console/test
 tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_http_admin tide_env_uv)
 
 tide_test(meta_sim_tests
-    SOURCES state/tests/fsm_room.c tests/meta_cuts.c tests/meta_room.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
+    SOURCES state/tests/fsm_fixture.c tests/meta_cuts.c tests/meta_fixture.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
         elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_voter.c tests/test_watch.c
-        ../net/tests/net_room.c ../base/tests/env_room.c
+        ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
 tide_test(voters_sim_tests
-    SOURCES tests/meta_room.c tests/test_voters.c tests/test_voters_bad.c tests/voters_room.c
+    SOURCES tests/meta_fixture.c tests/test_voters.c tests/test_voters_bad.c tests/voters_fixture.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
-    SOURCES raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_room.c tests/test_lease.c tests/test_space_rule.c
+    SOURCES raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_lease.c tests/test_space_rule.c
     EXCEPT state/tests/test_fsm_bill.c elastic/tests/test_sleep.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_raft SOURCES fuzz/fuzz_raft.c CORPUS fuzz/corpus_raft USES tide_meta)

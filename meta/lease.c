@@ -52,10 +52,10 @@ static struct lease_node *add(struct lease *lease, const struct meta_node *row)
     if (lease->count == LEASE_NODES_MAX && !forget_one(lease))
         return NULL;
     at = lease->count;
-    if (lease->count == lease->room) {
-        lease->room = lease->room == 0 ? 16 : lease->room * 2;
+    if (lease->count == lease->space) {
+        lease->space = lease->space == 0 ? 16 : lease->space * 2;
         lease->nodes = (struct lease_node *)mem_realloc(
-            lease->mem, lease->nodes, lease->room * sizeof(struct lease_node));
+            lease->mem, lease->nodes, lease->space * sizeof(struct lease_node));
     }
     while (at > 0 && lease->nodes[at - 1].id > row->id)
         at--;
@@ -107,7 +107,7 @@ void lease_restart(struct lease *lease, uint64_t now_ns)
         lease->nodes[i].is_turning = false;
         /* It may have told another leader: its row says what. */
         lease->nodes[i].is_draining = lease->nodes[i].state == META_NODE_DRAINING &&
-                                      lease->nodes[i].surplus != META_SURPLUS_RELAYS;
+                                      lease->nodes[i].surplus != META_SURPLUS_FORWARDS;
         lease->nodes[i].drained_ns = now_ns;
         lease->nodes[i].journal_told = 0;  /* it may not have been written */
         lease->nodes[i].has_clock = false; /* of another time */

@@ -18,17 +18,17 @@
 struct lease_node {
     struct uuid uuid;
     uint32_t id;
-    uint8_t role;         /* enum meta_role */
-    uint8_t state;        /* of its row */
-    uint64_t incarnation; /* of its row */
-    bool is_cordoned;     /* by its row */
-    uint32_t ordinal;     /* of its name, see net/proto/pool.h */
-    uint8_t surplus;      /* of its row */
+    uint8_t role;                    /* enum meta_role */
+    uint8_t state;                   /* of its row */
+    uint64_t incarnation;            /* of its row */
+    bool is_cordoned;                /* by its row */
+    uint32_t ordinal;                /* of its name, see net/proto/pool.h */
+    uint8_t surplus;                 /* of its row */
     struct instance_id dedicated_to; /* of its row */
-    bool is_draining;     /* as it says itself */
-    uint64_t drained_ns;  /* when it said so last */
-    bool is_turning;      /* its row is about to say the same */
-    bool is_reported;     /* silence was told; not again until its row or a renewal comes */
+    bool is_draining;                /* as it says itself */
+    uint64_t drained_ns;             /* when it said so last */
+    bool is_turning;                 /* its row is about to say the same */
+    bool is_reported; /* silence was told; not again until its row or a renewal comes */
     uint64_t renewed_ns;
     uint64_t suspected_ns; /* when its connection went, and no renewal since; 0: no */
     uint64_t watch_index;
@@ -54,7 +54,7 @@ struct lease {
 
     /* private */
     struct mem *mem;
-    uint32_t room;
+    uint32_t space;
 };
 
 void lease_init(struct lease *lease, struct mem *mem);

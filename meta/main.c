@@ -1,4 +1,4 @@
-/* tidemq-meta: parse, make the door, run one metadata node. Start-up errors print one line for a
+/* tidemq-meta: parse, make the env, run one metadata node. Start-up errors print one line for a
  * person and exit 1; SIGTERM and SIGINT close in order and exit 0. */
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,11 +15,11 @@
 #include "net/proto/meta_rpc.h"
 #include "net/tls_files.h"
 
-#define PEM_BYTES_MAX     (256u << 10)
+#define PEM_BYTES_MAX           (256u << 10)
 #define PASSWORD_FILE_BYTES_MAX 4096
 #define REASON_BYTES            (CONFIG_TEXT_BYTES_MAX + 64)
-#define DESCRIPTORS_MIN   256
-#define CLOCK_EARLIEST_MS 1577836800000ull /* 2020-01-01 */
+#define DESCRIPTORS_MIN         256
+#define CLOCK_EARLIEST_MS       1577836800000ull /* 2020-01-01 */
 
 struct meta_main {
     struct meta_config config;

@@ -255,7 +255,7 @@ static void command_on_done(struct propose_command *op)
 
     ASSERT(reconcile->inflight_count > 0);
     reconcile->inflight_count--;
-    if (op->status != STATUS_OK) { /* the world has moved on, or there was no room: look again */
+    if (op->status != STATUS_OK) { /* the world has moved on, or there was no space: look again */
         reconcile->is_dirty = true;
         if (op->command.type == META_NODE_LOSE || op->command.type == META_NODE_ACTIVATE)
             lease_tell_again(
@@ -380,7 +380,7 @@ struct look {
     struct placement_plan plan;
     struct placement_node nodes[LEASE_NODES_MAX];
     uint64_t lives[LEASE_NODES_MAX]; /* the incarnation of each that is there; 0: it is not */
-    uint32_t shard_room;
+    uint32_t shard_space;
 };
 
 static void look_at_nodes(struct look *look)
@@ -424,10 +424,10 @@ static bool look_visit(void *context, const struct meta_row *row, struct bytes e
     (void)encoded;
     if (shard->is_asleep)
         return true;
-    if (plan->shard_count == look->shard_room) {
-        look->shard_room = u32_max(2 * look->shard_room, 64);
+    if (plan->shard_count == look->shard_space) {
+        look->shard_space = u32_max(2 * look->shard_space, 64);
         plan->shards = (struct placement_shard *)mem_realloc(
-            look->reconcile->env->mem, plan->shards, look->shard_room * sizeof(plan->shards[0]));
+            look->reconcile->env->mem, plan->shards, look->shard_space * sizeof(plan->shards[0]));
     }
     plan->shards[plan->shard_count++] = (struct placement_shard){ .id = shard->id,
         .pool = shard->instance.value,

@@ -11,10 +11,10 @@
 #include "meta/space_rule.h"
 #include "net/proto/space.h"
 
-#define SILENT_MS    3000u  /* beyond its interval: a report says nothing any more */
-#define AWAY_MS      3600000u /* ... but its room: a restart must not make an instance full */
-#define PATIENCE_MS  15000u /* for a node that serves and has not reported */
-#define EARLY_MS     100u   /* the next report of the same node is not too early for a look */
+#define SILENT_MS    3000u    /* beyond its interval: a report says nothing any more */
+#define AWAY_MS      3600000u /* ... but its space: a restart must not make an instance full */
+#define PATIENCE_MS  15000u   /* for a node that serves and has not reported */
+#define EARLY_MS     100u     /* the next report of the same node is not too early for a look */
 #define COMMANDS_MAX 256u
 #define ARENA_BYTES  (64u << 10)
 
@@ -114,7 +114,7 @@ static bool is_storage(const struct lease_node *node)
     return node->role == META_ROLE_STORAGE && node->state != META_NODE_REMOVED;
 }
 
-/* A new leader that went by the first report would find too little stored, and too little room. */
+/* A new leader that went by the first report would find too little stored, and too little space. */
 static bool has_heard_all(const struct space *space)
 {
     const struct lease *lease = &space->reconcile->lease;
@@ -140,10 +140,10 @@ static int larger_first(const void *left, const void *right)
     return a > b ? -1 : a < b;
 }
 
-/* The count of all replicas. A node's room is its blocks and what is free, not its whole disk. */
+/* The count of all replicas. A node's space is its blocks and what is free, not its whole disk. */
 static uint64_t sum_nodes(struct space *space, struct tallies *segments)
 {
-    uint64_t rooms[LEASE_NODES_MAX], segment_count = 0;
+    uint64_t fixtures[LEASE_NODES_MAX], segment_count = 0;
     uint32_t count = 0;
     struct space_node *node, *next;
     struct bill_tally tally;
@@ -153,21 +153,21 @@ static uint64_t sum_nodes(struct space *space, struct tallies *segments)
         struct reader in = { bytes_make(node->segments, node->segments_bytes) };
         bool is_away = env_now_ms(space->env) > node->until_ms;
 
-        if (env_now_ms(space->env) > node->until_ms + AWAY_MS || count == ARRAY_COUNT(rooms)) {
+        if (env_now_ms(space->env) > node->until_ms + AWAY_MS || count == ARRAY_COUNT(fixtures)) {
             node_drop(space, node);
             continue;
         }
-        rooms[count] = node->free_bytes;
+        fixtures[count] = node->free_bytes;
         for (; BILL_TAKE(&in, BILL_SEGMENT, tally) == STATUS_OK; segment_count++) {
-            rooms[count] = rate_add(rooms[count], tally.value);
+            fixtures[count] = rate_add(fixtures[count], tally.value);
             if (!is_away) /* they may have been trimmed since */
                 tallies_add(segments, tally);
         }
         count++;
     }
-    qsort(rooms, count, sizeof(rooms[0]), larger_first);
+    qsort(fixtures, count, sizeof(fixtures[0]), larger_first);
     for (uint32_t replicas = 1; replicas <= REPLICAS_MAX; replicas++)
-        space->fits_bytes[replicas] = space_rule_fits(rooms, count, replicas);
+        space->fits_bytes[replicas] = space_rule_fits(fixtures, count, replicas);
     return segment_count;
 }
 

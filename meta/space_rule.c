@@ -6,7 +6,7 @@
 /* A full instance has to get clear of its limit, or each trim would let a few sends in. */
 #define CLEAR_PARTS 32u
 
-uint64_t space_rule_fits(const uint64_t *room_bytes, uint32_t count, uint32_t replicas)
+uint64_t space_rule_fits(const uint64_t *space_bytes, uint32_t count, uint32_t replicas)
 {
     uint32_t copies = (uint32_t)u64_min(replicas, count);
     uint64_t sum_bytes = 0;
@@ -14,10 +14,10 @@ uint64_t space_rule_fits(const uint64_t *room_bytes, uint32_t count, uint32_t re
     if (copies == 0)
         return 0;
     for (uint32_t i = 0; i < count; i++)
-        sum_bytes = rate_add(sum_bytes, room_bytes[i]);
+        sum_bytes = rate_add(sum_bytes, space_bytes[i]);
     /* A node holds one copy at most, however large it is. */
-    for (uint32_t i = 0; copies > 1 && room_bytes[i] > sum_bytes / copies; i++, copies--)
-        sum_bytes -= u64_min(room_bytes[i], sum_bytes);
+    for (uint32_t i = 0; copies > 1 && space_bytes[i] > sum_bytes / copies; i++, copies--)
+        sum_bytes -= u64_min(space_bytes[i], sum_bytes);
     return sum_bytes / copies;
 }
 

@@ -3,9 +3,9 @@
 
 #include "net/proto/meta_rpc.h"
 
-/* What fits on nodes with these rooms, each byte on `replicas` of them or on all that there are.
- * The largest room comes first. */
-uint64_t space_rule_fits(const uint64_t *room_bytes, uint32_t count, uint32_t replicas);
+/* What fits on nodes with these backends, each byte on `replicas` of them or on all that there are.
+ * The largest space comes first. */
+uint64_t space_rule_fits(const uint64_t *space_bytes, uint32_t count, uint32_t replicas);
 /* Its own limit, or half of what fits while other instances store something. 0: none. */
 uint64_t space_rule_limit(
     const struct meta_instance *instance, uint64_t fits_bytes, uint64_t others_bytes);

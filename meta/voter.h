@@ -1,5 +1,5 @@
 /* One metadata node, a voter: opens its directory, the state machine, raft and the service, keeps
- * house, closes. Everything goes through the door; the program adds the event loop and the admin
+ * house, closes. Everything goes through the env; the program adds the event loop and the admin
  * pages. */
 #pragma once
 

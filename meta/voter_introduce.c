@@ -15,8 +15,8 @@ enum introduce_step { REGISTER, ACTIVATE, RENEW };
 struct voter_introduce {
     struct voter_introduce_options options;
     struct env *env;
-    struct stub_meta *stub;
-    struct stub_meta_call call;
+    struct meta_client *client;
+    struct meta_client_call call;
     struct env_timer timer;
     enum introduce_step step;
     bool is_known;
@@ -32,7 +32,7 @@ static void again(struct voter_introduce *introduce, uint64_t ms)
         env_timer_after_ms(introduce->env, &introduce->timer, ms, on_timer);
 }
 
-static void refused(struct voter_introduce *introduce, const struct stub_meta_call *call)
+static void refused(struct voter_introduce *introduce, const struct meta_client_call *call)
 {
     char reason[META_TEXT_BYTES_MAX + 1];
 
@@ -42,7 +42,7 @@ static void refused(struct voter_introduce *introduce, const struct stub_meta_ca
     introduce->options.on_refused(introduce->options.context, call->status, reason);
 }
 
-static void on_done(struct stub_meta_call *call)
+static void on_done(struct meta_client_call *call)
 {
     struct voter_introduce *introduce = CONTAINER_OF(call, struct voter_introduce, call);
 
@@ -72,7 +72,7 @@ static void on_done(struct stub_meta_call *call)
 static void on_timer(struct env_timer *timer)
 {
     struct voter_introduce *introduce = CONTAINER_OF(timer, struct voter_introduce, timer);
-    struct stub_meta_call *call = &introduce->call;
+    struct meta_client_call *call = &introduce->call;
     const struct meta_node *row = &introduce->options.row;
 
     memset(call, 0, sizeof(*call));
@@ -92,29 +92,29 @@ static void on_timer(struct env_timer *timer)
         call->command.row.table = META_TABLE_NODE;
         call->command.row.node = *row;
     }
-    stub_meta_call(introduce->stub, call);
+    meta_client_call(introduce->client, call);
 }
 
 struct voter_introduce *voter_introduce_create(const struct voter_introduce_options *options)
 {
     struct voter_introduce *introduce =
         (struct voter_introduce *)mem_alloc(options->env->mem, sizeof(*introduce));
-    struct stub_meta_options stub = {
+    struct meta_client_options client = {
         .env = options->env, .tls = options->tls, .cluster = options->cluster
     };
 
-    _Static_assert(RAFT_VOTERS_MAX <= STUB_META_ADDRESSES_MAX, "the stub can ask all of them");
+    _Static_assert(RAFT_VOTERS_MAX <= META_CLIENT_ADDRESSES_MAX, "the client can ask all of them");
     introduce->options = *options;
     introduce->options.voters = NULL;
     introduce->env = options->env;
     for (uint32_t i = 0; i < options->voters->count; i++) {
-        struct env_address *address = &stub.addresses[stub.address_count++];
+        struct env_address *address = &client.addresses[client.address_count++];
         enum status status = text_parse_address(bytes_from_text(options->voters->list[i].address),
             address->host, sizeof(address->host), &address->port);
 
         ASSERT(status == STATUS_OK);
     }
-    introduce->stub = stub_meta_create(&stub);
+    introduce->client = meta_client_create(&client);
     again(introduce, 1);
     return introduce;
 }
@@ -124,7 +124,7 @@ bool voter_introduce_is_known(const struct voter_introduce *introduce)
     return introduce->is_known;
 }
 
-static void on_stub_closed(void *context)
+static void on_client_closed(void *context)
 {
     struct voter_introduce *introduce = (struct voter_introduce *)context;
     void (*closed)(void *context) = introduce->closed;
@@ -140,5 +140,5 @@ void voter_introduce_close(struct voter_introduce *introduce, void (*closed)(voi
     introduce->is_closing = true;
     introduce->closed = closed;
     env_timer_stop(introduce->env, &introduce->timer);
-    stub_meta_close(introduce->stub, on_stub_closed, introduce);
+    meta_client_close(introduce->client, on_client_closed, introduce);
 }

@@ -5,7 +5,7 @@
 
 #include "meta/raft/raft_voters.h"
 #include "net/proto/meta_rpc.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 struct voter_introduce;
 

@@ -408,7 +408,7 @@ static void open_on_identity(struct voter *voter, enum status status)
     open_wipe_or_raft(voter);
 }
 
-/* The directory is ours alone and has room: who does it belong to? */
+/* The directory is ours alone and has space: who does it belong to? */
 static void open_on_measured(struct voter *voter)
 {
     if (voter->space.free_bytes < SERVICE_STOP_BYTES) {

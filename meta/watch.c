@@ -298,11 +298,11 @@ static bool send_change(struct watcher *watcher, const struct change *change)
     struct watch *watch = watcher->watch;
     struct reader rows = { bytes_make(change->bytes, change->size_bytes) };
     struct item item = { .with_secrets = true };
-    size_t room = 64 + change->size_bytes;
-    uint8_t *bytes = (uint8_t *)mem_alloc(watch->env->mem, room);
+    size_t space = 64 + change->size_bytes;
+    uint8_t *bytes = (uint8_t *)mem_alloc(watch->env->mem, space);
     bool hides = change->has_secrets && !watcher->with_secrets;
 
-    item_begin(watch, &item, bytes, room);
+    item_begin(watch, &item, bytes, space);
     if (hides) { /* never longer than with them */
         struct meta_row row;
 

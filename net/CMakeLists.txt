@@ -15,14 +15,14 @@ if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/proto/CMakeLists.txt")
 endif()
 
 # Typed calls that several peers and tools make, and the identity of a data directory.
-tide_library(tide_stubs SOURCES node_identity.c stub_meta.c stub_peers.c stub_storage.c
+tide_library(tide_clients SOURCES node_identity.c meta_client.c rpc_peers.c storage_client.c
     USES tide_net tide_proto)
-# It calls stub_meta, which tests replace.
+# It calls meta_client, which tests replace.
 tide_library(tide_bill_link SOURCES bill_link.c USES tide_proto)
 tide_test(bill_link_tests SOURCES tests/test_bill_link.c USES tide_bill_link tide_env_sim)
-tide_test(stub_tests
-    SOURCES tests/test_node_identity.c tests/test_stub_meta.c
-    USES tide_stubs tide_env_sim)
+tide_test(meta_client_tests
+    SOURCES tests/test_node_identity.c tests/test_meta_client.c
+    USES tide_clients tide_env_sim)
 
 # gRPC: sessions over nghttp2, and messages in an arena. tide_pb: C made from the schemas.
 add_subdirectory(pb)
@@ -32,25 +32,25 @@ tide_library(tide_grpc
     USES tide_net tide_pb PkgConfig::libnghttp2 PkgConfig::libprotobuf_c PkgConfig::zlib)
 
 tide_test(net_tests
-    SOURCES tests/net_room.c tests/rpc_room.c tests/test_conn.c tests/test_frame.c tests/test_hmac.c
+    SOURCES tests/net_fixture.c tests/rpc_fixture.c tests/test_conn.c tests/test_frame.c tests/test_hmac.c
         tests/test_http_admin.c tests/test_listener.c tests/test_rpc_client.c
         tests/test_rpc_server.c tests/test_sniff.c tests/test_tls.c
-        tests/test_tls_files.c ../base/tests/env_room.c
+        tests/test_tls_files.c ../base/tests/env_fixture.c
     USES tide_net tide_http_admin tide_env_uv tide_env_sim)
 tide_test(grpc_tests
-    SOURCES tests/grpc_room.c tests/h2_room.c tests/net_room.c tests/test_grpc.c tests/test_grpc_admit.c
+    SOURCES tests/grpc_fixture.c tests/h2_fixture.c tests/net_fixture.c tests/test_grpc.c tests/test_grpc_admit.c
         tests/test_grpc_client.c tests/test_grpc_server.c tests/test_h2.c tests/test_h2_guard.c
-        tests/test_h2_queue.c tests/test_pb.c ../base/tests/env_room.c
+        tests/test_h2_queue.c tests/test_pb.c ../base/tests/env_fixture.c
     USES tide_grpc tide_env_uv tide_env_sim)
 
 tide_fuzz(fuzz_frame SOURCES fuzz/fuzz_frame.c CORPUS fuzz/corpus_frame USES tide_net)
 tide_fuzz(fuzz_rpc SOURCES fuzz/fuzz_rpc.c CORPUS fuzz/corpus_rpc USES tide_net tide_env_sim)
 tide_fuzz(fuzz_tls SOURCES fuzz/fuzz_tls.c CORPUS fuzz/corpus_tls USES tide_net tide_env_sim)
 tide_bench(bench_grpc SOURCES bench/bench_grpc.c USES tide_grpc tide_env_uv)
-tide_fuzz(fuzz_h2 SOURCES fuzz/fuzz_h2.c tests/h2_room.c CORPUS fuzz/corpus_h2 USES tide_grpc)
+tide_fuzz(fuzz_h2 SOURCES fuzz/fuzz_h2.c tests/h2_fixture.c CORPUS fuzz/corpus_h2 USES tide_grpc)
 tide_fuzz(fuzz_grpc SOURCES fuzz/fuzz_grpc.c CORPUS fuzz/corpus_grpc USES tide_grpc)
 tide_fuzz(fuzz_pb SOURCES fuzz/fuzz_pb.c CORPUS fuzz/corpus_pb USES tide_grpc)
 tide_bench(bench_rpc SOURCES bench/bench_rpc.c USES tide_net tide_env_uv)
-tide_test(stub_storage_tests
-    SOURCES tests/test_stub_storage.c tests/net_room.c ../base/tests/env_room.c
-    USES tide_stubs tide_env_uv tide_env_sim)
+tide_test(storage_client_tests
+    SOURCES tests/test_storage_client.c tests/net_fixture.c ../base/tests/env_fixture.c
+    USES tide_clients tide_env_uv tide_env_sim)

@@ -7,7 +7,7 @@
 #define AGAIN_MS_MAX 60000u
 
 static void on_timer(struct env_timer *timer);
-static void on_answer(struct stub_meta_call *call);
+static void on_answer(struct meta_client_call *call);
 
 static void report(struct bill_link *link, struct reader asks)
 {
@@ -21,16 +21,16 @@ static void report(struct bill_link *link, struct reader asks)
     BILL_PUT(&link->report, BILL_REPORT, head);
     if (link->order.term != 0)
         link->fill(link, asks, &link->report);
-    link->call = (struct stub_meta_call){ .method = META_METER,
+    link->call = (struct meta_client_call){ .method = META_METER,
         .payload = bill_buffer_bytes(&link->report),
         .deadline_ns = env_now_ns(link->env) + CALL_MS * UINT64_C(1000000),
         .done = on_answer,
         .context = link };
-    stub_meta_call(link->meta, &link->call);
+    meta_client_call(link->meta, &link->call);
 }
 
 /* What is asked for goes at once, but not twice in a row: it may be something that is not here. */
-static void on_answer(struct stub_meta_call *call)
+static void on_answer(struct meta_client_call *call)
 {
     struct bill_link *link = (struct bill_link *)call->context;
     struct reader in = { call->result };

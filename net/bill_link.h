@@ -3,13 +3,13 @@
 #pragma once
 
 #include "net/proto/bill.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 struct bill_link {
-    struct env *env;        /* in: borrowed, as all below */
-    struct stub_meta *meta; /* in */
-    struct uuid node;       /* in */
-    const uint32_t *format; /* in: the cluster's */
+    struct env *env;          /* in: borrowed, as all below */
+    struct meta_client *meta; /* in */
+    struct uuid node;         /* in */
+    const uint32_t *format;   /* in: the cluster's */
     /* in: adds the node's groups to a report; `asks` are ASK groups */
     void (*fill)(struct bill_link *link, struct reader asks, struct bill_buffer *out);
     void *context;           /* in */
@@ -17,12 +17,12 @@ struct bill_link {
 
     /* private */
     struct env_timer timer;
-    struct stub_meta_call call;
+    struct meta_client_call call;
     struct bill_buffer report;
     uint64_t life, number;
     bool is_following, is_stopped;
 };
 
 void bill_link_start(struct bill_link *link);
-/* A call in flight ends when the stub is closed: the link has to live until then. */
+/* A call in flight ends when the client is closed: the link has to live until then. */
 void bill_link_stop(struct bill_link *link);

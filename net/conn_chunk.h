@@ -19,7 +19,7 @@ struct chunk_queue {
     size_t bytes;
 };
 
-/* Room behind the last chunk; false: memory is at its limit. */
+/* Space behind the last chunk; false: memory is at its limit. */
 static inline bool queue_reserve(struct chunk_queue *queue, struct mem *mem, size_t wanted_bytes)
 {
     if (queue->tail != NULL && queue->tail->end < queue->tail->capacity)

@@ -100,7 +100,7 @@ static struct bytes frame_take(struct bytes *in, size_t size_bytes)
     return taken;
 }
 
-/* Room for `used` and `more` bytes of the payload: what came, doubled, never above what is due. */
+/* Space for `used` and `more` bytes of the payload: what came, doubled, never above what is due. */
 static enum status frame_reader_grow(struct frame_reader *reader, size_t more)
 {
     uint64_t needed = reader->payload_used + more;

@@ -23,7 +23,7 @@ void grpc_reader_deinit(struct grpc_reader *reader)
 {
     mem_free(reader->mem, reader->buffer);
     reader->buffer = NULL;
-    reader->room_bytes = 0;
+    reader->space_bytes = 0;
     reader->used_bytes = 0;
 }
 
@@ -40,7 +40,7 @@ uint8_t *grpc_reader_give(struct grpc_reader *reader, struct bytes message)
         return NULL;
     reader->is_taken = false;
     reader->buffer = NULL;
-    reader->room_bytes = 0;
+    reader->space_bytes = 0;
     reader->used_bytes = 0;
     return buffer;
 }
@@ -80,18 +80,19 @@ static enum status reader_keep(struct grpc_reader *reader, struct bytes *input)
     size_t take = u64_min(input->size_bytes, left);
     size_t needed = reader->used_bytes + take;
 
-    if (needed > reader->room_bytes) {
-        size_t room = reader->declared_bytes;
-        if (room > EXACT_BYTES_MAX)
-            room = u64_min(room, u64_max(EXACT_BYTES_MAX, u64_max(needed, 2 * reader->room_bytes)));
-        uint8_t *buffer = (uint8_t *)mem_try_alloc(reader->mem, room);
+    if (needed > reader->space_bytes) {
+        size_t space = reader->declared_bytes;
+        if (space > EXACT_BYTES_MAX)
+            space =
+                u64_min(space, u64_max(EXACT_BYTES_MAX, u64_max(needed, 2 * reader->space_bytes)));
+        uint8_t *buffer = (uint8_t *)mem_try_alloc(reader->mem, space);
         if (buffer == NULL)
             return STATUS_OVERLOAD;
         if (reader->used_bytes > 0)
             memcpy(buffer, reader->buffer, reader->used_bytes);
         mem_free(reader->mem, reader->buffer);
         reader->buffer = buffer;
-        reader->room_bytes = room;
+        reader->space_bytes = space;
     }
     if (take > 0)
         memcpy(reader->buffer + reader->used_bytes, input->base, take);
@@ -142,19 +143,19 @@ static void gzip_free(voidpf mem, voidpf pointer)
     mem_free((struct mem *)mem, pointer);
 }
 
-/* Inflates until the end of the member, in steps that double the room. */
+/* Inflates until the end of the member, in steps that double the space. */
 static enum status gunzip_run(
     z_stream *stream, struct mem *mem, size_t limit_bytes, uint8_t **out, size_t *out_bytes)
 {
-    size_t room = u64_min(limit_bytes, u64_max(4096, 4 * (size_t)stream->avail_in));
+    size_t space = u64_min(limit_bytes, u64_max(4096, 4 * (size_t)stream->avail_in));
     size_t used = 0;
-    uint8_t *base = (uint8_t *)mem_try_alloc(mem, room + 1); /* one more: to see what is above */
+    uint8_t *base = (uint8_t *)mem_try_alloc(mem, space + 1); /* one more: to see what is above */
 
     while (base != NULL) {
         stream->next_out = base + used;
-        stream->avail_out = (uInt)(room + 1 - used);
+        stream->avail_out = (uInt)(space + 1 - used);
         int code = inflate(stream, Z_NO_FLUSH);
-        used = room + 1 - stream->avail_out;
+        used = space + 1 - stream->avail_out;
         enum status status = STATUS_OK;
         if (code != Z_STREAM_END && code != Z_OK && code != Z_BUF_ERROR)
             status = code == Z_MEM_ERROR ? STATUS_OVERLOAD : STATUS_INVALID;
@@ -173,8 +174,8 @@ static enum status gunzip_run(
             *out_bytes = used;
             return STATUS_OK;
         }
-        room = u64_min(limit_bytes, room * 2);
-        uint8_t *larger = (uint8_t *)mem_try_alloc(mem, room + 1);
+        space = u64_min(limit_bytes, space * 2);
+        uint8_t *larger = (uint8_t *)mem_try_alloc(mem, space + 1);
         if (larger != NULL)
             memcpy(larger, base, used);
         mem_free(mem, base);

@@ -21,7 +21,7 @@ struct grpc_reader {
     struct mem *mem; /* borrowed */
     size_t limit_bytes;
     uint8_t *buffer;
-    size_t room_bytes, used_bytes;
+    size_t space_bytes, used_bytes;
     uint8_t prefix[GRPC_PREFIX_BYTES];
     uint8_t prefix_used_bytes;
     bool is_taken; /* the message in `buffer` was given out */
@@ -50,7 +50,7 @@ MUST_USE enum status grpc_timeout_parse(struct bytes text, uint64_t *out_ns);
 /* `out` has GRPC_TIMEOUT_BYTES. Rounds up. */
 void grpc_timeout_format(uint64_t timeout_ns, char *out);
 
-/* `out` has room for 3 * GRPC_TEXT_BYTES_MAX; returns what was used. */
+/* `out` has space for 3 * GRPC_TEXT_BYTES_MAX; returns what was used. */
 size_t grpc_percent_encode(struct bytes text, char *out);
 /* `out` has text.size_bytes. What is no escape stays as it is. */
 size_t grpc_percent_decode(struct bytes text, char *out);

@@ -34,7 +34,7 @@ static void session_unlink_waiting(struct grpc_session *session, struct grpc_cal
     DL_DELETE2(session->waiting, state, waiting_prev, waiting_next);
 }
 
-static bool session_has_room(const struct grpc_session *session, size_t size_bytes)
+static bool session_has_space(const struct grpc_session *session, size_t size_bytes)
 {
     return session->held_bytes == 0 ||
            session->held_bytes + size_bytes <= session->server->options.connection_bytes_max;
@@ -51,7 +51,7 @@ static void session_admit(struct grpc_session *session)
     while (session->waiting != NULL) {
         struct grpc_call_state *state = session->waiting;
 
-        if (!session_has_room(session, state->reader.declared_bytes))
+        if (!session_has_space(session, state->reader.declared_bytes))
             return;
         session_unlink_waiting(session, state);
         grpc_admit_charge(state, state->reader.declared_bytes);
@@ -84,7 +84,7 @@ void grpc_admit_more(struct grpc_call_state *state, size_t read_bytes)
     size_t declared_bytes = state->reader.declared_bytes;
 
     if (!state->is_waiting && state->charged_bytes == 0 && declared_bytes > 0) {
-        if (session->waiting == NULL && session_has_room(session, declared_bytes)) {
+        if (session->waiting == NULL && session_has_space(session, declared_bytes)) {
             grpc_admit_charge(state, declared_bytes);
         } else {
             state->is_waiting = true;
@@ -128,7 +128,7 @@ static void unfinished_unlink(struct grpc_call_state *state)
 
 static size_t unfinished_bytes(const struct grpc_call_state *state)
 {
-    size_t size_bytes = state->reader.is_taken ? 0 : state->reader.room_bytes;
+    size_t size_bytes = state->reader.is_taken ? 0 : state->reader.space_bytes;
 
     if (state->is_finished)
         return 0;

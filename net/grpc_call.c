@@ -84,14 +84,14 @@ void grpc_call_send(struct grpc_call *call, struct bytes message)
 
     if (state->is_finished)
         return;
-    void *room = grpc_call_reserve(call, message.size_bytes);
-    if (room == NULL) {
+    void *space = grpc_call_reserve(call, message.size_bytes);
+    if (space == NULL) {
         h2_reset(h2_of(state), state->stream); /* no memory, or over already */
         grpc_session_flush_later(call->session);
         return;
     }
     if (message.size_bytes > 0)
-        memcpy(room, message.base, message.size_bytes);
+        memcpy(space, message.base, message.size_bytes);
     grpc_call_commit(call, message.size_bytes);
 }
 
@@ -417,7 +417,7 @@ static bool state_keep_headers(
     for (unsigned i = 0; i < count; i++)
         size_bytes += headers[i].name.size_bytes + headers[i].value.size_bytes;
     state->header_bytes = size_bytes;
-    state->headers = (struct h2_header *)arena_room(&state->arena, size_bytes);
+    state->headers = (struct h2_header *)arena_space(&state->arena, size_bytes);
     if (state->headers == NULL)
         return false;
     uint8_t *text = (uint8_t *)(state->headers + count);

@@ -440,13 +440,14 @@ struct grpc_client_call *grpc_client_start(
 void grpc_client_send(struct grpc_client_call *call, struct bytes message)
 {
     struct h2 *h2 = call->client->h2;
-    uint8_t *room = (uint8_t *)h2_reserve(h2, call->stream, GRPC_PREFIX_BYTES + message.size_bytes);
+    uint8_t *space =
+        (uint8_t *)h2_reserve(h2, call->stream, GRPC_PREFIX_BYTES + message.size_bytes);
 
-    if (room == NULL)
+    if (space == NULL)
         return; /* over: on_end tells */
-    grpc_prefix_write(room, message.size_bytes);
+    grpc_prefix_write(space, message.size_bytes);
     if (message.size_bytes > 0)
-        memcpy(room + GRPC_PREFIX_BYTES, message.base, message.size_bytes);
+        memcpy(space + GRPC_PREFIX_BYTES, message.base, message.size_bytes);
     h2_commit(h2, call->stream, GRPC_PREFIX_BYTES + message.size_bytes);
     client_flush_later(call->client);
 }

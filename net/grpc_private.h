@@ -48,7 +48,7 @@ struct grpc_call_state {
     bool is_headed;     /* response headers are on their way */
     bool is_finished;   /* by the handler or by us */
     bool is_told;       /* on_end was called */
-    bool is_waiting;    /* for room in the session */
+    bool is_waiting;    /* for space in the session */
     bool is_unfinished;
     bool is_drain_wanted;
 };
@@ -139,8 +139,8 @@ void grpc_call_drain(struct grpc_call_state *state);
 /* A refusal of ours: the handler, if it knows the call, hears INVALID. */
 void grpc_call_fail(struct grpc_call_state *state, enum grpc_code code, const char *text);
 
-/* Bytes that come on (`read_bytes` of them just now) for a message that is not whole: is there room
- * for all of it on its connection? */
+/* Bytes that come on (`read_bytes` of them just now) for a message that is not whole: is there
+ * space for all of it on its connection? */
 void grpc_admit_more(struct grpc_call_state *state, size_t read_bytes);
 /* A message is whole. */
 void grpc_admit_whole(struct grpc_call_state *state, size_t message_bytes);

@@ -75,8 +75,8 @@ size_t grpc_call_held_bytes(const struct grpc_call *call);
 void grpc_call_goaway(struct grpc_call *call);
 /* One message, copied (prefix added). Streams may send many. */
 void grpc_call_send(struct grpc_call *call, struct bytes message);
-/* Room to encode `size_bytes` in place of a copy: the payload of a frame; NULL if the call is over.
- * Follow with grpc_call_commit() of the bytes used, in the same turn. */
+/* Space to encode `size_bytes` in place of a copy: the payload of a frame; NULL if the call is
+ * over. Follow with grpc_call_commit() of the bytes used, in the same turn. */
 void *grpc_call_reserve(struct grpc_call *call, size_t size_bytes);
 void grpc_call_commit(struct grpc_call *call, size_t used_bytes);
 /* False while more than 1 MiB waits on the stream or 4 MiB on its connection: a streaming handler

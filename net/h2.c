@@ -151,10 +151,10 @@ struct bytes h2_take(struct h2 *h2)
         h2_stream_deliver(h2); /* may have given more to send */
     } while (!h2->is_broken);
     h2->is_drained = h2->out_used_bytes == 0;
-    if (h2->is_drained && h2->out_room_bytes > OUT_BYTES_KEPT) {
+    if (h2->is_drained && h2->out_space_bytes > OUT_BYTES_KEPT) {
         mem_free(h2->mem, h2->out);
         h2->out = NULL;
-        h2->out_room_bytes = 0;
+        h2->out_space_bytes = 0;
     }
     if (h2->stream_count == 0)
         h2_queue_shelf_trim(&h2->shelf, 1);
@@ -275,15 +275,15 @@ void h2_commit(struct h2 *h2, struct h2_stream *stream, size_t used_bytes)
 
 void h2_send(struct h2 *h2, struct h2_stream *stream, struct bytes data)
 {
-    void *room = h2_reserve(h2, stream, data.size_bytes);
+    void *space = h2_reserve(h2, stream, data.size_bytes);
 
-    if (room == NULL) {
+    if (space == NULL) {
         if (!stream->is_local_ended)
             h2_reset(h2, stream); /* half a body helps nobody */
         return;
     }
     if (data.size_bytes > 0)
-        memcpy(room, data.base, data.size_bytes);
+        memcpy(space, data.base, data.size_bytes);
     h2_commit(h2, stream, data.size_bytes);
 }
 

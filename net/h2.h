@@ -79,7 +79,7 @@ void h2_respond(struct h2 *h2, struct h2_stream *stream, const struct h2_header 
     unsigned header_count, bool is_end);
 /* Body bytes, copied and queued. */
 void h2_send(struct h2 *h2, struct h2_stream *stream, struct bytes data);
-/* The same without the copy: room to write in, then how much of it was used, in the same turn.
+/* The same without the copy: space to write in, then how much of it was used, in the same turn.
  * NULL: the stream is over, or no memory within the limit. */
 MUST_USE void *h2_reserve(struct h2 *h2, struct h2_stream *stream, size_t size_bytes);
 void h2_commit(struct h2 *h2, struct h2_stream *stream, size_t used_bytes);

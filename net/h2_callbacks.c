@@ -102,7 +102,7 @@ static int on_header(UNUSED nghttp2_session *session, const nghttp2_frame *frame
     h2->headers = (struct h2_header_place *)h2_grown(h2->mem, h2->headers, &h2->header_capacity,
         (size_t)h2->header_count + 1, sizeof(*h2->headers));
     h2->header_bytes = (uint8_t *)h2_grown(
-        h2->mem, h2->header_bytes, &h2->header_room_bytes, h2->header_used_bytes + size_bytes, 1);
+        h2->mem, h2->header_bytes, &h2->header_space_bytes, h2->header_used_bytes + size_bytes, 1);
     struct h2_header_place *place = &h2->headers[h2->header_count++];
     *place = (struct h2_header_place){ h2->header_used_bytes, (uint32_t)name_bytes,
         (uint32_t)value_bytes };
@@ -238,12 +238,12 @@ void h2_callbacks_append(struct h2 *h2, const void *base, size_t size_bytes)
 {
     size_t needed = h2->out_used_bytes + size_bytes;
 
-    if (needed > h2->out_room_bytes) {
-        size_t room = h2->out_room_bytes == 0 ? 1024 : h2->out_room_bytes;
-        while (room < needed)
-            room *= 2;
-        h2->out = (uint8_t *)mem_realloc(h2->mem, h2->out, room);
-        h2->out_room_bytes = room;
+    if (needed > h2->out_space_bytes) {
+        size_t space = h2->out_space_bytes == 0 ? 1024 : h2->out_space_bytes;
+        while (space < needed)
+            space *= 2;
+        h2->out = (uint8_t *)mem_realloc(h2->mem, h2->out, space);
+        h2->out_space_bytes = space;
     }
     if (base != NULL)
         memcpy(h2->out + h2->out_used_bytes, base, size_bytes);

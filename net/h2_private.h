@@ -91,11 +91,11 @@ struct h2 {
     struct h2_header_place *headers;
     uint32_t header_count, header_capacity;
     uint8_t *header_bytes;
-    uint32_t header_used_bytes, header_room_bytes;
+    uint32_t header_used_bytes, header_space_bytes;
     struct h2_header *scratch;
     uint32_t scratch_capacity;
     uint8_t *out;
-    size_t out_used_bytes, out_room_bytes;
+    size_t out_used_bytes, out_space_bytes;
 };
 
 /* Doubles an array until `count` fit. */

@@ -7,7 +7,7 @@
 
 struct h2_chunk {
     struct h2_chunk *next;
-    size_t room_bytes;
+    size_t space_bytes;
     size_t used_bytes;
     size_t taken_bytes;
     uint8_t base[];
@@ -44,7 +44,7 @@ static struct h2_chunk *chunk_new(struct h2_shelf *shelf, size_t size_bytes)
         chunk = (struct h2_chunk *)mem_try_alloc(shelf->mem, sizeof(*chunk) + size_bytes);
         if (chunk == NULL)
             return NULL;
-        chunk->room_bytes = size_bytes;
+        chunk->space_bytes = size_bytes;
     }
     chunk->next = NULL;
     chunk->used_bytes = 0;
@@ -54,7 +54,7 @@ static struct h2_chunk *chunk_new(struct h2_shelf *shelf, size_t size_bytes)
 
 static void chunk_free(struct h2_shelf *shelf, struct h2_chunk *chunk)
 {
-    if (chunk->room_bytes != H2_QUEUE_CHUNK_BYTES || shelf->free_count >= SHELF_COUNT_MAX) {
+    if (chunk->space_bytes != H2_QUEUE_CHUNK_BYTES || shelf->free_count >= SHELF_COUNT_MAX) {
         mem_free(shelf->mem, chunk);
         return;
     }
@@ -83,7 +83,7 @@ void *h2_queue_reserve(struct h2_queue *queue, struct h2_shelf *shelf, size_t si
     struct h2_chunk *tail = queue->tail;
 
     ASSERT(queue->reserved == NULL);
-    if (tail == NULL || size_bytes > tail->room_bytes - tail->used_bytes)
+    if (tail == NULL || size_bytes > tail->space_bytes - tail->used_bytes)
         queue->reserved = chunk_new(shelf, size_bytes);
     else
         queue->reserved = tail;
@@ -97,7 +97,7 @@ void h2_queue_commit(struct h2_queue *queue, struct h2_shelf *shelf, size_t used
     struct h2_chunk *chunk = queue->reserved;
 
     ASSERT(chunk != NULL);
-    ASSERT(used_bytes <= chunk->room_bytes - chunk->used_bytes);
+    ASSERT(used_bytes <= chunk->space_bytes - chunk->used_bytes);
     queue->reserved = NULL;
     chunk->used_bytes += used_bytes;
     queue->size_bytes += used_bytes;

@@ -162,12 +162,12 @@ void h2_stream_deliver(struct h2 *h2)
         h2->events = NULL;
         h2->event_capacity = 0;
     }
-    if (h2->header_used_bytes == 0 && h2->header_room_bytes > H2_HEADER_LIST_BYTES_MAX) {
+    if (h2->header_used_bytes == 0 && h2->header_space_bytes > H2_HEADER_LIST_BYTES_MAX) {
         mem_free(h2->mem, h2->header_bytes);
         mem_free(h2->mem, h2->headers);
         h2->header_bytes = NULL;
         h2->headers = NULL;
-        h2->header_room_bytes = 0;
+        h2->header_space_bytes = 0;
         h2->header_capacity = 0;
     }
 }

@@ -227,7 +227,7 @@ void http_admin_answer(struct http_admin_request *request, unsigned code, const 
     page->response = admin_response(type, body);
     for (; page->response != NULL && *headers != NULL; headers += 2)
         (void)MHD_add_response_header(page->response, headers[0], headers[1]);
-    if (page->response != NULL && !admin->is_secure) /* idle browsers leave room for probes */
+    if (page->response != NULL && !admin->is_secure) /* idle browsers leave space for probes */
         (void)MHD_add_response_header(page->response, MHD_HTTP_HEADER_CONNECTION, "close");
     if (!page->is_waiting)
         return;
@@ -399,7 +399,7 @@ static void admin_on_accept(struct env_listener *listener, struct env_stream *st
     env_stream_close(env, stream, &question->req, admin_on_asked);
 }
 
-/* The door knows who holds a port: it says so when it is refused. Should the port be free by now,
+/* The env knows who holds a port: it says so when it is refused. Should the port be free by now,
  * we were told IN_USE all the same. */
 static void admin_ask_holder(
     struct env *env, const struct env_address *address, uint32_t *holder_pid)

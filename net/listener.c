@@ -66,11 +66,11 @@ static void listener_refuse(struct listener *listener, struct env_stream *stream
     env_stream_close(env, stream, &refusal->req, listener_on_refused);
 }
 
-static bool listener_make_room(const struct listener *listener, const struct env_address *peer)
+static bool listener_make_space(const struct listener *listener, const struct env_address *peer)
 {
     const struct listener_options *options = &listener->options;
 
-    return options->make_room != NULL && options->make_room(peer, options->context);
+    return options->make_space != NULL && options->make_space(peer, options->context);
 }
 
 /* Why a connection is refused; NULL: it is not. Its own address comes first: nobody's idle
@@ -85,10 +85,10 @@ static const char *listener_refusal_of(
         return "too many connections";
     HASH_FIND_STR(listener->peers, address->host, peer);
     if (peer != NULL && peer->count >= options->per_ip_limit)
-        return listener_make_room(listener, address) ? NULL
-                                                     : "too many connections from this address";
+        return listener_make_space(listener, address) ? NULL
+                                                      : "too many connections from this address";
     if (listener->connection_count >= options->connection_limit &&
-        !listener_make_room(listener, NULL))
+        !listener_make_space(listener, NULL))
         return "too many connections";
     return NULL;
 }

@@ -14,7 +14,7 @@ struct listener_options {
     int inherited_fd;           /* -1: none */
     /* That peer has as many as it may, or all have (NULL): true if one of them, which nobody uses,
      * goes instead. NULL: never. */
-    bool (*make_room)(const struct env_address *peer, void *context);
+    bool (*make_space)(const struct env_address *peer, void *context);
     void (*on_stream)(struct listener *listener, struct env_stream *stream, void *context);
     void *context;
 };

@@ -2,7 +2,7 @@
  *
  *   read:   open -> read -> close
  *   write:  open node.id.new -> write -> sync -> close -> rename -> sync the directory; where the
- *           disk has no room for that: open node.id -> write -> sync -> close */
+ *           disk has no space for that: open node.id -> write -> sync -> close */
 #include "net/node_identity.h"
 
 #include "base/assert.h"
@@ -194,7 +194,7 @@ static void write_on_open(struct env_req *req)
     struct node_identity_op *op = op_of(req);
 
     if (req->status != STATUS_OK) {
-        if (!write_in_place(op, req->status)) /* NOT_FOUND: the first start, and no room */
+        if (!write_in_place(op, req->status)) /* NOT_FOUND: the first start, and no space */
             finish(op, op->is_in_place ? STATUS_FULL : req->status);
         return;
     }

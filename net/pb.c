@@ -130,7 +130,7 @@ static enum status walk_message(struct walk *walk, const ProtobufCMessageDescrip
 static void *allocator_alloc(void *data, size_t size_bytes)
 {
     struct allocator *allocator = (struct allocator *)data;
-    void *pointer = arena_room(allocator->arena, size_bytes);
+    void *pointer = arena_space(allocator->arena, size_bytes);
 
     if (pointer == NULL)
         allocator->is_full = true;

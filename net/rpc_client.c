@@ -25,7 +25,7 @@
 #define RPC_HANDSHAKE_MS      3000
 #define RPC_SILENCE_MS        2000
 #define RPC_UNHEARD_MS        5000 /* the same of short calls: who only paused is not cut off */
-#define RPC_DOUBT_MS          250  /* for the answer to a cancel */
+#define RPC_UNCERTAIN_MS      250  /* for the answer to a cancel */
 #define RPC_ATTEMPTS_MAX      8    /* that are not back */
 
 _Static_assert(RPC_WRITE_LIMIT_BYTES >= FRAME_PAYLOAD_BYTES_MAX / 2, "conn cuts off at 4 x limit");
@@ -57,11 +57,11 @@ struct rpc_client {
     struct conn *conn;           /* SECURING, UP; after that until its on_close */
     enum status down_reason;     /* why we closed conn ourselves; OK: we did not */
     struct frame_reader reader;
-    struct env_timer timer; /* back-off, or the attempt's limit, or a doubt's */
+    struct env_timer timer; /* back-off, or the attempt's limit, or an unknown outcome's */
     uint64_t backoff_ms;
     uint64_t heard_at_ns;
-    uint64_t unheard_ns; /* the first call left that timed out since then; before it: none */
-    uint64_t doubt_ns;   /* when it looked dead, and `timer` was started; 0: it does not */
+    uint64_t unheard_ns;   /* the first call left that timed out since then; before it: none */
+    uint64_t uncertain_ns; /* when it looked dead, and `timer` was started; 0: it does not */
 
     struct rpc_calls calls;
     uint64_t stray_count; /* answers to nobody: cancelled or late */
@@ -197,12 +197,12 @@ static void client_drop_conn(struct rpc_client *client, enum status reason)
     conn_close(client->conn, 0);
 }
 
-static void client_on_doubt(struct env_timer *timer)
+static void client_on_uncertain(struct env_timer *timer)
 {
     struct rpc_client *client = CONTAINER_OF(timer, struct rpc_client, timer);
-    bool is_dead = client->heard_at_ns < client->doubt_ns;
+    bool is_dead = client->heard_at_ns < client->uncertain_ns;
 
-    client->doubt_ns = 0;
+    client->uncertain_ns = 0;
     if (!is_dead)
         return;
     LOG_EVENT(client->env, LOG_WARN, "rpc_client.silent", "peer=%s port=%u",
@@ -227,9 +227,9 @@ static void client_on_deadline(struct env_timer *timer)
     client_write_cancel(client, call);
     rpc_calls_decide(
         &client->calls, call, call->place == RPC_SENT ? STATUS_TIMEOUT : STATUS_UNAVAILABLE);
-    if (is_silent && client->doubt_ns == 0) {
-        client->doubt_ns = now_ns;
-        env_timer_after_ms(client->env, &client->timer, RPC_DOUBT_MS, client_on_doubt);
+    if (is_silent && client->uncertain_ns == 0) {
+        client->uncertain_ns = now_ns;
+        env_timer_after_ms(client->env, &client->timer, RPC_UNCERTAIN_MS, client_on_uncertain);
     }
     client_settle_later(client);
 }
@@ -388,7 +388,7 @@ static void client_up(struct rpc_client *client)
 {
     sm_move(&client->sm, UP);
     client->heard_at_ns = env_now_ns(client->env);
-    client->doubt_ns = 0;
+    client->uncertain_ns = 0;
     client_write_queued(client);
     client_report(client, true, STATUS_OK);
 }

@@ -52,7 +52,7 @@ struct rpc_request_box {
 
 void rpc_server_session_write(
     struct rpc_session *session, struct frame_header *header, struct bytes payload);
-/* Reads exactly while there is room for what reading brings. */
+/* Reads exactly while there is space for what reading brings. */
 void rpc_server_session_pace(struct rpc_session *session);
 /* Nothing may touch the session after it. */
 void rpc_server_session_end(struct rpc_session *session);

@@ -1,5 +1,5 @@
 /* A CA in memory: for `tidectl dev` and tests. Keys are EC P-256, signatures SHA-256. Times and
- * serials come from the door. */
+ * serials come from the env. */
 #include "net/tls_context.h"
 
 #include <openssl/bio.h>

@@ -2,7 +2,7 @@
 tide_library(tide_storage
     SOURCES *.c core/*.c
     EXCEPT main.c
-    USES tide_bill_link tide_stubs tide_proto tide_net)
+    USES tide_bill_link tide_clients tide_proto tide_net)
 
 tide_program(tidemq-storage SOURCES main.c USES tide_storage tide_http_admin tide_env_uv)
 
@@ -12,14 +12,14 @@ tide_test(storage_cut_tests
     USES tide_storage tide_env_sim LABEL sim TIMEOUT 900)
 tide_program(storage_cuts SOURCES ${storage_cuts} tests/cut_main.c USES tide_storage tide_env_sim)
 tide_test(storage_tests
-    SOURCES tests/*_room.c tests/test_*.c core/tests/*.c ../net/tests/net_room.c ../base/tests/env_room.c
+    SOURCES tests/*_fixture.c tests/test_*.c core/tests/*.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     EXCEPT tests/test_power_cut.c tests/test_repair.c
     USES tide_storage tide_env_uv tide_env_sim)
 # With the connections to other nodes replaced.
 tide_test(storage_repair_tests
-    SOURCES tests/depot_room.c tests/test_repair.c
+    SOURCES tests/segment_store_fixture.c tests/test_repair.c
     USES tide_storage tide_env_sim)
 tide_fuzz(fuzz_journal SOURCES fuzz/fuzz_journal.c CORPUS fuzz/corpus_journal USES tide_storage)
 tide_fuzz(fuzz_rules SOURCES fuzz/fuzz_rules.c CORPUS fuzz/corpus_rules USES tide_storage)
-tide_fuzz(fuzz_identity SOURCES fuzz/fuzz_identity.c CORPUS fuzz/corpus_identity USES tide_stubs)
+tide_fuzz(fuzz_identity SOURCES fuzz/fuzz_identity.c CORPUS fuzz/corpus_identity USES tide_clients)
 tide_bench(bench_journal SOURCES bench/bench_journal.c USES tide_storage tide_env_uv)

@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "storage/journal_room.h"
+#include "storage/journal_space.h"
 #include "storage/journal_write.h"
 #include "storage/volumes_return.h"
 
@@ -34,7 +34,7 @@ void journal_deinit(struct journal *journal)
     mem_free(journal->env->mem, journal->placements);
 }
 
-bool journal_has_queue_room(const struct journal *journal)
+bool journal_has_queue_space(const struct journal *journal)
 {
     return journal->queue_bytes < journal->queue_bytes_limit;
 }
@@ -97,12 +97,12 @@ static bool journal_must_refuse(const struct journal *journal, const struct jour
 {
     if (item == NULL || item->type != JOURNAL_ITEM_APPEND || item->count == 0 ||
         journal->must_switch || journal->needs_table || volumes_is_preparing(journal->volumes) ||
-        !journal_room_is_low(journal) || journal_room_has_next(journal))
+        !journal_space_is_low(journal) || journal_space_has_next(journal))
         return false;
     if (!item->is_copy)
         return true;
     return volumes_spare(journal->volumes) == NULL &&
-           (journal->is_emergency_tried || !journal_room_has_volume_for_copies(journal));
+           (journal->is_emergency_tried || !journal_space_has_volume_for_copies(journal));
 }
 
 /* No space for another volume: what is queued to be appended is given back, the rest goes on. */
@@ -146,7 +146,7 @@ static void journal_on_prepared(struct volumes *volumes, void *context)
         journal->wants_next = false;
     if (status == STATUS_FULL)
         LOG_EVENT(journal->env, LOG_WARN, "volume.no_space", "room=%llu",
-            (unsigned long long)journal_room_bytes(journal));
+            (unsigned long long)journal_space_bytes(journal));
     else if (status != STATUS_OK && status != STATUS_CANCELLED && !journal->is_failed)
         journal_fail(journal, status);
     if (journal->is_emergency && status == STATUS_OK)
@@ -179,30 +179,31 @@ static void journal_prepare(struct journal *journal, bool is_urgent)
 }
 
 /* All that a full disk holds was trimmed, but the newest full volume stays until the next one is.
- * On a small disk that is all there is for appends: so the next one is, although there is room. */
+ * On a small disk that is all there is for appends: so the next one is, although there is space. */
 static void journal_free_newest(struct journal *journal)
 {
     const struct volume *newest = journal->volumes->newest_full;
     uint32_t needed = journal->is_control_only ? 1 : 2; /* one stays for what is no append */
 
-    if (!journal_room_is_full(journal) || journal->needs_table || journal_room_has_next(journal) ||
-        newest == NULL || newest->live_count > 0 || journal->volumes->kept_back_count < needed)
+    if (!journal_space_is_full(journal) || journal->needs_table ||
+        journal_space_has_next(journal) || newest == NULL || newest->live_count > 0 ||
+        journal->volumes->kept_back_count < needed)
         return;
     /* One of the reserve is nothing for appends, but the current one may be: it is emptied then. */
     if (newest->is_for_control &&
         (journal->is_control_only ||
-            journal->current->live_bytes > journal_room_carried_max(journal)))
+            journal->current->live_bytes > journal_space_carried_max(journal)))
         return;
     journal->wants_next = true;
 }
 
-/* One of the reserve was made ready, and then there was room without it: others may go on. */
+/* One of the reserve was made ready, and then there was space without it: others may go on. */
 static void journal_put_back(struct journal *journal)
 {
     struct volume *spare = volumes_spare(journal->volumes);
 
     if (!journal->is_emergency || volumes_is_preparing(journal->volumes) || spare == NULL ||
-        journal_room_is_over(journal))
+        journal_space_is_over(journal))
         return;
     journal->is_emergency = false;
     volume_set_state(spare, VOLUME_FREE);
@@ -223,7 +224,7 @@ void journal_retry_space(struct journal *journal)
     if (journal->volumes->status != STATUS_FULL && !journal->wants_next)
         return;
     journal->is_emergency_tried = false;
-    if (journal_room_is_over(journal))
+    if (journal_space_is_over(journal))
         journal_kick(journal);
     else
         journal_prepare(journal, true);
@@ -234,7 +235,7 @@ void journal_keep_back(struct journal *journal, uint64_t free_bytes)
     struct volumes *volumes = journal->volumes;
     uint64_t now_ns = env_now_ns(journal->env);
     uint32_t needed =
-        journal_room_is_low(journal) ? 1 : 2; /* what appends can use is left to them */
+        journal_space_is_low(journal) ? 1 : 2; /* what appends can use is left to them */
 
     if (free_bytes <= needed * volumes->options.first_volume_bytes) {
         volumes_return_for_reserve(volumes);
@@ -265,7 +266,7 @@ static void journal_switch(struct journal *journal)
     journal->must_switch = journal->wants_next = false;
     journal->is_control_only =
         journal->is_emergency ||
-        (journal_room_is_low(journal) && !volumes_has_reserve(journal->volumes) &&
+        (journal_space_is_low(journal) && !volumes_has_reserve(journal->volumes) &&
             volumes_usable(journal->volumes) == 0);
     journal->is_emergency = false;
     journal->stats.volumes_switched++;
@@ -344,9 +345,9 @@ static void journal_on_stall_timer(struct env_timer *timer)
         journal_submit_write(journal);
 }
 
-/* Some file systems (btrfs, zfs, thin volumes) need room to overwrite what a file has already. That
- * is a full disk, not a failed one: nothing of this write was answered, and the same bytes at the
- * same place are right whatever the first try left there. */
+/* Some file systems (btrfs, zfs, thin volumes) need space to overwrite what a file has already.
+ * That is a full disk, not a failed one: nothing of this write was answered, and the same bytes at
+ * the same place are right whatever the first try left there. */
 static void journal_stall(struct journal *journal)
 {
     if (!journal->is_stalled)
@@ -437,7 +438,7 @@ static bool journal_roll(struct journal *journal)
         return true;
     }
     if (item != NULL && item->type == JOURNAL_ITEM_MOVE && !journal->must_switch &&
-        !journal->needs_table && journal_room_is_low(journal) &&
+        !journal->needs_table && journal_space_is_low(journal) &&
         !volumes_is_preparing(journal->volumes) && volumes_usable(journal->volumes) == 0) {
         struct journal_item *moving = journal->items; /* worth no volume of the reserve */
 
@@ -560,7 +561,7 @@ void journal_start(struct journal *journal, const struct journal_tail *tail)
         journal_switch(journal);
     } else {
         volume_set_state(journal->current, VOLUME_CURRENT);
-        journal_room_find_reserve(journal);
+        journal_space_find_reserve(journal);
     }
     journal_kick(journal);
 }

@@ -9,11 +9,11 @@
  * A volume that cannot hold the next item gets its footer; the spare takes over and begins with a
  * full copy of the tables. Without a spare, appends wait while one is being made; if there is no
  * space for one they end FULL, while fences and marks may use the rest of the volume, then small
- * volumes out of the reserve: what makes room again (a trim) never waits for room.
+ * volumes out of the reserve: what makes space again (a trim) never waits for space.
  *
  * A new owner copies the last blocks of its shard to too few replicas before it can trim anything.
  * So copies go into the reserve, too, as long as VOLUMES_FOR_CONTROL are left for the others. What
- * is left in old volumes goes there as well: it makes room, and can move on (journal_room.h). */
+ * is left in old volumes goes there as well: it makes space, and can move on (journal_space.h). */
 #pragma once
 
 #include "storage/core/segment_table.h"
@@ -112,11 +112,11 @@ struct journal {
     uint32_t placement_count, placement_capacity;
     bool is_started, is_writing, is_writing_footer, is_failed, is_closing, needs_table, is_kicked;
     bool must_switch;
-    bool has_begun;    /* the start is over: what is no append waits for room, and is not refused */
-    bool is_ending;    /* nobody waits for room any more */
-    bool wants_next;   /* the current volume gets its footer although there is room */
-    bool is_stalled;   /* the file system has no room for what is being written: tried again */
-    bool is_emergency; /* the volume that is made, or the spare, is out of the reserve */
+    bool has_begun;  /* the start is over: what is no append waits for space, and is not refused */
+    bool is_ending;  /* nobody waits for space any more */
+    bool wants_next; /* the current volume gets its footer although there is space */
+    bool is_stalled; /* the file system has no space for what is being written: tried again */
+    bool is_emergency;       /* the volume that is made, or the spare, is out of the reserve */
     bool is_emergency_tried; /* in vain, until space is looked at again */
     bool is_control_only;    /* the current volume is kept for what is not an append */
     struct env_req write_req, kick_req;
@@ -133,14 +133,14 @@ void journal_deinit(struct journal *journal);
 /* From here on it writes. tail->volume NULL: nothing is there yet, the first volume is a spare. */
 void journal_start(struct journal *journal, const struct journal_tail *tail);
 void journal_submit(struct journal *journal, struct journal_item *item);
-bool journal_has_queue_room(const struct journal *journal);
+bool journal_has_queue_space(const struct journal *journal);
 /* Makes what is kept back for a full disk, while there is space, or makes space for it; one at a
  * time. */
 void journal_keep_back(struct journal *journal, uint64_t free_bytes);
 /* Space was looked at: what waits for it tries again. */
 void journal_retry_space(struct journal *journal);
 uint32_t journal_block_bytes_max(const struct journal *journal);
-/* It will be closed soon: what waits for room ends CANCELLED. */
+/* It will be closed soon: what waits for space ends CANCELLED. */
 void journal_stop_waiting(struct journal *journal);
 /* Commits what is queued, then `closed`; files stay open. */
 void journal_close(

@@ -353,7 +353,7 @@ static void recover_fresh(struct journal_recover *op)
     }
     DL_FOREACH(op->volumes->list, volume)
     volume_set_state(volume, volume->has_head ? VOLUME_SPARE : VOLUME_FREE);
-    op->table->has_doubt |= op->unreadable > 0;
+    op->table->is_unverified |= op->unreadable > 0;
     recover_finish(op, STATUS_OK);
 }
 
@@ -367,7 +367,7 @@ static void recover_next_find(struct journal_recover *op)
         recover_fresh(op);
     } else {
         LOG_EVENT(op->env, LOG_WARN, "journal.table_lost", "volumes=%u", op->volumes->count);
-        op->table->has_doubt = true;
+        op->table->is_unverified = true;
         recover_apply_from(op, op->last_used);
     }
 }

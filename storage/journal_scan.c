@@ -84,7 +84,7 @@ static MUST_USE enum status apply_table(struct journal_scan *scan, struct bytes 
     TRY(journal_rows_table_decode(&in, &counts));
     if (counts.segment_count > SEGMENTS_MAX || counts.fence_count > FENCES_MAX)
         return STATUS_TOO_LARGE;
-    scan->table->has_doubt |= counts.has_doubt;
+    scan->table->is_unverified |= counts.is_unverified;
     for (uint32_t i = 0; i < counts.volume_count; i++) {
         struct journal_volume_row row;
 
@@ -120,14 +120,15 @@ static struct segment *find_or_add(struct journal_scan *scan, struct segment_id 
 }
 
 /* Blocks that were durable and are gone: their indexes stay, without a place. False: so many that
- * no journal of ours can have held them; what is said of them is not believed, the doubt is. */
+ * no journal of ours can have held them; what is said of them is not believed, the unverified state
+ * is. */
 static bool make_hole(struct journal_scan *scan, struct segment *segment, uint64_t upto)
 {
     uint64_t at = segment->stored;
     bool is_possible = upto - at <= HOLE_BLOCKS_MAX;
 
     segment->durable = at;
-    segment_doubt(segment, at);
+    segment_unverified(segment, at);
     segment->suspect_length = u64_max(segment->suspect_length, upto);
     if (is_possible && upto > at) {
         segment_table_fold_one(scan->table, segment);
@@ -177,7 +178,7 @@ static void apply_append(struct journal_scan *scan, struct volume *volume, uint6
     if (entry->first < segment->stored) {
         if (entry->first < segment->first)
             return; /* trimmed since */
-        /* Written again after a doubt: what it said of these indexes is over. */
+        /* Written again after the unverified state: what it said of these indexes is over. */
         segment_cut(segment, entry->first, segment_chain(segment, entry->first));
         if (entry->first <= segment->corrupt_at)
             segment->corrupt_at = SEGMENT_NOT_CORRUPT;
@@ -208,7 +209,7 @@ static void apply_mark(struct journal_scan *scan, const struct journal_entry *en
     struct segment *segment;
 
     if (entry->segment.epoch == 0) {
-        scan->table->has_doubt = true;
+        scan->table->is_unverified = true;
         return;
     }
     segment = segment_table_find(scan->table, entry->segment);
@@ -332,9 +333,9 @@ bool journal_scan_is_dirty(struct bytes bytes, uint64_t position)
 }
 
 /* Every open segment may have lost something, until a later entry says that it had no more. */
-static void doubt_all(struct journal_scan *scan)
+static void unverified_all(struct journal_scan *scan)
 {
-    scan->table->has_doubt = true;
+    scan->table->is_unverified = true;
     for (struct segment *segment = scan->table->segments; segment != NULL;
          segment = (struct segment *)segment->hh.next) {
         segment->is_unsure = segment->sealed_length > segment->stored;
@@ -362,7 +363,7 @@ static void apply_gap(struct journal_scan *scan, struct volume *volume, struct b
     if (count > 0 && reader_left(&entries) < JOURNAL_PAGE_BYTES)
         is_all = true; /* only padding is left: the header was hit */
     if (!is_all || has_gap)
-        doubt_all(scan);
+        unverified_all(scan);
 }
 
 /* Did this life write at `position`? A volume that is used again has bytes of earlier lives behind
@@ -413,7 +414,7 @@ static bool apply_commit(
     if (reader_left(&entries) > 0 || has_gap) {
         LOG_EVENT(scan->volumes->env, LOG_ERROR, "commit.unreadable", "volume=%u position=%llu",
             volume->number, (unsigned long long)*position);
-        scan->table->has_doubt = true;
+        scan->table->is_unverified = true;
     }
     if (scan->has_footer && volume->footer_position == 0) {
         volume->footer_position = *position;
@@ -443,7 +444,7 @@ static void apply_end(
     scan->gap_count++;
     LOG_EVENT(scan->volumes->env, LOG_WARN, "commit.unreadable_end", "volume=%u position=%llu",
         volume->number, (unsigned long long)position);
-    doubt_all(scan);
+    unverified_all(scan);
 }
 
 void journal_scan_apply(
@@ -492,10 +493,10 @@ static void find_lost(struct segment *segment)
     uint64_t lost = segment_first_lost(segment, 0);
 
     if (lost < u64_min(segment->tail_first, segment->sealed_length))
-        segment_doubt(segment, lost);
+        segment_unverified(segment, lost);
     if (segment->durable >= segment->sealed_length)
         segment_settle_seal(segment);
-    segment_settle_doubt(segment);
+    segment_settle_unverified(segment);
 }
 
 bool journal_scan_finish(struct journal_scan *scan)
@@ -517,7 +518,7 @@ bool journal_scan_finish(struct journal_scan *scan)
         if (perhaps > segment->suspect_length) /* also one whose earlier damage was trimmed */
             (void)make_hole(scan, segment, perhaps);
         segment->is_unsure = false;
-        segment_settle_doubt(segment);
+        segment_settle_unverified(segment);
         segment_settle_seal(segment);
         segment_invariants(segment);
         segment_runs_invariants(&segment->runs);

@@ -4,9 +4,9 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "storage/journal_room.h"
+#include "storage/journal_space.h"
 
-uint64_t journal_write_footer_room(const struct journal *journal, uint32_t runs, uint32_t blocks)
+uint64_t journal_write_footer_space(const struct journal *journal, uint32_t runs, uint32_t blocks)
 {
     return journal_format_commit_bytes(
         JOURNAL_FOOTER_FIXED_BYTES + (uint64_t)(journal->run_count + runs) * JOURNAL_RUN_BYTES +
@@ -19,13 +19,13 @@ uint64_t journal_write_control_bytes(const struct journal *journal)
         u64_min(journal->current->bytes / 16, JOURNAL_CONTROL_BYTES_MAX), JOURNAL_PAGE_BYTES);
 }
 
-/* Would a commit with that much body, and so many placements and blocks, leave room for the footer?
- */
+/* Would a commit with that much body, and so many placements and blocks, leave space for the
+ * footer?  */
 static bool journal_fits(const struct journal *journal, uint64_t body_bytes, uint32_t runs,
     uint32_t blocks, bool is_append)
 {
     uint64_t end = journal->position + journal_format_commit_bytes(body_bytes) +
-                   journal_write_footer_room(journal, runs, blocks);
+                   journal_write_footer_space(journal, runs, blocks);
 
     if (is_append && volumes_spare(journal->volumes) == NULL)
         end += journal_write_control_bytes(journal);
@@ -67,13 +67,13 @@ uint32_t journal_write_segments_max(const struct journal *journal)
         volumes_smallest_bytes(journal->volumes) / 16; /* the rest is for what a commit brings */
     uint64_t volumes = (uint64_t)journal->volumes->count * JOURNAL_VOLUME_ROW_BYTES;
     uint64_t fences = (uint64_t)journal->table->fence_count * JOURNAL_FENCE_ROW_BYTES;
-    uint64_t room = u64_min(7 * part, 15 * part - u64_min(15 * part, volumes));
+    uint64_t space = u64_min(7 * part, 15 * part - u64_min(15 * part, volumes));
 
-    room -= u64_min(room, fences);
-    return (uint32_t)u64_min(SEGMENTS_MAX, room / JOURNAL_SEGMENT_ROW_BYTES);
+    space -= u64_min(space, fences);
+    return (uint32_t)u64_min(SEGMENTS_MAX, space / JOURNAL_SEGMENT_ROW_BYTES);
 }
 
-bool journal_write_has_table_room(const struct journal *journal)
+bool journal_write_has_table_space(const struct journal *journal)
 {
     return journal->table->segment_count < journal_write_segments_max(journal) &&
            journal->table->fence_count < FENCES_MAX;
@@ -103,7 +103,7 @@ static void encode_table(struct journal *journal, struct writer *out)
 {
     struct segment_table *table = journal->table;
     struct journal_table counts = {
-        .has_doubt = table->has_doubt,
+        .is_unverified = table->is_unverified,
         .fence_count = table->fence_count,
         .segment_count = table->segment_count,
     };
@@ -179,7 +179,7 @@ static void encode_mark(
     (*entries)++;
 }
 
-/* One that begins in doubt has its MARK behind it. */
+/* One that begins unverified has its MARK behind it. */
 static void encode_segment(
     struct journal *journal, struct writer *out, struct segment *segment, uint32_t *entries)
 {
@@ -221,7 +221,7 @@ static uint32_t chunk_count(const struct journal *journal, const struct journal_
     uint64_t fixed = body_bytes + JOURNAL_APPEND_BYTES + 3 * JOURNAL_SMALL_ENTRY_BYTES;
     uint32_t placements = journal->placement_count + (journal->moving != NULL); /* has one, too */
 
-    if (journal->is_control_only && !(item->is_copy && journal_room_takes_copies(journal)))
+    if (journal->is_control_only && !(item->is_copy && journal_space_takes_copies(journal)))
         return 0; /* else it would not be empty when it is needed again */
 
     while (item->written_count + count < item->count) {
@@ -294,7 +294,7 @@ static void encode_move(
     struct journal_entry entry = {
         .type = JOURNAL_APPEND,
         .segment = segment->id,
-        .durable_upto = segment_valid_length(segment), /* what is in doubt is not said again */
+        .durable_upto = segment_valid_length(segment), /* what is unverified is not said again */
         .lac = segment->lac,
         .first = item->first,
         .base = segment->base,
@@ -392,8 +392,8 @@ static bool journal_take(struct journal *journal, struct writer *out, struct jou
         return encode_append(journal, out, item, entries, is_first);
     bool is_move = item->type == JOURNAL_ITEM_MOVE;
     if (is_move && journal->is_control_only &&
-        (journal_room_has_next(journal) ||
-            !journal_room_takes_moved(journal, item->blocks.size_bytes)))
+        (journal_space_has_next(journal) ||
+            !journal_space_takes_moved(journal, item->blocks.size_bytes)))
         return false; /* as an append: see chunk_count() */
     uint64_t body_bytes =
         out->used_bytes + 4 * JOURNAL_SMALL_ENTRY_BYTES + (is_move ? move_bytes(item) : 0);
@@ -500,7 +500,7 @@ void journal_write_footer(struct journal *journal, const struct volume *next)
         .next_volume = next->uuid,
     };
 
-    journal_reserve(journal, journal_write_footer_room(journal, 0, 0));
+    journal_reserve(journal, journal_write_footer_space(journal, 0, 0));
     segment_table_fold(journal->table);
     struct writer out = journal_body(journal);
     size_t start = journal_format_big_begin(&out, JOURNAL_FOOTER);

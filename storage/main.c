@@ -1,4 +1,4 @@
-/* tidemq-storage: parse, make the door, run one storage node. Start-up errors print one line for a
+/* tidemq-storage: parse, make the env, run one storage node. Start-up errors print one line for a
  * person and exit 1; SIGTERM and SIGINT close in order and exit 0. */
 #include <stdarg.h>
 #include <stdio.h>

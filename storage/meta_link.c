@@ -18,10 +18,10 @@
 struct meta_link {
     struct meta_link_options options;
     struct env *env;
-    struct stub_meta *stub;
+    struct meta_client *client;
     struct repair *repair; /* it needs to know where the others are */
-    struct stub_meta_watch_handlers handlers;
-    struct stub_meta_call call, renew_call;
+    struct meta_client_watch_handlers handlers;
+    struct meta_client_call call, renew_call;
     struct env_timer again_timer, renew_timer, complain_timer;
     uint64_t known_incarnation, known_journal;
     uint64_t incarnation;
@@ -47,7 +47,7 @@ static void link_on_begin(void *context)
     struct meta_link *link = (struct meta_link *)context;
 
     if (!link->is_closing)
-        depot_names_begin(link->options.depot);
+        segment_store_names_begin(link->options.store);
 }
 
 static void link_on_node(struct meta_link *link, const struct meta_row *row)
@@ -72,7 +72,7 @@ static void link_on_node(struct meta_link *link, const struct meta_row *row)
  * know of it. */
 static void link_expect(struct meta_link *link, const struct meta_segment *segment)
 {
-    const struct depot_expected what = { .id = segment->id,
+    const struct segment_store_expected what = { .id = segment->id,
         .base = segment->base,
         .sealed_length = segment->state == META_SEGMENT_SEALED ? segment->length : 0,
         .replica_count = segment->replica_count,
@@ -84,16 +84,16 @@ static void link_expect(struct meta_link *link, const struct meta_segment *segme
     if (!is_ours || segment->replica_count > REPLICAS_MAX)
         return;
     if (!link->is_settled)
-        depot_doubt_expect(link->options.depot, &what);
-    depot_repair_expect(link->options.depot, &what);
+        segment_store_unverified_expect(link->options.store, &what);
+    segment_store_repair_expect(link->options.store, &what);
 }
 
 static void link_on_segment(struct meta_link *link, const struct meta_segment *segment)
 {
     link_expect(link, segment);
-    depot_names_segment(link->options.depot, segment->id);
+    segment_store_names_segment(link->options.store, segment->id);
     if (segment->state == META_SEGMENT_SEALED)
-        depot_seal(link->options.depot, segment->id, segment->length, segment->seal_index);
+        segment_store_seal(link->options.store, segment->id, segment->length, segment->seal_index);
 }
 
 /* REGISTER came behind everything of earlier lives, in meta's log. */
@@ -102,13 +102,13 @@ static void link_settle(struct meta_link *link, uint64_t watched_index)
     if (link->is_settled || link->registered_index == 0 || watched_index < link->registered_index)
         return;
     link->is_settled = true;
-    depot_doubt_settle(link->options.depot);
+    segment_store_unverified_settle(link->options.store);
 }
 
 static void link_on_row(const struct meta_row *row, void *context)
 {
     struct meta_link *link = (struct meta_link *)context;
-    struct depot *depot = link->options.depot;
+    struct segment_store *store = link->options.store;
 
     if (link->is_closing)
         return;
@@ -118,24 +118,24 @@ static void link_on_row(const struct meta_row *row, void *context)
         return;
     case META_TABLE_SHARD:
         if (row->deleted) {
-            depot_shards_remove(depot, row->shard.id);
+            segment_store_shards_remove(store, row->shard.id);
             return;
         }
         if (!link->is_settled)
-            depot_floor(depot, row->shard.id, row->shard.epoch, row->shard.owner);
-        depot_names_shard(depot, row->shard.id, row->shard.epoch, row->shard.next_seq);
+            segment_store_floor(store, row->shard.id, row->shard.epoch, row->shard.owner);
+        segment_store_names_shard(store, row->shard.id, row->shard.epoch, row->shard.next_seq);
         if (row->shard.trim > 0)
-            depot_trim(depot, row->shard.id, row->shard.trim);
+            segment_store_trim(store, row->shard.id, row->shard.trim);
         return;
     case META_TABLE_SEGMENT:
         if (row->deleted || row->segment.state == META_SEGMENT_TRIMMED)
-            depot_delete(depot, row->segment.id);
+            segment_store_delete(store, row->segment.id);
         else
             link_on_segment(link, &row->segment);
         return;
     case META_TABLE_CLUSTER:
-        depot_move_hold(depot, row->cluster.format == FORMAT_FIRST);
-        depot_shards_deleted_max(depot, row->cluster.deleted_shard_max);
+        segment_store_move_hold(store, row->cluster.format == FORMAT_FIRST);
+        segment_store_shards_deleted_max(store, row->cluster.deleted_shard_max);
         link->format = row->cluster.format;
         return;
     case META_TABLE_INSTANCE:
@@ -156,8 +156,8 @@ static void link_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
     if (link->options.tls != NULL && time_ms > 0)
         tls_context_set_time(link->options.tls, time_ms);
     if (is_snapshot)
-        depot_names_end(link->options.depot);
-    depot_shards_settle(link->options.depot);
+        segment_store_names_end(link->options.store);
+    segment_store_shards_settle(link->options.store);
     if (!is_snapshot || link->has_snapshot)
         return;
     link->has_snapshot = true;
@@ -196,7 +196,7 @@ static void hear_time(struct meta_link *link, uint64_t time_ms)
     link->time_at_ns = env_now_ns(link->env);
 }
 
-static void link_on_renewed(struct stub_meta_call *call)
+static void link_on_renewed(struct meta_client_call *call)
 {
     struct meta_link *link = (struct meta_link *)call->context;
 
@@ -211,16 +211,17 @@ static void link_on_renewed(struct stub_meta_call *call)
     }
 }
 
-/* It reads still, and nothing new is to be placed on it. Where retention frees room again and
+/* It reads still, and nothing new is to be placed on it. Where retention frees space again and
  * again, who is nearly full says so all the time. */
 static bool link_drains(struct meta_link *link)
 {
-    const struct depot *depot = link->options.depot;
+    const struct segment_store *store = link->options.store;
 
-    if (depot_is_nearly_full(depot))
+    if (segment_store_is_nearly_full(store))
         link->full_until_ns = env_now_ns(link->env) + FULL_MS * UINT64_C(1000000);
-    return depot_is_failed(depot) || depot_is_full(depot) || depot_is_slow(depot) ||
-           depot_is_nearly_crowded(depot) || env_now_ns(link->env) < link->full_until_ns;
+    return segment_store_is_failed(store) || segment_store_is_full(store) ||
+           segment_store_is_slow(store) || segment_store_is_nearly_crowded(store) ||
+           env_now_ns(link->env) < link->full_until_ns;
 }
 
 static void link_renew(struct env_timer *timer)
@@ -234,20 +235,20 @@ static void link_renew(struct env_timer *timer)
     if (link->is_renewing || !link->is_active)
         return;
     link->is_renewing = true;
-    link->renew_call = (struct stub_meta_call){
+    link->renew_call = (struct meta_client_call){
         .method = META_RENEW,
         .renew = { .node = { link->options.node, link->incarnation },
-            .watch_index = stub_meta_watch_index(link->stub),
+            .watch_index = meta_client_watch_index(link->client),
             .wall_ms = env_wall_ms(link->env),
             .format = FORMAT_READ(link->env),
             .time_ms = told_ms(link),
-            .journal = depot_journal_seq(link->options.depot),
+            .journal = segment_store_journal_seq(link->options.store),
             .state = is_draining ? META_NODE_DRAINING : META_NODE_ACTIVE },
         .deadline_ns = env_now_ns(link->env) + CALL_MS * 1000000u,
         .done = link_on_renewed,
         .context = link,
     };
-    stub_meta_call(link->stub, &link->renew_call);
+    meta_client_call(link->client, &link->renew_call);
 }
 
 /* ---- register -------------------------------------------------------------------------------- */
@@ -258,7 +259,7 @@ static void link_again(struct env_timer *timer)
 }
 
 /* True: not OK, and dealt with. */
-static bool link_failed(struct meta_link *link, const struct stub_meta_call *call)
+static bool link_failed(struct meta_link *link, const struct meta_client_call *call)
 {
     char text[320];
 
@@ -278,10 +279,10 @@ static bool link_failed(struct meta_link *link, const struct stub_meta_call *cal
     return true;
 }
 
-static void link_command(struct meta_link *link, enum meta_command_type type, stub_meta_cb done)
+static void link_command(struct meta_link *link, enum meta_command_type type, meta_client_cb done)
 {
     link->is_calling = true;
-    link->call = (struct stub_meta_call){
+    link->call = (struct meta_client_call){
         .method = META_COMMAND,
         .command = { .type = type,
             .row = { .table = META_TABLE_NODE,
@@ -294,15 +295,15 @@ static void link_command(struct meta_link *link, enum meta_command_type type, st
                     .http = bytes_from_text(link->http),
                     .version = bytes_from_text(TIDE_VERSION),
                     .format = FORMAT_READ(link->env),
-                    .journal = depot_journal_seq(link->options.depot) } } },
+                    .journal = segment_store_journal_seq(link->options.store) } } },
         .deadline_ns = env_now_ns(link->env) + CALL_MS * 1000000u,
         .done = done,
         .context = link,
     };
-    stub_meta_call(link->stub, &link->call);
+    meta_client_call(link->client, &link->call);
 }
 
-static void link_on_activated(struct stub_meta_call *call)
+static void link_on_activated(struct meta_client_call *call)
 {
     struct meta_link *link = (struct meta_link *)call->context;
 
@@ -312,7 +313,7 @@ static void link_on_activated(struct stub_meta_call *call)
     link->options.on_serving(link->options.context);
 }
 
-static void link_on_registered(struct stub_meta_call *call)
+static void link_on_registered(struct meta_client_call *call)
 {
     struct meta_link *link = (struct meta_link *)call->context;
     struct meta_row row;
@@ -324,7 +325,7 @@ static void link_on_registered(struct stub_meta_call *call)
         stored_link_registered(&link->stored, &row.node);
     if (link->registered_index == 0)
         link->registered_index = call->answer.index;
-    link_settle(link, stub_meta_watch_index(link->stub));
+    link_settle(link, meta_client_watch_index(link->client));
     link_command(link, META_NODE_ACTIVATE, link_on_activated);
 }
 
@@ -342,7 +343,7 @@ static void link_fill_bill(struct bill_link *bill, struct reader asks, struct bi
 
     (void)asks;
     if (bill->order.wants_lists != 0 && link->is_active)
-        stored_put_all(depot_table(link->options.depot), out);
+        stored_put_all(segment_store_table(link->options.store), out);
 }
 
 void meta_link_register(
@@ -359,13 +360,13 @@ void meta_link_register(
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-static MUST_USE enum status link_parse(const char *text, struct stub_meta_options *out)
+static MUST_USE enum status link_parse(const char *text, struct meta_client_options *out)
 {
     while (*text != 0) {
         size_t size_bytes = strcspn(text, ",");
         struct env_address *address = &out->addresses[out->address_count];
 
-        if (out->address_count == STUB_META_ADDRESSES_MAX)
+        if (out->address_count == META_CLIENT_ADDRESSES_MAX)
             return STATUS_TOO_LARGE;
         TRY(text_parse_address(
             bytes_make(text, size_bytes), address->host, sizeof(address->host), &address->port));
@@ -377,18 +378,18 @@ static MUST_USE enum status link_parse(const char *text, struct stub_meta_option
 
 enum status meta_link_create(const struct meta_link_options *options, struct meta_link **out)
 {
-    struct stub_meta_options stub = {
+    struct meta_client_options client = {
         .env = options->env,
         .tls = options->tls,
         .cluster = options->cluster,
     };
 
-    TRY(link_parse(options->addresses, &stub));
+    TRY(link_parse(options->addresses, &client));
     struct meta_link *link =
         (struct meta_link *)mem_alloc(options->env->mem, sizeof(struct meta_link));
     link->options = *options;
     link->env = options->env;
-    link->handlers = (struct stub_meta_watch_handlers){
+    link->handlers = (struct meta_client_watch_handlers){
         .on_snapshot_begin = link_on_begin,
         .on_row = link_on_row,
         .on_index = link_on_index,
@@ -398,20 +399,20 @@ enum status meta_link_create(const struct meta_link_options *options, struct met
         .tls = options->tls,
         .cluster = options->cluster,
         .node = options->node,
-        .depot = options->depot };
+        .store = options->store };
     link->repair = repair_create(&repair);
-    depot_move_hold(options->depot, true); /* until the cluster's row has come */
-    link->stub = stub_meta_create(&stub);
-    stub_meta_watch(link->stub, &link->handlers, false);
+    segment_store_move_hold(options->store, true); /* until the cluster's row has come */
+    link->client = meta_client_create(&client);
+    meta_client_watch(link->client, &link->handlers, false);
     link->bill = (struct bill_link){ .env = link->env,
-        .meta = link->stub,
+        .meta = link->client,
         .node = options->node,
         .format = &link->format,
         .fill = link_fill_bill,
         .context = link };
     bill_link_start(&link->bill);
     link->stored = (struct stored_link){
-        .env = link->env, .meta = link->stub, .depot = options->depot, .node = options->node
+        .env = link->env, .meta = link->client, .store = options->store, .node = options->node
     };
     env_timer_after_ms(link->env, &link->complain_timer, COMPLAIN_MS, link_complain);
     *out = link;
@@ -432,7 +433,7 @@ static void link_on_repair_closed(void *context)
 {
     struct meta_link *link = (struct meta_link *)context;
 
-    stub_meta_close(link->stub, link_on_closed, link);
+    meta_client_close(link->client, link_on_closed, link);
 }
 
 void meta_link_close(struct meta_link *link, void (*closed)(void *context), void *context)

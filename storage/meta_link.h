@@ -3,9 +3,9 @@
  * stops nothing here. */
 #pragma once
 
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 #include "net/tls_context.h"
-#include "storage/depot.h"
+#include "storage/segment_store.h"
 
 struct meta_link;
 
@@ -15,9 +15,9 @@ struct meta_link_options {
     struct tls_context *tls;
     struct uuid cluster, node, disk;
     const char *name; /* borrowed while it lives, like all texts here */
-    struct depot *depot;
+    struct segment_store *store;
     uint64_t renew_ms;
-    void (*on_snapshot)(void *context); /* once: the depot knows what meta knows */
+    void (*on_snapshot)(void *context); /* once: the segment store knows what meta knows */
     void (*on_serving)(void *context);  /* registered and active, each time */
     /* Another process has this identity, or meta does not want this node. */
     void (*on_refused)(void *context, enum status status, const char *text);

@@ -1,9 +1,9 @@
-/* See repair.h. depot_repair.c knows what is missing and proves what comes. */
+/* See repair.h. segment_store_repair.c knows what is missing and proves what comes. */
 #include "storage/repair.h"
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "net/stub_storage.h"
+#include "net/storage_client.h"
 
 #define LOOK_MS     1000u
 #define PAUSE_MS    20u   /* with the pieces: some 12 MB a second */
@@ -14,14 +14,14 @@
 struct repair {
     struct repair_options options;
     struct env *env;
-    struct stub_storage *peers;
-    struct depot_missing missing;
+    struct storage_client *peers;
+    struct segment_store_missing missing;
     uint8_t replica; /* that is asked */
     bool is_asked;   /* one of them was */
     struct rpc_call call;
     uint8_t request[64];
     uint8_t *blocks;
-    struct depot_repair put;
+    struct segment_store_repair put;
     struct env_timer timer;
     bool is_calling, is_putting, is_closing;
     void (*closed)(void *context);
@@ -35,7 +35,7 @@ static void on_timer(struct env_timer *timer)
 {
     struct repair *repair = CONTAINER_OF(timer, struct repair, timer);
 
-    if (!depot_repair_next(repair->options.depot, &repair->missing)) {
+    if (!segment_store_repair_next(repair->options.store, &repair->missing)) {
         env_timer_after_ms(repair->env, &repair->timer, LOOK_MS, on_timer);
         return;
     }
@@ -46,11 +46,11 @@ static void on_timer(struct env_timer *timer)
 
 static void later(struct repair *repair, uint64_t wait_ms)
 {
-    depot_repair_later(repair->options.depot, repair->missing.id, wait_ms);
+    segment_store_repair_later(repair->options.store, repair->missing.id, wait_ms);
     env_timer_after_ms(repair->env, &repair->timer, PAUSE_MS, on_timer);
 }
 
-static void on_put(struct depot_repair *put)
+static void on_put(struct segment_store_repair *put)
 {
     struct repair *repair = (struct repair *)put->context;
 
@@ -74,11 +74,11 @@ static void put(struct repair *repair, struct bytes blocks)
     repair->is_putting = true;
     repair->blocks = (uint8_t *)mem_realloc(repair->env->mem, NULL, blocks.size_bytes);
     memcpy(repair->blocks, blocks.base, blocks.size_bytes);
-    repair->put = (struct depot_repair){ .what = repair->missing,
+    repair->put = (struct segment_store_repair){ .what = repair->missing,
         .blocks = bytes_make(repair->blocks, blocks.size_bytes),
         .done = on_put,
         .context = repair };
-    depot_repair(repair->options.depot, &repair->put);
+    segment_store_repair(repair->options.store, &repair->put);
 }
 
 /* Any other answer says nothing about what it has: it is as good as away. */
@@ -111,7 +111,7 @@ static bool is_there(struct repair *repair, struct uuid node)
 {
     if (uuid_equal(node, repair->options.node))
         return false;
-    bool is_up = stub_storage_is_up(repair->peers, node);
+    bool is_up = storage_client_is_up(repair->peers, node);
     repair->missing.is_away |= !is_up;
     return is_up;
 }
@@ -119,7 +119,7 @@ static bool is_there(struct repair *repair, struct uuid node)
 /* The next replica that is there. */
 static void ask(struct repair *repair)
 {
-    const struct depot_missing *missing = &repair->missing;
+    const struct segment_store_missing *missing = &repair->missing;
     const struct storage_read_request request = { missing->id, missing->index,
         missing->end == missing->index + 1 ? 1 : PIECE_BYTES };
     struct writer out = writer_make(repair->request, sizeof(repair->request));
@@ -132,7 +132,7 @@ static void ask(struct repair *repair)
         return;
     }
     if (repair->replica == missing->replica_count) {
-        depot_repair_in_vain(repair->options.depot, missing);
+        segment_store_repair_in_vain(repair->options.store, missing);
         env_timer_after_ms(repair->env, &repair->timer, PAUSE_MS, on_timer);
         return;
     }
@@ -144,7 +144,7 @@ static void ask(struct repair *repair)
         .deadline_ns = env_now_ns(repair->env) + DEADLINE_MS * 1000000ull,
         .done = on_call,
         .context = repair };
-    stub_storage_call(repair->peers, missing->replicas[repair->replica], &repair->call);
+    storage_client_call(repair->peers, missing->replicas[repair->replica], &repair->call);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -152,13 +152,13 @@ static void ask(struct repair *repair)
 struct repair *repair_create(const struct repair_options *options)
 {
     struct repair *repair = (struct repair *)mem_alloc(options->env->mem, sizeof(struct repair));
-    const struct stub_storage_options peers = {
+    const struct storage_client_options peers = {
         .env = options->env, .tls = options->tls, .cluster = options->cluster
     };
 
     repair->options = *options;
     repair->env = options->env;
-    repair->peers = stub_storage_create(&peers);
+    repair->peers = storage_client_create(&peers);
     env_timer_after_ms(repair->env, &repair->timer, LOOK_MS, on_timer);
     return repair;
 }
@@ -172,9 +172,9 @@ void repair_on_node(struct repair *repair, const struct meta_node *row)
         return;
     if (text_parse_address(row->rpc, address.host, sizeof(address.host), &address.port) ==
         STATUS_OK)
-        stub_storage_node(repair->peers, row->uuid, &address);
+        storage_client_node(repair->peers, row->uuid, &address);
     if (row->state == META_NODE_REMOVED)
-        stub_storage_remove(repair->peers, row->uuid);
+        storage_client_remove(repair->peers, row->uuid);
 }
 
 static void on_peers_closed(void *context)
@@ -190,7 +190,7 @@ static void on_peers_closed(void *context)
 static void close_if_idle(struct repair *repair)
 {
     if (!repair->is_calling && !repair->is_putting)
-        stub_storage_close(repair->peers, on_peers_closed, repair);
+        storage_client_close(repair->peers, on_peers_closed, repair);
 }
 
 void repair_close(struct repair *repair, void (*closed)(void *context), void *context)
@@ -201,7 +201,7 @@ void repair_close(struct repair *repair, void (*closed)(void *context), void *co
     repair->closed_context = context;
     env_timer_stop(repair->env, &repair->timer);
     if (repair->is_calling)
-        stub_storage_cancel(
+        storage_client_cancel(
             repair->peers, repair->missing.replicas[repair->replica], &repair->call);
     repair->is_calling = false;
     close_if_idle(repair);

@@ -4,7 +4,7 @@
 
 #include "net/proto/meta_rpc.h"
 #include "net/tls_context.h"
-#include "storage/depot.h"
+#include "storage/segment_store.h"
 
 struct repair;
 
@@ -12,7 +12,7 @@ struct repair_options {
     struct env *env;
     struct tls_context *tls;
     struct uuid cluster, node;
-    struct depot *depot; /* borrowed */
+    struct segment_store *store; /* borrowed */
 };
 
 struct repair *repair_create(const struct repair_options *options);

@@ -18,19 +18,19 @@ void storage_metrics_register(struct storage_metrics *metrics, struct metrics *r
         metrics_register(registry, &all[i]);
 }
 
-void storage_metrics_refresh(struct storage_metrics *metrics, const struct depot *depot,
+void storage_metrics_refresh(struct storage_metrics *metrics, const struct segment_store *store,
     const struct storage_service *service)
 {
-    struct depot_gauges gauges;
+    struct segment_store_gauges gauges;
 
     metrics->requests = service->requests;
     metrics->requests_refused = service->refused;
     metrics->segments_limit = SEGMENTS_MAX;
-    if (depot == NULL)
+    if (store == NULL)
         return;
-    const struct depot_stats *stats = depot_stats(depot);
-    const struct journal_stats *journal = depot_journal_stats(depot);
-    depot_gauges(depot, &gauges);
+    const struct segment_store_stats *stats = segment_store_stats(store);
+    const struct journal_stats *journal = segment_store_journal_stats(store);
+    segment_store_gauges(store, &gauges);
     metrics->segments_limit = gauges.segments_max;
     metrics->appends = stats->appends;
     metrics->appends_refused = stats->appends_refused;
@@ -61,6 +61,6 @@ void storage_metrics_refresh(struct storage_metrics *metrics, const struct depot
     metrics->live_blocks = gauges.blocks;
     metrics->index_bytes = gauges.index_bytes;
     metrics->corrupt_segments = gauges.corrupt_segments;
-    metrics->disk_failed = depot_is_failed(depot);
-    metrics->disk_full = depot_is_full(depot);
+    metrics->disk_failed = segment_store_is_failed(store);
+    metrics->disk_full = segment_store_is_full(store);
 }

@@ -17,6 +17,6 @@ struct storage_metrics {
 };
 
 void storage_metrics_register(struct storage_metrics *metrics, struct metrics *registry);
-/* `depot` may be NULL: not open yet. */
-void storage_metrics_refresh(struct storage_metrics *metrics, const struct depot *depot,
+/* `segment store` may be NULL: not open yet. */
+void storage_metrics_refresh(struct storage_metrics *metrics, const struct segment_store *store,
     const struct storage_service *service);

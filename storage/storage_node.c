@@ -1,5 +1,5 @@
 /* See storage_node.h. One boot step is in flight at a time (`is_busy`); a stop waits for it, then
- * closes rpc, line to meta and depot side by side, last the lock. */
+ * closes rpc, line to meta and segment store side by side, last the lock. */
 #include "storage/storage_node.h"
 
 #include <stdarg.h>
@@ -16,7 +16,7 @@ struct storage_node {
     const struct storage_config *config;
     struct node_identity_op identity;
     struct env_file *lock, *flag;
-    struct depot *depot;
+    struct segment_store *store;
     struct meta_link *link;
     struct rpc_server *server;
     struct storage_service service;
@@ -76,8 +76,8 @@ void storage_node_stop(struct storage_node *node)
     LOG_EVENT(node->env, LOG_INFO, "node.stopping", "name=%s", node->config->name);
     if (!node->is_busy)
         node_close(node);
-    else if (node->depot != NULL)
-        depot_stop_waiting(node->depot); /* a full disk may keep the start for ever */
+    else if (node->store != NULL)
+        segment_store_stop_waiting(node->store); /* a full disk may keep the start for ever */
 }
 
 /* ---- serving --------------------------------------------------------------------------------- */
@@ -161,7 +161,7 @@ static void node_listen(struct storage_node *node)
         node_refuse(node, status, "--listen: %s: %s", node->config->listen, status_text(status));
         return;
     }
-    node->service = (struct storage_service){ .env = node->env, .depot = node->depot };
+    node->service = (struct storage_service){ .env = node->env, .store = node->store };
     storage_service_attach(&node->service, node->server);
     node_format_address(node);
     meta_link_register(
@@ -176,37 +176,38 @@ static void node_on_flag_gone(struct env_req *req)
         node_listen(node_of(req));
 }
 
-static void node_on_started(struct depot *depot, enum status status, void *context)
+static void node_on_started(struct segment_store *store, enum status status, void *context)
 {
     struct storage_node *node = (struct storage_node *)context;
 
     if (!node_goes_on(node))
         return;
     if (status != STATUS_OK) {
-        node_refuse(node, status, "--data: %s", depot_error(depot));
+        node_refuse(node, status, "--data: %s", segment_store_error(store));
         return;
     }
     LOG_EVENT(node->env, LOG_INFO, "journal.open",
-        "segments=%u cut=%llu corrupt=%llu gaps=%llu torn=%d", depot_table(depot)->segment_count,
-        (unsigned long long)depot_stats(depot)->cut_at_boot,
-        (unsigned long long)depot_stats(depot)->corrupt_at_boot,
-        (unsigned long long)depot_scan(depot)->gap_count, depot_was_torn(depot));
+        "segments=%u cut=%llu corrupt=%llu gaps=%llu torn=%d",
+        segment_store_table(store)->segment_count,
+        (unsigned long long)segment_store_stats(store)->cut_at_boot,
+        (unsigned long long)segment_store_stats(store)->corrupt_at_boot,
+        (unsigned long long)segment_store_scan(store)->gap_count, segment_store_was_torn(store));
     if (!node->has_failed_before) {
         node_listen(node);
         return;
     }
-    /* The doubt is in the journal now; the mark of the failed disk has done its work. */
+    /* The unverified state is in the journal now; the mark of the failed disk has done its work. */
     (void)text_format(node->path, sizeof(node->path), "%s/" DISK_FAILED_NAME, node->config->data);
     node->is_busy = true;
     env_path_unlink(node->env, &node->req, node->path, node_on_flag_gone);
 }
 
-static void node_start_depot(struct storage_node *node)
+static void node_start_store(struct storage_node *node)
 {
     if (node->has_failed_before)
-        depot_doubt(node->depot);
+        segment_store_unverified(node->store);
     node->is_busy = true;
-    depot_start(node->depot, node_on_started, node);
+    segment_store_start(node->store, node_on_started, node);
 }
 
 static void node_on_later_life(struct node_identity_op *op, enum status status)
@@ -219,7 +220,7 @@ static void node_on_later_life(struct node_identity_op *op, enum status status)
         node_refuse(node, status, "--data: cannot write %s/node.id: %s", node->config->data,
             status_text(status));
     else
-        node_start_depot(node);
+        node_start_store(node);
 }
 
 /* Meta knows a later life of this node than its disk does, or a longer journal: an old copy was put
@@ -228,23 +229,23 @@ static void node_on_snapshot(void *context)
 {
     struct storage_node *node = (struct storage_node *)context;
     uint64_t known = meta_link_known_incarnation(node->link);
-    uint64_t journal = depot_journal_seq(node->depot);
+    uint64_t journal = segment_store_journal_seq(node->store);
     uint64_t known_journal = meta_link_known_journal(node->link);
     bool is_old = known >= node->identity.identity.incarnation;
 
     if (node->is_stopping)
         return;
     if ((!is_old && known_journal <= journal) || BUG(node->env, wiped_disk_accepted)) {
-        node_start_depot(node);
+        node_start_store(node);
         return;
     }
     LOG_EVENT(node->env, LOG_WARN, "disk.restored",
         "incarnation=%llu known=%llu journal=%llu known_journal=%llu",
         (unsigned long long)node->identity.identity.incarnation, (unsigned long long)known,
         (unsigned long long)journal, (unsigned long long)known_journal);
-    depot_doubt(node->depot);
+    segment_store_unverified(node->store);
     if (!is_old) {
-        node_start_depot(node);
+        node_start_store(node);
         return;
     }
     node->identity.identity.incarnation = known + 1;
@@ -252,7 +253,7 @@ static void node_on_snapshot(void *context)
     node_identity_write(&node->identity, node->env, node->config->data, node_on_later_life);
 }
 
-static void node_on_recovered(struct depot *depot, enum status status, void *context)
+static void node_on_recovered(struct segment_store *store, enum status status, void *context)
 {
     struct storage_node *node = (struct storage_node *)context;
     struct meta_link_options options = {
@@ -263,7 +264,7 @@ static void node_on_recovered(struct depot *depot, enum status status, void *con
         .node = node->options.node,
         .disk = node->identity.identity.disk,
         .name = node->config->name,
-        .depot = depot,
+        .store = store,
         .renew_ms = node->config->renew_ms,
         .on_snapshot = node_on_snapshot,
         .on_serving = node_on_serving,
@@ -274,7 +275,7 @@ static void node_on_recovered(struct depot *depot, enum status status, void *con
     if (!node_goes_on(node))
         return;
     if (status != STATUS_OK)
-        node_refuse(node, status, "--data: %s", depot_error(depot));
+        node_refuse(node, status, "--data: %s", segment_store_error(store));
     else if (meta_link_create(&options, &node->link) != STATUS_OK)
         node_refuse(
             node, STATUS_INVALID, "--meta: %s is not host:port[,host:port]", node->config->meta);
@@ -282,7 +283,7 @@ static void node_on_recovered(struct depot *depot, enum status status, void *con
 
 static void node_recover(struct storage_node *node)
 {
-    struct depot_options options = {
+    struct segment_store_options options = {
         .env = node->env,
         .cluster = node->options.cluster,
         .node = node->options.node,
@@ -302,9 +303,9 @@ static void node_recover(struct storage_node *node)
 
     (void)text_format(node->path, sizeof(node->path), "%s/journal", node->config->data);
     options.dir = node->path;
-    node->depot = depot_create(&options);
+    node->store = segment_store_create(&options);
     node->is_busy = true;
-    depot_recover(node->depot, node_on_recovered, node);
+    segment_store_recover(node->store, node_on_recovered, node);
 }
 
 static void node_on_flag_closed_at_boot(struct env_req *req)
@@ -497,18 +498,18 @@ static void node_on_link_closed(void *context)
     node_closed_one(node);
 }
 
-static void node_on_depot_closed(struct depot *depot, enum status status, void *context)
+static void node_on_store_closed(struct segment_store *store, enum status status, void *context)
 {
     struct storage_node *node = (struct storage_node *)context;
 
     (void)status;
-    depot_destroy(depot);
-    node->depot = NULL;
+    segment_store_destroy(store);
+    node->store = NULL;
     node_closed_one(node);
 }
 
-/* Requests that are cancelled by the server's close still must be answered, so the depot closes at
- * the same time: it commits what is queued. */
+/* Requests that are cancelled by the server's close still must be answered, so the segment store
+ * closes at the same time: it commits what is queued. */
 static void node_close(struct storage_node *node)
 {
     ASSERT(node->is_stopping);
@@ -523,9 +524,9 @@ static void node_close(struct storage_node *node)
         node->closing_count++;
         meta_link_close(node->link, node_on_link_closed, node);
     }
-    if (node->depot != NULL) {
+    if (node->store != NULL) {
         node->closing_count++;
-        depot_close(node->depot, node_on_depot_closed, node);
+        segment_store_close(node->store, node_on_store_closed, node);
     }
     bool is_all = node->closing_count == 1;
     node->closing_count--;
@@ -567,16 +568,17 @@ const char *storage_node_not_ready(const struct storage_node *node)
 {
     if (node->is_stopping)
         return "stopping";
-    if (node->depot == NULL || node->link == NULL)
+    if (node->store == NULL || node->link == NULL)
         return "reading the journal";
     if (node->server == NULL && !node->is_busy)
         return "waiting for the metadata service";
-    if (depot_is_failed(node->depot))
+    if (segment_store_is_failed(node->store))
         return "the disk failed: replace it";
     if (node->server == NULL)
-        return depot_is_full(node->depot) ? "waiting for room on the disk" : "starting the journal";
-    if (depot_is_full(node->depot))
-        return "it is full: no room for new blocks";
+        return segment_store_is_full(node->store) ? "waiting for space on the disk"
+                                                  : "starting the journal";
+    if (segment_store_is_full(node->store))
+        return "it is full: no space for new blocks";
     if (!meta_link_is_active(node->link))
         return "not registered at the metadata service";
     return NULL;
@@ -584,7 +586,7 @@ const char *storage_node_not_ready(const struct storage_node *node)
 
 void storage_node_on_scrape(struct storage_node *node)
 {
-    storage_metrics_refresh(&node->metrics, node->depot, &node->service);
+    storage_metrics_refresh(&node->metrics, node->store, &node->service);
     node->metrics.queue_limit = node->config->queue_bytes;
     node->metrics.index_limit = node->config->index_bytes;
 }
@@ -594,7 +596,7 @@ const char *storage_node_address(const struct storage_node *node)
     return node->address;
 }
 
-struct depot *storage_node_depot(struct storage_node *node)
+struct segment_store *storage_node_store(struct storage_node *node)
 {
-    return node->depot;
+    return node->store;
 }

@@ -1,9 +1,7 @@
-/* One storage node: its directory, the depot in it, its rpc and its line to meta. Everything
- * through the door; the program adds the event loop and the admin pages.
- *
- * Boot: lock -> node.id, incarnation + 1 durable -> recover the journal ->
- * what meta knows: epochs, seals, trims -> start the journal -> listen -> register -> activate ->
- * serving. */
+/* One storage node: its directory, the segment store in it, its rpc and its line to meta.
+ * Everything through the env; the program adds the event loop and the admin pages.  Boot: lock ->
+ * node.id, incarnation + 1 durable -> recover the journal -> what meta knows: epochs, seals, trims
+ * -> start the journal -> listen -> register -> activate -> serving. */
 #pragma once
 
 #include "net/node_identity.h"
@@ -39,4 +37,4 @@ const char *storage_node_not_ready(const struct storage_node *node);
 void storage_node_on_scrape(struct storage_node *node);
 /* Where it serves; valid when it is ready. */
 const char *storage_node_address(const struct storage_node *node);
-struct depot *storage_node_depot(struct storage_node *node);
+struct segment_store *storage_node_store(struct storage_node *node);

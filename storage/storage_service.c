@@ -12,9 +12,9 @@ struct service_request {
     struct rpc_request *request;
     uint16_t part_count;
     union {
-        struct depot_append append;
-        struct depot_fence fence;
-        struct depot_read read;
+        struct segment_store_append append;
+        struct segment_store_fence fence;
+        struct segment_store_read read;
     };
     struct storage_append_part *append_parts;
     struct storage_append_result *append_results;
@@ -71,14 +71,14 @@ static bool service_is_owner(const struct rpc_request *request, const struct own
 static enum status service_begin(
     const struct storage_service *service, struct reader *in, uint16_t *part_count)
 {
-    if (depot_doubt_is_open(service->depot))
+    if (segment_store_unverified_is_open(service->store))
         return STATUS_UNAVAILABLE;
     return storage_parts_decode_begin(in, part_count);
 }
 
 /* ---- APPEND ---------------------------------------------------------------------------------- */
 
-static void service_on_appended(struct depot_append *op)
+static void service_on_appended(struct segment_store_append *op)
 {
     struct service_request *own = (struct service_request *)op->context;
     struct mem *mem = own->service->env->mem;
@@ -124,19 +124,19 @@ static void service_append(struct rpc_request *request, void *context)
         service_refuse(own, STATUS_INVALID);
         return;
     }
-    own->append = (struct depot_append){
+    own->append = (struct segment_store_append){
         .parts = own->append_parts,
         .part_count = own->part_count,
         .results = own->append_results,
         .done = service_on_appended,
         .context = own,
     };
-    depot_append(service->depot, &own->append);
+    segment_store_append(service->store, &own->append);
 }
 
 /* ---- FENCE ----------------------------------------------------------------------------------- */
 
-static void service_on_fenced(struct depot_fence *op)
+static void service_on_fenced(struct segment_store_fence *op)
 {
     struct service_request *own = (struct service_request *)op->context;
     struct mem *mem = own->service->env->mem;
@@ -182,19 +182,19 @@ static void service_fence(struct rpc_request *request, void *context)
         service_refuse(own, STATUS_INVALID);
         return;
     }
-    own->fence = (struct depot_fence){
+    own->fence = (struct segment_store_fence){
         .parts = own->fence_parts,
         .part_count = own->part_count,
         .results = own->fence_results,
         .done = service_on_fenced,
         .context = own,
     };
-    depot_fence(service->depot, &own->fence);
+    segment_store_fence(service->store, &own->fence);
 }
 
 /* ---- READ ------------------------------------------------------------------------------------ */
 
-static void service_on_read(struct depot_read *op)
+static void service_on_read(struct segment_store_read *op)
 {
     struct service_request *own = (struct service_request *)op->context;
     struct mem *mem = own->service->env->mem;
@@ -225,12 +225,12 @@ static void service_read(struct rpc_request *request, void *context)
         service_refuse(own, STATUS_INVALID);
         return;
     }
-    own->read = (struct depot_read){
+    own->read = (struct segment_store_read){
         .request = wanted,
         .done = service_on_read,
         .context = own,
     };
-    depot_read(service->depot, &own->read);
+    segment_store_read(service->store, &own->read);
 }
 
 void storage_service_attach(struct storage_service *service, struct rpc_server *server)

@@ -1,13 +1,13 @@
-/* The rpc of a storage node: bytes to the depot and its answers back. Foreign bytes are checked
- * here and below; a request that lies is INVALID, never an assertion. */
+/* The rpc of a storage node: bytes to the segment store and its answers back. Foreign bytes are
+ * checked here and below; a request that lies is INVALID, never an assertion. */
 #pragma once
 
 #include "net/rpc_server.h"
-#include "storage/depot.h"
+#include "storage/segment_store.h"
 
 struct storage_service {
-    struct env *env;     /* borrowed */
-    struct depot *depot; /* borrowed */
+    struct env *env;             /* borrowed */
+    struct segment_store *store; /* borrowed */
     uint64_t requests, refused;
 };
 

@@ -5,10 +5,10 @@
 #include "net/proto/space.h"
 #include "storage/stored.h"
 
-#define CALL_NS 1000000000u
+#define CALL_NS   1000000000u
 #define COPIED_MS 1000u /* between two commands */
 
-static void report_on_done(struct stub_meta_call *call)
+static void report_on_done(struct meta_client_call *call)
 {
     struct stored_link *link = (struct stored_link *)call->context;
 
@@ -18,9 +18,9 @@ static void report_on_done(struct stub_meta_call *call)
 
 static void report(struct stored_link *link)
 {
-    const struct segment_table *table = depot_table(link->depot);
+    const struct segment_table *table = segment_store_table(link->store);
     struct bill_buffer segments = { .mem = link->env->mem };
-    uint64_t free_bytes = depot_room_bytes(link->depot);
+    uint64_t free_bytes = segment_store_space_bytes(link->store);
 
     if (link->report != NULL || env_now_ms(link->env) < link->next_ms || free_bytes == UINT64_MAX)
         return;
@@ -33,15 +33,15 @@ static void report(struct stored_link *link)
         &out, &(struct space_report){ link->node, free_bytes, bill_buffer_bytes(&segments) });
     ASSERT(!out.failed);
     bill_buffer_free(&segments);
-    link->call = (struct stub_meta_call){ .method = META_SPACE,
+    link->call = (struct meta_client_call){ .method = META_SPACE,
         .payload = writer_slice(&out),
         .deadline_ns = env_now_ns(link->env) + CALL_NS,
         .done = report_on_done,
         .context = link };
-    stub_meta_call(link->meta, &link->call);
+    meta_client_call(link->meta, &link->call);
 }
 
-static void copied_on_done(struct stub_meta_call *call)
+static void copied_on_done(struct meta_client_call *call)
 {
     struct stored_link *link = (struct stored_link *)call->context;
     const struct meta_node *told = &call->command.row.node;
@@ -53,7 +53,7 @@ static void copied_on_done(struct stub_meta_call *call)
 
 static void tell_copied(struct stored_link *link)
 {
-    const struct depot_stats *stats = depot_stats(link->depot);
+    const struct segment_store_stats *stats = segment_store_stats(link->store);
     uint64_t moved_bytes = link->moved_bytes + stats->moved_bytes;
     uint64_t recovered_bytes = link->recovered_bytes + stats->recovered_bytes;
 
@@ -63,7 +63,7 @@ static void tell_copied(struct stored_link *link)
         return;
     link->is_telling = true;
     link->copied_next_ms = env_now_ms(link->env) + COPIED_MS;
-    link->copied_call = (struct stub_meta_call){ .method = META_COMMAND,
+    link->copied_call = (struct meta_client_call){ .method = META_COMMAND,
         .command = { .type = META_NODE_COPIED,
             .row = { .table = META_TABLE_NODE,
                 .node = { .uuid = link->node,
@@ -74,7 +74,7 @@ static void tell_copied(struct stored_link *link)
         .deadline_ns = env_now_ns(link->env) + CALL_NS,
         .done = copied_on_done,
         .context = link };
-    stub_meta_call(link->meta, &link->copied_call);
+    meta_client_call(link->meta, &link->copied_call);
 }
 
 void stored_link_registered(struct stored_link *link, const struct meta_node *row)

@@ -120,9 +120,9 @@ uint64_t volumes_smallest_bytes(const struct volumes *volumes)
 uint32_t volumes_max(const struct volumes *volumes)
 {
     uint64_t part = volumes_smallest_bytes(volumes) / 16; /* the last is for what a commit brings */
-    uint64_t room = 15 * part - u64_min(15 * part, volumes->table_bytes);
+    uint64_t space = 15 * part - u64_min(15 * part, volumes->table_bytes);
 
-    return (uint32_t)u64_min(UINT32_MAX, u64_min(10 * part, room) / JOURNAL_VOLUME_ROW_BYTES);
+    return (uint32_t)u64_min(UINT32_MAX, u64_min(10 * part, space) / JOURNAL_VOLUME_ROW_BYTES);
 }
 
 bool volumes_is_crowded(const struct volumes *volumes)
@@ -144,14 +144,14 @@ static bool is_crowded(struct volumes *volumes)
     return is_now;
 }
 
-uint64_t volumes_more_room(const struct volumes *volumes)
+uint64_t volumes_more_space(const struct volumes *volumes)
 {
     const struct volume *spare = volumes_spare(volumes);
     const struct volume *next = spare != NULL ? spare : volumes_free_one(volumes);
-    uint64_t room =
+    uint64_t space =
         volumes->preparing == NULL ? 0 : volumes->position; /* the disk has it already */
 
-    return room + volumes->usable_bytes - (next == NULL ? 0 : next->bytes);
+    return space + volumes->usable_bytes - (next == NULL ? 0 : next->bytes);
 }
 
 uint32_t volumes_reserve_count(const struct volumes *volumes)
@@ -330,7 +330,7 @@ void volumes_prepare(
 {
     struct volume *volume = volumes_free_one(volumes);
 
-    /* There may be no more of them, but larger ones: a small one makes room. */
+    /* There may be no more of them, but larger ones: a small one makes space. */
     if (volume != NULL && !is_small && volume->bytes < volumes->options.volume_bytes &&
         volumes_is_crowded(volumes) && !volumes_is_space_low(volumes) &&
         volumes->returning == NULL) {

@@ -61,11 +61,11 @@ struct volume {
     uint32_t live_count; /* blocks that a segment's index points at: volume_hold(), _release() */
     uint64_t live_bytes; /* of them, about */
     uint32_t pin_count;  /* readers: volume_pin(), volume_unpin() */
-    uint64_t stuck_at;   /* depot_move.c: something in it could not be moved then; 0: never */
-    bool has_head;       /* recovery: the head was read */
-    bool is_applied;     /* recovery: all that it says counts, not only where blocks lie */
-    bool is_dirty;       /* pieces of a torn commit may lie where the next one goes */
-    bool is_kept_back;   /* FREE, and for a full disk */
+    uint64_t stuck_at; /* segment_store_move.c: something in it could not be moved then; 0: never */
+    bool has_head;     /* recovery: the head was read */
+    bool is_applied;   /* recovery: all that it says counts, not only where blocks lie */
+    bool is_dirty;     /* pieces of a torn commit may lie where the next one goes */
+    bool is_kept_back; /* FREE, and for a full disk */
     bool is_for_control; /* it was: it is again when it is empty */
     struct env_file *file;
     struct volume *prev, *next;
@@ -78,7 +78,7 @@ struct volume {
     uint32_t rows_used, rows_capacity;
     bool is_rows_kept;
     bool has_lost_rows; /* some blocks were not found when its rows were made again */
-    uint8_t *missed;    /* pages that the disk did not give then (depot_rows.c); NULL: none */
+    uint8_t *missed; /* pages that the disk did not give then (segment_store_rows.c); NULL: none */
     uint64_t missed_at_ns;
     struct volume *loaded_prev, *loaded_next;
     struct volume *opened_prev, *opened_next; /* volume_file.h */
@@ -177,7 +177,7 @@ struct volume *volumes_find(const struct volumes *volumes, uint32_t number, uint
 struct volume *volumes_spare(const struct volumes *volumes);
 struct volume *volumes_free_one(const struct volumes *volumes);
 /* Of what can be used without a further file, behind the next one. */
-uint64_t volumes_more_room(const struct volumes *volumes);
+uint64_t volumes_more_space(const struct volumes *volumes);
 /* FULL ones that hold nothing become FREE; not the newest of them: should the current one's TABLE
  * be damaged, its own says what was known. */
 void volumes_collect(struct volumes *volumes);
@@ -208,7 +208,7 @@ static inline bool volumes_is_space_low(const struct volumes *volumes)
 /* Those that can take over without a further file. */
 uint32_t volumes_usable(const struct volumes *volumes);
 /* Of all that may be made: those of the reserve, which are smaller than others, so that a restart
- * knows them. Where there was no room for small ones it has others, too. */
+ * knows them. Where there was no space for small ones it has others, too. */
 uint64_t volumes_smallest_bytes(const struct volumes *volumes);
 static inline bool volume_is_small(const struct volume *volume)
 {

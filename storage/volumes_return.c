@@ -84,6 +84,6 @@ void volumes_return_for_reserve(struct volumes *volumes)
         volumes->given_count++;
         volumes_return(volumes, volume);
     } else {
-        volume_keep_back(volume); /* others took the room: a larger one, then */
+        volume_keep_back(volume); /* others took the space: a larger one, then */
     }
 }

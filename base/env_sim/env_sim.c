@@ -1,5 +1,5 @@
-/* The world of the simulated room: nodes, one virtual clock, the queue of events, crash and kill.
- * Events are ordered by (time, order of submission): equal seeds give equal runs. */
+/* The world of the simulated backend: nodes, one virtual clock, the queue of events, crash and
+ * kill. Events are ordered by (time, order of submission): equal seeds give equal runs. */
 #include "base/env_sim/env_sim_private.h"
 
 #include <stdio.h>
@@ -86,10 +86,10 @@ void env_sim_fire(struct env_sim_node *node, struct env_req *req, enum status st
 char *env_sim_path_copy(struct env_sim_node *node, const char *path)
 {
     ASSERT(strlen(path) < ENV_PATH_BYTES_MAX);
-    return mem_copy_text(&node->room_mem, path);
+    return mem_copy_text(&node->space_mem, path);
 }
 
-/* ---- the door ------------------------------------------------------------------------------- */
+/* ---- the env ------------------------------------------------------------------------------- */
 
 static uint64_t node_now_ns(const struct env_sim_node *node)
 {
@@ -278,12 +278,12 @@ static void node_bury(struct env_sim_node *node)
     ASSERT(node->is_doomed);
     ASSERT(node->world->running != node);
     env_sim_sql_stop(node);
-    log_destroy(node->room->env.log);
-    node->room = NULL;
+    log_destroy(node->backend->env.log);
+    node->backend = NULL;
     node->is_doomed = false;
     node->world->doomed_count--;
     mem_release_all(&node->mem);
-    mem_release_all(&node->room_mem);
+    mem_release_all(&node->space_mem);
 }
 
 static void world_bury(struct env_sim_world *world)
@@ -319,27 +319,27 @@ struct env *env_sim_node_start(struct env_sim_node *node)
     if (node->is_doomed)
         node_bury(node);
     mem_init(&node->mem, 0);
-    mem_init(&node->room_mem, 0);
+    mem_init(&node->space_mem, 0);
     struct log_options options = { .level = node->world->options.log_level,
         .write = node_log,
         .wall_ms = node_log_wall_ms,
         .context = node,
         .ring_lines = LOG_RING_LINES };
-    struct sim_env *room = (struct sim_env *)mem_alloc(&node->mem, sizeof(*room));
-    room->node = node;
-    room->env.ops = &sim_ops;
-    room->env.mem = &node->mem;
-    room->env.log = log_create(&node->mem, &options);
-    room->env.metrics = metrics_create(&node->mem);
-    room->env.bug = node->world->options.bug;
-    node->room = room;
+    struct sim_env *backend = (struct sim_env *)mem_alloc(&node->mem, sizeof(*backend));
+    backend->node = node;
+    backend->env.ops = &sim_ops;
+    backend->env.mem = &node->mem;
+    backend->env.log = log_create(&node->mem, &options);
+    backend->env.metrics = metrics_create(&node->mem);
+    backend->env.bug = node->world->options.bug;
+    node->backend = backend;
     node->clock_node_ns = node_now_ns(node);
     node->clock_world_ns = node->world->now_ns;
     node->drift_ppm = node->drift_next_ppm;
     node->paused_until_ns = 0;
     node->generation++;
     node->is_up = true;
-    return &room->env;
+    return &backend->env;
 }
 
 void env_sim_doom(struct env_sim_node *node)

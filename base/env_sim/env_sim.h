@@ -1,4 +1,4 @@
-/* The simulated room: one world with one virtual clock; nodes with an env, a disk and an address
+/* The simulated backend: one world with one virtual clock; nodes with an env, a disk and an address
  * each. Seeded: equal seeds give equal runs. One thread.
  *
  * Fault model (written down first, storage tests rely on it):
@@ -80,7 +80,7 @@ uint64_t env_sim_disk_op_count(const struct env_sim_node *node);
 /* Flips `bit_count` drawn bits in [position, position + size) of a file's durable bytes. */
 MUST_USE enum status env_sim_disk_rot(struct env_sim_node *node, const char *path,
     uint64_t position, uint64_t size_bytes, uint32_t bit_count);
-/* Reads of the door that touch [position, position + size) end IO; one such place a file. */
+/* Reads of the env that touch [position, position + size) end IO; one such place a file. */
 MUST_USE enum status env_sim_disk_unreadable(
     struct env_sim_node *node, const char *path, uint64_t position, uint64_t size_bytes);
 /* The durable bytes of a file now, for comparing; mem_alloc'ed from `mem`. NOT_FOUND: its name is

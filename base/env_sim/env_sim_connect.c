@@ -55,7 +55,7 @@ enum status env_sim_connect_listen(struct env *env, const struct env_listen_opti
         return STATUS_IN_USE;
     }
     struct env_listener *listener =
-        (struct env_listener *)mem_alloc(&node->room_mem, sizeof(*listener));
+        (struct env_listener *)mem_alloc(&node->space_mem, sizeof(*listener));
     listener->node = node;
     listener->address = options->address;
     listener->on_accept = options->on_accept;
@@ -182,7 +182,7 @@ void env_sim_connect_execute(struct env_sim_node *node, struct sim_event *event)
         connect_execute(node, sim_req_of(event));
         return;
     case SIM_LISTENER_CLOSE:
-        mem_free(&node->room_mem, sim_req(sim_req_of(event))->listener);
+        mem_free(&node->space_mem, sim_req(sim_req_of(event))->listener);
         env_sim_fire(node, sim_req_of(event), STATUS_OK);
         return;
     default:

@@ -373,11 +373,11 @@ enum status env_sim_disk_content_write(struct sim_disk *disk, struct sim_inode *
             (size_t)prng_below(&disk->prng, size_bytes / SIM_SECTOR_BYTES + 1) * SIM_SECTOR_BYTES;
     } else if (disk->limit_bytes != 0 && end > inode->seen.size_bytes) {
         uint64_t others = disk->used_bytes - inode->seen.size_bytes;
-        uint64_t room = disk->limit_bytes > others ? disk->limit_bytes - others : 0;
-        if (end > room) {
+        uint64_t space = disk->limit_bytes > others ? disk->limit_bytes - others : 0;
+        if (end > space) {
             status = STATUS_FULL;
-            room = u64_max(room, inode->seen.size_bytes);
-            size_bytes = position < room ? (size_t)(room - position) : 0;
+            space = u64_max(space, inode->seen.size_bytes);
+            size_bytes = position < space ? (size_t)(space - position) : 0;
             size_bytes = (size_t)prng_below(&disk->prng, size_bytes + 1);
         }
     }

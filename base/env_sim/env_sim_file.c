@@ -1,4 +1,4 @@
-/* The door's file requests on the simulated disk. A request takes effect, whole, at the moment of
+/* The env's file requests on the simulated disk. A request takes effect, whole, at the moment of
  * its callback; until then it is in flight. A power cut draws what was done of those in flight, in
  * a drawn order; a killed process leaves each done, begun, or not. */
 #include "base/env_sim/env_sim_private.h"
@@ -12,7 +12,7 @@
 struct env_file *env_sim_file_handle(
     struct env_sim_node *node, struct sim_inode *inode, unsigned flags)
 {
-    struct env_file *file = (struct env_file *)mem_alloc(&node->room_mem, sizeof(*file));
+    struct env_file *file = (struct env_file *)mem_alloc(&node->space_mem, sizeof(*file));
 
     file->inode = inode;
     file->flags = flags;
@@ -27,7 +27,7 @@ void env_sim_file_drop(struct env_sim_node *node, struct env_file *file)
     if (file->inode->lock == file)
         file->inode->lock = NULL;
     env_sim_disk_inode_unref(&node->disk, file->inode, true);
-    mem_free(&node->room_mem, file);
+    mem_free(&node->space_mem, file);
 }
 
 /* ---- submit --------------------------------------------------------------------------------- */
@@ -325,8 +325,8 @@ void env_sim_file_execute(struct env_sim_node *node, struct env_req *req, enum s
     if (is_by_path(kind)) {
         status = path_execute(node, req, kind);
         trace(node, sim, req->result);
-        mem_free(&node->room_mem, sim->path.from);
-        mem_free(&node->room_mem, sim->path.to);
+        mem_free(&node->space_mem, sim->path.from);
+        mem_free(&node->space_mem, sim->path.to);
     } else {
         ASSERT(sim->io.file->inflight > 0);
         sim->io.file->inflight--;

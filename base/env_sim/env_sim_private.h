@@ -1,11 +1,11 @@
-/* What the files of the simulated room share; nobody else includes it.
+/* What the files of the simulated backend share; nobody else includes it.
  *
  *   env_sim.c         world, nodes, clock, timers, defer, work, the event queue, crash and kill
  *   env_sim_disk.c    content of files: page cache, durable bytes, what lies between; power cut
  *   env_sim_pages.c   one version of a file's bytes
  *   env_sim_names.c   directories: names seen, names durable, what lies between
- *   env_sim_file.c    the door's file requests on that disk
- *   env_sim_stream.c  the door's streams between nodes
+ *   env_sim_file.c    the env's file requests on that disk
+ *   env_sim_stream.c  the env's streams between nodes
  *   env_sim_connect.c how streams come to be: listeners, connect, accept
  *   env_sim_sql.c     SQLite's VFS on that disk, the database threads
  *
@@ -81,7 +81,7 @@ struct sim_req {
             uint64_t sequence; /* sync: changes up to this one are covered */
         } io;
         struct {
-            char *from, *to; /* in room_mem, until the callback */
+            char *from, *to; /* in space_mem, until the callback */
             unsigned flags;
             void *out;
         } path;
@@ -92,7 +92,7 @@ struct sim_req {
         } work;
         struct {
             struct env_stream *stream;
-            struct bytes *slices; /* in room_mem */
+            struct bytes *slices; /* in space_mem */
             unsigned slice_count;
         } stream;
         struct {
@@ -210,12 +210,12 @@ struct env_sim_node {
     uint32_t index;
     bool is_up;
     bool is_doomed;
-    uint32_t generation;  /* counts starts */
-    struct sim_env *room; /* NULL: down */
-    struct mem mem;       /* the product's */
-    struct mem room_mem;  /* handles of the door, for as long as the node is up */
-    struct prng random;   /* env_random */
-    struct prng secret;   /* env_secret */
+    uint32_t generation;     /* counts starts */
+    struct sim_env *backend; /* NULL: down */
+    struct mem mem;          /* the product's */
+    struct mem space_mem;    /* handles of the env, for as long as the node is up */
+    struct prng random;      /* env_random */
+    struct prng secret;      /* env_secret */
     int64_t wall_offset_ms;
     int32_t drift_ppm;                      /* of this life */
     int32_t drift_next_ppm;                 /* of the next */
@@ -267,7 +267,7 @@ static inline struct env_req *sim_req_of(struct sim_event *event)
 void env_sim_event_start(struct env_sim_node *node, struct sim_event *event, enum sim_kind kind,
     uint64_t at_ns); /* of a doomed node: nothing */
 void env_sim_event_stop(struct env_sim_node *node, struct sim_event *event);
-/* Submits a request of the door; false: the node is doomed, the request goes nowhere. */
+/* Submits a request of the env; false: the node is doomed, the request goes nowhere. */
 bool env_sim_submit(
     struct env_sim_node *node, struct env_req *req, enum sim_kind kind, uint64_t delay_ns);
 /* Calls back, unless the node is doomed. */

@@ -1,4 +1,4 @@
-/* Databases in the simulated room: a SQLite VFS per node on that node's disk, and env_sql, whose
+/* Databases in the simulated backend: a SQLite VFS per node on that node's disk, and env_sql, whose
  * functions run inline at a drawn moment, one after the other per database.
  *
  * SQLite's calls take effect at once and take no virtual time. When one of them is the operation at
@@ -446,7 +446,7 @@ void env_sim_sql_seed(uint64_t seed)
 struct env_sql_thread *env_sim_sql_open(struct env *env, UNUSED const char *name)
 {
     return (struct env_sql_thread *)mem_alloc(
-        &sim_node(env)->room_mem, sizeof(struct env_sql_thread));
+        &sim_node(env)->space_mem, sizeof(struct env_sql_thread));
 }
 
 /* Behind what was submitted before. */
@@ -501,7 +501,7 @@ void env_sim_sql_execute(struct env_sim_node *node, struct env_req *req, enum si
         return;
     }
     if (kind == SIM_SQL_CLOSE) {
-        mem_free(&node->room_mem, thread);
+        mem_free(&node->space_mem, thread);
     } else {
         thread->pending--;
     }

@@ -52,7 +52,7 @@ static struct sim_piece *piece_send(struct env_stream *to, enum piece_kind kind,
 {
     struct env_sim_world *world = to->node->world;
     struct sim_piece *piece =
-        (struct sim_piece *)mem_alloc(&to->node->room_mem, sizeof(*piece) + size_bytes);
+        (struct sim_piece *)mem_alloc(&to->node->space_mem, sizeof(*piece) + size_bytes);
 
     piece->kind = kind;
     piece->size_bytes = size_bytes;
@@ -67,7 +67,7 @@ static void piece_free(struct env_stream *stream, struct sim_piece **list, struc
 {
     DL_DELETE(*list, piece);
     stream->unread_bytes -= piece->size_bytes;
-    mem_free(&stream->node->room_mem, piece);
+    mem_free(&stream->node->space_mem, piece);
 }
 
 static void pieces_clear(struct env_stream *stream, struct sim_piece **list)
@@ -133,7 +133,7 @@ static void write_finish(struct env_stream *stream, enum status status)
     struct env_req *req = stream->writes;
 
     DL_DELETE(stream->writes, req);
-    mem_free(&node->room_mem, sim_req(req)->stream.slices);
+    mem_free(&node->space_mem, sim_req(req)->stream.slices);
     pump_start(stream);
     env_sim_fire(node, req, status);
 }
@@ -196,7 +196,7 @@ void env_sim_stream_write(struct env_stream *stream, struct env_req *req,
     sim->stream.stream = stream;
     sim->stream.slice_count = slice_count;
     sim->stream.slices =
-        (struct bytes *)mem_alloc(&node->room_mem, (slice_count + 1) * sizeof(struct bytes));
+        (struct bytes *)mem_alloc(&node->space_mem, (slice_count + 1) * sizeof(struct bytes));
     memcpy(sim->stream.slices, slices, slice_count * sizeof(struct bytes));
     DL_APPEND(stream->writes, req);
     pump_start(stream);
@@ -219,7 +219,7 @@ static void deliver_execute(struct env_stream *stream)
 {
     struct env_sim_node *node = stream->node;
     struct sim_piece *piece;
-    size_t size_bytes = 0, room_bytes = 0;
+    size_t size_bytes = 0, space_bytes = 0;
 
     if (!stream->is_reading)
         return;
@@ -231,12 +231,12 @@ static void deliver_execute(struct env_stream *stream)
         return;
     }
     /* No larger than what it holds: a sanitizer sees a read beyond it, and has less to fill. */
-    for (piece = stream->inbox; piece != NULL && room_bytes + piece->size_bytes <= PIECE_BYTES_MAX;
+    for (piece = stream->inbox; piece != NULL && space_bytes + piece->size_bytes <= PIECE_BYTES_MAX;
          piece = piece->next)
-        room_bytes += piece->size_bytes;
-    uint8_t *buffer = (uint8_t *)mem_try_alloc(&node->room_mem, room_bytes);
+        space_bytes += piece->size_bytes;
+    uint8_t *buffer = (uint8_t *)mem_try_alloc(&node->space_mem, space_bytes);
     ASSERT(buffer != NULL);
-    while ((piece = stream->inbox) != NULL && size_bytes + piece->size_bytes <= room_bytes) {
+    while ((piece = stream->inbox) != NULL && size_bytes + piece->size_bytes <= space_bytes) {
         memcpy(buffer + size_bytes, piece->bytes, piece->size_bytes);
         size_bytes += piece->size_bytes;
         piece_free(stream, &stream->inbox, piece);
@@ -246,7 +246,7 @@ static void deliver_execute(struct env_stream *stream)
     deliver_start(stream, 0);
     env_sim_trace(node, SIM_STREAM_DELIVER, size_bytes, bytes_make(buffer, size_bytes));
     stream->on_read(stream, STATUS_OK, bytes_make(buffer, size_bytes), stream->context);
-    mem_free(&node->room_mem, buffer);
+    mem_free(&node->space_mem, buffer);
 }
 
 /* The first piece of the wire is there. */
@@ -306,7 +306,7 @@ void env_sim_stream_read_stop(struct env_stream *stream)
 struct env_stream *env_sim_stream_create(
     struct env_sim_node *node, struct env_sim_node *peer_node, const char *host, uint16_t port)
 {
-    struct env_stream *stream = (struct env_stream *)mem_alloc(&node->room_mem, sizeof(*stream));
+    struct env_stream *stream = (struct env_stream *)mem_alloc(&node->space_mem, sizeof(*stream));
 
     stream->node = node;
     stream->peer_node = peer_node;
@@ -328,7 +328,7 @@ static void stream_free(struct env_stream *stream)
     env_sim_event_stop(node, &stream->deliver);
     env_sim_event_stop(node, &stream->pump);
     DL_DELETE(node->streams, stream);
-    mem_free(&node->room_mem, stream);
+    mem_free(&node->space_mem, stream);
 }
 
 /* Orderly, unless bytes are lost by it: then the peer sees a reset, as TCP's would. */

@@ -1,4 +1,4 @@
-/* The production room: the loop, its clock, timers and deferred requests; creation and end. The
+/* The production backend: the loop, its clock, timers and deferred requests; creation and end. The
  * order within a turn is described in env_uv_private.h. */
 #include "base/env_uv/env_uv_private.h"
 
@@ -313,14 +313,14 @@ static const struct env_ops env_uv_ops = {
     .poll_stop = env_uv_poll_stop,
 };
 
-/* Whole or not at all, but for a terminal or a disk that had room for a part. */
+/* Whole or not at all, but for a terminal or a disk that had space for a part. */
 static bool log_put(struct env_uv *uv, const char *text, size_t size_bytes)
 {
-    struct pollfd room = { uv->log_descriptor, POLLOUT, 0 };
+    struct pollfd space = { uv->log_descriptor, POLLOUT, 0 };
     ssize_t wrote;
 
     do {
-        if (poll(&room, 1, 0) <= 0)
+        if (poll(&space, 1, 0) <= 0)
             return false;
         wrote = write(uv->log_descriptor, text, size_bytes);
     } while (wrote < 0 && errno == EINTR);

@@ -1,4 +1,4 @@
-/* The production room: libuv. Linked by programs (and the contract test) only. */
+/* The production backend: libuv. Linked by programs (and the contract test) only. */
 #pragma once
 
 #include <signal.h>

@@ -1,5 +1,5 @@
 /* Settings of a program: `--config FILE` first, if it is given, then the command line over it. Read
- * before the loop exists, so outside the door's requests. */
+ * before the loop exists, so outside the env's requests. */
 #include <stdio.h>
 
 #include "base/env_uv/env_uv.h"

@@ -160,7 +160,7 @@ static int open_retry(const char *path, int flags)
 }
 
 /* A new file for direct writes is written again in place: a file system that copies on write
- * (btrfs) would want room for that each time. Others do not know the flag, and need none. */
+ * (btrfs) would want space for that each time. Others do not know the flag, and need none. */
 static void overwrite_in_place(int descriptor)
 {
     int attributes;

@@ -1,4 +1,4 @@
-/* What the files of the production room share. Included in this folder alone: the only header of
+/* What the files of the production backend share. Included in this folder alone: the only header of
  * ours that shows libuv.
  *
  * One turn of the loop: libuv's I/O and thread callbacks, closed handles, then (uv_prepare) the

@@ -1,6 +1,6 @@
 /* Threads: env_work on libuv's pool, and one thread per database. A database's requests wait in a
  * queue under its lock and run in order of submission, one at a time; what is done goes on one list
- * of the room, from which the loop completes it. */
+ * of the space, from which the loop completes it. */
 #include "base/env_uv/env_uv_private.h"
 
 #include "base/text.h"

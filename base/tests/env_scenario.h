@@ -1,7 +1,8 @@
-/* SCENARIO(name) { ... } over `struct room *room`: a Criterion test for each room of the door. */
+/* SCENARIO(name) { ... } over `struct space *space`: a Criterion test for each backend of the
+ * env. */
 #pragma once
 
-#include "base/tests/env_room.h"
+#include "base/tests/env_fixture.h"
 
 #define SIM_SEEDS 8
 
@@ -9,21 +10,21 @@
     Test(contract_sim, name)                                                                       \
     {                                                                                              \
         for (uint64_t seed = 1; seed <= SIM_SEEDS; seed++) {                                       \
-            room_open_sim(&the_room, seed);                                                        \
-            name(&the_room);                                                                       \
-            room_close_sim(&the_room);                                                             \
+            fixture_open_sim(&the_fixture, seed);                                                  \
+            name(&the_fixture);                                                                    \
+            fixture_close_sim(&the_fixture);                                                       \
         }                                                                                          \
     }
 
 #define SCENARIO(name)                                                                             \
-    static void name(struct room *room);                                                           \
+    static void name(struct fixture *fixture);                                                     \
     Test(contract_uv, name)                                                                        \
     {                                                                                              \
-        room_open_uv(&the_room);                                                                   \
-        name(&the_room);                                                                           \
-        room_close_uv(&the_room);                                                                  \
+        fixture_open_uv(&the_fixture);                                                             \
+        name(&the_fixture);                                                                        \
+        fixture_close_uv(&the_fixture);                                                            \
     }                                                                                              \
     SCENARIO_SIM(name)                                                                             \
-    static void name(struct room *room)
+    static void name(struct fixture *fixture)
 
-static struct room the_room;
+static struct fixture the_fixture;

@@ -1,4 +1,4 @@
-/* Goal: the production room's threads (pool, databases, loop) share nothing unguarded. Method: a
+/* Goal: the production backend's threads (pool, databases, loop) share nothing unguarded. Method: a
  * plain main, because a Criterion process does not run under TSan: rounds of work, batches and file
  * writes in flight together, each request submitted again from its callback. Built with
  * TIDE_SANITIZE=thread it finds races, otherwise it is one more test of the counts. */

@@ -60,7 +60,7 @@ Test(arena, the_limit_is_an_answer)
     cr_expect(bytes_equal_text(copy, "x"));
     cr_expect_eq(copy.base[1], '\0');
     struct bytes none = arena_copy(&arena, BYTES_NONE);
-    cr_expect_neq(none.base, NULL); /* empty is not "no room" */
+    cr_expect_neq(none.base, NULL); /* empty is not "no space" */
     cr_expect_eq(none.size_bytes, 0);
     arena_deinit(&arena);
     mem_deinit(&mem);

@@ -110,7 +110,7 @@ Test(compress, frames_that_lie)
     }
 }
 
-/* Goal: no truncation passes and no flipped bit makes the decoder leave its room (the sanitizer
+/* Goal: no truncation passes and no flipped bit makes the decoder leave its fixture (the sanitizer
  * build sees that); the contexts stay good for the next frame. */
 Test(compress, every_truncation_and_many_flips)
 {

@@ -8,7 +8,7 @@
 
 /* One end of a connection, and what came out of it. */
 struct side {
-    struct room *room;
+    struct fixture *fixture;
     struct env *env;
     struct env_stream *stream;
     uint8_t *got;
@@ -23,9 +23,9 @@ struct side {
     unsigned echo_starts, echo_ends;
 };
 
-static void side_init(struct side *side, struct room *room, struct env *env, size_t capacity)
+static void side_init(struct side *side, struct fixture *fixture, struct env *env, size_t capacity)
 {
-    *side = (struct side){ .room = room, .env = env, .capacity = capacity };
+    *side = (struct side){ .fixture = fixture, .env = env, .capacity = capacity };
     side->got = (uint8_t *)mem_alloc(env->mem, capacity);
 }
 
@@ -35,7 +35,7 @@ static void side_on_read(
     struct side *side = (struct side *)context;
 
     cr_assert_eq(stream, side->stream);
-    cr_assert(!side->room->is_submitting);
+    cr_assert(!side->fixture->is_submitting);
     cr_assert(!side->has_ended, "a call after the last one");
     cr_assert(!side->must_be_silent, "a call after stop or close");
     if (status != STATUS_OK) {
@@ -48,40 +48,40 @@ static void side_on_read(
         side->got_bytes += data.size_bytes;
         side->has_wanted = side->got_bytes >= side->wanted_bytes;
     }
-    room_wake(side->room);
+    fixture_wake(side->fixture);
 }
 
 static void side_listen(struct side *side)
 {
-    side->room->is_submitting = true;
+    side->fixture->is_submitting = true;
     env_stream_read_start(side->env, side->stream, side_on_read, side);
-    side->room->is_submitting = false;
+    side->fixture->is_submitting = false;
 }
 
 static void side_expect(struct side *side, size_t size_bytes)
 {
     side->wanted_bytes = size_bytes;
     side->has_wanted = side->got_bytes >= size_bytes;
-    room_run(side->room, &side->has_wanted);
+    fixture_run(side->fixture, &side->has_wanted);
 }
 
 static struct op *side_send(struct side *side, const void *base, size_t size_bytes)
 {
-    struct op *op = room_op(side->room);
+    struct op *op = fixture_op(side->fixture);
     struct bytes slice = bytes_make(base, size_bytes);
 
-    SUBMIT(op, env_stream_write(side->env, side->stream, &op->req, &slice, 1, room_on_op));
+    SUBMIT(op, env_stream_write(side->env, side->stream, &op->req, &slice, 1, fixture_on_op));
     memset(&slice, 0, sizeof(slice)); /* the array is not borrowed */
     return op;
 }
 
 static void side_close(struct side *side)
 {
-    struct op *op = room_op(side->room);
+    struct op *op = fixture_op(side->fixture);
 
     side->must_be_silent = true;
-    SUBMIT(op, env_stream_close(side->env, side->stream, &op->req, room_on_op));
-    cr_assert_eq(room_wait(op), STATUS_OK);
+    SUBMIT(op, env_stream_close(side->env, side->stream, &op->req, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
     mem_free(side->env->mem, side->got);
 }
 
@@ -93,7 +93,7 @@ static void side_on_accept(struct env_listener *listener, struct env_stream *str
     cr_assert(!side->is_open);
     side->stream = stream;
     side->is_open = true;
-    room_wake(side->room);
+    fixture_wake(side->fixture);
 }
 
 static struct env_listener *listener_open(
@@ -109,7 +109,7 @@ static struct env_listener *listener_open(
     struct env_listener *listener = NULL;
     uint32_t holder_pid = 0;
 
-    memcpy(options.address.host, server->room->host, sizeof(server->room->host));
+    memcpy(options.address.host, server->fixture->host, sizeof(server->fixture->host));
     cr_assert_eq(env_listen(server->env, &options, &listener, &holder_pid), STATUS_OK);
     env_listener_address(server->env, listener, out);
     return listener;
@@ -117,24 +117,24 @@ static struct env_listener *listener_open(
 
 static void listener_end(struct side *server, struct env_listener *listener)
 {
-    struct op *op = room_op(server->room);
+    struct op *op = fixture_op(server->fixture);
 
-    SUBMIT(op, env_listener_close(server->env, &op->req, listener, room_on_op));
-    cr_assert_eq(room_wait(op), STATUS_OK);
+    SUBMIT(op, env_listener_close(server->env, &op->req, listener, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
 }
 
 /* Both ends of one connection; the listener is gone again. */
-static void pair_open(struct room *room, struct side *server, struct side *client)
+static void pair_open(struct fixture *fixture, struct side *server, struct side *client)
 {
     struct env_address address;
-    struct op *op = room_op(room);
+    struct op *op = fixture_op(fixture);
 
-    side_init(server, room, room->env, ECHO_BYTES_MAX);
-    side_init(client, room, room->client, ECHO_BYTES_MAX);
+    side_init(server, fixture, fixture->env, ECHO_BYTES_MAX);
+    side_init(client, fixture, fixture->client, ECHO_BYTES_MAX);
     struct env_listener *listener = listener_open(server, 0, &address);
-    SUBMIT(op, env_connect(room->client, &op->req, &address, &client->stream, room_on_op));
-    cr_assert_eq(room_wait(op), STATUS_OK);
-    room_run(room, &server->is_open);
+    SUBMIT(op, env_connect(fixture->client, &op->req, &address, &client->stream, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
+    fixture_run(fixture, &server->is_open);
     listener_end(server, listener);
 }
 
@@ -172,8 +172,8 @@ SCENARIO(an_echo_returns_every_byte_in_order)
     struct bytes slices[ENV_WRITE_SLICES_MAX];
     struct side server, client;
 
-    pair_open(room, &server, &client);
-    uint8_t *sent = (uint8_t *)mem_alloc(room->client->mem, ECHO_BYTES_MAX);
+    pair_open(fixture, &server, &client);
+    uint8_t *sent = (uint8_t *)mem_alloc(fixture->client->mem, ECHO_BYTES_MAX);
     for (size_t i = 0; i < ECHO_BYTES_MAX; i++)
         sent[i] = (uint8_t)(i ^ (i >> 8) ^ (i >> 16) * 31);
     env_stream_read_start(server.env, server.stream, echo_on_read, &server);
@@ -188,20 +188,20 @@ SCENARIO(an_echo_returns_every_byte_in_order)
             at += size;
         }
         client.got_bytes = 0;
-        struct op *op = room_op(room);
+        struct op *op = fixture_op(fixture);
         SUBMIT(op, env_stream_write(client.env, client.stream, &op->req, slices,
-                       ENV_WRITE_SLICES_MAX, room_on_op));
+                       ENV_WRITE_SLICES_MAX, fixture_on_op));
         side_expect(&client, sizes[s]);
-        cr_assert_eq(room_wait(op), STATUS_OK);
+        cr_assert_eq(fixture_wait(op), STATUS_OK);
         cr_assert_eq(op->req.result, sizes[s]);
         cr_assert_eq(client.got_bytes, sizes[s]);
         cr_assert_eq(memcmp(client.got, sent, sizes[s]), 0, "%zu bytes", sizes[s]);
     }
-    room_pause(room); /* the last piece was here before its write completed */
+    fixture_pause(fixture); /* the last piece was here before its write completed */
     cr_assert_eq(server.echo_starts, server.echo_ends);
     struct op *nothing = side_send(&client, NULL, 0);
-    cr_assert_eq(room_wait(nothing), STATUS_OK);
-    mem_free(room->client->mem, sent);
+    cr_assert_eq(fixture_wait(nothing), STATUS_OK);
+    mem_free(fixture->client->mem, sent);
     env_stream_read_stop(server.env, server.stream);
     side_close(&client);
     side_close(&server);
@@ -213,20 +213,20 @@ SCENARIO(writes_in_flight_go_out_in_order)
     struct op *ops[100];
     size_t size_bytes = 50001;
 
-    pair_open(room, &server, &client);
-    uint8_t *sent = (uint8_t *)mem_alloc(room->client->mem, 100 * size_bytes);
+    pair_open(fixture, &server, &client);
+    uint8_t *sent = (uint8_t *)mem_alloc(fixture->client->mem, 100 * size_bytes);
     for (size_t i = 0; i < 100 * size_bytes; i++)
         sent[i] = (uint8_t)(i ^ (i >> 8) ^ (i >> 16) * 31);
     for (unsigned i = 0; i < 100; i++)
         ops[i] = side_send(&client, sent + i * size_bytes, size_bytes);
-    room_pause(room);
+    fixture_pause(fixture);
     side_listen(&server);
     side_expect(&server, 100 * size_bytes);
-    room_settle(room);
+    fixture_settle(fixture);
     cr_assert_eq(memcmp(server.got, sent, 100 * size_bytes), 0);
     for (unsigned i = 0; i < 100; i++)
         cr_assert_eq(ops[i]->req.status, STATUS_OK);
-    mem_free(room->client->mem, sent);
+    mem_free(fixture->client->mem, sent);
     side_close(&client);
     side_close(&server);
 }
@@ -235,23 +235,23 @@ SCENARIO(read_stop_holds_data_back)
 {
     struct side server, client;
 
-    pair_open(room, &server, &client);
+    pair_open(fixture, &server, &client);
     side_listen(&server);
-    cr_assert_eq(room_wait(side_send(&client, "one", 3)), STATUS_OK);
+    cr_assert_eq(fixture_wait(side_send(&client, "one", 3)), STATUS_OK);
     side_expect(&server, 3);
     env_stream_read_stop(server.env, server.stream);
     env_stream_read_stop(server.env, server.stream);
     server.must_be_silent = true;
-    cr_assert_eq(room_wait(side_send(&client, "two", 3)), STATUS_OK);
-    cr_assert_eq(room_wait(side_send(&client, "three", 5)), STATUS_OK);
-    room_pause(room);
+    cr_assert_eq(fixture_wait(side_send(&client, "two", 3)), STATUS_OK);
+    cr_assert_eq(fixture_wait(side_send(&client, "three", 5)), STATUS_OK);
+    fixture_pause(fixture);
     cr_assert_eq(server.got_bytes, 3);
     server.must_be_silent = false;
     side_listen(&server);
     side_expect(&server, 11);
     cr_assert_arr_eq(server.got, "onetwothree", 11);
     side_close(&client);
-    room_run(room, &server.has_ended);
+    fixture_run(fixture, &server.has_ended);
     side_close(&server);
 }
 
@@ -261,17 +261,17 @@ SCENARIO(an_orderly_end_comes_after_the_data_and_once)
 {
     struct side server, client;
 
-    pair_open(room, &server, &client);
+    pair_open(fixture, &server, &client);
     struct op *last = side_send(&client, "last words", 10);
-    cr_assert_eq(room_wait(last), STATUS_OK);
+    cr_assert_eq(fixture_wait(last), STATUS_OK);
     side_close(&client);
-    room_pause(room);
+    fixture_pause(fixture);
     side_listen(&server); /* nothing was lost while it did not listen */
-    room_run(room, &server.has_ended);
+    fixture_run(fixture, &server.has_ended);
     cr_assert_eq(server.end, STATUS_END);
     cr_assert_eq(server.got_bytes, 10);
     side_listen(&server); /* after the end: nothing more */
-    room_pause(room);
+    fixture_pause(fixture);
     side_close(&server);
 }
 
@@ -281,24 +281,24 @@ SCENARIO(writes_to_a_peer_that_left_all_complete)
     struct side server, client;
     unsigned failed_count = 0;
 
-    pair_open(room, &server, &client);
-    uint8_t *sent = (uint8_t *)mem_alloc(room->client->mem, 1000000);
+    pair_open(fixture, &server, &client);
+    uint8_t *sent = (uint8_t *)mem_alloc(fixture->client->mem, 1000000);
     side_close(&server);
     struct op *ops[30];
     for (unsigned i = 0; i < 30; i++)
         ops[i] = side_send(&client, sent, 1000000);
     for (unsigned i = 0; i < 30; i++) {
-        enum status status = room_wait(ops[i]);
+        enum status status = fixture_wait(ops[i]);
         cr_assert(status == STATUS_OK || status == STATUS_DISCONNECTED);
         failed_count += status != STATUS_OK;
         cr_assert_eq(failed_count > 0, status != STATUS_OK, "none succeeds after one that failed");
     }
     cr_assert_gt(failed_count, 0);
     side_listen(&client);
-    room_run(room, &client.has_ended);
+    fixture_run(fixture, &client.has_ended);
     cr_assert(client.end == STATUS_END || client.end == STATUS_DISCONNECTED);
-    cr_assert_eq(room_wait(side_send(&client, sent, 10)), STATUS_DISCONNECTED);
-    mem_free(room->client->mem, sent);
+    cr_assert_eq(fixture_wait(side_send(&client, sent, 10)), STATUS_DISCONNECTED);
+    mem_free(fixture->client->mem, sent);
     side_close(&client);
 }
 
@@ -308,15 +308,15 @@ SCENARIO(close_completes_writes_in_flight_first)
     struct op *ops[40];
     unsigned cancelled_count = 0;
 
-    pair_open(room, &server, &client);
-    uint8_t *sent = (uint8_t *)mem_alloc(room->client->mem, 1000000);
+    pair_open(fixture, &server, &client);
+    uint8_t *sent = (uint8_t *)mem_alloc(fixture->client->mem, 1000000);
     side_listen(&client);
     for (unsigned i = 0; i < 40; i++) /* more than a kernel holds; nobody reads */
         ops[i] = side_send(&client, sent, 1000000);
-    struct op *close = room_op(room);
+    struct op *close = fixture_op(fixture);
     client.must_be_silent = true;
-    SUBMIT(close, env_stream_close(client.env, client.stream, &close->req, room_on_op));
-    cr_assert_eq(room_wait(close), STATUS_OK);
+    SUBMIT(close, env_stream_close(client.env, client.stream, &close->req, fixture_on_op));
+    cr_assert_eq(fixture_wait(close), STATUS_OK);
     for (unsigned i = 0; i < 40; i++) {
         cr_assert(ops[i]->is_done);
         cr_assert_lt(ops[i]->order, close->order);
@@ -324,8 +324,8 @@ SCENARIO(close_completes_writes_in_flight_first)
         cancelled_count += ops[i]->req.status == STATUS_CANCELLED;
     }
     cr_assert_gt(cancelled_count, 0);
-    mem_free(room->client->mem, sent);
-    mem_free(room->client->mem, client.got);
+    mem_free(fixture->client->mem, sent);
+    mem_free(fixture->client->mem, client.got);
     side_close(&server);
 }
 
@@ -333,27 +333,27 @@ static void close_in_callback(
     struct env_stream *stream, enum status status, struct bytes data, void *context)
 {
     struct side *side = (struct side *)context;
-    struct op *op = room_op(side->room);
+    struct op *op = fixture_op(side->fixture);
 
     (void)status;
     (void)data;
     cr_assert(!side->has_ended, "a call after close");
     side->has_ended = true;
-    env_stream_close(side->env, stream, &op->req, room_on_op);
+    env_stream_close(side->env, stream, &op->req, fixture_on_op);
 }
 
 SCENARIO(a_read_callback_may_write_and_close)
 {
     struct side server, client;
 
-    pair_open(room, &server, &client);
+    pair_open(fixture, &server, &client);
     env_stream_read_start(server.env, server.stream, close_in_callback, &server);
     (void)side_send(&client, "a", 1);
     (void)side_send(&client, "b", 1);
-    room_run(room, &server.has_ended);
+    fixture_run(fixture, &server.has_ended);
     side_listen(&client);
-    room_run(room, &client.has_ended);
-    room_settle(room);
+    fixture_run(fixture, &client.has_ended);
+    fixture_settle(fixture);
     mem_free(server.env->mem, server.got);
     side_close(&client);
 }
@@ -367,7 +367,7 @@ SCENARIO(a_listener_has_its_address_alone)
     struct env_listener *second = NULL;
     uint32_t holder_pid = 0;
 
-    side_init(&server, room, room->env, 64);
+    side_init(&server, fixture, fixture->env, 64);
     struct env_listener *listener = listener_open(&server, 0, &address);
     cr_assert_neq(address.port, 0);
     struct env_listen_options options = {
@@ -376,30 +376,30 @@ SCENARIO(a_listener_has_its_address_alone)
         .on_accept = side_on_accept,
         .inherited_fd = -1,
     };
-    cr_assert_eq(env_listen(room->env, &options, &second, &holder_pid), STATUS_IN_USE);
+    cr_assert_eq(env_listen(fixture->env, &options, &second, &holder_pid), STATUS_IN_USE);
     cr_assert_null(second);
-    if (room->has_pids)
+    if (fixture->has_pids)
         cr_assert_eq(holder_pid, (uint32_t)getpid());
     listener_end(&server, listener);
 
     listener = listener_open(&server, address.port, &again); /* free again */
     cr_assert_eq(again.port, address.port);
     cr_assert_str_eq(again.host, address.host);
-    struct op *op = room_op(room);
+    struct op *op = fixture_op(fixture);
     struct env_stream *client = NULL;
-    SUBMIT(op, env_connect(room->client, &op->req, &again, &client, room_on_op));
-    cr_assert_eq(room_wait(op), STATUS_OK);
-    room_run(room, &server.is_open);
+    SUBMIT(op, env_connect(fixture->client, &op->req, &again, &client, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
+    fixture_run(fixture, &server.is_open);
     struct env_address peer;
-    env_stream_peer(room->client, client, &peer);
+    env_stream_peer(fixture->client, client, &peer);
     cr_assert_str_eq(peer.host, address.host);
     cr_assert_eq(peer.port, address.port);
-    env_stream_peer(room->env, server.stream, &peer);
+    env_stream_peer(fixture->env, server.stream, &peer);
     cr_assert_str_not_empty(peer.host);
     listener_end(&server, listener); /* streams outlive it */
-    struct op *close = room_op(room);
-    SUBMIT(close, env_stream_close(room->client, client, &close->req, room_on_op));
-    cr_assert_eq(room_wait(close), STATUS_OK);
+    struct op *close = fixture_op(fixture);
+    SUBMIT(close, env_stream_close(fixture->client, client, &close->req, fixture_on_op));
+    cr_assert_eq(fixture_wait(close), STATUS_OK);
     side_close(&server);
 }
 
@@ -409,16 +409,16 @@ SCENARIO(connecting_to_nobody_is_unavailable)
     struct env_address address;
     struct env_stream *stream = NULL;
 
-    side_init(&server, room, room->env, 64);
+    side_init(&server, fixture, fixture->env, 64);
     listener_end(&server, listener_open(&server, 0, &address)); /* a port that was free */
-    struct op *refused = room_op(room);
-    SUBMIT(refused, env_connect(room->client, &refused->req, &address, &stream, room_on_op));
-    cr_assert_eq(room_wait(refused), STATUS_UNAVAILABLE);
+    struct op *refused = fixture_op(fixture);
+    SUBMIT(refused, env_connect(fixture->client, &refused->req, &address, &stream, fixture_on_op));
+    cr_assert_eq(fixture_wait(refused), STATUS_UNAVAILABLE);
 
     struct env_address nobody = { .host = "no-such-host.invalid", .port = 1 };
-    struct op *unknown = room_op(room);
-    SUBMIT(unknown, env_connect(room->client, &unknown->req, &nobody, &stream, room_on_op));
-    enum status status = room_wait(unknown); /* a machine without a resolver cannot tell */
+    struct op *unknown = fixture_op(fixture);
+    SUBMIT(unknown, env_connect(fixture->client, &unknown->req, &nobody, &stream, fixture_on_op));
+    enum status status = fixture_wait(unknown); /* a machine without a resolver cannot tell */
     cr_assert(status == STATUS_NOT_FOUND || status == STATUS_UNAVAILABLE);
     cr_assert_null(stream);
     mem_free(server.env->mem, server.got);
@@ -428,7 +428,7 @@ struct acceptor {
     struct side sides[20];
     unsigned count;
     bool has_all;
-    struct room *room;
+    struct fixture *fixture;
 };
 
 static void acceptor_on_accept(
@@ -440,12 +440,12 @@ static void acceptor_on_accept(
     cr_assert_lt(acceptor->count, ARRAY_COUNT(acceptor->sides));
     acceptor->sides[acceptor->count++].stream = stream;
     acceptor->has_all = acceptor->count == ARRAY_COUNT(acceptor->sides);
-    room_wake(acceptor->room);
+    fixture_wake(acceptor->fixture);
 }
 
 SCENARIO(many_connect_at_once)
 {
-    struct acceptor acceptor = { .room = room };
+    struct acceptor acceptor = { .fixture = fixture };
     struct env_stream *clients[ARRAY_COUNT(acceptor.sides)];
     struct op *ops[ARRAY_COUNT(acceptor.sides)];
     struct env_listener *listener = NULL;
@@ -458,22 +458,24 @@ SCENARIO(many_connect_at_once)
         .inherited_fd = -1,
     };
 
-    memcpy(options.address.host, room->host, sizeof(room->host));
-    cr_assert_eq(env_listen(room->env, &options, &listener, &holder_pid), STATUS_OK);
-    env_listener_address(room->env, listener, &address);
+    memcpy(options.address.host, fixture->host, sizeof(fixture->host));
+    cr_assert_eq(env_listen(fixture->env, &options, &listener, &holder_pid), STATUS_OK);
+    env_listener_address(fixture->env, listener, &address);
     for (unsigned i = 0; i < ARRAY_COUNT(ops); i++) {
-        ops[i] = room_op(room);
-        SUBMIT(ops[i], env_connect(room->client, &ops[i]->req, &address, &clients[i], room_on_op));
+        ops[i] = fixture_op(fixture);
+        SUBMIT(ops[i],
+            env_connect(fixture->client, &ops[i]->req, &address, &clients[i], fixture_on_op));
     }
-    room_run(room, &acceptor.has_all);
-    room_settle(room);
+    fixture_run(fixture, &acceptor.has_all);
+    fixture_settle(fixture);
     for (unsigned i = 0; i < ARRAY_COUNT(ops); i++) {
         cr_assert_eq(ops[i]->req.status, STATUS_OK);
-        struct op *op = room_op(room);
-        SUBMIT(op, env_stream_close(room->client, clients[i], &op->req, room_on_op));
-        op = room_op(room);
-        SUBMIT(op, env_stream_close(room->env, acceptor.sides[i].stream, &op->req, room_on_op));
+        struct op *op = fixture_op(fixture);
+        SUBMIT(op, env_stream_close(fixture->client, clients[i], &op->req, fixture_on_op));
+        op = fixture_op(fixture);
+        SUBMIT(
+            op, env_stream_close(fixture->env, acceptor.sides[i].stream, &op->req, fixture_on_op));
     }
-    struct op *op = room_op(room);
-    SUBMIT(op, env_listener_close(room->env, &op->req, listener, room_on_op));
+    struct op *op = fixture_op(fixture);
+    SUBMIT(op, env_listener_close(fixture->env, &op->req, listener, fixture_on_op));
 }

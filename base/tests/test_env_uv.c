@@ -1,4 +1,4 @@
-/* Goal: what only the production room has: signals, foreign descriptors, sockets of other
+/* Goal: what only the production backend has: signals, foreign descriptors, sockets of other
  * processes, both address families, descriptors that run out, what is left open at the end. Method:
  * the real machine, on loopback. */
 #include <criterion/criterion.h>
@@ -13,28 +13,28 @@
 #include <unistd.h>
 
 #include "base/env_uv/env_uv_private.h"
-#include "base/tests/env_room.h"
+#include "base/tests/env_fixture.h"
 
-static struct room the_room;
+static struct fixture the_fixture;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    room_open_uv(&the_room);
+    fixture_open_uv(&the_fixture);
 }
 
-static void close_room(void)
+static void close_fixture(void)
 {
-    room_close_uv(&the_room);
+    fixture_close_uv(&the_fixture);
 }
 
-TestSuite(env_uv, .init = open_room, .fini = close_room);
+TestSuite(env_uv, .init = open_fixture, .fini = close_fixture);
 
 /* ---- the process ----------------------------------------------------------------------------- */
 
 static void on_signal(void *context, int number)
 {
     *(int *)context = number;
-    env_uv_stop(the_room.env);
+    env_uv_stop(the_fixture.env);
 }
 
 Test(env_uv, signals_reach_the_loop)
@@ -42,10 +42,10 @@ Test(env_uv, signals_reach_the_loop)
     static const int numbers[] = { SIGTERM, SIGINT, SIGHUP };
     int got = 0;
 
-    env_uv_on_signal(the_room.env, on_signal, &got);
+    env_uv_on_signal(the_fixture.env, on_signal, &got);
     for (unsigned i = 0; i < ARRAY_COUNT(numbers); i++) {
         raise(numbers[i]);
-        env_uv_run(the_room.env);
+        env_uv_run(the_fixture.env);
         cr_assert_eq(got, numbers[i]);
     }
     raise(SIGPIPE); /* ignored: we are still here */
@@ -53,16 +53,16 @@ Test(env_uv, signals_reach_the_loop)
 
 Test(env_uv, a_stop_before_the_run_is_not_lost)
 {
-    env_uv_stop(the_room.env);
-    env_uv_run(the_room.env);
-    room_pause(&the_room); /* and the next run does not end at once */
+    env_uv_stop(the_fixture.env);
+    env_uv_run(the_fixture.env);
+    fixture_pause(&the_fixture); /* and the next run does not end at once */
     cr_assert_gt(env_uv_descriptor_limit(), 0);
 }
 
 Test(env_uv, load_file)
 {
-    struct env *env = the_room.env;
-    const char *path = room_path(&the_room, "a");
+    struct env *env = the_fixture.env;
+    const char *path = fixture_path(&the_fixture, "a");
     char *text = NULL;
     size_t size_bytes = 0;
 
@@ -81,10 +81,10 @@ Test(env_uv, load_file)
     cr_assert_str_eq(text, "-----BEGIN\n", "a certificate that went through an editor");
     cr_assert_eq(size_bytes, 11);
     mem_free(env->mem, text);
+    cr_assert_eq(env_uv_load_file(env, fixture_path(&the_fixture, "b"), 10, &text, &size_bytes),
+        STATUS_NOT_FOUND);
     cr_assert_eq(
-        env_uv_load_file(env, room_path(&the_room, "b"), 10, &text, &size_bytes), STATUS_NOT_FOUND);
-    cr_assert_eq(
-        env_uv_load_file(env, the_room.folder, 1 << 20, &text, &size_bytes), STATUS_DENIED);
+        env_uv_load_file(env, the_fixture.folder, 1 << 20, &text, &size_bytes), STATUS_DENIED);
 }
 
 Test(env_uv, the_log_goes_to_its_file)
@@ -92,7 +92,7 @@ Test(env_uv, the_log_goes_to_its_file)
     char line[256] = "";
     struct env_uv_options options = {
         .log_level = LOG_INFO,
-        .log_path = room_path(&the_room, "log"),
+        .log_path = fixture_path(&the_fixture, "log"),
     };
     struct env *env;
 
@@ -109,7 +109,7 @@ Test(env_uv, the_log_goes_to_its_file)
         cr_assert_not_null(strstr(line, wanted), "%s", line);
     }
     fclose(file);
-    options.log_path = room_path(&the_room, "no/log");
+    options.log_path = fixture_path(&the_fixture, "no/log");
     cr_assert_eq(env_uv_create(&options, &env), STATUS_NOT_FOUND);
 }
 
@@ -205,21 +205,21 @@ Test(env_uv, a_full_disk_and_a_size_limit_are_full)
     struct rlimit limit = { .rlim_cur = 8192, .rlim_max = RLIM_INFINITY };
     char block[4096] = "";
     struct env_file *file;
-    struct op *op = room_op(&the_room);
+    struct op *op = fixture_op(&the_fixture);
 
-    SUBMIT(
-        op, env_file_open(the_room.env, &op->req, "/dev/full", ENV_FILE_WRITE, &file, room_on_op));
-    cr_assert_eq(room_wait(op), STATUS_OK);
-    cr_assert_eq(room_write(&the_room, file, block, sizeof(block), 0), STATUS_FULL);
-    room_close_file(&the_room, file);
+    SUBMIT(op, env_file_open(
+                   the_fixture.env, &op->req, "/dev/full", ENV_FILE_WRITE, &file, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
+    cr_assert_eq(fixture_write(&the_fixture, file, block, sizeof(block), 0), STATUS_FULL);
+    fixture_close_file(&the_fixture, file);
 
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &limit), 0);
     unsigned flags = ENV_FILE_WRITE | ENV_FILE_CREATE | ENV_FILE_DSYNC;
-    cr_assert_eq(room_open_file(&the_room, "a", flags, &file), STATUS_OK);
-    cr_assert_eq(room_write(&the_room, file, block, sizeof(block), 4096), STATUS_OK);
-    cr_assert_eq(room_write(&the_room, file, block, sizeof(block), 8000), STATUS_FULL);
-    cr_assert_eq(room_write(&the_room, file, block, sizeof(block), 8192), STATUS_FULL);
-    room_close_file(&the_room, file);
+    cr_assert_eq(fixture_open_file(&the_fixture, "a", flags, &file), STATUS_OK);
+    cr_assert_eq(fixture_write(&the_fixture, file, block, sizeof(block), 4096), STATUS_OK);
+    cr_assert_eq(fixture_write(&the_fixture, file, block, sizeof(block), 8000), STATUS_FULL);
+    cr_assert_eq(fixture_write(&the_fixture, file, block, sizeof(block), 8192), STATUS_FULL);
+    fixture_close_file(&the_fixture, file);
 }
 
 Test(env_uv, transfers_against_the_flags_of_a_file, .signal = SIGABRT)
@@ -227,11 +227,11 @@ Test(env_uv, transfers_against_the_flags_of_a_file, .signal = SIGABRT)
     struct env_file *file;
 
     cr_assert_eq(
-        room_open_file(&the_room, "a", ENV_FILE_WRITE | ENV_FILE_CREATE, &file), STATUS_OK);
+        fixture_open_file(&the_fixture, "a", ENV_FILE_WRITE | ENV_FILE_CREATE, &file), STATUS_OK);
     char byte;
-    struct op *op = room_op(&the_room);
-    room_leave_folder(&the_room);
-    env_file_read(the_room.env, &op->req, file, &byte, 1, 0, room_on_op);
+    struct op *op = fixture_op(&the_fixture);
+    fixture_leave_folder(&the_fixture);
+    env_file_read(the_fixture.env, &op->req, file, &byte, 1, 0, fixture_on_op);
 }
 
 /* ---- descriptors ----------------------------------------------------------------------------- */
@@ -250,7 +250,7 @@ static void watch_on_ready(void *context)
     watch->count++;
     watch->is_ready = true;
     cr_assert_eq(read(watch->descriptor, &byte, 1), 1);
-    room_wake(&the_room);
+    fixture_wake(&the_fixture);
 }
 
 Test(env_uv, a_foreign_descriptor_is_watched)
@@ -260,18 +260,18 @@ Test(env_uv, a_foreign_descriptor_is_watched)
 
     cr_assert_eq(pipe(ends), 0);
     watch.descriptor = ends[0];
-    void *poll = env_poll_start(the_room.env, ends[0], watch_on_ready, &watch);
-    room_pause(&the_room);
+    void *poll = env_poll_start(the_fixture.env, ends[0], watch_on_ready, &watch);
+    fixture_pause(&the_fixture);
     cr_assert_eq(watch.count, 0);
     for (unsigned i = 1; i <= 2; i++) {
         watch.is_ready = false;
         cr_assert_eq(write(ends[1], "x", 1), 1);
-        room_run(&the_room, &watch.is_ready);
+        fixture_run(&the_fixture, &watch.is_ready);
         cr_assert_eq(watch.count, i);
     }
-    env_poll_stop(the_room.env, poll);
+    env_poll_stop(the_fixture.env, poll);
     cr_assert_eq(write(ends[1], "x", 1), 1);
-    room_pause(&the_room);
+    fixture_pause(&the_fixture);
     cr_assert_eq(watch.count, 2);
     close(ends[0]);
     close(ends[1]);
@@ -294,7 +294,7 @@ static void guests_on_accept(
     (void)listener;
     guests->streams[guests->count++] = stream;
     guests->has_wanted = guests->count == guests->wanted;
-    room_wake(&the_room);
+    fixture_wake(&the_fixture);
 }
 
 static enum status listen_at(const char *host, uint16_t port, int inherited_fd,
@@ -309,17 +309,17 @@ static enum status listen_at(const char *host, uint16_t port, int inherited_fd,
 
     snprintf(options.address.host, sizeof(options.address.host), "%s", host);
     options.address.port = port;
-    return env_listen(the_room.env, &options, out, holder_pid);
+    return env_listen(the_fixture.env, &options, out, holder_pid);
 }
 
 static enum status connect_to(const char *host, uint16_t port, struct env_stream **out)
 {
     struct env_address address = { .port = port };
-    struct op *op = room_op(&the_room);
+    struct op *op = fixture_op(&the_fixture);
 
     snprintf(address.host, sizeof(address.host), "%s", host);
-    SUBMIT(op, env_connect(the_room.env, &op->req, &address, out, room_on_op));
-    return room_wait(op);
+    SUBMIT(op, env_connect(the_fixture.env, &op->req, &address, out, fixture_on_op));
+    return fixture_wait(op);
 }
 
 /* What is left open here is closed by env_uv_destroy(): no descriptor and no memory may stay. */
@@ -348,10 +348,10 @@ Test(env_uv, both_address_families)
         if (status == STATUS_INVALID && strchr(rows[i].listen, ':') != NULL)
             continue; /* a machine without IPv6 */
         cr_assert_eq(status, STATUS_OK, "%s", rows[i].listen);
-        env_listener_address(the_room.env, listener, &address);
+        env_listener_address(the_fixture.env, listener, &address);
         cr_assert_eq(connect_to(rows[i].connect, address.port, &stream), STATUS_OK, "row %u", i);
-        room_run(&the_room, &guests.has_wanted);
-        env_stream_peer(the_room.env, guests.streams[0], &peer);
+        fixture_run(&the_fixture, &guests.has_wanted);
+        env_stream_peer(the_fixture.env, guests.streams[0], &peer);
         cr_assert_str_eq(peer.host, rows[i].peer);
         cr_assert_neq(peer.port, 0);
     }
@@ -452,16 +452,16 @@ Test(env_uv, a_listening_socket_is_taken_over)
 
     int descriptor = socket_listening(&port);
     cr_assert_eq(listen_at("", 0, descriptor, &guests, &listener, &holder_pid), STATUS_OK);
-    env_listener_address(the_room.env, listener, &address);
+    env_listener_address(the_fixture.env, listener, &address);
     cr_assert_eq(address.port, port);
     cr_assert_eq(connect_to("127.0.0.1", port, &stream), STATUS_OK);
-    room_run(&the_room, &guests.has_wanted);
+    fixture_run(&the_fixture, &guests.has_wanted);
     int closed = socket(AF_INET, SOCK_STREAM, 0);
     close(closed);
     cr_assert_eq(listen_at("", 0, closed, &guests, &listener, &holder_pid), STATUS_INVALID);
 }
 
-/* When descriptors run out the client is refused at once, who is there stays, and room made is
+/* When descriptors run out the client is refused at once, who is there stays, and space made is
  * used. */
 Test(env_uv, descriptors_that_run_out)
 {
@@ -475,7 +475,7 @@ Test(env_uv, descriptors_that_run_out)
     char byte;
 
     cr_assert_eq(listen_at("127.0.0.1", 0, -1, &guests, &listener, &holder_pid), STATUS_OK);
-    env_listener_address(the_room.env, listener, &bound);
+    env_listener_address(the_fixture.env, listener, &bound);
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     address.sin_port = htons(bound.port);
     for (unsigned i = 0; i < ARRAY_COUNT(clients); i++)
@@ -492,7 +492,7 @@ Test(env_uv, descriptors_that_run_out)
     for (unsigned i = 0; i < ARRAY_COUNT(clients); i++) {
         ssize_t got = -1;
         while (got < 0 && i >= guests.count) { /* served in order, the rest is refused */
-            room_pause(&the_room);
+            fixture_pause(&the_fixture);
             got = recv(clients[i], &byte, 1, MSG_DONTWAIT);
             if (got < 0 && errno == ECONNRESET)
                 got = 0;
@@ -509,7 +509,7 @@ Test(env_uv, descriptors_that_run_out)
     guests.wanted = guests.count + 1;
     int late = socket(AF_INET, SOCK_STREAM, 0);
     cr_assert_eq(connect(late, (struct sockaddr *)&address, sizeof(address)), 0);
-    room_run(&the_room, &guests.has_wanted);
+    fixture_run(&the_fixture, &guests.has_wanted);
     close(late);
     for (unsigned i = 0; i < ARRAY_COUNT(clients); i++)
         close(clients[i]);
@@ -532,7 +532,7 @@ static void ending_on_read(
     cr_assert(!ending->is_over);
     ending->status = status;
     ending->is_over = status != STATUS_OK;
-    room_wake(&the_room);
+    fixture_wake(&the_fixture);
 }
 
 Test(env_uv, a_reset_is_no_orderly_end)
@@ -547,24 +547,24 @@ Test(env_uv, a_reset_is_no_orderly_end)
     int descriptor = socket_listening(&port);
     cr_assert_eq(connect_to("127.0.0.1", port, &stream), STATUS_OK);
     int peer = accept(descriptor, NULL, NULL);
-    env_stream_read_start(the_room.env, stream, ending_on_read, &ending);
+    env_stream_read_start(the_fixture.env, stream, ending_on_read, &ending);
     cr_assert_eq(setsockopt(peer, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once)), 0);
     close(peer);
-    room_run(&the_room, &ending.is_over);
+    fixture_run(&the_fixture, &ending.is_over);
     cr_assert_eq(ending.status, STATUS_DISCONNECTED);
     close(descriptor);
 }
 
 static void ends_too_early(void)
 {
-    struct op *op = room_op(&the_room);
+    struct op *op = fixture_op(&the_fixture);
 
-    env_defer(the_room.env, &op->req, room_on_op);
-    room_leave_folder(&the_room);
-    env_uv_destroy(the_room.env);
+    env_defer(the_fixture.env, &op->req, fixture_on_op);
+    fixture_leave_folder(&the_fixture);
+    env_uv_destroy(the_fixture.env);
 }
 
-Test(env_uv_mistake, the_end_with_a_request_in_flight, .init = open_room, .signal = SIGABRT)
+Test(env_uv_mistake, the_end_with_a_request_in_flight, .init = open_fixture, .signal = SIGABRT)
 {
     ends_too_early();
 }
@@ -583,16 +583,16 @@ Test(env_uv_end, nothing_stays_open)
         struct env_file *file;
         uint32_t holder_pid;
 
-        open_room();
+        open_fixture();
         cr_assert_eq(listen_at("127.0.0.1", 0, -1, &guests, &listener, &holder_pid), STATUS_OK);
-        env_listener_address(the_room.env, listener, &address);
+        env_listener_address(the_fixture.env, listener, &address);
         cr_assert_eq(connect_to("127.0.0.1", address.port, &stream), STATUS_OK);
-        room_run(&the_room, &guests.has_wanted);
-        cr_assert_eq(
-            room_open_file(&the_room, "a", ENV_FILE_WRITE | ENV_FILE_CREATE, &file), STATUS_OK);
-        (void)env_sql_open(the_room.env, "a");
-        (void)env_poll_start(the_room.env, STDERR_FILENO, watch_on_ready, NULL);
-        close_room();
+        fixture_run(&the_fixture, &guests.has_wanted);
+        cr_assert_eq(fixture_open_file(&the_fixture, "a", ENV_FILE_WRITE | ENV_FILE_CREATE, &file),
+            STATUS_OK);
+        (void)env_sql_open(the_fixture.env, "a");
+        (void)env_poll_start(the_fixture.env, STDERR_FILENO, watch_on_ready, NULL);
+        close_fixture();
         first_free[i] = open("/dev/null", O_RDONLY);
         close(first_free[i]);
     }

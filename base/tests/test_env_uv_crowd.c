@@ -1,16 +1,16 @@
-/* Many streams of the production room that all have something to say: who is read, and when. */
+/* Many streams of the production backend that all have something to say: who is read, and when. */
 #include <criterion/criterion.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/env_uv/env_uv_private.h"
-#include "base/tests/env_room.h"
+#include "base/tests/env_fixture.h"
 
 #define CROWD_MAX 64u
 
 static struct crowd {
-    struct room room;
+    struct fixture fixture;
     int listener, peers[CROWD_MAX];
     unsigned count, read_count, wanted;
     unsigned slow_count; /* of the next reads: each takes longer than a turn reads */
@@ -30,7 +30,7 @@ static void on_deferred(struct env_req *req)
 static void crowd_on_read(
     struct env_stream *stream, enum status status, struct bytes data, void *context)
 {
-    struct env *env = crowd.room.env;
+    struct env *env = crowd.fixture.env;
     uint64_t begun_ns = env_now_ns(env);
 
     (void)context;
@@ -48,7 +48,7 @@ static void crowd_on_read(
     }
     if (++crowd.read_count == crowd.wanted) {
         crowd.has_wanted = true;
-        room_wake(&crowd.room);
+        fixture_wake(&crowd.fixture);
     }
 }
 
@@ -56,7 +56,7 @@ static void crowd_wait(unsigned wanted)
 {
     crowd.wanted = wanted;
     crowd.has_wanted = crowd.read_count >= wanted;
-    room_run(&crowd.room, &crowd.has_wanted);
+    fixture_run(&crowd.fixture, &crowd.has_wanted);
 }
 
 static void crowd_speaks(void)
@@ -70,28 +70,28 @@ static void crowd_join(void)
     struct env_address address = { .host = "127.0.0.1" };
     struct sockaddr_in name;
     socklen_t size_bytes = sizeof(name);
-    struct op *op = room_op(&crowd.room);
+    struct op *op = fixture_op(&crowd.fixture);
     struct env_stream *stream;
 
     cr_assert_eq(getsockname(crowd.listener, (struct sockaddr *)&name, &size_bytes), 0);
     address.port = ntohs(name.sin_port);
-    SUBMIT(op, env_connect(crowd.room.env, &op->req, &address, &stream, room_on_op));
-    cr_assert_eq(room_wait(op), STATUS_OK);
+    SUBMIT(op, env_connect(crowd.fixture.env, &op->req, &address, &stream, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
     crowd.peers[crowd.count++] = accept(crowd.listener, NULL, NULL);
-    env_stream_read_start(crowd.room.env, stream, crowd_on_read, NULL);
+    env_stream_read_start(crowd.fixture.env, stream, crowd_on_read, NULL);
     crowd.last = stream;
 }
 
 static void open_crowd(void)
 {
-    room_open_uv(&crowd.room);
+    fixture_open_uv(&crowd.fixture);
     crowd.listener = socket(AF_INET, SOCK_STREAM, 0);
     cr_assert_eq(listen(crowd.listener, 16), 0); /* on a port of the kernel's choice */
 }
 
 static void close_crowd(void)
 {
-    room_close_uv(&crowd.room);
+    fixture_close_uv(&crowd.fixture);
     while (crowd.count > 0)
         close(crowd.peers[--crowd.count]);
     close(crowd.listener);
@@ -110,7 +110,7 @@ Test(env_uv_crowd, what_is_deferred_does_not_wait)
     crowd.slow_count = crowd.count;
     crowd_speaks();
     crowd_wait(crowd.count);
-    room_pause(&crowd.room);
+    fixture_pause(&crowd.fixture);
     cr_assert_gt(crowd.read_before, 0);
     cr_assert_lt(crowd.read_before, crowd.count);
 }
@@ -119,7 +119,7 @@ Test(env_uv_crowd, another_group_does_not_queue_behind_the_crowd)
 {
     while (crowd.count < 16)
         crowd_join();
-    env_stream_group(crowd.room.env, crowd.last, 7);
+    env_stream_group(crowd.fixture.env, crowd.last, 7);
     crowd.slow_count = crowd.count;
     crowd_speaks();
     crowd_wait(crowd.count);
@@ -128,7 +128,7 @@ Test(env_uv_crowd, another_group_does_not_queue_behind_the_crowd)
 
 static uint64_t turn_now(void)
 {
-    return CONTAINER_OF(crowd.room.env, struct env_uv, env)->order.turn;
+    return CONTAINER_OF(crowd.fixture.env, struct env_uv, env)->order.turn;
 }
 
 /* Who came one by one is not read one by one for ever after. */

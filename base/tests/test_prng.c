@@ -44,7 +44,7 @@ Test(prng, ranges_are_kept_and_filled)
     cr_expect_lt(prng_below(&prng, (1ull << 63) + 1), (1ull << 63) + 1);
 }
 
-Test(prng, fill_keeps_to_its_room)
+Test(prng, fill_keeps_to_its_space)
 {
     for (size_t size_bytes = 0; size_bytes < 40; size_bytes++) {
         struct prng prng;

@@ -57,7 +57,7 @@ static enum status sample_read(struct reader *in, struct sample *sample)
     return STATUS_OK;
 }
 
-/* Goal: what is written is read back; every shorter input is refused, every smaller room is too
+/* Goal: what is written is read back; every shorter input is refused, every smaller space is too
  * large, and neither touches a byte outside (which the sanitizer build checks). */
 Test(reader, round_trip_and_every_truncation)
 {

@@ -92,12 +92,12 @@ static void fill(struct sql *sql, uint64_t rows)
     cr_assert_eq(sql_exec(sql, "COMMIT"), STATUS_OK);
 }
 
-static size_t load(const char *at, uint8_t *out, size_t room_bytes)
+static size_t load(const char *at, uint8_t *out, size_t space_bytes)
 {
     FILE *file = fopen(at, "rb");
 
     cr_assert_neq(file, NULL);
-    size_t size_bytes = fread(out, 1, room_bytes, file);
+    size_t size_bytes = fread(out, 1, space_bytes, file);
     (void)fclose(file);
     return size_bytes;
 }
@@ -154,7 +154,7 @@ Test(sql, failures_have_our_names)
     sql_close(sql);
 }
 
-/* Goal: a full disk is FULL, leaves what was committed, and is over when there is room again. */
+/* Goal: a full disk is FULL, leaves what was committed, and is over when there is space again. */
 Test(sql, full)
 {
     static uint8_t big[64 * 1024];
@@ -205,7 +205,7 @@ Test(sql, paths_that_do_not_work)
     reader.read_only = true;
     cr_expect_eq(sql_open(&mem, path, &reader, &sql), STATUS_NOT_FOUND);
     cr_expect_neq(sql_open(&mem, directory, &options, &sql), STATUS_OK);
-    reader.vfs = "no such room";
+    reader.vfs = "no such space";
     cr_expect_neq(sql_open(&mem, path, &reader, &sql), STATUS_OK);
     cr_expect_null(sql);
 }
@@ -231,7 +231,7 @@ Test(sql, broken_files_are_refused)
         enum status status;
     } rows[] = {
         { "magic", 0, 0, 4, 'x', STATUS_CORRUPT },
-        { "a stub", 77, 0, 0, 0, STATUS_CORRUPT },
+        { "a client", 77, 0, 0, 0, STATUS_CORRUPT },
         { "page size", 0, 16, 2, 0xFF, STATUS_CORRUPT },
         { "read by a later SQLite only", 0, 19, 1, 9, STATUS_CORRUPT },
         { "schema format", 0, 47, 1, 9, STATUS_VERSION },

@@ -155,7 +155,7 @@ Test(text, addresses)
         { "ho st:8", NULL, 0 },
         { "host/x:8", NULL, 0 },
         { "", NULL, 0 },
-        { "this-name-is-longer-than-its-room:1", NULL, 0 },
+        { "this-name-is-longer-than-its-size:1", NULL, 0 },
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
@@ -231,7 +231,7 @@ Test(text, base64_url_round_trip)
         uint8_t back[100];
         char encoded[140];
         size_t plain_bytes = (size_t)prng_below(&prng, sizeof(plain) + 1);
-        size_t back_bytes = plain_bytes; /* exactly the room it needs */
+        size_t back_bytes = plain_bytes; /* exactly the fixture it needs */
 
         prng_fill(&prng, plain, plain_bytes);
         cr_assert_eq(
@@ -298,7 +298,7 @@ Test(text, files_of_every_editor)
     cr_expect_eq(out_bytes, 0);
 }
 
-/* Goal: the longest result of each size fits the room that is promised. */
+/* Goal: the longest result of each size fits the space that is promised. */
 Test(text, decoded_files_fit)
 {
     uint8_t in[12];

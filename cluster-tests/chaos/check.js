@@ -29,7 +29,7 @@ function judgeStory(at, story, answered, failed) {
 function judge(lines) {
   const asked = new Set(), sent = new Map(), received = new Map(), valueAt = new Map(), acked = new Map(), attempts = new Set();
   const breaches = [];
-  const count = { sent: 0, doubt: 0, got: 0, acked: 0, again: 0, 'receive-error': 0, 'ack-doubt': 0, 'client-error': 0 };
+  const count = { sent: 0, uncertain: 0, got: 0, acked: 0, again: 0, 'receive-error': 0, 'ack-uncertain': 0, 'client-error': 0 };
   const events = lines.filter(line => line.trim()).map(line => JSON.parse(line));
   for (const e of events) {
     if (e.t in count) count[e.t]++;
@@ -58,7 +58,7 @@ function judge(lines) {
     const at = `${e.place}@${e.offset}`;
     if (e.t === 'got') stories.set(at, [...(stories.get(at) || []), e]);
     if (e.t === 'acked') answered.add(at);
-    if (e.t === 'ack-doubt') answered.add(`${at}#${e.attempt}`);
+    if (e.t === 'ack-uncertain') answered.add(`${at}#${e.attempt}`);
   }
   const failed = events.filter(e => e.t === 'receive-error').map(e => e.at);
   for (const [at, story] of stories) breaches.push(...judgeStory(at, story, answered, failed));

@@ -12,7 +12,7 @@ const lines = fs.readFileSync(process.argv[3], 'utf8').split('\n').filter(line =
   .map(line => line.split('\t')).map(([at, kind, node, allowed]) => ({ at: Number(at), kind, node, allowed: Number(allowed) }));
 const served = process.argv.slice(4).flatMap(log => fs.readFileSync(log, 'utf8').split('\n')
   .map(line => /^(\S+) INFO shard\.serving shard=(\d+) /.exec(line)).filter(Boolean).map(m => ({ at: Date.parse(m[1]), shard: m[2] })));
-const errors = events.filter(e => ['doubt', 'receive-error', 'ack-doubt', 'client-error'].includes(e.t));
+const errors = events.filter(e => ['uncertain', 'doubt' /* tidebench's word */, 'receive-error', 'ack-uncertain', 'client-error'].includes(e.t));
 const sent = events.filter(e => e.t === 'sent').sort((a, b) => a.at - b.at);
 const marks = ['back', 'answered'];
 const gates = Number(process.env.TIDE_GATES || 1);

@@ -79,7 +79,7 @@ SORTER(sort_values, check_compare_value(a, b), check_compare_place(a, b))
 SORTER(sort_deliveries, check_compare_delivery(a, b), compare_u64(a->completed_us, b->completed_us))
 SORTER(sort_answers, check_compare_delivery(a, b), compare_u64(a->invoked_us, b->invoked_us))
 SORTER(sort_given, check_compare_delivery(a, b), compare_u64(a->attempt, b->attempt))
-SORTER(sort_doubts, compare_group(a, b), compare_u64(a->invoked_us, b->invoked_us))
+SORTER(sort_uncertain, compare_group(a, b), compare_u64(a->invoked_us, b->invoked_us))
 
 void check_range(const struct check_list *list, int (*compare)(check_ref, check_ref), check_ref key,
     size_t *first, size_t *end)
@@ -129,13 +129,13 @@ bool check_is_dead_topic(const struct check *check, uint32_t topic, uint32_t *gr
     return false;
 }
 
-bool check_has_doubt(const struct check *check, uint32_t group, uint64_t us)
+bool check_has_uncertain(const struct check *check, uint32_t group, uint64_t us)
 {
     const struct history_event key = { .group = group };
     size_t first, end;
 
-    check_range(&check->doubts, compare_group, &key, &first, &end);
-    return first < end && check->doubts.at[first]->invoked_us < us;
+    check_range(&check->uncertain, compare_group, &key, &first, &end);
+    return first < end && check->uncertain.at[first]->invoked_us < us;
 }
 
 bool check_is_promised(const struct check *check, check_ref send, uint64_t until_us)
@@ -176,7 +176,7 @@ static void count(struct check *check)
         if (e->kind == HISTORY_SEND) {
             report->sends++;
             report->sends_ok += e->outcome == HISTORY_OK;
-            report->sends_doubt += e->outcome == HISTORY_INFO;
+            report->sends_uncertain += e->outcome == HISTORY_INFO;
             report->sends_failed += e->outcome == HISTORY_FAIL;
         } else if (e->kind == HISTORY_GOT) {
             report->got++;
@@ -195,7 +195,7 @@ void check_history(const struct history *history, struct check_report *out)
 {
     struct check check = { .history = history, .report = out };
     struct check_list *lists[] = { &check.sends, &check.places, &check.values, &check.deliveries,
-        &check.answers, &check.groups, &check.doubts, &check.given };
+        &check.answers, &check.groups, &check.uncertain, &check.given };
     const uint32_t seen = 1u << HISTORY_GOT | 1u << HISTORY_STORED;
 
     memset(out, 0, sizeof(*out));
@@ -205,7 +205,7 @@ void check_history(const struct history *history, struct check_report *out)
     list_make(&check, &check.deliveries, 1u << HISTORY_GOT, sort_deliveries);
     list_make(&check, &check.answers, 1u << HISTORY_ACK | 1u << HISTORY_HIDE, sort_answers);
     list_make(&check, &check.groups, 1u << HISTORY_GROUP, NULL);
-    list_make(&check, &check.doubts, 1u << HISTORY_RECEIVE, sort_doubts);
+    list_make(&check, &check.uncertain, 1u << HISTORY_RECEIVE, sort_uncertain);
     list_make(&check, &check.given, 1u << HISTORY_GIVEN, sort_given);
     count(&check);
     check_durable_run(&check);

@@ -24,7 +24,7 @@ struct check_report {
     struct check_breach breaches[CHECK_BREACHES_KEPT];
     uint64_t breach_count;  /* all of them */
     uint64_t of_clause[21]; /* breaches */
-    uint64_t sends, sends_ok, sends_doubt, sends_failed;
+    uint64_t sends, sends_ok, sends_uncertain, sends_failed;
     uint64_t got, again, acks_ok, stored, dead;
 };
 

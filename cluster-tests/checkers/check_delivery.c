@@ -34,8 +34,8 @@ static void acked_stays(const struct delivery_story *story)
     }
 }
 
-/* C5: each attempt once; a number that nobody saw was taken by a receive in doubt, unless the log
- * itself is here and says more. */
+/* C5: each attempt once; a number that nobody saw was taken by a receive of unknown outcome, unless
+ * the log itself is here and says more. */
 static void attempts_grow(const struct delivery_story *story)
 {
     uint32_t highest = 0;
@@ -57,7 +57,7 @@ static void attempts_grow(const struct delivery_story *story)
 
             for (size_t k = i + 1; k < story->count; k++)
                 is_later |= story->got[k]->attempt == highest + 1;
-            if (!is_later && !check_has_doubt(story->check, got->group, got->completed_us))
+            if (!is_later && !check_has_uncertain(story->check, got->group, got->completed_us))
                 check_breach(story->check, 5, "%s came as attempt %u after attempt %u", story->name,
                     got->attempt, highest);
         }
@@ -96,14 +96,15 @@ static void log_agrees(const struct delivery_story *story)
     }
 }
 
-/* When this delivery stops to hide its message, at the earliest: an answered change holds, one in
- * doubt may have made it short, and may still do so after a later one was answered: a request waits
+/* When this delivery stops to hide its message, at the earliest: an answered change holds, one
+ * of unknown outcome may have made it short, and may still do so after a later one was answered:
+ * a request waits
  * for as long as the node that it went to is paused. `answers` are sorted by when they were asked
  * for. */
 uint64_t check_hidden_until_us(check_ref got, const check_ref *answers, size_t count)
 {
     uint64_t until_us = got->invoked_us + got->hidden_ms * 1000u;
-    uint64_t doubted_us = UINT64_MAX; /* the shortest that may come late */
+    uint64_t uncertain_us = UINT64_MAX; /* the shortest that may come late */
 
     for (size_t i = 0; i < count; i++) {
         check_ref answer = answers[i];
@@ -112,11 +113,12 @@ uint64_t check_hidden_until_us(check_ref got, const check_ref *answers, size_t c
         if (answer->kind != HISTORY_HIDE || answer->attempt != got->attempt)
             continue;
         if (answer->outcome == HISTORY_INFO) {
-            doubted_us = u64_min(doubted_us, answer->hidden_ms * 1000u);
+            uncertain_us = u64_min(uncertain_us, answer->hidden_ms * 1000u);
             until_us = u64_min(until_us, hide_us);
         } else if (answer->outcome == HISTORY_OK) {
-            until_us = doubted_us == UINT64_MAX ? hide_us
-                                                : u64_min(hide_us, answer->invoked_us + doubted_us);
+            until_us = uncertain_us == UINT64_MAX
+                           ? hide_us
+                           : u64_min(hide_us, answer->invoked_us + uncertain_us);
         }
     }
     return until_us;

@@ -19,7 +19,7 @@ struct check {
     struct check_list deliveries; /* GOT by group, topic, queue, offset, completion */
     struct check_list answers;    /* ACK and HIDE by group, topic, queue, offset, invocation */
     struct check_list groups;     /* GROUP */
-    struct check_list doubts;     /* RECEIVE as info, by group, invocation */
+    struct check_list uncertain;  /* RECEIVE as info, by group, invocation */
     struct check_list given;      /* GIVEN by group, topic, queue, offset, attempt */
     bool has_stored;
 };
@@ -35,12 +35,12 @@ void check_range(const struct check_list *list, int (*compare)(check_ref, check_
     size_t *first, size_t *end);
 int check_compare_value(check_ref a, check_ref b); /* value only */
 bool check_is_dead_topic(const struct check *check, uint32_t topic, uint32_t *group);
-/* Answered ok, or in doubt and seen by somebody until then. */
+/* Answered ok, or outcome unknown and seen by somebody until then. */
 bool check_is_promised(const struct check *check, check_ref send, uint64_t until_us);
 /* Until when what is seen has to be done in a group that was drained. */
 uint64_t check_drained_us(check_ref group);
-/* A receive of this group that ended in doubt and was invoked before `us`. */
-bool check_has_doubt(const struct check *check, uint32_t group, uint64_t us);
+/* A receive of this group that ended uncertain and was invoked before `us`. */
+bool check_has_uncertain(const struct check *check, uint32_t group, uint64_t us);
 
 void check_durable_run(struct check *check); /* C1 C2 C3 C8 C19 */
 void check_order_run(struct check *check);   /* C7 C15 */

@@ -158,7 +158,7 @@ static void judge_value(struct check *check, check_ref group, check_ref send)
         check_breach(check, 12, "value %llu was done in group %s and is dead there too",
             U64(send->value), name);
     if (found.places > 0 && found.attempt_max < group->max &&
-        !check_has_doubt(check, group->group, UINT64_MAX))
+        !check_has_uncertain(check, group->group, UINT64_MAX))
         check_breach(check, 12, "value %llu is dead in group %s after attempt %u of %u",
             U64(send->value), name, found.attempt_max, group->max);
     if (found.dead != NULL && found.last_asked_us > found.dead->completed_us)

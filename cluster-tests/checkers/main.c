@@ -45,10 +45,11 @@ static void add(struct history *history, const char *path)
 
 static int print(const struct check_report *report, uint64_t proof)
 {
-    printf("sends=%llu ok=%llu doubt=%llu failed=%llu got=%llu again=%llu acked=%llu stored=%llu "
+    printf("sends=%llu ok=%llu uncertainty=%llu failed=%llu got=%llu again=%llu acked=%llu "
+           "stored=%llu "
            "dead=%llu breaches=%llu\n",
         (unsigned long long)report->sends, (unsigned long long)report->sends_ok,
-        (unsigned long long)report->sends_doubt, (unsigned long long)report->sends_failed,
+        (unsigned long long)report->sends_uncertain, (unsigned long long)report->sends_failed,
         (unsigned long long)report->got, (unsigned long long)report->again,
         (unsigned long long)report->acks_ok, (unsigned long long)report->stored,
         (unsigned long long)report->dead, (unsigned long long)report->breach_count);

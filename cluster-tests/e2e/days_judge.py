@@ -144,7 +144,7 @@ def faults(run: Run) -> Verdict:
         # It may go on in volumes that retention frees, and refuse nothing: but it gets no more of them.
         grown = max(sample.journal for sample in during) - during[0].journal if during else 0
         if fault.what == "full" and grown > run.volume_bytes:
-            complaints.append(f"{fault.node} had room for {grown >> 20} MiB more")
+            complaints.append(f"{fault.node} had space for {grown >> 20} MiB more")
     return complaints, ", ".join(f"{fault.node} {fault.what} for {(fault.end_ms - fault.begin_ms) // 1000} s" for fault in run.faults)
 
 
@@ -267,7 +267,7 @@ def selftest() -> int:
     names = list(CHECKS)
     breaks: dict[str, tuple[int, str, Callable[[list[str]], list[str]]]] = {
         "a disk that was not full": (0, "samples.tsv", lambda rows: [row.replace(" 0 1 0", " 1073741824 1 0") for row in rows]),
-        "one that had room for more": (0, "samples.tsv", lambda rows: [" ".join([*row.split()[:3], row.split()[2], *row.split()[4:]]) if " 0 1 0" in row else row
+        "one that had space for more": (0, "samples.tsv", lambda rows: [" ".join([*row.split()[:3], row.split()[2], *row.split()[4:]]) if " 0 1 0" in row else row
                                                                        for row in rows]),
         "a disk that did not fail": (0, "samples.tsv", lambda rows: [row[:-1] + "0" for row in rows]),
         "a refusal out of the blue": (1, "busy.sent", lambda rows: rows + ["refused 7 90000 storage is full"]),

@@ -22,5 +22,5 @@ const gap = kind => {
 const gaps = { stored: gap('sent'), received: gap('got') };
 for (const [what, ms] of Object.entries(gaps)) if (ms > GAP_MS) breaches.push(`nothing ${what} for ${ms} ms`);
 if (!(last > Number(back) + 3000)) breaches.push('it sent nothing after the node was back');
-console.log(`# ${language}: ${count.sent} sent, ${count.doubt + count['receive-error']} errors, at most ${gaps.stored} ms without a send, ${gaps.received} ms without a receive`);
+console.log(`# ${language}: ${count.sent} sent, ${count.uncertain + count['receive-error']} errors, at most ${gaps.stored} ms without a send, ${gaps.received} ms without a receive`);
 console.log(`${breaches.length ? 'not ok' : 'ok'} - ${language}: goes on by itself when the owner of its shards is killed${breaches.length ? ': ' + breaches.slice(0, 3).join('; ') : ''}`);

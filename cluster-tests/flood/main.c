@@ -209,9 +209,9 @@ int main(int argc, char **argv)
     program.flood = flood_parse(program.config.attack);
     if (program.flood == FLOOD_COUNT)
         die("--attack: no such attack", program.config.attack);
-    const struct env_uv_options door = { .log_level = LOG_ERROR };
+    const struct env_uv_options env_options = { .log_level = LOG_ERROR };
     tls_process_init();
-    if (env_uv_create(&door, &program.env) != STATUS_OK)
+    if (env_uv_create(&env_options, &program.env) != STATUS_OK)
         die("event loop", "cannot be made");
     if (text_parse_address(bytes_from_text(program.config.endpoint), program.address.host,
             sizeof(program.address.host), &program.address.port) != STATUS_OK)

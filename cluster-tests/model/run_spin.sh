@@ -49,15 +49,15 @@ clean  seglog_tail -DROT=1 -DDEAD=1 -DSTOP
 caught seglog_tail -DROT=1 -DDEAD=1 -DM_REACH
 caught seglog_tail -DROT=1 -DDEAD=1 -DM_NO_IDLE
 caught seglog_tail -DROT=1 -DDEAD=1 -DNO_LAC_HINT
-clean  seglog_tail -DDOUBT=1 -DDEAD=1
-caught seglog_tail -DDOUBT=1 -DDEAD=1 -DM_REACH
-caught seglog_tail -DDOUBT=1 -DDEAD=1 -DM_P9
-caught seglog_tail -DDOUBT=1 -DM_LIMBO_F
+clean  seglog_tail -DUNVERIFIED=1 -DDEAD=1
+caught seglog_tail -DUNVERIFIED=1 -DDEAD=1 -DM_REACH
+caught seglog_tail -DUNVERIFIED=1 -DDEAD=1 -DM_P9
+caught seglog_tail -DUNVERIFIED=1 -DM_LIMBO_F
 clean  seglog_tail -DWIPE=1
 caught seglog_tail -DWIPE=1 -DM_REACH
 caught seglog_tail -DWIPE=1 -DM_P2
-clean  seglog_tail -DDOUBT=1 -DROT=1 -DROT_SEEN -DR=2 -DCR=0
-caught seglog_tail -DDOUBT=1 -DROT=1 -DROT_SEEN -DR=2 -DCR=0 -DM_P10
+clean  seglog_tail -DUNVERIFIED=1 -DROT=1 -DROT_SEEN -DR=2 -DCR=0
+caught seglog_tail -DUNVERIFIED=1 -DROT=1 -DROT_SEEN -DR=2 -DCR=0 -DM_P10
 clean  seglog_tail -DSTALE -DR=2
 caught seglog_tail -DSTALE -DR=2 -DM_P12
 caught seglog_tail -DSTALE -DR=2 -DNO_ASK_CUT
@@ -69,7 +69,7 @@ ROWS
 clean  seglog_roll -DNN=3 -DC0=1 -DCX=2
 clean  seglog_tail -DROT=1 -DR=2
 clean  seglog_tail -DROT=1 -DDEAD=1 -DN=2
-clean  seglog_tail -DDOUBT=1 -DDEAD=1 -DN=2
+clean  seglog_tail -DUNVERIFIED=1 -DDEAD=1 -DN=2
 ROWS
 }
 # One row: its line to FILE, first word ok or UNEXPECTED.

@@ -37,7 +37,7 @@ struct consumer {
     struct bench *bench;
     struct consume consume;
     struct shard_ack acks[BATCH_MAX];
-    struct relay_call calls[BATCH_MAX];
+    struct forward_call calls[BATCH_MAX];
     uint32_t open_count; /* of acks */
 };
 

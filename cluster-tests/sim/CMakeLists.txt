@@ -1,7 +1,7 @@
 # The real metadata node, storage node and shard, each on a machine of its own, under power cuts.
 tide_test(cluster_sim_tests
     SOURCES sim_cluster.c test_cluster.c ../../compute/shard/tests/sim_clients.c
-    USES tide_meta tide_storage tide_shard tide_stubs tide_env_sim LABEL sim TIMEOUT 600)
+    USES tide_meta tide_storage tide_shard tide_clients tide_env_sim LABEL sim TIMEOUT 600)
 
 # Whole clusters: all roles, the gateway too, clients that speak protocol bytes, a nemesis, the judge.
 set(sim_whole sim_bill.c sim_client.c sim_consumer.c sim_drain.c sim_dump.c sim_neighbour.c sim_nemesis.c sim_operator.c sim_options.c
@@ -10,7 +10,7 @@ list(APPEND sim_whole sim_elastic.c sim_isolation.c)
 list(APPEND sim_whole sim_quota.c sim_quota_check.c sim_threshold.c)
 list(APPEND sim_whole sim_sleep.c)
 tide_library(tide_sim SOURCES ${sim_whole}
-    USES tide_checkers tide_compute tide_shard tide_meta tide_storage tide_stubs tide_grpc
+    USES tide_checkers tide_compute tide_shard tide_meta tide_storage tide_clients tide_grpc
         tide_http_admin tide_env_sim)
 tide_program(cluster_sim SOURCES main.c USES tide_sim)
 tide_test(campaign_tests SOURCES test_campaign.c USES tide_sim LABEL sim TIMEOUT 900)

@@ -23,10 +23,10 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_run.h"
 
-#define JOBS_MAX     16
-#define SECONDS      30
-#define SPEEDS       2000
-#define PROGRESS     100 /* seeds between two words about how far it is */
+#define JOBS_MAX    16
+#define SECONDS     30
+#define SPEEDS      2000
+#define PROGRESS    100 /* seeds between two words about how far it is */
 #define CPU_SECONDS 900 /* a run that hangs; a busy machine is no reason */
 
 struct program {
@@ -224,10 +224,11 @@ static void make_run(const struct program *program, uint64_t seed, struct sim_ru
 
 static void print_result(const struct sim_result *result)
 {
-    printf("calls %llu sends %llu (doubt %llu) received %llu (again %llu) acks %llu, %u restarts, "
+    printf("calls %llu sends %llu (uncertainty %llu) received %llu (again %llu) acks %llu, %u "
+           "restarts, "
            "faults:",
         (unsigned long long)result->calls, (unsigned long long)result->sends_ok,
-        (unsigned long long)result->doubts, (unsigned long long)result->got,
+        (unsigned long long)result->uncertain, (unsigned long long)result->got,
         (unsigned long long)result->again, (unsigned long long)result->acks_ok, result->restarts);
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
         if (result->begun[i] > 0)
@@ -257,7 +258,7 @@ static void sum_up(struct program *program, const struct sim_result *result)
     program->sum.bill.leader_changes += result->bill.leader_changes;
     program->sum.calls += result->calls;
     program->sum.sends_ok += result->sends_ok;
-    program->sum.doubts += result->doubts;
+    program->sum.uncertain += result->uncertain;
     program->sum.got += result->got;
     program->sum.again += result->again;
     program->sum.acks_ok += result->acks_ok;

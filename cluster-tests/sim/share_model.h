@@ -46,7 +46,7 @@ struct model *model_create(
     uint64_t seed, enum quota_kind kind, uint32_t limit, uint32_t node_count);
 void model_destroy(struct model *model);
 void model_send(struct model *model, uint32_t node, uint32_t units);
-/* A message for a consumer. False: there is no room, and it asks again after *rest_ms. */
+/* A message for a consumer. False: there is no space, and it asks again after *rest_ms. */
 bool model_receive(struct model *model, uint32_t node, uint32_t units, uint32_t *rest_ms);
 void model_step(struct model *model);
 /* In the second that ends with that millisecond. */

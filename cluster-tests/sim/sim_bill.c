@@ -28,8 +28,8 @@ struct sim_bill {
     struct seen *given; /* `units`: how often */
     uint16_t *units;    /* by value; 0: it was not found */
     uint64_t unit_bytes;
-    uint64_t logged;    /* units in all blocks */
-    bool is_new;        /* the block that is dumped */
+    uint64_t logged; /* units in all blocks */
+    bool is_new;     /* the block that is dumped */
 
     struct bill_buffer answer;
     struct ledger_account account;
@@ -151,7 +151,7 @@ void sim_bill_delivery(struct sim_bill *bill, const struct record_consume *deliv
 
 /* ---- the ledger ------------------------------------------------------------------------------ */
 
-static void on_row(struct stub_meta_call *call)
+static void on_row(struct meta_client_call *call)
 {
     struct sim_bill *bill = (struct sim_bill *)call->context;
     struct reader in = { call->result };
@@ -178,12 +178,12 @@ static struct bytes row_get(struct sim_bill *bill, uint64_t kind, uint64_t key)
 
     BILL_PUT(&request, BILL_KEYS, keys);
     op->is_done = false;
-    op->call = (struct stub_meta_call){ .method = META_LEDGER,
+    op->call = (struct meta_client_call){ .method = META_LEDGER,
         .payload = bill_buffer_bytes(&request),
         .deadline_ns = env_now_ns(op->world->operator_env) + CALL_MS * MS,
         .done = on_row,
         .context = bill };
-    stub_meta_call(op->meta, &op->call);
+    meta_client_call(op->meta, &op->call);
     while (!op->is_done)
         sim_world_run_until(op->world, env_sim_now_ns(op->world->sim) + MS);
     bill_buffer_free(&request);
@@ -324,7 +324,7 @@ const char *sim_bill_check(struct sim_bill *bill, const struct history *history)
     if (sum->sent < bounds.sent_min || sum->sent > bounds.sent_max)
         (void)wrong(bill,
             "C17: %" PRIu64 " units are billed as sent; acknowledged were %" PRIu64
-            ", with those in doubt %" PRIu64,
+            ", with those of unknown outcome %" PRIu64,
             sum->sent, bounds.sent_min, bounds.sent_max);
     if (sum->delivered < bounds.got ||
         (bill->blocks != NULL && sum->delivered != given_units(bill)))

@@ -1,5 +1,5 @@
 /* C17, billing is exact. At a run's end the ledger is compared with the clients' history (what was
- * acknowledged is billed, and nothing beyond what is in doubt), and each closed hour with the
+ * acknowledged is billed, and nothing beyond what is uncertain), and each closed hour with the
  * blocks that the replicas hold, counted anew. Hours last seconds here. */
 #pragma once
 

@@ -165,7 +165,7 @@ static void shard_start(struct sim_cluster *cluster)
     cluster->shard = shard_create(&options);
 }
 
-static void on_renewed(struct stub_meta_call *call)
+static void on_renewed(struct meta_client_call *call)
 {
     (void)call;
 }
@@ -176,13 +176,13 @@ static void on_renew_timer(struct env_timer *timer)
     struct env *env = cluster->env[SIM_OWNER];
 
     env_timer_after_ms(env, &cluster->renew_timer, RENEW_MS, on_renew_timer);
-    cluster->renew = (struct stub_meta_call){ .method = META_RENEW,
+    cluster->renew = (struct meta_client_call){ .method = META_RENEW,
         .renew = { .node = { owner_uuid, cluster->incarnation },
             .state = META_NODE_ACTIVE,
             .format = FORMAT_LAST },
         .deadline_ns = env_now_ns(env) + (RENEW_MS - 1) * 1000000ull,
         .done = on_renewed };
-    stub_meta_call(cluster->meta, &cluster->renew);
+    meta_client_call(cluster->meta, &cluster->renew);
 }
 
 static void on_retry(struct env_timer *timer)
@@ -200,7 +200,7 @@ static void owner_row(struct sim_cluster *cluster, const struct meta_row *row)
         cluster->is_instance_made = true;
 }
 
-static void on_command(struct stub_meta_call *call)
+static void on_command(struct meta_client_call *call)
 {
     struct sim_cluster *cluster = CONTAINER_OF(call, struct sim_cluster, call);
     enum status status = call->status;
@@ -250,11 +250,11 @@ static void owner_step(struct sim_cluster *cluster)
                     .ack_quorum = 1,
                     .retention_ms = 86400000 } } };
     }
-    cluster->call = (struct stub_meta_call){ .method = META_COMMAND,
+    cluster->call = (struct meta_client_call){ .method = META_COMMAND,
         .command = command,
         .deadline_ns = env_now_ns(cluster->env[SIM_OWNER]) + COMMAND_MS * 1000000ull,
         .done = on_command };
-    stub_meta_call(cluster->meta, &cluster->call);
+    meta_client_call(cluster->meta, &cluster->call);
 }
 
 static void watch_on_snapshot(void *context)
@@ -276,7 +276,7 @@ static void watch_on_row(const struct meta_row *row, void *context)
     cr_assert_eq(
         text_parse_address(row->node.rpc, address.host, sizeof(address.host), &address.port),
         STATUS_OK);
-    stub_storage_node(cluster->stub_storage, row->node.uuid, &address);
+    storage_client_node(cluster->storage_client, row->node.uuid, &address);
 }
 
 static void watch_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *context)
@@ -289,14 +289,14 @@ static void watch_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, v
 
 static void owner_start(struct sim_cluster *cluster)
 {
-    static const struct stub_meta_watch_handlers handlers = {
+    static const struct meta_client_watch_handlers handlers = {
         .on_snapshot_begin = watch_on_snapshot, .on_row = watch_on_row, .on_index = watch_on_index
     };
     struct env *env = cluster->env[SIM_OWNER];
-    struct stub_meta_options meta = { .env = env, .address_count = 1, .cluster = cluster_uuid };
-    struct stub_storage_options storage = { .env = env, .cluster = cluster_uuid };
-    struct stub_meta_watch_handlers *mine =
-        (struct stub_meta_watch_handlers *)mem_alloc(env->mem, sizeof(*mine));
+    struct meta_client_options meta = { .env = env, .address_count = 1, .cluster = cluster_uuid };
+    struct storage_client_options storage = { .env = env, .cluster = cluster_uuid };
+    struct meta_client_watch_handlers *mine =
+        (struct meta_client_watch_handlers *)mem_alloc(env->mem, sizeof(*mine));
 
     *mine = handlers;
     mine->context = cluster;
@@ -307,10 +307,10 @@ static void owner_start(struct sim_cluster *cluster)
     cluster->owner_started_ns = env_sim_now_ns(cluster->world);
     memset(&cluster->timer, 0, sizeof(cluster->timer));
     memset(&cluster->renew_timer, 0, sizeof(cluster->renew_timer));
-    cluster->meta = stub_meta_create(&meta);
-    cluster->stub_storage = stub_storage_create(&storage);
-    cluster->link = storage_link_create(env, cluster->stub_storage);
-    stub_meta_watch(cluster->meta, mine, false);
+    cluster->meta = meta_client_create(&meta);
+    cluster->storage_client = storage_client_create(&storage);
+    cluster->link = storage_link_create(env, cluster->storage_client);
+    meta_client_watch(cluster->meta, mine, false);
     owner_step(cluster);
 }
 

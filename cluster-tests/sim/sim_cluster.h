@@ -8,8 +8,8 @@
 #include "base/prng.h"
 #include "compute/shard/tests/sim_clients.h"
 #include "meta/voter.h"
-#include "net/stub_meta.h"
-#include "net/stub_storage.h"
+#include "net/meta_client.h"
+#include "net/storage_client.h"
 #include "storage/storage_node.h"
 
 enum sim_role { SIM_META, SIM_STORAGE, SIM_OWNER, SIM_ROLES };
@@ -31,12 +31,12 @@ struct sim_cluster {
     bool is_storage_stopped;
     char storage_reason[512];
 
-    struct stub_meta *meta;
-    struct stub_storage *stub_storage;
+    struct meta_client *meta;
+    struct storage_client *storage_client;
     struct storage_link *link;
     struct shard *shard;
     struct shard_limits limits;
-    struct stub_meta_call call, renew;
+    struct meta_client_call call, renew;
     struct env_timer timer, renew_timer;
     uint64_t incarnation, shard_id;
     bool is_instance_made, is_serving, is_over;

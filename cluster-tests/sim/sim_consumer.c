@@ -131,12 +131,12 @@ static void receive_on_end(
 {
     struct sim_process *process = (struct sim_process *)context;
     struct sim_clients *clients = process->clients;
-    bool is_doubtful = code != 0 || sim_client_outcome(process->code, true) == HISTORY_INFO;
+    bool is_uncertain = code != 0 || sim_client_outcome(process->code, true) == HISTORY_INFO;
 
     (void)call;
     (void)text;
     process->is_busy = false;
-    if (is_doubtful) {
+    if (is_uncertain) {
         uint32_t topic = name_topic(process), group = name_group(process);
         struct history_event *event = history_add(&clients->history, HISTORY_RECEIVE);
 
@@ -255,7 +255,8 @@ static void answer_on_end(struct grpc_client_call *call, int code, struct bytes 
     event->outcome = (uint8_t)outcome;
     event->completed_us = sim_client_now_us(clients);
     event->code = (uint32_t)(process->code != 0 ? process->code : code);
-    if (event->kind == HISTORY_ACK && outcome != HISTORY_FAIL) { /* in doubt: nobody need come */
+    if (event->kind == HISTORY_ACK &&
+        outcome != HISTORY_FAIL) { /* outcome unknown: nobody need come */
         clients->acks_ok += outcome == HISTORY_OK;
         sim_client_done(process, event->value);
     }

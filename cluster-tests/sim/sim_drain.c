@@ -20,7 +20,7 @@ static struct meta_row mark_row(const struct sim_node *node, enum meta_node_mark
         .node = { .uuid = node->uuid, .role = META_ROLE_COMPUTE, .mark = (uint8_t)mark } };
 }
 
-static void on_marked(struct stub_meta_call *call)
+static void on_marked(struct meta_client_call *call)
 {
     struct sim_drain *drain = (struct sim_drain *)call->context;
     uint8_t mark = call->command.row.node.mark;
@@ -39,12 +39,12 @@ static void set_mark(struct sim_drain *drain, const struct sim_node *node, enum 
     drain->is_calling = true;
     drain->number = node->number;
     drain->marked |= 1u << node->number;
-    drain->call = (struct stub_meta_call){ .method = META_COMMAND,
+    drain->call = (struct meta_client_call){ .method = META_COMMAND,
         .command = { .type = META_NODE_MARK, .row = mark_row(node, mark) },
         .deadline_ns = env_now_ns(drain->op->world->operator_env) + CALL_MS * MS,
         .done = on_marked,
         .context = drain };
-    stub_meta_call(drain->op->meta, &drain->call);
+    meta_client_call(drain->op->meta, &drain->call);
 }
 
 uint64_t sim_drain_step(struct sim_drain *drain, uint64_t now_us)

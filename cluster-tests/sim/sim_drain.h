@@ -12,7 +12,7 @@ struct sim_drain {
     uint32_t marked;  /* may be cordoned or drained; bit i: compute node i */
     uint32_t number;  /* of the node that `call` is about */
     bool is_calling;
-    struct stub_meta_call call;
+    struct meta_client_call call;
 };
 
 void sim_drain_begin(struct sim_drain *drain, struct sim_operator *op);

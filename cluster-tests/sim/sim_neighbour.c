@@ -6,12 +6,12 @@
 #include "cluster-tests/sim/sim_bill.h"
 #include "compute/ownership.h"
 
-#define NAME        "neighbour"
-#define MS          1000000ull
-#define CALL_MS     2000u
-#define AGAIN_MS    200u
-#define GONE_MS_MAX 20000u
-#define REFUSED_MS  2000u
+#define NAME           "neighbour"
+#define MS             1000000ull
+#define CALL_MS        2000u
+#define AGAIN_MS       200u
+#define GONE_MS_MAX    20000u
+#define REFUSED_MS     2000u
 #define STORM          2u  /* the option's value */
 #define STORM_TPS      40u /* half of it for sends */
 #define STORM_THINK_MS 2u
@@ -19,13 +19,13 @@
 
 static void delete_begin(struct env_timer *timer);
 
-static void delete_on_done(struct stub_meta_call *call)
+static void delete_on_done(struct meta_client_call *call)
 {
     struct sim_neighbour *neighbour = (struct sim_neighbour *)call->context;
     struct sim_world *world = neighbour->op->world;
 
     neighbour->is_calling = false;
-    /* Not found: a try before this one was in doubt. */
+    /* Not found: a try before this one was uncertain. */
     neighbour->is_deleted = call->status == STATUS_OK || call->status == STATUS_NOT_FOUND;
     neighbour->deleted_us = sim_client_now_us(neighbour->clients);
     sim_world_say(world, "the neighbour is deleted: %s", status_name(call->status));
@@ -40,14 +40,14 @@ static void delete_begin(struct env_timer *timer)
     if (neighbour->asked_us == 0)
         neighbour->asked_us = sim_client_now_us(neighbour->clients);
     neighbour->is_calling = true;
-    neighbour->call = (struct stub_meta_call){ .method = META_COMMAND,
+    neighbour->call = (struct meta_client_call){ .method = META_COMMAND,
         .command = { .type = META_INSTANCE_DELETE,
             .row = { .table = META_TABLE_INSTANCE,
                 .instance = { .id = neighbour->instance, .name = BYTES_LITERAL(NAME) } } },
         .deadline_ns = env_now_ns(neighbour->op->world->operator_env) + CALL_MS * MS,
         .done = delete_on_done,
         .context = neighbour };
-    stub_meta_call(neighbour->op->meta, &neighbour->call);
+    meta_client_call(neighbour->op->meta, &neighbour->call);
 }
 
 static void send_begin(struct env_timer *timer)
@@ -180,7 +180,8 @@ static const char *left_at(struct sim_neighbour *neighbour, struct sim_node *nod
     }
     if (storage_node_not_ready(node->storage) != NULL)
         return NULL;
-    for (const struct segment *segment = depot_table(storage_node_depot(node->storage))->segments;
+    for (const struct segment *segment =
+             segment_store_table(storage_node_store(node->storage))->segments;
          segment != NULL; segment = (const struct segment *)segment->hh.next) {
         if (segment->id.shard.value > count)
             return "a segment";

@@ -14,7 +14,7 @@ struct sim_neighbour {
     struct sim_clients *clients; /* NULL: the run has no neighbour */
     struct instance_id instance;
     struct sim_clients *judged; /* borrowed */
-    struct stub_meta_call call;
+    struct meta_client_call call;
     struct env_timer timer;
     bool is_calling, is_deleted;
     uint64_t asked_us, deleted_us; /* the first try of the deletion began, the last one ended */

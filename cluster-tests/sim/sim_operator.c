@@ -193,7 +193,7 @@ static void on_row(const struct meta_row *row, void *context)
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE &&
         text_parse_address(row->node.rpc, address.host, sizeof(address.host), &address.port) ==
             STATUS_OK)
-        stub_storage_node(op->storage, row->node.uuid, &address);
+        storage_client_node(op->storage, row->node.uuid, &address);
 }
 
 static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *context)
@@ -207,10 +207,10 @@ static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *c
 void sim_operator_open(struct sim_operator *op, struct sim_world *world)
 {
     struct env *env = world->operator_env;
-    struct stub_meta_options meta = {
+    struct meta_client_options meta = {
         .env = env, .tls = world->operator_tls, .cluster = world->cluster
     };
-    const struct stub_storage_options storage = {
+    const struct storage_client_options storage = {
         .env = env, .tls = world->operator_tls, .cluster = world->cluster
     };
 
@@ -224,12 +224,12 @@ void sim_operator_open(struct sim_operator *op, struct sim_world *world)
         (void)text_format(address->host, sizeof(address->host), "m%u", i + 1);
         address->port = 9701;
     }
-    op->meta = stub_meta_create(&meta);
-    op->storage = stub_storage_create(&storage);
-    op->handlers = (struct stub_meta_watch_handlers){
+    op->meta = meta_client_create(&meta);
+    op->storage = storage_client_create(&storage);
+    op->handlers = (struct meta_client_watch_handlers){
         .on_snapshot_begin = on_snapshot, .on_row = on_row, .on_index = on_index, .context = op
     };
-    stub_meta_watch(op->meta, &op->handlers, false);
+    meta_client_watch(op->meta, &op->handlers, false);
 }
 
 static void on_closed(void *context)
@@ -248,10 +248,10 @@ void sim_operator_close(struct sim_operator *op)
     struct mem *mem = op->world->operator_env->mem;
 
     op->is_done = false;
-    stub_meta_close(op->meta, on_closed, op);
+    meta_client_close(op->meta, on_closed, op);
     wait_done(op);
     op->is_done = false;
-    stub_storage_close(op->storage, on_closed, op);
+    storage_client_close(op->storage, on_closed, op);
     wait_done(op);
     mem_free(mem, op->segments);
     mem_free(mem, op->answer);
@@ -260,7 +260,7 @@ void sim_operator_close(struct sim_operator *op)
 /* ---- commands ----------------------------------------------------------------------------------
  */
 
-static void on_command(struct stub_meta_call *call)
+static void on_command(struct meta_client_call *call)
 {
     struct sim_operator *op = (struct sim_operator *)call->context;
     struct meta_row row;
@@ -283,12 +283,12 @@ static bool command(
 
     do {
         op->is_done = false;
-        op->call = (struct stub_meta_call){ .method = META_COMMAND,
+        op->call = (struct meta_client_call){ .method = META_COMMAND,
             .command = { .type = type, .row = *row },
             .deadline_ns = env_now_ns(op->world->operator_env) + COMMAND_MS * MS,
             .done = on_command,
             .context = op };
-        stub_meta_call(op->meta, &op->call);
+        meta_client_call(op->meta, &op->call);
         wait_done(op);
     } while (op->status != STATUS_OK && status_class(op->status) != STATUS_CLASS_FINAL &&
              sim_world_now_ms(op->world) < until_ms);

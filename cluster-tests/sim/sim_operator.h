@@ -4,8 +4,8 @@
 
 #include "cluster-tests/checkers/history.h"
 #include "cluster-tests/sim/sim_world.h"
-#include "net/stub_meta.h"
-#include "net/stub_storage.h"
+#include "net/meta_client.h"
+#include "net/storage_client.h"
 
 #define SIM_TOPICS_MAX   4
 #define SIM_GROUPS_MAX   4 /* and the auditor */
@@ -24,10 +24,10 @@ struct sim_name {
 
 struct sim_operator {
     struct sim_world *world;
-    struct stub_meta *meta;
-    struct stub_storage *storage;
-    struct stub_meta_watch_handlers handlers;
-    struct stub_meta_call call;
+    struct meta_client *meta;
+    struct storage_client *storage;
+    struct meta_client_watch_handlers handlers;
+    struct meta_client_call call;
     struct rpc_call rpc;
     bool is_done;
     enum status status;

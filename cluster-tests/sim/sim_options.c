@@ -57,7 +57,7 @@ static void draw_late(struct sim_options *options)
     options->clocks = prng_chance(&prng, 500) ? 1 : prng_between(&prng, 2, most_clocks(options));
     options->push = prng_chance(&prng, 400);
     options->twins = prng_chance(&prng, 300);
-    /* Two of four leave a quorum that has room, for shards that move to it. */
+    /* Two of four leave a quorum that has space, for shards that move to it. */
     if (options->stays_full == 1 && options->storage == 4 && options->trouble_ms == 1000)
         options->stays_full = prng_between(&prng, 1, 2);
     options->drains = prng_chance(&prng, 400);

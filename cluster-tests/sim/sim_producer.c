@@ -1,6 +1,6 @@
-/* A producer: a batch of new messages, one request, a pause. What is in doubt is sent again, as the
- * official clients do, where that is promised to give one record: a try that goes to another shard
- * may be a second one. */
+/* A producer: a batch of new messages, one request, a pause. What is uncertain is sent again, as
+ * the official clients do, where that is promised to give one record: a try that goes to another
+ * shard may be a second one. */
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_isolation.h"

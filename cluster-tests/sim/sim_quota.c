@@ -98,7 +98,7 @@ static void change_later(struct sim_quota *quota)
 }
 
 /* Whatever became of it, the rows tell. */
-static void on_changed(struct stub_meta_call *call)
+static void on_changed(struct meta_client_call *call)
 {
     change_later((struct sim_quota *)call->context);
 }
@@ -107,12 +107,12 @@ static void on_timer(struct env_timer *timer)
 {
     struct sim_quota *quota = CONTAINER_OF(timer, struct sim_quota, timer);
 
-    quota->call = (struct stub_meta_call){ .method = META_COMMAND,
+    quota->call = (struct meta_client_call){ .method = META_COMMAND,
         .command = { .type = META_INSTANCE_UPDATE, .row = draw_specification(quota) },
         .deadline_ns = env_now_ns(quota->world->operator_env) + COMMAND_MS * MS,
         .done = on_changed,
         .context = quota };
-    stub_meta_call(quota->threshold.meta, &quota->call);
+    meta_client_call(quota->threshold.meta, &quota->call);
 }
 
 static bool set_caps(struct sim_quota *quota, struct sim_operator *op)

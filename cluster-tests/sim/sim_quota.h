@@ -18,7 +18,7 @@ struct sim_quota {
     uint8_t policy;
     uint64_t begun_us; /* the phase under faults */
     struct env_timer timer;
-    struct stub_meta_call call;
+    struct meta_client_call call;
     bool is_changing; /* the operator goes on */
 };
 

@@ -20,7 +20,7 @@ static const char *const kind_names[] = { "", "instance's sends", "instance's re
 
 /* ---- the record ------------------------------------------------------------------------------ */
 
-/* Room for one more: an array doubles whenever its count is a power of two. */
+/* Space for one more: an array doubles whenever its count is a power of two. */
 static void *grow(struct sim_quota_check *check, void *items, uint32_t count, size_t item_bytes)
 {
     if ((count & (count - 1)) != 0)

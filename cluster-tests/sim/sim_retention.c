@@ -67,12 +67,12 @@ static void hold_all(struct sim_world *world, bool is_held)
 /* In the history from `from` on, of the values from `first` on: answered OK, and no auditor got
  * them. Where one still got some in the last second, slow disks may have the rest. */
 static uint64_t count_missing(
-    const struct sim_clients *clients, size_t from, uint64_t first, bool *has_doubt)
+    const struct sim_clients *clients, size_t from, uint64_t first, bool *has_uncertain)
 {
     const struct history *history = &clients->history;
     uint64_t missing = 0, read_us = 0;
 
-    *has_doubt = false;
+    *has_uncertain = false;
     for (size_t i = from; i < history->count; i++) {
         const struct history_event *event = &history->events[i];
         bool is_auditor = strcmp(history_name_text(history, event->group), "auditor") == 0;
@@ -84,9 +84,9 @@ static uint64_t count_missing(
             missing--;
         if (event->kind == HISTORY_GOT && is_auditor)
             read_us = event->completed_us;
-        *has_doubt |= event->kind == HISTORY_RECEIVE && is_auditor;
+        *has_uncertain |= event->kind == HISTORY_RECEIVE && is_auditor;
     }
-    *has_doubt |= read_us + 1000000 > sim_client_now_us(clients);
+    *has_uncertain |= read_us + 1000000 > sim_client_now_us(clients);
     return missing;
 }
 
@@ -95,7 +95,7 @@ void sim_retention_stays(struct sim_retention *retention)
     struct sim_clients *clients = retention->clients;
     uint64_t first = clients->next_value, missing;
     size_t from = clients->history.count;
-    bool has_doubt;
+    bool has_uncertain;
 
     retention->why[0] = 0;
     sim_client_audit(clients, false);
@@ -110,8 +110,8 @@ void sim_retention_stays(struct sim_retention *retention)
     hold_all(retention->world, false);
     sim_client_audit(clients, true);
     wait_ms(retention, READ_MS);
-    missing = count_missing(clients, from, first, &has_doubt);
-    if (missing > 0 && !has_doubt)
+    missing = count_missing(clients, from, first, &has_uncertain);
+    if (missing > 0 && !has_uncertain)
         (void)text_format(retention->why, sizeof(retention->why),
             "%llu of %llu messages did not outlast a power cut that was longer than the retention",
             (unsigned long long)missing, (unsigned long long)(clients->next_value - first));

@@ -369,7 +369,7 @@ static void judge(struct run *run)
     check_history(&run->clients->history, report);
     memcpy(result->of_clause, report->of_clause, sizeof(result->of_clause));
     result->sends_ok = report->sends_ok;
-    result->doubts = report->sends_doubt;
+    result->uncertain = report->sends_uncertain;
     result->got = report->got;
     result->again = report->again;
     result->acks_ok = report->acks_ok;

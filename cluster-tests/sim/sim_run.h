@@ -33,7 +33,7 @@ struct sim_result {
     uint32_t restarts;
     char why[400];
     uint64_t of_clause[21];
-    uint64_t sends_ok, got, again, acks_ok, events, doubts;
+    uint64_t sends_ok, got, again, acks_ok, events, uncertain;
     uint64_t settled_ms;    /* after the heal */
     uint64_t unserved_ms;   /* the longest time of a shard with nothing in the way */
     uint64_t time_apart_ms; /* cluster time from the true time */

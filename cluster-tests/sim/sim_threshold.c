@@ -187,7 +187,7 @@ static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *c
 void sim_threshold_open(struct sim_threshold *threshold, struct sim_quota_check *check)
 {
     const struct sim_world *world = check->world;
-    struct stub_meta_options options = {
+    struct meta_client_options options = {
         .env = world->operator_env, .tls = world->operator_tls, .cluster = world->cluster
     };
 
@@ -198,12 +198,12 @@ void sim_threshold_open(struct sim_threshold *threshold, struct sim_quota_check 
         address->port = 9701;
     }
     *threshold = (struct sim_threshold){ .check = check,
-        .meta = stub_meta_create(&options),
+        .meta = meta_client_create(&options),
         .handlers = { .on_snapshot_begin = on_snapshot,
             .on_row = on_row,
             .on_index = on_index,
             .context = threshold } };
-    stub_meta_watch(threshold->meta, &threshold->handlers, false);
+    meta_client_watch(threshold->meta, &threshold->handlers, false);
 }
 
 static void on_closed(void *context)
@@ -215,7 +215,7 @@ void sim_threshold_close(struct sim_threshold *threshold)
 {
     struct sim_world *world = threshold->check->world;
 
-    stub_meta_close(threshold->meta, on_closed, threshold);
+    meta_client_close(threshold->meta, on_closed, threshold);
     while (!threshold->is_closed)
         sim_world_run_until(world, env_sim_now_ns(world->sim) + MS);
 }

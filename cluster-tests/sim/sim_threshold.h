@@ -5,12 +5,12 @@
 #pragma once
 
 #include "cluster-tests/sim/sim_quota_check.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 struct sim_threshold {
     struct sim_quota_check *check; /* borrowed; breaches go there */
-    struct stub_meta *meta;        /* others may call it too */
-    struct stub_meta_watch_handlers handlers;
+    struct meta_client *meta;      /* others may call it too */
+    struct meta_client_watch_handlers handlers;
     bool is_closed;
     struct capacity now;         /* of the last row */
     struct capacity_change last; /* of its history */

@@ -64,7 +64,7 @@ struct sim_world {
     struct uuid cluster;
     bool is_verbose;
     bool keeps_all; /* surplus nodes are started again, too */
-    bool is_pause; /* clients begin no call: sim_sleep.h */
+    bool is_pause;  /* clients begin no call: sim_sleep.h */
     uint64_t start_ns;
     /* Of who looks on, or NULL: at each turn of the supervisors, and at each ERROR (env_sim.h). */
     void (*look)(void *context);
@@ -86,5 +86,5 @@ uint64_t sim_world_now_ms(const struct sim_world *world); /* since create */
 struct sim_node *sim_world_node(struct sim_world *world, enum sim_role role, uint32_t number);
 PRINTF_LIKE(2, 3)
 void sim_world_say(const struct sim_world *world, const char *format, ...);
-/* "m1:9701,m2:9701" for stubs of the test itself. */
+/* "m1:9701,m2:9701" for clients of the test itself. */
 void sim_world_meta_addresses(const struct sim_world *world, char *out, size_t out_bytes);

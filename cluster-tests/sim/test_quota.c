@@ -254,7 +254,7 @@ static uint64_t admitted(const struct rig *rig, enum quota_kind kind, uint64_t f
         &rig->check, kind, ADMISSION_ADMITTED, from_ms * 1000, (from_ms + ms) * 1000);
 }
 
-/* Each second from then until now, wherever it begins. What was admitted in a burst makes room for
+/* Each second from then until now, wherever it begins. What was admitted in a burst makes space for
  * another burst, a little more than a second later: a second that begins within one needs that
  * slack to reach the same place in the next. Whole seconds from the start get none. */
 static void expect_exact(struct rig *rig, enum quota_kind kind, uint64_t from_ms, uint64_t slack_ms)

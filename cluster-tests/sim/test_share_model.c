@@ -126,7 +126,7 @@ static uint32_t short_count(const struct model *model, uint32_t from_ms)
     return count;
 }
 
-/* Sends that were admitted together make room together, up to 4 ms more than a second later: a
+/* Sends that were admitted together make space together, up to 4 ms more than a second later: a
  * second that begins just then lacks them. Three beginnings in 1,000 may be such, however
  * long it lasts. */
 Test(share_model, half_as_much_again_is_admitted_within_two_percent)

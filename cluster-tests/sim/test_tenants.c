@@ -88,9 +88,9 @@ static void limit(uint64_t size_bytes)
     cr_assert_eq(sim_operator_command(&op, &row, META_INSTANCE_UPDATE), STATUS_OK, "%s", op.text);
 }
 
-static struct depot *depot_of(uint32_t number)
+static struct segment_store *segment_store_of(uint32_t number)
 {
-    return storage_node_depot(sim_world_node(&world, SIM_STORAGE, number)->storage);
+    return storage_node_store(sim_world_node(&world, SIM_STORAGE, number)->storage);
 }
 
 /* Of the first instance, on the first node. */
@@ -98,8 +98,8 @@ static uint64_t stored(void)
 {
     uint64_t sum = 0;
 
-    for (const struct segment *segment = depot_table(depot_of(1))->segments; segment != NULL;
-         segment = (const struct segment *)segment->hh.next) {
+    for (const struct segment *segment = segment_store_table(segment_store_of(1))->segments;
+         segment != NULL; segment = (const struct segment *)segment->hh.next) {
         if (!segment->is_deleted && segment->id.shard.value <= SHARD_COUNT)
             sum += stored_bytes(segment);
     }
@@ -127,7 +127,7 @@ static bool is_refused(const char *sentence)
            strstr(clients->refusal, sentence) != NULL;
 }
 
-Test(tenants, a_full_instance_stays_full_through_faults_until_retention_makes_room)
+Test(tenants, a_full_instance_stays_full_through_faults_until_retention_makes_space)
 {
     begin(RETENTION_S, 0);
     limit(LIMIT_BYTES);
@@ -172,7 +172,7 @@ Test(tenants, half_of_the_space_is_kept_for_others_once_they_store_something)
 {
     begin(0, MIB(14));
     cr_assert(sim_operator_make(&op, "other", "other"), "%s", op.text);
-    WITHIN_S(60, stored() > depot_room_bytes(depot_of(1)) + LATE_BYTES);
+    WITHIN_S(60, stored() > segment_store_space_bytes(segment_store_of(1)) + LATE_BYTES);
     cr_assert_str_empty(clients->refusal, "beside an empty instance it takes more than half");
 
     others = sim_client_create(&world, "other");
@@ -199,7 +199,7 @@ Test(tenants, half_of_the_space_is_kept_for_others_once_they_store_something)
 /* A node's row, as the answer to a count of nothing: that changes no total. */
 static struct meta_node row;
 
-static void row_on_done(struct stub_meta_call *call)
+static void row_on_done(struct meta_client_call *call)
 {
     struct meta_row answer;
 
@@ -213,14 +213,14 @@ static void row_read(uint32_t number)
     const struct uuid uuid = sim_world_node(&world, SIM_STORAGE, number)->uuid;
     const struct view_node *node =
         cluster_view_node(sim_world_node(&world, SIM_COMPUTE, 1)->compute->view, uuid);
-    struct stub_meta_call call = { .method = META_COMMAND,
+    struct meta_client_call call = { .method = META_COMMAND,
         .command = { .type = META_NODE_COPIED,
             .row = { .table = META_TABLE_NODE,
                 .node = { .uuid = uuid, .incarnation = node->incarnation } } },
         .deadline_ns = env_now_ns(world.operator_env) + 900 * MS,
         .done = row_on_done };
 
-    stub_meta_call(op.meta, &call);
+    meta_client_call(op.meta, &call);
     run_ms(1000);
 }
 
@@ -275,7 +275,7 @@ Test(tenants, copies_are_counted_over_restarts_and_moves_of_shards_are_none)
     leave_behind(2); /* a quorum needs the third one */
     row_read(3);
     cr_expect_gt(row.recovered_bytes, 0);
-    cr_expect_eq(row.recovered_bytes, depot_stats(depot_of(3))->recovered_bytes);
-    cr_expect_eq(row.moved_bytes, moved + depot_stats(depot_of(3))->moved_bytes);
+    cr_expect_eq(row.recovered_bytes, segment_store_stats(segment_store_of(3))->recovered_bytes);
+    cr_expect_eq(row.moved_bytes, moved + segment_store_stats(segment_store_of(3))->moved_bytes);
     end();
 }

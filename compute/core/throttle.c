@@ -17,7 +17,7 @@ void throttle_init(struct throttle *throttle, struct quota_key key, uint64_t now
     *throttle = (struct throttle){ .key = key, .heard_ms = now_ms, .active_ms = now_ms };
 }
 
-static uint32_t room_for(const struct throttle *throttle, uint32_t units)
+static uint32_t space_for(const struct throttle *throttle, uint32_t units)
 {
     return (uint32_t)u64_min(units, throttle->limit);
 }
@@ -38,13 +38,13 @@ static void note_request(struct throttle *throttle, uint32_t units, uint64_t now
 
 void throttle_offer(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
-    window_add(&throttle->offered, now_ms, room_for(throttle, units));
+    window_add(&throttle->offered, now_ms, space_for(throttle, units));
     note_request(throttle, units, now_ms);
 }
 
-static bool has_room(struct throttle *throttle, uint32_t units, uint64_t now_ms)
+static bool has_space(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
-    return window_sum(&throttle->used, now_ms) + room_for(throttle, units) <= share_now(throttle);
+    return window_sum(&throttle->used, now_ms) + space_for(throttle, units) <= share_now(throttle);
 }
 
 static bool is_slowed(const struct throttle *throttle, uint64_t now_ms)
@@ -63,7 +63,7 @@ static uint32_t early_ms(const struct throttle *throttle, uint64_t now_ms)
     return (uint32_t)(due_ms - u64_min(now_ms, due_ms));
 }
 
-/* Sends that were admitted together make room together, and each late timer adds to them. Without
+/* Sends that were admitted together make space together, and each late timer adds to them. Without
  * this a long overload would end in bursts, which some seconds miss. It only delays a send, and
  * keeps back a hundredth of the share at most. */
 static bool is_crowded(struct throttle *throttle, uint64_t now_ms)
@@ -75,7 +75,7 @@ static bool is_crowded(struct throttle *throttle, uint64_t now_ms)
 
 bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
-    return (has_room(throttle, units, now_ms) && early_ms(throttle, now_ms) == 0 &&
+    return (has_space(throttle, units, now_ms) && early_ms(throttle, now_ms) == 0 &&
                !is_crowded(throttle, now_ms)) ||
            throttle->may_exceed;
 }
@@ -84,7 +84,7 @@ bool throttle_fits_soon(struct throttle *throttle, uint64_t ahead, uint32_t unit
 {
     uint64_t stays = window_recent(&throttle->used, now_ms, WINDOW_MS - SOON_MS);
 
-    return stays + ahead + room_for(throttle, units) <= share_now(throttle);
+    return stays + ahead + space_for(throttle, units) <= share_now(throttle);
 }
 
 bool throttle_may_wait(struct throttle *throttle, uint64_t ahead, uint32_t units, uint64_t now_ms)
@@ -103,8 +103,8 @@ void throttle_take(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 
 bool throttle_block(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
-    bool is_full = !has_room(throttle, units, now_ms);
-    /* The proof lapses before the window makes room after a burst. */
+    bool is_full = !has_space(throttle, units, now_ms);
+    /* The proof lapses before the window makes space after a burst. */
     bool goes_on = is_slowed(throttle, now_ms) && now_ms < throttle->blocked_until_ms;
 
     if (is_full && (goes_on || throttle_is_over(throttle, now_ms))) {
@@ -133,7 +133,7 @@ static uint64_t wanted(struct throttle *throttle, uint64_t now_ms)
     if (now_ms >= throttle->blocked_until_ms)
         return used;
     uint64_t more =
-        u64_max(used / 8 + throttle->limit / 100, room_for(throttle, throttle->largest));
+        u64_max(used / 8 + throttle->limit / 100, space_for(throttle, throttle->largest));
     return u64_max(used + more, is_slowed(throttle, now_ms) ? share_now(throttle) : 0);
 }
 
@@ -163,8 +163,8 @@ bool throttle_count_once(struct throttle *throttle)
 struct quota_refusal throttle_refusal(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
     uint64_t share = share_now(throttle);
-    uint64_t most = share - u64_min(room_for(throttle, units), share);
-    uint32_t retry_ms = has_room(throttle, units, now_ms) ? early_ms(throttle, now_ms) : 0;
+    uint64_t most = share - u64_min(space_for(throttle, units), share);
+    uint32_t retry_ms = has_space(throttle, units, now_ms) ? early_ms(throttle, now_ms) : 0;
 
     if (retry_ms == 0 && throttle_is_over(throttle, now_ms))
         retry_ms = u32_max(window_wait_ms(&throttle->used, now_ms, most), WINDOW_SLOT_MS);
@@ -188,7 +188,7 @@ struct quota_claim throttle_claim(struct throttle *throttle, uint64_t now_ms)
         .wanted = narrow(wanted(throttle, now_ms)),
         .usable = narrow(usable(throttle, now_ms)),
         .recent = narrow(window_recent(offered, now_ms, QUOTA_RECENT_MS)),
-        .largest = room_for(throttle, throttle->first != 0 ? throttle->first : throttle->largest),
+        .largest = space_for(throttle, throttle->first != 0 ? throttle->first : throttle->largest),
         .weight = throttle->weight };
 }
 
@@ -205,7 +205,7 @@ void throttle_grant(struct throttle *throttle, const struct quota_grant *grant, 
 
 void throttle_tick(struct throttle *throttle, uint64_t now_ms)
 {
-    bool admits_nothing = throttle->share < u32_max(room_for(throttle, throttle->largest), 1);
+    bool admits_nothing = throttle->share < u32_max(space_for(throttle, throttle->largest), 1);
     uint32_t part = u32_max((uint32_t)((uint64_t)throttle->limit * throttle->weight / 1000), 1);
 
     if (!throttle->has_share && now_ms >= throttle->heard_ms + THROTTLE_ALONE_MS)

@@ -20,7 +20,7 @@ static void set_up(void)
 {
     struct env_sim_options options;
     const struct cluster_view_handlers handlers = { .context = NULL };
-    struct stub_meta_options stub = { .address_count = 0 };
+    struct meta_client_options client = { .address_count = 0 };
     const struct meta_row row = { .table = META_TABLE_USER,
         .user = { .id = { 1 },
             .instance = { 9 },
@@ -30,9 +30,9 @@ static void set_up(void)
 
     env_sim_options_default(&options, 1);
     the_world = env_sim_create(&options);
-    stub.env = env_sim_node_start(env_sim_node_add(the_world, "n1"));
-    the_view = cluster_view_create(stub.env, stub_meta_create(&stub), &handlers);
-    the_access = access_create(stub.env, the_view, false, false);
+    client.env = env_sim_node_start(env_sim_node_add(the_world, "n1"));
+    the_view = cluster_view_create(client.env, meta_client_create(&client), &handlers);
+    the_access = access_create(client.env, the_view, false, false);
     fake_meta_put(&row);
     env_sim_run_until(the_world, env_sim_now_ns(the_world) + 10000000);
     ASSERT(cluster_view_user(the_view, BYTES_LITERAL("AK")) != NULL);

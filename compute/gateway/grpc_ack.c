@@ -25,7 +25,7 @@ struct ack_entry {
     bool was_lost;      /* the answer of one did not come: it may have taken effect */
     uint32_t attempt_count;
     struct compute_wait wait;
-    struct relay_call call;
+    struct forward_call call;
     union {
         struct shard_ack ack;
         struct shard_invisible invisible;
@@ -124,7 +124,7 @@ static void ack_on_done(struct shard_op *head)
     struct ack_entry *entry = (struct ack_entry *)head->context;
     enum status status = head->status;
     struct grpc_op *op = entry->op;
-    bool is_lost = status_class(status) == STATUS_CLASS_IN_DOUBT;
+    bool is_lost = status_class(status) == STATUS_CLASS_UNCERTAIN;
 
     entry->was_lost |= is_lost;
     bool can_wait =

@@ -1,5 +1,5 @@
 /* The one table from what happened inside to what a client reads. Rules behind it:
- * senders try again on every code, and codes that say "possibly stored" are for doubt only;
+ * senders try again on every code, and codes that say "possibly stored" are for uncertainty only;
  * consumers try a receipt again each second for ever, except on INVALID_RECEIPT_HANDLE. */
 #include "compute/gateway/grpc_answer.h"
 
@@ -79,12 +79,12 @@ bool grpc_answer_refuse(struct refusal *out, enum client_code code, const char *
 #define TOO_MANY "too many requests are in flight here: nothing happened, try again"
 #define NO_HANDLE                                                                                  \
     "the receipt handle is not valid any more: its time ran out, or it was never given"
-#define SEND_DOUBT                                                                                 \
+#define SEND_UNCERTAIN                                                                             \
     "not confirmed in time: the message may or may not have been stored, sending it again with "   \
     "the "                                                                                         \
     "same message id is right"
-#define RECEIPT_DOUBT "not confirmed in time: it may or may not have been recorded, try again"
-#define RECEIVE_DOUBT                                                                              \
+#define RECEIPT_UNCERTAIN "not confirmed in time: it may or may not have been recorded, try again"
+#define RECEIVE_UNCERTAIN                                                                          \
     "not confirmed in time: what was given out comes back after its invisible time"
 
 struct answer {
@@ -105,14 +105,14 @@ struct answer {
             }                                                                                      \
         }                                                                                          \
     }
-#define DOUBT(status)                                                                              \
+#define UNCERTAIN(status)                                                                          \
     {                                                                                              \
         STATUS_##status,                                                                           \
         {                                                                                          \
-            { CODE_MASTER_PERSISTENCE_TIMEOUT, SEND_DOUBT },                                       \
-                { CODE_PROXY_TIMEOUT, RECEIVE_DOUBT },                                             \
+            { CODE_MASTER_PERSISTENCE_TIMEOUT, SEND_UNCERTAIN },                                   \
+                { CODE_PROXY_TIMEOUT, RECEIVE_UNCERTAIN },                                         \
             {                                                                                      \
-                CODE_PROXY_TIMEOUT, RECEIPT_DOUBT                                                  \
+                CODE_PROXY_TIMEOUT, RECEIPT_UNCERTAIN                                              \
             }                                                                                      \
         }                                                                                          \
     }
@@ -129,9 +129,9 @@ static const struct answer answers[] = {
     ALL(NOT_OWNER, INTERNAL_SERVER_ERROR, NOBODY),
     ALL(SEALED, INTERNAL_SERVER_ERROR, NOBODY),
     ALL(FENCED, INTERNAL_SERVER_ERROR, NOBODY),
-    DOUBT(TIMEOUT),
-    DOUBT(DISCONNECTED),
-    DOUBT(DEPOSED),
+    UNCERTAIN(TIMEOUT),
+    UNCERTAIN(DISCONNECTED),
+    UNCERTAIN(DEPOSED),
     ALL(INVALID, BAD_REQUEST, "the request is not valid"),
     ALL(TOO_LARGE, PAYLOAD_TOO_LARGE,
         "the messages of one request are larger together than 5 MiB: send fewer in one batch"),

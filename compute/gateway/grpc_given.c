@@ -23,7 +23,7 @@
 struct given_return {
     struct grpc_given *given;
     struct shard_invisible invisible;
-    struct relay_call call;
+    struct forward_call call;
     bool is_open;
 };
 

@@ -14,7 +14,7 @@
 #include "compute/metering.h"
 #include "net/pb.h"
 #include "net/proto/group_defaults.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 #define OP_SPARES_MAX      1024 /* each with up to ARENA_KEPT_BYTES */
 #define OP_ARENA_BYTES_MAX (4u * GRPC_REQUEST_BYTES_MAX)
@@ -124,11 +124,11 @@ static void op_on_end(struct grpc_call *call, enum status reason)
 bool grpc_op_send(struct grpc_op *op, const struct ProtobufCMessage *message)
 {
     size_t size_bytes = pb_packed_bytes(message);
-    void *room = op->call == NULL ? NULL : grpc_call_reserve(op->call, size_bytes);
+    void *space = op->call == NULL ? NULL : grpc_call_reserve(op->call, size_bytes);
 
-    if (room == NULL)
+    if (space == NULL)
         return false;
-    pb_pack(message, room);
+    pb_pack(message, space);
     grpc_call_commit(op->call, size_bytes);
     op->answered_bytes += size_bytes;
     return true;
@@ -161,12 +161,12 @@ void grpc_op_answer(struct grpc_op *op, const struct ProtobufCMessage *message)
 
     if (op->call == NULL || op->is_answered)
         return;
-    void *room = grpc_call_reserve(op->call, size_bytes);
-    if (room == NULL) {
+    void *space = grpc_call_reserve(op->call, size_bytes);
+    if (space == NULL) {
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
         return;
     }
-    pb_pack(message, room);
+    pb_pack(message, space);
     grpc_call_commit(op->call, size_bytes);
     op->answered_bytes += size_bytes;
     grpc_op_finish(op, GRPC_OK, NULL);
@@ -252,11 +252,11 @@ void grpc_op_fail(struct grpc_op *op, enum status status, enum answer_kind kind)
 
 void *grpc_op_alloc(struct grpc_op *op, size_t size_bytes)
 {
-    void *room = arena_alloc(&op->arena, size_bytes);
+    void *space = arena_alloc(&op->arena, size_bytes);
 
-    if (room == NULL)
+    if (space == NULL)
         grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "out of memory for this request");
-    return room;
+    return space;
 }
 
 char *grpc_op_text(struct grpc_op *op, struct bytes text)
@@ -518,7 +518,7 @@ void grpc_op_topic_or_none(struct grpc_op *op, struct bytes name, grpc_op_topic_
 static void op_find_group(struct grpc_op *op);
 
 /* The group is there now (or somebody else's was first): the view only has to see it. */
-static void op_on_group_created(struct stub_meta_call *call)
+static void op_on_group_created(struct meta_client_call *call)
 {
     struct grpc_op *op = (struct grpc_op *)call->context;
     enum status status = call->status;
@@ -545,7 +545,7 @@ static void op_on_group_created(struct stub_meta_call *call)
 
 static void op_create_group(struct grpc_op *op)
 {
-    op->create = (struct stub_meta_call *)grpc_op_alloc(op, sizeof(*op->create));
+    op->create = (struct meta_client_call *)grpc_op_alloc(op, sizeof(*op->create));
     if (op->create == NULL)
         return;
     op->create->method = META_COMMAND;
@@ -559,7 +559,7 @@ static void op_create_group(struct grpc_op *op)
     op->create->done = op_on_group_created;
     op->create->context = op;
     grpc_op_hold(op);
-    stub_meta_call(op->node->meta, op->create);
+    meta_client_call(op->node->meta, op->create);
 }
 
 static void op_find_group(struct grpc_op *op)

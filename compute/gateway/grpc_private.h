@@ -101,7 +101,7 @@ struct grpc_op {
     bool can_be_none;  /* the topic */
     grpc_op_topic_next on_topic;
     grpc_op_group_next on_group;
-    struct stub_meta_call *create;
+    struct meta_client_call *create;
     struct grpc_op *prev, *next;
 };
 
@@ -186,7 +186,7 @@ struct grpc_place {
 
     /* private */
     struct grpc_op *op;
-    struct relay_call call;
+    struct forward_call call;
     struct compute_wait wait;
     uint32_t attempt_count;
     bool is_waiting, was_elsewhere;

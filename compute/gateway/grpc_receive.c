@@ -14,11 +14,11 @@
 #include "compute/renewal.h"
 #include "compute/traffic.h"
 
-#define NS_PER_MS        UINT64_C(1000000)
-#define RECEIVE_LATE_MS  1000
-#define RECEIVE_SHORT_MS 1000
-#define RECEIVE_HELD_MAX 2048 /* twice what a C# push consumer wants to have */
-#define RECEIVE_HELD_MS  600000
+#define NS_PER_MS             UINT64_C(1000000)
+#define RECEIVE_LATE_MS       1000
+#define RECEIVE_SHORT_MS      1000
+#define RECEIVE_HELD_MAX      2048 /* twice what a C# push consumer wants to have */
+#define RECEIVE_HELD_MS       600000
 #define RECEIVE_UNKNOWN_BYTES 4096 /* of a request that is held without credentials; Go's: 1,200 */
 
 struct receive_state {
@@ -44,7 +44,7 @@ struct receive_state {
  * time, however slow it is, and other consumers get none. So they are counted here. What never
  * comes back here is forgotten, a half every ten minutes. Behind an access point acknowledgements
  * may go to another node: nothing is counted. */
-static uint64_t receive_room(struct grpc_op *op, struct session *session)
+static uint64_t receive_space(struct grpc_op *op, struct session *session)
 {
     const struct view_instance *instance =
         cluster_view_instance(op->node->view, op->grant.instance);
@@ -324,8 +324,8 @@ static void receive_submit(struct grpc_op *op)
     /* Only push consumers leave renewal to the server. */
     if (state->request->auto_renew)
         session->kind = SESSION_PUSH;
-    uint64_t room = receive_room(op, session);
-    if (session->poll_count >= op->node->config->poll_limit_per_client || room == 0) {
+    uint64_t space = receive_space(op, session);
+    if (session->poll_count >= op->node->config->poll_limit_per_client || space == 0) {
         receive_hold(op, session);
         return;
     }
@@ -333,7 +333,7 @@ static void receive_submit(struct grpc_op *op)
     state->consume = (struct consume){ .instance = op->grant.instance,
         .topic = state->topic,
         .group = state->group,
-        .message_max = batch < 1 ? 1 : (uint32_t)u64_min(room, (uint64_t)batch),
+        .message_max = batch < 1 ? 1 : (uint32_t)u64_min(space, (uint64_t)batch),
         .invisible_ms = state->invisible_ms,
         .client = state->request->auto_renew ? receive_client(op) : 0,
         .poll_until_ns = receive_poll_until_ns(op, session),

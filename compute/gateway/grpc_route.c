@@ -28,7 +28,7 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
-#include "compute/router/relay.h"
+#include "compute/router/forward.h"
 
 #define BROKER_NAME_BYTES (NAME_BYTES_MAX + 32)
 
@@ -83,11 +83,11 @@ static const char *route_live(struct grpc_op *op, struct uuid uuid, uint64_t inc
         (incarnation != 0 && row->incarnation != incarnation))
         return NULL;
     bool is_there_all_the_same = row->state == META_NODE_LOST && incarnation != 0 &&
-                                 relay_is_up(op->node->relay, uuid) && /* see router.c */
+                                 forward_is_up(op->node->forwarder, uuid) && /* see router.c */
                                  !BUG(op->node->env, lost_owner_avoided);
     if (row->state != META_NODE_ACTIVE && !is_there_all_the_same)
         return NULL;
-    if (!uuid_equal(uuid, op->node->uuid) && relay_is_down(op->node->relay, uuid))
+    if (!uuid_equal(uuid, op->node->uuid) && forward_is_down(op->node->forwarder, uuid))
         return NULL;
     return row->advertise;
 }

@@ -148,7 +148,7 @@ static bool connection_is_of(const void *context, const void *tenant)
     return ((const struct tenant_connection *)context)->tenant == tenant;
 }
 
-/* As at the node's limit, an idle connection makes room; here only one of the same instance. */
+/* As at the node's limit, an idle connection makes space; here only one of the same instance. */
 static bool connection_enter(
     struct grpc_op *op, struct tenant_connection *connection, struct grpc_tenant *tenant)
 {

@@ -17,7 +17,7 @@ MUST_USE bool grpc_tenant_enter(struct grpc_op *op);
 void grpc_tenant_leave(struct grpc_op *op);
 /* The op's connection belongs to an instance that was deleted. */
 bool grpc_tenant_is_orphan(const struct grpc_op *op);
-/* session_touch() of the op's client. NULL: there is no room, and grpc_tenant_refuse_session() says
- * which. */
+/* session_touch() of the op's client. NULL: there is no space, and grpc_tenant_refuse_session()
+ * says which. */
 struct session *grpc_tenant_session(struct grpc_op *op);
 void grpc_tenant_refuse_session(struct grpc_op *op);

@@ -262,7 +262,7 @@ static void port_on_stream(struct listener *listener, struct env_stream *stream,
 }
 
 /* Node.js opens a connection for each route it gets, and leaves the last one as it is. */
-static bool port_make_room(const struct env_address *peer, void *context)
+static bool port_make_space(const struct env_address *peer, void *context)
 {
     return grpc_gateway_drop_idle(
         ((struct port *)context)->node->gateway, peer == NULL ? NULL : peer->host);
@@ -277,7 +277,7 @@ enum status port_open(struct compute_node *node, const struct env_address *addre
         .connection_limit = (uint32_t)node->config->connection_limit,
         .per_ip_limit = (uint32_t)node->config->connection_limit_per_address,
         .inherited_fd = -1,
-        .make_room = port_make_room,
+        .make_space = port_make_space,
         .on_stream = port_on_stream,
         .context = port };
 

@@ -1,6 +1,7 @@
 /* The one entrance to a shard. Every operation passes it once per attempt, at the node that owns
- * the shard, whether its client is connected here (router.c) or to another node (relay_service.c).
- * So here they are admitted and counted (admission.h). Interests do not pass: they take nothing. */
+ * the shard, whether its client is connected here (router.c) or to another node
+ * (forward_service.c). So here they are admitted and counted (admission.h). Interests do not pass:
+ * they take nothing. */
 #pragma once
 
 #include "compute/shard/shard.h"

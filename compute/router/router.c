@@ -17,7 +17,8 @@ static bool can_ask(const struct compute_node *node, struct uuid uuid, uint64_t 
            (row->state == META_NODE_ACTIVE || row->state == META_NODE_DRAINING ||
                (row->state == META_NODE_LOST && incarnation != 0 &&
                    !BUG(node->env, lost_owner_avoided))) &&
-           (incarnation == 0 || row->incarnation == incarnation) && relay_is_up(node->relay, uuid);
+           (incarnation == 0 || row->incarnation == incarnation) &&
+           forward_is_up(node->forwarder, uuid);
 }
 
 struct router_target router_find(struct compute_node *node, struct shard_id id)
@@ -47,21 +48,21 @@ struct router_target router_find(struct compute_node *node, struct shard_id id)
 }
 
 void router_submit(struct compute_node *node, const struct router_target *to,
-    struct relay_call *call, struct shard_op *op, uint64_t deadline_ns)
+    struct forward_call *call, struct shard_op *op, uint64_t deadline_ns)
 {
     ASSERT(to->place != ROUTER_NOWHERE);
     if (to->place == ROUTER_THERE) {
-        relay_submit(node->relay, call, to->node, to->id, op, deadline_ns);
+        forward_submit(node->forwarder, call, to->node, to->id, op, deadline_ns);
         return;
     }
     call->op = NULL;
     entrance_submit(node, to->shard, to->id, op, deadline_ns);
 }
 
-void router_cancel(struct compute_node *node, struct relay_call *call, struct shard_op *op)
+void router_cancel(struct compute_node *node, struct forward_call *call, struct shard_op *op)
 {
     if (call->op != NULL)
-        relay_cancel(call);
+        forward_cancel(call);
     else
         entrance_cancel(node, op);
 }

@@ -1,11 +1,10 @@
 /* Finds a shard and calls it: any compute node takes any request. An operation on a shard that
- * serves here goes to its entrance. Else the relay takes it to the owner, or to the node that is
- * about to own the shard and holds the request until it serves.
- *
- * Outcomes are those of compute/shard/shard.h, and of the hop: see relay.h. */
+ * serves here goes to its entrance. Else the forwarder takes it to the owner, or to the node that
+ * is about to own the shard and holds the request until it serves.  Outcomes are those of
+ * compute/shard/shard.h, and of the hop: see forward.h. */
 #pragma once
 
-#include "compute/router/relay.h"
+#include "compute/router/forward.h"
 
 enum router_place {
     ROUTER_NOWHERE, /* nobody that we know of has it now: hold the request */
@@ -26,8 +25,8 @@ struct router_target router_find(struct compute_node *node, struct shard_id id);
  * no answer sets stay as they are. Its done comes exactly once, never inside submit. The target is
  * not NOWHERE. `call` and the deadline are for the hop to another node. */
 void router_submit(struct compute_node *node, const struct router_target *to,
-    struct relay_call *call, struct shard_op *op, uint64_t deadline_ns);
+    struct forward_call *call, struct shard_op *op, uint64_t deadline_ns);
 /* Nobody waits for it any more; done still comes. What a receive took becomes visible again soon.
  * A pull that waits ends NOT_FOUND. A send that waits here for its quota ends CANCELLED.
  * Everything else goes its way. */
-void router_cancel(struct compute_node *node, struct relay_call *call, struct shard_op *op);
+void router_cancel(struct compute_node *node, struct forward_call *call, struct shard_op *op);

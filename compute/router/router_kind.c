@@ -1,8 +1,8 @@
-/* See router_kind.h. The byte layouts are in relay_codec.h and relay_read_codec.h. */
+/* See router_kind.h. The byte layouts are in forward_codec.h and forward_read_codec.h. */
 #include "compute/router/router_kind.h"
 
 #include "base/assert.h"
-#include "compute/router/relay_read_codec.h"
+#include "compute/router/forward_read_codec.h"
 
 static void send_submit(struct shard *shard, struct shard_op *op)
 {
@@ -78,53 +78,54 @@ static enum status throttled_decode(struct bytes in, struct arena *arena, struct
 }
 
 static const struct router_answer throttled = { NULL, throttled_encode, throttled_decode };
-static const struct router_answer sent = { NULL, relay_codec_send_result_encode,
-    relay_codec_send_result_decode };
-static const struct router_answer received = { relay_codec_receive_result_bytes,
-    relay_codec_receive_result_encode, relay_codec_receive_result_decode };
-static const struct router_answer changed = { NULL, relay_codec_invisible_result_encode,
-    relay_codec_invisible_result_decode };
-static const struct router_answer queried = { NULL, relay_read_codec_queried,
-    relay_read_codec_queried_decode };
-static const struct router_answer pulled = { relay_read_codec_pulled_bytes, relay_read_codec_pulled,
-    relay_read_codec_pulled_decode };
+static const struct router_answer sent = { NULL, forward_codec_send_result_encode,
+    forward_codec_send_result_decode };
+static const struct router_answer received = { forward_codec_receive_result_bytes,
+    forward_codec_receive_result_encode, forward_codec_receive_result_decode };
+static const struct router_answer changed = { NULL, forward_codec_invisible_result_encode,
+    forward_codec_invisible_result_decode };
+static const struct router_answer queried = { NULL, forward_read_codec_queried,
+    forward_read_codec_queried_decode };
+static const struct router_answer pulled = { forward_read_codec_pulled_bytes,
+    forward_read_codec_pulled, forward_read_codec_pulled_decode };
 
 static const struct router_kind kinds[] = {
-    [SHARD_OP_SEND] = { .method = RELAY_SEND,
-        .request = { relay_codec_send_bytes, relay_codec_send_encode, relay_codec_send_decode },
+    [SHARD_OP_SEND] = { .method = FORWARD_SEND,
+        .request = { forward_codec_send_bytes, forward_codec_send_encode,
+            forward_codec_send_decode },
         .answer = &sent,
         .failures = { { STATUS_THROTTLED, &throttled } },
         .submit = send_submit },
-    [SHARD_OP_RECEIVE] = { .method = RELAY_RECEIVE,
-        .request = { relay_codec_receive_bytes, relay_codec_receive_encode,
-            relay_codec_receive_decode },
+    [SHARD_OP_RECEIVE] = { .method = FORWARD_RECEIVE,
+        .request = { forward_codec_receive_bytes, forward_codec_receive_encode,
+            forward_codec_receive_decode },
         .answer = &received,
         .failures = { { STATUS_THROTTLED, &throttled } },
         .submit = receive_submit,
         .cancel = receive_cancel,
         .cancel_status = receive_cancel_status },
-    [SHARD_OP_ACK] = { .method = RELAY_ACK,
-        .request = { NULL, relay_codec_ack_encode, relay_codec_ack_decode },
+    [SHARD_OP_ACK] = { .method = FORWARD_ACK,
+        .request = { NULL, forward_codec_ack_encode, forward_codec_ack_decode },
         .submit = ack_submit },
-    [SHARD_OP_INVISIBLE] = { .method = RELAY_ACK,
-        .request = { NULL, relay_codec_invisible_encode, relay_codec_invisible_decode },
+    [SHARD_OP_INVISIBLE] = { .method = FORWARD_ACK,
+        .request = { NULL, forward_codec_invisible_encode, forward_codec_invisible_decode },
         .answer = &changed,
         .pads_failures = true,
         .submit = invisible_submit },
-    [SHARD_OP_DEAD] = { .method = RELAY_DEAD,
-        .request = { NULL, relay_read_codec_dead, relay_read_codec_dead_decode },
+    [SHARD_OP_DEAD] = { .method = FORWARD_DEAD,
+        .request = { NULL, forward_read_codec_dead, forward_read_codec_dead_decode },
         .submit = dead_submit },
-    [SHARD_OP_QUERY] = { .method = RELAY_QUERY,
-        .request = { NULL, relay_read_codec_query, relay_read_codec_query_decode },
+    [SHARD_OP_QUERY] = { .method = FORWARD_QUERY,
+        .request = { NULL, forward_read_codec_query, forward_read_codec_query_decode },
         .answer = &queried,
         .pads_failures = true,
         .submit = query_submit },
-    [SHARD_OP_OFFSET_SET] = { .method = RELAY_SET,
-        .request = { NULL, relay_read_codec_set, relay_read_codec_set_decode },
+    [SHARD_OP_OFFSET_SET] = { .method = FORWARD_SET,
+        .request = { NULL, forward_read_codec_set, forward_read_codec_set_decode },
         .submit = offset_set_submit },
-    [SHARD_OP_PULL] = { .method = RELAY_PULL,
-        .request = { relay_read_codec_pull_bytes, relay_read_codec_pull,
-            relay_read_codec_pull_decode },
+    [SHARD_OP_PULL] = { .method = FORWARD_PULL,
+        .request = { forward_read_codec_pull_bytes, forward_read_codec_pull,
+            forward_read_codec_pull_decode },
         .answer = &pulled,
         .failures = { { STATUS_NOT_FOUND, &pulled }, { STATUS_INVALID, &pulled },
             { STATUS_THROTTLED, &throttled } },
@@ -174,7 +175,7 @@ enum status router_kind_decode(uint16_t method, struct bytes request, struct are
         kind++;
     if (kind == ARRAY_COUNT(kinds))
         return STATUS_UNSUPPORTED;
-    if (kind == SHARD_OP_ACK && relay_codec_receipt_is_invisible(request))
+    if (kind == SHARD_OP_ACK && forward_codec_receipt_is_invisible(request))
         kind = SHARD_OP_INVISIBLE; /* the two share a method */
     op->head.kind = (enum shard_op_kind)kind;
     return kinds[kind].request.decode(request, arena, shard, &op->head);

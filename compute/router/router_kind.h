@@ -8,7 +8,7 @@
 
 #define ROUTER_KIND_FAILURES_MAX 4
 
-/* Here and below `bytes` is an upper bound; NULL: RELAY_READ_BYTES are enough. */
+/* Here and below `bytes` is an upper bound; NULL: FORWARD_READ_BYTES are enough. */
 struct router_request {
     size_t (*bytes)(const struct shard_op *op);
     void (*encode)(struct writer *out, struct shard_id shard, const struct shard_op *op);
@@ -29,7 +29,7 @@ struct router_failure {
 };
 
 struct router_kind {
-    uint16_t method; /* enum relay_method */
+    uint16_t method; /* enum forward_method */
     struct router_request request;
     const struct router_answer *answer;                       /* of OK; NULL: no payload */
     struct router_failure failures[ROUTER_KIND_FAILURES_MAX]; /* those that have a payload */
@@ -43,7 +43,7 @@ struct router_kind {
     enum status (*cancel_status)(const struct shard_op *op);
 };
 
-/* Room for an operation of any kind. */
+/* Space for an operation of any kind. */
 union router_any_op {
     struct shard_op head;
     struct shard_send send;

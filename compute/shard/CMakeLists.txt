@@ -6,7 +6,7 @@ tide_library(tide_shard
 tide_test(shard_tests
     SOURCES core/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
     USES tide_shard)
-# The shard's machinery, with peers in memory in place of the stubs.
+# The shard's machinery, with peers in memory in place of the clients.
 tide_test(shard_sim_tests
     SOURCES tests/*.c log/tests/*.c
     EXCEPT log/tests/test_block_pack.c

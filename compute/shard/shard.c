@@ -175,7 +175,7 @@ void shard_fail_waiting(struct shard *shard)
         DL_DELETE(shard->appended, waiter);
         waiter->state = WAITER_NOWHERE;
         waiter_finish(shard, waiter,
-            BUG(shard->env, doubt_called_failure) ? STATUS_NOT_OWNER : STATUS_DEPOSED);
+            BUG(shard->env, uncertain_called_failure) ? STATUS_NOT_OWNER : STATUS_DEPOSED);
     }
     while ((work = shard->loading) != NULL) {
         DL_DELETE(shard->loading, work);

@@ -4,7 +4,7 @@
  *
  * Everything here runs on the node's loop. Submit returns void; done fires exactly once, never
  * inside submit. Until `serving` operations end NOT_OWNER (nothing happened). After a record has
- * entered an append only OK or an IN_DOUBT status may come. */
+ * entered an append only OK or an UNCERTAIN status may come. */
 #pragma once
 
 #include "base/env.h"
@@ -17,8 +17,8 @@
 struct shard;
 struct standby;
 struct storage_link; /* the node's one link to storage: one APPEND per storage node and turn */
-struct stub_meta;
-struct stub_storage;
+struct meta_client;
+struct storage_client;
 struct receive_work;
 struct pull_work;
 struct interest_set;
@@ -45,14 +45,14 @@ struct shard_options {
     uint8_t replica_count; /* RF and ack quorum of the instance */
     uint8_t ack_quorum;
     uint64_t retention_ms;     /* sealed segments older than this are trimmed; 0: never */
-    struct stub_meta *meta;    /* borrowed */
+    struct meta_client *meta;  /* borrowed */
     struct storage_link *link; /* borrowed */
     shard_time_fn time;
     void *time_context;
     const uint32_t *format;     /* the cluster's, as it rises; borrowed; NULL: the first */
     struct shard_limits limits; /* 0: the default of each */
     /* SERVING reached, or the shard is over: DEPOSED (someone else owns it), or a failure. After
-     * the latter every operation ends NOT_OWNER or IN_DOUBT; call shard_close(). */
+     * the latter every operation ends NOT_OWNER or UNCERTAIN; call shard_close(). */
     void (*on_serving)(struct shard *shard, void *context);
     void (*on_deposed)(struct shard *shard, enum status reason, void *context);
     /* The segment's set with other storage nodes in the places of replicas that bit i of `leave`
@@ -75,7 +75,7 @@ static inline bool shard_is_told(uint32_t alike_count)
 
 /* Starts acquiring at once. */
 struct shard *shard_create(const struct shard_options *options);
-/* Fails what is pending (IN_DOUBT where a record was appended), waits for what is in flight, then
+/* Fails what is pending (UNCERTAIN where a record was appended), waits for what is in flight, then
  * `closed`; the shard is gone. `release`: seal at LAC and give the epoch back (SIGTERM). */
 void shard_close(struct shard *shard, bool release, void (*closed)(void *context), void *context);
 bool shard_is_serving(const struct shard *shard);
@@ -133,8 +133,8 @@ struct shard_allowance {
 struct shard_op {
     void (*done)(struct shard_op *op); /* in */
     void *context;                     /* in */
-    enum shard_op_kind kind; /* in: for those who pass it on; the shard does not read it */
-    enum status status;      /* out */
+    enum shard_op_kind kind;      /* in: for those who pass it on; the shard does not read it */
+    enum status status;           /* out */
     struct quota_refusal refusal; /* out, with THROTTLED */
 
     /* of the owner's entrance */
@@ -191,10 +191,10 @@ struct shard_message {
 /* ---- send: 1..SEND_MESSAGES_MAX messages to one queue ---------------------------------------- */
 
 /* All or nothing, also over a crash, up to BLOCK_RAW_BYTES_MAX of records: they are in one block.
- * Of a larger send that ends in doubt, the first messages may be there. */
+ * Of a larger send that ends uncertain, the first messages may be there. */
 
 struct shard_send {
-    /* Status: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, IN_DOUBT class */
+    /* Status: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, UNCERTAIN class */
     struct shard_op head;
     struct topic_id topic;                /* in */
     uint32_t queue;                       /* in: must live in this shard; out: the first one's */
@@ -220,7 +220,7 @@ struct shard_retry {
 /* ---- receive: what is there now, of all queues of the topic in this shard -------------------- */
 
 struct shard_receive {
-    /* Status: OK (>= 1 message), NOT_FOUND (nothing now), OVERLOAD, NOT_OWNER, IN_DOUBT class */
+    /* Status: OK (>= 1 message), NOT_FOUND (nothing now), OVERLOAD, NOT_OWNER, UNCERTAIN class */
     struct shard_op head;
     struct group_id group;            /* in */
     struct topic_id topic;            /* in */
@@ -427,5 +427,5 @@ void shard_figures(const struct shard *shard, struct shard_figures *out);
 
 /* ---- the node's link to storage -------------------------------------------------------------- */
 
-struct storage_link *storage_link_create(struct env *env, struct stub_storage *storage);
+struct storage_link *storage_link_create(struct env *env, struct storage_client *storage);
 void storage_link_destroy(struct storage_link *link); /* no shard is left */

@@ -76,7 +76,7 @@ static uint64_t trouble_ns(const struct shard *shard)
     return shard->core.limits.trouble_ms_max * 1000000ull;
 }
 
-/* Metadata has no room, or no leader: the segment goes on. Told rarely: many shards may try for
+/* Metadata has no space, or no leader: the segment goes on. Told rarely: many shards may try for
  * days. */
 static void roll_refused(struct shard *shard, enum status status)
 {
@@ -205,7 +205,7 @@ static uint32_t late_replicas(const struct shard *shard, uint64_t wait_ns)
     return late;
 }
 
-/* Those that do not follow. While sends are refused because others have no room, that is at once;
+/* Those that do not follow. While sends are refused because others have no space, that is at once;
  * where all follow, it is those others. */
 static uint32_t unwanted_replicas(const struct shard *shard)
 {
@@ -271,7 +271,7 @@ static void on_trouble_timer(struct env_timer *timer)
     shard_turn_later(shard);
 }
 
-/* As long as a replica does not follow, or there is no room. */
+/* As long as a replica does not follow, or there is no space. */
 static void look_again(struct shard *shard)
 {
     bool is_troubled = shard->log.is_full || late_replicas(shard, 0) != 0;
@@ -320,7 +320,7 @@ static void roll_begin(struct shard *shard)
     roll_step(shard);
 }
 
-static void on_probed(struct stub_meta_call *call)
+static void on_probed(struct meta_client_call *call)
 {
     struct shard *shard = (struct shard *)call->context;
 
@@ -344,14 +344,14 @@ static void roll_probe(struct shard *shard, uint32_t wait_ms)
     shard->probe.deadline_ns = now_ns + wait_ms * 1000000ull;
     shard->probe.done = on_probed;
     shard->probe.context = shard;
-    stub_meta_call(shard->options.meta, &shard->probe);
+    meta_client_call(shard->options.meta, &shard->probe);
 }
 
-/* A replica has not followed for a while, or had no room, and the next segment would have one that
+/* A replica has not followed for a while, or had no space, and the next segment would have one that
  * does: a spare instead of it, or itself, if what stands between is only this segment (it is behind
- * the ring, or in doubt of what it had). The latter may be in vain: a slow or full one falls behind
- * again. So it is tried after longer and longer waits. Looked at again by `trouble` as long as it
- * is so. */
+ * the ring, or unverified of what it had). The latter may be in vain: a slow or full one falls
+ * behind again. So it is tried after longer and longer waits. Looked at again by `trouble` as long
+ * as it is so. */
 static bool wants_another_set(struct shard *shard)
 {
     const struct shard_log *log = &shard->log;

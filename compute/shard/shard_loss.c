@@ -8,12 +8,12 @@ static enum shard_report_state state_of(const struct log_recover *recover, bool 
 {
     struct log_recover alone = *recover;
     uint64_t length;
-    bool is_doubtful;
+    bool is_unverified;
 
     alone.is_accepted = false;
     for (uint8_t i = 0; i < alone.replica_count; i++)
-        alone.replies[i].is_full = false; /* a person can make room: that is no loss */
-    switch (log_recover_decide(&alone, &length, &is_doubtful)) {
+        alone.replies[i].is_full = false; /* a person can make space: that is no loss */
+    switch (log_recover_decide(&alone, &length, &is_unverified)) {
     case LOG_RECOVER_SEAL:
     case LOG_RECOVER_COPY:
     case LOG_RECOVER_GIVE_UP:

@@ -93,7 +93,7 @@ struct shard {
     struct log_command trim;
     struct log_reader retention_reader;
     struct env_timer keep;
-    struct stub_meta_call probe; /* is meta there? before a voluntary roll */
+    struct meta_client_call probe; /* is meta there? before a voluntary roll */
     bool is_probing;
     uint64_t probe_at_ns;     /* not before */
     struct env_timer trouble; /* a replica does not follow */
@@ -129,7 +129,7 @@ struct shard {
 /* shard.c */
 void shard_turn_later(struct shard *shard);
 uint64_t shard_time_ms(struct shard *shard);
-/* Everything that waits ends: IN_DOUBT where a record was written, NOT_OWNER otherwise. */
+/* Everything that waits ends: UNCERTAIN where a record was written, NOT_OWNER otherwise. */
 void shard_fail_waiting(struct shard *shard);
 void shard_answer_durable(struct shard *shard, uint64_t durable);
 void shard_on_loaded(struct log_reader *reader);

@@ -17,7 +17,7 @@
 #define SPARE_BLOCKS   16u
 #define LOOKS_MAX      3u
 #define SEGMENT_PARTS  4u /* of a retention is the longest that a segment is open, and more */
-/* Sends are refused and segments grow above this many, so that there is always room for changes of
+/* Sends are refused and segments grow above this many, so that there is always space for changes of
  * the owner until retention has trimmed some. */
 #define SEGMENTS_WANTED_MAX (META_ANSWER_ROWS_MAX - 513u)
 

@@ -16,7 +16,7 @@ struct standby_options {
     struct env *env;
     struct shard_id id;
     struct owner_id owner;     /* this node */
-    struct stub_meta *meta;    /* borrowed */
+    struct meta_client *meta;  /* borrowed */
     struct storage_link *link; /* borrowed */
     uint64_t cache_bytes_max;
     void (*on_read)(void *context); /* it reads no more; once, not after close */

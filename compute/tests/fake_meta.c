@@ -5,7 +5,7 @@
 #include "base/list.h"
 #include "compute/shard/shard.h"
 #include "net/http_admin.h"
-#include "net/stub_storage.h"
+#include "net/storage_client.h"
 
 #define ROWS_MAX  2048
 #define NODES_MAX 4
@@ -20,10 +20,10 @@ struct fake_row {
     uint8_t id[16];
 };
 
-struct stub_meta {
+struct meta_client {
     struct env *env;
-    const struct stub_meta_watch_handlers *handlers; /* borrowed, as the real one does */
-    struct stub_meta_call *calls;
+    const struct meta_client_watch_handlers *handlers; /* borrowed, as the real one does */
+    struct meta_client_call *calls;
     struct env_req deferred, closed_req;
     struct env_timer timer;
     bool is_told, is_due, is_closing;
@@ -36,7 +36,7 @@ struct fake_meta_script fake_meta;
 static struct fake_row rows[ROWS_MAX];
 static unsigned row_count;
 static uint64_t now_index;
-static struct stub_meta *stubs[NODES_MAX];
+static struct meta_client *clients[NODES_MAX];
 static uint64_t next_id;
 
 uint64_t fake_meta_index(void)
@@ -94,84 +94,87 @@ void fake_meta_put(const struct meta_row *row)
     fake_meta_tell();
 }
 
-static void tell_rows(struct stub_meta *stub, bool all)
+static void tell_rows(struct meta_client *client, bool all)
 {
     for (unsigned i = 0; i < row_count; i++) {
         struct reader in = { bytes_make(rows[i].bytes, rows[i].size_bytes) };
         struct meta_row row;
 
-        if (!all && rows[i].index <= stub->told_index)
+        if (!all && rows[i].index <= client->told_index)
             continue;
         ASSERT(meta_row_decode(&in, &row) == STATUS_OK);
-        stub->handlers->on_row(&row, stub->handlers->context);
+        client->handlers->on_row(&row, client->handlers->context);
     }
 }
 
 static void on_tell(struct env_req *req)
 {
-    struct stub_meta *stub = CONTAINER_OF(req, struct stub_meta, deferred);
-    bool is_first = !stub->is_told;
+    struct meta_client *client = CONTAINER_OF(req, struct meta_client, deferred);
+    bool is_first = !client->is_told;
 
-    stub->is_due = false;
-    if (stub->is_closing || fake_meta.is_watch_held)
+    client->is_due = false;
+    if (client->is_closing || fake_meta.is_watch_held)
         return;
-    stub->is_told = true;
+    client->is_told = true;
     if (is_first)
-        stub->handlers->on_snapshot_begin(stub->handlers->context);
-    tell_rows(stub, is_first);
-    stub->told_index = now_index;
-    stub->handlers->on_index(now_index, env_wall_ms(stub->env), is_first, stub->handlers->context);
+        client->handlers->on_snapshot_begin(client->handlers->context);
+    tell_rows(client, is_first);
+    client->told_index = now_index;
+    client->handlers->on_index(
+        now_index, env_wall_ms(client->env), is_first, client->handlers->context);
 }
 
 void fake_meta_tell(void)
 {
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        struct stub_meta *stub = stubs[i];
+        struct meta_client *client = clients[i];
 
-        if (stub == NULL || stub->is_due || stub->handlers == NULL ||
-            stub->handlers->on_row == NULL)
+        if (client == NULL || client->is_due || client->handlers == NULL ||
+            client->handlers->on_row == NULL)
             continue;
-        stub->is_due = true;
-        env_defer(stub->env, &stub->deferred, on_tell);
+        client->is_due = true;
+        env_defer(client->env, &client->deferred, on_tell);
     }
 }
 
-/* ---- stub_meta ------------------------------------------------------------------------------- */
+/* ---- meta_client
+ * ------------------------------------------------------------------------------- */
 
-struct stub_meta *stub_meta_create(const struct stub_meta_options *options)
+struct meta_client *meta_client_create(const struct meta_client_options *options)
 {
-    struct stub_meta *stub = (struct stub_meta *)mem_alloc(options->env->mem, sizeof(*stub));
+    struct meta_client *client =
+        (struct meta_client *)mem_alloc(options->env->mem, sizeof(*client));
 
     unsigned i = 0;
 
-    stub->env = options->env;
-    if (stubs[0] == NULL) { /* the first node's: everything begins */
+    client->env = options->env;
+    if (clients[0] == NULL) { /* the first node's: everything begins */
         fake_meta = (struct fake_meta_script){ .group_status = STATUS_OK };
         row_count = 0;
         now_index = 1;
         next_id = 1000;
     }
-    while (i < NODES_MAX && stubs[i] != NULL)
+    while (i < NODES_MAX && clients[i] != NULL)
         i++;
     ASSERT(i < NODES_MAX);
-    stubs[i] = stub;
-    return stub;
+    clients[i] = client;
+    return client;
 }
 
-void stub_meta_watch(
-    struct stub_meta *stub, const struct stub_meta_watch_handlers *handlers, bool with_secrets)
+void meta_client_watch(struct meta_client *client,
+    const struct meta_client_watch_handlers *handlers, bool with_secrets)
 {
     ASSERT(with_secrets);
-    stub->handlers = handlers;
+    client->handlers = handlers;
     fake_meta_tell();
 }
 
-uint64_t stub_meta_watch_index(const struct stub_meta *stub)
+uint64_t meta_client_watch_index(const struct meta_client *client)
 {
-    return stub->told_index;
+    return client->told_index;
 }
 
-static void answer_row(struct stub_meta_call *call, const struct meta_row *row)
+static void answer_row(struct meta_client_call *call, const struct meta_row *row)
 {
     static uint8_t bytes[ROW_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -181,7 +184,7 @@ static void answer_row(struct stub_meta_call *call, const struct meta_row *row)
     call->answer.rows = (struct reader){ writer_slice(&out) };
 }
 
-static void answer_register(struct stub_meta_call *call)
+static void answer_register(struct meta_client_call *call)
 {
     struct meta_row row = call->command.row;
 
@@ -216,7 +219,7 @@ static bool find_group(const struct meta_group *asked, struct meta_row *out)
     return false;
 }
 
-static void answer_group(struct stub_meta_call *call)
+static void answer_group(struct meta_client_call *call)
 {
     struct meta_row row = call->command.row;
     struct meta_row before;
@@ -239,7 +242,7 @@ static void answer_group(struct stub_meta_call *call)
 }
 
 /* Each claim gets `share_percent` of its limit. */
-static void answer_shares(struct stub_meta *stub, struct stub_meta_call *call)
+static void answer_shares(struct meta_client *client, struct meta_client_call *call)
 {
     static uint8_t bytes[1024];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -248,7 +251,7 @@ static void answer_shares(struct stub_meta *stub, struct stub_meta_call *call)
     struct quota_report report;
     struct arena arena;
 
-    arena_init(&arena, stub->env->mem, 1u << 20);
+    arena_init(&arena, client->env->mem, 1u << 20);
     call->status = quota_report_decode(call->payload, &arena, &report);
     ASSERT(call->status == STATUS_OK);
     ASSERT(report.claim_count <= ARRAY_COUNT(grants));
@@ -273,7 +276,7 @@ static void answer_shares(struct stub_meta *stub, struct stub_meta_call *call)
     call->result = writer_slice(&out);
 }
 
-static void answer_call(struct stub_meta *stub, struct stub_meta_call *call)
+static void answer_call(struct meta_client *client, struct meta_client_call *call)
 {
     call->status = STATUS_OK;
     if (call->method == META_BARRIER) {
@@ -281,7 +284,7 @@ static void answer_call(struct stub_meta *stub, struct stub_meta_call *call)
         call->barrier_index = now_index;
     } else if (call->method == META_RENEW) {
         call->renew_result = (struct meta_renew_result){
-            env_wall_ms(stub->env) + fake_meta.ahead_ms, now_index,
+            env_wall_ms(client->env) + fake_meta.ahead_ms, now_index,
             !fake_meta.forgets_node && !uuid_equal(call->renew.node.node, fake_meta.forgotten)
         };
     } else if (call->method == META_METER && fake_meta.on_meter != NULL) {
@@ -289,7 +292,7 @@ static void answer_call(struct stub_meta *stub, struct stub_meta_call *call)
     } else if (call->method == META_WAKE) {
         fake_meta.wake_count++;
     } else if (call->method == META_SHARES) {
-        answer_shares(stub, call);
+        answer_shares(client, call);
     } else if (call->command.type == META_NODE_REGISTER) {
         answer_register(call);
     } else if (call->command.type == META_NODE_ACTIVATE) {
@@ -308,114 +311,117 @@ static void answer_call(struct stub_meta *stub, struct stub_meta_call *call)
 
 static void on_answer(struct env_timer *timer)
 {
-    struct stub_meta *stub = CONTAINER_OF(timer, struct stub_meta, timer);
-    struct stub_meta_call *call, *next, *due = stub->calls;
-    uint64_t now_ns = env_now_ns(stub->env);
+    struct meta_client *client = CONTAINER_OF(timer, struct meta_client, timer);
+    struct meta_client_call *call, *next, *due = client->calls;
+    uint64_t now_ns = env_now_ns(client->env);
 
-    stub->calls = NULL;
+    client->calls = NULL;
     DL_FOREACH_SAFE(due, call, next)
     {
         DL_DELETE(due, call);
-        if (stub->is_closing) {
+        if (client->is_closing) {
             call->status = STATUS_CANCELLED;
         } else if (fake_meta.is_silent) {
             if (now_ns < call->deadline_ns) {
-                DL_APPEND(stub->calls, call);
+                DL_APPEND(client->calls, call);
                 continue;
             }
             call->status = STATUS_TIMEOUT;
         } else {
-            answer_call(stub, call);
+            answer_call(client, call);
         }
         call->done(call);
     }
-    if (stub->calls != NULL && !stub->is_closing)
-        env_timer_after_ms(stub->env, &stub->timer, ANSWER_MS, on_answer);
+    if (client->calls != NULL && !client->is_closing)
+        env_timer_after_ms(client->env, &client->timer, ANSWER_MS, on_answer);
 }
 
-void stub_meta_call(struct stub_meta *stub, struct stub_meta_call *call)
+void meta_client_call(struct meta_client *client, struct meta_client_call *call)
 {
-    ASSERT(!stub->is_closing);
+    ASSERT(!client->is_closing);
     ASSERT(call->deadline_ns > 0);
-    DL_APPEND(stub->calls, call);
-    env_timer_after_ms(stub->env, &stub->timer, ANSWER_MS, on_answer);
+    DL_APPEND(client->calls, call);
+    env_timer_after_ms(client->env, &client->timer, ANSWER_MS, on_answer);
 }
 
 static void on_closed(struct env_req *req)
 {
-    struct stub_meta *stub = CONTAINER_OF(req, struct stub_meta, closed_req);
-    void (*closed)(void *context) = stub->closed;
-    void *context = stub->closed_context;
+    struct meta_client *client = CONTAINER_OF(req, struct meta_client, closed_req);
+    void (*closed)(void *context) = client->closed;
+    void *context = client->closed_context;
 
-    on_answer(&stub->timer);
-    env_timer_stop(stub->env, &stub->timer);
+    on_answer(&client->timer);
+    env_timer_stop(client->env, &client->timer);
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        if (stubs[i] == stub)
-            stubs[i] = NULL;
+        if (clients[i] == client)
+            clients[i] = NULL;
     }
-    mem_free(stub->env->mem, stub);
+    mem_free(client->env->mem, client);
     closed(context);
 }
 
-void stub_meta_close(struct stub_meta *stub, void (*closed)(void *context), void *context)
+void meta_client_close(struct meta_client *client, void (*closed)(void *context), void *context)
 {
-    stub->is_closing = true;
-    stub->closed = closed;
-    stub->closed_context = context;
-    env_defer(stub->env, &stub->closed_req, on_closed);
+    client->is_closing = true;
+    client->closed = closed;
+    client->closed_context = context;
+    env_defer(client->env, &client->closed_req, on_closed);
 }
 
 /* ---- storage, admin -------------------------------------------------------------------------- */
 
-struct stub_storage {
+struct storage_client {
     struct env *env;
     struct env_req req;
     void (*closed)(void *context);
     void *context;
 };
 
-struct stub_storage *stub_storage_create(const struct stub_storage_options *options)
+struct storage_client *storage_client_create(const struct storage_client_options *options)
 {
-    struct stub_storage *stub = (struct stub_storage *)mem_alloc(options->env->mem, sizeof(*stub));
+    struct storage_client *client =
+        (struct storage_client *)mem_alloc(options->env->mem, sizeof(*client));
 
-    stub->env = options->env;
-    return stub;
+    client->env = options->env;
+    return client;
 }
 
-void stub_storage_node(struct stub_storage *stub, struct uuid node, const struct env_address *at)
+void storage_client_node(
+    struct storage_client *client, struct uuid node, const struct env_address *at)
 {
-    (void)stub;
+    (void)client;
     (void)node;
     (void)at;
 }
 
 static void on_storage_closed(struct env_req *req)
 {
-    struct stub_storage *stub = CONTAINER_OF(req, struct stub_storage, req);
-    void (*closed)(void *context) = stub->closed;
-    void *context = stub->context;
+    struct storage_client *client = CONTAINER_OF(req, struct storage_client, req);
+    void (*closed)(void *context) = client->closed;
+    void *context = client->context;
 
-    mem_free(stub->env->mem, stub);
+    mem_free(client->env->mem, client);
     closed(context);
 }
 
-void stub_storage_remove(struct stub_storage *stub, struct uuid node)
+void storage_client_remove(struct storage_client *client, struct uuid node)
 {
-    (void)stub, (void)node;
+    (void)client, (void)node;
 }
 
-void stub_storage_close(struct stub_storage *stub, void (*closed)(void *context), void *context)
+void storage_client_close(
+    struct storage_client *client, void (*closed)(void *context), void *context)
 {
-    stub->closed = closed;
-    stub->context = context;
-    env_defer(stub->env, &stub->req, on_storage_closed);
+    client->closed = closed;
+    client->context = context;
+    env_defer(client->env, &client->req, on_storage_closed);
 }
 
 struct storage_link {
     struct env *env;
 };
 
-struct storage_link *storage_link_create(struct env *env, struct stub_storage *storage)
+struct storage_link *storage_link_create(struct env *env, struct storage_client *storage)
 {
     struct storage_link *link = (struct storage_link *)mem_alloc(env->mem, sizeof(*link));
 

@@ -1,10 +1,10 @@
-/* A metadata service in the test's own process, behind stub_meta's interface: rows that the test
+/* A metadata service in the test's own process, behind meta_client's interface: rows that the test
  * puts, a watch that tells them, commands that are answered a moment later. Several nodes may have
- * a stub; the first begins anew. */
+ * a client; the first begins anew. */
 #pragma once
 
 #include "net/proto/quota.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 struct fake_meta_script {
     uint32_t share_percent;             /* of its limit that a claim gets */
@@ -23,7 +23,7 @@ struct fake_meta_script {
     unsigned barrier_count, group_count, register_count, wake_count;
 };
 
-extern struct fake_meta_script fake_meta; /* zeroed by stub_meta_create() */
+extern struct fake_meta_script fake_meta; /* zeroed by meta_client_create() */
 
 /* Adds or replaces (by table and id), and tells the watch. Texts are copied. */
 void fake_meta_put(const struct meta_row *row);

@@ -13,7 +13,7 @@
 
 static struct env_sim_world *world;
 static struct env *env;
-static struct stub_meta *meta;
+static struct meta_client *meta;
 static struct cluster_view *view;
 static struct access *access_;
 static char text[ACCESS_TEXT_BYTES];
@@ -46,15 +46,15 @@ static void on_user(struct user_id user, void *context)
 static void make(void)
 {
     struct env_sim_options options;
-    const struct stub_meta_options stub = { .env = NULL };
-    struct stub_meta_options with_env = stub;
+    const struct meta_client_options client = { .env = NULL };
+    struct meta_client_options with_env = client;
     const struct cluster_view_handlers handlers = { .on_user = on_user };
 
     env_sim_options_default(&options, 1);
     world = env_sim_create(&options);
     env = env_sim_node_start(env_sim_node_add(world, "n1"));
     with_env.env = env;
-    meta = stub_meta_create(&with_env);
+    meta = meta_client_create(&with_env);
     view = cluster_view_create(env, meta, &handlers);
     access_ = access_create(env, view, false, false);
     put_user(1, "AK", "SK", true);
@@ -72,7 +72,7 @@ static void done(void)
 {
     bool is_closed = false;
 
-    stub_meta_close(meta, on_closed, &is_closed);
+    meta_client_close(meta, on_closed, &is_closed);
     cr_assert(env_sim_run_while_not(world, &is_closed, 1000000000));
     access_destroy(access_);
     cluster_view_destroy(view);

@@ -5,13 +5,13 @@
 
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 #include "net/grpc_server.h"
 
 #define BODY_4_UNITS "a body of more than 48 bytes is four units of 16 B"
 #define SHARD_OF_ONE 12
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
 static void set_capacity(struct capacity capacity)
@@ -25,13 +25,13 @@ static void set_capacity(struct capacity capacity)
             .ack_quorum = 1,
             .receipt_keys = { { .id = 1, .key = { 1, 2, 3 } } },
             .capacity = capacity } });
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
 }
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER, .cluster.format = 7 });
     fake_meta.share_percent = 100;
     set_capacity((struct capacity){ .mode = CAPACITY_DEDICATED, .threshold = 16, .maximum = 16 });
@@ -48,7 +48,7 @@ static void assert_says(const char *part)
     cr_assert_not_null(strstr(asked_message(&asked, 0), part), "%s", asked_message(&asked, 0));
 }
 
-Test(admission, a_send_above_the_quota_is_refused_with_the_reason, .init = open_room)
+Test(admission, a_send_above_the_quota_is_refused_with_the_reason, .init = open_fixture)
 {
     cr_assert_eq(send_to("orders"), 20000);
     cr_assert_eq(send_to("orders"), 20000);
@@ -66,32 +66,32 @@ Test(admission, a_send_above_the_quota_is_refused_with_the_reason, .init = open_
     cr_assert_eq(send_to("orders"), 42900);
     assert_says("the scale-out from 16 to 32 TPS lands in 90 s");
     set_capacity((struct capacity){ .mode = CAPACITY_CUMULATIVE, .threshold = 32 });
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
     cr_assert_eq(send_to("orders"), 20000);
 
-    compute_room_run_ms(&r, 1100);
+    compute_fixture_run_ms(&r, 1100);
     cr_assert_eq(fake_meta.usage.sent, 12);
     cr_assert_eq(fake_meta.usage.over_sent, 8);
     cr_assert_eq(r.node->metrics.sent_units, 12);
     cr_assert_eq(r.node->metrics.throttled_sent_units, 8);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, the_owner_s_reason_comes_back_over_the_relay, .init = open_room)
+Test(admission, the_owner_s_reason_comes_back_over_the_forward, .init = open_fixture)
 {
-    compute_room_second(&r);
-    compute_room_shard(&r, SHARD_OF_ONE, CR_SECOND, CR_SECOND);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_second(&r);
+    compute_fixture_shard(&r, SHARD_OF_ONE, CR_SECOND, CR_SECOND);
+    compute_fixture_run_ms(&r, 300);
     cr_assert_eq(send_to("one"), 20000);
     cr_assert_eq(send_to("one"), 20000);
     cr_assert_eq(send_to("one"), 42900);
     assert_says("takes 8 units a second (of 16 bytes) and was offered 12");
     cr_assert_eq(r.node->metrics.sent_units, 0, "the owner counts, and nobody else");
     cr_assert_eq(r.second.node->metrics.sent_units, 8);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, what_a_topic_s_cap_refuses_is_no_need_of_the_instance, .init = open_room)
+Test(admission, what_a_topic_s_cap_refuses_is_no_need_of_the_instance, .init = open_fixture)
 {
     fake_meta_put(&(struct meta_row){ .table = META_TABLE_TOPIC,
         .topic = { .id = { 150 },
@@ -105,10 +105,10 @@ Test(admission, what_a_topic_s_cap_refuses_is_no_need_of_the_instance, .init = o
     cr_assert_eq(send_to("capped"), 42900);
     assert_says("the cap of topic \"capped\" takes 4 units");
     cr_assert_eq(send_to("orders"), 20000, "nor was it charged to the instance");
-    compute_room_run_ms(&r, 1100);
+    compute_fixture_run_ms(&r, 1100);
     cr_assert_eq(fake_meta.usage.throttled_sent, 4);
     cr_assert_eq(fake_meta.usage.over_sent, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static void start_waiting_send(uint64_t timeout_ms)
@@ -116,11 +116,11 @@ static void start_waiting_send(uint64_t timeout_ms)
     fake_meta.share_percent = 0;
     ask_start(&r, &asked, "SendMessage",
         &make_send(&r, make_message(&r, "one", BODY_4_UNITS))->base, NULL, timeout_ms);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert_not(asked.is_done);
 }
 
-Test(admission, within_the_quota_a_send_waits_for_its_share, .init = open_room)
+Test(admission, within_the_quota_a_send_waits_for_its_share, .init = open_fixture)
 {
     start_waiting_send(3000);
     fake_meta.share_percent = 50;
@@ -132,16 +132,16 @@ Test(admission, within_the_quota_a_send_waits_for_its_share, .init = open_room)
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 42900, "but not for ever");
     assert_says("the metadata service has granted no more");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, no_wait_outlasts_the_client_s_deadline, .init = open_room)
+Test(admission, no_wait_outlasts_the_client_s_deadline, .init = open_fixture)
 {
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 32);
 
     cr_assert_eq(send_to("one"), 20000);
     fake_meta.share_percent = 0;
-    compute_room_run_ms(&r, 1500);
+    compute_fixture_run_ms(&r, 1500);
     start_waiting_send(1000);
     ask_wait(&asked);
     cr_assert_eq(asked.grpc_code, 0);
@@ -152,57 +152,57 @@ Test(admission, no_wait_outlasts_the_client_s_deadline, .init = open_room)
     ask_wait(&asked);
     cr_assert_eq(asked.grpc_code, 0);
     cr_assert_eq(asked_code(&asked, 0), 40401);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, a_waiting_send_is_not_stored_behind_its_client_s_back, .init = open_room)
+Test(admission, a_waiting_send_is_not_stored_behind_its_client_s_back, .init = open_fixture)
 {
     start_waiting_send(3000);
-    compute_room_disconnect(&r);
-    compute_room_run_ms(&r, 20);
+    compute_fixture_disconnect(&r);
+    compute_fixture_run_ms(&r, 20);
     fake_meta.share_percent = 100;
-    compute_room_run_ms(&r, 1500);
+    compute_fixture_run_ms(&r, 1500);
     cr_assert_eq(fake_shard.send_count, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, a_waiting_send_follows_its_shard, .init = open_room)
+Test(admission, a_waiting_send_follows_its_shard, .init = open_fixture)
 {
-    compute_room_second(&r);
+    compute_fixture_second(&r);
     start_waiting_send(3000);
-    compute_room_shard(&r, SHARD_OF_ONE, CR_SECOND, CR_SECOND);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_shard(&r, SHARD_OF_ONE, CR_SECOND, CR_SECOND);
+    compute_fixture_run_ms(&r, 100);
     fake_meta.share_percent = 100;
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 20000);
     cr_assert_eq(r.node->metrics.sent_units, 0);
     cr_assert_eq(r.second.node->metrics.sent_units, 4);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, a_node_that_stops_ends_what_waits, .init = open_room)
+Test(admission, a_node_that_stops_ends_what_waits, .init = open_fixture)
 {
     start_waiting_send(3000);
     compute_node_stop(r.node);
     ask_wait(&asked);
     cr_assert_eq(asked.grpc_code, GRPC_UNAVAILABLE);
     cr_assert_eq(fake_shard.send_count, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, a_silent_metadata_service_stops_no_send, .init = open_room)
+Test(admission, a_silent_metadata_service_stops_no_send, .init = open_fixture)
 {
     fake_meta.is_silent = true;
     cr_assert_eq(send_to("orders"), 20000);
     cr_assert_eq(send_to("orders"), 20000);
-    compute_room_run_ms(&r, 3000);
+    compute_fixture_run_ms(&r, 3000);
     cr_assert_eq(send_to("orders"), 20000);
     cr_assert_eq(send_to("orders"), 20000);
     cr_assert_eq(send_to("orders"), 42900, "and lifts no quota");
     fake_meta.is_silent = false;
-    compute_room_run_ms(&r, 1500);
+    compute_fixture_run_ms(&r, 1500);
     cr_assert_eq(fake_meta.usage.sent, 16, "usage is told when it is back");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Messages in the answer; 0 with "no new message". */
@@ -223,113 +223,113 @@ static unsigned receive(int64_t wait_ms)
     return count;
 }
 
-Test(admission, receives_are_slowed_and_never_fail, .init = open_room)
+Test(admission, receives_are_slowed_and_never_fail, .init = open_fixture)
 {
     set_capacity((struct capacity){ .mode = CAPACITY_DEDICATED, .threshold = 80, .ratio = 900 });
     for (unsigned i = 0; i < 6; i++)
         cr_assert_eq(send_to("one"), 20000);
     cr_assert_eq(receive(1), 2, "however short the poll, it waits for the first share");
-    uint64_t first_ms = compute_room_now_ms(&r);
+    uint64_t first_ms = compute_fixture_now_ms(&r);
     cr_assert_eq(receive(200), 0);
     cr_assert_eq(receive(5000), 1, "from now on they are paced");
-    cr_assert_geq(compute_room_now_ms(&r), first_ms + 990);
+    cr_assert_geq(compute_fixture_now_ms(&r), first_ms + 990);
     cr_assert_lt(fake_shard.receive_count, 40, "it rests meanwhile");
     for (unsigned i = 0; i < 3; i++)
         cr_assert_eq(receive(5000), 1);
-    cr_assert_lt(compute_room_now_ms(&r), first_ms + 2600, "two a second, as before");
-    compute_room_run_ms(&r, 1100);
+    cr_assert_lt(compute_fixture_now_ms(&r), first_ms + 2600, "two a second, as before");
+    compute_fixture_run_ms(&r, 1100);
     cr_assert_eq(fake_meta.usage.received, 24);
     cr_assert_eq(
-        fake_meta.usage.over_received, 12, "each that found no room, once: not the fourth");
-    compute_room_close(&r);
+        fake_meta.usage.over_received, 12, "each that found no space, once: not the fourth");
+    compute_fixture_close(&r);
 }
 
-Test(admission, unlimited_is_counted_and_a_quiet_node_says_nothing, .init = open_room)
+Test(admission, unlimited_is_counted_and_a_quiet_node_says_nothing, .init = open_fixture)
 {
     cr_assert_eq(send_to("orders"), 20000);
     set_capacity((struct capacity){ 0 });
     for (unsigned i = 0; i < 10; i++)
         cr_assert_eq(send_to("orders"), 20000);
-    compute_room_run_ms(&r, 7000);
+    compute_fixture_run_ms(&r, 7000);
     cr_assert_eq(fake_meta.usage.sent, 44);
     cr_assert_eq(fake_meta.claim_count, 0, "the share was given back");
     uint32_t report_count = fake_meta.report_count;
-    compute_room_run_ms(&r, 5000);
+    compute_fixture_run_ms(&r, 5000);
     cr_assert_eq(fake_meta.report_count, report_count);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(admission, a_leader_of_an_earlier_version_gets_no_report)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     cr_assert_eq(send_to("orders"), 20000);
-    compute_room_run_ms(&r, 3000);
+    compute_fixture_run_ms(&r, 3000);
     cr_assert_eq(fake_meta.report_count, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, seconds_are_the_leader_s_also_when_its_time_went_back, .init = open_room)
+Test(admission, seconds_are_the_leader_s_also_when_its_time_went_back, .init = open_fixture)
 {
     fake_meta.ahead_ms = 5000;
-    compute_room_run_ms(&r, 1000);
+    compute_fixture_run_ms(&r, 1000);
     fake_meta.ahead_ms = 0;
-    compute_room_run_ms(&r, 1000);
+    compute_fixture_run_ms(&r, 1000);
     uint64_t second = env_wall_ms(r.node->env) / 1000;
     cr_assert_eq(send_to("orders"), 20000);
-    compute_room_run_ms(&r, 1100);
+    compute_fixture_run_ms(&r, 1100);
     cr_assert_leq(fake_meta.usage.second - second, 1);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, a_share_of_nothing_does_not_outlast_a_silent_leader, .init = open_room)
+Test(admission, a_share_of_nothing_does_not_outlast_a_silent_leader, .init = open_fixture)
 {
     cr_assert_eq(send_to("orders"), 20000);
     fake_meta.share_percent = 0;
-    compute_room_run_ms(&r, 1500);
+    compute_fixture_run_ms(&r, 1500);
     fake_meta.is_silent = true;
-    compute_room_run_ms(&r, 30000);
+    compute_fixture_run_ms(&r, 30000);
     cr_assert_eq(send_to("orders"), 20000);
     fake_meta.is_silent = false;
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static uint64_t stop_ms(void)
 {
-    uint64_t begun_ms = compute_room_now_ms(&r);
+    uint64_t begun_ms = compute_fixture_now_ms(&r);
 
-    compute_room_disconnect(&r);
+    compute_fixture_disconnect(&r);
     compute_node_stop(r.node);
-    while (!r.is_stopped && compute_room_now_ms(&r) < begun_ms + 5000)
-        compute_room_run_ms(&r, 10);
+    while (!r.is_stopped && compute_fixture_now_ms(&r) < begun_ms + 5000)
+        compute_fixture_run_ms(&r, 10);
     cr_assert(r.is_stopped);
-    return compute_room_now_ms(&r) - begun_ms;
+    return compute_fixture_now_ms(&r) - begun_ms;
 }
 
-Test(admission, a_node_that_stops_holds_what_it_admitted_for_its_second, .init = open_room)
+Test(admission, a_node_that_stops_holds_what_it_admitted_for_its_second, .init = open_fixture)
 {
     cr_assert_eq(send_to("orders"), 20000);
     uint64_t took_ms = stop_ms();
     cr_assert(took_ms >= 950 && took_ms <= 1100, "%lu ms", took_ms);
     cr_assert_eq(fake_meta.claim_count, 0, "the share was given back");
     cr_assert_eq(fake_meta.usage.sent, 4);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, a_node_that_stops_reports_its_last_second, .init = open_room)
+Test(admission, a_node_that_stops_reports_its_last_second, .init = open_fixture)
 {
     set_capacity((struct capacity){ 0 });
     cr_assert_eq(send_to("orders"), 20000);
     cr_assert_lt(stop_ms(), 100, "without a quota there is nothing to wait for");
     cr_assert_eq(fake_meta.usage.sent, 4);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(admission, a_silent_metadata_service_holds_up_no_stop, .init = open_room)
+Test(admission, a_silent_metadata_service_holds_up_no_stop, .init = open_fixture)
 {
     cr_assert_eq(send_to("orders"), 20000);
     fake_meta.is_silent = true;
     cr_assert_lt(stop_ms(), 1500);
     fake_meta.is_silent = false;
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

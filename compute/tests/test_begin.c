@@ -5,17 +5,17 @@
 
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
 #define MINUTE 60000u
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 3);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 3);
 }
 
 static void put_group(const char *name, uint64_t id, uint64_t created_ms)
@@ -28,7 +28,7 @@ static void put_group(const char *name, uint64_t id, uint64_t created_ms)
             .created_ms = created_ms } };
 
     fake_meta_put(&row);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
 }
 
 static void poll(const char *topic, const char *group)
@@ -37,7 +37,7 @@ static void poll(const char *topic, const char *group)
     cr_assert_eq(asked_code(&asked, 0), 40401);
 }
 
-Test(begin, an_old_group, .init = open_room)
+Test(begin, an_old_group, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view);
 
@@ -55,20 +55,20 @@ Test(begin, an_old_group, .init = open_room)
     put_group("new", 901, now_ms - MINUTE);
     poll("orders", "new");
     cr_assert_eq(fake_reads.last_query.time_ms, now_ms - MINUTE, "not before it was made");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* After a restart: nothing is written for a group that stands everywhere. */
-Test(begin, a_group_that_reads, .init = open_room)
+Test(begin, a_group_that_reads, .init = open_fixture)
 {
     poll("orders", "g");
     cr_assert_eq(fake_reads.query_count, 8);
     cr_assert_eq(fake_reads.last_query.time_ms, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* It stands in one queue and not in the others: they have what came since it was there. */
-Test(begin, a_group_that_stands_in_some, .init = open_room)
+Test(begin, a_group_that_stands_in_some, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view);
 
@@ -78,11 +78,11 @@ Test(begin, a_group_that_stands_in_some, .init = open_room)
     poll("orders", "old");
     cr_assert_eq(fake_reads.query_count, 24, "another node could be at it: asked twice");
     cr_assert_eq(fake_reads.last_query.time_ms, now_ms - 60 * MINUTE);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* No answer: the poll goes on, and the next one asks again. */
-Test(begin, an_owner_is_silent, .init = open_room)
+Test(begin, an_owner_is_silent, .init = open_fixture)
 {
     fake_reads.next_query = STATUS_TIMEOUT;
     poll("one", "g");
@@ -91,12 +91,12 @@ Test(begin, an_owner_is_silent, .init = open_room)
     cr_assert_eq(fake_reads.query_count, 2);
     poll("one", "g");
     cr_assert_eq(fake_reads.query_count, 2);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* One shard has no owner for a moment: its queue would begin at the group's creation, an hour ago.
  */
-Test(begin, an_owner_is_away_for_a_moment, .init = open_room)
+Test(begin, an_owner_is_away_for_a_moment, .init = open_fixture)
 {
     for (unsigned is_beginning = 0; is_beginning < 2; is_beginning++) {
         uint64_t now_ms = cluster_view_time_ms(r.node->view);
@@ -115,12 +115,12 @@ Test(begin, an_owner_is_away_for_a_moment, .init = open_room)
         poll("orders", name);
         cr_expect_eq(fake_reads.query_count, 24, "it is known now");
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* One shard has no owner for longer than a poll waits. When it is back its queue begins where the
  * others did, by the next look as by a receive that comes first. */
-Test(begin, an_owner_is_away_for_long, .init = open_room)
+Test(begin, an_owner_is_away_for_long, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view), time_ms;
 
@@ -133,16 +133,16 @@ Test(begin, an_owner_is_away_for_long, .init = open_room)
     cr_expect_eq(fake_reads.last_receive.group_created_ms, time_ms);
     fake_reads.silent_queue = 0;
     fake_reads.known_queue = 3;
-    compute_room_run_ms(&r, 2000);
+    compute_fixture_run_ms(&r, 2000);
     poll("orders", "old");
     cr_expect_eq(fake_reads.last_query.time_ms, time_ms);
     cr_expect_eq(fake_reads.last_receive.group_created_ms, time_ms);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* All clocks were a month ahead when the group was made, and are right again: it does not wait for
  * that month to come before it gets what was sent to a topic that is new to it. */
-Test(begin, a_group_made_by_wrong_clocks, .init = open_room)
+Test(begin, a_group_made_by_wrong_clocks, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view);
 
@@ -156,11 +156,11 @@ Test(begin, a_group_made_by_wrong_clocks, .init = open_room)
     fake_reads.known_queue = 3;
     poll("orders", "some");
     cr_expect_leq(fake_reads.last_query.time_ms, now_ms, "what it did not see is its");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* It began by wrong clocks, one shard was away, and time was set back since. */
-Test(begin, an_owner_comes_back_to_an_earlier_time, .init = open_room)
+Test(begin, an_owner_comes_back_to_an_earlier_time, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view);
 
@@ -168,15 +168,15 @@ Test(begin, an_owner_comes_back_to_an_earlier_time, .init = open_room)
     fake_reads.knows_no_group = true;
     fake_reads.silent_queue = 5;
     fake_meta.ahead_ms = 30 * 24 * 60 * MINUTE;
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     poll("orders", "old");
     cr_expect_geq(fake_reads.last_query.time_ms, now_ms + 24 * 60 * MINUTE);
     fake_meta.ahead_ms = 0;
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     fake_reads.silent_queue = 0;
     fake_reads.known_queue = 3;
     poll("orders", "old");
     cr_expect_leq(fake_reads.last_query.time_ms, now_ms + MINUTE);
     cr_expect_leq(fake_reads.last_receive.group_created_ms, now_ms + MINUTE);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

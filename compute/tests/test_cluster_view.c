@@ -10,7 +10,7 @@
 
 static struct env_sim_world *world;
 static struct env *env;
-static struct stub_meta *meta;
+static struct meta_client *meta;
 static struct cluster_view *view;
 static unsigned shard_calls, user_calls, ready_calls;
 
@@ -42,7 +42,7 @@ static void run_ms(uint64_t ms)
 static void make(void)
 {
     struct env_sim_options options;
-    struct stub_meta_options stub = { .address_count = 0 };
+    struct meta_client_options client = { .address_count = 0 };
     const struct cluster_view_handlers handlers = {
         .on_ready = on_ready, .on_shard = on_shard, .on_user = on_user
     };
@@ -51,8 +51,8 @@ static void make(void)
     env_sim_options_default(&options, 1);
     world = env_sim_create(&options);
     env = env_sim_node_start(env_sim_node_add(world, "n1"));
-    stub.env = env;
-    meta = stub_meta_create(&stub);
+    client.env = env;
+    meta = meta_client_create(&client);
     view = cluster_view_create(env, meta, &handlers);
 }
 
@@ -65,7 +65,7 @@ static void done(void)
 {
     bool is_closed = false;
 
-    stub_meta_close(meta, on_closed, &is_closed);
+    meta_client_close(meta, on_closed, &is_closed);
     cr_assert(env_sim_run_while_not(world, &is_closed, 1000000000));
     run_ms(10);
     cluster_view_destroy(view);

@@ -5,16 +5,16 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 
 static void expect_stop(enum status reason, const char *words)
 {
-    room_run(&r.room, &r.is_stopped);
+    fixture_run(&r.fixture, &r.is_stopped);
     cr_assert_eq(r.stop_reason, reason, "%s", status_name(r.stop_reason));
     cr_assert_not_null(strstr(r.stop_text, words), "%s", r.stop_text);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static void set(char *to, const char *text)
@@ -37,14 +37,14 @@ Test(compute_node, starts_that_fail)
     };
 
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
-        compute_room_config(&r);
+        compute_fixture_config(&r);
         if (cases[i].listen != NULL)
             set(r.config.listen, cases[i].listen);
         if (cases[i].http != NULL)
             set(r.config.http, cases[i].http);
         if (cases[i].meta != NULL)
             set(r.config.meta, cases[i].meta);
-        compute_room_make(&r, 1);
+        compute_fixture_make(&r, 1);
         expect_stop(
             cases[i].http != NULL && i == 2 ? STATUS_IN_USE : STATUS_INVALID, cases[i].words);
     }
@@ -52,8 +52,8 @@ Test(compute_node, starts_that_fail)
 
 Test(compute_node, refused_by_meta)
 {
-    compute_room_config(&r);
-    compute_room_make(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_make(&r, 1);
     fake_meta.refuses_register = true;
     expect_stop(STATUS_DENIED, "not you");
 }
@@ -61,8 +61,8 @@ Test(compute_node, refused_by_meta)
 /* Another process with the same certificate: the older one goes. */
 Test(compute_node, replaced)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     fake_meta.forgets_node = fake_meta.has_later_life = true;
     expect_stop(STATUS_CONFLICT, "this node's certificate");
 }
@@ -70,18 +70,18 @@ Test(compute_node, replaced)
 /* Silent for too long, not replaced: the same life registers again, and what it owns goes on. */
 Test(compute_node, forgotten)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     uint64_t incarnation = r.node->incarnation;
     fake_meta.forgets_node = true;
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     fake_meta.forgets_node = false;
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert_geq(fake_meta.register_count, 2);
     cr_assert_eq(r.node->incarnation, incarnation);
     cr_assert_eq(send_one(&r, "one", "x"), 0);
     cr_assert(!r.is_stopped);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Who asks for no credentials is there for this machine alone. */
@@ -90,11 +90,11 @@ Test(compute_node, insecure_is_for_loopback)
     static const char *const listens[] = { "n1:8081", "0.0.0.0:8081", "[::]:8081" };
 
     for (unsigned i = 0; i < ARRAY_COUNT(listens); i++) {
-        compute_room_config(&r);
+        compute_fixture_config(&r);
         r.config.insecure = true;
         set(r.config.listen, listens[i]);
         set(r.config.advertise, "n1:8081");
-        compute_room_make(&r, 1);
+        compute_fixture_make(&r, 1);
         cr_assert_null(r.node->port, "it listened for a moment");
         expect_stop(STATUS_INVALID, "--insecure");
     }
@@ -102,47 +102,47 @@ Test(compute_node, insecure_is_for_loopback)
 
 Test(compute_node, meta_comes_later)
 {
-    compute_room_config(&r);
-    compute_room_make(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_make(&r, 1);
     fake_meta.is_silent = true;
-    compute_room_run_ms(&r, 20000);
+    compute_fixture_run_ms(&r, 20000);
     cr_assert(!r.node->is_registered);
     fake_meta.is_silent = false;
-    compute_room_run_ms(&r, 6000);
+    compute_fixture_run_ms(&r, 6000);
     cr_assert(r.node->is_registered);
     cr_assert_str_eq(r.node->advertise, "n1:8081");
     fake_meta.is_silent = true; /* a silent meta stops nothing here */
-    compute_room_run_ms(&r, 30000);
-    compute_room_connect(&r, NULL);
+    compute_fixture_run_ms(&r, 30000);
+    compute_fixture_connect(&r, NULL);
     cr_assert_eq(send_one(&r, "one", "x"), 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Other nodes have to reach it: an address that is none needs another to be told. */
 Test(compute_node, rpc_advertise)
 {
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     set(r.config.rpc, "0.0.0.0:9721");
-    compute_room_make(&r, 1);
+    compute_fixture_make(&r, 1);
     expect_stop(STATUS_INVALID, "--rpc-advertise");
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     set(r.config.rpc_advertise, "tide-1.internal:9721");
-    compute_room_open(&r, 1);
+    compute_fixture_open(&r, 1);
     cr_assert_str_eq(r.node->rpc, "tide-1.internal:9721");
-    compute_room_close(&r);
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_close(&r);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     cr_assert_str_eq(r.node->rpc, "n1:9721");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(compute_node, advertise)
 {
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     set(r.config.advertise, "tide.example:443");
-    compute_room_open(&r, 1);
+    compute_fixture_open(&r, 1);
     cr_assert_str_eq(r.node->advertise, "tide.example:443");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* ---- waits ----------------------------------------------------------------------------------- */
@@ -162,30 +162,30 @@ Test(compute_node, waits)
 {
     struct compute_wait waits[4];
 
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     woken = 0;
     for (unsigned i = 0; i < 4; i++) {
         waits[i] = (struct compute_wait){ .done = on_wait, .context = i == 3 ? &r : NULL };
-        waits[i].until_ns = env_now_ns(r.room.env) + (i + 1) * UINT64_C(100000000);
+        waits[i].until_ns = env_now_ns(r.fixture.env) + (i + 1) * UINT64_C(100000000);
         is_inside = true;
         compute_node_wait(r.node, &waits[i]);
         is_inside = false;
     }
-    compute_room_run_ms(&r, 150);
+    compute_fixture_run_ms(&r, 150);
     cr_assert_eq(woken, 1);
     cr_assert_eq(waits[0].status, STATUS_TIMEOUT);
     compute_node_wait_cancel(&waits[1]);
     compute_node_shard_serving(r.node);
     cr_assert_eq(woken, 3);
     cr_assert_eq(waits[2].status, STATUS_OK);
-    compute_room_run_ms(&r, 300); /* the one that waits again runs into its time */
+    compute_fixture_run_ms(&r, 300); /* the one that waits again runs into its time */
     cr_assert_eq(woken, 4);
-    waits[0].until_ns = env_now_ns(r.room.env) + UINT64_C(100000000000);
+    waits[0].until_ns = env_now_ns(r.fixture.env) + UINT64_C(100000000000);
     compute_node_wait(r.node, &waits[0]);
     compute_node_stop(r.node);
-    compute_room_run_ms(&r, 1);
+    compute_fixture_run_ms(&r, 1);
     cr_assert_eq(woken, 5);
     cr_assert_eq(waits[0].status, STATUS_CANCELLED);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -1,19 +1,19 @@
 /* Goal: a group's dead letters are a topic for readers, with one queue in each shard, and for
- * nobody else; clients that fail are told to shards with their group's settings. Method: the room,
- * its view and receives of it. */
+ * nobody else; clients that fail are told to shards with their group's settings. Method: the
+ * fixture, its view and receives of it. */
 #include "compute/dead_topic.h"
 
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
 static const struct view_topic *find(const char *name)
@@ -21,7 +21,7 @@ static const struct view_topic *find(const char *name)
     return dead_topic_find(r.node->view, (struct instance_id){ 1 }, bytes_from_text(name));
 }
 
-Test(dead_topic, by_name_and_by_id, .init = open_room)
+Test(dead_topic, by_name_and_by_id, .init = open_fixture)
 {
     const struct view_topic *topic = find("%DLQ%gfixed");
 
@@ -42,10 +42,10 @@ Test(dead_topic, by_name_and_by_id, .init = open_room)
     cr_assert_null(
         dead_topic_find(r.node->view, (struct instance_id){ 2 }, bytes_from_text("%DLQ%g")),
         "another tenant's");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(dead_topic, is_read_and_not_written, .init = open_room)
+Test(dead_topic, is_read_and_not_written, .init = open_fixture)
 {
     V2(QueryRouteRequest) route = V2_INIT(QUERY_ROUTE_REQUEST);
 
@@ -64,5 +64,5 @@ Test(dead_topic, is_read_and_not_written, .init = open_room)
     ask(&r, &asked, "ReceiveMessage", &make_receive(&r, "%DLQ%g", "gfixed", 1)->base);
     cr_assert_eq(asked_code(&asked, 0), 40401);
     cr_assert_eq(fake_reads.last_receive.topic.value, topic_dead((struct group_id){ 201 }).value);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

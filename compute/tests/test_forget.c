@@ -4,23 +4,23 @@
 
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 7);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 7);
 }
 
 static void look_twice(void)
 {
     fake_reads.forgotten_count = 0;
-    compute_room_run_ms(&r, 2 * 600000 + 1000);
+    compute_fixture_run_ms(&r, 2 * 600000 + 1000);
 }
 
-Test(forget, what_was_deleted, .init = open_room)
+Test(forget, what_was_deleted, .init = open_fixture)
 {
     fake_reads.known_topic = (struct topic_id){ 101 };
     fake_reads.known_group = (struct group_id){ 201 };
@@ -38,11 +38,11 @@ Test(forget, what_was_deleted, .init = open_room)
     fake_reads.known_topic = topic_dead((struct group_id){ 999 });
     look_twice();
     cr_assert_eq(fake_reads.forgotten_topic.value, fake_reads.known_topic.value);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* More than a node takes at a time: all of them go in the end, and never many in one turn. */
-Test(forget, very_many, .init = open_room)
+Test(forget, very_many, .init = open_fixture)
 {
     uint32_t most = 0;
 
@@ -51,20 +51,20 @@ Test(forget, very_many, .init = open_room)
     for (uint32_t i = 0; i < 5 * 600 * 100 && fake_reads.known_more > 0; i++) {
         uint32_t before = fake_reads.forgotten_count;
 
-        compute_room_run_ms(&r, 10);
+        compute_fixture_run_ms(&r, 10);
         most = u32_max(most, fake_reads.forgotten_count - before);
     }
     cr_expect_eq(fake_reads.known_more, 0);
     cr_expect_leq(most, CR_SHARDS + 1);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(forget, what_is_new, .init = open_room)
+Test(forget, what_is_new, .init = open_fixture)
 {
-    compute_room_run_ms(&r, 590000);
+    compute_fixture_run_ms(&r, 590000);
     fake_reads.known_topic = (struct topic_id){ 777 };
-    compute_room_run_ms(&r, 20000);
-    compute_room_topic("new", 777, META_TOPIC_NORMAL, META_PERM_READ_WRITE, 1);
+    compute_fixture_run_ms(&r, 20000);
+    compute_fixture_topic("new", 777, META_TOPIC_NORMAL, META_PERM_READ_WRITE, 1);
     look_twice();
     cr_assert_eq(fake_reads.forgotten_count, 0);
     fake_reads.known_topic = (struct topic_id){ 778 };
@@ -72,5 +72,5 @@ Test(forget, what_is_new, .init = open_room)
     look_twice();
     look_twice();
     cr_assert_eq(fake_reads.forgotten_count, 0, "nobody can say that it is gone");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -3,10 +3,10 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 #include "net/proto/bill.h"
 
-static struct compute_room room;
+static struct compute_fixture fixture;
 static struct bill_order order = { .term = 1, .period = 60000, .again_ms = 100 };
 static uint64_t outbound_bytes, resent_bytes, cut_count;
 
@@ -47,15 +47,15 @@ static void begin(uint32_t format)
 {
     struct meta_row cluster = { .table = META_TABLE_CLUSTER, .cluster = { .format = format } };
 
-    compute_room_config(&room);
-    (void)text_copy(room.config.internal_networks, sizeof(room.config.internal_networks),
+    compute_fixture_config(&fixture);
+    (void)text_copy(fixture.config.internal_networks, sizeof(fixture.config.internal_networks),
         BYTES_LITERAL("none"));
-    compute_room_open(&room, 1);
+    compute_fixture_open(&fixture, 1);
     fake_meta.on_meter = on_meter;
     fake_meta_put(&cluster);
-    compute_room_run_ms(&room, 1500);
-    (void)send_one(&room, "orders", "x");
-    compute_room_run_ms(&room, 1500);
+    compute_fixture_run_ms(&fixture, 1500);
+    (void)send_one(&fixture, "orders", "x");
+    compute_fixture_run_ms(&fixture, 1500);
     cr_assert_eq(fake_shard.unit_bytes, CAPACITY_UNIT_BYTES);
     cr_assert_gt(cut_count, 0);
 }
@@ -64,7 +64,7 @@ static void lead(uint64_t term, uint64_t period)
 {
     order.term = term;
     order.period = period;
-    compute_room_run_ms(&room, 500);
+    compute_fixture_run_ms(&fixture, 500);
 }
 
 Test(metering, a_client_outside)
@@ -74,7 +74,7 @@ Test(metering, a_client_outside)
     cr_assert(outbound_bytes > 0 && outbound_bytes < 1000, "one answer, told once");
     cr_assert_eq(resent_bytes, 0, "not in this format");
     cr_assert_eq(fake_shard.unsettled_second, UINT64_MAX, "nobody would say when seconds may go");
-    compute_room_close(&room);
+    compute_fixture_close(&fixture);
 }
 
 Test(metering, a_new_leader_hears_the_last_two_periods_again)
@@ -90,19 +90,19 @@ Test(metering, a_new_leader_hears_the_last_two_periods_again)
     lead(3, 180000);
     cr_assert(resent_bytes == told_bytes && outbound_bytes == told_bytes);
     cr_assert_eq(fake_shard.unsettled_second, 7);
-    compute_room_close(&room);
+    compute_fixture_close(&fixture);
 }
 
 Test(metering, a_bad_list_of_networks_stops_the_start)
 {
-    static struct compute_room r;
+    static struct compute_fixture r;
 
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     (void)text_copy(r.config.internal_networks, sizeof(r.config.internal_networks),
         BYTES_LITERAL("10.0.0.0/33"));
-    compute_room_make(&r, 1);
-    compute_room_run_ms(&r, 1000);
+    compute_fixture_make(&r, 1);
+    compute_fixture_run_ms(&r, 1000);
     cr_assert(r.is_stopped && r.stop_reason == STATUS_INVALID);
     cr_assert_not_null(strstr(r.stop_text, "--internal-networks"));
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

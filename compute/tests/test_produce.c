@@ -5,16 +5,16 @@
 
 #include "base/text.h"
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static unsigned done_count;
 static bool is_inside;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 3);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 3);
     done_count = 0;
 }
 
@@ -32,7 +32,7 @@ static void submit_as(struct produce *op, const struct shard_message *messages, 
         .topic = { topic },
         .messages = messages,
         .message_count = count,
-        .deadline_ns = env_now_ns(r.room.env) + hold_ms * 1000000u,
+        .deadline_ns = env_now_ns(r.fixture.env) + hold_ms * 1000000u,
         .follows_routes = follows_routes,
         .done = on_done };
     is_inside = true;
@@ -54,7 +54,7 @@ static struct shard_message message_of(const char *group)
         .message_group = bytes_from_text(group) };
 }
 
-Test(produce, groups_keep_their_queue, .init = open_room)
+Test(produce, groups_keep_their_queue, .init = open_fixture)
 {
     const struct shard_message grouped = message_of("g1");
     struct shard_message plain = message_of(NULL);
@@ -65,7 +65,7 @@ Test(produce, groups_keep_their_queue, .init = open_room)
 
     for (unsigned i = 0; i < 8; i++) {
         submit(&op, &grouped, 1, 101, 0);
-        compute_room_run_ms(&r, 5);
+        compute_fixture_run_ms(&r, 5);
         cr_assert_eq(op.status, STATUS_OK);
         cr_assert(i == 0 || op.queue == queue);
         queue = op.queue;
@@ -75,7 +75,7 @@ Test(produce, groups_keep_their_queue, .init = open_room)
         (void)text_format(id, sizeof(id), "id-%u", i);
         plain.message_id = bytes_from_text(id);
         submit(&op, &plain, 1, 101, 0);
-        compute_room_run_ms(&r, 5);
+        compute_fixture_run_ms(&r, 5);
         seen[op.queue] = true;
     }
     for (unsigned i = 0; i < 8; i++)
@@ -83,16 +83,16 @@ Test(produce, groups_keep_their_queue, .init = open_room)
     for (unsigned i = 0; i < 8; i++) { /* sent again it comes where it was */
         queue = op.queue;
         submit(&op, &plain, 1, 101, 0);
-        compute_room_run_ms(&r, 5);
+        compute_fixture_run_ms(&r, 5);
         cr_assert_eq(op.queue, queue);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-static unsigned relayed_of_100(bool follows_routes)
+static unsigned forwarded_of_100(bool follows_routes)
 {
     struct shard_message plain = message_of(NULL);
-    uint64_t before = r.node->metrics.relay_count;
+    uint64_t before = r.node->metrics.forward_count;
     struct produce op;
     char id[16];
 
@@ -100,91 +100,91 @@ static unsigned relayed_of_100(bool follows_routes)
         (void)text_format(id, sizeof(id), "id-%u", i);
         plain.message_id = bytes_from_text(id);
         submit_as(&op, &plain, 1, 101, 1000, follows_routes);
-        compute_room_run_ms(&r, 20);
+        compute_fixture_run_ms(&r, 20);
         cr_assert_eq(op.status, STATUS_OK);
     }
-    return (unsigned)(r.node->metrics.relay_count - before);
+    return (unsigned)(r.node->metrics.forward_count - before);
 }
 
 /* Goal: a node that came by itself has its part of the sends at once, and is not sent twice as much
  * when clients know it. */
-Test(produce, new_nodes_get_work_before_clients_know_them, .init = open_room)
+Test(produce, new_nodes_get_work_before_clients_know_them, .init = open_fixture)
 {
-    compute_room_second(&r);
-    compute_room_shard(&r, 11, CR_SECOND, CR_SECOND);
-    compute_room_shard(&r, 12, CR_SECOND, CR_SECOND);
-    compute_room_run_ms(&r, 300);
-    cr_assert_eq(relayed_of_100(false), 0, "an operator's nodes");
+    compute_fixture_second(&r);
+    compute_fixture_shard(&r, 11, CR_SECOND, CR_SECOND);
+    compute_fixture_shard(&r, 12, CR_SECOND, CR_SECOND);
+    compute_fixture_run_ms(&r, 300);
+    cr_assert_eq(forwarded_of_100(false), 0, "an operator's nodes");
     fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
         .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
-    compute_room_run_ms(&r, 50);
-    unsigned part = relayed_of_100(true);
+    compute_fixture_run_ms(&r, 50);
+    unsigned part = forwarded_of_100(true);
     cr_assert(part > 30 && part < 70, "%u", part);
-    compute_room_run_ms(&r, 35000);
-    cr_assert_eq(relayed_of_100(true), 0);
-    cr_assert_eq(relayed_of_100(false), part);
-    compute_room_close(&r);
+    compute_fixture_run_ms(&r, 35000);
+    cr_assert_eq(forwarded_of_100(true), 0);
+    cr_assert_eq(forwarded_of_100(false), part);
+    compute_fixture_close(&r);
 }
 
 /* Goal: a shard elsewhere that does not open costs time, and no send. */
-Test(produce, what_is_spread_comes_back_from_a_shard_that_does_not_open, .init = open_room)
+Test(produce, what_is_spread_comes_back_from_a_shard_that_does_not_open, .init = open_fixture)
 {
     struct shard_message plain = message_of(NULL);
     struct produce op;
     char id[16];
 
-    compute_room_second(&r);
+    compute_fixture_second(&r);
     fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
         .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
     fake_shard.is_held = true;
-    compute_room_shard(&r, 11, CR_SECOND, CR_SECOND);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_shard(&r, 11, CR_SECOND, CR_SECOND);
+    compute_fixture_run_ms(&r, 300);
     for (unsigned i = 0; i < 20; i++) {
         (void)text_format(id, sizeof(id), "id-%u", i);
         plain.message_id = bytes_from_text(id);
         submit_as(&op, &plain, 1, 101, 3000, false);
-        compute_room_run_ms(&r, 400);
+        compute_fixture_run_ms(&r, 400);
         cr_assert(done_count == i + 1 && op.status == STATUS_OK, "%u", i);
     }
-    cr_assert_gt(r.node->metrics.relay_count, 0);
-    compute_room_close(&r);
+    cr_assert_gt(r.node->metrics.forward_count, 0);
+    compute_fixture_close(&r);
 }
 
-Test(produce, outcomes, .init = open_room)
+Test(produce, outcomes, .init = open_fixture)
 {
     const struct shard_message plain = message_of(NULL);
     struct produce op;
 
     submit(&op, &plain, 1, 999, 1000); /* no such topic */
-    compute_room_run_ms(&r, 5);
+    compute_fixture_run_ms(&r, 5);
     cr_assert_eq(op.status, STATUS_NOT_FOUND);
     unsigned before = fake_shard.send_count;
     fake_shard.next_send = STATUS_SEALED; /* nothing happened: on another shard */
     submit(&op, &plain, 1, 101, 1000);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     cr_assert_eq(op.status, STATUS_OK);
     cr_assert_eq(fake_shard.send_count, before + 2);
     cr_assert_eq(done_count, 2);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Goal: what may have been stored is sent again, to the same shard and no other, and a refusal of
- * the repetition is no word about the first. Without an id, or without time, the doubt is the
+ * the repetition is no word about the first. Without an id, or without time, the uncertainty is the
  * answer. */
-Test(produce, doubt, .init = open_room)
+Test(produce, uncertain, .init = open_fixture)
 {
     struct shard_message plain = message_of(NULL);
     struct produce op;
 
     fake_shard.next_send = STATUS_TIMEOUT;
     submit(&op, &plain, 1, 101, 1000);
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
     struct shard_id shard = fake_shard.last_shard;
     cr_assert_eq(done_count, 0);
     fake_shard.next_send = STATUS_OVERLOAD; /* says nothing of the first */
-    compute_room_run_ms(&r, 40);
+    compute_fixture_run_ms(&r, 40);
     cr_assert_eq(fake_shard.send_count, 2);
-    compute_room_run_ms(&r, 40);
+    compute_fixture_run_ms(&r, 40);
     cr_assert_eq(fake_shard.send_count, 3);
     cr_assert_eq(fake_shard.last_shard.value, shard.value);
     cr_assert_eq(op.status, STATUS_OK);
@@ -192,43 +192,43 @@ Test(produce, doubt, .init = open_room)
     fake_shard.next_send = STATUS_DEPOSED;
     fake_shard.is_held = true;
     submit(&op, &plain, 1, 101, 1000);
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
     fake_shard_depose(shard); /* the others serve */
-    compute_room_run_ms(&r, 500);
+    compute_fixture_run_ms(&r, 500);
     cr_assert_eq(fake_shard.send_count, 4);
     cr_assert_eq(done_count, 1);
     fake_shard_serve();
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     cr_assert_eq(fake_shard.last_shard.value, shard.value);
     cr_assert_eq(op.status, STATUS_OK);
 
     fake_shard.next_send = STATUS_DEPOSED;
     submit(&op, &plain, 1, 101, 300);
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
     fake_shard.is_held = true;
     fake_shard_depose(shard);
-    compute_room_run_ms(&r, 400);
+    compute_fixture_run_ms(&r, 400);
     cr_assert_eq(op.status, STATUS_DEPOSED, "not UNAVAILABLE: that would be a promise");
     fake_shard_serve();
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
 
     fake_shard.next_send = STATUS_TIMEOUT;
     submit(&op, &plain, 1, 101, 1000);
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
     produce_cancel(&op);
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
     cr_assert_eq(op.status, STATUS_TIMEOUT);
     plain.message_id = BYTES_NONE;
     fake_shard.next_send = STATUS_TIMEOUT;
     submit(&op, &plain, 1, 101, 1000);
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
     cr_assert_eq(op.status, STATUS_TIMEOUT);
     cr_assert_eq(done_count, 5);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Shards that do not serve: the others take it; none at all: held until the deadline. */
-Test(produce, unserved_shards, .init = open_room)
+Test(produce, unserved_shards, .init = open_fixture)
 {
     const struct shard_message plain = message_of(NULL);
     struct produce op;
@@ -236,36 +236,36 @@ Test(produce, unserved_shards, .init = open_room)
     fake_shard.is_held = true;
     for (uint64_t id = 11; id < 14; id++)
         fake_shard_depose((struct shard_id){ id });
-    compute_room_run_ms(&r, 20);
+    compute_fixture_run_ms(&r, 20);
     for (unsigned i = 0; i < 6; i++) {
         submit(&op, &plain, 1, 101, 0);
-        compute_room_run_ms(&r, 5);
+        compute_fixture_run_ms(&r, 5);
         cr_assert_eq(op.status, STATUS_OK);
         cr_assert_eq(fake_shard.last_shard.value, 14);
     }
     fake_shard_depose((struct shard_id){ 14 });
-    compute_room_run_ms(&r, 20);
+    compute_fixture_run_ms(&r, 20);
     submit(&op, &plain, 1, 101, 500);
-    compute_room_run_ms(&r, 400);
+    compute_fixture_run_ms(&r, 400);
     cr_assert_eq(done_count, 6);
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     cr_assert_eq(done_count, 7);
     cr_assert_eq(op.status, STATUS_UNAVAILABLE);
     submit(&op, &plain, 1, 101, 5000);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     is_inside = true;
     produce_cancel(&op);
     is_inside = false;
-    compute_room_run_ms(&r, 5);
+    compute_fixture_run_ms(&r, 5);
     cr_assert_eq(op.status, STATUS_CANCELLED);
     cr_assert_eq(done_count, 8);
     submit(&op, &plain, 1, 101, 5000);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     fake_shard_serve();
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     cr_assert_eq(op.status, STATUS_OK);
     produce_cancel(&op); /* too late: nothing */
-    compute_room_run_ms(&r, 5);
+    compute_fixture_run_ms(&r, 5);
     cr_assert_eq(done_count, 9);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -5,26 +5,26 @@
 #include <criterion/criterion.h>
 
 #include "base/env_sim/env_sim.h"
-#include "base/tests/env_room.h"
+#include "base/tests/env_fixture.h"
 
 #define PERIOD_MS 60000u
 
-static struct room room;
+static struct fixture fixture;
 static struct receives receives;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    room_open_sim(&room, 1);
-    receives_init(&receives, room.env);
+    fixture_open_sim(&fixture, 1);
+    receives_init(&receives, fixture.env);
 }
 
 static bool tell(struct shard_clients *out)
 {
     *out = (struct shard_clients){ .period_ms = PERIOD_MS };
-    return receives_tell(&receives, room.env, out);
+    return receives_tell(&receives, fixture.env, out);
 }
 
-Test(receives, in_any_order, .init = open_room)
+Test(receives, in_any_order, .init = open_fixture)
 {
     struct receive all[4] = { 0 }, moved = { 0 };
     struct shard_clients told;
@@ -32,56 +32,56 @@ Test(receives, in_any_order, .init = open_room)
     cr_expect_not(tell(&told), "nobody received anything");
     cr_expect_eq(told.first, told.next);
     for (unsigned i = 0; i < 4; i++)
-        receives_begin(&receives, room.env, &all[i]);
+        receives_begin(&receives, fixture.env, &all[i]);
     uint64_t first = all[0].number;
     cr_assert_neq(first, 0);
-    receives_end(&receives, room.env, &all[1], false);
+    receives_end(&receives, fixture.env, &all[1], false);
     cr_expect(tell(&told));
     cr_expect_eq(told.first, first);
     cr_expect_eq(told.next, first, "the first is under way");
     receives_move(&receives, &all[0], &moved);
     cr_expect_eq(all[0].number, 0);
-    receives_end(&receives, room.env, &all[0], true); /* not open any more */
-    receives_end(&receives, room.env, &all[3], true);
+    receives_end(&receives, fixture.env, &all[0], true); /* not open any more */
+    receives_end(&receives, fixture.env, &all[3], true);
     (void)tell(&told);
     cr_expect_eq(told.next, first);
-    receives_end(&receives, room.env, &moved, false);
+    receives_end(&receives, fixture.env, &moved, false);
     (void)tell(&told);
     cr_expect_eq(told.next, first + 2);
-    receives_end(&receives, room.env, &all[2], false);
+    receives_end(&receives, fixture.env, &all[2], false);
     (void)tell(&told);
     cr_expect_eq(told.next, first + 4);
     cr_assert_eq(told.lost_count, 1);
     cr_expect_eq(told.lost[0], first + 3);
-    env_sim_run_until(
-        (struct env_sim_world *)room.world, env_now_ns(room.env) + UINT64_C(2000001) * PERIOD_MS);
+    env_sim_run_until((struct env_sim_world *)fixture.world,
+        env_now_ns(fixture.env) + UINT64_C(2000001) * PERIOD_MS);
     cr_expect_not(tell(&told), "it has come again since");
     cr_expect_eq(told.lost_count, 0);
-    room_close_sim(&room);
+    fixture_close_sim(&fixture);
 }
 
 /* More are lost than can be told: then none of this life has arrived for whoever hears of it. */
-Test(receives, too_many_are_lost, .init = open_room)
+Test(receives, too_many_are_lost, .init = open_fixture)
 {
     struct receive early = { 0 }, one = { 0 };
     struct shard_clients told;
 
-    receives_begin(&receives, room.env, &early);
+    receives_begin(&receives, fixture.env, &early);
     uint64_t first = early.number;
     for (unsigned i = 0; i <= RECEIVES_LOST_MAX; i++) {
-        receives_begin(&receives, room.env, &one);
-        receives_end(&receives, room.env, &one, true);
+        receives_begin(&receives, fixture.env, &one);
+        receives_end(&receives, fixture.env, &one, true);
     }
     (void)tell(&told);
     cr_expect_neq(told.first, first);
     cr_expect_eq(told.first, told.next, "the one that is open is of an earlier life");
     cr_expect_eq(told.lost_count, 0);
-    receives_begin(&receives, room.env, &one);
+    receives_begin(&receives, fixture.env, &one);
     cr_expect_eq(one.number, told.first);
-    receives_end(&receives, room.env, &early, true);
-    receives_end(&receives, room.env, &one, false);
+    receives_end(&receives, fixture.env, &early, true);
+    receives_end(&receives, fixture.env, &one, false);
     (void)tell(&told);
     cr_expect_eq(told.next, told.first + 1);
     cr_expect_eq(told.lost_count, 0);
-    room_close_sim(&room);
+    fixture_close_sim(&fixture);
 }

@@ -4,11 +4,11 @@
 
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
 #define MS UINT64_C(1000000)
 
-static struct compute_room r;
+static struct compute_fixture r;
 
 /* The longest of a hundred. */
 static uint64_t longest_ms(uint64_t instance, uint32_t retry_ms, uint64_t time_left_ms)
@@ -30,8 +30,8 @@ Test(rest, grows_with_the_instance_s_own_crowd)
 {
     static struct rest crowd[800];
 
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     cr_assert_eq(longest_ms(1, 900, 10000), 50);
     cr_assert_eq(longest_ms(1, 900, 7), 7);
     cr_assert_eq(longest_ms(1, 900, 0), 0, "its time is over");
@@ -45,5 +45,5 @@ Test(rest, grows_with_the_instance_s_own_crowd)
     for (unsigned i = 0; i < ARRAY_COUNT(crowd); i++)
         rest_end(&crowd[i]);
     cr_assert_eq(longest_ms(1, 4, 10000), 4);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

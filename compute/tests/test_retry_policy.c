@@ -6,18 +6,18 @@
 #include <criterion/criterion.h>
 
 #include "compute/renewal.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
-Test(retry_policy, what_a_shard_is_told, .init = open_room)
+Test(retry_policy, what_a_shard_is_told, .init = open_fixture)
 {
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 1);
     const struct shard_receive *told = &fake_reads.last_receive;
@@ -37,11 +37,11 @@ Test(retry_policy, what_a_shard_is_told, .init = open_room)
         renewal_receiver(r.node, (struct instance_id){ 1 }, bytes_from_text("client-1")));
     cr_assert_eq(told->invisible_ms, 60000);
     cr_assert_eq(told->renew_ms_max, 3 * 3600 * 1000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Who acknowledges at any node keeps what it works on when the node that gave it is gone. */
-Test(retry_policy, for_whom_it_is_renewed, .init = open_room)
+Test(retry_policy, for_whom_it_is_renewed, .init = open_fixture)
 {
     static const struct {
         const char *language;
@@ -78,7 +78,7 @@ Test(retry_policy, for_whom_it_is_renewed, .init = open_room)
                                  : renewal_receiver(r.node, instance, client_id),
             "case %u", i);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(retry_policy, renewal_in_all)

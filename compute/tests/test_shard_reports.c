@@ -7,12 +7,12 @@
 
 #include "base/text.h"
 #include "compute/ownership.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 #include "net/rpc_client.h"
 
 #define SHARD 12
 
-static struct compute_room r;
+static struct compute_fixture r;
 
 struct asked_report {
     struct rpc_call call;
@@ -20,10 +20,10 @@ struct asked_report {
     bool is_over;
 };
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 9);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 9);
 }
 
 static void on_report(struct rpc_call *call)
@@ -46,9 +46,9 @@ static enum status ask_as(enum tls_role role, uint64_t shard, struct shard_repor
     uint8_t bytes[sizeof(shard)];
     struct writer payload = writer_make(bytes, sizeof(bytes));
     struct asked_report asked = { .call = { .method = SHARD_REPORT, .done = on_report } };
-    struct tls_context *tls = net_context(&r.pki, r.room.client, &identity);
+    struct tls_context *tls = net_context(&r.pki, r.fixture.client, &identity);
     struct rpc_client_options options = {
-        .env = r.room.client, .tls = tls, .expected_role = TLS_ROLE_COMPUTE
+        .env = r.fixture.client, .tls = tls, .expected_role = TLS_ROLE_COMPUTE
     };
     bool is_closed = false;
 
@@ -58,12 +58,12 @@ static enum status ask_as(enum tls_role role, uint64_t shard, struct shard_repor
         STATUS_OK);
     writer_u64_le(&payload, shard);
     asked.call.payload = writer_slice(&payload);
-    asked.call.deadline_ns = env_now_ns(r.room.client) + 3000000000ull;
+    asked.call.deadline_ns = env_now_ns(r.fixture.client) + 3000000000ull;
     struct rpc_client *client = rpc_client_create(&options);
     rpc_client_call(client, &asked.call);
-    room_run(&r.room, &asked.is_over);
+    fixture_run(&r.fixture, &asked.is_over);
     rpc_client_close(client, on_closed, &is_closed);
-    room_run(&r.room, &is_closed);
+    fixture_run(&r.fixture, &is_closed);
     tls_context_destroy(tls);
     *out = asked.report;
     return asked.call.status;
@@ -82,7 +82,7 @@ static void put_row(uint64_t epoch, uint64_t loss_epoch)
     fake_meta_put(&row);
 }
 
-Test(shard_reports, says_why, .init = open_room)
+Test(shard_reports, says_why, .init = open_fixture)
 {
     struct shard_report report;
 
@@ -95,42 +95,42 @@ Test(shard_reports, says_why, .init = open_room)
     fake_shard.is_held = true;
     fake_shard.report = (struct shard_report){ .state = SHARD_REPORT_LOST, .loss_count = 1 };
     fake_shard_depose((struct shard_id){ SHARD });
-    compute_room_run_ms(&r, 5); /* it waits for its next try */
+    compute_fixture_run_ms(&r, 5); /* it waits for its next try */
     cr_assert_null(ownership_shard(r.node->ownership, (struct shard_id){ SHARD }));
     cr_assert_eq(ask_as(TLS_ROLE_OPERATOR, SHARD, &report), STATUS_OK);
     cr_expect_eq(report.state, SHARD_REPORT_LOST);
     fake_shard.report = (struct shard_report){ .state = SHARD_REPORT_OPENS };
-    compute_room_run_ms(&r, 400);
+    compute_fixture_run_ms(&r, 400);
     cr_assert_not_null(ownership_shard(r.node->ownership, (struct shard_id){ SHARD }));
     cr_assert_eq(ask_as(TLS_ROLE_OPERATOR, SHARD, &report), STATUS_OK);
     cr_expect_eq(report.state, SHARD_REPORT_LOST, "the next try has not come as far yet");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(shard_reports, an_accepted_loss_is_looked_at_once, .init = open_room)
+Test(shard_reports, an_accepted_loss_is_looked_at_once, .init = open_fixture)
 {
     const struct shard_id id = { SHARD };
     struct shard_report report;
 
     put_row(8, 8); /* it serves, but for a block */
-    compute_room_run_ms(&r, 400);
+    compute_fixture_run_ms(&r, 400);
     cr_expect_eq(fake_shard.close_count, 1);
     cr_assert_not_null(ownership_shard(r.node->ownership, id));
     fake_shard.is_held = true;
     fake_shard.report = (struct shard_report){ .state = SHARD_REPORT_LOST, .loss_count = 1 };
     fake_shard_depose(id);
-    compute_room_run_ms(&r, 400);
+    compute_fixture_run_ms(&r, 400);
     struct shard *before = ownership_shard(r.node->ownership, id);
     cr_assert_not_null(before);
     unsigned create_count = fake_shard.create_count;
     put_row(9, 8); /* of an earlier epoch: that was looked at */
-    compute_room_run_ms(&r, 400);
+    compute_fixture_run_ms(&r, 400);
     cr_expect_eq(fake_shard.create_count, create_count);
     fake_shard.report = (struct shard_report){ .state = SHARD_REPORT_OPENS };
     put_row(9, 9);
-    compute_room_run_ms(&r, 400);
+    compute_fixture_run_ms(&r, 400);
     cr_expect_eq(fake_shard.create_count, create_count + 1);
     cr_assert(ownership_report(r.node->ownership, id, &report));
     cr_expect_eq(report.state, SHARD_REPORT_OPENS, "what was accepted is not shown any more");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -5,34 +5,34 @@
 
 #include "compute/consume.h"
 #include "compute/produce.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static bool is_done;
 
 static void fall_asleep(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 3);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 3);
     (void)send_one(&r, "orders", "x");
     for (uint32_t k = 0; k < CR_SHARDS; k++)
         fake_meta_put(&(struct meta_row){ .table = META_TABLE_SHARD,
             .shard = { .id = { 11 + k }, .instance = { 1 }, .number = k, .is_asleep = true } });
-    compute_room_run_ms(&r, 2000);
+    compute_fixture_run_ms(&r, 2000);
     cr_assert_eq(fake_meta.wake_count, 0);
 }
 
 static void wake_late(void)
 {
-    compute_room_run_ms(&r, 1000);
+    compute_fixture_run_ms(&r, 1000);
     cr_assert(!is_done);
     cr_assert(fake_meta.wake_count >= 5 && fake_meta.wake_count <= 11, "%u", fake_meta.wake_count);
     for (uint32_t k = 0; k < CR_SHARDS; k++)
-        compute_room_shard(&r, 11 + k, CR_NODE, CR_NODE);
-    compute_room_run_ms(&r, 100);
+        compute_fixture_shard(&r, 11 + k, CR_NODE, CR_NODE);
+    compute_fixture_run_ms(&r, 100);
     cr_assert(is_done);
     unsigned count = fake_meta.wake_count;
-    compute_room_run_ms(&r, 3000);
+    compute_fixture_run_ms(&r, 3000);
     cr_assert_eq(fake_meta.wake_count, count);
 }
 
@@ -55,7 +55,7 @@ static void submit_poll(struct consume *op)
         .group = { 201 },
         .message_max = 1,
         .invisible_ms = 10000,
-        .deadline_ns = env_now_ns(r.room.env) + 10000000000u,
+        .deadline_ns = env_now_ns(r.fixture.env) + 10000000000u,
         .done = on_polled };
     consume_submit(r.node, op);
 }
@@ -68,13 +68,13 @@ Test(sleeping, a_send_is_held, .init = fall_asleep)
         .topic = { 101 },
         .messages = &message,
         .message_count = 1,
-        .deadline_ns = env_now_ns(r.room.env) + 3000000000u,
+        .deadline_ns = env_now_ns(r.fixture.env) + 3000000000u,
         .done = on_sent };
 
     produce_submit(r.node, &op);
     wake_late();
     cr_assert_eq(op.status, STATUS_OK);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(sleeping, a_poll_that_does_not_wait_is_held, .init = fall_asleep)
@@ -83,7 +83,7 @@ Test(sleeping, a_poll_that_does_not_wait_is_held, .init = fall_asleep)
 
     submit_poll(&op);
     wake_late();
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(sleeping, the_node_stops_meanwhile, .init = fall_asleep)
@@ -92,10 +92,10 @@ Test(sleeping, the_node_stops_meanwhile, .init = fall_asleep)
 
     fake_meta.is_silent = true;
     submit_poll(&op);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     consume_cancel(&op);
-    compute_room_run_ms(&r, 500);
+    compute_fixture_run_ms(&r, 500);
     cr_assert(is_done);
     cr_assert_eq(op.status, STATUS_CANCELLED);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

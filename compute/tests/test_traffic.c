@@ -1,12 +1,12 @@
 /* Goal: RocketMQ's metrics count by topic and group, forget what was deleted, and have a bound.
- * Method: a node in the room, and its metrics as a scrape gets them. */
+ * Method: a node in the fixture, and its metrics as a scrape gets them. */
 #include "compute/traffic.h"
 
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static bool has_line(struct compute_room *r, const char *name, const char *end)
+static bool has_line(struct compute_fixture *r, const char *name, const char *end)
 {
     struct mem *mem = r->node->env->mem;
     bool is_found = false;
@@ -23,11 +23,11 @@ static bool has_line(struct compute_room *r, const char *name, const char *end)
 
 Test(traffic, counts_by_topic_and_group)
 {
-    static struct compute_room r;
+    static struct compute_fixture r;
     struct asked asked;
 
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     (void)send_one(&r, "one", "abc");
     (void)send_one(&r, "one", "defg");
     (void)send_one(&r, "orders", "x");
@@ -41,22 +41,22 @@ Test(traffic, counts_by_topic_and_group)
     cr_assert(has_line(&r, "rocketmq_throughput_out_total{", "\"one\",consumer_group=\"g\"} 7"));
     cr_assert_not(
         has_line(&r, "rocketmq_messages_in_total{", "\"reads\",message_type=\"normal\"} 1"));
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(traffic, what_is_gone_makes_room)
+Test(traffic, what_is_gone_makes_space)
 {
     const char *const orders = "topic=\"orders\",message_type=\"normal\"} 1";
     const struct shard_message message = { .body = BYTES_LITERAL("x") };
-    static struct compute_room r;
+    static struct compute_fixture r;
 
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     for (uint64_t i = 0; i < TRAFFIC_ROWS_MAX; i++)
         traffic_in(r.node->traffic, (struct topic_id){ 1000000 + i }, &message, 1);
     (void)send_one(&r, "orders", "beyond the bound");
     cr_assert_not(has_line(&r, "rocketmq_messages_in_total{", ""));
     (void)send_one(&r, "orders", "counted");
     cr_assert(has_line(&r, "rocketmq_messages_in_total{", orders));
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -27,7 +27,7 @@ struct biller {
     struct env_timer timer;
     struct arena arena;
     uint32_t command_count;        /* in flight */
-    struct ledger_account account; /* room to read into */
+    struct ledger_account account; /* space to read into */
     struct ledger_hour hour;
 
     uint64_t term;              /* in which all below began; 0: we do not lead */

@@ -229,20 +229,20 @@ void console_on_request(struct console *console, struct http_admin_request *requ
 static void peers_on_state(struct uuid node, bool is_up, void *context)
 {
     if (!is_up)
-        stub_peers_forget(((struct console_peers *)context)->stub, node);
+        rpc_peers_forget(((struct console_peers *)context)->client, node);
 }
 
 static void peers_init(
     struct console_peers *peers, const struct voter_options *voter, enum tls_role role)
 {
-    const struct stub_peers_options options = { .env = voter->env,
+    const struct rpc_peers_options options = { .env = voter->env,
         .tls = voter->tls,
         .role = role,
         .cluster = voter->cluster,
         .on_state = peers_on_state,
         .context = peers };
 
-    peers->stub = stub_peers_create(&options);
+    peers->client = rpc_peers_create(&options);
 }
 
 struct console *console_create(struct voter *voter, const struct voter_options *options)
@@ -281,12 +281,12 @@ static void on_voters_closed(void *context)
 {
     struct console *console = (struct console *)context;
 
-    stub_peers_close(console->owners.stub, on_owners_closed, console);
+    rpc_peers_close(console->owners.client, on_owners_closed, console);
 }
 
 void console_close(struct console *console, void (*closed)(void *context), void *context)
 {
     console->closed = closed;
     console->closed_context = context;
-    stub_peers_close(console->voters.stub, on_voters_closed, console);
+    rpc_peers_close(console->voters.client, on_voters_closed, console);
 }

@@ -206,7 +206,7 @@ void console_bill(struct console *console, struct http_admin_request *request,
 {
     struct mem *mem = console->env->mem;
 
-    if (!console_call_has_room(console, request))
+    if (!console_call_has_space(console, request))
         return;
     struct draft *draft = (struct draft *)mem_alloc(mem, sizeof(*draft));
     draft->instance = instance->id;

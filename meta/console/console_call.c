@@ -6,7 +6,7 @@
 #define WAITING_MAX 64u
 #define CALL_NS     UINT64_C(2000000000)
 
-bool console_call_has_room(struct console *console, struct http_admin_request *request)
+bool console_call_has_space(struct console *console, struct http_admin_request *request)
 {
     if (console->waiting_count < WAITING_MAX)
         return true;
@@ -37,14 +37,14 @@ struct http_admin_request *console_call_end(struct console_wait *wait)
 
 void console_call(struct console *console, const struct meta_node *node, struct rpc_call *call)
 {
-    struct stub_peers *stub =
-        node->role == META_ROLE_META ? console->voters.stub : console->owners.stub;
+    struct rpc_peers *client =
+        node->role == META_ROLE_META ? console->voters.client : console->owners.client;
     struct env_address address = { 0 };
 
     /* Without an address the call ends UNAVAILABLE. */
     if (text_parse_address(node->rpc, address.host, sizeof(address.host), &address.port) ==
         STATUS_OK)
-        stub_peers_node(stub, node->uuid, &address);
+        rpc_peers_node(client, node->uuid, &address);
     call->deadline_ns = env_now_ns(console->env) + CALL_NS;
-    stub_peers_call(stub, node->uuid, call);
+    rpc_peers_call(client, node->uuid, call);
 }

@@ -5,7 +5,7 @@
 #include "meta/console/console_access.h"
 #include "meta/state/store.h"
 #include "net/json.h"
-#include "net/stub_peers.h"
+#include "net/rpc_peers.h"
 
 enum console_code {
     CONSOLE_OK = 200,
@@ -18,7 +18,7 @@ enum console_code {
 };
 
 struct console_peers {
-    struct stub_peers *stub;
+    struct rpc_peers *client;
 };
 
 struct console {
@@ -63,7 +63,7 @@ struct console_wait {
     struct http_admin_request *request; /* NULL: its port has closed */
 };
 /* False: too many wait, and the request was refused. */
-bool console_call_has_room(struct console *console, struct http_admin_request *request);
+bool console_call_has_space(struct console *console, struct http_admin_request *request);
 void console_call_wait(
     struct console *console, struct http_admin_request *request, struct console_wait *wait);
 /* The request, which the caller answers now; NULL: nobody waits any more. */

@@ -90,7 +90,7 @@ void console_usage(struct console *console, struct http_admin_request *request,
             "no metadata node leads, and only a leader counts the traffic");
         return;
     }
-    if (!console_call_has_room(console, request))
+    if (!console_call_has_space(console, request))
         return;
     struct usage_request *op = (struct usage_request *)mem_alloc(console->env->mem, sizeof(*op));
     console_call_wait(console, request, &op->wait);

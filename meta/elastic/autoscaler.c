@@ -63,8 +63,8 @@ static enum pools_state state_of(const struct lease_node *node)
         return POOLS_AWAY;
     if (node->state == META_NODE_ACTIVE)
         return POOLS_SERVING;
-    bool relays = node->state == META_NODE_DRAINING && node->surplus == META_SURPLUS_RELAYS;
-    return relays ? POOLS_SURPLUS : POOLS_AWAY;
+    bool forwards = node->state == META_NODE_DRAINING && node->surplus == META_SURPLUS_FORWARDS;
+    return forwards ? POOLS_SURPLUS : POOLS_AWAY;
 }
 
 static void look_at_nodes(const struct lease *lease, struct look *look)
@@ -178,7 +178,7 @@ static void write_node(
                 .role = META_ROLE_COMPUTE,
                 .incarnation = node->incarnation,
                 .surplus =
-                    planned->state == POOLS_SURPLUS ? META_SURPLUS_RELAYS : META_SURPLUS_NONE,
+                    planned->state == POOLS_SURPLUS ? META_SURPLUS_FORWARDS : META_SURPLUS_NONE,
                 .dedicated_to = { planned->dedicated_to } } } };
     propose_submit(autoscaler->propose, NULL, &command->op);
 }

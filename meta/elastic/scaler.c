@@ -39,7 +39,7 @@ struct scaler {
     uint64_t first_second;   /* of the usage; 0: cluster time is not known yet */
     uint64_t next_second;    /* to decide on */
     struct riser *risers;
-    uint32_t riser_count, riser_room;
+    uint32_t riser_count, riser_space;
 };
 
 struct scaler_command {
@@ -202,10 +202,10 @@ static struct pools_demand demand_of(
 
 static void riser_add(struct scaler *scaler, struct riser riser)
 {
-    if (scaler->riser_count == scaler->riser_room) {
-        scaler->riser_room = u32_max(2 * scaler->riser_room, 8);
+    if (scaler->riser_count == scaler->riser_space) {
+        scaler->riser_space = u32_max(2 * scaler->riser_space, 8);
         scaler->risers = (struct riser *)mem_realloc(
-            scaler->env->mem, scaler->risers, scaler->riser_room * sizeof(riser));
+            scaler->env->mem, scaler->risers, scaler->riser_space * sizeof(riser));
     }
     scaler->risers[scaler->riser_count++] = riser;
 }
@@ -273,7 +273,7 @@ static bool riser_look(struct scaler *scaler, struct pools *pools, struct riser 
     uint64_t by_shards = (uint64_t)row->shard_count * pools->rules.node_tps;
     uint64_t by_nodes = BUG(scaler->env, threshold_before_nodes)
                             ? UINT32_MAX
-                            : riser->held_tps + pools_room_tps(pools);
+                            : riser->held_tps + pools_space_tps(pools);
     uint64_t next = u64_min((uint64_t)capacity.threshold + capacity.step, capacity.maximum);
     struct elastic_nodes nodes = { (uint32_t)u64_min(u64_min(by_shards, by_nodes), UINT32_MAX),
         next > by_shards ? CAPACITY_STOP_SHARDS : pools_stop(pools) };
@@ -284,7 +284,7 @@ static bool riser_look(struct scaler *scaler, struct pools *pools, struct riser 
         command_submit(scaler, riser->instance, &capacity, &change);
     }
     if (capacity.threshold > row->capacity.threshold) {
-        pools_take_room(pools, capacity.threshold - riser->held_tps);
+        pools_take_space(pools, capacity.threshold - riser->held_tps);
         riser->held_tps = capacity.threshold;
     }
     return capacity.target > capacity.threshold;

@@ -42,7 +42,7 @@ struct sleep {
     struct sleep_rules rules;
     struct env_timer timer;
     struct arena arena;
-    struct ledger_account account; /* room to read into */
+    struct ledger_account account; /* space to read into */
     uint32_t command_count;        /* in flight */
 
     uint64_t term; /* in which all below began; 0: we do not lead */

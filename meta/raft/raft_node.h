@@ -8,7 +8,7 @@
  *  - entries are applied up to min(commit index, durable here), in order, once
  *  - a proposal's done() comes exactly once, never inside raft_node_propose(), and OK only after
  * apply
- *  - after a failed write the node takes nothing more; who waits is told IN_DOUBT
+ *  - after a failed write the node takes nothing more; who waits is told UNCERTAIN
  *
  *   OPENING -> (PREPARING) -> OPEN -> (FOUNDING) -> RUNNING -> CLOSING;  any -> FAILED -> CLOSING
  */
@@ -69,9 +69,10 @@ struct raft_proposal {
     struct bytes command; /* in, borrowed until done; empty: a read barrier */
     void (*done)(struct raft_proposal *proposal); /* in */
     void *context;                                /* in */
-    enum status status; /* out: OK; NOT_LEADER, OVERLOAD, TOO_LARGE (nothing happened); DEPOSED (in
-                         * doubt: it may be applied after a restart) */
-    uint64_t index;     /* out, once submitted */
+    enum status
+        status;     /* out: OK; NOT_LEADER, OVERLOAD, TOO_LARGE (nothing happened); DEPOSED (outcome
+                         * unknown: it may be applied after a restart) */
+    uint64_t index; /* out, once submitted */
     uint64_t term;
 
     /* private */

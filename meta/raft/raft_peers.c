@@ -217,10 +217,10 @@ void raft_peers_stage(struct raft_peers *peers, const struct raft_message *messa
         peers->counts.dropped++;
         return;
     }
-    size_t room = raft_codec_bytes(message, log);
+    size_t space = raft_codec_bytes(message, log);
     struct raft_peers_out *out =
-        (struct raft_peers_out *)mem_alloc(peers->env->mem, sizeof(*out) + room);
-    struct writer writer = writer_make(out->bytes, room);
+        (struct raft_peers_out *)mem_alloc(peers->env->mem, sizeof(*out) + space);
+    struct writer writer = writer_make(out->bytes, space);
     envelope.sequence = ++peers->sequence;
     envelope.to_id = peer->voter.id;
     envelope.to_disk = peer->voter.disk;

@@ -15,8 +15,8 @@ void raft_submit_end(struct raft_node *node, struct raft_proposal **list,
     proposal->done(proposal);
 }
 
-/* What was submitted is in doubt; what was not has not happened. A callback may propose again: that
- * waits for the next turn. */
+/* What was submitted is uncertain; what was not has not happened. A callback may propose again:
+ * that waits for the next turn. */
 void raft_submit_end_all(struct raft_node *node, enum status submitted, enum status staged)
 {
     struct raft_proposal *waiting = node->waiting, *pending = node->staged;

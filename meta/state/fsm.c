@@ -19,7 +19,7 @@ struct fsm {
     struct arena arena;
     struct fsm_call call;
     uint8_t *payload;
-    size_t payload_room_bytes;
+    size_t payload_space_bytes;
 };
 
 struct fsm *fsm_create(struct mem *mem, struct store *store)
@@ -70,15 +70,15 @@ static struct bytes counter_name(char *out, const char *what, struct instance_id
 }
 
 enum status fsm_call_one_more(struct fsm_call *call, const char *what, struct instance_id instance,
-    uint32_t limit, bool *has_room)
+    uint32_t limit, bool *has_space)
 {
     char name[COUNTER_BYTES];
     struct bytes counter = counter_name(name, what, instance);
     uint64_t count;
 
     TRY(store_count(call->store, counter, 0, &count));
-    *has_room = count < limit;
-    if (!*has_room)
+    *has_space = count < limit;
+    if (!*has_space)
         return fsm_call_refuse(call, STATUS_TOO_LARGE,
             "the instance has %llu %s, the limit: delete some first", (unsigned long long)count,
             what);
@@ -117,12 +117,12 @@ void fsm_call_say(struct fsm_call *call, const char *text)
 void fsm_call_add(struct fsm_call *call, const struct meta_row *row)
 {
     ASSERT(call->row_count < META_ANSWER_ROWS_MAX);
-    if (call->rows_room_bytes - call->rows_bytes < META_ROW_BYTES_MAX) {
-        call->rows_room_bytes = (call->rows_room_bytes + META_ROW_BYTES_MAX) * 2;
-        call->rows = (uint8_t *)mem_realloc(call->mem, call->rows, call->rows_room_bytes);
+    if (call->rows_space_bytes - call->rows_bytes < META_ROW_BYTES_MAX) {
+        call->rows_space_bytes = (call->rows_space_bytes + META_ROW_BYTES_MAX) * 2;
+        call->rows = (uint8_t *)mem_realloc(call->mem, call->rows, call->rows_space_bytes);
     }
     struct writer out =
-        writer_make(call->rows + call->rows_bytes, call->rows_room_bytes - call->rows_bytes);
+        writer_make(call->rows + call->rows_bytes, call->rows_space_bytes - call->rows_bytes);
     meta_row_encode(&out, row);
     ASSERT(!out.failed);
     call->rows_bytes += out.used_bytes;
@@ -221,11 +221,11 @@ static struct bytes answer_encode(struct fsm *fsm)
     struct fsm_call *call = &fsm->call;
     size_t need = 32 + sizeof(call->text) + call->rows_bytes;
 
-    if (fsm->payload_room_bytes < need) {
+    if (fsm->payload_space_bytes < need) {
         fsm->payload = (uint8_t *)mem_realloc(fsm->mem, fsm->payload, need);
-        fsm->payload_room_bytes = need;
+        fsm->payload_space_bytes = need;
     }
-    struct writer out = writer_make(fsm->payload, fsm->payload_room_bytes);
+    struct writer out = writer_make(fsm->payload, fsm->payload_space_bytes);
     meta_answer_encode_begin(&out, call->index, bytes_from_text(call->text), call->row_count);
     writer_copy(&out, call->rows, call->rows_bytes);
     ASSERT(!out.failed);

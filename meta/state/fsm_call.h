@@ -19,7 +19,7 @@ struct fsm_call {
     char text[META_TEXT_BYTES_MAX];
     uint8_t *rows; /* encoded */
     size_t rows_bytes;
-    size_t rows_room_bytes;
+    size_t rows_space_bytes;
     uint32_t row_count;
     bool is_acquire; /* remembered as an epoch, not as rows */
     bool is_read;    /* changes nothing: not remembered */
@@ -33,12 +33,12 @@ void fsm_call_add(struct fsm_call *call, const struct meta_row *row);
 /* Writes the row and puts it into the answer. */
 MUST_USE enum status fsm_call_put(struct fsm_call *call, const struct meta_row *row);
 /* One more, or one less, of an instance's topics, groups or users: what clients make has a limit,
- * for every node keeps all of it in memory. *has_room false: refused, nothing was counted. */
+ * for every node keeps all of it in memory. *has_space false: refused, nothing was counted. */
 #define FSM_TOPICS_MAX 16384u
 #define FSM_GROUPS_MAX 16384u
 #define FSM_USERS_MAX  1024u
 MUST_USE enum status fsm_call_one_more(struct fsm_call *call, const char *what,
-    struct instance_id instance, uint32_t limit, bool *has_room);
+    struct instance_id instance, uint32_t limit, bool *has_space);
 MUST_USE enum status fsm_call_one_less(
     struct fsm_call *call, const char *what, struct instance_id instance);
 MUST_USE enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id instance);

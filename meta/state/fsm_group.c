@@ -71,9 +71,9 @@ enum status fsm_group_create(struct fsm_call *call)
     }
     if (status != STATUS_NOT_FOUND)
         return status;
-    bool has_room;
-    TRY(fsm_call_one_more(call, "groups", row.group.instance, FSM_GROUPS_MAX, &has_room));
-    if (!has_room)
+    bool has_space;
+    TRY(fsm_call_one_more(call, "groups", row.group.instance, FSM_GROUPS_MAX, &has_space));
+    if (!has_space)
         return STATUS_OK;
     TRY(store_count(call->store, BYTES_LITERAL("group"), 1, &row.group.id.value));
     row.group.created_ms = call->command->time_ms;

@@ -86,9 +86,9 @@ static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta
     return STATUS_OK;
 }
 
-/* What the command asks for goes into `instance`, and into its history, which is in `room` then.
+/* What the command asks for goes into `instance`, and into its history, which is in `space` then.
  * False: refused. */
-static bool specify(struct fsm_call *call, struct meta_instance *instance, uint8_t *room)
+static bool specify(struct fsm_call *call, struct meta_instance *instance, uint8_t *space)
 {
     const struct meta_command *command = call->command;
     const struct capacity before = instance->capacity;
@@ -106,7 +106,7 @@ static bool specify(struct fsm_call *call, struct meta_instance *instance, uint8
         .to = instance->capacity.threshold,
         .reason = command->type == META_INSTANCE_CREATE ? CAPACITY_CREATED : CAPACITY_UPDATED };
     if (instance->capacity.revision != before.revision && (change.from != 0 || change.to != 0))
-        instance->history = capacity_history_add(instance->history, &change, room);
+        instance->history = capacity_history_add(instance->history, &change, space);
     return true;
 }
 

@@ -116,7 +116,7 @@ enum status fsm_node_activate(struct fsm_call *call)
     if (row.node.state == META_NODE_REMOVED)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the node was removed");
     bool leaves = call->command->row.node.state == META_NODE_DRAINING;
-    if (leaves && row.node.surplus == META_SURPLUS_RELAYS) { /* it is not taken back any more */
+    if (leaves && row.node.surplus == META_SURPLUS_FORWARDS) { /* it is not taken back any more */
         row.node.surplus = META_SURPLUS_STOPS;
         row.node.state = META_NODE_DRAINING;
         return fsm_call_put(call, &row);
@@ -263,15 +263,16 @@ enum status fsm_node_pool(struct fsm_call *call)
     TRY(find_life(call, &row, &is_there));
     if (!is_there)
         return STATUS_OK;
-    bool relays = row.node.state == META_NODE_DRAINING && row.node.surplus == META_SURPLUS_RELAYS;
+    bool forwards =
+        row.node.state == META_NODE_DRAINING && row.node.surplus == META_SURPLUS_FORWARDS;
     if (row.node.role != META_ROLE_COMPUTE || row.node.mark != META_MARK_NONE ||
-        (row.node.state != META_NODE_ACTIVE && !relays))
+        (row.node.state != META_NODE_ACTIVE && !forwards))
         return fsm_call_refuse(call, STATUS_CONFLICT, "the node is not the autoscaler's now");
     bool leaves = wanted->surplus != META_SURPLUS_NONE;
     TRY(store_each(call->store, META_TABLE_NODE, &a, &b, other_visit, &others, &is_done));
     if (leaves && others.free_count == 0)
         return fsm_call_refuse(call, STATUS_CONFLICT, "no other compute node could take over");
-    row.node.surplus = leaves ? META_SURPLUS_RELAYS : META_SURPLUS_NONE;
+    row.node.surplus = leaves ? META_SURPLUS_FORWARDS : META_SURPLUS_NONE;
     row.node.state = leaves ? META_NODE_DRAINING : META_NODE_ACTIVE;
     row.node.dedicated_to = leaves ? (struct instance_id){ 0 } : wanted->dedicated_to;
     return fsm_call_put(call, &row);

@@ -89,9 +89,9 @@ enum status fsm_topic_create(struct fsm_call *call)
     }
     if (status != STATUS_NOT_FOUND)
         return status;
-    bool has_room;
-    TRY(fsm_call_one_more(call, "topics", row.topic.instance, FSM_TOPICS_MAX, &has_room));
-    if (!has_room)
+    bool has_space;
+    TRY(fsm_call_one_more(call, "topics", row.topic.instance, FSM_TOPICS_MAX, &has_space));
+    if (!has_space)
         return STATUS_OK;
     TRY(store_count(call->store, BYTES_LITERAL("topic"), 1, &row.topic.id.value));
     TRY(place(call, &instance.instance, row.topic.queue_count, &row.topic.shard_base));

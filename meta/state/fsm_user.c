@@ -67,9 +67,9 @@ enum status fsm_user_create(struct fsm_call *call)
         return refuse_taken(call, before.user.instance);
     if (status != STATUS_NOT_FOUND)
         return status;
-    bool has_room;
-    TRY(fsm_call_one_more(call, "users", row.user.instance, FSM_USERS_MAX, &has_room));
-    if (!has_room)
+    bool has_space;
+    TRY(fsm_call_one_more(call, "users", row.user.instance, FSM_USERS_MAX, &has_space));
+    if (!has_space)
         return STATUS_OK;
     TRY(store_count(call->store, BYTES_LITERAL("user"), 1, &row.user.id.value));
     row.user.enabled = true;

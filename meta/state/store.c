@@ -312,9 +312,9 @@ static void changes_add(struct store *store, struct bytes encoded)
     struct store_changes *changes = &store->changes;
     size_t need = changes->used_bytes + encoded.size_bytes;
 
-    if (need > changes->room_bytes) {
-        changes->room_bytes = need * 2;
-        changes->bytes = (uint8_t *)mem_realloc(store->mem, changes->bytes, changes->room_bytes);
+    if (need > changes->space_bytes) {
+        changes->space_bytes = need * 2;
+        changes->bytes = (uint8_t *)mem_realloc(store->mem, changes->bytes, changes->space_bytes);
     }
     memcpy(changes->bytes + changes->used_bytes, encoded.base, encoded.size_bytes);
     changes->used_bytes += encoded.size_bytes;

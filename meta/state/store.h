@@ -22,7 +22,7 @@ struct store;
 struct store_changes {
     uint8_t *bytes; /* the store's */
     size_t used_bytes;
-    size_t room_bytes;
+    size_t space_bytes;
     uint32_t row_count;
 };
 

@@ -73,7 +73,7 @@ static void model_follow(struct cuts_model *model, struct voter *voter)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static void on_done(struct stub_meta_call *call)
+static void on_done(struct meta_client_call *call)
 {
     struct cut_op *op = CONTAINER_OF(call, struct cut_op, call);
     struct cuts *cuts = op->cuts;
@@ -91,8 +91,8 @@ static void on_done(struct stub_meta_call *call)
     case STATUS_CLASS_REROUTE:
         cuts->refused++;
         return;
-    case STATUS_CLASS_IN_DOUBT:
-        cuts->doubtful++;
+    case STATUS_CLASS_UNCERTAIN:
+        cuts->uncertain++;
         return;
     case STATUS_CLASS_FATAL:
         break;
@@ -105,7 +105,7 @@ static struct meta_command draw_shard_command(struct cuts *cuts)
     struct meta_command command = { .type = META_SHARD_ACQUIRE };
 
     command.shard.value = prng_between(&cuts->prng, 1, 4);
-    command.owner = (struct owner_id){ meta_room_uuid(0x30), 1 };
+    command.owner = (struct owner_id){ meta_fixture_uuid(0x30), 1 };
     command.epoch = prng_between(&cuts->prng, 1, 8);
     switch (prng_below(&cuts->prng, 6)) {
     case 0:
@@ -137,24 +137,24 @@ static struct meta_command draw_command(struct cuts *cuts, struct cut_op *op)
 
     (void)text_format(op->name, sizeof(op->name), "n%u", (unsigned)prng_below(&cuts->prng, 40));
     if (kind < 1)
-        return meta_room_instance(prng_chance(&cuts->prng, 500) ? "default" : op->name, 4);
+        return meta_fixture_instance(prng_chance(&cuts->prng, 500) ? "default" : op->name, 4);
     if (kind < 6)
-        return meta_room_topic(1, op->name, (uint32_t)prng_between(&cuts->prng, 1, 3));
+        return meta_fixture_topic(1, op->name, (uint32_t)prng_between(&cuts->prng, 1, 3));
     if (kind < 8) {
-        command = meta_room_topic(1, op->name, 0);
+        command = meta_fixture_topic(1, op->name, 0);
         command.type = META_TOPIC_DELETE;
         return command;
     }
     if (kind < 9)
-        return meta_room_group(1, op->name);
+        return meta_fixture_group(1, op->name);
     if (kind < 10)
-        return meta_room_user(1, prng_chance(&cuts->prng, 500) ? op->name : "");
+        return meta_fixture_user(1, prng_chance(&cuts->prng, 500) ? op->name : "");
     if (kind < 11)
-        return meta_room_node(
+        return meta_fixture_node(
             prng_chance(&cuts->prng, 500) ? META_NODE_REGISTER : META_NODE_ACTIVATE,
             META_ROLE_STORAGE, (uint8_t)prng_between(&cuts->prng, 0x20, 0x22), 1);
     if (kind < 12)
-        return meta_room_node(
+        return meta_fixture_node(
             prng_chance(&cuts->prng, 500) ? META_NODE_REGISTER : META_NODE_ACTIVATE,
             META_ROLE_COMPUTE, 0x30, 1);
     return draw_shard_command(cuts);
@@ -168,10 +168,10 @@ void cuts_issue(struct cuts *cuts)
     op->is_used = true;
     op->call.method = META_COMMAND;
     op->call.command = draw_command(cuts, op);
-    op->call.deadline_ns = env_now_ns(cuts->room.client_env) + (uint64_t)CALL_MS * 1000000u;
+    op->call.deadline_ns = env_now_ns(cuts->fixture.client_env) + (uint64_t)CALL_MS * 1000000u;
     op->call.done = on_done;
     cuts->inflight++;
-    stub_meta_call(cuts->room.stub, &op->call);
+    meta_client_call(cuts->fixture.meta, &op->call);
 }
 
 /* ---- one world ------------------------------------------------------------------------------- */
@@ -195,11 +195,11 @@ void cuts_check_after_start(struct cuts *cuts)
 {
     struct voter_status status;
 
-    voter_status(cuts->room.voter, &status);
+    voter_status(cuts->fixture.voter, &status);
     cr_assert_gt(status.raft.term, cuts->term, "the term fell or stayed");
     cuts->term = status.raft.term;
     cuts->trimmed += status.raft.first_index > 1;
-    model_follow(&cuts->model, cuts->room.voter);
+    model_follow(&cuts->model, cuts->fixture.voter);
     check_answers(cuts);
 }
 
@@ -207,19 +207,19 @@ void cuts_check_after_start(struct cuts *cuts)
  * the last ones only. */
 static void follow_in_time(struct cuts *cuts)
 {
-    const struct raft_log *log = &cuts->room.voter->raft->log;
+    const struct raft_log *log = &cuts->fixture.voter->raft->log;
 
     if (raft_log_last(log) > cuts->model.index + CUTS_TRAILING / 2)
-        model_follow(&cuts->model, cuts->room.voter);
+        model_follow(&cuts->model, cuts->fixture.voter);
 }
 
 void cuts_run_until_cut(struct cuts *cuts, uint32_t budget)
 {
-    struct meta_room *room = &cuts->room;
+    struct meta_fixture *fixture = &cuts->fixture;
 
-    while (env_sim_node_is_up(room->node)) {
-        if (room->is_failed)
-            cr_assert_fail("the node failed: %s", room->reason);
+    while (env_sim_node_is_up(fixture->node)) {
+        if (fixture->is_failed)
+            cr_assert_fail("the node failed: %s", fixture->reason);
         if (budget == 0 && prng_chance(&cuts->prng, 5))
             break;
         if (budget > 0 && cuts->inflight < CUTS_INFLIGHT_MAX && cuts->op_count < CUTS_OPS_MAX &&
@@ -227,19 +227,19 @@ void cuts_run_until_cut(struct cuts *cuts, uint32_t budget)
             cuts_issue(cuts);
             budget--;
         }
-        cr_assert(env_sim_step(room->world));
+        cr_assert(env_sim_step(fixture->world));
     }
-    meta_room_crash(room);
+    meta_fixture_crash(fixture);
 }
 
 void cuts_check_at_end(struct cuts *cuts)
 {
     cuts_check_after_start(cuts);
     while (cuts->inflight > 0) {
-        cr_assert(env_sim_step(cuts->room.world));
+        cr_assert(env_sim_step(cuts->fixture.world));
         follow_in_time(cuts);
     }
-    model_follow(&cuts->model, cuts->room.voter);
+    model_follow(&cuts->model, cuts->fixture.voter);
     check_answers(cuts);
 }
 
@@ -248,13 +248,13 @@ struct cuts *cuts_create(uint64_t seed)
     struct cuts *cuts = (struct cuts *)calloc(1, sizeof(*cuts));
 
     cr_assert_not_null(cuts);
-    meta_room_init(&cuts->room, seed);
+    meta_fixture_init(&cuts->fixture, seed);
     prng_init(&cuts->prng, seed * 77 + 5);
-    model_init(&cuts->model, cuts->room.world);
-    cuts->room.config.create_wait_ms = prng_chance(&cuts->prng, 500) ? 0 : 40;
-    cuts->room.config.snapshot_entries = prng_chance(&cuts->prng, 600) ? 16 : 4096;
-    cuts->room.config.trailing_entries = CUTS_TRAILING;
-    cuts->room.config.checkpoint_entries = prng_between(&cuts->prng, 1, 64);
+    model_init(&cuts->model, cuts->fixture.world);
+    cuts->fixture.config.create_wait_ms = prng_chance(&cuts->prng, 500) ? 0 : 40;
+    cuts->fixture.config.snapshot_entries = prng_chance(&cuts->prng, 600) ? 16 : 4096;
+    cuts->fixture.config.trailing_entries = CUTS_TRAILING;
+    cuts->fixture.config.checkpoint_entries = prng_between(&cuts->prng, 1, 64);
     return cuts;
 }
 
@@ -262,12 +262,12 @@ void cuts_destroy(struct cuts *cuts, struct cuts_tally *tally)
 {
     tally->acked += cuts->acked;
     tally->refused += cuts->refused;
-    tally->doubtful += cuts->doubtful;
+    tally->uncertain += cuts->uncertain;
     tally->trimmed += cuts->trimmed;
     tally->unfinished += cuts->unfinished_starts;
     tally->failures += cuts->failures;
     model_deinit(&cuts->model);
-    meta_room_deinit(&cuts->room);
+    meta_fixture_deinit(&cuts->fixture);
     free(cuts);
 }
 
@@ -275,9 +275,9 @@ void cuts_tally_print(const char *what, unsigned part, const struct cuts_tally *
 {
     (void)fprintf(stderr,
         "%s %u: %u stops (%u while opening, %u disk failures), %u commands acknowledged, %u "
-        "refused, %u in doubt, %u starts over a trimmed log, %u refusals to serve\n",
+        "refused, %u outcome unknown, %u starts over a trimmed log, %u refusals to serve\n",
         what, part, tally->stops, tally->unfinished, tally->failures, tally->acked, tally->refused,
-        tally->doubtful, tally->trimmed, tally->damage_refused);
+        tally->uncertain, tally->trimmed, tally->damage_refused);
 }
 
 unsigned cuts_wanted(void)

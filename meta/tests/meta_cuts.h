@@ -3,13 +3,13 @@
  *  - every acknowledged command stands in the log where its answer said, with its request id
  *  - entries seen before are the same (chains), the log has no gap, the term rose
  *  - the node's state has the hash of the model at the same applied index
- * Commands whose answer a stop took are repeated by the stub with their request id: they must not
+ * Commands whose answer a stop took are repeated by the client with their request id: they must not
  * happen twice (a second life of one request id would differ from its first answer). */
 #pragma once
 
 #include "base/prng.h"
 #include "meta/raft/raft_node_private.h"
-#include "meta/tests/meta_room.h"
+#include "meta/tests/meta_fixture.h"
 
 #define CUTS_PER_WORLD    12
 #define CUTS_OPS_MAX      2048
@@ -18,7 +18,7 @@
 #define CUTS_TRAILING     257 /* entries that a log keeps behind a snapshot */
 
 struct cut_op {
-    struct stub_meta_call call;
+    struct meta_client_call call;
     struct cuts *cuts;
     bool is_used;
     bool is_done;
@@ -39,19 +39,19 @@ struct cuts_model {
 };
 
 struct cuts {
-    struct meta_room room;
+    struct meta_fixture fixture;
     struct prng prng;
     struct cuts_model model;
     struct cut_op ops[CUTS_OPS_MAX];
     uint32_t op_count;
     uint32_t inflight;
     uint64_t term;
-    unsigned acked, refused, doubtful, trimmed, unfinished_starts;
+    unsigned acked, refused, uncertain, trimmed, unfinished_starts;
     unsigned failures; /* of the disk, told with a sentence */
 };
 
 struct cuts_tally {
-    unsigned stops, acked, refused, doubtful, trimmed, unfinished, failures, damage_refused;
+    unsigned stops, acked, refused, uncertain, trimmed, unfinished, failures, damage_refused;
 };
 
 struct cuts *cuts_create(uint64_t seed);

@@ -2,52 +2,54 @@
  * once. */
 #pragma once
 
-#include "meta/tests/meta_room.h"
+#include "meta/tests/meta_fixture.h"
 
 struct call {
-    struct stub_meta_call stub;
+    struct meta_client_call meta;
     bool is_done;
 };
 
-static inline void on_done(struct stub_meta_call *stub)
+static inline void on_done(struct meta_client_call *meta)
 {
-    CONTAINER_OF(stub, struct call, stub)->is_done = true;
+    CONTAINER_OF(meta, struct call, meta)->is_done = true;
 }
 
-static inline void call_begin(struct meta_room *room, struct call *call, enum meta_method method)
+static inline void call_begin(
+    struct meta_fixture *fixture, struct call *call, enum meta_method method)
 {
     call->is_done = false;
-    call->stub.method = (uint16_t)method;
-    call->stub.deadline_ns = env_now_ns(room->client_env) + 3000000000ull;
-    call->stub.done = on_done;
-    stub_meta_call(room->stub, &call->stub);
+    call->meta.method = (uint16_t)method;
+    call->meta.deadline_ns = env_now_ns(fixture->client_env) + 3000000000ull;
+    call->meta.done = on_done;
+    meta_client_call(fixture->meta, &call->meta);
 }
 
-static inline enum status call_wait(struct meta_room *room, struct call *call)
+static inline enum status call_wait(struct meta_fixture *fixture, struct call *call)
 {
-    cr_assert(meta_room_wait(room, &call->is_done));
-    return call->stub.status;
+    cr_assert(meta_fixture_wait(fixture, &call->is_done));
+    return call->meta.status;
 }
 
 static inline bool renew(
-    struct meta_room *room, uint8_t byte, uint64_t incarnation, uint64_t watched)
+    struct meta_fixture *fixture, uint8_t byte, uint64_t incarnation, uint64_t watched)
 {
     struct call call = { .is_done = false };
 
-    call.stub.renew.node = (struct owner_id){ meta_room_uuid(byte), incarnation };
-    call.stub.renew.watch_index = watched;
-    call.stub.renew.state = META_NODE_ACTIVE;
-    call.stub.renew.format = FORMAT_LAST;
-    call_begin(room, &call, META_RENEW);
-    cr_assert_eq(call_wait(room, &call), STATUS_OK);
-    return call.stub.renew_result.is_known;
+    call.meta.renew.node = (struct owner_id){ meta_fixture_uuid(byte), incarnation };
+    call.meta.renew.watch_index = watched;
+    call.meta.renew.state = META_NODE_ACTIVE;
+    call.meta.renew.format = FORMAT_LAST;
+    call_begin(fixture, &call, META_RENEW);
+    cr_assert_eq(call_wait(fixture, &call), STATUS_OK);
+    return call.meta.renew_result.is_known;
 }
 
-static struct meta_room_answer answer; /* of the last command; tests are processes of their own */
+static struct meta_fixture_answer
+    answer; /* of the last command; tests are processes of their own */
 
-static inline enum status command(struct meta_room *room, struct meta_command wanted)
+static inline enum status command(struct meta_fixture *fixture, struct meta_command wanted)
 {
-    meta_room_command(room, &wanted, &answer);
+    meta_fixture_command(fixture, &wanted, &answer);
     return answer.status;
 }
 
@@ -60,21 +62,21 @@ static inline struct meta_row first_row(void)
     return row;
 }
 
-static inline void join(struct meta_room *room, enum meta_role role, uint8_t byte)
+static inline void join(struct meta_fixture *fixture, enum meta_role role, uint8_t byte)
 {
-    cr_assert_eq(command(room, meta_room_node(META_NODE_REGISTER, role, byte, 1)), STATUS_OK);
-    cr_assert_eq(command(room, meta_room_node(META_NODE_ACTIVATE, role, byte, 1)), STATUS_OK);
+    cr_assert_eq(command(fixture, meta_fixture_node(META_NODE_REGISTER, role, byte, 1)), STATUS_OK);
+    cr_assert_eq(command(fixture, meta_fixture_node(META_NODE_ACTIVATE, role, byte, 1)), STATUS_OK);
 }
 
-static inline enum status acquire(struct meta_room *room, uint8_t byte)
+static inline enum status acquire(struct meta_fixture *fixture, uint8_t byte)
 {
     struct meta_command wanted = { .type = META_SHARD_ACQUIRE, .shard = { 1 } };
 
-    wanted.owner = (struct owner_id){ meta_room_uuid(byte), 1 };
-    return command(room, wanted);
+    wanted.owner = (struct owner_id){ meta_fixture_uuid(byte), 1 };
+    return command(fixture, wanted);
 }
 
-static inline void run_ms(struct meta_room *room, uint64_t ms)
+static inline void run_ms(struct meta_fixture *fixture, uint64_t ms)
 {
-    env_sim_run_until(room->world, env_sim_now_ns(room->world) + ms * 1000000u);
+    env_sim_run_until(fixture->world, env_sim_now_ns(fixture->world) + ms * 1000000u);
 }

@@ -57,7 +57,7 @@ Test(lease, silence_is_told_once_and_a_renewal_ends_it)
     mem_deinit(&mem);
 }
 
-/* A storage node was full when this voter led before. It has room since, as its row says: a new
+/* A storage node was full when this voter led before. It has space since, as its row says: a new
  * term begins with that. */
 Test(lease, what_a_node_said_to_an_earlier_leader_is_over)
 {

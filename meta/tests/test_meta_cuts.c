@@ -13,19 +13,20 @@ static void world_run(uint64_t seed, unsigned cut_count, struct cuts_tally *tall
         uint64_t reach = prng_chance(&cuts->prng, 300) ? 60 : 1200;
 
         tally->stops++;
-        env_sim_crash_at_disk_op(cuts->room.node,
+        env_sim_crash_at_disk_op(cuts->fixture.node,
             prng_chance(&cuts->prng, 900) ? prng_between(&cuts->prng, 1, reach) : 0);
-        if (!meta_room_start(&cuts->room)) {
-            cr_assert_null(
-                cuts->room.voter, "seed %lu: refused: %s", (unsigned long)seed, cuts->room.reason);
+        if (!meta_fixture_start(&cuts->fixture)) {
+            cr_assert_null(cuts->fixture.voter, "seed %lu: refused: %s", (unsigned long)seed,
+                cuts->fixture.reason);
             cuts->unfinished_starts++; /* the power went while it opened */
             continue;
         }
         cuts_check_after_start(cuts);
         cuts_run_until_cut(cuts, (uint32_t)prng_between(&cuts->prng, 0, 80));
     }
-    env_sim_crash_at_disk_op(cuts->room.node, 0);
-    cr_assert(meta_room_start(&cuts->room), "seed %lu: %s", (unsigned long)seed, cuts->room.reason);
+    env_sim_crash_at_disk_op(cuts->fixture.node, 0);
+    cr_assert(meta_fixture_start(&cuts->fixture), "seed %lu: %s", (unsigned long)seed,
+        cuts->fixture.reason);
     cuts_check_at_end(cuts);
     cuts_destroy(cuts, tally);
 }

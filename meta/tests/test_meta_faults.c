@@ -12,44 +12,45 @@
  * failed, or for a while. */
 static void run_faulty(struct cuts *cuts)
 {
-    struct meta_room *room = &cuts->room;
-    uint64_t until_ns = env_sim_now_ns(room->world) + prng_between(&cuts->prng, 1, 1500) * 1000000u;
+    struct meta_fixture *fixture = &cuts->fixture;
+    uint64_t until_ns =
+        env_sim_now_ns(fixture->world) + prng_between(&cuts->prng, 1, 1500) * 1000000u;
     unsigned budget =
         120; /* less than the log keeps behind its snapshot: the model follows later */
-    uint64_t used_bytes = room->voter->space.total_bytes - room->voter->space.free_bytes;
+    uint64_t used_bytes = fixture->voter->space.total_bytes - fixture->voter->space.free_bytes;
 
     if (prng_chance(&cuts->prng, 500))
-        env_sim_disk_fail(room->node, (uint32_t)prng_between(&cuts->prng, 1, 60));
+        env_sim_disk_fail(fixture->node, (uint32_t)prng_between(&cuts->prng, 1, 60));
     else if (prng_chance(&cuts->prng, 700))
-        env_sim_disk_limit(room->node, used_bytes + prng_between(&cuts->prng, 1, 200000));
-    while (!room->is_failed && env_sim_now_ns(room->world) < until_ns) {
+        env_sim_disk_limit(fixture->node, used_bytes + prng_between(&cuts->prng, 1, 200000));
+    while (!fixture->is_failed && env_sim_now_ns(fixture->world) < until_ns) {
         if (cuts->inflight < CUTS_INFLIGHT_MAX && cuts->op_count < CUTS_OPS_MAX && budget > 0 &&
             prng_chance(&cuts->prng, 250)) {
             cuts_issue(cuts);
             budget--;
         }
-        cr_assert(env_sim_step(room->world));
+        cr_assert(env_sim_step(fixture->world));
     }
-    if (!room->is_failed)
+    if (!fixture->is_failed)
         return;
     cuts->failures++;
-    cr_assert(strstr(room->reason, "the node stops") != NULL ||
-                  strstr(room->reason, "state.db could not be written") != NULL,
-        "%s", room->reason);
+    cr_assert(strstr(fixture->reason, "the node stops") != NULL ||
+                  strstr(fixture->reason, "state.db could not be written") != NULL,
+        "%s", fixture->reason);
 }
 
 static void stop_somehow(struct cuts *cuts)
 {
-    env_sim_disk_fail(cuts->room.node, 0);
-    env_sim_crash_at_disk_op(cuts->room.node, 0);
+    env_sim_disk_fail(cuts->fixture.node, 0);
+    env_sim_crash_at_disk_op(cuts->fixture.node, 0);
     if (prng_chance(&cuts->prng, 350))
-        meta_room_close(&cuts->room);
+        meta_fixture_close(&cuts->fixture);
     else if (prng_chance(&cuts->prng, 500))
-        env_sim_node_kill(cuts->room.node);
+        env_sim_node_kill(cuts->fixture.node);
     else
-        env_sim_node_crash(cuts->room.node);
-    cuts->room.voter = NULL;
-    env_sim_disk_limit(cuts->room.node, 0);
+        env_sim_node_crash(cuts->fixture.node);
+    cuts->fixture.voter = NULL;
+    env_sim_disk_limit(cuts->fixture.node, 0);
 }
 
 static void faulty_world_run(uint64_t seed, struct cuts_tally *tally)
@@ -59,27 +60,28 @@ static void faulty_world_run(uint64_t seed, struct cuts_tally *tally)
     for (unsigned stop = 0; stop < CUTS_PER_WORLD; stop++) {
         tally->stops++;
         if (prng_chance(&cuts->prng, 250))
-            env_sim_disk_fail(cuts->room.node, (uint32_t)prng_between(&cuts->prng, 1, 40));
-        env_sim_crash_at_disk_op(
-            cuts->room.node, prng_chance(&cuts->prng, 250) ? prng_between(&cuts->prng, 1, 60) : 0);
-        if (!meta_room_start(&cuts->room)) {
+            env_sim_disk_fail(cuts->fixture.node, (uint32_t)prng_between(&cuts->prng, 1, 40));
+        env_sim_crash_at_disk_op(cuts->fixture.node,
+            prng_chance(&cuts->prng, 250) ? prng_between(&cuts->prng, 1, 60) : 0);
+        if (!meta_fixture_start(&cuts->fixture)) {
             cuts->unfinished_starts++;
-            if (cuts->room.voter == NULL) /* the power went */
+            if (cuts->fixture.voter == NULL) /* the power went */
                 continue;
-            cr_assert(strstr(cuts->room.reason, "/meta: ") == cuts->room.reason);
-            cr_assert_null(strstr(cuts->room.reason, "Restore"), "seed %lu: %s",
-                (unsigned long)seed, cuts->room.reason);
+            cr_assert(strstr(cuts->fixture.reason, "/meta: ") == cuts->fixture.reason);
+            cr_assert_null(strstr(cuts->fixture.reason, "Restore"), "seed %lu: %s",
+                (unsigned long)seed, cuts->fixture.reason);
             stop_somehow(cuts);
             continue;
         }
-        env_sim_crash_at_disk_op(cuts->room.node, 0);
+        env_sim_crash_at_disk_op(cuts->fixture.node, 0);
         cuts_check_after_start(cuts);
         run_faulty(cuts);
         stop_somehow(cuts);
     }
-    env_sim_crash_at_disk_op(cuts->room.node, 0);
-    env_sim_disk_fail(cuts->room.node, 0);
-    cr_assert(meta_room_start(&cuts->room), "seed %lu: %s", (unsigned long)seed, cuts->room.reason);
+    env_sim_crash_at_disk_op(cuts->fixture.node, 0);
+    env_sim_disk_fail(cuts->fixture.node, 0);
+    cr_assert(meta_fixture_start(&cuts->fixture), "seed %lu: %s", (unsigned long)seed,
+        cuts->fixture.reason);
     cuts_check_at_end(cuts);
     cuts_destroy(cuts, tally);
 }
@@ -117,18 +119,18 @@ Test(meta_faults, names_of_a_life_that_was_killed)
     for (uint32_t nth = 1; nth <= 6; nth++) {
         for (uint64_t k = 4; k <= 24; k++) {
             tally.stops += 3;
-            env_sim_disk_fail(cuts->room.node, nth);
-            failed += !meta_room_start(&cuts->room);
-            env_sim_disk_fail(cuts->room.node, 0);
-            env_sim_node_kill(cuts->room.node);
-            env_sim_crash_at_disk_op(cuts->room.node, k);
-            (void)meta_room_start(&cuts->room);
-            cut += cuts->room.voter == NULL;
-            env_sim_crash_at_disk_op(cuts->room.node, 0);
-            meta_room_crash(&cuts->room);
-            cr_assert(meta_room_start(&cuts->room), "%u, %lu: %s", nth, (unsigned long)k,
-                cuts->room.reason);
-            meta_room_close(&cuts->room); /* its WALs are gone: the next start makes them */
+            env_sim_disk_fail(cuts->fixture.node, nth);
+            failed += !meta_fixture_start(&cuts->fixture);
+            env_sim_disk_fail(cuts->fixture.node, 0);
+            env_sim_node_kill(cuts->fixture.node);
+            env_sim_crash_at_disk_op(cuts->fixture.node, k);
+            (void)meta_fixture_start(&cuts->fixture);
+            cut += cuts->fixture.voter == NULL;
+            env_sim_crash_at_disk_op(cuts->fixture.node, 0);
+            meta_fixture_crash(&cuts->fixture);
+            cr_assert(meta_fixture_start(&cuts->fixture), "%u, %lu: %s", nth, (unsigned long)k,
+                cuts->fixture.reason);
+            meta_fixture_close(&cuts->fixture); /* its WALs are gone: the next start makes them */
         }
     }
     cr_assert_gt(failed, 60);
@@ -147,14 +149,14 @@ struct files { /* of a node that is down */
     size_t sizes[ARRAY_COUNT(damaged_names)];
 };
 
-static void files_take(struct files *files, struct meta_room *room)
+static void files_take(struct files *files, struct meta_fixture *fixture)
 {
     char path[64];
 
     for (unsigned i = 0; i < ARRAY_COUNT(damaged_names); i++) {
-        (void)text_format(path, sizeof(path), "%s/%s", META_ROOM_DIR, damaged_names[i]);
+        (void)text_format(path, sizeof(path), "%s/%s", META_FIXTURE_DIR, damaged_names[i]);
         enum status status =
-            env_sim_disk_read(room->node, path, &files->mem, &files->bytes[i], &files->sizes[i]);
+            env_sim_disk_read(fixture->node, path, &files->mem, &files->bytes[i], &files->sizes[i]);
         if (status != STATUS_OK) { /* a WAL that is gone: as good as an empty one */
             cr_assert_eq(status, STATUS_NOT_FOUND);
             files->bytes[i] = NULL;
@@ -192,7 +194,7 @@ static void files_put_damaged(struct files *files, struct cuts *cuts, unsigned t
         memcpy(copy, files->bytes[i] == NULL ? copy : files->bytes[i], size);
         if (i == target && size > 0)
             damage(&cuts->prng, copy, &size);
-        meta_room_file_put(&cuts->room, damaged_names[i], copy, size);
+        meta_fixture_file_put(&cuts->fixture, damaged_names[i], copy, size);
         mem_free(&files->mem, copy);
     }
 }
@@ -200,7 +202,7 @@ static void files_put_damaged(struct files *files, struct cuts *cuts, unsigned t
 /* All that the model has is in the log of a node that serves. */
 static void check_nothing_is_missing(struct cuts *cuts, const char *what)
 {
-    struct raft_log *log = &cuts->room.voter->raft->log;
+    struct raft_log *log = &cuts->fixture.voter->raft->log;
 
     cr_assert_geq(raft_log_last(log), cuts->model.index, "%s: the end is gone", what);
     for (uint64_t i = raft_log_first(log); i <= cuts->model.index; i++)
@@ -215,37 +217,37 @@ static void damaged_world_run(uint64_t seed, unsigned trials, struct cuts_tally 
 
     mem_init(&files.mem, 0);
     for (unsigned i = 0; i < 3; i++) { /* until the log has some length, and may be trimmed */
-        cr_assert(meta_room_start(&cuts->room), "%s", cuts->room.reason);
+        cr_assert(meta_fixture_start(&cuts->fixture), "%s", cuts->fixture.reason);
         cuts_check_after_start(cuts);
         cuts_run_until_cut(cuts, 150);
     }
-    cr_assert(meta_room_start(&cuts->room), "%s", cuts->room.reason);
+    cr_assert(meta_fixture_start(&cuts->fixture), "%s", cuts->fixture.reason);
     cuts_check_at_end(cuts);
     if (seed % 2 == 0) {
-        meta_room_close(&cuts->room);
+        meta_fixture_close(&cuts->fixture);
     } else {
-        meta_room_crash(&cuts->room);
+        meta_fixture_crash(&cuts->fixture);
     }
-    files_take(&files, &cuts->room);
+    files_take(&files, &cuts->fixture);
     for (unsigned i = 0; i < trials; i++) {
         unsigned target = i % ARRAY_COUNT(damaged_names);
 
         tally->stops++;
         files_put_damaged(&files, cuts, target);
-        if (meta_room_start(&cuts->room)) {
+        if (meta_fixture_start(&cuts->fixture)) {
             check_nothing_is_missing(cuts, damaged_names[target]);
         } else {
-            cr_assert_not_null(strstr(cuts->room.reason,
+            cr_assert_not_null(strstr(cuts->fixture.reason,
                                    "Restore the whole directory from a backup, or start over with"
                                    " an empty directory and --bootstrap"),
-                "%s: %s", damaged_names[target], cuts->room.reason);
+                "%s: %s", damaged_names[target], cuts->fixture.reason);
             tally->damage_refused++;
         }
-        meta_room_close(&cuts->room);
+        meta_fixture_close(&cuts->fixture);
     }
     for (unsigned i = 0; i < ARRAY_COUNT(damaged_names); i++)
         mem_free(&files.mem, files.bytes[i]);
-    cr_assert_null(cuts->room.voter);
+    cr_assert_null(cuts->fixture.voter);
     cuts_destroy(cuts, tally);
     mem_deinit(&files.mem);
 }

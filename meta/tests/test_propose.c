@@ -1,43 +1,43 @@
 /* The stamps of commands. */
-#include "meta/state/tests/fsm_room.h"
+#include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_desk.h"
 #include "meta/voter_private.h"
 
 /* Goal: commands carry a time that never falls, though the wall clock does. */
 Test(propose, time_does_not_fall)
 {
-    struct meta_room room;
+    struct meta_fixture fixture;
 
-    meta_room_init(&room, 8);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    cr_assert_eq(command(&room, meta_room_instance("default", 1)), STATUS_OK);
-    cr_assert_eq(command(&room, meta_room_topic(1, "a", 1)), STATUS_OK);
+    meta_fixture_init(&fixture, 8);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_OK);
+    cr_assert_eq(command(&fixture, meta_fixture_topic(1, "a", 1)), STATUS_OK);
     uint64_t first_ms = first_row().topic.created_ms;
-    env_sim_clock_skew(room.node, -3600000);
-    cr_assert_eq(command(&room, meta_room_topic(1, "b", 1)), STATUS_OK);
+    env_sim_clock_skew(fixture.node, -3600000);
+    cr_assert_eq(command(&fixture, meta_fixture_topic(1, "b", 1)), STATUS_OK);
     cr_assert_geq(first_row().topic.created_ms, first_ms);
-    meta_room_crash(&room); /* and over a restart */
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    cr_assert_eq(command(&room, meta_room_topic(1, "c", 1)), STATUS_OK);
+    meta_fixture_crash(&fixture); /* and over a restart */
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, meta_fixture_topic(1, "c", 1)), STATUS_OK);
     cr_assert_geq(first_row().topic.created_ms, first_ms);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 /* Goal: a voter that has applied nothing yet does not know the time, and does not take its own
  * clock for it: what it says, or is asked to say, would stay. */
 Test(propose, who_has_applied_nothing_knows_no_time)
 {
-    struct fsm_room room;
+    struct fsm_fixture fixture;
 
-    memset(&room, 0, sizeof(room));
-    fsm_room_init(&room);
-    struct propose propose = { .env = room.env, .store = room.store };
-    env_sim_clock_skew(room.node, 3600000);
+    memset(&fixture, 0, sizeof(fixture));
+    fsm_fixture_init(&fixture);
+    struct propose propose = { .env = fixture.env, .store = fixture.store };
+    env_sim_clock_skew(fixture.node, 3600000);
     cr_assert_eq(propose_time_ms(&propose), 0);
-    env_sim_clock_skew(room.node, 0);
-    store_set_time_ms(room.store, 5000);
+    env_sim_clock_skew(fixture.node, 0);
+    store_set_time_ms(fixture.store, 5000);
     cr_assert_eq(propose_time_ms(&propose), 5000, "what it has applied since");
-    fsm_room_deinit(&room);
+    fsm_fixture_deinit(&fixture);
 }
 
 struct outcome {
@@ -58,24 +58,24 @@ static void on_outcome(struct propose_command *op)
 Test(propose, only_a_leader_knows_the_format)
 {
     static struct outcome outcome;
-    struct fsm_room room;
+    struct fsm_fixture fixture;
 
-    memset(&room, 0, sizeof(room));
-    fsm_room_init(&room);
-    struct propose propose = { .env = room.env, .store = room.store };
+    memset(&fixture, 0, sizeof(fixture));
+    fsm_fixture_init(&fixture);
+    struct propose propose = { .env = fixture.env, .store = fixture.store };
     for (unsigned leads = 0; leads <= 1; leads++) {
         memset(&outcome, 0, sizeof(outcome));
         propose.is_leading = leads != 0;
-        outcome.op.command = meta_room_node(META_NODE_MARK, META_ROLE_COMPUTE, 0x30, 0);
+        outcome.op.command = meta_fixture_node(META_NODE_MARK, META_ROLE_COMPUTE, 0x30, 0);
         outcome.op.done = on_outcome;
         propose_submit(&propose, NULL, &outcome.op);
-        cr_assert(env_sim_run_while_not(room.world, &outcome.is_done, 1000000));
+        cr_assert(env_sim_run_while_not(fixture.world, &outcome.is_done, 1000000));
         cr_assert_eq(outcome.op.status, leads != 0 ? STATUS_VERSION : STATUS_NOT_LEADER);
     }
-    fsm_room_deinit(&room);
+    fsm_fixture_deinit(&fixture);
 }
 
-/* Goal: what was applied in a transaction that failed has no answer: it is in doubt. Method: the
+/* Goal: what was applied in a transaction that failed has no answer: it is uncertain. Method: the
  * n-th write of a command fails, in raft.db, the head or state.db. */
 Test(propose, an_answer_that_was_not_committed_is_none)
 {
@@ -83,21 +83,21 @@ Test(propose, an_answer_that_was_not_committed_is_none)
 
     for (uint32_t nth = 1; nth <= 16; nth++) {
         static struct outcome outcome;
-        struct meta_room room;
+        struct meta_fixture fixture;
 
         memset(&outcome, 0, sizeof(outcome));
-        meta_room_init(&room, 300 + nth);
-        cr_assert(meta_room_start(&room), "%s", room.reason);
-        env_sim_disk_fail(room.node, nth);
-        outcome.op.command = meta_room_instance("default", 1);
+        meta_fixture_init(&fixture, 300 + nth);
+        cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+        env_sim_disk_fail(fixture.node, nth);
+        outcome.op.command = meta_fixture_instance("default", 1);
         outcome.op.done = on_outcome;
-        propose_submit(&room.voter->propose, NULL, &outcome.op);
-        cr_assert(meta_room_wait(&room, &outcome.is_done));
+        propose_submit(&fixture.voter->propose, NULL, &outcome.op);
+        cr_assert(meta_fixture_wait(&fixture, &outcome.is_done));
         cr_assert_eq(outcome.has_answer, outcome.op.status == STATUS_OK, "write %u", nth);
         cr_assert(outcome.op.status == STATUS_OK || outcome.op.status == STATUS_DEPOSED);
-        in_state += strstr(room.reason, "state.db") != NULL;
-        env_sim_disk_fail(room.node, 0);
-        meta_room_deinit(&room);
+        in_state += strstr(fixture.reason, "state.db") != NULL;
+        env_sim_disk_fail(fixture.node, 0);
+        meta_fixture_deinit(&fixture);
     }
     cr_assert_gt(in_state, 0);
 }

@@ -1,49 +1,49 @@
-/* The service over rpc in the simulated room: creates that wait for the serving nodes, barriers
+/* The service over rpc in the simulated backend: creates that wait for the serving nodes, barriers
  * that share an entry, status, a full disk. */
 #include "meta/tests/meta_desk.h"
 #include "meta/voter_private.h"
-#include "net/tests/net_room.h"
+#include "net/tests/net_fixture.h"
 
 /* Goal: a create waits until the serving nodes have its index, one second at most. */
 Test(service, creates_wait_for_the_serving_nodes)
 {
-    struct meta_room room;
+    struct meta_fixture fixture;
     struct call create = { .is_done = false };
     struct voter_status status;
 
-    meta_room_init(&room, 4);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    cr_assert_eq(command(&room, meta_room_instance("default", 1)), STATUS_OK);
-    join(&room, META_ROLE_COMPUTE, 0x30);
-    create.stub.command = meta_room_topic(1, "t", 1);
-    call_begin(&room, &create, META_COMMAND);
-    run_ms(&room, 300);
+    meta_fixture_init(&fixture, 4);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_OK);
+    join(&fixture, META_ROLE_COMPUTE, 0x30);
+    create.meta.command = meta_fixture_topic(1, "t", 1);
+    call_begin(&fixture, &create, META_COMMAND);
+    run_ms(&fixture, 300);
     cr_assert(!create.is_done, "answered before the node has seen it");
-    voter_status(room.voter, &status);
-    uint64_t index = status.raft.applied_index;  /* of the create */
-    cr_assert(renew(&room, 0x30, 1, index - 1)); /* not far enough */
-    run_ms(&room, 100);
+    voter_status(fixture.voter, &status);
+    uint64_t index = status.raft.applied_index;     /* of the create */
+    cr_assert(renew(&fixture, 0x30, 1, index - 1)); /* not far enough */
+    run_ms(&fixture, 100);
     cr_assert(!create.is_done);
-    cr_assert(renew(&room, 0x30, 1, index));
-    run_ms(&room, 20);
+    cr_assert(renew(&fixture, 0x30, 1, index));
+    run_ms(&fixture, 20);
     cr_assert(create.is_done);
-    cr_assert_eq(create.stub.status, STATUS_OK);
+    cr_assert_eq(create.meta.status, STATUS_OK);
 
-    create.stub.command = meta_room_topic(1, "u", 1);
+    create.meta.command = meta_fixture_topic(1, "u", 1);
     create.is_done = false;
-    room.config.create_wait_ms = 0; /* of the next start; this one waits a second */
-    cr_assert(renew(&room, 0x30, 1, 1000));
-    meta_room_crash(&room);
-    cr_assert(meta_room_start(&room));
-    room.config.create_wait_ms = 1000;
-    meta_room_crash(&room);
-    cr_assert(meta_room_start(&room));
-    uint64_t begun_ns = env_sim_now_ns(room.world);
-    call_begin(&room, &create, META_COMMAND);
-    cr_assert_eq(call_wait(&room, &create), STATUS_OK);
-    uint64_t took_ms = (env_sim_now_ns(room.world) - begun_ns) / 1000000u;
+    fixture.config.create_wait_ms = 0; /* of the next start; this one waits a second */
+    cr_assert(renew(&fixture, 0x30, 1, 1000));
+    meta_fixture_crash(&fixture);
+    cr_assert(meta_fixture_start(&fixture));
+    fixture.config.create_wait_ms = 1000;
+    meta_fixture_crash(&fixture);
+    cr_assert(meta_fixture_start(&fixture));
+    uint64_t begun_ns = env_sim_now_ns(fixture.world);
+    call_begin(&fixture, &create, META_COMMAND);
+    cr_assert_eq(call_wait(&fixture, &create), STATUS_OK);
+    uint64_t took_ms = (env_sim_now_ns(fixture.world) - begun_ns) / 1000000u;
     cr_assert(took_ms >= 1000 && took_ms < 1600, "%lu ms", (unsigned long)took_ms);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 static void log_keep(void *context, enum log_level level, const char *line, size_t size_bytes)
@@ -65,26 +65,26 @@ static uint64_t log_wall_ms(void *context)
 Test(service, changes_by_an_operator_are_logged)
 {
     static char lines[4096];
-    struct meta_room room;
+    struct meta_fixture fixture;
 
-    meta_room_init(&room, 6);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    struct log *before = room.env->log;
-    room.env->log = log_create(room.env->mem,
+    meta_fixture_init(&fixture, 6);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    struct log *before = fixture.env->log;
+    fixture.env->log = log_create(fixture.env->mem,
         &(struct log_options){
             .level = LOG_INFO, .write = log_keep, .wall_ms = log_wall_ms, .context = lines });
-    struct meta_command user = meta_room_user(1, "shop");
+    struct meta_command user = meta_fixture_user(1, "shop");
     user.row.user.secret_key = BYTES_LITERAL("not-to-be-read");
-    cr_assert_eq(command(&room, meta_room_instance("default", 1)), STATUS_OK);
-    cr_assert_eq(command(&room, user), STATUS_OK);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_OK);
+    cr_assert_eq(command(&fixture, user), STATUS_OK);
     user.row.user.instance.value = 2;
     user.type = META_USER_DELETE;
-    cr_assert_eq(command(&room, user), STATUS_NOT_FOUND);
-    env_sim_disk_limit(room.node, 12u << 20);
-    run_ms(&room, 1200);
-    cr_assert_eq(command(&room, meta_room_instance("late", 1)), STATUS_FULL);
-    log_destroy(room.env->log);
-    room.env->log = before;
+    cr_assert_eq(command(&fixture, user), STATUS_NOT_FOUND);
+    env_sim_disk_limit(fixture.node, 12u << 20);
+    run_ms(&fixture, 1200);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("late", 1)), STATUS_FULL);
+    log_destroy(fixture.env->log);
+    fixture.env->log = before;
     cr_assert_not_null(strstr(lines, "command=instance_create instance=0 name=\"default\" "
                                      "outcome=OK"),
         "%s", lines);
@@ -95,73 +95,73 @@ Test(service, changes_by_an_operator_are_logged)
         lines);
     cr_assert_not_null(strstr(lines, "name=\"late\" outcome=FULL"), "%s", lines);
     cr_assert_null(strstr(lines, "not-to-be-read"));
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 /* Goal: barriers of one moment share an entry; each answer is at least what was applied before it,
  * and an index that a watch reaches. */
 Test(service, barriers_share_an_entry)
 {
-    struct meta_room room;
+    struct meta_fixture fixture;
     struct call calls[20] = { { .is_done = false } };
     struct voter_status before, after;
 
-    meta_room_init(&room, 5);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    cr_assert_eq(command(&room, meta_room_instance("default", 1)), STATUS_OK);
-    voter_status(room.voter, &before);
+    meta_fixture_init(&fixture, 5);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_OK);
+    voter_status(fixture.voter, &before);
     for (unsigned i = 0; i < ARRAY_COUNT(calls); i++)
-        call_begin(&room, &calls[i], META_BARRIER);
+        call_begin(&fixture, &calls[i], META_BARRIER);
     for (unsigned i = 0; i < ARRAY_COUNT(calls); i++) {
-        cr_assert_eq(call_wait(&room, &calls[i]), STATUS_OK);
-        cr_assert_geq(calls[i].stub.barrier_index, answer.index);
+        cr_assert_eq(call_wait(&fixture, &calls[i]), STATUS_OK);
+        cr_assert_geq(calls[i].meta.barrier_index, answer.index);
     }
-    voter_status(room.voter, &after);
+    voter_status(fixture.voter, &after);
     cr_assert_gt(after.raft.last_index, before.raft.last_index);
     cr_assert_lt(after.raft.last_index - before.raft.last_index, 10);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 Test(service, status_says_who_leads)
 {
-    struct meta_room room;
+    struct meta_fixture fixture;
     struct call call = { .is_done = false };
     struct voter_status status;
 
-    meta_room_init(&room, 6);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    call_begin(&room, &call, META_STATUS);
-    cr_assert_eq(call_wait(&room, &call), STATUS_OK);
-    voter_status(room.voter, &status);
-    cr_assert(uuid_equal(call.stub.status_result.cluster, room.cluster));
-    cr_assert_eq(call.stub.status_result.node_id, 1);
-    cr_assert_eq(call.stub.status_result.leader_id, 1);
-    cr_assert_eq(call.stub.status_result.term, status.raft.term);
-    cr_assert_eq(call.stub.status_result.state_hash, status.state_hash);
-    meta_room_deinit(&room);
+    meta_fixture_init(&fixture, 6);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    call_begin(&fixture, &call, META_STATUS);
+    cr_assert_eq(call_wait(&fixture, &call), STATUS_OK);
+    voter_status(fixture.voter, &status);
+    cr_assert(uuid_equal(call.meta.status_result.cluster, fixture.cluster));
+    cr_assert_eq(call.meta.status_result.node_id, 1);
+    cr_assert_eq(call.meta.status_result.leader_id, 1);
+    cr_assert_eq(call.meta.status_result.term, status.raft.term);
+    cr_assert_eq(call.meta.status_result.state_hash, status.state_hash);
+    meta_fixture_deinit(&fixture);
 }
 
 /* Goal: the leader's own commands, unreadable bytes and a full disk are refused with a sentence;
  * the disk's refusal ends by itself. */
 Test(service, refusals_say_why)
 {
-    struct meta_room room;
-    struct meta_command lose = meta_room_node(META_NODE_LOSE, META_ROLE_COMPUTE, 0x30, 1);
+    struct meta_fixture fixture;
+    struct meta_command lose = meta_fixture_node(META_NODE_LOSE, META_ROLE_COMPUTE, 0x30, 1);
 
-    meta_room_init(&room, 7);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    cr_assert_eq(command(&room, lose), STATUS_DENIED);
+    meta_fixture_init(&fixture, 7);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, lose), STATUS_DENIED);
     cr_assert_str_eq(answer.text, "only the leader issues this command");
-    cr_assert_eq(command(&room, meta_room_topic(1, "t", 1)), STATUS_NOT_FOUND);
+    cr_assert_eq(command(&fixture, meta_fixture_topic(1, "t", 1)), STATUS_NOT_FOUND);
     cr_assert_str_eq(answer.text, "no such instance");
-    env_sim_disk_limit(room.node, 12u << 20);
-    run_ms(&room, 1200);
-    cr_assert_eq(command(&room, meta_room_instance("default", 1)), STATUS_FULL);
+    env_sim_disk_limit(fixture.node, 12u << 20);
+    run_ms(&fixture, 1200);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_FULL);
     cr_assert_not_null(strstr(answer.text, "disk is full"));
-    env_sim_disk_limit(room.node, 0);
-    run_ms(&room, 1200);
-    cr_assert_eq(command(&room, meta_room_instance("default", 1)), STATUS_OK);
-    meta_room_deinit(&room);
+    env_sim_disk_limit(fixture.node, 0);
+    run_ms(&fixture, 1200);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_OK);
+    meta_fixture_deinit(&fixture);
 }
 
 /* ---- certificates ------------------------------------------------------------------------------
@@ -171,19 +171,19 @@ Test(service, refusals_say_why)
 
 /* What a storage node's certificate (7) may say, by TLS, to the same service. */
 struct certified {
-    struct meta_room *room;
-    struct stub_meta *stub;
+    struct meta_fixture *fixture;
+    struct meta_client *meta;
     struct call call;
 };
 
 static enum status say(struct certified *one, uint16_t method)
 {
     one->call.is_done = false;
-    one->call.stub.method = method;
-    one->call.stub.deadline_ns = env_now_ns(one->room->client_env) + 3000000000ull;
-    one->call.stub.done = on_done;
-    stub_meta_call(one->stub, &one->call.stub);
-    return call_wait(one->room, &one->call);
+    one->call.meta.method = method;
+    one->call.meta.deadline_ns = env_now_ns(one->fixture->client_env) + 3000000000ull;
+    one->call.meta.done = on_done;
+    meta_client_call(one->meta, &one->call.meta);
+    return call_wait(one->fixture, &one->call);
 }
 
 static void set_flag(void *flag)
@@ -208,52 +208,52 @@ Test(service, nobody_speaks_for_another)
 {
     const struct net_identity meta = { .role = TLS_ROLE_META },
                               storage = { .role = TLS_ROLE_STORAGE };
-    struct meta_room room;
+    struct meta_fixture fixture;
     struct net_pki pki;
     struct rpc_server *server;
     bool is_closed = false, is_server_closed = false;
 
-    meta_room_init(&room, 11);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    net_pki_open(&pki, room.env);
-    struct tls_context *tls = net_context(&pki, room.env, &meta);
-    struct tls_context *client_tls = net_context(&pki, room.client_env, &storage);
+    meta_fixture_init(&fixture, 11);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    net_pki_open(&pki, fixture.env);
+    struct tls_context *tls = net_context(&pki, fixture.env, &meta);
+    struct tls_context *client_tls = net_context(&pki, fixture.client_env, &storage);
     struct rpc_server_options options = {
-        .env = room.env, .address = { .host = "m", .port = TLS_PORT }, .tls = tls
+        .env = fixture.env, .address = { .host = "m", .port = TLS_PORT }, .tls = tls
     };
-    struct stub_meta_options stub = { .env = room.client_env,
+    struct meta_client_options client = { .env = fixture.client_env,
         .addresses = { { .host = "m", .port = TLS_PORT } },
         .address_count = 1,
         .tls = client_tls,
-        .cluster = meta_room_uuid(1) };
+        .cluster = meta_fixture_uuid(1) };
     net_uuid(1, options.cluster_uuid);
     cr_assert_eq(rpc_server_open(&options, &server, NULL), STATUS_OK);
-    service_register(room.voter->service, server);
-    struct certified one = { .room = &room, .stub = stub_meta_create(&stub) };
+    service_register(fixture.voter->service, server);
+    struct certified one = { .fixture = &fixture, .meta = meta_client_create(&client) };
 
-    one.call.stub.command = meta_room_node(META_NODE_REGISTER, META_ROLE_STORAGE, 7, 1);
+    one.call.meta.command = meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 7, 1);
     cr_assert_eq(say(&one, META_COMMAND), STATUS_OK);
-    one.call.stub.renew.node = (struct owner_id){ meta_room_uuid(7), 1 };
+    one.call.meta.renew.node = (struct owner_id){ meta_fixture_uuid(7), 1 };
     cr_assert_eq(say(&one, META_RENEW), STATUS_OK);
-    cr_assert(metrics_say(room.env, "tidemq_meta_callers_refused_total 0\n"));
+    cr_assert(metrics_say(fixture.env, "tidemq_meta_callers_refused_total 0\n"));
 
-    one.call.stub.renew.node.node = meta_room_uuid(8);
+    one.call.meta.renew.node.node = meta_fixture_uuid(8);
     cr_assert_eq(say(&one, META_RENEW), STATUS_DENIED);
-    one.call.stub.command = meta_room_node(META_NODE_REGISTER, META_ROLE_STORAGE, 8, 1);
+    one.call.meta.command = meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 8, 1);
     cr_assert_eq(say(&one, META_COMMAND), STATUS_DENIED);
-    one.call.stub.command = meta_room_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 7, 1);
+    one.call.meta.command = meta_fixture_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 7, 1);
     cr_assert_eq(say(&one, META_COMMAND), STATUS_DENIED);
-    one.call.stub.command = (struct meta_command){ .type = META_SHARD_ACQUIRE, .shard = { 1 } };
-    one.call.stub.command.owner = (struct owner_id){ meta_room_uuid(7), 1 };
+    one.call.meta.command = (struct meta_command){ .type = META_SHARD_ACQUIRE, .shard = { 1 } };
+    one.call.meta.command.owner = (struct owner_id){ meta_fixture_uuid(7), 1 };
     cr_assert_eq(say(&one, META_COMMAND), STATUS_DENIED);
-    cr_assert(metrics_say(room.env, "tidemq_meta_callers_refused_total 4\n"));
+    cr_assert(metrics_say(fixture.env, "tidemq_meta_callers_refused_total 4\n"));
 
-    stub_meta_close(one.stub, set_flag, &is_closed);
-    cr_assert(meta_room_wait(&room, &is_closed));
+    meta_client_close(one.meta, set_flag, &is_closed);
+    cr_assert(meta_fixture_wait(&fixture, &is_closed));
     rpc_server_close(server, set_flag, &is_server_closed);
-    cr_assert(meta_room_wait(&room, &is_server_closed));
+    cr_assert(meta_fixture_wait(&fixture, &is_server_closed));
     tls_context_destroy(client_tls);
     tls_context_destroy(tls);
     net_pki_close(&pki);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }

@@ -1,8 +1,8 @@
 /* Goal: the limit on an instance's storage, and how it is kept. Method: a table for the rule;
  * commands to a state machine. cluster-tests/sim/test_tenants.c has the whole way. */
 #include "meta/space_rule.h"
-#include "meta/state/tests/fsm_room.h"
-#include "meta/tests/meta_room.h"
+#include "meta/state/tests/fsm_fixture.h"
+#include "meta/tests/meta_fixture.h"
 #include "net/proto/space.h"
 
 Test(space_rule, a_node_holds_one_copy_at_most)
@@ -40,40 +40,40 @@ Test(space_rule, half_of_the_space_only_beside_others)
     cr_expect(!space_rule_is_full(&instance, 9000, 9000));
 }
 
-static struct fsm_room room;
+static struct fsm_fixture fixture;
 static struct fsm_heard heard;
 
 static enum status apply(enum meta_command_type type, uint64_t max_bytes, bool is_full)
 {
-    struct meta_command command = meta_room_instance("a", 4);
+    struct meta_command command = meta_fixture_instance("a", 4);
 
     command.type = type;
     command.row.instance.id.value = 1;
     command.row.instance.replicas = command.row.instance.ack_quorum = 1;
     command.row.instance.max_storage_bytes = max_bytes;
     command.row.instance.is_full = is_full;
-    return fsm_room_apply(&room, &command, &heard);
+    return fsm_fixture_apply(&fixture, &command, &heard);
 }
 
 Test(space_rule, an_instance_of_an_earlier_version_has_the_default_when_it_is_asked_for)
 {
-    fsm_room_init(&room);
-    fsm_room_raise(&room, SPACE_FORMAT - 1);
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, SPACE_FORMAT - 1);
     cr_assert_eq(apply(META_INSTANCE_CREATE, 0, false), STATUS_OK);
-    fsm_room_raise(&room, SPACE_FORMAT);
+    fsm_fixture_raise(&fixture, SPACE_FORMAT);
     cr_assert_eq(apply(META_INSTANCE_CREATE, 0, false), STATUS_OK, "the same again");
     cr_expect(!heard.rows[0].instance.has_default_limit);
     cr_assert_eq(apply(META_INSTANCE_UPDATE, SPACE_LIMIT_DEFAULT, false), STATUS_OK);
     cr_expect(heard.rows[0].instance.has_default_limit);
-    fsm_room_deinit(&room);
+    fsm_fixture_deinit(&fixture);
 }
 
 Test(space_rule, the_limit_is_the_operators_and_the_mark_the_leaders)
 {
     const struct meta_instance *answer = &heard.rows[0].instance;
 
-    fsm_room_init(&room);
-    fsm_room_raise(&room, SPACE_FORMAT);
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, SPACE_FORMAT);
     cr_expect_eq(apply(META_INSTANCE_FULL, 0, true), STATUS_NOT_FOUND);
     cr_expect_eq(apply(META_INSTANCE_CREATE, MIB(1) - 1, false), STATUS_INVALID);
     cr_assert_eq(apply(META_INSTANCE_CREATE, MIB(1), true), STATUS_OK);
@@ -82,11 +82,11 @@ Test(space_rule, the_limit_is_the_operators_and_the_mark_the_leaders)
     cr_expect_eq(apply(META_INSTANCE_UPDATE, 100, false), STATUS_INVALID);
     cr_expect_eq(apply(META_INSTANCE_FULL, MIB(2), true), STATUS_CONFLICT, "of another limit");
     cr_assert_eq(apply(META_INSTANCE_FULL, MIB(1), true), STATUS_OK);
-    fsm_room_reopen(&room);
+    fsm_fixture_reopen(&fixture);
     cr_assert_eq(apply(META_INSTANCE_UPDATE, 0, false), STATUS_OK);
     cr_expect(answer->max_storage_bytes == MIB(1) && answer->is_full);
     cr_assert_eq(apply(META_INSTANCE_UPDATE, SPACE_LIMIT_DEFAULT, false), STATUS_OK);
     cr_expect_eq(answer->max_storage_bytes, 0);
     cr_expect_str_neq(heard.text, "unchanged");
-    fsm_room_deinit(&room);
+    fsm_fixture_deinit(&fixture);
 }

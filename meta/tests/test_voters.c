@@ -4,7 +4,7 @@
  * jump.
  * Then all is healed but one voter, who stays dead, and the others must go on; then he comes back.
  */
-#include "meta/tests/voters_room.h"
+#include "meta/tests/voters_fixture.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,204 +12,208 @@
 #define PARTS     8
 #define SETTLE_NS 60000000000ull
 
-static void fault_draw(struct voters_room *room)
+static void fault_draw(struct voters_fixture *fixture)
 {
-    unsigned a = (unsigned)prng_below(&room->prng, VOTERS);
-    unsigned b = (a + 1 + (unsigned)prng_below(&room->prng, VOTERS - 1)) % VOTERS;
-    struct voters_one *one = &room->ones[a];
+    unsigned a = (unsigned)prng_below(&fixture->prng, VOTERS);
+    unsigned b = (a + 1 + (unsigned)prng_below(&fixture->prng, VOTERS - 1)) % VOTERS;
+    struct voters_one *one = &fixture->ones[a];
 
-    switch (prng_below(&room->prng, 11)) {
+    switch (prng_below(&fixture->prng, 11)) {
     case 0:
         if (one->voter != NULL)
-            voters_room_crash(room, a);
+            voters_fixture_crash(fixture, a);
         return;
     case 1:
         if (one->voter != NULL)
-            voters_room_kill(room, a);
+            voters_fixture_kill(fixture, a);
         return;
     case 2:
         if (one->voter != NULL)
-            env_sim_crash_at_disk_op(one->node, prng_between(&room->prng, 1, 120));
+            env_sim_crash_at_disk_op(one->node, prng_between(&fixture->prng, 1, 120));
         return;
     case 3:
-        env_sim_cut(one->node, room->ones[b].node, true); /* one way */
-        room->cuts++;
+        env_sim_cut(one->node, fixture->ones[b].node, true); /* one way */
+        fixture->cuts++;
         return;
     case 4: /* alone: as good as paused */
         for (unsigned i = 0; i < VOTERS; i++) {
             if (i != a) {
-                env_sim_cut(one->node, room->ones[i].node, true);
-                env_sim_cut(room->ones[i].node, one->node, true);
+                env_sim_cut(one->node, fixture->ones[i].node, true);
+                env_sim_cut(fixture->ones[i].node, one->node, true);
             }
         }
-        room->cuts++;
+        fixture->cuts++;
         return;
     case 5:
-        env_sim_reset(one->node, room->ones[b].node);
+        env_sim_reset(one->node, fixture->ones[b].node);
         return;
     case 7: /* in the midst of what it is just writing, and at once again */
         if (one->voter == NULL)
-            voters_room_start(room, a);
-        env_sim_crash_at_disk_op(one->node, prng_between(&room->prng, 1, 4));
+            voters_fixture_start(fixture, a);
+        env_sim_crash_at_disk_op(one->node, prng_between(&fixture->prng, 1, 4));
         return;
     case 8: /* and comes back as if nothing had happened */
-        env_sim_node_pause(
-            one->node, env_sim_now_ns(room->world) + prng_between(&room->prng, 1, 2000) * 1000000u);
+        env_sim_node_pause(one->node,
+            env_sim_now_ns(fixture->world) + prng_between(&fixture->prng, 1, 2000) * 1000000u);
         return;
     case 6:
-        env_sim_clock_skew(one->node, (int64_t)prng_below(&room->prng, 7200000) - 3600000);
+        env_sim_clock_skew(one->node, (int64_t)prng_below(&fixture->prng, 7200000) - 3600000);
         return;
     default:
-        voters_room_heal(room);
+        voters_fixture_heal(fixture);
         for (unsigned i = 0; i < VOTERS; i++) {
-            if (room->ones[i].voter == NULL)
-                voters_room_start(room, i);
+            if (fixture->ones[i].voter == NULL)
+                voters_fixture_start(fixture, i);
         }
         return;
     }
 }
 
-static void restart_all(struct voters_room *room)
+static void restart_all(struct voters_fixture *fixture)
 {
-    voters_room_heal(room);
+    voters_fixture_heal(fixture);
     for (unsigned i = 0; i < VOTERS; i++) {
-        env_sim_crash_at_disk_op(room->ones[i].node, 0);
-        if (room->ones[i].voter == NULL)
-            voters_room_start(room, i);
+        env_sim_crash_at_disk_op(fixture->ones[i].node, 0);
+        if (fixture->ones[i].voter == NULL)
+            voters_fixture_start(fixture, i);
     }
 }
 
-static bool ops_end(struct voters_room *room, uint64_t ns)
+static bool ops_end(struct voters_fixture *fixture, uint64_t ns)
 {
-    uint64_t until_ns = env_sim_now_ns(room->world) + ns;
+    uint64_t until_ns = env_sim_now_ns(fixture->world) + ns;
 
-    while (room->inflight > 0 && env_sim_now_ns(room->world) < until_ns)
-        voters_room_step(room);
-    return room->inflight == 0;
+    while (fixture->inflight > 0 && env_sim_now_ns(fixture->world) < until_ns)
+        voters_fixture_step(fixture);
+    return fixture->inflight == 0;
 }
 
 /* All that live have applied the same. */
-static bool voters_agree(struct voters_room *room, uint64_t ns)
+static bool voters_agree(struct voters_fixture *fixture, uint64_t ns)
 {
-    uint64_t until_ns = env_sim_now_ns(room->world) + ns;
+    uint64_t until_ns = env_sim_now_ns(fixture->world) + ns;
 
-    while (env_sim_now_ns(room->world) < until_ns) {
+    while (env_sim_now_ns(fixture->world) < until_ns) {
         uint64_t low = UINT64_MAX, high = 0;
 
         for (unsigned i = 0; i < VOTERS; i++) {
-            if (room->ones[i].voter == NULL)
+            if (fixture->ones[i].voter == NULL)
                 continue;
-            low = u64_min(low, room->ones[i].seen);
-            high = u64_max(high, room->ones[i].seen);
+            low = u64_min(low, fixture->ones[i].seen);
+            high = u64_max(high, fixture->ones[i].seen);
         }
-        if (low == high && high >= room->answered)
+        if (low == high && high >= fixture->answered)
             return true;
-        voters_room_step(room);
+        voters_fixture_step(fixture);
     }
-    voters_room_print(room);
+    voters_fixture_print(fixture);
     return false;
 }
 
-static void faults_run(struct voters_room *room, uint64_t ns)
+static void faults_run(struct voters_fixture *fixture, uint64_t ns)
 {
-    uint64_t end_ns = env_sim_now_ns(room->world) + ns;
+    uint64_t end_ns = env_sim_now_ns(fixture->world) + ns;
     uint64_t fault_ns = 0, issue_ns = 0;
 
-    while (env_sim_now_ns(room->world) < end_ns) {
-        uint64_t now_ns = env_sim_now_ns(room->world);
+    while (env_sim_now_ns(fixture->world) < end_ns) {
+        uint64_t now_ns = env_sim_now_ns(fixture->world);
 
         if (now_ns >= fault_ns) {
             if (fault_ns > 0)
-                fault_draw(room);
-            fault_ns = now_ns + prng_between(&room->prng, 20, 700) * 1000000u;
+                fault_draw(fixture);
+            fault_ns = now_ns + prng_between(&fixture->prng, 20, 700) * 1000000u;
         }
         for (unsigned i = 0; i < VOTERS; i++) {
-            if (room->ones[i].voter == NULL && prng_chance(&room->prng, 2))
-                voters_room_start(room, i);
+            if (fixture->ones[i].voter == NULL && prng_chance(&fixture->prng, 2))
+                voters_fixture_start(fixture, i);
         }
         if (now_ns >= issue_ns) {
-            voters_room_issue(room, VOTERS_INFLIGHT_MAX);
-            issue_ns = now_ns + prng_between(&room->prng, 1, 40) * 1000000u;
+            voters_fixture_issue(fixture, VOTERS_INFLIGHT_MAX);
+            issue_ns = now_ns + prng_between(&fixture->prng, 1, 40) * 1000000u;
         }
-        voters_room_step(room);
+        voters_fixture_step(fixture);
     }
 }
 
 /* One voter is away for longer than the log goes back; then it comes again, and the power goes
  * while it fetches, proves and installs, or the leader goes away under it. */
-static void far_behind(struct voters_room *room)
+static void far_behind(struct voters_fixture *fixture)
 {
-    int leader = voters_room_leader(room);
+    int leader = voters_fixture_leader(fixture);
     unsigned away = leader == 0 ? 1 : 0;
-    uint64_t until = room->last + 320 + prng_below(&room->prng, 100);
+    uint64_t until = fixture->last + 320 + prng_below(&fixture->prng, 100);
 
-    if (room->ones[away].config.snapshot_entries > 100 || leader < 0)
+    if (fixture->ones[away].config.snapshot_entries > 100 || leader < 0)
         return;
-    voters_room_kill(room, away);
-    while (room->last < until && room->op_count + 64 < VOTERS_OPS_MAX) {
-        voters_room_issue(room, 32);
-        voters_room_step(room);
+    voters_fixture_kill(fixture, away);
+    while (fixture->last < until && fixture->op_count + 64 < VOTERS_OPS_MAX) {
+        voters_fixture_issue(fixture, 32);
+        voters_fixture_step(fixture);
     }
-    cr_assert(ops_end(room, SETTLE_NS), "seed %lu: no answer", (unsigned long)room->seed);
-    uint64_t later_ns = env_sim_now_ns(room->world) + 700000000u; /* housekeeping trims the log */
-    while (env_sim_now_ns(room->world) < later_ns)
-        voters_room_step(room);
+    cr_assert(ops_end(fixture, SETTLE_NS), "seed %lu: no answer", (unsigned long)fixture->seed);
+    uint64_t later_ns =
+        env_sim_now_ns(fixture->world) + 700000000u; /* housekeeping trims the log */
+    while (env_sim_now_ns(fixture->world) < later_ns)
+        voters_fixture_step(fixture);
     for (unsigned i = 0; i < 3; i++) {
         uint64_t end_ns =
-            env_sim_now_ns(room->world) + prng_between(&room->prng, 10, 900) * 1000000u;
+            env_sim_now_ns(fixture->world) + prng_between(&fixture->prng, 10, 900) * 1000000u;
 
-        if (room->ones[away].voter == NULL) {
-            env_sim_crash_at_disk_op(
-                room->ones[away].node, prng_below(&room->prng, 3) * prng_below(&room->prng, 90));
-            voters_room_start(room, away);
+        if (fixture->ones[away].voter == NULL) {
+            env_sim_crash_at_disk_op(fixture->ones[away].node,
+                prng_below(&fixture->prng, 3) * prng_below(&fixture->prng, 90));
+            voters_fixture_start(fixture, away);
         }
-        while (env_sim_now_ns(room->world) < end_ns)
-            voters_room_step(room);
-        leader = voters_room_leader(room);
-        if (leader >= 0 && prng_chance(&room->prng, 200))
-            voters_room_kill(room, (unsigned)leader);
+        while (env_sim_now_ns(fixture->world) < end_ns)
+            voters_fixture_step(fixture);
+        leader = voters_fixture_leader(fixture);
+        if (leader >= 0 && prng_chance(&fixture->prng, 200))
+            voters_fixture_kill(fixture, (unsigned)leader);
     }
 }
 
-static void world_run(uint64_t seed, struct voters_room *tally)
+static void world_run(uint64_t seed, struct voters_fixture *tally)
 {
-    struct voters_room *room = voters_room_create(seed);
-    unsigned dead = (unsigned)prng_below(&room->prng, VOTERS);
+    struct voters_fixture *fixture = voters_fixture_create(seed);
+    unsigned dead = (unsigned)prng_below(&fixture->prng, VOTERS);
 
     for (unsigned i = 0; i < VOTERS; i++)
-        voters_room_start(room, i);
-    if (prng_chance(&room->prng, 700)) /* else they are faulty from the first moment */
-        cr_assert(voters_room_settle(room, SETTLE_NS), "seed %lu: no leader", (unsigned long)seed);
+        voters_fixture_start(fixture, i);
+    if (prng_chance(&fixture->prng, 700)) /* else they are faulty from the first moment */
+        cr_assert(
+            voters_fixture_settle(fixture, SETTLE_NS), "seed %lu: no leader", (unsigned long)seed);
     if (seed % 4 == 0)
-        far_behind(room);
-    faults_run(room, prng_between(&room->prng, 2, 6) * 1000000000u);
-    restart_all(room);
-    cr_assert(voters_room_settle(room, SETTLE_NS), "seed %lu: nobody leads", (unsigned long)seed);
-    voters_room_kill(room, dead);
-    cr_assert(voters_room_settle(room, SETTLE_NS), "seed %lu: two of three", (unsigned long)seed);
-    uint32_t acked = room->acked;
-    while (room->acked < acked + 3 && room->op_count < VOTERS_OPS_MAX) {
-        voters_room_issue(room, VOTERS_INFLIGHT_MAX);
-        cr_assert(ops_end(room, SETTLE_NS), "seed %lu: no answer", (unsigned long)seed);
+        far_behind(fixture);
+    faults_run(fixture, prng_between(&fixture->prng, 2, 6) * 1000000000u);
+    restart_all(fixture);
+    cr_assert(
+        voters_fixture_settle(fixture, SETTLE_NS), "seed %lu: nobody leads", (unsigned long)seed);
+    voters_fixture_kill(fixture, dead);
+    cr_assert(
+        voters_fixture_settle(fixture, SETTLE_NS), "seed %lu: two of three", (unsigned long)seed);
+    uint32_t acked = fixture->acked;
+    while (fixture->acked < acked + 3 && fixture->op_count < VOTERS_OPS_MAX) {
+        voters_fixture_issue(fixture, VOTERS_INFLIGHT_MAX);
+        cr_assert(ops_end(fixture, SETTLE_NS), "seed %lu: no answer", (unsigned long)seed);
     }
-    voters_room_start(room, dead);
-    cr_assert(ops_end(room, SETTLE_NS), "seed %lu: no answer", (unsigned long)seed);
-    cr_assert(voters_agree(room, SETTLE_NS), "seed %lu: they differ", (unsigned long)seed);
-    voters_room_check_answers(room);
-    tally->acked += room->acked;
-    tally->refused += room->refused;
-    tally->doubtful += room->doubtful;
-    tally->barriers += room->barriers;
-    tally->crashes += room->crashes;
-    tally->cuts += room->cuts;
-    tally->elections += room->elections;
-    tally->installs += room->installs;
-    voters_room_destroy(room);
+    voters_fixture_start(fixture, dead);
+    cr_assert(ops_end(fixture, SETTLE_NS), "seed %lu: no answer", (unsigned long)seed);
+    cr_assert(voters_agree(fixture, SETTLE_NS), "seed %lu: they differ", (unsigned long)seed);
+    voters_fixture_check_answers(fixture);
+    tally->acked += fixture->acked;
+    tally->refused += fixture->refused;
+    tally->uncertain += fixture->uncertain;
+    tally->barriers += fixture->barriers;
+    tally->crashes += fixture->crashes;
+    tally->cuts += fixture->cuts;
+    tally->elections += fixture->elections;
+    tally->installs += fixture->installs;
+    voters_fixture_destroy(fixture);
 }
 
 static void part_run(unsigned part)
 {
-    static struct voters_room tally;
+    static struct voters_fixture tally;
     const char *text = getenv("TIDE_SEEDS");
     unsigned long wanted = text == NULL ? 1000 : strtoul(text, NULL, 10);
     const char *first = getenv("TIDE_SEED");
@@ -222,9 +226,9 @@ static void part_run(unsigned part)
         world_run(first != NULL ? strtoul(first, NULL, 10) : from + part * 100000ul + i, &tally);
     (void)fprintf(stderr,
         "voters, part %u: %lu worlds, %u commands and %u barriers answered, %u refused, %u in "
-        "doubt,"
+        "uncertainty,"
         " %u crashes, %u cuts, %u elections, %u snapshots installed\n",
-        part, wanted, tally.acked, tally.barriers, tally.refused, tally.doubtful, tally.crashes,
+        part, wanted, tally.acked, tally.barriers, tally.refused, tally.uncertain, tally.crashes,
         tally.cuts, tally.elections, tally.installs);
     cr_assert_gt(tally.acked, wanted);
 }

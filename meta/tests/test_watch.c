@@ -1,16 +1,17 @@
-/* Watch through the stub: a snapshot and then changes give the state, whatever happens in between:
- * many rows, restarts of the node, a ring too small for who was away, secrets only for who may. */
+/* Watch through the client: a snapshot and then changes give the state, whatever happens in
+ * between: many rows, restarts of the node, a ring too small for who was away, secrets only for who
+ * may. */
 #include <stdlib.h>
 
 #include "base/text.h"
 #include "meta/raft/raft_node_private.h"
-#include "meta/tests/meta_room.h"
+#include "meta/tests/meta_fixture.h"
 #include "meta/voter_private.h"
 
 #define TOPICS_MAX 4096
 
 struct follower {
-    struct meta_room *room;
+    struct meta_fixture *fixture;
     bool topics[TOPICS_MAX]; /* by number in the name */
     uint32_t topic_count;
     uint32_t row_count;
@@ -64,45 +65,45 @@ static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *c
     follower->is_there = index >= follower->wanted;
 }
 
-static struct stub_meta_watch_handlers handlers(struct follower *follower)
+static struct meta_client_watch_handlers handlers(struct follower *follower)
 {
-    return (struct stub_meta_watch_handlers){ on_begin, on_row, on_index, follower };
+    return (struct meta_client_watch_handlers){ on_begin, on_row, on_index, follower };
 }
 
 static void catch_up(struct follower *follower)
 {
     struct voter_status status;
 
-    voter_status(follower->room->voter, &status);
+    voter_status(follower->fixture->voter, &status);
     follower->wanted = status.raft.applied_index;
     follower->is_there = follower->index >= follower->wanted;
-    cr_assert(meta_room_wait(follower->room, &follower->is_there));
+    cr_assert(meta_fixture_wait(follower->fixture, &follower->is_there));
 }
 
-static void change(struct meta_room *room, enum meta_command_type type, unsigned number)
+static void change(struct meta_fixture *fixture, enum meta_command_type type, unsigned number)
 {
-    struct meta_room_answer answer;
+    struct meta_fixture_answer answer;
     char name[16];
 
     (void)text_format(name, sizeof(name), "t%u", number);
-    struct meta_command command = meta_room_topic(1, name, 1);
+    struct meta_command command = meta_fixture_topic(1, name, 1);
     command.type = type;
-    meta_room_command(room, &command, &answer);
+    meta_fixture_command(fixture, &command, &answer);
     cr_assert_eq(answer.status, STATUS_OK, "%s", answer.text);
 }
 
-static void begin(struct meta_room *room, uint64_t seed)
+static void begin(struct meta_fixture *fixture, uint64_t seed)
 {
-    struct meta_room_answer answer;
-    struct meta_command instance = meta_room_instance("default", 4);
-    struct meta_command user = meta_room_user(1, "AK");
+    struct meta_fixture_answer answer;
+    struct meta_command instance = meta_fixture_instance("default", 4);
+    struct meta_command user = meta_fixture_user(1, "AK");
 
-    meta_room_init(room, seed);
-    room->config.create_wait_ms = 0;
-    cr_assert(meta_room_start(room), "%s", room->reason);
-    meta_room_command(room, &instance, &answer);
+    meta_fixture_init(fixture, seed);
+    fixture->config.create_wait_ms = 0;
+    cr_assert(meta_fixture_start(fixture), "%s", fixture->reason);
+    meta_fixture_command(fixture, &instance, &answer);
     cr_assert_eq(answer.status, STATUS_OK);
-    meta_room_command(room, &user, &answer);
+    meta_fixture_command(fixture, &user, &answer);
     cr_assert_eq(answer.status, STATUS_OK);
 }
 
@@ -110,54 +111,54 @@ static void begin(struct meta_room *room, uint64_t seed)
  */
 Test(watch, a_snapshot_then_changes)
 {
-    struct meta_room room;
+    struct meta_fixture fixture;
     static struct follower follower;
-    struct stub_meta_watch_handlers hears = handlers(&follower);
+    struct meta_client_watch_handlers hears = handlers(&follower);
 
-    begin(&room, 1);
-    follower.room = &room;
+    begin(&fixture, 1);
+    follower.fixture = &fixture;
     for (unsigned i = 0; i < 20; i++)
-        change(&room, META_TOPIC_CREATE, i);
-    stub_meta_watch(room.stub, &hears, true);
+        change(&fixture, META_TOPIC_CREATE, i);
+    meta_client_watch(fixture.meta, &hears, true);
     catch_up(&follower);
     cr_assert_eq(follower.snapshot_count, 1);
     cr_assert_eq(follower.topic_count, 20);
     cr_assert_eq(follower.secret_count, 1);
     cr_assert_eq(follower.key_count, 1);
-    change(&room, META_TOPIC_DELETE, 3);
-    change(&room, META_TOPIC_CREATE, 50);
+    change(&fixture, META_TOPIC_DELETE, 3);
+    change(&fixture, META_TOPIC_CREATE, 50);
     catch_up(&follower);
     cr_assert_eq(follower.topic_count, 20);
     cr_assert(!follower.topics[3]);
     cr_assert(follower.topics[50]);
     cr_assert_eq(follower.snapshot_count, 1);
-    cr_assert_eq(stub_meta_watch_index(room.stub), follower.index);
+    cr_assert_eq(meta_client_watch_index(fixture.meta), follower.index);
 
-    meta_room_crash(&room);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    change(&room, META_TOPIC_CREATE, 51);
+    meta_fixture_crash(&fixture);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    change(&fixture, META_TOPIC_CREATE, 51);
     catch_up(&follower);
     cr_assert(follower.topics[51]);
     cr_assert_eq(follower.topic_count, 21);
     cr_assert_eq(follower.snapshot_count, 2);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 /* Goal: rows that change while a large snapshot is being read are right at its end. */
 Test(watch, changes_during_a_large_snapshot)
 {
-    struct meta_room room;
+    struct meta_fixture fixture;
     static struct follower follower;
-    struct stub_meta_watch_handlers hears = handlers(&follower);
+    struct meta_client_watch_handlers hears = handlers(&follower);
 
-    begin(&room, 2);
-    follower.room = &room;
+    begin(&fixture, 2);
+    follower.fixture = &fixture;
     for (unsigned i = 0; i < 1500; i++)
-        change(&room, META_TOPIC_CREATE, i);
-    stub_meta_watch(room.stub, &hears, false);
+        change(&fixture, META_TOPIC_CREATE, i);
+    meta_client_watch(fixture.meta, &hears, false);
     for (unsigned i = 0; i < 100; i++) {
-        change(&room, META_TOPIC_DELETE, i * 7);
-        change(&room, META_TOPIC_CREATE, 2000 + i);
+        change(&fixture, META_TOPIC_DELETE, i * 7);
+        change(&fixture, META_TOPIC_CREATE, 2000 + i);
     }
     catch_up(&follower);
     cr_assert_eq(follower.snapshot_count, 1);
@@ -168,7 +169,7 @@ Test(watch, changes_during_a_large_snapshot)
     }
     cr_assert_eq(follower.secret_count, 0);
     cr_assert_eq(follower.key_count, 0);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 static void on_own(struct propose_command *op)
@@ -181,44 +182,44 @@ static void on_own(struct propose_command *op)
  * the link is cut while the node changes topics by itself. */
 Test(watch, a_ring_that_has_lost_the_rest_means_a_snapshot)
 {
-    struct meta_room room;
+    struct meta_fixture fixture;
     static struct follower follower;
     static struct propose_command ops[30];
     static char names[30][8];
-    struct stub_meta_watch_handlers hears = handlers(&follower);
-    struct meta_room_answer answer;
-    struct meta_command instance = meta_room_instance("default", 1);
+    struct meta_client_watch_handlers hears = handlers(&follower);
+    struct meta_fixture_answer answer;
+    struct meta_command instance = meta_fixture_instance("default", 1);
     unsigned done = 0;
 
-    meta_room_init(&room, 3);
-    room.config.watch_ring_bytes = 1024;
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    meta_room_command(&room, &instance, &answer);
-    follower.room = &room;
-    stub_meta_watch(room.stub, &hears, false);
+    meta_fixture_init(&fixture, 3);
+    fixture.config.watch_ring_bytes = 1024;
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    meta_fixture_command(&fixture, &instance, &answer);
+    follower.fixture = &fixture;
+    meta_client_watch(fixture.meta, &hears, false);
     catch_up(&follower);
     cr_assert_eq(follower.snapshot_count, 1);
-    env_sim_cut(room.node, room.client, true);
+    env_sim_cut(fixture.node, fixture.client, true);
     for (unsigned i = 0; i < ARRAY_COUNT(ops); i++) {
         (void)text_format(names[i], sizeof(names[i]), "t%u", i);
-        ops[i].command = meta_room_topic(1, names[i], 1);
+        ops[i].command = meta_fixture_topic(1, names[i], 1);
         ops[i].done = on_own;
         ops[i].context = &done;
-        propose_submit(&room.voter->propose, NULL, &ops[i]);
+        propose_submit(&fixture.voter->propose, NULL, &ops[i]);
     }
-    env_sim_run_until(room.world, env_sim_now_ns(room.world) + 5000000000u);
+    env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 5000000000u);
     cr_assert_eq(done, ARRAY_COUNT(ops));
-    env_sim_cut(room.node, room.client, false);
+    env_sim_cut(fixture.node, fixture.client, false);
     catch_up(&follower);
     cr_assert_eq(follower.topic_count, 30);
     cr_assert_eq(follower.snapshot_count, 2);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 #define BULK_MAX 1500
 
 struct bulk {
-    struct meta_room *room;
+    struct meta_fixture *fixture;
     struct propose_command ops[BULK_MAX];
     char names[BULK_MAX][256];
     unsigned from, done;
@@ -232,53 +233,53 @@ static void bulk_run(
     for (unsigned i = 0; i < count; i++) {
         bulk->ops[i] = (struct propose_command){ .done = on_own, .context = &bulk->done };
         bulk->ops[i].command = make(bulk->names[i], bulk->from + i);
-        propose_submit(&bulk->room->voter->propose, NULL, &bulk->ops[i]);
+        propose_submit(&bulk->fixture->voter->propose, NULL, &bulk->ops[i]);
     }
     while (bulk->done < count)
-        cr_assert(env_sim_step(bulk->room->world));
+        cr_assert(env_sim_step(bulk->fixture->world));
     bulk->from += count;
 }
 
 static struct meta_command make_topic(char *name, unsigned i)
 {
     (void)text_format(name, 256, "t%u", i);
-    return meta_room_topic(1, name, 1);
+    return meta_fixture_topic(1, name, 1);
 }
 
 static struct meta_command make_group(char *name, unsigned i)
 {
     (void)text_format(name, 256, "%0118u", i);
-    return meta_room_group(1, name);
+    return meta_fixture_group(1, name);
 }
 
 /* Goal: changes that outrun a snapshot begin it again within the stream. Method: a tiny ring, more
  * rows than go in one turn, changes meanwhile. */
 Test(watch, a_snapshot_that_is_outrun_begins_again)
 {
-    struct meta_room room;
+    struct meta_fixture fixture;
     static struct follower follower;
     static struct bulk bulk;
-    struct stub_meta_watch_handlers hears = handlers(&follower);
-    struct meta_room_answer answer;
-    struct meta_command instance = meta_room_instance("default", 1);
+    struct meta_client_watch_handlers hears = handlers(&follower);
+    struct meta_fixture_answer answer;
+    struct meta_command instance = meta_fixture_instance("default", 1);
 
-    meta_room_init(&room, 6);
-    room.config.watch_ring_bytes = 1024;
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    meta_room_command(&room, &instance, &answer);
-    follower.room = bulk.room = &room;
+    meta_fixture_init(&fixture, 6);
+    fixture.config.watch_ring_bytes = 1024;
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    meta_fixture_command(&fixture, &instance, &answer);
+    follower.fixture = bulk.fixture = &fixture;
     for (unsigned i = 0; i < 10; i++)
         bulk_run(&bulk, make_group, BULK_MAX);
-    stub_meta_watch(room.stub, &hears, false);
+    meta_client_watch(fixture.meta, &hears, false);
     while (follower.snapshot_count == 0)
-        cr_assert(env_sim_step(room.world));
+        cr_assert(env_sim_step(fixture.world));
     bulk.from = 0;
     bulk_run(&bulk, make_topic, 40);
     catch_up(&follower);
     cr_assert_eq(follower.topic_count, 40);
     cr_assert_eq(follower.snapshot_count, 2);
-    cr_assert_eq(watch_snapshot_count(room.voter->watch), 2, "a beginning was refused");
-    meta_room_deinit(&room);
+    cr_assert_eq(watch_snapshot_count(fixture.voter->watch), 2, "a beginning was refused");
+    meta_fixture_deinit(&fixture);
 }
 
 /* Goal: who followed a history that is gone gets all of the one that is. Method: the directory is
@@ -287,46 +288,47 @@ Test(watch, another_history_is_not_gone_on_from)
 {
     static const char *const names[] = { "raft.db", "raft.db-wal", "head", "state.db",
         "state.db-wal", "node.id" };
-    struct meta_room room;
+    struct meta_fixture fixture;
     static struct follower follower;
-    struct stub_meta_watch_handlers hears = handlers(&follower);
+    struct meta_client_watch_handlers hears = handlers(&follower);
     static struct bulk bulk;
     uint8_t *files[ARRAY_COUNT(names)];
     size_t sizes[ARRAY_COUNT(names)];
     struct mem mem;
 
     mem_init(&mem, 0);
-    begin(&room, 7);
-    meta_room_close(&room);
+    begin(&fixture, 7);
+    meta_fixture_close(&fixture);
     for (unsigned i = 0; i < ARRAY_COUNT(names); i++) {
         char path[64];
 
         sizes[i] = 0;
         files[i] = NULL;
-        (void)text_format(path, sizeof(path), META_ROOM_DIR "/%s", names[i]);
-        enum status status = env_sim_disk_read(room.node, path, &mem, &files[i], &sizes[i]);
+        (void)text_format(path, sizeof(path), META_FIXTURE_DIR "/%s", names[i]);
+        enum status status = env_sim_disk_read(fixture.node, path, &mem, &files[i], &sizes[i]);
         cr_assert(status == STATUS_OK || status == STATUS_NOT_FOUND);
     }
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    follower.room = bulk.room = &room;
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    follower.fixture = bulk.fixture = &fixture;
     bulk_run(&bulk, make_topic, 20); /* t0 to t19, and then never */
-    stub_meta_watch(room.stub, &hears, false);
+    meta_client_watch(fixture.meta, &hears, false);
     catch_up(&follower);
     cr_assert_eq(follower.topic_count, 20);
-    env_sim_cut(room.node, room.client, true);
-    meta_room_close(&room);
+    env_sim_cut(fixture.node, fixture.client, true);
+    meta_fixture_close(&fixture);
     for (unsigned i = 0; i < ARRAY_COUNT(names); i++) {
-        meta_room_file_put(&room, names[i], sizes[i] == 0 ? (const void *)"" : files[i], sizes[i]);
+        meta_fixture_file_put(
+            &fixture, names[i], sizes[i] == 0 ? (const void *)"" : files[i], sizes[i]);
         mem_free(&mem, files[i]);
     }
-    cr_assert(meta_room_start(&room), "%s", room.reason);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
     bulk_run(&bulk, make_topic, 40); /* t20 to t59 */
-    env_sim_cut(room.node, room.client, false);
+    env_sim_cut(fixture.node, fixture.client, false);
     catch_up(&follower);
     cr_assert_eq(follower.topic_count, 40);
     cr_assert(!follower.topics[0]);
     cr_assert(follower.topics[20]);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
     mem_deinit(&mem);
 }
 
@@ -335,24 +337,24 @@ Test(watch, another_history_is_not_gone_on_from)
  * counts. */
 Test(watch, who_comes_to_a_voter_that_hears_of_no_leader)
 {
-    struct meta_room room;
-    struct follower follower = { .room = &room };
-    struct stub_meta_watch_handlers to = handlers(&follower);
+    struct meta_fixture fixture;
+    struct follower follower = { .fixture = &fixture };
+    struct meta_client_watch_handlers to = handlers(&follower);
     struct raft_node *alone = (struct raft_node *)calloc(1, sizeof(*alone));
     bool was_there = false, is_sent_away = false;
 
-    begin(&room, 67);
-    struct raft_node *raft = room.voter->raft;
-    room.voter->raft = alone;
-    env_sim_run_until(room.world, env_sim_now_ns(room.world) + 5000000000u);
-    stub_meta_watch(room.stub, &to, true);
+    begin(&fixture, 67);
+    struct raft_node *raft = fixture.voter->raft;
+    fixture.voter->raft = alone;
+    env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 5000000000u);
+    meta_client_watch(fixture.meta, &to, true);
     for (unsigned i = 0; i < 1000 && !is_sent_away; i++) {
-        env_sim_run_until(room.world, env_sim_now_ns(room.world) + 10000000u);
-        is_sent_away = was_there && watch_count(room.voter->watch) == 0;
-        was_there = watch_count(room.voter->watch) > 0;
+        env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 10000000u);
+        is_sent_away = was_there && watch_count(fixture.voter->watch) == 0;
+        was_there = watch_count(fixture.voter->watch) > 0;
     }
     cr_expect(is_sent_away);
-    room.voter->raft = raft;
+    fixture.voter->raft = raft;
     free(alone);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "net/tests/h2_room.h"
+#include "net/tests/h2_fixture.h"
 
 #define MEMORY_BYTES_MAX (96 * 1024 * 1024)
 
@@ -86,14 +86,14 @@ static void frames_make(struct h2_script *script, struct bytes data)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     static struct h2_script script;
-    struct h2_room room;
+    struct h2_fixture fixture;
     struct fuzz fuzz = { 0, 0 };
-    struct h2_options options = { .env = &room.env, .handlers = &handlers, .context = &fuzz };
+    struct h2_options options = { .env = &fixture.env, .handlers = &handlers, .context = &fuzz };
 
     if (size_bytes < 2 || size_bytes > sizeof(script.bytes) / 4)
         return 0;
-    h2_room_open(&room);
-    room.mem.limit_bytes = MEMORY_BYTES_MAX;
+    h2_fixture_open(&fixture);
+    fixture.mem.limit_bytes = MEMORY_BYTES_MAX;
     struct h2 *h2 = h2_create(&options);
     h2_script_begin(&script);
     if (data[0] % 2 == 0) {
@@ -110,15 +110,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         MAYBE(status == STATUS_OK);
         while (h2_take(h2).size_bytes > 0)
             continue;
-        room.now_ns += 1000000;
-        if (h2_wake_at_ns(h2) <= room.now_ns)
+        fixture.now_ns += 1000000;
+        if (h2_wake_at_ns(h2) <= fixture.now_ns)
             h2_tick(h2);
         if (h2_is_done(h2))
             break;
     }
-    ASSERT(room.mem.peak_bytes < MEMORY_BYTES_MAX);
+    ASSERT(fixture.mem.peak_bytes < MEMORY_BYTES_MAX);
     h2_destroy(h2);
     ASSERT(fuzz.begun == fuzz.ended);
-    h2_room_close(&room);
+    h2_fixture_close(&fixture);
     return 0;
 }

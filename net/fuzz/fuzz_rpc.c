@@ -1,4 +1,4 @@
-/* A whole rpc server in the simulated room, and a peer that sends what it likes: the input is a
+/* A whole rpc server in the simulated backend, and a peer that sends what it likes: the input is a
  * list of steps (a frame with right checksums, raw bytes, an answer to a request that waits, a
  * pause, a new connection). The server must take it, and must be able to close at the end with
  * nothing left. */

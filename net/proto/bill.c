@@ -17,11 +17,11 @@ struct bytes bill_buffer_bytes(const struct bill_buffer *buffer)
     return bytes_make(buffer->base, buffer->used_bytes);
 }
 
-static struct writer room_for(struct bill_buffer *buffer, size_t size_bytes)
+static struct writer space_for(struct bill_buffer *buffer, size_t size_bytes)
 {
-    if (buffer->used_bytes + size_bytes > buffer->room_bytes) {
-        buffer->room_bytes = 2 * (buffer->used_bytes + size_bytes);
-        buffer->base = (uint8_t *)mem_realloc(buffer->mem, buffer->base, buffer->room_bytes);
+    if (buffer->used_bytes + size_bytes > buffer->space_bytes) {
+        buffer->space_bytes = 2 * (buffer->used_bytes + size_bytes);
+        buffer->base = (uint8_t *)mem_realloc(buffer->mem, buffer->base, buffer->space_bytes);
     }
     return writer_make(buffer->base + buffer->used_bytes, size_bytes);
 }
@@ -35,7 +35,7 @@ void bill_put(struct bill_buffer *out, enum bill_tag tag, const void *fields, si
     memcpy(values, fields, size_bytes);
     while (count > 0 && values[count - 1] == 0)
         count--;
-    struct writer group = room_for(out, 2 + count * VARINT_BYTES_MAX);
+    struct writer group = space_for(out, 2 + count * VARINT_BYTES_MAX);
     writer_u8(&group, (uint8_t)tag);
     writer_u8(&group, (uint8_t)count);
     for (size_t i = 0; i < count; i++)
@@ -46,7 +46,7 @@ void bill_put(struct bill_buffer *out, enum bill_tag tag, const void *fields, si
 
 void bill_put_text(struct bill_buffer *out, struct bytes text)
 {
-    struct writer group = room_for(out, 1 + VARINT_BYTES_MAX + text.size_bytes);
+    struct writer group = space_for(out, 1 + VARINT_BYTES_MAX + text.size_bytes);
 
     writer_u8(&group, BILL_TEXT);
     writer_blob(&group, text);

@@ -121,7 +121,7 @@ struct bill_close {
 struct bill_buffer {
     struct mem *mem; /* in, borrowed; all else 0 */
     uint8_t *base;
-    size_t used_bytes, room_bytes;
+    size_t used_bytes, space_bytes;
 };
 
 void bill_buffer_free(struct bill_buffer *buffer); /* it is empty then, and may be used again */

@@ -123,9 +123,9 @@ enum status capacity_change_decode(struct reader *in, struct capacity_change *ou
 }
 
 struct bytes capacity_history_add(
-    struct bytes history, const struct capacity_change *change, uint8_t *room)
+    struct bytes history, const struct capacity_change *change, uint8_t *space)
 {
-    struct writer out = writer_make(room, CAPACITY_HISTORY_BYTES);
+    struct writer out = writer_make(space, CAPACITY_HISTORY_BYTES);
     size_t count = history.size_bytes / CAPACITY_CHANGE_BYTES;
     size_t kept = u64_min(count, CAPACITY_HISTORY_COUNT - 1);
 

@@ -41,7 +41,7 @@ struct capacity {
     uint32_t threshold; /* 0: no quota */
     uint32_t target;    /* the threshold from `ready_ms` on; 0: none is under way */
     uint64_t ready_ms;
-    uint32_t revision; /* counts changes */
+    uint32_t revision;  /* counts changes */
     uint8_t stopped_by; /* a scale-out that is due: CAPACITY_STOP_* of enum capacity_reason, or 0 */
 };
 
@@ -110,8 +110,8 @@ struct capacity_change {
 void capacity_change_encode(struct writer *out, const struct capacity_change *change);
 /* The next one of a history. */
 MUST_USE enum status capacity_change_decode(struct reader *in, struct capacity_change *out);
-/* `history` and then `change`, in `room` of CAPACITY_HISTORY_BYTES: the oldest one may go. */
+/* `history` and then `change`, in `space` of CAPACITY_HISTORY_BYTES: the oldest one may go. */
 struct bytes capacity_history_add(
-    struct bytes history, const struct capacity_change *change, uint8_t *room);
+    struct bytes history, const struct capacity_change *change, uint8_t *space);
 /* Why it changed, as a sentence. */
 void capacity_change_text(const struct capacity_change *change, char *out, size_t out_bytes);

@@ -441,7 +441,7 @@ static void print(char **out, size_t *left_bytes, const char *name, const char *
     *left_bytes -= used;
 }
 
-static void field_print(const struct field *field, const uint8_t *at, char *value, size_t room)
+static void field_print(const struct field *field, const uint8_t *at, char *value, size_t space)
 {
     struct bytes text;
     uint64_t wide = 0;
@@ -450,30 +450,30 @@ static void field_print(const struct field *field, const uint8_t *at, char *valu
     switch (field->kind) {
     case FIELD_BOOL:
     case FIELD_U8:
-        (void)text_format(value, room, "%u", *at);
+        (void)text_format(value, space, "%u", *at);
         return;
     case FIELD_U32:
         memcpy(&wide, at, sizeof(uint32_t)); /* little endian, as all we run on */
-        (void)text_format(value, room, "%llu", (unsigned long long)wide);
+        (void)text_format(value, space, "%llu", (unsigned long long)wide);
         return;
     case FIELD_U64:
         memcpy(&wide, at, sizeof(wide));
-        (void)text_format(value, room, "%llu", (unsigned long long)wide);
+        (void)text_format(value, space, "%llu", (unsigned long long)wide);
         return;
     case FIELD_FIXED:
         text_hex(at, field->limit, false, value);
         return;
     case FIELD_TEXT:
         memcpy(&text, at, sizeof(text));
-        (void)text_copy(value, room, text);
+        (void)text_copy(value, space, text);
         return;
     case FIELD_BLOB:
         memcpy(&text, at, sizeof(text));
-        (void)text_format(value, room, "(%zu bytes)", text.size_bytes);
+        (void)text_format(value, space, "(%zu bytes)", text.size_bytes);
         return;
     case FIELD_SECRET:
     case FIELD_SECRET_TEXT:
-        (void)text_copy(value, room, BYTES_LITERAL("(hidden)"));
+        (void)text_copy(value, space, BYTES_LITERAL("(hidden)"));
         return;
     }
 }

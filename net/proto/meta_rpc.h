@@ -53,9 +53,9 @@ enum meta_node_state {
 /* What an operator wants of a compute node. A drain is for one life: the next one is cordoned. */
 enum meta_node_mark { META_MARK_NONE = 0, META_MARK_CORDON = 1, META_MARK_DRAIN = 2 };
 #define META_DRAINED_EXIT 3 /* of a process that was drained: a supervisor leaves it down */
-/* A compute node that the autoscaler does not need is DRAINING: it relays for its clients and can
+/* A compute node that the autoscaler does not need is DRAINING: it forwards for its clients and can
  * be taken back, until it says that it stops. For one life. */
-enum meta_node_surplus { META_SURPLUS_NONE = 0, META_SURPLUS_RELAYS, META_SURPLUS_STOPS };
+enum meta_node_surplus { META_SURPLUS_NONE = 0, META_SURPLUS_FORWARDS, META_SURPLUS_STOPS };
 #define META_SURPLUS_EXIT 4 /* of its process: a provisioner starts it when it is named again */
 enum meta_segment_state { META_SEGMENT_OPEN = 1, META_SEGMENT_SEALED, META_SEGMENT_TRIMMED };
 enum meta_topic_type { /* gRPC MessageType numbers */
@@ -143,12 +143,12 @@ struct meta_instance {
     uint64_t created_ms;
     struct meta_receipt_key receipt_keys[2]; /* newest first */
     struct capacity capacity;
-    struct bytes history; /* of its threshold, see capacity.h */
+    struct bytes history;       /* of its threshold, see capacity.h */
     uint64_t max_storage_bytes; /* 0: half of the space while other instances store something */
     bool has_default_limit;     /* else 0 above is none: it was made before there were limits */
     bool is_full;               /* it stores more than that: its sends are refused */
-    bool is_asleep;       /* scaled to zero: so are all its shards */
-    uint64_t asleep_at_ms; /* the cluster's uptime when it fell asleep last; 0: never */
+    bool is_asleep;             /* scaled to zero: so are all its shards */
+    uint64_t asleep_at_ms;      /* the cluster's uptime when it fell asleep last; 0: never */
 };
 
 /* What the last owner of a sleeping shard said of its log, see sleep.h. */

@@ -70,11 +70,12 @@ enum status pool_change_decode(struct reader *in, struct pool_change *out)
     return STATUS_OK;
 }
 
-struct bytes pool_history_add(struct bytes history, const struct pool_change *change, uint8_t *room)
+struct bytes pool_history_add(
+    struct bytes history, const struct pool_change *change, uint8_t *space)
 {
     const struct capacity_change entry = stored(change);
 
-    return capacity_history_add(history, &entry, room);
+    return capacity_history_add(history, &entry, space);
 }
 
 void pool_change_text(const struct pool_change *change, char *out, size_t out_bytes)

@@ -54,8 +54,8 @@ struct pool_change {
 void pool_change_encode(struct writer *out, const struct pool_change *change);
 /* The next one of a history. */
 MUST_USE enum status pool_change_decode(struct reader *in, struct pool_change *out);
-/* `history` and then `change`, in `room` of POOL_HISTORY_BYTES: the oldest one may go. */
+/* `history` and then `change`, in `space` of POOL_HISTORY_BYTES: the oldest one may go. */
 struct bytes pool_history_add(
-    struct bytes history, const struct pool_change *change, uint8_t *room);
+    struct bytes history, const struct pool_change *change, uint8_t *space);
 /* Why it changed, as a sentence. */
 void pool_change_text(const struct pool_change *change, char *out, size_t out_bytes);

@@ -59,8 +59,8 @@ struct quota_claim {
 struct quota_grant {
     struct quota_key key;
     uint32_t share;
-    uint32_t rate; /* wanted by all nodes together */
-    bool is_over;  /* more is offered than the limit, and no larger share is on its way */
+    uint32_t rate;   /* wanted by all nodes together */
+    bool is_over;    /* more is offered than the limit, and no larger share is on its way */
     bool may_exceed; /* until the next claim, one request that does not fit the share is admitted */
 };
 
@@ -124,7 +124,7 @@ MUST_USE enum status quota_usage_decode(
 struct quota_refusal {
     uint8_t kind; /* enum quota_kind */
     uint32_t limit, rate;
-    uint32_t retry_ms; /* there may be room for it then; 0: a larger share is on its way */
+    uint32_t retry_ms; /* there may be space for it then; 0: a larger share is on its way */
 };
 
 void quota_refusal_encode(struct writer *out, const struct quota_refusal *refusal);

@@ -1,17 +1,17 @@
 /* Goal: nothing is said before the cluster has the format, nothing is filled in for no leader, and
- * a leader that goes on asking gets two reports at a time, not a flood. Method: the stub is the
+ * a leader that goes on asking gets two reports at a time, not a flood. Method: the client is the
  * test's, which answers each call by hand. */
 #include <criterion/criterion.h>
 
 #include "base/env_sim/env_sim.h"
 #include "net/bill_link.h"
 
-static struct stub_meta_call *pending;
+static struct meta_client_call *pending;
 static unsigned fill_count;
 
-void stub_meta_call(struct stub_meta *stub, struct stub_meta_call *call)
+void meta_client_call(struct meta_client *client, struct meta_client_call *call)
 {
-    (void)stub;
+    (void)client;
     cr_assert_null(pending);
     pending = call;
 }
@@ -27,7 +27,7 @@ static void fill(struct bill_link *link, struct reader asks, struct bill_buffer 
 static void answer(enum status status)
 {
     static const uint8_t order[] = { BILL_ORDER, 4, 1, 0, 100, 1 }; /* it wants lists */
-    struct stub_meta_call *call = pending;
+    struct meta_client_call *call = pending;
 
     cr_assert_not_null(call);
     pending = NULL;

@@ -1,11 +1,11 @@
 /* Goal: a connection gives the same bytes in the same order, clear or TLS, however they are cut; it
  * tells its end exactly once, never inside a call, with the right reason; its buffer is bounded.
- * Method: both ends of real connections behind both doors, raw streams for what no conn would send.
- */
+ * Method: both ends of real connections behind both backends, raw streams for what no conn would
+ * send.  */
 #include <criterion/criterion.h>
 
 #include "net/sniff.h"
-#include "net/tests/net_room.h"
+#include "net/tests/net_fixture.h"
 
 #define ECHO_BYTES (600u << 10)
 
@@ -17,12 +17,12 @@ struct tls_pair {
     struct tls_context *server, *client;
 };
 
-static void tls_pair_open(struct tls_pair *tls, struct room *room,
+static void tls_pair_open(struct tls_pair *tls, struct fixture *fixture,
     const struct net_identity *server, const struct net_identity *client)
 {
-    net_pki_open(&tls->pki, room->env);
-    tls->server = net_context(&tls->pki, room->env, server);
-    tls->client = net_context(&tls->pki, room->client, client);
+    net_pki_open(&tls->pki, fixture->env);
+    tls->server = net_context(&tls->pki, fixture->env, server);
+    tls->client = net_context(&tls->pki, fixture->client, client);
 }
 
 static void tls_pair_close(struct tls_pair *tls)
@@ -35,7 +35,7 @@ static void tls_pair_close(struct tls_pair *tls)
 /* Writes of drawn sizes; what is large splits into many records, what is small shares one. */
 static void echo_some(struct net_pair *pair, uint64_t seed)
 {
-    struct mem *mem = pair->room->client->mem;
+    struct mem *mem = pair->fixture->client->mem;
     uint8_t *sent = (uint8_t *)mem_alloc(mem, ECHO_BYTES);
     size_t at = 0;
     unsigned round = 0;
@@ -54,7 +54,7 @@ static void echo_some(struct net_pair *pair, uint64_t seed)
     cr_assert_arr_eq(pair->client.got, sent, ECHO_BYTES);
     cr_assert_arr_eq(pair->server.got, sent, ECHO_BYTES);
     mem_free(mem, sent);
-    room_pause(pair->room);
+    fixture_pause(pair->fixture);
     cr_assert_eq(conn_pending_bytes(pair->client.conn), 0);
 }
 
@@ -62,7 +62,7 @@ NET_SCENARIO(clear_echo)
 {
     struct net_pair pair;
 
-    net_pair_init(&pair, room);
+    net_pair_init(&pair, fixture);
     pair.server.is_echo = true;
     net_pair_open(&pair);
     cr_assert(conn_is_open(pair.client.conn));
@@ -72,8 +72,8 @@ NET_SCENARIO(clear_echo)
     echo_some(&pair, 1);
     cr_assert(!pair.client.is_secured);
     net_end_close(&pair.client, 1000);
-    room_run(room, &pair.client.is_closed);
-    room_run(room, &pair.server.is_closed);
+    fixture_run(fixture, &pair.client.is_closed);
+    fixture_run(fixture, &pair.server.is_closed);
     cr_assert_eq(pair.client.reason, STATUS_CANCELLED);
     cr_assert_eq(pair.server.reason, STATUS_END);
     net_pair_close(&pair);
@@ -86,12 +86,12 @@ NET_SCENARIO(tls_echo)
     struct tls_pair tls;
     struct net_pair pair;
 
-    tls_pair_open(&tls, room, &server, &client);
-    net_pair_init(&pair, room);
+    tls_pair_open(&tls, fixture, &server, &client);
+    net_pair_init(&pair, fixture);
     pair.server.is_echo = true;
     pair.server_options.tls = tls.server;
     pair.client_options.tls = tls.client;
-    uint64_t used_before = room->env->mem->used_bytes;
+    uint64_t used_before = fixture->env->mem->used_bytes;
     net_pair_open(&pair);
     cr_assert(!conn_is_open(pair.client.conn));
     echo_some(&pair, 2); /* begins while the handshake runs */
@@ -101,13 +101,13 @@ NET_SCENARIO(tls_echo)
     cr_assert_eq(conn_peer(pair.server.conn)->cluster_uuid[3], 1);
     cr_assert_eq(conn_peer(pair.server.conn)->node_uuid[15], 7);
     /* Idle again: what we hold for it is small. */
-    mem_free(room->env->mem, pair.server.got);
+    mem_free(fixture->env->mem, pair.server.got);
     pair.server.got = NULL;
     pair.server.capacity = pair.server.got_bytes = 0;
-    if (room->client != room->env)
-        cr_assert_lt(room->env->mem->used_bytes - used_before, 8192);
+    if (fixture->client != fixture->env)
+        cr_assert_lt(fixture->env->mem->used_bytes - used_before, 8192);
     net_end_close(&pair.server, 1000);
-    room_run(room, &pair.client.is_closed);
+    fixture_run(fixture, &pair.client.is_closed);
     cr_assert_eq(pair.client.reason, STATUS_END, "close_notify came first");
     net_pair_close(&pair);
     tls_pair_close(&tls);
@@ -147,9 +147,9 @@ NET_SCENARIO(sniffed_tls)
         struct net_pair pair;
 
         client.wants_h2 = with_h2 == 1;
-        tls_pair_open(&tls, room, &server, &client);
+        tls_pair_open(&tls, fixture, &server, &client);
         port_tls = tls.server;
-        net_pair_init(&pair, room);
+        net_pair_init(&pair, fixture);
         pair.server.on_data = port_on_data;
         pair.client_options.tls = tls.client;
         pair.client_options.server_name = "localhost";
@@ -199,15 +199,15 @@ NET_SCENARIO(refused_handshakes)
         struct tls_pair tls;
         struct net_pair pair;
 
-        tls_pair_open(&tls, room, &refusal->server, &refusal->client);
-        net_pair_init(&pair, room);
+        tls_pair_open(&tls, fixture, &refusal->server, &refusal->client);
+        net_pair_init(&pair, fixture);
         pair.server_options.tls = tls.server;
         pair.client_options.tls = tls.client;
         pair.client_options.server_name = refusal->server_name;
         net_pair_open(&pair);
         net_end_write(&pair.client, "hello", 5);
-        room_run(room, &pair.server.is_closed);
-        room_run(room, &pair.client.is_closed);
+        fixture_run(fixture, &pair.server.is_closed);
+        fixture_run(fixture, &pair.client.is_closed);
         struct net_end *refuser = refusal->client_refuses ? &pair.client : &pair.server;
         struct net_end *refused = refusal->client_refuses ? &pair.server : &pair.client;
         cr_assert_eq(
@@ -238,20 +238,20 @@ NET_SCENARIO(handshake_garbage)
     struct net_identity plain = { .cluster = 1 };
     struct tls_pair tls;
 
-    tls_pair_open(&tls, room, &plain, &plain);
+    tls_pair_open(&tls, fixture, &plain, &plain);
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         struct net_pair pair;
 
-        net_pair_init(&pair, room);
+        net_pair_init(&pair, fixture);
         pair.server_options.tls = tls.server;
         pair.server_options.handshake_ms = 200;
         net_pair_open(&pair);
         net_end_write(&pair.client, cases[i].bytes, cases[i].size_bytes);
-        room_run(room, &pair.server.is_closed);
+        fixture_run(fixture, &pair.server.is_closed);
         cr_assert_eq(
             pair.server.reason, cases[i].reason, "case %u: %s", i, status_name(pair.server.reason));
         cr_assert(!pair.server.is_secured);
-        room_run(room, &pair.client.is_closed);
+        fixture_run(fixture, &pair.client.is_closed);
         net_pair_close(&pair);
     }
     tls_pair_close(&tls);
@@ -262,9 +262,9 @@ NET_SCENARIO(handshake_garbage)
 
 #define LIMIT_BYTES 65536u
 
-static void open_limited(struct net_pair *pair, struct room *room)
+static void open_limited(struct net_pair *pair, struct fixture *fixture)
 {
-    net_pair_init(pair, room);
+    net_pair_init(pair, fixture);
     pair->client_options.write_limit_bytes = LIMIT_BYTES;
     net_pair_open(pair);
     conn_read_pause(pair->server.conn);
@@ -279,7 +279,7 @@ static void fill_up(struct net_pair *pair)
         net_end_write(&pair->client, block, sizeof(block));
         conn_flush(pair->client.conn);
         if (conn_pending_bytes(pair->client.conn) > LIMIT_BYTES)
-            room_pause(pair->room);
+            fixture_pause(pair->fixture);
     }
     cr_assert(!conn_is_writable(pair->client.conn));
     cr_assert_gt(conn_pending_bytes(pair->client.conn), LIMIT_BYTES);
@@ -289,21 +289,21 @@ NET_SCENARIO(drain_after_limit)
 {
     struct net_pair pair;
 
-    open_limited(&pair, room);
+    open_limited(&pair, fixture);
     fill_up(&pair);
     cr_assert_eq(pair.server.got_bytes, 0);
     pair.client.has_drained = false; /* the kernel took some while it was filled */
     unsigned drained = pair.client.drain_count;
     conn_read_resume(pair.server.conn);
-    room_run(room, &pair.client.has_drained);
-    room_pause(room);
+    fixture_run(fixture, &pair.client.has_drained);
+    fixture_pause(fixture);
     cr_assert_eq(pair.client.drain_count, drained + 1);
     cr_assert(conn_is_writable(pair.client.conn));
     net_pair_close(&pair);
 }
 
 /* Encrypted it is longer: what fitted when it was written is above the limit while it leaves. Who
- * was told to wait then hears when there is room again. */
+ * was told to wait then hears when there is space again. */
 NET_SCENARIO(drain_after_encryption)
 {
     static const uint8_t block[LIMIT_BYTES] = { 0 };
@@ -311,19 +311,19 @@ NET_SCENARIO(drain_after_encryption)
     struct tls_pair tls;
     struct net_pair pair;
 
-    tls_pair_open(&tls, room, &plain, &plain);
-    net_pair_init(&pair, room);
+    tls_pair_open(&tls, fixture, &plain, &plain);
+    net_pair_init(&pair, fixture);
     pair.server_options.tls = tls.server;
     pair.client_options.tls = tls.client;
     pair.client_options.write_limit_bytes = LIMIT_BYTES;
     net_pair_open(&pair);
-    room_run(room, &pair.client.is_secured);
-    room_pause(room);
+    fixture_run(fixture, &pair.client.is_secured);
+    fixture_pause(fixture);
     net_end_write(&pair.client, block, sizeof(block));
     cr_assert(conn_is_writable(pair.client.conn));
     conn_flush(pair.client.conn);
     cr_assert(!conn_is_writable(pair.client.conn));
-    room_run(room, &pair.client.has_drained);
+    fixture_run(fixture, &pair.client.has_drained);
     cr_assert_eq(pair.client.drain_count, 1);
     net_pair_close(&pair);
     tls_pair_close(&tls);
@@ -334,14 +334,14 @@ NET_SCENARIO(cut_off_at_four_times)
     static const uint8_t block[LIMIT_BYTES] = { 0 };
     struct net_pair pair;
 
-    open_limited(&pair, room);
+    open_limited(&pair, fixture);
     fill_up(&pair);
     while (conn_is_open(pair.client.conn)) {
         cr_assert_leq(conn_pending_bytes(pair.client.conn), 4 * LIMIT_BYTES);
         net_end_write(&pair.client, block, sizeof(block));
     }
     net_end_write(&pair.client, block, sizeof(block)); /* dropped */
-    room_run(room, &pair.client.is_closed);
+    fixture_run(fixture, &pair.client.is_closed);
     cr_assert_eq(pair.client.reason, STATUS_CANCELLED);
     net_pair_close(&pair);
 }
@@ -357,38 +357,38 @@ NET_SCENARIO(linger)
     struct net_identity plain = { .cluster = 1 };
     struct tls_pair tls;
 
-    tls_pair_open(&tls, room, &plain, &plain);
+    tls_pair_open(&tls, fixture, &plain, &plain);
     net_fill(data, sizeof(data), 5);
     for (unsigned with_tls = 0; with_tls < 2; with_tls++) {
         struct net_pair pair;
 
-        net_pair_init(&pair, room);
+        net_pair_init(&pair, fixture);
         if (with_tls) {
             pair.server_options.tls = tls.server;
             pair.client_options.tls = tls.client;
         }
         net_pair_open(&pair);
         if (with_tls)
-            room_run(room, &pair.client.is_secured);
+            fixture_run(fixture, &pair.client.is_secured);
         net_end_write(&pair.client, data, sizeof(data));
         net_end_close(&pair.client, 30000);
         cr_assert(!conn_is_open(pair.client.conn));
         net_end_write(&pair.client, "late", 4); /* dropped */
-        room_run(room, &pair.server.is_closed);
+        fixture_run(fixture, &pair.server.is_closed);
         cr_assert_eq(pair.server.reason, STATUS_END);
         cr_assert_eq(pair.server.got_bytes, sizeof(data));
         cr_assert_arr_eq(pair.server.got, data, sizeof(data));
-        room_run(room, &pair.client.is_closed);
+        fixture_run(fixture, &pair.client.is_closed);
         cr_assert_eq(pair.client.reason, STATUS_CANCELLED);
         net_pair_close(&pair);
 
-        open_limited(&pair, room);
+        open_limited(&pair, fixture);
         fill_up(&pair);
         net_end_close(&pair.client, 50);
-        room_run(room, &pair.client.is_closed);
+        fixture_run(fixture, &pair.client.is_closed);
         cr_assert_eq(pair.client.reason, STATUS_CANCELLED);
         conn_read_resume(pair.server.conn);
-        room_run(room, &pair.server.is_closed);
+        fixture_run(fixture, &pair.server.is_closed);
         net_pair_close(&pair);
     }
     tls_pair_close(&tls);
@@ -408,16 +408,16 @@ NET_SCENARIO(close_inside_on_data)
     struct net_pair pair;
     static uint8_t data[200000];
 
-    tls_pair_open(&tls, room, &plain, &plain);
-    net_pair_init(&pair, room);
+    tls_pair_open(&tls, fixture, &plain, &plain);
+    net_pair_init(&pair, fixture);
     pair.server_options.tls = tls.server;
     pair.client_options.tls = tls.client;
     pair.server.on_data = close_on_data;
     net_pair_open(&pair);
     net_end_write(&pair.client, data, sizeof(data));
-    room_run(room, &pair.server.is_closed);
+    fixture_run(fixture, &pair.server.is_closed);
     cr_assert_eq(pair.server.reason, STATUS_CANCELLED);
-    room_run(room, &pair.client.is_closed);
+    fixture_run(fixture, &pair.client.is_closed);
     cr_assert_eq(pair.client.reason, STATUS_DISCONNECTED, "no close_notify: %s",
         status_name(pair.client.reason));
     net_pair_close(&pair);
@@ -445,13 +445,13 @@ NET_SCENARIO(pause_and_resume)
     struct net_identity plain = { .cluster = 1 };
     struct tls_pair tls;
 
-    tls_pair_open(&tls, room, &plain, &plain);
+    tls_pair_open(&tls, fixture, &plain, &plain);
     net_fill(data, sizeof(data), 9);
     for (unsigned with_tls = 0; with_tls < 2; with_tls++) {
         struct net_pair pair;
         unsigned rounds = 0;
 
-        net_pair_init(&pair, room);
+        net_pair_init(&pair, fixture);
         if (with_tls) {
             pair.server_options.tls = tls.server;
             pair.client_options.tls = tls.client;
@@ -465,7 +465,7 @@ NET_SCENARIO(pause_and_resume)
             net_end_expect(&pair.server, before + 1);
             size_t after = pair.server.got_bytes;
             if (rounds < 3) {
-                room_pause(room);
+                fixture_pause(fixture);
                 cr_assert_eq(pair.server.got_bytes, after, "data while paused");
             }
             rounds++;

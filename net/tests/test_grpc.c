@@ -97,16 +97,16 @@ Test(grpc, lengths_that_lie)
     mem.limit_bytes = 0;
 }
 
-static size_t gzip(const void *base, size_t size, uint8_t *out, size_t room)
+static size_t gzip(const void *base, size_t size, uint8_t *out, size_t fixture)
 {
     z_stream stream = { .next_in = (Bytef *)(uintptr_t)base, .avail_in = (uInt)size };
 
     cr_assert_eq(
         deflateInit2(&stream, 9, Z_DEFLATED, GZIP_WINDOW_BITS, 8, Z_DEFAULT_STRATEGY), Z_OK);
     stream.next_out = out;
-    stream.avail_out = (uInt)room;
+    stream.avail_out = (uInt)fixture;
     cr_assert_eq(deflate(&stream, Z_FINISH), Z_STREAM_END);
-    size_t used = room - stream.avail_out;
+    size_t used = fixture - stream.avail_out;
     deflateEnd(&stream);
     return used;
 }

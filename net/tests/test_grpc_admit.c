@@ -1,10 +1,10 @@
 /* Goal: whatever many connections send or leave unread together, the server's memory stays within
- * its budget, and who behaves is served. Method: crowds of raw connections on both doors; memory is
- * the door's own count. */
+ * its budget, and who behaves is served. Method: crowds of raw connections on both backends; memory
+ * is the env's own count. */
 #include <criterion/criterion.h>
 
 #include "base/env_sim/env_sim.h"
-#include "net/tests/grpc_room.h"
+#include "net/tests/grpc_fixture.h"
 
 #define H(name, value)                                                                             \
     {                                                                                              \
@@ -15,25 +15,25 @@
 #define SLACK      (2u << 20) /* sessions, streams, what one read brings */
 #define PART_BYTES 90000
 
-static const struct grpc_room_options tight = { .bytes_max = BUDGET };
+static const struct grpc_fixture_options tight = { .bytes_max = BUDGET };
 
 struct crowd {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw[CROWD];
     uint64_t used_before;
 };
 
-static void crowd_open(struct crowd *crowd, struct room *room)
+static void crowd_open(struct crowd *crowd, struct fixture *fixture)
 {
-    grpc_room_open(&crowd->g, room, &tight);
+    grpc_fixture_open(&crowd->g, fixture, &tight);
     for (unsigned i = 0; i < CROWD; i++)
         raw_open(&crowd->raw[i], &crowd->g);
-    crowd->used_before = room->env->mem->used_bytes;
+    crowd->used_before = fixture->env->mem->used_bytes;
 }
 
 static uint64_t crowd_used(const struct crowd *crowd)
 {
-    uint64_t used = crowd->g.room->env->mem->used_bytes;
+    uint64_t used = crowd->g.fixture->env->mem->used_bytes;
 
     return used > crowd->used_before ? used - crowd->used_before : 0;
 }
@@ -42,7 +42,7 @@ static void crowd_is_served(struct crowd *crowd)
 {
     struct asked a;
 
-    grpc_room_call(&crowd->g, &a, "Echo", BYTES_LITERAL("still here"), 3000);
+    grpc_fixture_call(&crowd->g, &a, "Echo", BYTES_LITERAL("still here"), 3000);
     cr_assert_eq(a.code, GRPC_OK, "%s", a.text);
 }
 
@@ -51,12 +51,12 @@ static void crowd_close(struct crowd *crowd)
     for (unsigned i = 0; i < CROWD; i++)
         raw_close(&crowd->raw[i]);
     while (grpc_server_call_count(crowd->g.server) > 0)
-        room_pause(crowd->g.room);
+        fixture_pause(crowd->g.fixture);
     cr_assert_eq(crowd->g.server->unfinished_bytes, 0);
     cr_assert_eq(crowd->g.server->hold_bytes, 0);
     cr_assert_eq(crowd->g.server->answered_bytes, 0);
     cr_assert_null(crowd->g.server->unfinished);
-    grpc_room_close(&crowd->g);
+    grpc_fixture_close(&crowd->g);
 }
 
 /* Messages that announce 1 MiB, bring some of it and stop: the oldest go, with a reason. */
@@ -65,12 +65,12 @@ NET_SCENARIO(grpc_unfinished_requests_are_shed)
     static uint8_t part[PART_BYTES] = { 0, 0, 0x10, 0, 0 };
     struct crowd crowd;
 
-    crowd_open(&crowd, room);
+    crowd_open(&crowd, fixture);
     for (unsigned n = 0; n < 8; n++) {
         for (unsigned i = 0; i < CROWD; i++)
             (void)raw_ask(&crowd.raw[i], NULL, 0, bytes_make(part, sizeof(part)), false);
         for (unsigned k = 0; k < 10; k++)
-            room_pause(room);
+            fixture_pause(fixture);
         cr_assert_leq(crowd.g.server->unfinished_bytes, BUDGET / 4);
         cr_assert_lt(crowd_used(&crowd), BUDGET / 4 + SLACK);
         crowd_is_served(&crowd);
@@ -84,7 +84,7 @@ NET_SCENARIO(grpc_unfinished_requests_are_shed)
     /* One that goes on is not old: it is whole long before so many others begin. */
     struct asked a;
     static uint8_t big[1 << 20];
-    grpc_room_call(&crowd.g, &a, "Echo", bytes_make(big, 900000), 3000);
+    grpc_fixture_call(&crowd.g, &a, "Echo", bytes_make(big, 900000), 3000);
     cr_assert_eq(a.code, GRPC_OK, "%s", a.text);
     crowd_close(&crowd);
 }
@@ -98,14 +98,14 @@ NET_SCENARIO(grpc_headers_and_open_ends_are_shed)
     struct crowd crowd;
 
     memset(text, 'x', sizeof(text));
-    crowd_open(&crowd, room);
+    crowd_open(&crowd, fixture);
     for (unsigned n = 0; n < 10; n++) {
         for (unsigned i = 0; i < CROWD; i++) {
             (void)raw_ask(&crowd.raw[i], &more, 1, BYTES_NONE, false);
             (void)raw_ask(&crowd.raw[i], NULL, 0, bytes_make(whole, sizeof(whole)), false);
         }
         for (unsigned k = 0; k < 10; k++)
-            room_pause(room);
+            fixture_pause(fixture);
         cr_assert_leq(crowd.g.server->unfinished_bytes, BUDGET / 4);
         cr_assert_lt(crowd_used(&crowd), BUDGET / 4 + SLACK);
     }
@@ -122,24 +122,24 @@ NET_SCENARIO(grpc_handlers_hold_no_more_than_the_budget)
     struct crowd crowd;
     struct asked a;
 
-    crowd_open(&crowd, room);
+    crowd_open(&crowd, fixture);
     for (unsigned n = 0; n < 3; n++) {
         for (unsigned i = 0; i < CROWD; i++)
             (void)raw_ask(&crowd.raw[i], &never, 1, bytes_make(big, sizeof(big)), true);
         for (unsigned k = 0; k < 30; k++)
-            room_pause(room);
+            fixture_pause(fixture);
     }
     cr_assert_geq(crowd.g.begun_count, 10);
     cr_assert_leq(crowd.g.begun_count, BUDGET / 300000);
     cr_assert_leq(crowd.g.server->hold_bytes, BUDGET);
-    grpc_room_call(&crowd.g, &a, "Echo", bytes_make(big, sizeof(big)), 3000);
+    grpc_fixture_call(&crowd.g, &a, "Echo", bytes_make(big, sizeof(big)), 3000);
     cr_assert_eq(a.code, GRPC_RESOURCE_EXHAUSTED, "%s", a.text);
-    crowd_is_served(&crowd); /* a small one has room */
+    crowd_is_served(&crowd); /* a small one has space */
     for (unsigned i = 0; i < CROWD / 2; i++)
         raw_close(&crowd.raw[i]);
     for (unsigned k = 0; k < 30; k++)
-        room_pause(room);
-    grpc_room_call(&crowd.g, &a, "Echo", bytes_make(big, sizeof(big)), 3000);
+        fixture_pause(fixture);
+    grpc_fixture_call(&crowd.g, &a, "Echo", bytes_make(big, sizeof(big)), 3000);
     cr_assert_eq(a.code, GRPC_OK, "%s", a.text);
     crowd_close(&crowd);
 }
@@ -151,7 +151,7 @@ NET_SCENARIO(grpc_slow_readers_share_a_budget)
     struct crowd crowd;
     unsigned cut = 0;
 
-    crowd_open(&crowd, room);
+    crowd_open(&crowd, fixture);
     for (unsigned i = 0; i < CROWD; i++) {
         conn_read_pause(crowd.raw[i].conn);
         (void)raw_ask(&crowd.raw[i], &count, 1,
@@ -160,7 +160,7 @@ NET_SCENARIO(grpc_slow_readers_share_a_budget)
                 17),
             true);
         for (unsigned k = 0; k < 20; k++)
-            room_pause(room);
+            fixture_pause(fixture);
         cr_assert_lt(crowd_used(&crowd), BUDGET + 2 * SLACK);
         crowd_is_served(&crowd);
     }
@@ -179,7 +179,7 @@ NET_SCENARIO(grpc_untaken_answers_share_a_budget)
     static uint8_t big[60005] = { 0, 0, 0, 0xea, 0x60 };
     struct crowd crowd;
 
-    crowd_open(&crowd, room);
+    crowd_open(&crowd, fixture);
     for (unsigned n = 0; n < 30; n++) {
         for (unsigned i = 0; i < CROWD; i++) {
             if (n == 0)
@@ -188,11 +188,11 @@ NET_SCENARIO(grpc_untaken_answers_share_a_budget)
                 (void)raw_ask(&crowd.raw[i], NULL, 0, bytes_make(big, sizeof(big)), true);
         }
         for (unsigned k = 0; k < 10; k++)
-            room_pause(room);
+            fixture_pause(fixture);
         cr_assert_leq(crowd.g.server->answered_bytes, BUDGET / 4 + sizeof(big));
         crowd_is_served(&crowd);
     }
-    if (room->world != NULL) /* a kernel's buffers take some of it */
+    if (fixture->world != NULL) /* a kernel's buffers take some of it */
         cr_assert_gt(crowd.g.closed_count, 0);
     for (unsigned i = 0; i < CROWD; i++) {
         if (!crowd.raw[i].is_closed)
@@ -201,33 +201,33 @@ NET_SCENARIO(grpc_untaken_answers_share_a_budget)
     crowd_close(&crowd);
 }
 
-static void wait_gone(struct grpc_room *g)
+static void wait_gone(struct grpc_fixture *g)
 {
     while (grpc_server_call_count(g->server) > 0)
-        room_pause(g->room);
+        fixture_pause(g->fixture);
 }
 
 /* Guessing costs the connection: a hundred at once, then so many a second. */
 NET_SCENARIO(grpc_strangers_are_sent_away)
 {
     const struct h2_header stranger = H(":path", "/t.T/Stranger");
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw;
     struct asked a;
 
-    grpc_room_open(&g, room, &tight);
+    grpc_fixture_open(&g, fixture, &tight);
     raw_open(&raw, &g);
     for (unsigned i = 0; i < 90; i++)
         raw_call(&raw, &stranger, 1, bytes_make("\0\0\0\0\1x", 6), true);
     cr_assert_str_eq(raw.code, "16");
     for (unsigned i = 0; i < 800; i++)
         (void)raw_ask(&raw, &stranger, 1, bytes_make("\0\0\0\0\1x", 6), true);
-    room_run(room, &raw.is_closed);
+    fixture_run(fixture, &raw.is_closed);
     cr_assert_geq(g.begun_count, 100);
     cr_assert_lt(g.begun_count, 700, "%u", g.begun_count);
     wait_gone(&g);
     cr_assert_eq(g.begun_count, g.ends.ok + g.ends.cancelled + g.ends.disconnected);
-    grpc_room_call(&g, &a, "Echo", BYTES_LITERAL("still here"), 3000);
+    grpc_fixture_call(&g, &a, "Echo", BYTES_LITERAL("still here"), 3000);
     cr_assert_eq(a.code, GRPC_OK);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }

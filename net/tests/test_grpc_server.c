@@ -1,49 +1,49 @@
 /* Goal: calls of each kind work over real connections; each call ends exactly once on both sides
  * with the right reason; what is refused is refused with a code and a sentence; a slow, a greedy
- * and a silent client cost a bounded amount. Method: both doors; raw HTTP/2 for what no library
+ * and a silent client cost a bounded amount. Method: both backends; raw HTTP/2 for what no library
  * would send. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
 #include "base/env_sim/env_sim.h"
-#include "net/tests/grpc_room.h"
+#include "net/tests/grpc_fixture.h"
 
-static const struct grpc_room_options plain = { 0 };
+static const struct grpc_fixture_options plain = { 0 };
 
-static void wait_for(struct grpc_room *g, const unsigned *counter, unsigned wanted)
+static void wait_for(struct grpc_fixture *g, const unsigned *counter, unsigned wanted)
 {
     for (unsigned i = 0; i < 3000 && *counter < wanted; i++)
-        room_pause(g->room);
+        fixture_pause(g->fixture);
     cr_assert_geq(*counter, wanted, "%u of %u", *counter, wanted);
 }
 
-static void calls_of_each_kind(struct grpc_room *g)
+static void calls_of_each_kind(struct grpc_fixture *g)
 {
     struct asked a, many[100];
     static uint8_t big[4 << 20];
 
-    grpc_room_call(g, &a, "Echo", BYTES_LITERAL("hello"), 3000);
+    grpc_fixture_call(g, &a, "Echo", BYTES_LITERAL("hello"), 3000);
     cr_assert_eq(a.code, GRPC_OK);
     cr_assert_str_eq(a.first, "hello");
-    grpc_room_call(g, &a, "Echo", BYTES_NONE, 0); /* an empty message is one */
+    grpc_fixture_call(g, &a, "Echo", BYTES_NONE, 0); /* an empty message is one */
     cr_assert_eq(a.message_count, 1);
-    grpc_room_call(g, &a, "Fail", BYTES_LITERAL("x"), 3000);
+    grpc_fixture_call(g, &a, "Fail", BYTES_LITERAL("x"), 3000);
     cr_assert_eq(a.code, GRPC_PERMISSION_DENIED);
     cr_assert_str_eq(a.text, "not for you: 100% sure \xe2\x82\xac");
     cr_assert_eq(a.message_count, 0);
-    grpc_room_call(g, &a, "Count", BYTES_LITERAL("1000 3000"), 20000);
+    grpc_fixture_call(g, &a, "Count", BYTES_LITERAL("1000 3000"), 20000);
     cr_assert_eq(a.code, GRPC_OK);
     cr_assert_eq(a.message_count, 1000);
     cr_assert_eq(a.message_bytes, 3000000);
     memset(big, 1, sizeof(big));
-    grpc_room_call(g, &a, "Echo", bytes_make(big, sizeof(big)), 20000);
+    grpc_fixture_call(g, &a, "Echo", bytes_make(big, sizeof(big)), 20000);
     cr_assert_eq(a.code, GRPC_OK);
     cr_assert_eq(a.sum, sizeof(big));
     for (unsigned i = 0; i < 100; i++)
-        grpc_room_ask(g, &many[i], i % 2 ? "Echo" : "Later",
+        grpc_fixture_ask(g, &many[i], i % 2 ? "Echo" : "Later",
             i % 2 ? BYTES_LITERAL("x") : BYTES_LITERAL("5 ms"), false, 20000);
     for (unsigned i = 0; i < 100; i++) {
-        room_run(g->room, &many[i].is_done);
+        fixture_run(g->fixture, &many[i].is_done);
         cr_assert_eq(many[i].code, GRPC_OK);
         cr_assert_eq(many[i].message_count, 1);
     }
@@ -55,38 +55,38 @@ static void calls_of_each_kind(struct grpc_room *g)
 
 NET_SCENARIO(grpc_clear)
 {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct asked a;
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     calls_of_each_kind(&g);
-    grpc_room_call(&g, &a, "Mark", BYTES_LITERAL("x"), 3000);
-    cr_assert_str_eq(a.first, room->world == NULL ? "blue 0 1 1" : "blue 0 0 1");
-    grpc_room_close(&g);
+    grpc_fixture_call(&g, &a, "Mark", BYTES_LITERAL("x"), 3000);
+    cr_assert_str_eq(a.first, fixture->world == NULL ? "blue 0 1 1" : "blue 0 0 1");
+    grpc_fixture_close(&g);
 }
 
 NET_SCENARIO(grpc_tls)
 {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct asked a;
-    const struct grpc_room_options tls = { .is_tls = true };
+    const struct grpc_fixture_options tls = { .is_tls = true };
 
-    grpc_room_open(&g, room, &tls);
+    grpc_fixture_open(&g, fixture, &tls);
     calls_of_each_kind(&g);
-    grpc_room_call(&g, &a, "Mark", BYTES_LITERAL("x"), 3000);
-    cr_assert_str_eq(a.first, room->world == NULL ? "blue 1 1 1" : "blue 1 0 1");
-    grpc_room_close(&g);
+    grpc_fixture_call(&g, &a, "Mark", BYTES_LITERAL("x"), 3000);
+    cr_assert_str_eq(a.first, fixture->world == NULL ? "blue 1 1 1" : "blue 1 0 1");
+    grpc_fixture_close(&g);
 }
 
 NET_SCENARIO(grpc_streams_both_ways)
 {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct asked a, b;
     static uint8_t big[300000];
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     memset(big, 1, sizeof(big));
-    grpc_room_ask(&g, &a, "Chat", BYTES_NONE, true, 0);
+    grpc_fixture_ask(&g, &a, "Chat", BYTES_NONE, true, 0);
     wait_for(&g, &g.begun_count, 1); /* opened before any message */
     for (unsigned i = 1; i <= 50; i++) {
         grpc_client_send(a.call, bytes_make(big, i * 6000));
@@ -96,57 +96,57 @@ NET_SCENARIO(grpc_streams_both_ways)
     cr_assert_eq(a.sum, 6000 * 51 * 25);
     cr_assert(!a.is_done);
     grpc_client_half_close(a.call); /* no handler: the server finishes */
-    room_run(room, &a.is_done);
+    fixture_run(fixture, &a.is_done);
     cr_assert_eq(a.code, GRPC_OK);
     /* The server ends first, while the client's side is open. */
-    grpc_room_ask(&g, &b, "Chat", BYTES_LITERAL("bye"), true, 60000);
-    room_run(room, &b.is_done);
+    grpc_fixture_ask(&g, &b, "Chat", BYTES_LITERAL("bye"), true, 60000);
+    fixture_run(fixture, &b.is_done);
     cr_assert_eq(b.code, GRPC_OK);
     cr_assert_eq(b.message_count, 1);
-    grpc_room_ask(&g, &b, "Listen", BYTES_LITERAL("x"), true, 0);
+    grpc_fixture_ask(&g, &b, "Listen", BYTES_LITERAL("x"), true, 0);
     wait_for(&g, &b.message_count, 1);
     grpc_client_half_close(b.call);
-    room_run(room, &b.is_done);
+    fixture_run(fixture, &b.is_done);
     cr_assert_str_eq(b.text, "heard you");
     wait_for(&g, &g.ends.ok, 3);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 NET_SCENARIO(grpc_ends)
 {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct asked cancelled, late, late_stream, left, alive;
 
-    grpc_room_open(&g, room, &plain);
-    grpc_room_ask(&g, &cancelled, "Never", BYTES_LITERAL("x"), false, 0);
+    grpc_fixture_open(&g, fixture, &plain);
+    grpc_fixture_ask(&g, &cancelled, "Never", BYTES_LITERAL("x"), false, 0);
     wait_for(&g, &g.begun_count, 1);
     grpc_client_cancel(cancelled.call);
-    room_run(room, &cancelled.is_done);
+    fixture_run(fixture, &cancelled.is_done);
     cr_assert_eq(cancelled.code, GRPC_CANCELLED);
     wait_for(&g, &g.ends.cancelled, 1);
     /* The deadline ends it on both sides; the client's word is its own. */
-    grpc_room_ask(&g, &late, "Never", BYTES_LITERAL("x"), false, 60);
-    grpc_room_ask(&g, &late_stream, "Wait", BYTES_LITERAL("x"), false, 60);
-    room_run(room, &late.is_done);
-    room_run(room, &late_stream.is_done);
+    grpc_fixture_ask(&g, &late, "Never", BYTES_LITERAL("x"), false, 60);
+    grpc_fixture_ask(&g, &late_stream, "Wait", BYTES_LITERAL("x"), false, 60);
+    fixture_run(fixture, &late.is_done);
+    fixture_run(fixture, &late_stream.is_done);
     cr_assert_eq(late.code, GRPC_DEADLINE_EXCEEDED);
     cr_assert_eq(late_stream.code, GRPC_DEADLINE_EXCEEDED);
     while (g.ends.timeout + g.ends.cancelled < 3)
-        room_pause(room);
+        fixture_pause(fixture);
     /* A client that goes. */
-    grpc_room_ask(&g, &left, "Never", BYTES_LITERAL("x"), false, 0);
-    grpc_room_ask(&g, &alive, "Chat", BYTES_LITERAL("x"), true, 0);
+    grpc_fixture_ask(&g, &left, "Never", BYTES_LITERAL("x"), false, 0);
+    grpc_fixture_ask(&g, &alive, "Chat", BYTES_LITERAL("x"), true, 0);
     wait_for(&g, &alive.message_count, 1);
     wait_for(&g, &g.begun_count, 5);
     grpc_client_close(g.client);
-    room_run(room, &g.is_client_closed);
+    fixture_run(fixture, &g.is_client_closed);
     cr_assert_eq(left.code, GRPC_UNAVAILABLE);
     cr_assert_eq(alive.code, GRPC_UNAVAILABLE);
     wait_for(&g, &g.ends.disconnected, 2);
     wait_for(&g, &g.closed_count, 1);
     cr_assert_eq(grpc_server_session_count(g.server), 0);
     cr_assert_eq(grpc_server_call_count(g.server), 0);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 /* ---- refusals ------------------------------------------------------------------------------- */
@@ -210,10 +210,10 @@ NET_SCENARIO(grpc_refusals)
         { { H(":path", "/t.T/Chat") }, 1, B("\0\0\0\0\1x\0\0\0"), false, "200", "13",
             "the request ended inside a message (its prefix says 0 bytes)" },
     };
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw;
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     raw_open(&raw, &g);
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         raw_call(&raw, cases[i].more, cases[i].more_count, cases[i].body, !cases[i].is_open);
@@ -226,7 +226,7 @@ NET_SCENARIO(grpc_refusals)
     cr_assert_eq(raw.g->closed_count, 0, "the connection serves on");
     cr_assert_eq(h2_stream_count(raw.h2), 0);
     raw_close(&raw);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 NET_SCENARIO(grpc_gzip_in)
@@ -235,17 +235,17 @@ NET_SCENARIO(grpc_gzip_in)
     static const uint8_t packed[] = { 1, 0, 0, 0, 29, 0x1f, 0x8b, 0x08, 0x00, 0x00, 0x00, 0x00,
         0x00, 0x02, 0x03, 0xcb, 0x48, 0xcd, 0xc9, 0xc9, 0x57, 0xc8, 0x40, 0x27, 0xb9, 0x00, 0x00,
         0x88, 0x59, 0x0b, 0x18, 0x00, 0x00, 0x00 };
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw;
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     raw_open(&raw, &g);
     raw_call(&raw, &(const struct h2_header)H("grpc-encoding", "gzip"), 1,
         bytes_make(packed, sizeof(packed)), true);
     cr_assert_str_eq(raw.code, "0", "%s", raw.text);
     cr_assert_eq(raw.body_bytes, 5 + 24);
     raw_close(&raw);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 /* ---- bounds --------------------------------------------------------------------------------- */
@@ -253,29 +253,29 @@ NET_SCENARIO(grpc_gzip_in)
 /* Eight messages of 1 MiB on a connection that may hold 2: they take turns, all are served. */
 NET_SCENARIO(grpc_byte_budget)
 {
-    const struct grpc_room_options tight = { .message_bytes_max = 1 << 20,
+    const struct grpc_fixture_options tight = { .message_bytes_max = 1 << 20,
         .connection_bytes_max = 2 << 20 };
     static uint8_t big[1 << 20];
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct asked a[8];
 
     memset(big, 'x', sizeof(big));
     memcpy(big, "10 ms", 6);
-    grpc_room_open(&g, room, &tight);
+    grpc_fixture_open(&g, fixture, &tight);
     for (unsigned i = 0; i < 8; i++)
-        grpc_room_ask(&g, &a[i], "Later", bytes_make(big, sizeof(big)), false, 20000);
+        grpc_fixture_ask(&g, &a[i], "Later", bytes_make(big, sizeof(big)), false, 20000);
     for (unsigned i = 0; i < 8; i++) {
-        room_run(room, &a[i].is_done);
+        fixture_run(fixture, &a[i].is_done);
         cr_assert_eq(a[i].code, GRPC_OK, "%s", a[i].text);
         cr_assert_eq(a[i].message_bytes, sizeof(big));
     }
     cr_assert_leq(g.held_bytes_max, 2u << 20);
-    grpc_room_call(&g, &a[0], "Echo", bytes_make(big, sizeof(big)), 3000);
+    grpc_fixture_call(&g, &a[0], "Echo", bytes_make(big, sizeof(big)), 3000);
     cr_assert_eq(a[0].code, GRPC_OK);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
-static void reader_stops(struct grpc_room *g, struct raw *raw)
+static void reader_stops(struct grpc_fixture *g, struct raw *raw)
 {
     conn_read_pause(raw->conn);
     (void)raw_ask(raw, &(const struct h2_header)H(":path", "/t.T/Count"), 1,
@@ -285,27 +285,27 @@ static void reader_stops(struct grpc_room *g, struct raw *raw)
         true);
     wait_for(g, &g->begun_count, 1);
     for (unsigned i = 0; i < 20; i++)
-        room_pause(g->room);
+        fixture_pause(g->fixture);
     cr_assert_lt(g->backlog_bytes_max, 3u << 20, "a stream holds 1 MiB and a message");
 }
 
 NET_SCENARIO(grpc_slow_reader_is_waited_for)
 {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw;
     struct asked a;
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     raw_open(&raw, &g);
     reader_stops(&g, &raw);
-    grpc_room_call(&g, &a, "Echo", BYTES_LITERAL("others do not notice"), 3000);
+    grpc_fixture_call(&g, &a, "Echo", BYTES_LITERAL("others do not notice"), 3000);
     cr_assert_eq(a.code, GRPC_OK);
     conn_read_resume(raw.conn);
-    room_run(room, &raw.is_done);
+    fixture_run(fixture, &raw.is_done);
     cr_assert_eq(raw.body_bytes, 1000u * 1000005u);
     cr_assert_str_eq(raw.code, "0");
     raw_close(&raw);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 /* A flood ends its own connection, in order, and nobody else's. */
@@ -313,16 +313,16 @@ NET_SCENARIO(grpc_floods)
 {
     static const char ping[] = "\0\0\x08\x06\0\0\0\0\0"
                                "12345678";
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw;
     struct asked a;
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     raw_open(&raw, &g);
     raw_call(&raw, NULL, 0, bytes_make("\0\0\0\0\1x", 6), true);
     for (unsigned i = 0; i < 1000; i++)
         conn_write(raw.conn, bytes_make(ping, sizeof(ping) - 1));
-    room_run(room, &raw.is_closed);
+    fixture_run(fixture, &raw.is_closed);
     wait_for(&g, &g.closed_count, 1);
     struct h2_stream *streams[300]; /* resets without having had an answer */
     raw_open(&raw, &g);
@@ -330,68 +330,68 @@ NET_SCENARIO(grpc_floods)
         streams[i] = raw_ask(&raw, &(const struct h2_header)H(":path", "/t.T/Never"), 1,
             bytes_make("\0\0\0\0\1x", 6), true);
         if (i % 20 == 19)
-            room_pause(room);
+            fixture_pause(fixture);
         if (!raw.is_closed)
             h2_reset(raw.h2, streams[i]);
     }
     if (!raw.is_closed)
         raw_flush(&raw);
-    room_run(room, &raw.is_closed);
+    fixture_run(fixture, &raw.is_closed);
     wait_for(&g, &g.closed_count, 2);
     cr_assert_lt(g.begun_count, 160);
     cr_assert_eq(grpc_server_call_count(g.server), 0);
-    grpc_room_call(&g, &a, "Echo", BYTES_LITERAL("still here"), 3000);
+    grpc_fixture_call(&g, &a, "Echo", BYTES_LITERAL("still here"), 3000);
     cr_assert_eq(a.code, GRPC_OK);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
-/* The rest needs long times: in the simulated room only. */
+/* The rest needs long times: in the simulated backend only. */
 #define SIM_SCENARIO(name)                                                                         \
-    static void name(struct room *room);                                                           \
+    static void name(struct fixture *fixture);                                                     \
     Test(grpc_sim, name)                                                                           \
     {                                                                                              \
-        static struct room the_room;                                                               \
+        static struct fixture the_fixture;                                                         \
         for (uint64_t seed = 1; seed <= 3; seed++) {                                               \
-            net_room_open_sim(&the_room, seed);                                                    \
-            name(&the_room);                                                                       \
-            room_close_sim(&the_room);                                                             \
+            net_fixture_open_sim(&the_fixture, seed);                                              \
+            name(&the_fixture);                                                                    \
+            fixture_close_sim(&the_fixture);                                                       \
         }                                                                                          \
     }                                                                                              \
-    static void name(struct room *room)
+    static void name(struct fixture *fixture)
 
-static void run_ms(struct room *room, uint64_t ms)
+static void run_ms(struct fixture *fixture, uint64_t ms)
 {
-    struct env_sim_world *world = (struct env_sim_world *)room->world;
+    struct env_sim_world *world = (struct env_sim_world *)fixture->world;
 
     env_sim_run_until(world, env_sim_now_ns(world) + ms * 1000000);
 }
 
 SIM_SCENARIO(stuck_reader_is_cut_off)
 {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw;
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     raw_open(&raw, &g);
     reader_stops(&g, &raw);
-    run_ms(room, 20000);
+    run_ms(fixture, 20000);
     cr_assert_eq(g.closed_count, 0);
-    run_ms(room, 50000);
+    run_ms(fixture, 50000);
     cr_assert_eq(g.closed_count, 1);
     cr_assert_eq(g.ends.disconnected, 1);
     conn_read_resume(raw.conn);
     raw_close(&raw);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 /* It reads the connection, but gives no window: the deadline takes the stream back. */
 SIM_SCENARIO(stuck_stream_ends_with_its_deadline)
 {
     const struct h2_header more[] = { H(":path", "/t.T/Count"), H("grpc-timeout", "40S") };
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw;
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     raw_open(&raw, &g);
     raw.is_lazy = true;
     (void)raw_ask(&raw, more, 2,
@@ -399,65 +399,65 @@ SIM_SCENARIO(stuck_stream_ends_with_its_deadline)
                    "10 1000000",
             15),
         true);
-    run_ms(room, 10000);
+    run_ms(fixture, 10000);
     cr_assert_gt(raw.body_bytes, 1u << 20);
     cr_assert(!raw.is_done);
     for (unsigned i = 0; i < 8; i++) { /* the connection itself is alive */
         (void)raw_ask(&raw, NULL, 0, bytes_make("\0\0\0\0\1x", 6), true);
-        run_ms(room, 5000);
+        run_ms(fixture, 5000);
     }
     cr_assert_eq(g.ends.timeout, 1);
     cr_assert_eq(g.closed_count, 0);
     cr_assert_eq(grpc_server_call_count(g.server), 0);
     raw_close(&raw);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 SIM_SCENARIO(deadline_by_default_and_at_most)
 {
     const struct h2_header unary[] = { H(":path", "/t.T/Never") };
     const struct h2_header stream[] = { H(":path", "/t.T/Wait"), H("grpc-timeout", "9H") };
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct raw raw;
 
-    grpc_room_open(&g, room, &plain);
+    grpc_fixture_open(&g, fixture, &plain);
     raw_open(&raw, &g);
     (void)raw_ask(&raw, unary, 1, bytes_make("\0\0\0\0\1x", 6), true);
-    run_ms(room, 29000);
+    run_ms(fixture, 29000);
     cr_assert(!raw.is_done);
-    run_ms(room, 2000);
+    run_ms(fixture, 2000);
     cr_assert(raw.is_done);
     cr_assert_str_eq(raw.code, "4");
     cr_assert_str_eq(raw.text, "the deadline has passed");
     (void)raw_ask(&raw, stream, 2, bytes_make("\0\0\0\0\1x", 6), true);
-    run_ms(room, 299000);
+    run_ms(fixture, 299000);
     cr_assert(!raw.is_done);
     cr_assert_str_eq(raw.status, "200", "headers come at once");
-    run_ms(room, 2000);
+    run_ms(fixture, 2000);
     cr_assert_str_eq(raw.code, "4");
     cr_assert_eq(g.ends.timeout, 2);
     raw_close(&raw);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 SIM_SCENARIO(idle_connections_are_sent_away)
 {
-    const struct grpc_room_options idle = { .idle_ms = 10000 };
-    struct grpc_room g;
+    const struct grpc_fixture_options idle = { .idle_ms = 10000 };
+    struct grpc_fixture g;
     struct asked open;
 
-    grpc_room_open(&g, room, &idle);
-    grpc_room_ask(&g, &open, "Chat", BYTES_LITERAL("x"), true, 0);
-    run_ms(room, 25000);
+    grpc_fixture_open(&g, fixture, &idle);
+    grpc_fixture_ask(&g, &open, "Chat", BYTES_LITERAL("x"), true, 0);
+    run_ms(fixture, 25000);
     cr_assert_eq(g.closed_count, 0, "a stream is open");
     grpc_client_half_close(open.call);
-    run_ms(room, 9000);
+    run_ms(fixture, 9000);
     cr_assert(open.is_done);
     cr_assert_eq(g.closed_count, 0);
-    run_ms(room, 3000);
+    run_ms(fixture, 3000);
     cr_assert_eq(g.closed_count, 1);
     cr_assert(g.is_client_closed);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 static void set_flag(void *flag)
@@ -467,38 +467,38 @@ static void set_flag(void *flag)
 
 SIM_SCENARIO(close_lets_calls_finish)
 {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct asked quick, slow;
 
-    grpc_room_open(&g, room, &plain);
-    grpc_room_ask(&g, &quick, "Later", BYTES_LITERAL("500 ms"), false, 0);
-    grpc_room_ask(&g, &slow, "Later", BYTES_LITERAL("5000 ms"), false, 0);
-    run_ms(room, 100);
+    grpc_fixture_open(&g, fixture, &plain);
+    grpc_fixture_ask(&g, &quick, "Later", BYTES_LITERAL("500 ms"), false, 0);
+    grpc_fixture_ask(&g, &slow, "Later", BYTES_LITERAL("5000 ms"), false, 0);
+    run_ms(fixture, 100);
     grpc_server_close(g.server, 2000, set_flag, &g.is_server_closed);
-    run_ms(room, 1000);
+    run_ms(fixture, 1000);
     cr_assert_eq(quick.code, GRPC_OK);
     cr_assert(quick.is_done);
     cr_assert(!g.is_server_closed);
     const struct grpc_client_request request = { .path = "/t.T/Echo" };
     cr_assert_null(grpc_client_start(g.client, &request), "it was told");
-    run_ms(room, 1500);
+    run_ms(fixture, 1500);
     cr_assert(g.is_server_closed);
     cr_assert(slow.is_done);
     cr_assert_eq(slow.code, GRPC_UNAVAILABLE);
     cr_assert_eq(g.ends.disconnected, 1);
-    grpc_room_close(&g);
+    grpc_fixture_close(&g);
 }
 
 SIM_SCENARIO(a_node_that_dies_takes_its_calls)
 {
-    struct grpc_room g;
+    struct grpc_fixture g;
     struct asked a;
 
-    grpc_room_open(&g, room, &plain);
-    grpc_room_ask(&g, &a, "Never", BYTES_LITERAL("x"), false, 0);
+    grpc_fixture_open(&g, fixture, &plain);
+    grpc_fixture_ask(&g, &a, "Never", BYTES_LITERAL("x"), false, 0);
     wait_for(&g, &g.begun_count, 1);
-    env_sim_node_kill(net_room_node(0));
-    run_ms(room, 5000);
+    env_sim_node_kill(net_fixture_node(0));
+    run_ms(fixture, 5000);
     cr_assert(a.is_done);
     cr_assert_eq(a.code, GRPC_UNAVAILABLE);
     cr_assert(g.is_client_closed);
@@ -508,22 +508,23 @@ SIM_SCENARIO(a_node_that_dies_takes_its_calls)
 
 Test(net_uv, grpc_memory_is_flat)
 {
-    static struct room room;
-    struct grpc_room g;
+    static struct fixture fixture;
+    struct grpc_fixture g;
     struct asked a;
     uint64_t used_bytes = 0, block_count = 0;
 
-    room_open_uv(&room);
-    grpc_room_open(&g, &room, &plain);
+    fixture_open_uv(&fixture);
+    grpc_fixture_open(&g, &fixture, &plain);
     for (unsigned i = 0; i < 10000; i++) {
-        grpc_room_call(&g, &a, i % 100 == 0 ? "Fail" : "Echo", BYTES_LITERAL("0123456789"), 3000);
+        grpc_fixture_call(
+            &g, &a, i % 100 == 0 ? "Fail" : "Echo", BYTES_LITERAL("0123456789"), 3000);
         if (i == 1000) {
-            used_bytes = room.env->mem->used_bytes;
-            block_count = room.env->mem->block_count;
+            used_bytes = fixture.env->mem->used_bytes;
+            block_count = fixture.env->mem->block_count;
         }
     }
-    cr_assert_leq(room.env->mem->used_bytes, used_bytes + 4096);
-    cr_assert_leq(room.env->mem->block_count, block_count + 8);
-    grpc_room_close(&g);
-    room_close_uv(&room);
+    cr_assert_leq(fixture.env->mem->used_bytes, used_bytes + 4096);
+    cr_assert_leq(fixture.env->mem->block_count, block_count + 8);
+    grpc_fixture_close(&g);
+    fixture_close_uv(&fixture);
 }

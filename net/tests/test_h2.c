@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "net/tests/h2_room.h"
+#include "net/tests/h2_fixture.h"
 
 #define STREAMS_MAX 64
 
@@ -23,7 +23,7 @@ struct seen {
 };
 
 struct side {
-    struct h2_room *room;
+    struct h2_fixture *fixture;
     struct h2 *h2;
     bool is_client;
     bool is_lazy; /* does not consume */
@@ -138,36 +138,36 @@ static void on_stream_drain(UNUSED struct h2 *h2, struct h2_stream *stream, void
 static const struct h2_handlers handlers = { on_headers, on_body, on_trailers, on_stream_end,
     on_stream_drain, NULL };
 
-static void side_open(struct side *side, struct h2_room *room, bool is_client)
+static void side_open(struct side *side, struct h2_fixture *fixture, bool is_client)
 {
     struct h2_options options = {
-        .env = &room->env, .is_client = is_client, .handlers = &handlers, .context = side
+        .env = &fixture->env, .is_client = is_client, .handlers = &handlers, .context = side
     };
 
-    *side = (struct side){ .room = room, .is_client = is_client };
+    *side = (struct side){ .fixture = fixture, .is_client = is_client };
     side->h2 = h2_create(&options);
 }
 
 static struct h2_script script;
 
 struct pair {
-    struct h2_room room;
+    struct h2_fixture fixture;
     struct side client, server;
 };
 
 static void pair_open(struct pair *pair)
 {
-    h2_room_open(&pair->room);
-    side_open(&pair->client, &pair->room, true);
-    side_open(&pair->server, &pair->room, false);
-    h2_room_exchange(pair->client.h2, pair->server.h2, 0);
+    h2_fixture_open(&pair->fixture);
+    side_open(&pair->client, &pair->fixture, true);
+    side_open(&pair->server, &pair->fixture, false);
+    h2_fixture_exchange(pair->client.h2, pair->server.h2, 0);
 }
 
 static void pair_close(struct pair *pair)
 {
     h2_destroy(pair->client.h2);
     h2_destroy(pair->server.h2);
-    h2_room_close(&pair->room);
+    h2_fixture_close(&pair->fixture);
 }
 
 static struct seen *ask(struct side *client, struct bytes body, bool is_end)
@@ -207,7 +207,7 @@ Test(h2, requests_and_answers_however_they_are_cut)
             if (pieces[p] == 1 && bodies[b] > 20000)
                 continue;
             struct seen *seen = ask(&pair.client, data, true);
-            h2_room_exchange(pair.client.h2, pair.server.h2, pieces[p]);
+            h2_fixture_exchange(pair.client.h2, pair.server.h2, pieces[p]);
             struct seen *there = &pair.server.seen[pair.server.count - 1];
             cr_assert_eq(there->headers, 1);
             cr_assert_eq(there->header_count, 6, "%u", there->header_count);
@@ -243,7 +243,7 @@ Test(h2, a_full_window_holds_one_stream_and_no_other)
     struct seen *lazy[4];
     for (unsigned i = 0; i < 4; i++)
         lazy[i] = ask(&pair.client, BYTES_NONE, true);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     for (unsigned i = 0; i < 4; i++)
         cr_assert_eq(lazy[i]->body_bytes, 4 << 20);
     pair.server.big_bytes = 3 << 20;
@@ -251,14 +251,14 @@ Test(h2, a_full_window_holds_one_stream_and_no_other)
     pair.server.is_lazy = true;
     pair.server.answer = SILENT;
     struct seen *up = ask(&pair.client, bytes_make(body, sizeof(body)), true);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     struct seen *there = &pair.server.seen[pair.server.count - 1];
     cr_assert_eq(there->body_bytes, 1 << 20);
     cr_assert_eq(h2_queued_bytes(up->stream), 5 << 20);
     pair.server.is_lazy = false;
     pair.server.answer = ECHO;
     struct seen *other = ask(&pair.client, bytes_make(body, 2 << 20), true);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     cr_assert_eq(other->body_bytes, 2 << 20);
     cr_assert_eq(other->ends, 1);
     cr_assert_eq(there->body_bytes, 1 << 20);
@@ -266,7 +266,7 @@ Test(h2, a_full_window_holds_one_stream_and_no_other)
     /* Read: it goes on to its end. */
     pair.server.answer = SILENT;
     h2_consume(pair.server.h2, there->stream, there->unread_bytes);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     cr_assert_eq(there->body_bytes, 6 << 20);
     cr_assert_eq(up->drains, 1);
     cr_assert(there->is_ended);
@@ -283,8 +283,8 @@ Test(h2, output_comes_in_pieces)
     static uint8_t window[] = { 0x7f, 0, 0, 0 };
     size_t total = 0, most = 0, piece;
 
-    h2_room_open(&pair.room);
-    side_open(&pair.server, &pair.room, false);
+    h2_fixture_open(&pair.fixture);
+    side_open(&pair.server, &pair.fixture, false);
     pair.server.answer = BIG;
     pair.server.big_bytes = 4 << 20;
     h2_script_begin(&script);
@@ -301,7 +301,7 @@ Test(h2, output_comes_in_pieces)
     cr_assert_lt(total, (4u << 20) + 3000, "few frames");
     cr_assert_lt(most, 160u * 1024);
     h2_destroy(pair.server.h2);
-    h2_room_close(&pair.room);
+    h2_fixture_close(&pair.fixture);
 }
 
 Test(h2, every_stream_ends_once_with_its_reason)
@@ -314,7 +314,7 @@ Test(h2, every_stream_ends_once_with_its_reason)
     struct seen *refused = ask(&pair.client, BYTES_LITERAL("y"), false);
     struct seen *early = ask(&pair.client, BYTES_LITERAL("z"), false);
     struct seen *left = ask(&pair.client, BYTES_LITERAL("w"), false);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     struct seen *there = pair.server.seen;
     cr_assert_eq(pair.server.count, 4);
     h2_reset(pair.client.h2, cancelled->stream);
@@ -322,7 +322,7 @@ Test(h2, every_stream_ends_once_with_its_reason)
     h2_end(pair.server.h2, there[2].stream, ok_trailers, 1); /* the client has more to say */
     h2_send(pair.client.h2, cancelled->stream, BYTES_LITERAL("ignored"));
     h2_end(pair.client.h2, cancelled->stream, NULL, 0);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     cr_assert_eq(cancelled->reason, STATUS_CANCELLED);
     cr_assert_eq(there[0].reason, STATUS_CANCELLED);
     cr_assert_eq(refused->reason, STATUS_CANCELLED);
@@ -332,7 +332,7 @@ Test(h2, every_stream_ends_once_with_its_reason)
     /* Reset in the read in which it came: nobody hears of it. */
     struct seen *brief = ask(&pair.client, BYTES_LITERAL("v"), false);
     h2_reset(pair.client.h2, brief->stream);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     cr_assert_eq(pair.server.count, 4);
     pair_close(&pair);
     cr_assert_eq(left->reason, STATUS_DISCONNECTED);
@@ -348,22 +348,22 @@ Test(h2, goaway_lets_streams_finish)
     pair_open(&pair);
     pair.server.answer = HOLD;
     struct seen *first = ask(&pair.client, BYTES_LITERAL("x"), true);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     h2_goaway(pair.server.h2);
     struct seen *raced = ask(&pair.client, BYTES_LITERAL("y"), true); /* has not heard of it */
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     const struct h2_header none = { BYTES_LITERAL(":method"), BYTES_LITERAL("POST") };
     cr_assert_null(h2_request(pair.client.h2, &none, 1, true));
     cr_assert_eq(pair.server.count, 2);
     cr_assert(!h2_is_done(pair.server.h2));
-    pair.room.now_ns = h2_wake_at_ns(pair.server.h2);
-    cr_assert_neq(pair.room.now_ns, H2_NEVER);
+    pair.fixture.now_ns = h2_wake_at_ns(pair.server.h2);
+    cr_assert_neq(pair.fixture.now_ns, H2_NEVER);
     h2_tick(pair.server.h2);
     cr_assert_eq(h2_wake_at_ns(pair.server.h2), H2_NEVER);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     for (unsigned i = 0; i < 2; i++)
         h2_end(pair.server.h2, pair.server.seen[i].stream, ok_trailers, 1);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     cr_assert_eq(first->reason, STATUS_OK);
     cr_assert_eq(raced->reason, STATUS_OK);
     cr_assert(h2_is_done(pair.server.h2));
@@ -379,18 +379,18 @@ Test(h2, memory_is_flat_over_10000_requests)
     pair_open(&pair);
     for (unsigned i = 0; i < 10000; i++) {
         (void)ask(&pair.client, BYTES_LITERAL("0123456789"), true);
-        h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+        h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
         cr_assert_eq(pair.client.seen[0].trailers, 1);
         pair.client.count = pair.server.count = 0;
         memset(pair.client.seen, 0, sizeof(pair.client.seen[0]));
         memset(pair.server.seen, 0, sizeof(pair.server.seen[0]));
         if (i == 1000) {
-            used_bytes = pair.room.mem.used_bytes;
-            peak_bytes = pair.room.mem.peak_bytes;
+            used_bytes = pair.fixture.mem.used_bytes;
+            peak_bytes = pair.fixture.mem.peak_bytes;
         }
     }
-    cr_assert_leq(pair.room.mem.used_bytes, used_bytes);
-    cr_assert_leq(pair.room.mem.peak_bytes, peak_bytes);
+    cr_assert_leq(pair.fixture.mem.used_bytes, used_bytes);
+    cr_assert_leq(pair.fixture.mem.peak_bytes, peak_bytes);
     cr_assert_lt(peak_bytes, 256 * 1024, "two sessions");
     pair_close(&pair);
 }
@@ -486,8 +486,8 @@ Test(h2, floods_end_the_connection_and_say_why)
         enum status status = STATUS_OK;
         bool has_goaway = false;
 
-        h2_room_open(&pair.room);
-        side_open(&pair.server, &pair.room, false);
+        h2_fixture_open(&pair.fixture);
+        side_open(&pair.server, &pair.fixture, false);
         pair.server.answer = SILENT;
         h2_script_begin(&script);
         for (unsigned i = 0; i < cases[c].count && !has_goaway; i++) {
@@ -505,7 +505,7 @@ Test(h2, floods_end_the_connection_and_say_why)
         cr_assert_eq(h2_take(pair.server.h2).size_bytes, 0);
         cr_assert(h2_is_done(pair.server.h2));
         h2_destroy(pair.server.h2);
-        h2_room_close(&pair.room);
+        h2_fixture_close(&pair.fixture);
     }
 }
 
@@ -525,12 +525,12 @@ Test(h2, headers_too_large_cost_their_stream_alone)
         headers[i] = (struct h2_header){ BYTES_LITERAL("x-long"), bytes_make(value, 3500) };
     struct h2_stream *stream = h2_request(pair.client.h2, headers, 9, false);
     struct seen *seen = seen_of(&pair.client, stream);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     cr_assert_eq(pair.server.count, 0, "nobody was asked");
     cr_assert_eq(seen->headers, 1, "431");
     cr_assert_eq(seen->ends, 1);
     seen = ask(&pair.client, BYTES_LITERAL("fine"), true);
-    h2_room_exchange(pair.client.h2, pair.server.h2, 0);
+    h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     cr_assert_eq(seen->trailers, 1);
     pair_close(&pair);
 }
@@ -568,15 +568,15 @@ Test(h2, what_is_no_http2_ends_at_once)
     for (unsigned c = 0; c < sizeof(cases) / sizeof(cases[0]); c++) {
         static struct pair pair;
 
-        h2_room_open(&pair.room);
-        side_open(&pair.server, &pair.room, false);
+        h2_fixture_open(&pair.fixture);
+        side_open(&pair.server, &pair.fixture, false);
         enum status status = h2_feed(pair.server.h2, bytes_make(cases[c].bytes, cases[c].size));
         while (h2_take(pair.server.h2).size_bytes > 0)
             continue;
         cr_assert(status == STATUS_INVALID || h2_is_done(pair.server.h2), "%s", cases[c].name);
         cr_assert_eq(pair.server.count, 0);
         h2_destroy(pair.server.h2);
-        h2_room_close(&pair.room);
+        h2_fixture_close(&pair.fixture);
     }
 }
 
@@ -584,17 +584,17 @@ Test(h2, a_block_without_end_is_not_waited_for)
 {
     static struct pair pair;
 
-    h2_room_open(&pair.room);
-    side_open(&pair.server, &pair.room, false);
+    h2_fixture_open(&pair.fixture);
+    side_open(&pair.server, &pair.fixture, false);
     h2_script_begin(&script);
     h2_script_frame(&script, 1, 0, 1, "\x83", 1);
     cr_assert_eq(h2_feed(pair.server.h2, bytes_make(script.bytes, script.used_bytes)), STATUS_OK);
     h2_tick(pair.server.h2);
-    pair.room.now_ns = h2_wake_at_ns(pair.server.h2);
-    cr_assert_eq(pair.room.now_ns, UINT64_C(6000000000));
+    pair.fixture.now_ns = h2_wake_at_ns(pair.server.h2);
+    cr_assert_eq(pair.fixture.now_ns, UINT64_C(6000000000));
     h2_tick(pair.server.h2);
     cr_assert(out_has(&pair.server, GOAWAY, 4, ENHANCE_YOUR_CALM));
     cr_assert(h2_is_done(pair.server.h2));
     h2_destroy(pair.server.h2);
-    h2_room_close(&pair.room);
+    h2_fixture_close(&pair.fixture);
 }

@@ -19,9 +19,9 @@ Test(h2_queue, drawn_sizes)
     h2_queue_shelf_init(&shelf, &mem);
     for (unsigned round = 0; round < 20000; round++) {
         if (prng_below(&prng, 2) == 0) {
-            size_t room = (size_t)prng_below(&prng, prng_below(&prng, 10) == 0 ? 20000 : 600);
-            size_t used = (size_t)prng_below(&prng, room + 1);
-            uint8_t *base = (uint8_t *)h2_queue_reserve(&queue, &shelf, room);
+            size_t fixture = (size_t)prng_below(&prng, prng_below(&prng, 10) == 0 ? 20000 : 600);
+            size_t used = (size_t)prng_below(&prng, fixture + 1);
+            uint8_t *base = (uint8_t *)h2_queue_reserve(&queue, &shelf, fixture);
 
             for (size_t i = 0; i < used; i++)
                 base[i] = (uint8_t)((written + i) * 7);

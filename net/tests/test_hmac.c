@@ -34,12 +34,13 @@ static const struct vector vectors[] = {
         "60e431591ee0b67f0d8a26aacbf5b77f8e0bc6213728c5140546040f0ee37f54" },
 };
 
-static struct bytes vector_bytes(uint8_t *room, size_t size_bytes, uint8_t fill, const char *text)
+static struct bytes vector_bytes(
+    uint8_t *fixture, size_t size_bytes, uint8_t fill, const char *text)
 {
     if (text != NULL)
         return bytes_from_text(text);
-    memset(room, fill, size_bytes);
-    return bytes_make(room, size_bytes);
+    memset(fixture, fill, size_bytes);
+    return bytes_make(fixture, size_bytes);
 }
 
 Test(hmac, vectors)
@@ -49,12 +50,12 @@ Test(hmac, vectors)
     mem_init(&mem, 0);
     for (size_t i = 0; i < ARRAY_COUNT(vectors); i++) {
         const struct vector *vector = &vectors[i];
-        uint8_t key_room[160], text_room[64], mac[32], again[32];
+        uint8_t key_fixture[160], text_space[64], mac[32], again[32];
         char hex[65];
         struct bytes secret =
-            vector_bytes(key_room, vector->key_bytes, vector->key_fill, vector->key);
+            vector_bytes(key_fixture, vector->key_bytes, vector->key_fill, vector->key);
         struct bytes text =
-            vector_bytes(text_room, vector->text_bytes, vector->text_fill, vector->text);
+            vector_bytes(text_space, vector->text_bytes, vector->text_fill, vector->text);
         struct hmac_key *key = hmac_key_create(&mem, vector->digest, secret);
 
         hmac_sign(key, text, mac);

@@ -1,6 +1,6 @@
 /* Goal: the three pages answer as a scraper and a supervisor expect, anything else gets a refusal
- * that says what there is, garbage breaks nothing. Method: raw requests over the production door.
- */
+ * that says what there is, garbage breaks nothing. Method: raw requests over the production
+ * backend.  */
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
 #include <netinet/in.h>
@@ -10,10 +10,10 @@
 
 #include "base/env_uv/env_uv_private.h"
 #include "net/http_admin.h"
-#include "net/tests/net_room.h"
+#include "net/tests/net_fixture.h"
 
-struct admin_room {
-    struct room room;
+struct admin_fixture {
+    struct fixture fixture;
     struct http_admin *admin;
     struct env_address address;
     const char *reason;
@@ -23,20 +23,20 @@ struct admin_room {
 
 static const char *admin_not_ready(void *context)
 {
-    return ((struct admin_room *)context)->reason;
+    return ((struct admin_fixture *)context)->reason;
 }
 
 static void admin_on_scrape(void *context)
 {
-    struct admin_room *admin = (struct admin_room *)context;
+    struct admin_fixture *admin = (struct admin_fixture *)context;
 
     admin->gauge = 40 + ++admin->scrapes;
 }
 
 /* Port 0 means off here, so ports are tried. */
-static void admin_open(struct admin_room *admin)
+static void admin_open(struct admin_fixture *admin)
 {
-    struct http_admin_options options = { .env = admin->room.env,
+    struct http_admin_options options = { .env = admin->fixture.env,
         .not_ready = admin_not_ready,
         .on_scrape = admin_on_scrape,
         .context = admin };
@@ -55,7 +55,7 @@ static void admin_open(struct admin_room *admin)
     cr_assert_eq(status, STATUS_OK);
     admin->address = options.address;
     cr_assert_eq(http_admin_port(admin->admin), options.address.port);
-    metrics_register(admin->room.env->metrics, &metric);
+    metrics_register(admin->fixture.env->metrics, &metric);
 
     struct http_admin *second = NULL;
     cr_assert_eq(http_admin_open(&options, &second, &holder_pid), STATUS_IN_USE);
@@ -74,17 +74,17 @@ struct exchange {
     const char *forbidden;
 };
 
-static void exchange_run(struct admin_room *admin, const struct exchange *exchange)
+static void exchange_run(struct admin_fixture *admin, const struct exchange *exchange)
 {
-    struct conn_options options = { .env = admin->room.env, .handlers = &net_end_handlers };
+    struct conn_options options = { .env = admin->fixture.env, .handlers = &net_end_handlers };
     struct net_end end;
 
-    net_end_init(&end, &admin->room, admin->room.env);
-    options.stream = net_connect(&admin->room, &admin->address);
+    net_end_init(&end, &admin->fixture, admin->fixture.env);
+    options.stream = net_connect(&admin->fixture, &admin->address);
     options.context = &end;
     end.conn = conn_create(&options);
     net_end_write(&end, exchange->request, strlen(exchange->request));
-    room_run(&admin->room, &end.is_closed);
+    fixture_run(&admin->fixture, &end.is_closed);
     cr_assert_gt(end.capacity, end.got_bytes);
     end.got[end.got_bytes] = '\0';
     for (unsigned i = 0; i < 3 && exchange->answers[i] != NULL; i++)
@@ -99,7 +99,7 @@ static void exchange_run(struct admin_room *admin, const struct exchange *exchan
 
 Test(net_uv, admin_pages)
 {
-    static struct admin_room admin;
+    static struct admin_fixture admin;
     static const struct exchange ready[] = {
         { REQUEST("GET", "/healthz"), { "HTTP/1.1 200", "alive" }, NULL },
         { REQUEST("GET", "/readyz"), { "HTTP/1.1 200", "ready" }, NULL },
@@ -116,7 +116,7 @@ Test(net_uv, admin_pages)
     static const struct exchange not_ready = { REQUEST("GET", "/readyz"),
         { "HTTP/1.1 503", "no storage node" }, NULL };
 
-    room_open_uv(&admin.room);
+    fixture_open_uv(&admin.fixture);
     admin_open(&admin);
     for (unsigned i = 0; i < ARRAY_COUNT(ready); i++)
         exchange_run(&admin, &ready[i]);
@@ -124,7 +124,7 @@ Test(net_uv, admin_pages)
     admin.reason = "no storage node";
     exchange_run(&admin, &not_ready);
     http_admin_close(admin.admin);
-    room_close_uv(&admin.room);
+    fixture_close_uv(&admin.fixture);
 }
 
 /* Goal: without descriptors for its first connection it waits for some, and does not keep the
@@ -132,13 +132,13 @@ Test(net_uv, admin_pages)
 Test(net_uv, admin_without_descriptors)
 {
     static const struct exchange alive = { REQUEST("GET", "/healthz"), { "200", "alive" }, NULL };
-    static struct admin_room admin;
+    static struct admin_fixture admin;
     struct sockaddr_in address = { .sin_family = AF_INET };
     struct rlimit limit;
 
-    room_open_uv(&admin.room);
+    fixture_open_uv(&admin.fixture);
     admin_open(&admin);
-    room_pause(&admin.room);
+    fixture_pause(&admin.fixture);
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     address.sin_port = htons(admin.address.port);
     int client = socket(AF_INET, SOCK_STREAM, 0);
@@ -149,10 +149,10 @@ Test(net_uv, admin_without_descriptors)
     limit.rlim_cur = (rlim_t)lowest_free;
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
     cr_assert_eq(connect(client, (struct sockaddr *)&address, sizeof(address)), 0);
-    const struct env_uv *uv = CONTAINER_OF(admin.room.env, struct env_uv, env);
+    const struct env_uv *uv = CONTAINER_OF(admin.fixture.env, struct env_uv, env);
     uint64_t turn = uv->order.turn;
     for (unsigned i = 0; i < 10; i++)
-        room_pause(&admin.room);
+        fixture_pause(&admin.fixture);
     cr_expect_lt(
         uv->order.turn - turn, 200, "%llu turns", (unsigned long long)(uv->order.turn - turn));
     limit.rlim_cur = before;
@@ -160,5 +160,5 @@ Test(net_uv, admin_without_descriptors)
     exchange_run(&admin, &alive);
     close(client);
     http_admin_close(admin.admin);
-    room_close_uv(&admin.room);
+    fixture_close_uv(&admin.fixture);
 }

@@ -1,15 +1,15 @@
 /* Goal: no more connections than the limits say, what is released counts no more, a port in use
- * names its holder. Method: both doors; the limit per address only in the simulated one, where
+ * names its holder. Method: both backends; the limit per address only in the simulated one, where
  * peers are not loopback. */
 #include <criterion/criterion.h>
 
 #include "base/env_sim/env_sim.h"
-#include "net/tests/net_room.h"
+#include "net/tests/net_fixture.h"
 
 #define STREAMS_MAX 16
 
 struct host {
-    struct room *room;
+    struct fixture *fixture;
     struct listener *listener;
     struct env_stream *streams[STREAMS_MAX];
     struct env_address peers[STREAMS_MAX];
@@ -26,10 +26,10 @@ static void host_on_stream(struct listener *listener, struct env_stream *stream,
 
     (void)listener;
     host->streams[host->stream_count] = stream;
-    env_stream_peer(host->room->env, stream, &host->peers[host->stream_count]);
+    env_stream_peer(host->fixture->env, stream, &host->peers[host->stream_count]);
     host->stream_count++;
     host->has_wanted = host->stream_count >= host->wanted;
-    room_wake(host->room);
+    fixture_wake(host->fixture);
 }
 
 static void host_on_closed(void *context)
@@ -37,19 +37,19 @@ static void host_on_closed(void *context)
     struct host *host = (struct host *)context;
 
     host->is_closed = true;
-    room_wake(host->room);
+    fixture_wake(host->fixture);
 }
 
-static void stream_close(struct room *room, struct env *env, struct env_stream *stream)
+static void stream_close(struct fixture *fixture, struct env *env, struct env_stream *stream)
 {
-    struct op *op = room_op(room);
+    struct op *op = fixture_op(fixture);
 
-    SUBMIT(op, env_stream_close(env, stream, &op->req, room_on_op));
-    (void)room_wait(op);
+    SUBMIT(op, env_stream_close(env, stream, &op->req, fixture_on_op));
+    (void)fixture_wait(op);
 }
 
 struct watched {
-    struct room *room;
+    struct fixture *fixture;
     bool has_ended;
 };
 
@@ -61,15 +61,15 @@ static void watched_on_read(
     (void)stream;
     (void)data;
     watched->has_ended = status != STATUS_OK;
-    room_wake(watched->room);
+    fixture_wake(watched->fixture);
 }
 
 NET_SCENARIO(listener_limits)
 {
-    bool counts_addresses = room->world != NULL;
-    struct host host = { .room = room };
+    bool counts_addresses = fixture->world != NULL;
+    struct host host = { .fixture = fixture };
     struct listener_options options = {
-        .env = room->env,
+        .env = fixture->env,
         .connection_limit = counts_addresses ? 8 : 3,
         .per_ip_limit = counts_addresses ? 3 : 1, /* loopback is not counted */
         .inherited_fd = -1,
@@ -78,13 +78,13 @@ NET_SCENARIO(listener_limits)
     };
     struct env_address address;
     struct env_stream *ours[4];
-    struct watched watched = { .room = room };
+    struct watched watched = { .fixture = fixture };
     uint32_t holder_pid = 0;
 
-    memcpy(options.address.host, room->host, sizeof(room->host));
+    memcpy(options.address.host, fixture->host, sizeof(fixture->host));
     cr_assert_eq(listener_open(&options, &host.listener, &holder_pid), STATUS_OK);
     listener_address(host.listener, &address);
-    memcpy(address.host, room->host, sizeof(room->host));
+    memcpy(address.host, fixture->host, sizeof(fixture->host));
     options.address.port = address.port;
     struct listener *second = NULL;
     cr_assert_eq(listener_open(&options, &second, &holder_pid), STATUS_IN_USE);
@@ -92,34 +92,34 @@ NET_SCENARIO(listener_limits)
 
     host.wanted = 3;
     for (unsigned i = 0; i < 3; i++)
-        ours[i] = net_connect(room, &address);
-    room_run(room, &host.has_wanted);
+        ours[i] = net_connect(fixture, &address);
+    fixture_run(fixture, &host.has_wanted);
     cr_assert_eq(listener_connection_count(host.listener), 3);
-    ours[3] = net_connect(room, &address);
-    env_stream_read_start(room->client, ours[3], watched_on_read, &watched);
-    room_run(room, &watched.has_ended); /* one too many is closed */
+    ours[3] = net_connect(fixture, &address);
+    env_stream_read_start(fixture->client, ours[3], watched_on_read, &watched);
+    fixture_run(fixture, &watched.has_ended); /* one too many is closed */
     cr_assert_eq(host.stream_count, 3);
-    stream_close(room, room->client, ours[3]);
+    stream_close(fixture, fixture->client, ours[3]);
 
-    stream_close(room, room->env, host.streams[0]);
+    stream_close(fixture, fixture->env, host.streams[0]);
     listener_released(host.listener, &host.peers[0]);
     cr_assert_eq(listener_connection_count(host.listener), 2);
     host.wanted = 4;
     host.has_wanted = false;
-    ours[3] = net_connect(room, &address);
-    room_run(room, &host.has_wanted);
+    ours[3] = net_connect(fixture, &address);
+    fixture_run(fixture, &host.has_wanted);
     cr_assert_eq(listener_connection_count(host.listener), 3);
 
     for (unsigned i = 1; i < 4; i++) {
-        stream_close(room, room->env, host.streams[i]);
+        stream_close(fixture, fixture->env, host.streams[i]);
         listener_released(host.listener, &host.peers[i]);
     }
     for (unsigned i = 0; i < 4; i++)
-        stream_close(room, room->client, ours[i]);
+        stream_close(fixture, fixture->client, ours[i]);
     cr_assert_eq(listener_connection_count(host.listener), 0);
     listener_close(host.listener, host_on_closed, &host);
     cr_assert(!host.is_closed);
-    room_run(room, &host.is_closed);
+    fixture_run(fixture, &host.is_closed);
 }
 
 /* Only the second node has an idle connection. */
@@ -135,46 +135,46 @@ static bool drop_idle(const struct env_address *peer, void *context)
 /* Who has as many as an address may is refused before somebody else loses an idle connection. */
 Test(net_sim, an_address_at_its_limit_takes_nobodys_place)
 {
-    static struct room room;
+    static struct fixture fixture;
 
-    net_room_open_sim(&room, 1);
-    struct env *busy = room.client;
+    net_fixture_open_sim(&fixture, 1);
+    struct env *busy = fixture.client;
     struct env *idle =
-        env_sim_node_start(env_sim_node_add((struct env_sim_world *)room.world, "n3"));
-    struct host host = { .room = &room, .wanted = 2 };
-    struct watched watched = { .room = &room };
+        env_sim_node_start(env_sim_node_add((struct env_sim_world *)fixture.world, "n3"));
+    struct host host = { .fixture = &fixture, .wanted = 2 };
+    struct watched watched = { .fixture = &fixture };
     struct env_address address;
     uint32_t holder_pid = 0;
-    struct listener_options options = { .env = room.env,
+    struct listener_options options = { .env = fixture.env,
         .connection_limit = 2,
         .per_ip_limit = 1,
         .inherited_fd = -1,
-        .make_room = drop_idle,
+        .make_space = drop_idle,
         .on_stream = host_on_stream,
         .context = &host };
 
-    memcpy(options.address.host, room.host, sizeof(options.address.host));
+    memcpy(options.address.host, fixture.host, sizeof(options.address.host));
     cr_assert_eq(listener_open(&options, &host.listener, &holder_pid), STATUS_OK);
     listener_address(host.listener, &address);
-    memcpy(address.host, room.host, sizeof(address.host));
-    (void)net_connect(&room, &address);
-    room.client = idle;
-    (void)net_connect(&room, &address);
-    room_run(&room, &host.has_wanted);
+    memcpy(address.host, fixture.host, sizeof(address.host));
+    (void)net_connect(&fixture, &address);
+    fixture.client = idle;
+    (void)net_connect(&fixture, &address);
+    fixture_run(&fixture, &host.has_wanted);
 
     struct env_stream *third;
-    room.client = busy;
-    third = net_connect(&room, &address);
+    fixture.client = busy;
+    third = net_connect(&fixture, &address);
     env_stream_read_start(busy, third, watched_on_read, &watched);
-    room_run(&room, &watched.has_ended);
+    fixture_run(&fixture, &watched.has_ended);
     cr_assert_eq(host.dropped_count, 0);
 
     /* Its own idle one goes for a further one, and nobody else's. */
     host.wanted = 3;
     host.has_wanted = false;
-    room.client = idle;
-    (void)net_connect(&room, &address);
-    room_run(&room, &host.has_wanted);
+    fixture.client = idle;
+    (void)net_connect(&fixture, &address);
+    fixture_run(&fixture, &host.has_wanted);
     cr_assert_eq(host.dropped_count, 1);
-    env_sim_destroy((struct env_sim_world *)room.world);
+    env_sim_destroy((struct env_sim_world *)fixture.world);
 }

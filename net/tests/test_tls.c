@@ -1,15 +1,15 @@
 /* Goal: one session as a pure machine, its bytes moved by hand: any cut, ALPN that does not fit,
  * bytes behind a close, an idle session that holds nothing; certificates load or say why not.
- * Method: two sessions in one room; the handshake is altered on its way. */
+ * Method: two sessions in one fixture; the handshake is altered on its way. */
 #include <criterion/criterion.h>
 
 #include "base/env_sim/env_sim.h"
-#include "net/tests/net_room.h"
+#include "net/tests/net_fixture.h"
 #include "net/tls.h"
 #include "net/tls_certificate.h"
 
 struct duo {
-    struct room room;
+    struct fixture fixture;
     struct net_pki pki;
     struct tls_context *server_context, *client_context;
     struct tls *server, *client;
@@ -19,12 +19,12 @@ struct duo {
 static void duo_open(
     struct duo *duo, const struct net_identity *server, const struct net_identity *client)
 {
-    net_room_open_sim(&duo->room, 1);
-    net_pki_open(&duo->pki, duo->room.env);
-    duo->server_context = net_context(&duo->pki, duo->room.env, server);
-    duo->client_context = net_context(&duo->pki, duo->room.env, client);
-    duo->server = tls_create(duo->room.env->mem, duo->server_context, false, NULL);
-    duo->client = tls_create(duo->room.env->mem, duo->client_context, true, "localhost");
+    net_fixture_open_sim(&duo->fixture, 1);
+    net_pki_open(&duo->pki, duo->fixture.env);
+    duo->server_context = net_context(&duo->pki, duo->fixture.env, server);
+    duo->client_context = net_context(&duo->pki, duo->fixture.env, client);
+    duo->server = tls_create(duo->fixture.env->mem, duo->server_context, false, NULL);
+    duo->client = tls_create(duo->fixture.env->mem, duo->client_context, true, "localhost");
 }
 
 static void duo_close(struct duo *duo)
@@ -34,7 +34,7 @@ static void duo_close(struct duo *duo)
     tls_context_destroy(duo->server_context);
     tls_context_destroy(duo->client_context);
     net_pki_close(&duo->pki);
-    room_close_sim(&duo->room);
+    fixture_close_sim(&duo->fixture);
 }
 
 /* Moves what `from` wants to send, in pieces of `cut` bytes. */
@@ -80,7 +80,7 @@ Test(tls, any_cut_and_idle_memory)
         size_t got = 0, total = 0, moved = 0;
 
         duo_open(&duo, &node, &node);
-        uint64_t fresh_bytes = duo.room.env->mem->used_bytes;
+        uint64_t fresh_bytes = duo.fixture.env->mem->used_bytes;
         duo_shake(&duo, cuts[i]);
         net_fill(data, sizeof(data), i);
         cr_assert_eq(tls_write_plain(duo.client, bytes_make(data, sizeof(data))), STATUS_OK);
@@ -94,7 +94,8 @@ Test(tls, any_cut_and_idle_memory)
         } while (got > 0 && total < sizeof(back));
         cr_assert_eq(total, sizeof(data));
         cr_assert_arr_eq(back, data, sizeof(data));
-        cr_assert_eq(duo.room.env->mem->used_bytes, fresh_bytes, "an idle session holds buffers");
+        cr_assert_eq(
+            duo.fixture.env->mem->used_bytes, fresh_bytes, "an idle session holds buffers");
         cr_assert_eq(tls_peer(duo.server)->role, TLS_ROLE_META);
 
         tls_close_notify(duo.client);
@@ -191,11 +192,11 @@ Test(tls, expired_is_said_on_both_sides)
         struct duo duo = { .server_done = false };
 
         duo_open(&duo, i == 0 ? &brief : &lasting, i == 0 ? &lasting : &brief);
-        env_sim_clock_skew(net_room_node(0), 25 * HOUR_MS);
+        env_sim_clock_skew(net_fixture_node(0), 25 * HOUR_MS);
         tls_destroy(duo.client); /* these began before it */
         tls_destroy(duo.server);
-        duo.server = tls_create(duo.room.env->mem, duo.server_context, false, NULL);
-        duo.client = tls_create(duo.room.env->mem, duo.client_context, true, NULL);
+        duo.server = tls_create(duo.fixture.env->mem, duo.server_context, false, NULL);
+        duo.client = tls_create(duo.fixture.env->mem, duo.client_context, true, NULL);
         cr_assert(duo_is_refused(&duo));
         const char *refuser = tls_error(i == 0 ? duo.client : duo.server);
         const char *refused = tls_error(i == 0 ? duo.server : duo.client);
@@ -223,13 +224,13 @@ Test(tls, cluster_time_is_believed_for_48_hours)
         struct duo duo = { .server_done = false };
 
         duo_open(&duo, &brief, &brief);
-        uint64_t made_ms = env_wall_ms(duo.room.env);
-        env_sim_clock_skew(net_room_node(0), cases[i].own_hours * HOUR_MS);
+        uint64_t made_ms = env_wall_ms(duo.fixture.env);
+        env_sim_clock_skew(net_fixture_node(0), cases[i].own_hours * HOUR_MS);
         tls_context_set_time(duo.client_context, made_ms + 500ull * 24 * HOUR_MS); /* it was */
         tls_context_set_time(
             duo.client_context, (uint64_t)((int64_t)made_ms + cases[i].cluster_hours * HOUR_MS));
         tls_destroy(duo.client);
-        duo.client = tls_create(duo.room.env->mem, duo.client_context, true, NULL);
+        duo.client = tls_create(duo.fixture.env->mem, duo.client_context, true, NULL);
         cr_assert_eq(duo_is_refused(&duo), cases[i].is_refused, "case %u", i);
         duo_close(&duo);
     }
@@ -238,15 +239,15 @@ Test(tls, cluster_time_is_believed_for_48_hours)
 /* Renewed at two thirds, by its own dates; what was made while a clock was wrong at once. */
 Test(tls, certificate_says_when_it_is_old)
 {
-    static struct room room;
+    static struct fixture fixture;
     struct tls_issue issue = { .role = TLS_ROLE_META, .common_name = "m1", .days = 30 };
     struct tls_certificate certificate;
     struct tls_ca *ca;
     char *ca_pem, *new_ca_pem, *other_ca_pem, *pem, *key, *other_pem, *other_key;
 
-    net_room_open_sim(&room, 1);
-    uint64_t made_ms = env_wall_ms(room.env);
-    cr_assert_eq(tls_ca_create(room.env, "CA", &ca), STATUS_OK);
+    net_fixture_open_sim(&fixture, 1);
+    uint64_t made_ms = env_wall_ms(fixture.env);
+    cr_assert_eq(tls_ca_create(fixture.env, "CA", &ca), STATUS_OK);
     cr_assert_eq(tls_ca_issue(ca, &issue, &pem, &key), STATUS_OK);
     cr_assert_eq(tls_ca_issue(ca, &issue, &other_pem, &other_key), STATUS_OK);
     cr_assert_eq(tls_ca_export(ca, &ca_pem, NULL), STATUS_OK);
@@ -271,7 +272,7 @@ Test(tls, certificate_says_when_it_is_old)
     cr_assert_eq(tls_ca_export(ca, &new_ca_pem, NULL), STATUS_OK);
     cr_assert_str_neq(new_ca_pem, ca_pem);
     struct tls_ca *other;
-    cr_assert_eq(tls_ca_create(room.env, "CA", &other), STATUS_OK);
+    cr_assert_eq(tls_ca_create(fixture.env, "CA", &other), STATUS_OK);
     cr_assert_eq(tls_ca_export(other, &other_ca_pem, NULL), STATUS_OK);
     const struct {
         const char *pem, *key, *ca;
@@ -285,7 +286,7 @@ Test(tls, certificate_says_when_it_is_old)
             pairs[i].fits, "pair %u", i);
     tls_ca_destroy(other);
     tls_ca_destroy(ca);
-    room_close_sim(&room);
+    fixture_close_sim(&fixture);
 }
 
 /* ---- contexts ---------------------------------------------------------------------------------
@@ -293,7 +294,7 @@ Test(tls, certificate_says_when_it_is_old)
 
 Test(tls, contexts_say_why_not)
 {
-    static struct room room;
+    static struct fixture fixture;
     struct tls_issue issue = { .role = TLS_ROLE_META, .common_name = "m1", .days = 30 };
     struct tls_issue unnamed = { .role = TLS_ROLE_META, .common_name = "", .days = 30 };
     static const char *const bad_ip[] = { "not an address" };
@@ -305,21 +306,22 @@ Test(tls, contexts_say_why_not)
     struct tls_ca *ca, *loaded;
     char *ca_pem, *ca_key, *pem, *key, *other_pem, *other_key, *no_pem = NULL, *no_key = NULL;
 
-    net_room_open_sim(&room, 1);
-    cr_assert_eq(tls_ca_create(room.env, "CA", &ca), STATUS_OK);
+    net_fixture_open_sim(&fixture, 1);
+    cr_assert_eq(tls_ca_create(fixture.env, "CA", &ca), STATUS_OK);
     cr_assert_eq(tls_ca_export(ca, &ca_pem, &ca_key), STATUS_OK);
     cr_assert_eq(tls_ca_issue(ca, &issue, &pem, &key), STATUS_OK);
     cr_assert_eq(tls_ca_issue(ca, &unnamed, &no_pem, &no_key), STATUS_INVALID);
     cr_assert_eq(tls_ca_issue(ca, &misplaced, &no_pem, &no_key), STATUS_INVALID);
     cr_assert_null(no_pem);
     /* A CA from its own files signs as well; a node's certificate is none. */
-    cr_assert_eq(
-        tls_ca_load(room.env, bytes_from_text(pem), bytes_from_text(key), &loaded), STATUS_INVALID);
-    cr_assert_eq(tls_ca_load(room.env, bytes_from_text(ca_pem), bytes_from_text(key), &loaded),
+    cr_assert_eq(tls_ca_load(fixture.env, bytes_from_text(pem), bytes_from_text(key), &loaded),
+        STATUS_INVALID);
+    cr_assert_eq(tls_ca_load(fixture.env, bytes_from_text(ca_pem), bytes_from_text(key), &loaded),
         STATUS_INVALID);
     cr_assert_eq(
-        tls_ca_load(room.env, BYTES_LITERAL("x"), BYTES_LITERAL("y"), &loaded), STATUS_INVALID);
-    cr_assert_eq(tls_ca_load(room.env, bytes_from_text(ca_pem), bytes_from_text(ca_key), &loaded),
+        tls_ca_load(fixture.env, BYTES_LITERAL("x"), BYTES_LITERAL("y"), &loaded), STATUS_INVALID);
+    cr_assert_eq(
+        tls_ca_load(fixture.env, bytes_from_text(ca_pem), bytes_from_text(ca_key), &loaded),
         STATUS_OK);
     cr_assert_eq(tls_ca_issue(loaded, &issue, &other_pem, &other_key), STATUS_OK);
 
@@ -349,7 +351,7 @@ Test(tls, contexts_say_why_not)
         struct tls_context *context = NULL;
         char error[256] = "";
 
-        enum status status = tls_context_create(room.env, &options, &context, error);
+        enum status status = tls_context_create(fixture.env, &options, &context, error);
         if (cases[i].says == NULL) {
             cr_assert_eq(status, STATUS_OK, "case %u: %s", i, error);
             tls_context_destroy(context);
@@ -361,5 +363,5 @@ Test(tls, contexts_say_why_not)
     }
     tls_ca_destroy(loaded);
     tls_ca_destroy(ca);
-    room_close_sim(&room);
+    fixture_close_sim(&fixture);
 }

@@ -5,14 +5,14 @@
 
 #include "base/env_sim/env_sim.h"
 #include "base/text.h"
-#include "net/tests/net_room.h"
+#include "net/tests/net_fixture.h"
 #include "net/tls_files.h"
 
 #define DAY_MS  86400000
 #define LOOK_MS 7000 /* two looks and a bit */
 
 struct bench {
-    struct room room;
+    struct fixture fixture;
     struct tls_ca *ca, *other;
     struct tls_context *context;
     struct tls_files *files;
@@ -36,19 +36,19 @@ static struct pair issue(struct tls_ca *ca, uint8_t node, uint32_t days)
 
 static void put(struct bench *bench, const char *path, const char *text, size_t size_bytes)
 {
-    struct env *env = bench->room.env;
+    struct env *env = bench->fixture.env;
     struct env_file *file;
-    struct op *op = room_op(&bench->room);
+    struct op *op = fixture_op(&bench->fixture);
 
     SUBMIT(op,
-        env_file_open(env, &op->req, path, ENV_FILE_WRITE | ENV_FILE_CREATE, &file, room_on_op));
-    cr_assert_eq(room_wait(op), STATUS_OK);
-    op = room_op(&bench->room);
-    SUBMIT(op, env_file_truncate(env, &op->req, file, 0, room_on_op));
-    cr_assert_eq(room_wait(op), STATUS_OK);
+        env_file_open(env, &op->req, path, ENV_FILE_WRITE | ENV_FILE_CREATE, &file, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
+    op = fixture_op(&bench->fixture);
+    SUBMIT(op, env_file_truncate(env, &op->req, file, 0, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
     if (size_bytes > 0)
-        cr_assert_eq(room_write(&bench->room, file, text, size_bytes, 0), STATUS_OK);
-    room_close_file(&bench->room, file);
+        cr_assert_eq(fixture_write(&bench->fixture, file, text, size_bytes, 0), STATUS_OK);
+    fixture_close_file(&bench->fixture, file);
 }
 
 static void put_pair(struct bench *bench, struct pair pair)
@@ -59,7 +59,7 @@ static void put_pair(struct bench *bench, struct pair pair)
 
 static void pass(struct bench *bench, uint64_t ms)
 {
-    struct env_sim_world *world = (struct env_sim_world *)bench->room.world;
+    struct env_sim_world *world = (struct env_sim_world *)bench->fixture.world;
 
     env_sim_run_until(world, env_sim_now_ns(world) + ms * 1000000u);
 }
@@ -82,8 +82,8 @@ static void bench_open(struct bench *bench)
     char *ca_pem, error[256] = "";
 
     memset(bench, 0, sizeof(*bench));
-    net_room_open_sim_log(&bench->room, 1, LOG_WARN);
-    struct env *env = bench->room.env;
+    net_fixture_open_sim_log(&bench->fixture, 1, LOG_WARN);
+    struct env *env = bench->fixture.env;
     cr_assert_eq(tls_ca_create(env, "CA", &bench->ca), STATUS_OK);
     cr_assert_eq(tls_ca_create(env, "another CA", &bench->other), STATUS_OK);
     cr_assert_eq(tls_ca_export(bench->ca, &ca_pem, NULL), STATUS_OK);
@@ -103,24 +103,24 @@ static void on_closed(void *context)
     struct bench *bench = (struct bench *)context;
 
     bench->is_closed = true;
-    room_wake(&bench->room);
+    fixture_wake(&bench->fixture);
 }
 
 static void bench_close(struct bench *bench)
 {
     tls_files_close(bench->files, on_closed, bench);
     cr_assert(!bench->is_closed, "closed inside the call");
-    room_run(&bench->room, &bench->is_closed);
+    fixture_run(&bench->fixture, &bench->is_closed);
     tls_files_destroy(bench->files);
     tls_context_destroy(bench->context);
     tls_ca_destroy(bench->ca);
     tls_ca_destroy(bench->other);
-    room_close_sim(&bench->room);
+    fixture_close_sim(&bench->fixture);
 }
 
 static uint64_t warnings(struct bench *bench)
 {
-    return log_count(bench->room.env->log, LOG_WARN);
+    return log_count(bench->fixture.env->log, LOG_WARN);
 }
 
 Test(tls_files, a_new_pair_is_taken_up)
@@ -131,7 +131,7 @@ Test(tls_files, a_new_pair_is_taken_up)
     uint64_t first_ms = tls_context_ends_ms(bench.context);
     pass(&bench, LOOK_MS);
     cr_assert_eq(tls_context_ends_ms(bench.context), first_ms);
-    env_sim_clock_skew(net_room_node(0), 20ll * DAY_MS);
+    env_sim_clock_skew(net_fixture_node(0), 20ll * DAY_MS);
     put_pair(&bench, issue(bench.ca, 7, 30));
     pass(&bench, LOOK_MS);
     cr_assert_geq(tls_context_ends_ms(bench.context), first_ms + 20ull * DAY_MS);
@@ -187,7 +187,7 @@ Test(tls_files, what_does_not_fit_is_refused)
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         uint64_t before = warnings(&bench);
 
-        env_sim_clock_skew(net_room_node(0), cases[i].skew_days * DAY_MS);
+        env_sim_clock_skew(net_fixture_node(0), cases[i].skew_days * DAY_MS);
         put(&bench, "node.key", cases[i].key, strlen(cases[i].key));
         put(&bench, "node.pem", cases[i].pem, cases[i].pem_bytes);
         pass(&bench, 5 * LOOK_MS);
@@ -195,7 +195,7 @@ Test(tls_files, what_does_not_fit_is_refused)
         cr_assert_eq(warnings(&bench), before + 1, "case %u: %llu lines", i,
             (unsigned long long)(warnings(&bench) - before));
     }
-    env_sim_clock_skew(net_room_node(0), 0);
+    env_sim_clock_skew(net_fixture_node(0), 0);
     pass(&bench, LOOK_MS); /* the same bytes, at the right time */
     cr_assert_gt(tls_context_ends_ms(bench.context), first_ms);
     bench_close(&bench);
@@ -233,9 +233,9 @@ static void shown(struct bench *bench, const char *line)
     char *text;
     size_t text_bytes;
 
-    metrics_render(bench->room.env->metrics, bench->room.env->mem, &text, &text_bytes);
+    metrics_render(bench->fixture.env->metrics, bench->fixture.env->mem, &text, &text_bytes);
     cr_assert_not_null(strstr(text, line), "%s is not in\n%s", line, text);
-    mem_free(bench->room.env->mem, text);
+    mem_free(bench->fixture.env->mem, text);
 }
 
 Test(tls_files, an_end_is_said_in_time)
@@ -244,12 +244,13 @@ Test(tls_files, an_end_is_said_in_time)
 
     bench_open(&bench);
     for (int64_t day = 0; day < 33; day++) {
-        env_sim_clock_skew(net_room_node(0), day * DAY_MS);
+        env_sim_clock_skew(net_fixture_node(0), day * DAY_MS);
         pass(&bench, 60000);
         /* From the seventh day before the end: one line a day; behind it, ERROR. */
         uint64_t warned = day < 23 ? 0 : (day < 30 ? (uint64_t)day - 22 : 7);
         cr_assert_eq(warnings(&bench), warned, "day %d", (int)day);
-        cr_assert_eq(log_count(bench.room.env->log, LOG_ERROR), day < 30 ? 0 : (uint64_t)day - 29);
+        cr_assert_eq(
+            log_count(bench.fixture.env->log, LOG_ERROR), day < 30 ? 0 : (uint64_t)day - 29);
     }
     shown(&bench, "tidemq_certificate_expires_seconds{certificate=\"node\"} 0\n");
     shown(&bench, "tidemq_certificate_expires_seconds{certificate=\"ca\"} 3");

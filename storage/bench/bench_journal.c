@@ -14,7 +14,7 @@
 #include "base/checksum.h"
 #include "base/env_uv/env_uv.h"
 #include "base/text.h"
-#include "storage/depot.h"
+#include "storage/segment_store.h"
 
 #define DEPTH_MAX   128
 #define SAMPLES_MAX (1u << 21)
@@ -28,12 +28,12 @@ struct lane {
     uint8_t *block;
     struct storage_append_part part;
     struct storage_append_result result;
-    struct depot_append op;
+    struct segment_store_append op;
 };
 
 struct bench {
     struct env *env;
-    struct depot *depot;
+    struct segment_store *store;
     struct lane lanes[DEPTH_MAX];
     uint32_t payload_bytes, depth, inflight, case_index;
     uint64_t seconds_ns, start_ns, end_ns;
@@ -61,7 +61,7 @@ static int by_value(const void *a, const void *b)
 
 static void bench_report(struct bench *bench)
 {
-    const struct journal_stats *now = depot_journal_stats(bench->depot);
+    const struct journal_stats *now = segment_store_journal_stats(bench->store);
     uint64_t ns = bench->end_ns - bench->start_ns, count = bench->sample_count;
     uint64_t commits = now->commits - bench->before.commits;
 
@@ -79,7 +79,7 @@ static void bench_report(struct bench *bench)
     (void)fflush(stdout);
 }
 
-static void lane_on_appended(struct depot_append *op)
+static void lane_on_appended(struct segment_store_append *op)
 {
     struct lane *lane = (struct lane *)op->context;
     struct bench *bench = lane->bench;
@@ -93,7 +93,7 @@ static void lane_on_appended(struct depot_append *op)
         bench->samples[bench->sample_count++] = now_ns - lane->at_ns;
     lane->next++;
     if (lane->next % TRIM_BLOCKS == 0)
-        depot_trim(bench->depot, lane->segment.shard, lane->next - TRIM_BLOCKS / 2);
+        segment_store_trim(bench->store, lane->segment.shard, lane->next - TRIM_BLOCKS / 2);
     if (now_ns - bench->start_ns < bench->seconds_ns) {
         lane_send(lane);
         return;
@@ -123,7 +123,7 @@ static void lane_send(struct lane *lane)
     lane->part.first = lane->part.lac = lane->next;
     lane->part.blocks = bytes_make(lane->block, BLOCK_HEADER_BYTES + bench->payload_bytes);
     lane->at_ns = env_now_ns(bench->env);
-    depot_append(bench->depot, &lane->op);
+    segment_store_append(bench->store, &lane->op);
 }
 
 static void lane_open(struct bench *bench, struct lane *lane, uint32_t index)
@@ -138,7 +138,7 @@ static void lane_open(struct bench *bench, struct lane *lane, uint32_t index)
         .epoch = bench->epoch,
         .count = 1,
         .replica_count = 1 };
-    lane->op = (struct depot_append){ .parts = &lane->part,
+    lane->op = (struct segment_store_append){ .parts = &lane->part,
         .part_count = 1,
         .results = &lane->result,
         .done = lane_on_appended,
@@ -146,7 +146,8 @@ static void lane_open(struct bench *bench, struct lane *lane, uint32_t index)
     lane_send(lane);
 }
 
-static void bench_on_closed(UNUSED struct depot *depot, UNUSED enum status status, void *context)
+static void bench_on_closed(
+    UNUSED struct segment_store *store, UNUSED enum status status, void *context)
 {
     env_uv_stop(((struct bench *)context)->env);
 }
@@ -154,36 +155,36 @@ static void bench_on_closed(UNUSED struct depot *depot, UNUSED enum status statu
 static void bench_next(struct bench *bench)
 {
     if (bench->case_index == ARRAY_COUNT(cases) || (bench->is_smoke && bench->case_index == 3)) {
-        depot_close(bench->depot, bench_on_closed, bench);
+        segment_store_close(bench->store, bench_on_closed, bench);
         return;
     }
     for (uint32_t i = 0; i < bench->depth; i++)
-        depot_delete(bench->depot, bench->lanes[i].segment);
+        segment_store_delete(bench->store, bench->lanes[i].segment);
     bench->payload_bytes = cases[bench->case_index].payload_bytes;
     bench->depth = bench->inflight = cases[bench->case_index].depth;
     bench->epoch++;
     bench->sample_count = 0;
-    bench->before = *depot_journal_stats(bench->depot);
+    bench->before = *segment_store_journal_stats(bench->store);
     bench->start_ns = env_now_ns(bench->env);
     for (uint32_t i = 0; i < bench->depth; i++)
         lane_open(bench, &bench->lanes[i], i);
 }
 
-static void bench_on_started(struct depot *depot, enum status status, void *context)
+static void bench_on_started(struct segment_store *store, enum status status, void *context)
 {
     if (status != STATUS_OK) {
-        printf("%s\n", depot_error(depot));
+        printf("%s\n", segment_store_error(store));
         exit(1);
     }
     bench_next((struct bench *)context);
 }
 
-static void bench_on_recovered(struct depot *depot, enum status status, void *context)
+static void bench_on_recovered(struct segment_store *store, enum status status, void *context)
 {
     if (status != STATUS_OK)
-        bench_on_started(depot, status, context);
+        bench_on_started(store, status, context);
     else
-        depot_start(depot, bench_on_started, context);
+        segment_store_start(store, bench_on_started, context);
 }
 
 static void remove_all(const char *dir)
@@ -204,7 +205,7 @@ int main(int argc, char **argv)
     static struct bench bench = { .seconds_ns = 2000000000u, .epoch = 1 };
     const char *where = ".";
     char dir[512], path[600];
-    struct env_uv_options door = { .log_level = LOG_WARN };
+    struct env_uv_options env_options = { .log_level = LOG_WARN };
 
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--smoke") == 0) {
@@ -217,12 +218,12 @@ int main(int argc, char **argv)
         }
     }
     (void)text_format(dir, sizeof(dir), "%s/bench-journal-XXXXXX", where);
-    if (mkdtemp(dir) == NULL || env_uv_create(&door, &bench.env) != STATUS_OK) {
+    if (mkdtemp(dir) == NULL || env_uv_create(&env_options, &bench.env) != STATUS_OK) {
         printf("cannot make a directory in %s\n", where);
         return 1;
     }
     (void)text_format(path, sizeof(path), "%s/journal", dir);
-    struct depot_options options = { .env = bench.env,
+    struct segment_store_options options = { .env = bench.env,
         .dir = path,
         .incarnation = 1,
         .volume_bytes = MIB(64),
@@ -232,10 +233,10 @@ int main(int argc, char **argv)
     bench.samples = (uint64_t *)mem_alloc(bench.env->mem, SAMPLES_MAX * sizeof(uint64_t));
     for (unsigned i = 0; i < DEPTH_MAX; i++)
         bench.lanes[i].block = (uint8_t *)mem_alloc(bench.env->mem, BLOCK_BYTES_MAX);
-    bench.depot = depot_create(&options);
-    depot_recover(bench.depot, bench_on_recovered, &bench);
+    bench.store = segment_store_create(&options);
+    segment_store_recover(bench.store, bench_on_recovered, &bench);
     env_uv_run(bench.env);
-    depot_destroy(bench.depot);
+    segment_store_destroy(bench.store);
     for (unsigned i = 0; i < DEPTH_MAX; i++)
         mem_free(bench.env->mem, bench.lanes[i].block);
     mem_free(bench.env->mem, bench.samples);

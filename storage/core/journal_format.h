@@ -1,55 +1,33 @@
 /* The journal's bytes. Little endian. A journal is a set of volume files; a volume is a head block
- * and commits behind it, each at a multiple of 4 KiB. One home of the layout:
- *
- * Head, the first 4 KiB of a volume, durable before its first commit:
- *
- *   0 magic u32 "TMQV"  4 version u16 = 1  6 zero u16  8 cluster 16  24 node 16  40 disk 16
- *  56 volume uuid 16    72 number u32 (the file's)     76 zero u32   80 generation u64
- *  88 bytes u64         96 zeroes                    4092 crc32c over the 4,092 bytes before
- *
- * A file that is used again gets a new uuid and the next generation of the whole journal:
- * generations order the volumes, and both are the *seed* of every crc behind the head, so that
- * bytes of an earlier life never validate.
- *
- * Commit, one write, padded with zeroes to 4 KiB:
- *
- *   0 magic u32 "TMQC"  4 version u16 = 1  6 zero u16  8 seq u64  16 previous seq u64
- *  24 last durable seq u64: known durable when this was written, it proves that one
- *  32 generation u64   40 incarnation u64 (of the node)  48 position u64 (its own)
- *  56 entry count u32  60 body bytes u32  64 zeroes 8  72 zero u32
- *  76 crc32c, seeded, over everything, padding included, this field as zero
- *  80 entries
- *
- * Entry: type u16, zero u16, fields bytes u32 (with these 16), tail bytes u32, crc32c, seeded, over
- * the 12 bytes before and the fields behind; fields; tail. So an entry of a damaged commit can
- * still be told from noise, and says whom the damage hit; the tail is blocks, which carry crcs of
- * their own.
- *
- *   APPEND   segment, durable upto u64, lac u64, first u64, base u64, count u32
- *            tail: `count` blocks; count 0 is an announcement of lac. Blocks that stand wholly
- *            below `durable upto` were durable before: copies out of an old volume, which from here
- *            on lie where this entry is. Others begin at the segment's end; one that begins below
- *            it was written again after a doubt, and what was behind it is no longer there
- *
- *   SEGMENT  segment, base u64, replica count u8, uuids
- *
- *   FENCE    shard u64, epoch u64, owner 16, incarnation u64
- *
- *   SEALED   segment, length u64, seal index u64 (meta's log)
- *
- *   TRIM     segment, first u64: indexes below are not needed; all ones: the segment is deleted
- *
- *   MARK     segment, length u64, suspect length u64, health u8, cut u8: what a boot or a read
- *            found; segment of zeroes: doubt about the whole node
- *
- *   TABLE    full copy of what is known, first entry of every volume: doubt u8, counts u32 of
- *            volumes, fences, segments, then their rows
- *
- *   FOOTER   the last commit of a full volume: the next volume's number u32, generation u64, uuid;
- *            count u32 of runs: segment, first u64, count u32, so many times (position u32,
- *            bytes u32, chain u32)
- *
- * A segment is shard u64, epoch u64, seq u32. */
+ * and commits behind it, each at a multiple of 4 KiB. One home of the layout:  Head, the first 4
+ * KiB of a volume, durable before its first commit:    0 magic u32 "TMQV"  4 version u16 = 1  6
+ * zero u16  8 cluster 16  24 node 16  40 disk 16  56 volume uuid 16    72 number u32 (the file's)
+ * 76 zero u32   80 generation u64  88 bytes u64         96 zeroes                    4092 crc32c
+ * over the 4,092 bytes before  A file that is used again gets a new uuid and the next generation of
+ * the whole journal: generations order the volumes, and both are the *seed* of every crc behind the
+ * head, so that bytes of an earlier life never validate.  Commit, one write, padded with zeroes to
+ * 4 KiB:    0 magic u32 "TMQC"  4 version u16 = 1  6 zero u16  8 seq u64  16 previous seq u64  24
+ * last durable seq u64: known durable when this was written, it proves that one  32 generation u64
+ * 40 incarnation u64 (of the node)  48 position u64 (its own)  56 entry count u32  60 body bytes
+ * u32  64 zeroes 8  72 zero u32  76 crc32c, seeded, over everything, padding included, this field
+ * as zero  80 entries  Entry: type u16, zero u16, fields bytes u32 (with these 16), tail bytes u32,
+ * crc32c, seeded, over the 12 bytes before and the fields behind; fields; tail. So an entry of a
+ * damaged commit can still be told from noise, and says whom the damage hit; the tail is blocks,
+ * which carry crcs of their own.    APPEND   segment, durable upto u64, lac u64, first u64, base
+ * u64, count u32            tail: `count` blocks; count 0 is an announcement of lac. Blocks that
+ * stand wholly            below `durable upto` were durable before: copies out of an old volume,
+ * which from here            on lie where this entry is. Others begin at the segment's end; one
+ * that begins below            it was written again after the unverified state, and what was behind
+ * it is no longer there    SEGMENT  segment, base u64, replica count u8, uuids    FENCE    shard
+ * u64, epoch u64, owner 16, incarnation u64    SEALED   segment, length u64, seal index u64 (meta's
+ * log)    TRIM     segment, first u64: indexes below are not needed; all ones: the segment is
+ * deleted    MARK     segment, length u64, suspect length u64, health u8, cut u8: what a boot or a
+ * read            found; segment of zeroes: unverified state about the whole node    TABLE    full
+ * copy of what is known, first entry of every volume: unverified state u8, counts u32 of
+ * volumes, fences, segments, then their rows    FOOTER   the last commit of a full volume: the next
+ * volume's number u32, generation u64, uuid;            count u32 of runs: segment, first u64,
+ * count u32, so many times (position u32,            bytes u32, chain u32)  A segment is shard u64,
+ * epoch u64, seq u32. */
 #pragma once
 
 #include "base/reader.h"
@@ -163,7 +141,7 @@ size_t journal_format_big_begin(struct writer *out, enum journal_entry_type type
 void journal_format_big_end(struct writer *out, uint32_t seed, size_t start);
 
 struct journal_table {
-    bool has_doubt;
+    bool is_unverified;
     uint32_t volume_count, fence_count, segment_count;
 };
 

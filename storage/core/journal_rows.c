@@ -28,7 +28,7 @@ static MUST_USE enum status row_flag_decode(struct reader *in, bool *out)
 
 void journal_rows_table_encode(struct writer *out, const struct journal_table *table)
 {
-    writer_u8(out, table->has_doubt);
+    writer_u8(out, table->is_unverified);
     writer_u32_le(out, table->volume_count);
     writer_u32_le(out, table->fence_count);
     writer_u32_le(out, table->segment_count);
@@ -36,7 +36,7 @@ void journal_rows_table_encode(struct writer *out, const struct journal_table *t
 
 enum status journal_rows_table_decode(struct reader *in, struct journal_table *out)
 {
-    TRY(row_flag_decode(in, &out->has_doubt));
+    TRY(row_flag_decode(in, &out->is_unverified));
     TRY(reader_u32_le(in, &out->volume_count));
     TRY(reader_u32_le(in, &out->fence_count));
     TRY(reader_u32_le(in, &out->segment_count));

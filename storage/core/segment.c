@@ -247,7 +247,7 @@ void segment_trim(struct segment_table *table, struct segment *segment, uint64_t
         segment->corrupt_at = SEGMENT_NOT_CORRUPT;
 }
 
-void segment_doubt(struct segment *segment, uint64_t index)
+void segment_unverified(struct segment *segment, uint64_t index)
 {
     ASSERT(index >= segment->first);
     segment->health = STORAGE_CORRUPT;
@@ -268,7 +268,7 @@ static uint64_t placed_end(const struct segment *segment)
     return runs->count == 0 ? segment->first : segment_run_end(&runs->items[runs->count - 1]);
 }
 
-void segment_settle_doubt(struct segment *segment)
+void segment_settle_unverified(struct segment *segment)
 {
     uint64_t end = placed_end(segment);
 
@@ -287,7 +287,7 @@ void segment_settle_seal(struct segment *segment)
     if (segment->sealed_length == SEGMENT_OPEN)
         return;
     if (segment->durable < segment->sealed_length)
-        segment_settle_doubt(segment);
+        segment_settle_unverified(segment);
     if (segment->corrupt_at < segment->sealed_length) {
         segment->has_bad = true;
         segment->bad_at = segment->corrupt_at;

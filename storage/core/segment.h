@@ -2,7 +2,7 @@
  *   first <= durable <= stored
  *   stored   accepted, its last blocks may still be in the journal's queue (`vlen`)
  *   durable  covered by commits that returned OK
- * A segment in doubt has corrupt_at < durable: the valid prefix ends there.
+ * A segment that is unverified has corrupt_at < durable: the valid prefix ends there.
  *
  * Where its blocks lie is kept in two parts, so that memory does not grow with the blocks that are
  * kept (ADR 0016):
@@ -108,11 +108,12 @@ void segment_trim(struct segment_table *table, struct segment *segment, uint64_t
 uint64_t segment_first_lost(const struct segment *segment, uint64_t from);
 /* The block at `index` could not be validated: the valid prefix ends there. What is behind it stays
  * until the seal says whether it counts. */
-void segment_doubt(struct segment *segment, uint64_t index);
-/* With nothing queued: where nothing valid is behind it, a doubt becomes the length, and the next
- * append goes on there. */
-void segment_settle_doubt(struct segment *segment);
-/* A doubt is about a tail: a seal that is no longer than what is here ends it. What is sealed is
+void segment_unverified(struct segment *segment, uint64_t index);
+/* With nothing queued: where nothing valid is behind it, the unverified state becomes the length,
+ * and the next append goes on there. */
+void segment_settle_unverified(struct segment *segment);
+/* Only a tail is unverified: a seal that is no longer than what is here ends that. What is
+ * sealed is
  * given block by block, whatever is bad before. */
 void segment_settle_seal(struct segment *segment);
 /* Valid and durable, seal or not. */

@@ -163,20 +163,20 @@ enum status segment_rules_append(struct segment_table *table,
         return STATUS_IO;
     TRY(blocks_check(part, limits->block_bytes_max));
     if (segment != NULL)
-        segment_settle_doubt(segment);
+        segment_settle_unverified(segment);
     TRY(place_check(segment, part, accepted));
     if (accepted->count > 0 &&
-        (segment_rules_is_copy(part) ? !limits->has_copy_room : limits->is_full))
+        (segment_rules_is_copy(part) ? !limits->has_copy_space : limits->is_full))
         return STATUS_FULL;
-    if (!limits->has_queue_room)
+    if (!limits->has_queue_space)
         return STATUS_OVERLOAD;
-    if ((segment == NULL || fence == NULL) && !limits->has_segment_room)
+    if ((segment == NULL || fence == NULL) && !limits->has_segment_space)
         return STATUS_FULL; /* it lasts until some are trimmed: the owner tells its clients */
 
     if (segment == NULL) {
         segment =
             segment_create(table, part->segment, part->base, part->replica_count, part->replicas);
-        if (table->has_doubt && part->lac > 0)
+        if (table->is_unverified && part->lac > 0)
             segment->health = STORAGE_LIMBO; /* it was written to before: by us, perhaps */
     }
     accepted->segment = segment;
@@ -204,12 +204,12 @@ enum status segment_rules_fence(struct segment_table *table, const struct storag
         return STATUS_NOT_FOUND;
     if (segment != NULL && segment->base != part->base)
         return STATUS_INVALID;
-    if ((segment == NULL || fence == NULL) && !limits->has_table_room)
+    if ((segment == NULL || fence == NULL) && !limits->has_table_space)
         return STATUS_OVERLOAD;
     if (segment == NULL && part->has_segment) {
         segment =
             segment_create(table, part->segment, part->base, part->replica_count, part->replicas);
-        if (table->has_doubt)
+        if (table->is_unverified)
             segment->health = STORAGE_LIMBO; /* "no" would be a guess: I11 */
     }
     accepted->segment = segment;

@@ -7,11 +7,11 @@
 
 struct segment_limits {
     bool is_failed;           /* the disk: IO */
-    bool is_full;             /* no room for new blocks: FULL */
-    bool has_copy_room;       /* for those that a recovery copies; else FULL */
-    bool has_segment_room;    /* for blocks of one more segment; else FULL */
-    bool has_queue_room;      /* else OVERLOAD */
-    bool has_table_room;      /* for one more segment or fence of FENCE; else OVERLOAD */
+    bool is_full;             /* no space for new blocks: FULL */
+    bool has_copy_space;      /* for those that a recovery copies; else FULL */
+    bool has_segment_space;   /* for blocks of one more segment; else FULL */
+    bool has_queue_space;     /* else OVERLOAD */
+    bool has_table_space;     /* for one more segment or fence of FENCE; else OVERLOAD */
     uint32_t block_bytes_max; /* what a volume can hold: TOO_LARGE */
 };
 

@@ -1,7 +1,7 @@
 /* Where the older blocks of a segment lie: runs, in the order of their indexes, none over another.
  * A run is all that one volume has of the segment one behind the other; where each single block
  * lies stands in the volume's rows (volume_rows.h). Of two places of one block the one in the later
- * volume counts: it was written again after a doubt, or moved. */
+ * volume counts: it was written again after the unverified state, or moved. */
 #pragma once
 
 #include "base/mem.h"

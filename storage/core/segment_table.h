@@ -14,7 +14,7 @@ struct fence {
     struct owner_id owner; /* zero uuid: only the epoch is known (meta's, at boot) */
     bool is_recorded;
     uint64_t trim;        /* log positions below it are not needed, says meta */
-    uint64_t snapshot;    /* depot_names.c: the last one that named the shard */
+    uint64_t snapshot;    /* segment_store_names.c: the last one that named the shard */
     uint64_t named_epoch; /* as it said */
     uint32_t next_seq;
 
@@ -30,7 +30,7 @@ struct segment_table {
     uint32_t segment_count, fence_count;
     uint64_t index_bytes; /* of memory, for the places of blocks: runs and tails */
     uint64_t runs_bytes;  /* of it, what stays until retention */
-    bool has_doubt;       /* this node cannot say "no": an unknown segment is LIMBO (I11) */
+    bool is_unverified;   /* this node cannot say "no": an unknown segment is LIMBO (I11) */
 };
 
 void segment_table_init(struct segment_table *table, struct mem *mem);

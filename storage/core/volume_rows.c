@@ -34,7 +34,7 @@ void volume_rows_drop(struct volume *volume)
 }
 
 /* The one used last stays, however large it is: its reader waits for it. */
-static void rows_make_room(struct volumes *volumes)
+static void rows_make_space(struct volumes *volumes)
 {
     struct volume *volume, *next;
 
@@ -70,7 +70,7 @@ void volume_rows_let_go(struct volume *volume)
     volumes->rows_kept_bytes -= volume->rows_capacity;
     volumes->rows_bytes += volume->rows_capacity;
     DL_APPEND2(volumes->loaded, volume, loaded_prev, loaded_next);
-    rows_make_room(volumes);
+    rows_make_space(volumes);
 }
 
 uint32_t volume_rows_add(struct volume *volume, const struct volume_row *rows, uint32_t count)

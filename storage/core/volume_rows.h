@@ -1,7 +1,7 @@
 /* Where the single blocks of a volume lie, in memory: rows of (position, bytes, chain), at the same
  * places as in the volume's footer. Those of a full volume are loaded when somebody reads old
- * blocks, and let go when others need the room. *Kept* are the rows that no footer has: of a volume
- * that got none, of a rotten one, and of what was moved into the volume that is written. */
+ * blocks, and let go when others need the space. *Kept* are the rows that no footer has: of a
+ * volume that got none, of a rotten one, and of what was moved into the volume that is written. */
 #pragma once
 
 #include "storage/volumes.h"

@@ -50,13 +50,13 @@ static struct owner_id draw_owner(struct input *in)
     return owner;
 }
 
-static void make_blocks(struct input *in, struct storage_append_part *part, uint8_t *room)
+static void make_blocks(struct input *in, struct storage_append_part *part, uint8_t *space)
 {
     uint32_t chain = part->chain_prev;
     uint8_t bend = draw(in);
 
     for (uint32_t i = 0; i < part->count && i < BLOCKS_MAX; i++) {
-        uint8_t *frame = room + (size_t)i * BLOCK_BYTES;
+        uint8_t *frame = space + (size_t)i * BLOCK_BYTES;
         struct block_header header = { .segment = part->segment,
             .index = part->first + i + (bend == 1),
             .base = part->base + (bend == 2),
@@ -70,13 +70,13 @@ static void make_blocks(struct input *in, struct storage_append_part *part, uint
         header.chain = chain = block_chain(chain, &header) ^ (bend == 3);
         block_header_encode(&header, frame);
     }
-    part->blocks = bytes_make(room, u64_min(part->count, BLOCKS_MAX) * BLOCK_BYTES);
+    part->blocks = bytes_make(space, u64_min(part->count, BLOCKS_MAX) * BLOCK_BYTES);
 }
 
 static void append(
     struct input *in, struct segment_table *table, const struct segment_limits *limits)
 {
-    uint8_t room[BLOCKS_MAX * BLOCK_BYTES];
+    uint8_t space[BLOCKS_MAX * BLOCK_BYTES];
     struct segment_accepted accepted;
     struct storage_append_part part = { .segment = draw_segment(in),
         .owner = draw_owner(in),
@@ -94,7 +94,7 @@ static void append(
             part.first = segment->stored;
         part.chain_prev = segment_chain(segment, part.first);
     }
-    make_blocks(in, &part, room);
+    make_blocks(in, &part, space);
     uint64_t stored = segment == NULL ? 0 : segment->stored;
     enum status status = segment_rules_append(table, &part, limits, &accepted);
     if (status != STATUS_OK) {
@@ -150,10 +150,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         uint8_t op = draw(&in);
         struct segment_limits limits = { .is_failed = op % 32 == 31,
             .is_full = op / 32 == 1,
-            .has_copy_room = op / 32 != 1,
-            .has_queue_room = op / 32 != 2,
-            .has_segment_room = op / 32 != 3,
-            .has_table_room = op / 32 != 4,
+            .has_copy_space = op / 32 != 1,
+            .has_queue_space = op / 32 != 2,
+            .has_segment_space = op / 32 != 3,
+            .has_table_space = op / 32 != 4,
             .block_bytes_max = 4096 };
         struct segment *segment = segment_table_find(&table, draw_segment(&in));
         bool is_short;
@@ -164,7 +164,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
             fence(&in, &table, &limits);
         else if (segment != NULL)
             (void)segment_rules_seal(segment, number(&in), number(&in), &is_short);
-        table.has_doubt = op / 32 == 4;
+        table.is_unverified = op / 32 == 4;
         check(&table);
     }
     segment_table_deinit(&table);

@@ -1,4 +1,4 @@
-/* What the owners sent and heard: the model a reopened depot is compared with. */
+/* What the owners sent and heard: the model a reopened segment store is compared with. */
 #pragma once
 
 #include "base/prng.h"
@@ -24,7 +24,7 @@ struct model_segment {
     uint64_t trim;                      /* indexes below may be gone */
     bool is_created;                    /* something about it was acknowledged */
     bool is_deleted;
-    bool was_cut; /* the depot said so, and it is not sealed yet */
+    bool was_cut; /* the segment store said so, and it is not sealed yet */
 };
 
 enum model_state { MODEL_FENCE, MODEL_FENCING, MODEL_SERVING };

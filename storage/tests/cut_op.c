@@ -70,7 +70,7 @@ static void take_append(struct cut_run *run, const struct storage_append_part *p
         (unsigned long long)result->durable_length, (unsigned long long)segment->acked);
 }
 
-static void on_append(struct depot_append *append)
+static void on_append(struct segment_store_append *append)
 {
     struct cut_op *op = (struct cut_op *)append->context;
 
@@ -132,11 +132,11 @@ void cut_op_append(struct cut_run *run)
     op->append.results = op->results;
     op->append.done = on_append;
     op->append.context = op;
-    depot_append(run->depot, &op->append);
+    segment_store_append(run->store, &op->append);
 }
 
 /* The fence's answer is the recovery read: seal the last segment there, open the next. */
-static void on_fence(struct depot_fence *fence)
+static void on_fence(struct segment_store_fence *fence)
 {
     struct cut_op *op = (struct cut_op *)fence->context;
     struct cut_run *run = op->run;
@@ -165,7 +165,8 @@ static void on_fence(struct depot_fence *fence)
         segment->was_cut = false;
         base = segment->base + segment->sealed_length;
         if (cut_chance(run, 800))
-            depot_seal(run->depot, segment->id, segment->sealed_length, segment->seal_index);
+            segment_store_seal(
+                run->store, segment->id, segment->sealed_length, segment->seal_index);
         run->result->seals++;
     }
     shard->state = MODEL_SERVING;
@@ -196,7 +197,7 @@ void cut_op_fence(struct cut_run *run, struct model_shard *shard)
         op->fence_part.base = segment->base;
         op->fence_part.replica_count = segment->replica_count;
     }
-    op->fence = (struct depot_fence){
+    op->fence = (struct segment_store_fence){
         .parts = &op->fence_part,
         .part_count = 1,
         .results = &op->fence_result,
@@ -204,7 +205,7 @@ void cut_op_fence(struct cut_run *run, struct model_shard *shard)
         .context = op,
     };
     run->result->fences++;
-    depot_fence(run->depot, &op->fence);
+    segment_store_fence(run->store, &op->fence);
 }
 
 void cut_op_trim(struct cut_run *run, struct model_shard *shard)
@@ -223,18 +224,18 @@ void cut_op_trim(struct cut_run *run, struct model_shard *shard)
             segment->trim = u64_min(shard->trim - segment->base, segment->acked);
     }
     run->result->trims++;
-    depot_trim(run->depot, shard->id, shard->trim);
+    segment_store_trim(run->store, shard->id, shard->trim);
     segment = &shard->segments[cut_draw(run, 0, shard->segment_count - 1)];
     if (segment->sealed_length != SEGMENT_OPEN && segment->trim == segment->sealed_length) {
         segment->is_deleted = true;
         run->result->deletes++;
-        depot_delete(run->depot, segment->id);
+        segment_store_delete(run->store, segment->id);
     }
 }
 
 static void check_blocks(struct cut_run *run, struct cut_op *op)
 {
-    struct depot_read *read = &op->read;
+    struct segment_store_read *read = &op->read;
     struct model_shard *shard = shard_of(run, read->request.segment.shard);
     struct model_segment *segment = NULL;
     struct bytes rest = read->result.blocks;
@@ -262,7 +263,7 @@ static void check_blocks(struct cut_run *run, struct cut_op *op)
     run->result->blocks_read += read->result.count;
 }
 
-void cut_op_on_read(struct depot_read *read)
+void cut_op_on_read(struct segment_store_read *read)
 {
     struct cut_op *op = (struct cut_op *)read->context;
     struct cut_run *run = op->run;

@@ -11,9 +11,9 @@ enum op_kind { OP_APPEND, OP_FENCE, OP_READ };
 struct cut_op {
     struct cut_run *run;
     enum op_kind kind;
-    struct depot_append append;
-    struct depot_fence fence;
-    struct depot_read read;
+    struct segment_store_append append;
+    struct segment_store_fence fence;
+    struct segment_store_read read;
     struct storage_append_part parts[MODEL_SHARDS];
     struct storage_append_result results[MODEL_SHARDS];
     struct storage_fence_part fence_part;
@@ -29,7 +29,7 @@ struct cut_run {
     struct env_sim_world *world;
     struct env_sim_node *node;
     struct env *env;
-    struct depot *depot;
+    struct segment_store *store;
     struct cut_op *ops;
     uint32_t op_count;
     uint64_t incarnation;
@@ -51,8 +51,8 @@ void cut_op_free(struct cut_op *op);
 void cut_op_append(struct cut_run *run);
 void cut_op_fence(struct cut_run *run, struct model_shard *shard);
 void cut_op_trim(struct cut_run *run, struct model_shard *shard);
-void cut_op_on_read(struct depot_read *read);
-/* The reopened depot against the model. */
+void cut_op_on_read(struct segment_store_read *read);
+/* The reopened segment store against the model. */
 void cut_check(struct cut_run *run);
 /* A drawn bit of a drawn commit, or of a head, while the power is off. */
 void cut_rot(struct cut_run *run);

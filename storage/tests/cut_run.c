@@ -40,7 +40,7 @@ bool cut_chance(struct cut_run *run, uint32_t in_thousand)
 
 /* ---- running --------------------------------------------------------------------------------- */
 
-static void on_depot(UNUSED struct depot *depot, enum status status, void *context)
+static void on_store(UNUSED struct segment_store *store, enum status status, void *context)
 {
     struct cut_run *run = (struct cut_run *)context;
 
@@ -60,39 +60,40 @@ bool cut_wait_done(struct cut_run *run)
     return env_sim_node_is_up(run->node);
 }
 
-/* What meta says at a boot. Seals that nobody told the depot yet come now. */
+/* What meta says at a boot. Seals that nobody told the segment store yet come now. */
 static void tell_meta(struct cut_run *run)
 {
     for (unsigned s = 0; s < MODEL_SHARDS; s++) {
         struct model_shard *shard = &run->model.shards[s];
 
         if (run->has_rot)
-            depot_floor(run->depot, shard->id, shard->epoch, shard->owner);
+            segment_store_floor(run->store, shard->id, shard->epoch, shard->owner);
         for (uint32_t i = 0; i < shard->segment_count; i++) {
             struct model_segment *segment = &shard->segments[i];
 
             bool is_sealed = segment->sealed_length != SEGMENT_OPEN;
-            const struct depot_expected expected = { .id = segment->id,
+            const struct segment_store_expected expected = { .id = segment->id,
                 .base = segment->base,
                 .sealed_length = is_sealed ? segment->sealed_length : 0,
                 .replica_count = segment->replica_count,
                 .replicas = (const struct uuid[REPLICAS_MAX]){ { { 7 } } } };
 
             if (segment->is_deleted)
-                depot_delete(run->depot, segment->id);
+                segment_store_delete(run->store, segment->id);
             else if (segment->is_created)
-                depot_doubt_expect(run->depot, &expected);
+                segment_store_unverified_expect(run->store, &expected);
             if (!segment->is_deleted && is_sealed)
-                depot_seal(run->depot, segment->id, segment->sealed_length, segment->seal_index);
+                segment_store_seal(
+                    run->store, segment->id, segment->sealed_length, segment->seal_index);
         }
-        depot_trim(run->depot, shard->id, shard->trim);
+        segment_store_trim(run->store, shard->id, shard->trim);
     }
 }
 
 static bool boot(struct cut_run *run)
 {
     struct uuid id = { { 7 } };
-    struct depot_options options = {
+    struct segment_store_options options = {
         .dir = "journal",
         .cluster = id,
         .node = id,
@@ -114,37 +115,38 @@ static bool boot(struct cut_run *run)
     run->env = env_sim_node_start(run->node);
     options.env = run->env;
     options.incarnation = ++run->incarnation;
-    run->depot = depot_create(&options);
+    run->store = segment_store_create(&options);
     run->is_done = false;
-    depot_recover(run->depot, on_depot, run);
+    segment_store_recover(run->store, on_store, run);
     if (!cut_wait_done(run))
         return false;
     if (run->status != STATUS_OK) {
         if (!run->has_rot || !run->may_refuse)
-            cut_fail(run, "recover: %s: %s", status_name(run->status), depot_error(run->depot));
+            cut_fail(
+                run, "recover: %s: %s", status_name(run->status), segment_store_error(run->store));
         return false;
     }
-    if (depot_was_torn(run->depot))
+    if (segment_store_was_torn(run->store))
         run->result->torn++;
-    if (depot_was_torn(run->depot) && was_closed && !run->has_rot)
+    if (segment_store_was_torn(run->store) && was_closed && !run->has_rot)
         cut_fail(run, "a torn tail after an orderly stop");
-    run->result->gaps += depot_scan(run->depot)->gap_count;
+    run->result->gaps += segment_store_scan(run->store)->gap_count;
     tell_meta(run);
     run->is_done = false;
-    depot_start(run->depot, on_depot, run);
+    segment_store_start(run->store, on_store, run);
     if (!cut_wait_done(run))
         return false;
     if (run->status != STATUS_OK)
-        cut_fail(run, "start: %s: %s", status_name(run->status), depot_error(run->depot));
-    run->result->cut_marks += depot_stats(run->depot)->cut_at_boot;
+        cut_fail(run, "start: %s: %s", status_name(run->status), segment_store_error(run->store));
+    run->result->cut_marks += segment_store_stats(run->store)->cut_at_boot;
     return !cut_has_failed(run);
 }
 
 /* An orderly stop: false if the power went before its end. */
-static bool close_depot(struct cut_run *run)
+static bool close_store(struct cut_run *run)
 {
     run->is_done = false;
-    depot_close(run->depot, on_depot, run);
+    segment_store_close(run->store, on_store, run);
     if (!cut_wait_done(run))
         return false;
     run->result->closes++;
@@ -156,18 +158,18 @@ static void power_off(struct cut_run *run)
     struct cut_op *op, *next;
 
     if (env_sim_node_is_up(run->node)) {
-        if (run->depot != NULL) {
-            struct depot_gauges gauges;
+        if (run->store != NULL) {
+            struct segment_store_gauges gauges;
 
-            depot_gauges(run->depot, &gauges);
-            run->result->switched += depot_journal_stats(run->depot)->volumes_switched;
+            segment_store_gauges(run->store, &gauges);
+            run->result->switched += segment_store_journal_stats(run->store)->volumes_switched;
             run->result->recycled += gauges.recycled;
             run->result->returned += gauges.returned;
-            run->result->moved_bytes += depot_journal_stats(run->depot)->moved_bytes;
+            run->result->moved_bytes += segment_store_journal_stats(run->store)->moved_bytes;
         }
         env_sim_node_crash(run->node);
     }
-    run->depot = NULL;
+    run->store = NULL;
     DL_FOREACH_SAFE(run->ops, op, next)
     cut_op_free(op);
     for (unsigned s = 0; s < MODEL_SHARDS; s++) {
@@ -229,9 +231,9 @@ static void work(struct cut_run *run)
     env_sim_crash_at_disk_op(run->node, 0);
     env_sim_disk_fail(run->node, 0);
     if (env_sim_node_is_up(run->node) && !cut_has_failed(run) && cut_chance(run, 500)) {
-        bool is_failed = depot_is_failed(run->depot);
+        bool is_failed = segment_store_is_failed(run->store);
 
-        run->was_closed = close_depot(run) && !is_failed;
+        run->was_closed = close_store(run) && !is_failed;
     }
     env_sim_disk_limit(run->node, 0);
 }
@@ -306,7 +308,7 @@ void cut_run(const struct cut_options *options, struct cut_result *result)
         one_cut(&run);
     if (env_sim_log_errors(run.world) > 0)
         cut_fail(&run, "an ERROR was logged");
-    if (run.depot != NULL)
+    if (run.store != NULL)
         power_off(&run);
     result->trace = env_sim_trace_hash(run.world);
     model_deinit(&run.model);

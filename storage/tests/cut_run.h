@@ -1,9 +1,10 @@
-/* The power-cut campaign: owners of a few shards write to one depot on a simulated disk; the power
- * is cut at a drawn disk operation; the depot is opened again and compared with what was sent and
- * what was acknowledged. With rot, a drawn bit of what was durable flips while the power is off. */
+/* The power-cut campaign: owners of a few shards write to one segment store on a simulated disk;
+ * the power is cut at a drawn disk operation; the segment store is opened again and compared with
+ * what was sent and what was acknowledged. With rot, a drawn bit of what was durable flips while
+ * the power is off. */
 #pragma once
 
-#include "storage/depot.h"
+#include "storage/segment_store.h"
 
 struct cut_options {
     uint64_t seed;

@@ -4,7 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "base/checksum.h"
-#include "storage/tests/depot_room.h"
+#include "storage/tests/segment_store_fixture.h"
 
 #define VOLUME "journal/00000001.vol"
 
@@ -16,9 +16,9 @@ static void on_written(struct env_req *req)
     is_written = true;
 }
 
-static void wait_written(struct depot_room *room)
+static void wait_written(struct segment_store_fixture *fixture)
 {
-    cr_assert(env_sim_run_while_not(room->world, &is_written, 1000000000u));
+    cr_assert(env_sim_run_while_not(fixture->world, &is_written, 1000000000u));
     is_written = false;
 }
 
@@ -30,9 +30,9 @@ static void put_u32(uint8_t *at, uint32_t value)
 }
 
 /* Its last commit is one of a later version, or has an entry of one. */
-static void write_later(struct depot_room *room, bool is_entry)
+static void write_later(struct segment_store_fixture *fixture, bool is_entry)
 {
-    struct env *env = env_sim_node_start(room->node);
+    struct env *env = env_sim_node_start(fixture->node);
     struct journal_commit commit, last = { 0 };
     struct journal_head head;
     struct env_file *file = NULL;
@@ -43,7 +43,7 @@ static void write_later(struct depot_room *room, bool is_entry)
     size_t size_bytes;
 
     mem_init(&mem, 0);
-    cr_assert_eq(env_sim_disk_read(room->node, VOLUME, &mem, &bytes, &size_bytes), STATUS_OK);
+    cr_assert_eq(env_sim_disk_read(fixture->node, VOLUME, &mem, &bytes, &size_bytes), STATUS_OK);
     cr_assert_eq(
         journal_format_head_decode(bytes_make(bytes, JOURNAL_PAGE_BYTES), &head), STATUS_OK);
     uint32_t seed = journal_format_seed(head.volume, head.generation);
@@ -70,12 +70,12 @@ static void write_later(struct depot_room *room, bool is_entry)
         put_u32(base + 76, crc32c(seed, base, commit_bytes));
     }
     env_file_open(env, &req, VOLUME, ENV_FILE_WRITE, &file, on_written);
-    wait_written(room);
+    wait_written(fixture);
     env_file_write(env, &req, file, base, commit_bytes, last.position, on_written);
-    wait_written(room);
+    wait_written(fixture);
     env_file_sync(env, &req, file, on_written);
-    wait_written(room);
-    env_sim_node_crash(room->node);
+    wait_written(fixture);
+    env_sim_node_crash(fixture->node);
     mem_free(&mem, bytes);
     mem_deinit(&mem);
 }
@@ -83,29 +83,31 @@ static void write_later(struct depot_room *room, bool is_entry)
 Test(journal_later, is_left_alone)
 {
     for (unsigned is_entry = 0; is_entry < 2; is_entry++) {
-        struct depot_room room;
-        struct room_append what = { .segment = room_segment(1, 1, 1), .count = 1 };
+        struct segment_store_fixture fixture;
+        struct fixture_append what = { .segment = fixture_segment(1, 1, 1), .count = 1 };
         uint8_t *before, *after;
         size_t before_bytes, after_bytes;
         struct mem mem;
 
         mem_init(&mem, 0);
-        depot_room_open(&room, 30 + is_entry);
-        cr_assert(depot_room_boot(&room));
-        depot_room_append_some(&room, &what, 5);
-        depot_room_power_cut(&room);
-        write_later(&room, is_entry != 0);
-        cr_assert_eq(env_sim_disk_read(room.node, VOLUME, &mem, &before, &before_bytes), STATUS_OK);
-        cr_assert_not(depot_room_recover(&room));
-        cr_expect_eq(room.status, STATUS_VERSION);
-        cr_expect_not_null(strstr(depot_error(room.depot), "start that version here"));
-        depot_room_close(&room);
-        cr_assert_eq(env_sim_disk_read(room.node, VOLUME, &mem, &after, &after_bytes), STATUS_OK);
+        segment_store_fixture_open(&fixture, 30 + is_entry);
+        cr_assert(segment_store_fixture_boot(&fixture));
+        segment_store_fixture_append_some(&fixture, &what, 5);
+        segment_store_fixture_power_cut(&fixture);
+        write_later(&fixture, is_entry != 0);
+        cr_assert_eq(
+            env_sim_disk_read(fixture.node, VOLUME, &mem, &before, &before_bytes), STATUS_OK);
+        cr_assert_not(segment_store_fixture_recover(&fixture));
+        cr_expect_eq(fixture.status, STATUS_VERSION);
+        cr_expect_not_null(strstr(segment_store_error(fixture.store), "start that version here"));
+        segment_store_fixture_close(&fixture);
+        cr_assert_eq(
+            env_sim_disk_read(fixture.node, VOLUME, &mem, &after, &after_bytes), STATUS_OK);
         cr_expect_eq(after_bytes, before_bytes);
         cr_expect_eq(memcmp(after, before, before_bytes), 0);
         mem_free(&mem, before);
         mem_free(&mem, after);
         mem_deinit(&mem);
-        depot_room_free(&room);
+        segment_store_fixture_free(&fixture);
     }
 }

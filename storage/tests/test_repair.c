@@ -1,12 +1,12 @@
 /* Goal: what a copy lacks is fetched from a replica that has it, in the background, and a stop does
- * not wait for it. Method: a depot on a simulated disk; the connections to the others are the
- * functions below, answered with blocks made by hand. */
+ * not wait for it. Method: a segment store on a simulated disk; the connections to the others are
+ * the functions below, answered with blocks made by hand. */
 #include "storage/repair.h"
 
 #include <criterion/criterion.h>
 
-#include "net/stub_storage.h"
-#include "storage/tests/depot_room.h"
+#include "net/storage_client.h"
+#include "storage/tests/segment_store_fixture.h"
 
 #define ANSWER_BYTES_MAX KIB(16)
 
@@ -15,7 +15,7 @@ static struct {
     struct env *env;
     struct env_timer timer;
     struct rpc_call *call;
-    const struct room_append *what;
+    const struct fixture_append *what;
     bool is_up[2];
     enum status status[2]; /* of a READ */
     bool is_other[2];      /* it gives blocks that are not ours */
@@ -30,30 +30,30 @@ static uint32_t peer_of(struct uuid node)
     return node.bytes[0] == 8 ? 0 : 1;
 }
 
-struct stub_storage *stub_storage_create(const struct stub_storage_options *options)
+struct storage_client *storage_client_create(const struct storage_client_options *options)
 {
     memset(&peers, 0, sizeof(peers)); /* of a node that is gone */
     peers.env = options->env;
-    return (struct stub_storage *)(void *)&peers;
+    return (struct storage_client *)(void *)&peers;
 }
 
-void stub_storage_node(
-    struct stub_storage *stub, struct uuid node, const struct env_address *address)
+void storage_client_node(
+    struct storage_client *client, struct uuid node, const struct env_address *address)
 {
-    (void)stub;
+    (void)client;
     (void)address;
     peers.is_up[peer_of(node)] = true;
 }
 
-bool stub_storage_is_up(const struct stub_storage *stub, struct uuid node)
+bool storage_client_is_up(const struct storage_client *client, struct uuid node)
 {
-    (void)stub;
+    (void)client;
     return peers.is_up[peer_of(node)];
 }
 
-void stub_storage_remove(struct stub_storage *stub, struct uuid node)
+void storage_client_remove(struct storage_client *client, struct uuid node)
 {
-    (void)stub;
+    (void)client;
     peers.is_up[peer_of(node)] = false;
 }
 
@@ -63,7 +63,7 @@ static void on_answer(struct env_timer *timer)
     struct reader in = { peers.call->payload };
     struct storage_read_request request;
     struct storage_read_result result = { .count = 3 };
-    struct room_append what = *peers.what;
+    struct fixture_append what = *peers.what;
     struct writer out = writer_make(peers.answer, sizeof(peers.answer));
     size_t used = 0;
 
@@ -71,7 +71,7 @@ static void on_answer(struct env_timer *timer)
     cr_assert_eq(storage_read_decode(&in, &request), STATUS_OK);
     what.segment.seq += peers.is_other[peers.at];
     for (uint64_t i = 0; i < result.count; i++)
-        used += room_block(&what, request.index + i, blocks + used);
+        used += fixture_block(&what, request.index + i, blocks + used);
     result.blocks = bytes_make(blocks, used);
     storage_read_result_encode(&out, &result);
     cr_assert_not(out.failed);
@@ -80,18 +80,18 @@ static void on_answer(struct env_timer *timer)
     peers.call->done(peers.call);
 }
 
-void stub_storage_call(struct stub_storage *stub, struct uuid node, struct rpc_call *call)
+void storage_client_call(struct storage_client *client, struct uuid node, struct rpc_call *call)
 {
-    (void)stub;
+    (void)client;
     peers.call = call;
     peers.at = peer_of(node);
     peers.call_count++;
     env_timer_after_ms(peers.env, &peers.timer, 2, on_answer);
 }
 
-void stub_storage_cancel(struct stub_storage *stub, struct uuid node, struct rpc_call *call)
+void storage_client_cancel(struct storage_client *client, struct uuid node, struct rpc_call *call)
 {
-    (void)stub;
+    (void)client;
     (void)node;
     cr_assert_eq(call, peers.call);
     env_timer_stop(peers.env, &peers.timer);
@@ -103,9 +103,10 @@ static void on_closed(struct env_timer *timer)
     peers.closed(peers.closed_context);
 }
 
-void stub_storage_close(struct stub_storage *stub, void (*closed)(void *context), void *context)
+void storage_client_close(
+    struct storage_client *client, void (*closed)(void *context), void *context)
 {
-    (void)stub;
+    (void)client;
     peers.closed = closed;
     peers.closed_context = context;
     env_timer_after_ms(peers.env, &peers.timer, 1, on_closed);
@@ -118,24 +119,26 @@ static void on_repair_closed(void *context)
     *(bool *)context = true;
 }
 
-static void run_ms(struct depot_room *room, uint64_t ms)
+static void run_ms(struct segment_store_fixture *fixture, uint64_t ms)
 {
-    env_sim_run_until(room->world, env_sim_now_ns(room->world) + ms * 1000000u);
+    env_sim_run_until(fixture->world, env_sim_now_ns(fixture->world) + ms * 1000000u);
 }
 
 /* Four of ten blocks are here. */
-static struct repair *open_short(struct depot_room *room, struct room_append *what, uint64_t seed)
+static struct repair *open_short(
+    struct segment_store_fixture *fixture, struct fixture_append *what, uint64_t seed)
 {
     struct meta_node row = { .role = META_ROLE_STORAGE, .rpc = BYTES_LITERAL("127.0.0.1:9711") };
     struct uuid replicas[REPLICAS_MAX] = { { { 7 } }, { { 8 } }, { { 9 } } };
 
-    depot_room_open(room, seed);
-    cr_assert(depot_room_boot(room));
-    depot_room_append_some(room, what, 4);
-    struct segment *segment = segment_table_find(depot_table(room->depot), what->segment);
+    segment_store_fixture_open(fixture, seed);
+    cr_assert(segment_store_fixture_boot(fixture));
+    segment_store_fixture_append_some(fixture, what, 4);
+    struct segment *segment =
+        segment_table_find(segment_store_table(fixture->store), what->segment);
     memcpy(segment->replicas, replicas, sizeof(replicas));
     const struct repair_options options = {
-        .env = room->env, .node = replicas[0], .depot = room->depot
+        .env = fixture->env, .node = replicas[0], .store = fixture->store
     };
     struct repair *repair = repair_create(&options);
     peers.what = what;
@@ -144,20 +147,21 @@ static struct repair *open_short(struct depot_room *room, struct room_append *wh
         row.uuid = replicas[i];
         repair_on_node(repair, &row);
     }
-    depot_seal(room->depot, what->segment, 10, 7);
+    segment_store_seal(fixture->store, what->segment, 10, 7);
     return repair;
 }
 
 Test(repair, takes_it_from_who_has_it)
 {
     for (unsigned i = 0; i < 4; i++) {
-        struct depot_room room;
-        struct room_append what = {
-            .segment = room_segment(1, 1, 1), .count = 1, .replica_count = 3
+        struct segment_store_fixture fixture;
+        struct fixture_append what = {
+            .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
         };
         bool is_closed = false;
-        struct repair *repair = open_short(&room, &what, 1 + i);
-        struct segment *segment = segment_table_find(depot_table(room.depot), what.segment);
+        struct repair *repair = open_short(&fixture, &what, 1 + i);
+        struct segment *segment =
+            segment_table_find(segment_store_table(fixture.store), what.segment);
 
         if (i == 1)
             peers.status[0] = STATUS_CORRUPT;
@@ -165,63 +169,67 @@ Test(repair, takes_it_from_who_has_it)
             peers.is_other[0] = true;
         else if (i == 3)
             peers.is_up[0] = peers.is_up[1] = false;
-        run_ms(&room, 9000);
+        run_ms(&fixture, 9000);
         cr_assert_eq(peers.call_count, 0, "its owner may still send it");
-        run_ms(&room, 4000);
+        run_ms(&fixture, 4000);
         cr_assert_eq(segment->durable, i == 3 ? 4 : 10, "case %u", i);
         peers.is_up[1] = true;
-        run_ms(&room, 70000);
+        run_ms(&fixture, 70000);
         cr_assert_eq(segment->durable, 10);
         cr_assert_leq(peers.call_count, 4);
-        depot_room_read_all(&room, &what, 0, 10);
+        segment_store_fixture_read_all(&fixture, &what, 0, 10);
         repair_close(repair, on_repair_closed, &is_closed);
-        cr_assert(depot_room_wait(&room, &is_closed));
+        cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
         peers.call_count = 0;
         peers.is_other[0] = false;
-        depot_room_free(&room);
+        segment_store_fixture_free(&fixture);
     }
 }
 
 /* The others were away for half a day: when they are back, it goes on at once. */
 Test(repair, goes_on_when_the_others_are_back)
 {
-    struct depot_room room;
-    struct room_append what = { .segment = room_segment(1, 1, 1), .count = 1, .replica_count = 3 };
+    struct segment_store_fixture fixture;
+    struct fixture_append what = {
+        .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
+    };
     bool is_closed = false;
-    struct repair *repair = open_short(&room, &what, 50);
-    struct segment *segment = segment_table_find(depot_table(room.depot), what.segment);
+    struct repair *repair = open_short(&fixture, &what, 50);
+    struct segment *segment = segment_table_find(segment_store_table(fixture.store), what.segment);
 
     peers.is_up[0] = peers.is_up[1] = false;
-    run_ms(&room, 43200000);
+    run_ms(&fixture, 43200000);
     cr_assert_eq(segment->durable, 4);
     peers.is_up[1] = true;
-    run_ms(&room, 5000);
+    run_ms(&fixture, 5000);
     cr_expect_eq(segment->durable, 10);
     repair_close(repair, on_repair_closed, &is_closed);
-    cr_assert(depot_room_wait(&room, &is_closed));
-    depot_room_free(&room);
+    cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
+    segment_store_fixture_free(&fixture);
 }
 
 /* The one that has it was away for half a day, another one that lacks it as well was there. */
 Test(repair, goes_on_when_the_one_that_has_it_is_back)
 {
-    struct depot_room room;
-    struct room_append what = { .segment = room_segment(1, 1, 1), .count = 1, .replica_count = 3 };
+    struct segment_store_fixture fixture;
+    struct fixture_append what = {
+        .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
+    };
     bool is_closed = false;
-    struct repair *repair = open_short(&room, &what, 52);
-    struct segment *segment = segment_table_find(depot_table(room.depot), what.segment);
+    struct repair *repair = open_short(&fixture, &what, 52);
+    struct segment *segment = segment_table_find(segment_store_table(fixture.store), what.segment);
 
     peers.status[0] = STATUS_AGAIN;
     peers.is_up[1] = false;
-    run_ms(&room, 43200000);
+    run_ms(&fixture, 43200000);
     cr_assert_eq(segment->durable, 4);
     cr_expect_leq(peers.call_count, 43200 / 240 + 3, "%u questions", peers.call_count);
     peers.is_up[1] = true;
-    run_ms(&room, 245000);
+    run_ms(&fixture, 245000);
     cr_expect_eq(segment->durable, 10);
     repair_close(repair, on_repair_closed, &is_closed);
-    cr_assert(depot_room_wait(&room, &is_closed));
-    depot_room_free(&room);
+    cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
+    segment_store_fixture_free(&fixture);
 }
 
 /* The one that has it could not answer for half a day: it had too much to do, its disk failed, it
@@ -231,71 +239,74 @@ Test(repair, goes_on_when_the_one_that_has_it_answers)
     static const enum status statuses[] = { STATUS_OVERLOAD, STATUS_IO, STATUS_TIMEOUT };
 
     for (size_t i = 0; i < ARRAY_COUNT(statuses); i++) {
-        struct depot_room room;
-        struct room_append what = {
-            .segment = room_segment(1, 1, 1), .count = 1, .replica_count = 3
+        struct segment_store_fixture fixture;
+        struct fixture_append what = {
+            .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
         };
         bool is_closed = false;
-        struct repair *repair = open_short(&room, &what, 53 + i);
-        struct segment *segment = segment_table_find(depot_table(room.depot), what.segment);
+        struct repair *repair = open_short(&fixture, &what, 53 + i);
+        struct segment *segment =
+            segment_table_find(segment_store_table(fixture.store), what.segment);
 
         peers.status[0] = STATUS_AGAIN;
         peers.status[1] = statuses[i];
-        run_ms(&room, 43200000);
+        run_ms(&fixture, 43200000);
         cr_assert_eq(segment->durable, 4);
         peers.status[1] = STATUS_OK;
-        run_ms(&room, 245000);
+        run_ms(&fixture, 245000);
         cr_expect_eq(segment->durable, 10, "%s", status_name(statuses[i]));
         repair_close(repair, on_repair_closed, &is_closed);
-        cr_assert(depot_room_wait(&room, &is_closed));
-        depot_room_free(&room);
+        cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
+        segment_store_fixture_free(&fixture);
     }
 }
 
 /* Of many segments only the last one's replica is there: the others do not keep it waiting. */
 Test(repair, each_segment_has_its_turn)
 {
-    struct depot_room room;
-    struct room_append what = { .segment = room_segment(1, 1, 1), .count = 1, .replica_count = 3 };
+    struct segment_store_fixture fixture;
+    struct fixture_append what = {
+        .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
+    };
     struct uuid replicas[REPLICAS_MAX] = { { { 7 } }, { { 8 } }, { { 9 } } };
-    struct depot_expected expected = {
+    struct segment_store_expected expected = {
         .id = what.segment, .sealed_length = 3, .replica_count = 2, .replicas = replicas
     };
     bool is_closed = false;
-    struct repair *repair = open_short(&room, &what, 51);
+    struct repair *repair = open_short(&fixture, &what, 51);
 
     peers.is_up[0] = false;
     for (expected.id.seq = 2; expected.id.seq < 300; expected.id.seq++) {
         if (expected.id.seq == 299)
             replicas[1] = replicas[2];
-        depot_repair_expect(room.depot, &expected);
-        depot_seal(room.depot, expected.id, 3, 7);
+        segment_store_repair_expect(fixture.store, &expected);
+        segment_store_seal(fixture.store, expected.id, 3, 7);
     }
     what.segment.seq = 299;
-    run_ms(&room, 30000);
-    cr_assert_eq(segment_table_find(depot_table(room.depot), what.segment)->durable, 3);
+    run_ms(&fixture, 30000);
+    cr_assert_eq(segment_table_find(segment_store_table(fixture.store), what.segment)->durable, 3);
     repair_close(repair, on_repair_closed, &is_closed);
-    cr_assert(depot_room_wait(&room, &is_closed));
-    depot_room_free(&room);
+    cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
+    segment_store_fixture_free(&fixture);
 }
 
 Test(repair, stops_at_any_moment)
 {
     for (uint64_t us = 0; us < 40000; us += 500) {
-        struct depot_room room;
-        struct room_append what = {
-            .segment = room_segment(1, 1, 1), .count = 1, .replica_count = 3
+        struct segment_store_fixture fixture;
+        struct fixture_append what = {
+            .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
         };
         bool is_closed = false;
-        struct repair *repair = open_short(&room, &what, 100 + us);
+        struct repair *repair = open_short(&fixture, &what, 100 + us);
 
         while (peers.call_count == 0)
-            run_ms(&room, 1);
-        env_sim_run_until(room.world, env_sim_now_ns(room.world) + us * 1000);
+            run_ms(&fixture, 1);
+        env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + us * 1000);
         repair_close(repair, on_repair_closed, &is_closed);
-        depot_room_close(&room); /* side by side */
-        cr_assert(depot_room_wait(&room, &is_closed));
+        segment_store_fixture_close(&fixture); /* side by side */
+        cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
         peers.call_count = 0;
-        depot_room_free(&room);
+        segment_store_fixture_free(&fixture);
     }
 }

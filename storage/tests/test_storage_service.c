@@ -4,14 +4,14 @@
 #include <criterion/criterion.h>
 
 #include "net/rpc_client.h"
-#include "net/tests/net_room.h"
+#include "net/tests/net_fixture.h"
 #include "storage/storage_service.h"
-#include "storage/tests/depot_room.h"
+#include "storage/tests/segment_store_fixture.h"
 
 #define PORT 9711
 
-struct service_room {
-    struct depot_room depot;
+struct service_fixture {
+    struct segment_store_fixture store;
     struct net_pki pki;
     struct storage_service service;
     struct rpc_server *server;
@@ -28,63 +28,64 @@ static void set_flag(void *flag)
 
 static void on_done(struct rpc_call *call)
 {
-    struct service_room *room = (struct service_room *)call->context;
+    struct service_fixture *fixture = (struct service_fixture *)call->context;
     struct reader in = { call->answer };
     uint16_t count;
 
-    room->is_done = true;
-    room->status = call->status;
+    fixture->is_done = true;
+    fixture->status = call->status;
     if (call->status != STATUS_OK || call->method != STORAGE_FENCE)
         return;
     cr_assert_eq(storage_parts_decode_begin(&in, &count), STATUS_OK);
-    cr_assert_eq(storage_fence_result_decode(&in, &room->result), STATUS_OK);
+    cr_assert_eq(storage_fence_result_decode(&in, &fixture->result), STATUS_OK);
 }
 
-static struct tls_context *server_open(struct service_room *room)
+static struct tls_context *server_open(struct service_fixture *fixture)
 {
     const struct net_identity storage = { .role = TLS_ROLE_STORAGE };
-    struct tls_context *tls = net_context(&room->pki, room->depot.env, &storage);
+    struct tls_context *tls = net_context(&fixture->pki, fixture->store.env, &storage);
     struct rpc_server_options options = {
-        .env = room->depot.env, .address = { .host = "n1", .port = PORT }, .tls = tls
+        .env = fixture->store.env, .address = { .host = "n1", .port = PORT }, .tls = tls
     };
 
     net_uuid(1, options.cluster_uuid);
-    room->service = (struct storage_service){ .env = room->depot.env, .depot = room->depot.depot };
-    cr_assert_eq(rpc_server_open(&options, &room->server, NULL), STATUS_OK);
-    storage_service_attach(&room->service, room->server);
+    fixture->service =
+        (struct storage_service){ .env = fixture->store.env, .store = fixture->store.store };
+    cr_assert_eq(rpc_server_open(&options, &fixture->server, NULL), STATUS_OK);
+    storage_service_attach(&fixture->service, fixture->server);
     return tls;
 }
 
 /* One call from a node whose certificate says `role` and node 07..07. */
 static enum status call(
-    struct service_room *room, enum tls_role role, uint16_t method, struct bytes payload)
+    struct service_fixture *fixture, enum tls_role role, uint16_t method, struct bytes payload)
 {
     const struct net_identity identity = { .role = role };
-    struct tls_context *tls = net_context(&room->pki, room->client_env, &identity);
-    struct rpc_client_options options = { .env = room->client_env,
+    struct tls_context *tls = net_context(&fixture->pki, fixture->client_env, &identity);
+    struct rpc_client_options options = { .env = fixture->client_env,
         .address = { .host = "n1", .port = PORT },
         .tls = tls,
         .expected_role = TLS_ROLE_STORAGE };
     struct rpc_call rpc = { .method = method,
         .payload = payload,
-        .deadline_ns = env_now_ns(room->client_env) + 3000000000u,
+        .deadline_ns = env_now_ns(fixture->client_env) + 3000000000u,
         .done = on_done,
-        .context = room };
+        .context = fixture };
     bool is_closed = false;
 
     net_uuid(1, options.cluster_uuid);
     struct rpc_client *client = rpc_client_create(&options);
-    room->is_done = false;
+    fixture->is_done = false;
     rpc_client_call(client, &rpc);
-    cr_assert(depot_room_wait(&room->depot, &room->is_done));
+    cr_assert(segment_store_fixture_wait(&fixture->store, &fixture->is_done));
     rpc_client_close(client, set_flag, &is_closed);
-    cr_assert(depot_room_wait(&room->depot, &is_closed));
+    cr_assert(segment_store_fixture_wait(&fixture->store, &is_closed));
     tls_context_destroy(tls);
-    return room->status;
+    return fixture->status;
 }
 
 static enum status fence(
-    struct service_room *room, enum tls_role role, uint8_t node, uint64_t epoch)
+    struct service_fixture *fixture, enum tls_role role, uint8_t node, uint64_t epoch)
 {
     uint8_t bytes[512];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -95,44 +96,45 @@ static enum status fence(
     net_uuid(node, part.owner.node.bytes);
     storage_append_encode_begin(&out, 1);
     storage_fence_encode_part(&out, &part);
-    return call(room, role, STORAGE_FENCE, writer_slice(&out));
+    return call(fixture, role, STORAGE_FENCE, writer_slice(&out));
 }
 
 Test(storage_service, who_may_fence)
 {
-    static struct service_room room;
+    static struct service_fixture fixture;
     uint8_t bytes[64];
     struct writer out = writer_make(bytes, sizeof(bytes));
-    struct storage_read_request read = { .segment = room_segment(5, 1, 1), .bytes_max = 1 };
+    struct storage_read_request read = { .segment = fixture_segment(5, 1, 1), .bytes_max = 1 };
 
-    depot_room_open(&room.depot, 1);
-    cr_assert(depot_room_boot(&room.depot));
-    room.client_env = env_sim_node_start(env_sim_node_add(room.depot.world, "n2"));
-    net_pki_open(&room.pki, room.depot.env);
-    struct tls_context *tls = server_open(&room);
+    segment_store_fixture_open(&fixture.store, 1);
+    cr_assert(segment_store_fixture_boot(&fixture.store));
+    fixture.client_env = env_sim_node_start(env_sim_node_add(fixture.store.world, "n2"));
+    net_pki_open(&fixture.pki, fixture.store.env);
+    struct tls_context *tls = server_open(&fixture);
     storage_read_encode(&out, &read);
 
-    cr_assert_eq(fence(&room, TLS_ROLE_COMPUTE, 8, 3), STATUS_DENIED, "in another's name");
-    cr_assert_eq(fence(&room, TLS_ROLE_META, 7, 3), STATUS_DENIED);
-    cr_assert_eq(fence(&room, TLS_ROLE_STORAGE, 7, 3), STATUS_DENIED);
-    cr_assert_eq(fence(&room, TLS_ROLE_OPERATOR, 7, 3), STATUS_DENIED);
-    cr_assert_eq(room.service.refused, 1, "the others were refused before");
-    cr_assert_eq(call(&room, TLS_ROLE_META, STORAGE_READ, writer_slice(&out)), STATUS_DENIED);
-    cr_assert_eq(call(&room, TLS_ROLE_STORAGE, STORAGE_READ, writer_slice(&out)), STATUS_NOT_FOUND);
+    cr_assert_eq(fence(&fixture, TLS_ROLE_COMPUTE, 8, 3), STATUS_DENIED, "in another's name");
+    cr_assert_eq(fence(&fixture, TLS_ROLE_META, 7, 3), STATUS_DENIED);
+    cr_assert_eq(fence(&fixture, TLS_ROLE_STORAGE, 7, 3), STATUS_DENIED);
+    cr_assert_eq(fence(&fixture, TLS_ROLE_OPERATOR, 7, 3), STATUS_DENIED);
+    cr_assert_eq(fixture.service.refused, 1, "the others were refused before");
+    cr_assert_eq(call(&fixture, TLS_ROLE_META, STORAGE_READ, writer_slice(&out)), STATUS_DENIED);
+    cr_assert_eq(
+        call(&fixture, TLS_ROLE_STORAGE, STORAGE_READ, writer_slice(&out)), STATUS_NOT_FOUND);
 
-    cr_assert_eq(fence(&room, TLS_ROLE_COMPUTE, 7, 3), STATUS_OK);
-    cr_assert_eq(room.result.status, STATUS_OK);
-    cr_assert_eq(room.result.epoch, 3, "nobody has fenced before");
-    cr_assert_eq(fence(&room, TLS_ROLE_COMPUTE, 7, 3), STATUS_OK);
-    cr_assert_eq(room.result.status, STATUS_OK, "the same again says the same");
-    cr_assert_eq(fence(&room, TLS_ROLE_COMPUTE, 7, 2), STATUS_OK);
-    cr_assert_eq(room.result.status, STATUS_FENCED, "an old one");
-    cr_assert_eq(room.result.epoch, 3);
+    cr_assert_eq(fence(&fixture, TLS_ROLE_COMPUTE, 7, 3), STATUS_OK);
+    cr_assert_eq(fixture.result.status, STATUS_OK);
+    cr_assert_eq(fixture.result.epoch, 3, "nobody has fenced before");
+    cr_assert_eq(fence(&fixture, TLS_ROLE_COMPUTE, 7, 3), STATUS_OK);
+    cr_assert_eq(fixture.result.status, STATUS_OK, "the same again says the same");
+    cr_assert_eq(fence(&fixture, TLS_ROLE_COMPUTE, 7, 2), STATUS_OK);
+    cr_assert_eq(fixture.result.status, STATUS_FENCED, "an old one");
+    cr_assert_eq(fixture.result.epoch, 3);
 
-    rpc_server_close(room.server, set_flag, &room.is_closed);
-    cr_assert(depot_room_wait(&room.depot, &room.is_closed));
+    rpc_server_close(fixture.server, set_flag, &fixture.is_closed);
+    cr_assert(segment_store_fixture_wait(&fixture.store, &fixture.is_closed));
     tls_context_destroy(tls);
-    net_pki_close(&room.pki);
-    depot_room_close(&room.depot);
-    depot_room_free(&room.depot);
+    net_pki_close(&fixture.pki);
+    segment_store_fixture_close(&fixture.store);
+    segment_store_fixture_free(&fixture.store);
 }

@@ -175,7 +175,7 @@ static void pass_ms(struct bench *bench, uint64_t ms)
     env_sim_run_until(bench->world, env_sim_now_ns(bench->world) + ms * 1000000u);
 }
 
-/* An operator who has as many as there may be asks for larger ones: small ones make room. */
+/* An operator who has as many as there may be asks for larger ones: small ones make space. */
 Test(volumes, a_larger_one_for_a_small_one_when_there_may_be_no_more)
 {
     struct bench bench;
@@ -199,7 +199,7 @@ Test(volumes, a_larger_one_for_a_small_one_when_there_may_be_no_more)
             env_sim_disk_read(bench.node, path, &mem, &bytes, &size_bytes), STATUS_NOT_FOUND);
         volume_set_state(volumes_spare(&bench.volumes), VOLUME_FULL);
     }
-    bench.volumes.space_bytes = KIB(15); /* no room for a larger one: the small one serves */
+    bench.volumes.space_bytes = KIB(15); /* no space for a larger one: the small one serves */
     cr_assert_eq(prepare(&bench, false), STATUS_OK);
     cr_assert_eq(volumes_spare(&bench.volumes)->bytes, KIB(8));
     env_sim_destroy(bench.world);

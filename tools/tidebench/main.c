@@ -191,9 +191,9 @@ int main(int argc, char **argv)
     char text[256];
 
     parse(&program, argc, argv);
-    const struct env_uv_options door = { .log_level = LOG_WARN };
+    const struct env_uv_options env_options = { .log_level = LOG_WARN };
     tls_process_init();
-    if (env_uv_create(&door, &program.env) != STATUS_OK)
+    if (env_uv_create(&env_options, &program.env) != STATUS_OK)
         die("event loop", "cannot be made");
     options.env = program.env;
     if (text_parse_address(bytes_from_text(program.config.endpoint), options.address.host,

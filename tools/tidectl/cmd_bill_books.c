@@ -28,7 +28,7 @@ int cmd_bill_unreadable(enum status status)
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
-static void on_rows(struct stub_meta_call *call)
+static void on_rows(struct meta_client_call *call)
 {
     struct waiting *waiting = (struct waiting *)call->context;
 
@@ -58,12 +58,12 @@ int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
         struct bytes row;
 
         BILL_PUT(&request, BILL_KEYS, keys);
-        struct stub_meta_call call = { .method = META_LEDGER,
+        struct meta_client_call call = { .method = META_LEDGER,
             .payload = bill_buffer_bytes(&request),
             .deadline_ns = tool_deadline_ns(meta->tool),
             .done = on_rows,
             .context = &waiting };
-        stub_meta_call(meta->stub, &call);
+        meta_client_call(meta->client, &call);
         while (!waiting.is_over)
             (void)tool_wait(meta->tool, 0); /* the call has a deadline of its own */
         bill_buffer_free(&request);

@@ -251,7 +251,7 @@ static int wait_handed_over(
         if (status == STATUS_OK && count == 0)
             return TOOL_DONE;
         if (status != STATUS_OK || env_now_ns(env) >= deadline_ns)
-            return tool_fail(TOOL_IN_DOUBT, what,
+            return tool_fail(TOOL_UNCERTAIN, what,
                 "the drain goes on: the same command waits again, tidectl shard list tells more",
                 "it had %u shards left when the time was over", count);
         (void)tool_wait(meta->tool, env_now_ns(env) + LOOK_MS * 1000000u);
@@ -305,7 +305,7 @@ static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mar
         json_release(object);
     } else if (mark == META_MARK_DRAIN && node.state == META_NODE_DRAINING && answer.text[0] == 0) {
         printf("%s drained: %u shards moved in %" PRIu64
-               " ms; it relays for its clients, then stops\n",
+               " ms; it forwards for its clients, then stops\n",
             what, before_count, took_ms);
     } else {
         printf("%s %s\n", what, outcome);
@@ -339,7 +339,7 @@ const struct tool_command tool_cmd_compute[] = {
     { "compute", "uncordon", "NODE", "Lets a node have its part of the shards again",
         "tidectl compute uncordon compute-2", NULL, 1, 1, false, uncordon },
     { "compute", "drain", "NODE",
-        "Moves a node's shards to the others and waits for that; the node relays, then stops",
+        "Moves a node's shards to the others and waits for that; the node forwards, then stops",
         "tidectl compute drain compute-2", NULL, 1, 1, false, drain },
     { 0 },
 };

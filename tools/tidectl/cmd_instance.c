@@ -205,7 +205,7 @@ static void stored_print(const struct meta_instance *instance, const struct tool
         printf(", without a limit");
     else if (answer != NULL)
         printf(", without a limit while no other instance stores anything");
-    printf("%s\n", instance->is_full ? "; full: sends are refused until there is room" : "");
+    printf("%s\n", instance->is_full ? "; full: sends are refused until there is space" : "");
 }
 
 static int show(struct tool *tool, const struct tool_args *args)

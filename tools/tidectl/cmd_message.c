@@ -40,7 +40,7 @@ struct sending {
     const char *topic;
     struct bytes body;
     uint64_t count, rate;
-    uint64_t started, sent, failed, in_doubt;
+    uint64_t started, sent, failed, uncertain;
     uint64_t begun_ns;
     uint32_t *latencies_us; /* of what was sent */
     struct json_value *receipts;
@@ -62,7 +62,7 @@ enum tool_exit cmd_message_exit(int code)
     if (code / 100 == 429)
         return TOOL_REFUSED;
     if (code / 100 == 504 || code == 40800 || code == 50002)
-        return TOOL_IN_DOUBT;
+        return TOOL_UNCERTAIN;
     if (code / 10000 == 4)
         return TOOL_USAGE;
     return TOOL_FAILED;
@@ -157,14 +157,14 @@ static void on_send_answer(struct tool_client_call *call, struct bytes message)
 
 static void note_failure(struct sending *sending, enum tool_exit kind, const char *text)
 {
-    if (kind == TOOL_IN_DOUBT)
-        sending->in_doubt++;
+    if (kind == TOOL_UNCERTAIN)
+        sending->uncertain++;
     else
         sending->failed++;
     if (sending->worst == TOOL_DONE)
         (void)text_copy(
             sending->first_failure, sizeof(sending->first_failure), bytes_from_text(text));
-    if (sending->worst == TOOL_DONE || kind == TOOL_IN_DOUBT)
+    if (sending->worst == TOOL_DONE || kind == TOOL_UNCERTAIN)
         sending->worst = kind;
 }
 
@@ -179,7 +179,7 @@ static void on_send_end(struct tool_client_call *call)
         note_failure(sending, tool_exit_of(call->status), call->text);
         sending->is_stopped = sending->is_stopped || call->status == STATUS_DISCONNECTED;
     } else if (slot->code == 0) {
-        note_failure(sending, TOOL_IN_DOUBT, "the answer cannot be read");
+        note_failure(sending, TOOL_UNCERTAIN, "the answer cannot be read");
     } else if (slot->code != CODE_OK) {
         note_failure(sending, cmd_message_exit(slot->code), slot->text);
     } else {
@@ -336,7 +336,7 @@ static int send_report(struct sending *sending, uint64_t took_ns)
 
         json_put_u64(object, "sent", sending->sent);
         json_put_u64(object, "failed", sending->failed);
-        json_put_u64(object, "inDoubt", sending->in_doubt);
+        json_put_u64(object, "inDoubt", sending->uncertain);
         json_put_real(object, "seconds", rounded(seconds));
         json_put_real(object, "perSecond", rounded(rate));
         json_put_real(object, "p50Ms", latency_ms(sending, 50));
@@ -348,7 +348,7 @@ static int send_report(struct sending *sending, uint64_t took_ns)
             printf("%s\n", json_get_text(json_at(sending->receipts, 0), "messageId", ""));
         printf("sent %" PRIu64 ", failed %" PRIu64 ", in doubt %" PRIu64
                " in %.3f s (%.0f/s, p50 %.2f ms, p99 %.2f ms)\n",
-            sending->sent, sending->failed, sending->in_doubt, seconds, rate,
+            sending->sent, sending->failed, sending->uncertain, seconds, rate,
             latency_ms(sending, 50), latency_ms(sending, 99));
     }
     if (sending->worst == TOOL_DONE)

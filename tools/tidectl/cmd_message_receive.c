@@ -198,7 +198,7 @@ static int report(struct receiving *receiving, enum tool_exit code)
         return tool_fail(code, receiving->topic, NULL, "%s",
             receiving->text[0] != 0 ? receiving->text : "the answer cannot be read");
     if (receiving->is_acking && receiving->acked < receiving->received)
-        return tool_fail(TOOL_IN_DOUBT, receiving->topic, "what is not acknowledged comes again",
+        return tool_fail(TOOL_UNCERTAIN, receiving->topic, "what is not acknowledged comes again",
             "%" PRIu64 " of %" PRIu64 " acknowledged: %s", receiving->acked, receiving->received,
             receiving->text);
     if (receiving->received < receiving->count)

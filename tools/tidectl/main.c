@@ -187,9 +187,10 @@ int main(int argc, char **argv)
     code = configure(&tool, &args);
     if (code != TOOL_DONE)
         return code;
-    const struct env_uv_options door = { .log_level = tool.is_verbose ? LOG_DEBUG : LOG_ERROR };
+    const struct env_uv_options env_options = { .log_level =
+                                                    tool.is_verbose ? LOG_DEBUG : LOG_ERROR };
     tls_process_init();
-    if (env_uv_create(&door, &tool.env) != STATUS_OK)
+    if (env_uv_create(&env_options, &tool.env) != STATUS_OK)
         return tool_fail(TOOL_FAILED, name, "raise ulimit -n", "no event loop can be made here");
     tool.mem = tool.env->mem;
     code = tool.command->run(&tool, &args);

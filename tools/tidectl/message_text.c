@@ -32,9 +32,9 @@ static void put_body(
         json_put_bytes(object, "body", body);
         return;
     }
-    size_t room = body.size_bytes / 3 * 4 + 8;
-    char *text = (char *)mem_alloc(mem, room);
-    if (text_base64_url(body, text, room) == STATUS_OK)
+    size_t space = body.size_bytes / 3 * 4 + 8;
+    char *text = (char *)mem_alloc(mem, space);
+    if (text_base64_url(body, text, space) == STATUS_OK)
         json_put_text(object, "bodyBase64Url", text);
     mem_free(mem, text);
 }

@@ -73,7 +73,7 @@ enum tool_exit tool_exit_of(enum status status)
     case STATUS_TIMEOUT:
     case STATUS_DISCONNECTED:
     case STATUS_DEPOSED:
-        return TOOL_IN_DOUBT;
+        return TOOL_UNCERTAIN;
     case STATUS_COLLISION:
     case STATUS_GAP:
     case STATUS_EXPIRED:
@@ -166,7 +166,7 @@ void tool_table_cell(struct tool_table *table, const char *format, ...)
     cell_add(table, text[0] == 0 ? "-" : text);
 }
 
-/* Characters, as a terminal counts most of them: continuation bytes of UTF-8 take no room. */
+/* Characters, as a terminal counts most of them: continuation bytes of UTF-8 take no space. */
 static unsigned text_width(const char *text)
 {
     unsigned width = 0;

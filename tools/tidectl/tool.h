@@ -1,6 +1,6 @@
 /* What every command of tidectl shares: one run of the program, how it speaks and how it ends.
  *
- * The loop of the production room is run until an answer is there (tool_wait), so commands read
+ * The loop of the production backend is run until an answer is there (tool_wait), so commands read
  * from top to bottom. Exit codes and sentences are a contract with scripts (docs/CLI.md). */
 #pragma once
 
@@ -18,7 +18,7 @@ enum tool_exit {
     TOOL_CONFLICT = 5,
     TOOL_DENIED = 6,
     TOOL_REFUSED = 7, /* by a limit */
-    TOOL_IN_DOUBT = 8,
+    TOOL_UNCERTAIN = 8,
     TOOL_CHECK_FAILED = 9,
 };
 

@@ -5,7 +5,7 @@
 
 #include "base/text.h"
 #include "net/json.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 #include "net/tls_context.h"
 
 #define TOOL_META_ARENA_BYTES (256u << 20)
@@ -45,13 +45,13 @@ static int open_tls(struct tool_meta *meta)
     return TOOL_DONE;
 }
 
-static int parse_addresses(const char *text, struct stub_meta_options *options)
+static int parse_addresses(const char *text, struct meta_client_options *options)
 {
     while (*text != 0) {
         size_t length = strcspn(text, ",");
         struct env_address *address = &options->addresses[options->address_count];
 
-        if (options->address_count == STUB_META_ADDRESSES_MAX ||
+        if (options->address_count == META_CLIENT_ADDRESSES_MAX ||
             text_parse_address(bytes_make(text, length), address->host, sizeof(address->host),
                 &address->port) != STATUS_OK)
             return tool_fail(TOOL_USAGE, "--meta", "HOST:PORT, at most 8 with commas between",
@@ -64,7 +64,7 @@ static int parse_addresses(const char *text, struct stub_meta_options *options)
 
 int tool_meta_open(struct tool *tool, struct tool_meta *meta)
 {
-    struct stub_meta_options options = { .env = tool->env };
+    struct meta_client_options options = { .env = tool->env };
 
     memset(meta, 0, sizeof(*meta));
     meta->tool = tool;
@@ -83,7 +83,7 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
     if (code != TOOL_DONE)
         return code;
     options.tls = meta->tls;
-    meta->stub = stub_meta_create(&options);
+    meta->client = meta_client_create(&options);
     return TOOL_DONE;
 }
 
@@ -94,8 +94,8 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
 static MUST_USE enum status row_copy(
     struct tool_meta *meta, const struct meta_row *row, struct meta_row *out)
 {
-    uint8_t room[META_ROW_BYTES_MAX];
-    struct writer writer = writer_make(room, sizeof(room));
+    uint8_t space[META_ROW_BYTES_MAX];
+    struct writer writer = writer_make(space, sizeof(space));
 
     meta_row_encode(&writer, row);
     TRY(writer_done(&writer));
@@ -176,7 +176,7 @@ const struct meta_row *tool_view_find(const struct tool_view *view, enum meta_ta
 struct waiting {
     struct tool_meta *meta;
     struct tool_answer *out;
-    struct stub_meta_call call;
+    struct meta_client_call call;
     bool is_over;
 };
 
@@ -204,7 +204,7 @@ static MUST_USE enum status stored_decode(struct bytes result, struct tool_answe
     return reader_u64_le(&in, &out->limit_bytes);
 }
 
-static void on_done(struct stub_meta_call *call)
+static void on_done(struct meta_client_call *call)
 {
     struct waiting *waiting = (struct waiting *)call->context;
 
@@ -223,7 +223,7 @@ static void on_done(struct stub_meta_call *call)
     tool_wake(waiting->meta->tool);
 }
 
-static void call_run(struct tool_meta *meta, struct stub_meta *stub, struct waiting *waiting,
+static void call_run(struct tool_meta *meta, struct meta_client *client, struct waiting *waiting,
     struct tool_answer *out)
 {
     memset(out, 0, sizeof(*out));
@@ -231,7 +231,7 @@ static void call_run(struct tool_meta *meta, struct stub_meta *stub, struct wait
     waiting->out = out;
     waiting->call.done = on_done;
     waiting->call.context = waiting;
-    stub_meta_call(stub, &waiting->call);
+    meta_client_call(client, &waiting->call);
     while (!waiting->is_over)
         (void)tool_wait(meta->tool, 0);                /* the call has a deadline of its own */
     if (out->status != STATUS_OK && out->text[0] == 0) /* an expired certificate, say */
@@ -246,14 +246,14 @@ void tool_meta_command(struct tool_meta *meta, const struct meta_command *comman
         .call = { .method = META_COMMAND, .command = *command, .deadline_ns = deadline_ns }
     };
 
-    call_run(meta, meta->stub, &waiting, out);
+    call_run(meta, meta->client, &waiting, out);
 }
 
 void tool_meta_status(struct tool_meta *meta, uint64_t deadline_ns, struct tool_answer *out)
 {
     struct waiting waiting = { .call = { .method = META_STATUS, .deadline_ns = deadline_ns } };
 
-    call_run(meta, meta->stub, &waiting, out);
+    call_run(meta, meta->client, &waiting, out);
     out->meta.leader_rpc = BYTES_NONE; /* borrowed from what is gone */
 }
 
@@ -261,7 +261,7 @@ void tool_meta_status_of(
     struct tool_meta *meta, struct bytes address, uint64_t deadline_ns, struct tool_answer *out)
 {
     struct waiting waiting = { .call = { .method = META_STATUS, .deadline_ns = deadline_ns } };
-    struct stub_meta_options options = {
+    struct meta_client_options options = {
         .env = meta->tool->env, .tls = meta->tls, .address_count = 1
     };
 
@@ -270,7 +270,7 @@ void tool_meta_status_of(
         sizeof(options.addresses[0].host), &options.addresses[0].port);
     if (out->status != STATUS_OK)
         return;
-    call_run(meta, stub_meta_create(&options), &waiting, out); /* it ends with the run */
+    call_run(meta, meta_client_create(&options), &waiting, out); /* it ends with the run */
     out->meta.leader_rpc = BYTES_NONE;
 }
 
@@ -284,7 +284,7 @@ void tool_meta_usage(struct tool_meta *meta, struct instance_id instance, uint64
     writer_u64_le(&writer, instance.value);
     writer_u64_le(&writer, 0); /* the first second: our clock is not the cluster's */
     waiting.call.payload = writer_slice(&writer);
-    call_run(meta, meta->stub, &waiting, out);
+    call_run(meta, meta->client, &waiting, out);
 }
 
 void tool_meta_stored(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
@@ -296,7 +296,7 @@ void tool_meta_stored(struct tool_meta *meta, struct instance_id instance, uint6
 
     writer_u64_le(&writer, instance.value);
     waiting.call.payload = writer_slice(&writer);
-    call_run(meta, meta->stub, &waiting, out);
+    call_run(meta, meta->client, &waiting, out);
 }
 
 void tool_meta_wake(
@@ -308,7 +308,7 @@ void tool_meta_wake(
 
     writer_u64_le(&writer, shard.value);
     waiting.call.payload = writer_slice(&writer);
-    call_run(meta, meta->stub, &waiting, out);
+    call_run(meta, meta->client, &waiting, out);
 }
 
 /* ---- the view ----------------------------------------------------------------------------------
@@ -414,7 +414,7 @@ static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *c
         tool_wake(meta->tool);
 }
 
-static const struct stub_meta_watch_handlers view_handlers = {
+static const struct meta_client_watch_handlers view_handlers = {
     .on_snapshot_begin = on_snapshot_begin, .on_row = on_row, .on_index = on_index
 };
 
@@ -423,14 +423,14 @@ enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns)
     struct tool_answer answer;
     struct waiting waiting = { .call = { .method = META_BARRIER, .deadline_ns = deadline_ns } };
 
-    call_run(meta, meta->stub, &waiting, &answer);
+    call_run(meta, meta->client, &waiting, &answer);
     TRY(answer.status);
     meta->barrier = waiting.call.barrier_index;
     if (!meta->is_watching) {
         meta->is_watching = true;
         meta->handlers = view_handlers;
         meta->handlers.context = meta;
-        stub_meta_watch(meta->stub, &meta->handlers, false);
+        meta_client_watch(meta->client, &meta->handlers, false);
     }
     meta->is_waiting = true;
     while (!view_is_new(meta) && tool_wait(meta->tool, deadline_ns))
@@ -453,7 +453,7 @@ int tool_meta_report(enum status status, const char *what, const char *sentence)
         return TOOL_DONE;
     if (code == TOOL_UNREACHABLE)
         hint = "is the cluster running? `tidectl dev status` tells, `tidectl dev up` starts one";
-    else if (code == TOOL_IN_DOUBT)
+    else if (code == TOOL_UNCERTAIN)
         hint = "it may or may not have happened: look before you try again";
     return tool_fail(code, what, hint, "%s",
         sentence != NULL && sentence[0] != 0

@@ -4,7 +4,7 @@
 
 #include "base/arena.h"
 #include "net/proto/quota.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 #include "tools/tidectl/tool.h"
 #include "tools/tidectl/tool_context.h"
 
@@ -25,12 +25,12 @@ struct tool_meta {
     struct tool *tool;
     struct tool_context context;
     struct tls_context *tls;
-    struct stub_meta *stub;
+    struct meta_client *client;
     struct arena arena; /* of everything that was answered */
     struct tool_view view;
 
     /* private */
-    struct stub_meta_watch_handlers handlers;
+    struct meta_client_watch_handlers handlers;
     bool is_watching, is_waiting;
     enum status view_status;
     uint64_t barrier; /* the view is to be at least this new */
@@ -41,8 +41,8 @@ struct tool_answer {
     char text[META_TEXT_BYTES_MAX + 1]; /* the service's sentence, or empty */
     struct meta_row rows[TOOL_META_ROWS_MAX];
     unsigned row_count;
-    struct meta_status_result meta; /* of tool_meta_status() */
-    struct quota_usage usage;       /* of tool_meta_usage() */
+    struct meta_status_result meta;     /* of tool_meta_status() */
+    struct quota_usage usage;           /* of tool_meta_usage() */
     uint64_t stored_bytes, limit_bytes; /* of tool_meta_stored(); limit 0: none */
 };
 

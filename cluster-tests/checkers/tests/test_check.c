@@ -1,24 +1,25 @@
 /* Goal: the judge passes what is sound, and names the right clause for each known way in which a
- * history can be broken. Method: one sound history with redelivery, a hidden message, doubts, a
- * change of owner and a dead letter; each row of the table breaks a fresh copy in one place. */
+ * history can be broken. Method: one sound history with redelivery, a hidden message, unknown
+ * outcomes, a change of owner and a dead letter; each row of the table breaks a fresh copy in one
+ * place. */
 #include "cluster-tests/checkers/check.h"
 
 #include <criterion/criterion.h>
 
 #include "base/text.h"
 
-#define VALUES  120u
-#define QUEUES  2u
-#define SECOND  1000000u
-#define AGAIN   9u  /* came a second time after its invisible time */
-#define HIDDEN  21u /* put back by hide, came again at once */
-#define DOUBT   33u /* its send ended in doubt and was stored */
-#define FAILED  34u /* its send was refused and is nowhere */
-#define LOST    35u /* its send ended in doubt and is nowhere */
-#define DEAD    50u
-#define SKIPPED 60u /* attempt 1 went with a receive in doubt */
-#define RETRIED 70u /* two tries, one record */
-#define MAX     3u
+#define VALUES    120u
+#define QUEUES    2u
+#define SECOND    1000000u
+#define AGAIN     9u  /* came a second time after its invisible time */
+#define HIDDEN    21u /* put back by hide, came again at once */
+#define UNCERTAIN 33u /* its send ended uncertain and was stored */
+#define FAILED    34u /* its send was refused and is nowhere */
+#define LOST      35u /* its send ended uncertain and is nowhere */
+#define DEAD      50u
+#define SKIPPED   60u /* attempt 1 went with a receive of unknown outcome */
+#define RETRIED   70u /* two tries, one record */
+#define MAX       3u
 
 struct bench {
     struct mem mem;
@@ -117,7 +118,7 @@ static void put_value(struct bench *b, uint64_t value)
         e->outcome = value == FAILED ? HISTORY_FAIL : HISTORY_INFO;
         return;
     }
-    if (value == DOUBT)
+    if (value == UNCERTAIN)
         e->outcome = HISTORY_INFO;
     else
         e->offset = offset_of(value);
@@ -289,9 +290,9 @@ static void hole(struct bench *b)
     drop(b, HISTORY_GOT, 26);
 }
 
-static void against_time(struct bench *b) /* in doubt, asked last, and stands first */
+static void against_time(struct bench *b) /* outcome unknown, asked last, and stands first */
 {
-    struct history_event *e = find(b, HISTORY_SEND, DOUBT, 0);
+    struct history_event *e = find(b, HISTORY_SEND, UNCERTAIN, 0);
 
     e->invoked_us += 40 * SECOND;
     e->completed_us += 40 * SECOND;
@@ -328,7 +329,7 @@ static void attempt_jumps(struct bench *b)
     struct history_event *e = find(b, HISTORY_GOT, AGAIN, 1);
 
     e->attempt = e->told = 3;
-    /* what went with the receive in doubt was asked for later: it explains nothing here */
+    /* what went with the uncertain receive was asked for later: it explains nothing here */
     find(b, HISTORY_ACK, AGAIN, 0)->attempt = 3;
 }
 
@@ -409,7 +410,7 @@ static void retry_other_offset(struct bench *b)
 static void dead_too_soon(struct bench *b)
 {
     find(b, HISTORY_GOT, DEAD, 2)->attempt = find(b, HISTORY_GOT, DEAD, 2)->told = 2;
-    drop(b, HISTORY_RECEIVE, 0); /* no doubt may explain it */
+    drop(b, HISTORY_RECEIVE, 0); /* no uncertainty may explain it */
     find(b, HISTORY_GOT, DEAD, 1)->attempt = find(b, HISTORY_GOT, DEAD, 1)->told = 1;
 }
 
@@ -495,7 +496,7 @@ Test(check, a_sound_history_passes)
     cr_expect_eq(
         report.breach_count, 0, "C%u: %s", report.breaches[0].clause, report.breaches[0].text);
     cr_expect_eq(report.sends_ok, VALUES - 3);
-    cr_expect_eq(report.sends_doubt, 3);
+    cr_expect_eq(report.sends_uncertain, 3);
     cr_expect_eq(report.sends_failed, 1);
     cr_expect_gt(report.again, 3);
     cr_expect_eq(report.dead, 1);
@@ -508,7 +509,7 @@ Test(check, a_sound_history_passes)
 
 /* The answer to a change of the invisible time was lost: it may have made the last delivery short,
  * and then an acknowledgement with the old receipt comes after the message was buried. */
-Test(check, a_change_in_doubt_may_have_ended_a_delivery)
+Test(check, a_change_uncertain_may_have_ended_a_delivery)
 {
     for (unsigned is_known = 0; is_known < 2; is_known++) {
         struct bench b;

@@ -1,8 +1,8 @@
-/* Goal: a send in doubt whose message was seen is promised as one that was answered: to a group
- * that never got it (C3), to one that lost it after its last attempt (C12), and as the message that
- * a dead letter was made of (C1). What was first seen after a group had been found drained may be
- * hidden there still. A change of the invisible time in doubt may take effect after a later one.
- * Method: histories of one message. */
+/* Goal: a send of unknown outcome whose message was seen is promised as one that was answered: to a
+ * group that never got it (C3), to one that lost it after its last attempt (C12), and as the
+ * message that a dead letter was made of (C1). What was first seen after a group had been found
+ * drained may be hidden there still. A change of the invisible time outcome unknown may take effect
+ * after a later one. Method: histories of one message. */
 #include "cluster-tests/checkers/check.h"
 
 #include <criterion/criterion.h>
@@ -54,11 +54,11 @@ static const struct {
     { "perhaps given back, then done", SENT KEPT BACK("info") DONE GROUP "\"a\",\"max\":1}\n", 0 },
     { "its dead letter alone is there", SENT DEAD ACKED, 1 },
     { "it came again too early", SENT KEPT HIDDEN("ok", "500", "5000") AGAIN, 6 },
-    { "a change in doubt may come late",
+    { "a change of unknown outcome may come late",
         SENT KEPT HIDDEN("info", "420", "0") HIDDEN("ok", "500", "5000") AGAIN, 0 },
 };
 
-Test(check_durable, one_in_doubt_that_was_seen_is_promised)
+Test(check_durable, one_uncertain_that_was_seen_is_promised)
 {
     for (size_t i = 0; i < ARRAY_COUNT(histories); i++) {
         struct mem mem;

@@ -70,7 +70,7 @@ public final class Load {
                 write("{\"t\":\"sent\",\"n\":%d,\"at\":%d}", n, System.currentTimeMillis());
                 Thread.sleep(PAUSE_MS);
             } catch (Throwable error) {
-                write("{\"t\":\"doubt\",\"n\":%d,\"at\":%d,\"text\":\"%s\"}", n, System.currentTimeMillis(), text(error));
+                write("{\"t\":\"uncertain\",\"n\":%d,\"at\":%d,\"text\":\"%s\"}", n, System.currentTimeMillis(), text(error));
                 Thread.sleep(20);
             }
         }
@@ -99,7 +99,7 @@ public final class Load {
                     consumer.ack(view);
                     write("{\"t\":\"acked\",\"n\":%d,%s,\"at\":%d}", n, stands, System.currentTimeMillis());
                 } catch (Throwable error) {
-                    write("{\"t\":\"ack-doubt\",\"n\":%d,%s,\"at\":%d,\"text\":\"%s\"}", n, stands, System.currentTimeMillis(), text(error));
+                    write("{\"t\":\"ack-uncertain\",\"n\":%d,%s,\"at\":%d,\"text\":\"%s\"}", n, stands, System.currentTimeMillis(), text(error));
                 }
             }
             long silence = System.currentTimeMillis() - lastNews;

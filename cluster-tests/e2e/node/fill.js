@@ -14,12 +14,12 @@ async function main() {
   const producer = new Producer({ endpoints: config.endpoint, namespace: '', sslEnabled: true, logger: quiet, topic, maxAttempts: 1,
     requestTimeout: 10000, sessionCredentials: { accessKey: config.accessKey, accessSecret: config.secretKey } });
   await producer.startup();
-  let doubts = 0;
+  let uncertain = 0;
   for (let sent = 0; sent < Number(limit); sent++) {
     try {
       await producer.send({ topic, body: crypto.randomBytes(1 << 20) });
     } catch (error) {
-      if (/deadline/i.test(error.message) && ++doubts < 8) continue; // what was on its way when the disk filled up
+      if (/deadline/i.test(error.message) && ++uncertain < 8) continue; // what was on its way when the disk filled up
       console.log(`acknowledged ${sent} MiB, then: ${error.code} ${error.message}`);
       process.exit(0);
     }

@@ -41,7 +41,7 @@ async function produce(producer) {
       write({ t: 'sent', n, offset: receipt.offset, at: Date.now() });
       if (pause) await sleep(pause);
     } catch (error) {
-      write({ t: 'doubt', n, at: Date.now(), text: String(error.message).slice(0, 120) });
+      write({ t: 'uncertain', n, at: Date.now(), text: String(error.message).slice(0, 120) });
       await sleep(20);
     }
   }
@@ -66,7 +66,7 @@ async function consume(consumer) {
       if (n % 50 === 9 && view.deliveryAttempt === 1) { left.add(n); continue; }
       left.delete(n);
       consumer.ack(view).then(() => write({ t: 'acked', n, ...stands, at: Date.now() }),
-        error => write({ t: 'ack-doubt', n, ...stands, at: Date.now(), text: String(error.message).slice(0, 120) }));
+        error => write({ t: 'ack-uncertain', n, ...stands, at: Date.now(), text: String(error.message).slice(0, 120) }));
     }
     if (stopped && !left.size && [...sent].every(n => got.has(n)) && Date.now() - lastNews > 13000) return;
     if (stopped && Date.now() - lastNews > 45000) return;

@@ -49,7 +49,7 @@ def produce(producer, numbers, write):
             sent.add(n)
             write(t="sent", n=n, offset=receipt.offset)
         except Exception as error:  # noqa: B902: whatever it is, the outcome is unknown
-            write(t="doubt", n=n, text=str(error)[:120])
+            write(t="uncertain", n=n, text=str(error)[:120])
         time.sleep(PAUSE)
 
 
@@ -66,7 +66,7 @@ def take(consumer, view, started, write):
         consumer.ack(view)
         write(t="acked", n=n, **stands)
     except Exception as error:  # noqa: B902
-        write(t="ack-doubt", n=n, **stands, text=str(error)[:120])
+        write(t="ack-uncertain", n=n, **stands, text=str(error)[:120])
 
 
 def consume(consumer, write):

@@ -33,7 +33,7 @@ async function tide() {
   await high.stop();
   await nodesAre('scale-in', nodes => named(nodes, 'relaying') === 'compute-2,compute-3' && nodes[0].shards === 20);
   await sleep(3500);
-  check('surplus nodes relay while clients use them', await pids() === started, await pids());
+  check('surplus nodes forward while clients use them', await pids() === started, await pids());
   const again = await shop.produce(steadily, 225, 20);
   await allOwn();
   check('and are taken back without a start', await pids() === started, await pids());

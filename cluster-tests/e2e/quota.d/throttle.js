@@ -128,7 +128,7 @@ async function officialClient(language, producers) {
   fs.writeFileSync(stop, '');
   const { code, err } = await running, seconds = await tenant.usage(Date.now()), most = Math.max(...seconds.map(one => one.sent));
   const events = fs.readFileSync(history, 'utf8').trim().split('\n').map(line => JSON.parse(line));
-  const failures = events.filter(one => ['doubt', 'receive-error', 'client-error'].includes(one.t));
+  const failures = events.filter(one => ['uncertain', 'receive-error', 'client-error'].includes(one.t));
   checkEqual(`${language} at 80 %: no refusal and no error`, [sum(seconds, 'throttledSent'), failures, code && err], [0, [], 0]);
   checkPaced(`${language} at 80 %: so much was offered (${most} of ${quota})`, most >= 0.75 * quota, most >= 0.75 * quota && most <= 0.8 * quota, most);
 }

@@ -3,18 +3,18 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
 #define HANDLES_MAX 8
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 static char handles[HANDLES_MAX][RECEIPT_TEXT_BYTES];
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
 /* Sends and receives `count` messages; their receipts. */
@@ -72,7 +72,7 @@ static int ack(V2(AckMessageRequest) * request, int entry_codes[HANDLES_MAX])
     return (int)answer->status->code;
 }
 
-Test(grpc_ack, one_many_and_again, .init = open_room)
+Test(grpc_ack, one_many_and_again, .init = open_fixture)
 {
     int codes[HANDLES_MAX];
 
@@ -83,13 +83,13 @@ Test(grpc_ack, one_many_and_again, .init = open_room)
         cr_assert_eq(codes[i], 20000);
     cr_assert_eq(r.node->metrics.ack_count, 6);
     cr_assert_eq(r.node->metrics.ack_ns.count, 2);
-    compute_room_run_ms(&r, 11000); /* none of them comes back */
+    compute_fixture_run_ms(&r, 11000); /* none of them comes back */
     ask(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 32)->base);
     cr_assert_eq(asked_code(&asked, 0), 40401);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_ack, bad_receipts, .init = open_room)
+Test(grpc_ack, bad_receipts, .init = open_fixture)
 {
     int codes[HANDLES_MAX];
     const struct caller stranger = { .access_key = "AK2", .secret_key = "SK2" };
@@ -113,11 +113,11 @@ Test(grpc_ack, bad_receipts, .init = open_room)
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 40402); /* his instance has no such topic */
     cr_assert_eq(ack(make_ack("one", "g", 1), codes), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* The other instance has a topic of the same name: someone else's receipt stays someone else's. */
-Test(grpc_ack, another_instances_receipt, .init = open_room)
+Test(grpc_ack, another_instances_receipt, .init = open_fixture)
 {
     const struct caller stranger = { .access_key = "AK2", .secret_key = "SK2" };
     const struct meta_row topic = { .table = META_TABLE_TOPIC,
@@ -137,20 +137,20 @@ Test(grpc_ack, another_instances_receipt, .init = open_room)
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 40013);
     cr_assert_eq(ack(make_ack("one", "g", 1), NULL), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_ack, expired, .init = open_room)
+Test(grpc_ack, expired, .init = open_fixture)
 {
     deliver(1);
-    compute_room_run_ms(&r, 10500);
+    compute_fixture_run_ms(&r, 10500);
     cr_assert_eq(ack(make_ack("one", "g", 1), NULL), 40013);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Python's push consumers lose a place of their cache with each refused receipt. To a simple
  * consumer, and to its user, the refusal says something. */
-Test(grpc_ack, expired_in_a_push_consumer, .init = open_room)
+Test(grpc_ack, expired_in_a_push_consumer, .init = open_fixture)
 {
     static const struct {
         const char *language;
@@ -170,7 +170,7 @@ Test(grpc_ack, expired_in_a_push_consumer, .init = open_room)
     V2(ChangeInvisibleDurationRequest) nack = V2_INIT(CHANGE_INVISIBLE_DURATION_REQUEST);
 
     deliver(1);
-    compute_room_run_ms(&r, 10500);
+    compute_fixture_run_ms(&r, 10500);
     nack.topic = make_resource(&r, "one");
     nack.group = make_resource(&r, "g");
     nack.receipt_handle = handles[0];
@@ -190,28 +190,28 @@ Test(grpc_ack, expired_in_a_push_consumer, .init = open_room)
     cr_assert_eq(session->held_count, 3, "C#'s are counted");
     ask(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base);
     cr_assert_eq(asked_code(&asked, 0), 20000, "it comes again all the same");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A node that was restarted knows nobody before their first heartbeat. Python's push consumers go
  * on with what they have meanwhile, and would lose all places of their cache. */
-Test(grpc_ack, expired_and_not_known_yet, .init = open_room)
+Test(grpc_ack, expired_and_not_known_yet, .init = open_fixture)
 {
     const struct caller python = { .language = "PYTHON", .client_id = "p" };
     const struct caller java = { .language = "JAVA", .client_id = "j" };
 
     deliver(1);
-    compute_room_run_ms(&r, 10500);
+    compute_fixture_run_ms(&r, 10500);
     ask_start(&r, &asked, "AckMessage", &make_ack("one", "g", 1)->base, &python, 3000);
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 20000);
     ask_start(&r, &asked, "AckMessage", &make_ack("one", "g", 1)->base, &java, 3000);
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 40013);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_ack, shapes, .init = open_room)
+Test(grpc_ack, shapes, .init = open_fixture)
 {
     cr_assert_eq(ack(make_ack("one", "g", 0), NULL), 40000);
     cr_assert_eq(ack(make_ack("one", "g", 257), NULL), 40000);
@@ -220,10 +220,10 @@ Test(grpc_ack, shapes, .init = open_room)
     V2(AckMessageRequest) *request = make_ack("one", "g", 1);
     request->group = NULL;
     cr_assert_eq(ack(request, NULL), 40003);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_ack, outcomes_inside, .init = open_room)
+Test(grpc_ack, outcomes_inside, .init = open_fixture)
 {
     static const struct {
         enum status status;
@@ -239,59 +239,59 @@ Test(grpc_ack, outcomes_inside, .init = open_room)
         fake_shard.next_ack = cases[i].status;
         cr_assert_eq(ack(make_ack("one", "g", 1), NULL), cases[i].code, "case %u", i);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Its shard changes hands: the ack is held; before the deadline it is told to come again. */
-Test(grpc_ack, held, .init = open_room)
+Test(grpc_ack, held, .init = open_fixture)
 {
     struct asked held;
 
     deliver(1);
     fake_shard.is_held = true;
     fake_shard_depose((struct shard_id){ 12 }); /* queue 0 of a topic with base 1 */
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     ask_start(&r, &held, "AckMessage", &make_ack("one", "g", 1)->base, NULL, 1000);
     ask_wait(&held);
     cr_assert_eq(held.grpc_code, 0);
     cr_assert_eq(asked_code(&held, 0), 50001);
     ask_start(&r, &held, "AckMessage", &make_ack("one", "g", 1)->base, NULL, 3000);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert(!held.is_done);
     fake_shard_serve();
     ask_wait(&held);
     cr_assert_eq(asked_code(&held, 0), 20000); /* a receipt outlives its owner */
     fake_shard.is_held = true;
     fake_shard_depose((struct shard_id){ 12 });
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     ask_start(&r, &held, "AckMessage", &make_ack("one", "g", 1)->base, NULL, 3000);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     grpc_client_cancel(held.call); /* while it is held */
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     ask_start(&r, &held, "AckMessage", &make_ack("one", "g", 1)->base, NULL, 30000);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     compute_node_stop(r.node);
     ask_wait(&held);
     cr_assert_eq(asked_code(&held, 0), 50001);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* One attempt's answer was lost, and then there was nobody to ask again: it may have taken effect,
  * whatever the last attempt says. */
-Test(grpc_ack, doubt_stays, .init = open_room)
+Test(grpc_ack, uncertain_stays, .init = open_fixture)
 {
-    struct asked doubtful;
+    struct asked uncertain;
 
     deliver(1);
     fake_shard.next_ack = STATUS_TIMEOUT;
-    ask_start(&r, &doubtful, "AckMessage", &make_ack("one", "g", 1)->base, NULL, 1000);
+    ask_start(&r, &uncertain, "AckMessage", &make_ack("one", "g", 1)->base, NULL, 1000);
     for (unsigned i = 0; i < 1000 && fake_shard.next_ack != STATUS_OK; i++)
-        compute_room_run_ms(&r, 1);
+        compute_fixture_run_ms(&r, 1);
     fake_shard.is_held = true;
     fake_shard_depose((struct shard_id){ 12 });
-    ask_wait(&doubtful);
-    cr_assert_eq(asked_code(&doubtful, 0), 50400);
-    compute_room_close(&r);
+    ask_wait(&uncertain);
+    cr_assert_eq(asked_code(&uncertain, 0), 50400);
+    compute_fixture_close(&r);
 }
 
 /* ---- ChangeInvisibleDuration ----------------------------------------------------------------- */
@@ -317,7 +317,7 @@ static int change(int64_t ms, char *handle)
 }
 
 /* Refused before anybody looks into the request: Python goes on with the receipt all the same. */
-Test(grpc_ack, a_refusal_keeps_the_receipt, .init = open_room)
+Test(grpc_ack, a_refusal_keeps_the_receipt, .init = open_fixture)
 {
     const struct caller nobody = { .access_key = "nobody", .language = "PYTHON" };
     const struct caller nameless = { .has_no_id = true, .language = "PYTHON" };
@@ -340,10 +340,10 @@ Test(grpc_ack, a_refusal_keeps_the_receipt, .init = open_room)
         cr_expect_str_eq(answer->receipt_handle, handles[0], "case %u", i);
     }
     fake_meta.is_silent = false;
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_ack, change_invisible, .init = open_room)
+Test(grpc_ack, change_invisible, .init = open_fixture)
 {
     static const struct {
         int64_t ms;
@@ -356,7 +356,7 @@ Test(grpc_ack, change_invisible, .init = open_room)
     snprintf(first, sizeof(first), "%s", handles[0]);
     cr_assert_eq(change(30000, handles[0]), 20000);
     cr_assert_str_neq(handles[0], first);
-    compute_room_run_ms(&r, 15000); /* longer than the first ten seconds */
+    compute_fixture_run_ms(&r, 15000); /* longer than the first ten seconds */
     cr_assert_eq(ack(make_ack("one", "g", 1), NULL), 20000);
     cr_assert_eq(r.node->metrics.invisible_count, 1);
     deliver(1);
@@ -369,7 +369,7 @@ Test(grpc_ack, change_invisible, .init = open_room)
     cr_assert_eq(change(0, handles[0]), 40013); /* delivered again: the handle is old */
     deliver(1);
     cr_assert_eq(change(INT64_MIN, handles[0]), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static int give_up(const char *topic, const char *group, const char *handle)
@@ -387,7 +387,7 @@ static int give_up(const char *topic, const char *group, const char *handle)
     return asked_code(&asked, 0);
 }
 
-Test(grpc_ack, given_up, .init = open_room)
+Test(grpc_ack, given_up, .init = open_fixture)
 {
     static const struct {
         enum status status;
@@ -417,12 +417,12 @@ Test(grpc_ack, given_up, .init = open_room)
     cr_assert_eq(give_up("one", "", handles[0]), 40003);
     cr_assert_eq(give_up("", "g", handles[0]), 40002);
     cr_assert_eq(fake_reads.dead_count, 7, "what is not ours goes nowhere");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Push consumers repeat whatever is not INVALID_RECEIPT_HANDLE each second, thousands of them at
  * once: that is what all three calls say when the topic, or its group's dead letters, went away. */
-Test(grpc_ack, a_deleted_topic, .init = open_room)
+Test(grpc_ack, a_deleted_topic, .init = open_fixture)
 {
     struct meta_row row = { .table = META_TABLE_TOPIC, .deleted = true };
     const struct view_topic *topic =
@@ -434,7 +434,7 @@ Test(grpc_ack, a_deleted_topic, .init = open_room)
     row.topic.instance = topic->instance;
     row.topic.name = BYTES_LITERAL("one");
     fake_meta_put(&row);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert_eq(ack(make_ack("one", "g", 2), codes), 40013);
     cr_assert_eq(codes[0], 40013);
     cr_assert_eq(codes[1], 40013);
@@ -442,13 +442,13 @@ Test(grpc_ack, a_deleted_topic, .init = open_room)
     cr_assert_eq(give_up("one", "g", handles[0]), 40013);
     (void)snprintf(handles[0], sizeof(handles[0]), "none of ours");
     cr_assert_eq(ack(make_ack("one", "g", 1), NULL), 40402);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* What push consumers give back: Node.js says milliseconds where it means seconds, C++ what chance
  * left in its memory, Python a second if the group's times grow. A simple consumer says itself how
  * long. */
-Test(grpc_ack, nacks_of_push_consumers, .init = open_room)
+Test(grpc_ack, nacks_of_push_consumers, .init = open_fixture)
 {
     static const struct {
         const char *language;
@@ -485,5 +485,5 @@ Test(grpc_ack, nacks_of_push_consumers, .init = open_room)
         cr_assert_eq(fake_shard.last_change_ms, cases[i].expected_ms, "case %u: %u ms", i,
             (unsigned)fake_shard.last_change_ms);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -1,5 +1,6 @@
-/* Goal: every status has an answer that says what happened, and doubt is never told as a definite
- * failure. Method: the whole list of statuses against rules, and a table of those that matter. */
+/* Goal: every status has an answer that says what happened, and uncertainty is never told as a
+ * definite failure. Method: the whole list of statuses against rules, and a table of those that
+ * matter. */
 #include "compute/gateway/grpc_answer.h"
 
 #include <criterion/criterion.h>
@@ -16,10 +17,10 @@ Test(grpc_answer, every_status_has_words)
             grpc_answer_from((enum status)status, (enum answer_kind)kind, &refusal);
             cr_assert_gt(strlen(refusal.text), 5, "%s", status_name((enum status)status));
             cr_assert_geq((int)refusal.code, 40000);
-            bool is_doubt = refusal.code == CODE_MASTER_PERSISTENCE_TIMEOUT ||
-                            refusal.code == CODE_PROXY_TIMEOUT;
-            cr_assert_eq(is_doubt, status_class((enum status)status) == STATUS_CLASS_IN_DOUBT, "%s",
-                status_name((enum status)status));
+            bool is_uncertain = refusal.code == CODE_MASTER_PERSISTENCE_TIMEOUT ||
+                                refusal.code == CODE_PROXY_TIMEOUT;
+            cr_assert_eq(is_uncertain, status_class((enum status)status) == STATUS_CLASS_UNCERTAIN,
+                "%s", status_name((enum status)status));
         }
     }
 }

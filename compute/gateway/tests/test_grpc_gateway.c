@@ -5,11 +5,11 @@
 #include <stdio.h>
 
 #include "base/prng.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
 #define CALLS_MAX 60
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked calls[CALLS_MAX];
 
 static void start_some(struct prng *prng, unsigned i)
@@ -47,8 +47,8 @@ Test(grpc_gateway, stop_under_load, .timeout = 600)
         struct prng prng;
 
         prng_init(&prng, seed);
-        compute_room_config(&r);
-        compute_room_open(&r, seed);
+        compute_fixture_config(&r);
+        compute_fixture_open(&r, seed);
         fake_shard.answer_ms = prng_between(&prng, 1, 40);
         fake_shard.is_held = prng_chance(&prng, 300);
         fake_meta.is_silent = prng_chance(&prng, 300);
@@ -56,19 +56,19 @@ Test(grpc_gateway, stop_under_load, .timeout = 600)
             fake_shard_depose((struct shard_id){ 11 + prng_below(&prng, 4) });
         for (unsigned i = 0; i < CALLS_MAX; i++)
             start_some(&prng, i);
-        compute_room_run_ms(&r, prng_below(&prng, 60));
+        compute_fixture_run_ms(&r, prng_below(&prng, 60));
         for (unsigned i = 0; i < CALLS_MAX; i += 7) {
             if (!calls[i].is_done)
                 grpc_client_cancel(calls[i].call);
         }
-        compute_room_run_ms(&r, prng_below(&prng, 10));
-        uint64_t began_ms = compute_room_now_ms(&r);
+        compute_fixture_run_ms(&r, prng_below(&prng, 10));
+        uint64_t began_ms = compute_fixture_now_ms(&r);
         compute_node_stop(r.node);
-        room_run(&r.room, &r.is_stopped);
+        fixture_run(&r.fixture, &r.is_stopped);
         cr_assert_eq(r.stop_reason, STATUS_OK);
-        cr_assert_lt(compute_room_now_ms(&r) - began_ms, 5500, "seed %llu: %llu ms",
-            (unsigned long long)seed, (unsigned long long)(compute_room_now_ms(&r) - began_ms));
-        compute_room_close(&r);
+        cr_assert_lt(compute_fixture_now_ms(&r) - began_ms, 5500, "seed %llu: %llu ms",
+            (unsigned long long)seed, (unsigned long long)(compute_fixture_now_ms(&r) - began_ms));
+        compute_fixture_close(&r);
         for (unsigned i = 0; i < CALLS_MAX; i++)
             cr_assert(
                 calls[i].is_done || i % 7 == 0, "seed %llu call %u", (unsigned long long)seed, i);

@@ -2,15 +2,15 @@
  * asked, by the code of the protocol when it is not there, and the owner's outcome is told. */
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
 static V2(MessageQueue) * make_queue(const char *topic, const char *broker_name, int id)
@@ -41,7 +41,7 @@ static int64_t offset_of_answer(void)
 }
 
 /* Topic `orders` has 8 queues from shard 1 on: queue i / 4 of shard (1 + i) % 4. */
-Test(grpc_offset, the_queue_that_the_route_names, .init = open_room)
+Test(grpc_offset, the_queue_that_the_route_names, .init = open_fixture)
 {
     static const struct {
         const char *topic, *broker;
@@ -80,10 +80,10 @@ Test(grpc_offset, the_queue_that_the_route_names, .init = open_room)
     }
     V2(QueryOffsetRequest) none = V2_INIT(QUERY_OFFSET_REQUEST);
     cr_assert_eq(query(&none), 40002);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_offset, policies, .init = open_room)
+Test(grpc_offset, policies, .init = open_fixture)
 {
     V2(QueryOffsetRequest) request = V2_INIT(QUERY_OFFSET_REQUEST);
     Google__Protobuf__Timestamp time = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
@@ -103,10 +103,10 @@ Test(grpc_offset, policies, .init = open_room)
     cr_assert_eq(fake_reads.last_query.time_ms, 5070);
     request.query_offset_policy = (Apache__Rocketmq__V2__QueryOffsetPolicy)9;
     cr_assert_eq(query(&request), 40000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_offset, of_a_group, .init = open_room)
+Test(grpc_offset, of_a_group, .init = open_fixture)
 {
     static const struct {
         enum status status;
@@ -141,11 +141,11 @@ Test(grpc_offset, of_a_group, .init = open_room)
     cr_assert_eq(asked_code(&asked, 0), 40003);
     ask(&r, &asked, "GetOffset", &get.base);
     cr_assert_eq(asked_code(&asked, 0), 40003);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Asked while nobody owns the shard: held, and answered when somebody does, or in time. */
-Test(grpc_offset, held, .init = open_room)
+Test(grpc_offset, held, .init = open_fixture)
 {
     V2(QueryOffsetRequest) request = V2_INIT(QUERY_OFFSET_REQUEST);
     static struct asked held;
@@ -153,18 +153,18 @@ Test(grpc_offset, held, .init = open_room)
     request.message_queue = make_queue("one", "default-s1", 0);
     fake_shard.is_held = true;
     fake_shard_depose((struct shard_id){ 12 });
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     ask_start(&r, &held, "QueryOffset", &request.base, NULL, 3000);
-    compute_room_run_ms(&r, 500);
+    compute_fixture_run_ms(&r, 500);
     cr_assert(!held.is_done);
     fake_shard_serve();
     ask_wait(&held);
     cr_assert_eq(asked_code(&held, 0), 20000);
     fake_shard.is_held = true;
     fake_shard_depose((struct shard_id){ 12 });
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     ask_start(&r, &held, "QueryOffset", &request.base, NULL, 1000);
     ask_wait(&held);
     cr_assert_eq(asked_code(&held, 0), 50001);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

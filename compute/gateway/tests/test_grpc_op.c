@@ -5,15 +5,15 @@
 
 #include "base/text.h"
 #include "compute/ownership.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
 static int route_code(const struct caller *caller)
@@ -27,7 +27,7 @@ static int route_code(const struct caller *caller)
     return asked_code(&asked, 0);
 }
 
-Test(grpc_op, credentials, .init = open_room)
+Test(grpc_op, credentials, .init = open_fixture)
 {
     static const struct {
         struct caller caller;
@@ -59,11 +59,11 @@ Test(grpc_op, credentials, .init = open_room)
     static char long_id[300];
     memset(long_id, 'i', 256);
     cr_assert_eq(route_code(&(struct caller){ .client_id = long_id }), 40017);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* An unknown key is confirmed at the leader once; a known one with a wrong secret is not. */
-Test(grpc_op, unknown_keys_are_confirmed, .init = open_room)
+Test(grpc_op, unknown_keys_are_confirmed, .init = open_fixture)
 {
     unsigned before = fake_meta.barrier_count;
 
@@ -72,43 +72,43 @@ Test(grpc_op, unknown_keys_are_confirmed, .init = open_room)
     cr_assert_eq(route_code(&(struct caller){ .access_key = "nobody" }), 40100);
     cr_assert_eq(fake_meta.barrier_count, before + 1);
     fake_meta.is_silent = true;
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     cr_assert_eq(route_code(&(struct caller){ .access_key = "nobody" }), 50001);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(grpc_op, insecure_and_clear_text)
 {
-    compute_room_config(&r); /* its client is on the same machine */
+    compute_fixture_config(&r); /* its client is on the same machine */
     r.config.insecure = true;
     (void)text_copy(r.config.listen, sizeof(r.config.listen), BYTES_LITERAL("127.0.0.1:8081"));
-    compute_room_make(&r, 1);
-    compute_room_run_ms(&r, 50);
-    struct env *elsewhere = r.room.client;
-    r.room.client = r.room.env;
+    compute_fixture_make(&r, 1);
+    compute_fixture_run_ms(&r, 50);
+    struct env *elsewhere = r.fixture.client;
+    r.fixture.client = r.fixture.env;
     (void)text_copy(r.address.host, sizeof(r.address.host), BYTES_LITERAL("127.0.0.1"));
-    compute_room_connect(&r, NULL);
+    compute_fixture_connect(&r, NULL);
     cr_assert_eq(route_code(&(struct caller){ .is_unsigned = true }), 20000);
     cr_assert_eq(route_code(NULL), 20000);
     /* The topic is `default`'s, and this is another instance's user. */
     cr_assert_eq(route_code(&(struct caller){ .access_key = "AK2", .secret_key = "SK2" }), 40402);
-    compute_room_disconnect(&r);
-    r.room.client = elsewhere;
-    compute_room_close(&r);
+    compute_fixture_disconnect(&r);
+    r.fixture.client = elsewhere;
+    compute_fixture_close(&r);
 
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     r.config.allow_clear = false; /* and the client is not on loopback */
-    compute_room_open(&r, 1);
+    compute_fixture_open(&r, 1);
     cr_assert_eq(route_code(NULL), 40100);
     cr_assert_not_null(strstr(asked_message(&asked, 0), "allow-clear"));
-    compute_room_disconnect(&r);
-    compute_room_connect(&r, r.client_tls);
+    compute_fixture_disconnect(&r);
+    compute_fixture_connect(&r, r.client_tls);
     cr_assert_eq(route_code(NULL), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Nobody waits on with what was taken away; who still has it is not disturbed. */
-Test(grpc_op, waiting_calls_end_with_their_user, .init = open_room)
+Test(grpc_op, waiting_calls_end_with_their_user, .init = open_fixture)
 {
     static struct asked polls[2], streams[2], pulled;
     static const struct caller callers[] = { { .client_id = "leaver" },
@@ -124,7 +124,7 @@ Test(grpc_op, waiting_calls_end_with_their_user, .init = open_room)
     V2(Broker) broker = V2_INIT(BROKER);
 
     fake_meta_put(&user);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     broker.name = (char *)(uintptr_t) "default-s1";
     queue.topic = make_resource(&r, "one");
     queue.broker = &broker;
@@ -138,7 +138,7 @@ Test(grpc_op, waiting_calls_end_with_their_user, .init = open_room)
         ask_stream(&r, &streams[i], "Telemetry", &callers[i]);
     }
     ask_start(&r, &pulled, "PullMessage", &pull.base, &callers[0], 20000);
-    compute_room_run_ms(&r, 1000);
+    compute_fixture_run_ms(&r, 1000);
     cr_assert(!polls[0].is_done);
     cr_assert(!pulled.is_done);
     cr_assert(!streams[0].is_done);
@@ -147,7 +147,7 @@ Test(grpc_op, waiting_calls_end_with_their_user, .init = open_room)
     user.user.access_key = BYTES_LITERAL("AK");
     user.deleted = true;
     fake_meta_put(&user);
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     struct asked *ended[] = { &polls[0], &pulled, &streams[0] };
     for (unsigned i = 0; i < ARRAY_COUNT(ended); i++) {
         cr_assert(ended[i]->is_done, "call %u goes on", i);
@@ -163,11 +163,11 @@ Test(grpc_op, waiting_calls_end_with_their_user, .init = open_room)
     cr_assert_eq(asked_code(&asked, 0), 20000);
     ask_wait(&polls[1]);
     cr_assert_eq(asked_code(&polls[1], 0), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A rotated secret: the old signature stops working as soon as the row is here. */
-Test(grpc_op, rotated_secret, .init = open_room)
+Test(grpc_op, rotated_secret, .init = open_fixture)
 {
     const struct meta_row row = { .table = META_TABLE_USER,
         .user = { .id = { 1 },
@@ -178,13 +178,13 @@ Test(grpc_op, rotated_secret, .init = open_room)
 
     cr_assert_eq(route_code(NULL), 20000);
     fake_meta_put(&row);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     cr_assert_eq(route_code(NULL), 40100);
     cr_assert_eq(route_code(&(struct caller){ .secret_key = "SK-new" }), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_op, what_is_no_request, .init = open_room)
+Test(grpc_op, what_is_no_request, .init = open_fixture)
 {
     static const char *const rpcs[] = { "SendMessage", "ReceiveMessage", "AckMessage",
         "ChangeInvisibleDuration", "Heartbeat", "QueryRoute", "QueryAssignment", "PullMessage",
@@ -214,7 +214,7 @@ Test(grpc_op, what_is_no_request, .init = open_room)
         ask_wait(&asked);
         cr_assert_eq(asked.grpc_code, 12, "%s: %d", unbuilt[i], asked.grpc_code);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static void delete_default(void)
@@ -237,7 +237,7 @@ static void delete_default(void)
 }
 
 /* A push consumer of Go would ask again 20 ms later, for as long as it runs. */
-Test(grpc_op, consumers_of_a_deleted_instance_are_answered_slowly, .init = open_room)
+Test(grpc_op, consumers_of_a_deleted_instance_are_answered_slowly, .init = open_fixture)
 {
     static const struct {
         const char *language;
@@ -249,28 +249,28 @@ Test(grpc_op, consumers_of_a_deleted_instance_are_answered_slowly, .init = open_
     memset(id, 'x', sizeof(id) - 1);
     id[0] = '/';
     delete_default();
-    compute_room_run_ms(&r, 500);
+    compute_fixture_run_ms(&r, 500);
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
-        uint64_t began_ms = compute_room_now_ms(&r);
+        uint64_t began_ms = compute_fixture_now_ms(&r);
 
         ask_start(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base,
             &(struct caller){
                 .language = cases[i].language, .client_id = id, .scope = id, .version = id },
             cases[i].timeout_ms);
         ask_wait(&asked);
-        uint64_t took_ms = compute_room_now_ms(&r) - began_ms;
+        uint64_t took_ms = compute_fixture_now_ms(&r) - began_ms;
         cr_expect_eq(asked_code(&asked, 0), 40100, "case %u", i);
         cr_expect(took_ms >= cases[i].least_ms && took_ms <= cases[i].most_ms, "case %u: %lu ms", i,
             took_ms);
     }
     ask_start(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base,
         &(struct caller){ .language = "GO" }, 20000);
-    compute_room_run_ms(&r, 300);
-    compute_room_close(&r); /* while one is held */
+    compute_fixture_run_ms(&r, 300);
+    compute_fixture_close(&r); /* while one is held */
 }
 
 /* Who waits and who asks next hear why; the node keeps nothing of it, and all of the other one. */
-Test(grpc_op, a_deleted_instance, .init = open_room)
+Test(grpc_op, a_deleted_instance, .init = open_fixture)
 {
     static struct asked poll, streams[2];
     static const struct caller other = { .access_key = "AK2", .secret_key = "SK2" };
@@ -280,10 +280,10 @@ Test(grpc_op, a_deleted_instance, .init = open_room)
     ask_start(&r, &poll, "ReceiveMessage", &receive->base, NULL, 20000);
     ask_stream(&r, &streams[0], "Telemetry", &(struct caller){ .language = "CPP" });
     ask_stream(&r, &streams[1], "Telemetry", &other);
-    compute_room_run_ms(&r, 500);
+    compute_fixture_run_ms(&r, 500);
     cr_assert_eq(session_count(r.node->sessions), 1);
     delete_default();
-    compute_room_run_ms(&r, 500);
+    compute_fixture_run_ms(&r, 500);
     cr_assert(poll.is_done);
     cr_assert_eq(asked_code(&poll, 0), 40100);
     cr_assert_str_eq(asked_message(&poll, 0), "instance \"default\" was deleted");
@@ -294,5 +294,5 @@ Test(grpc_op, a_deleted_instance, .init = open_room)
     cr_assert_eq(session_count(r.node->sessions), 0);
     cr_assert_eq(ownership_count(r.node->ownership), 1);
     cr_assert_eq(route_code(&other), 40402);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -2,15 +2,15 @@
  * last; a pull with nothing to give waits no longer than it may, and not beyond its call. */
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
 static V2(PullMessageRequest) * make_pull(int64_t offset, int64_t wait_ms)
@@ -48,7 +48,7 @@ static int64_t next_offset(void)
     return last->next_offset;
 }
 
-Test(grpc_pull, frames, .init = open_room)
+Test(grpc_pull, frames, .init = open_fixture)
 {
     (void)send_one(&r, "one", "x");
     ask(&r, &asked, "PullMessage", &make_pull(0, 0)->base);
@@ -62,10 +62,10 @@ Test(grpc_pull, frames, .init = open_room)
     cr_assert_eq(message->system_properties->has_receipt_handle_case, 0, "it is not a delivery");
     cr_assert_eq(message->system_properties->has_delivery_attempt_case, 0);
     cr_assert_eq(next_offset(), 1);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_pull, nothing_and_outside, .init = open_room)
+Test(grpc_pull, nothing_and_outside, .init = open_fixture)
 {
     ask(&r, &asked, "PullMessage", &make_pull(0, 0)->base);
     cr_assert_eq(asked.frame_count, 2);
@@ -93,47 +93,47 @@ Test(grpc_pull, nothing_and_outside, .init = open_room)
     request->message_queue->id = 1;
     ask(&r, &asked, "PullMessage", &request->base);
     cr_assert_eq(asked_code(&asked, 0), 40000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_pull, closed_while_it_waits, .init = open_room)
+Test(grpc_pull, closed_while_it_waits, .init = open_fixture)
 {
     ask_start(&r, &asked, "PullMessage", &make_pull(0, 15000)->base, NULL, 20000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(fake_reads.waiting_count, 1);
-    compute_room_topic("one", 107, META_TOPIC_NORMAL, META_PERM_WRITE, 1);
+    compute_fixture_topic("one", 107, META_TOPIC_NORMAL, META_PERM_WRITE, 1);
     (void)send_one(&r, "one", "x");
     fake_reads_wake();
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 40300);
     cr_assert_eq(asked.frame_count, 1, "no message");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_pull, waits_as_long_as_it_may, .init = open_room)
+Test(grpc_pull, waits_as_long_as_it_may, .init = open_fixture)
 {
-    uint64_t now_ms = compute_room_now_ms(&r);
+    uint64_t now_ms = compute_fixture_now_ms(&r);
 
     ask_start(&r, &asked, "PullMessage", &make_pull(0, 1500)->base, NULL, 5000);
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 40401);
-    cr_assert_geq(compute_room_now_ms(&r) - now_ms, 1400);
+    cr_assert_geq(compute_fixture_now_ms(&r) - now_ms, 1400);
     cr_assert_eq(fake_reads.waiting_count, 0);
-    now_ms = compute_room_now_ms(&r);
+    now_ms = compute_fixture_now_ms(&r);
     ask_start(&r, &asked, "PullMessage", &make_pull(0, 15000)->base, NULL, 2000);
     ask_wait(&asked); /* answered before its deadline */
     cr_assert_eq(asked.grpc_code, 0);
-    cr_assert_lt(compute_room_now_ms(&r) - now_ms, 2000);
+    cr_assert_lt(compute_fixture_now_ms(&r) - now_ms, 2000);
     ask_start(&r, &asked, "PullMessage", &make_pull(0, 15000)->base, NULL, 20000);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert_eq(fake_reads.waiting_count, 1);
-    compute_room_disconnect(&r); /* its client is gone */
-    compute_room_run_ms(&r, 300);
+    compute_fixture_disconnect(&r); /* its client is gone */
+    compute_fixture_run_ms(&r, 300);
     cr_assert_eq(fake_reads.waiting_count, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_pull, a_quota_slows_it, .init = open_room)
+Test(grpc_pull, a_quota_slows_it, .init = open_fixture)
 {
     (void)send_one(&r, "one", "x");
     fake_meta.share_percent = 100;
@@ -142,15 +142,15 @@ Test(grpc_pull, a_quota_slows_it, .init = open_room)
             .name = BYTES_LITERAL("default"),
             .shard_count = CR_SHARDS,
             .capacity = { .mode = CAPACITY_DEDICATED, .threshold = 2 } } });
-    compute_room_run_ms(&r, 10);
+    compute_fixture_run_ms(&r, 10);
     ask(&r, &asked, "PullMessage", &make_pull(0, 0)->base);
     cr_assert_eq(asked_code(&asked, 0), 20000);
-    uint64_t first_ms = compute_room_now_ms(&r);
+    uint64_t first_ms = compute_fixture_now_ms(&r);
     ask(&r, &asked, "PullMessage", &make_pull(0, 100)->base);
     cr_assert_eq(asked_code(&asked, 0), 40401);
     cr_assert_eq(next_offset(), 0, "nothing is passed over");
     ask(&r, &asked, "PullMessage", &make_pull(0, 2000)->base);
     cr_assert_eq(asked_code(&asked, 0), 20000);
-    cr_assert_geq(compute_room_now_ms(&r), first_ms + 990);
-    compute_room_close(&r);
+    cr_assert_geq(compute_fixture_now_ms(&r), first_ms + 990);
+    compute_fixture_close(&r);
 }

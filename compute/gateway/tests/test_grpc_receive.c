@@ -3,15 +3,15 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
 static V2(ReceiveMessageResponse) * frame(const struct asked *from, unsigned i)
@@ -42,7 +42,7 @@ static int receive(V2(ReceiveMessageRequest) * request, unsigned *count)
     return asked_code(&asked, 0);
 }
 
-Test(grpc_receive, all_fields, .init = open_room)
+Test(grpc_receive, all_fields, .init = open_fixture)
 {
     V2(Message) *sent = make_message(&r, "one", "body \xe2\x82\xac");
     V2(SystemProperties) *system = sent->system_properties;
@@ -105,11 +105,11 @@ Test(grpc_receive, all_fields, .init = open_room)
     cr_assert_gt(strlen(is->receipt_handle), 50);
     cr_assert(is->invisible_duration->seconds >= 9 && is->invisible_duration->seconds <= 10);
     cr_assert_eq(is->has_message_group_case, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A producer that takes microseconds for milliseconds: clients read no such year. */
-Test(grpc_receive, born_in_another_age, .init = open_room)
+Test(grpc_receive, born_in_another_age, .init = open_fixture)
 {
     V2(Message) *sent = make_message(&r, "one", "x");
     Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
@@ -122,10 +122,10 @@ Test(grpc_receive, born_in_another_age, .init = open_room)
     cr_assert_eq(receive(make_receive(&r, "one", "g", 16), &count), 20000);
     cr_assert_eq(
         message_of(&asked, 1)->system_properties->born_timestamp->seconds, INT64_C(253402300799));
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_receive, batches_and_attempts, .init = open_room)
+Test(grpc_receive, batches_and_attempts, .init = open_fixture)
 {
     unsigned count;
 
@@ -142,16 +142,16 @@ Test(grpc_receive, batches_and_attempts, .init = open_room)
     cr_assert_eq(count, 6);
     cr_assert_eq(receive(make_receive(&r, "one", "g", 32), &count), 40401);
     cr_assert_eq(count, 0);
-    compute_room_run_ms(&r, 11000); /* nobody acknowledged */
+    compute_fixture_run_ms(&r, 11000); /* nobody acknowledged */
     cr_assert_eq(receive(make_receive(&r, "one", "g", 1), &count), 20000);
     cr_assert_eq(message_of(&asked, 1)->system_properties->delivery_attempt, 2);
     cr_assert_eq(r.node->metrics.receive_message_count, 41);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A C# push consumer takes more than it handles: beyond 2,048 messages it has to give some back
  * first. What it never gives back does not count for ever. */
-Test(grpc_receive, what_a_client_has, .init = open_room)
+Test(grpc_receive, what_a_client_has, .init = open_fixture)
 {
     static const struct caller hoarder = { .language = "DOTNET" };
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 32);
@@ -170,26 +170,26 @@ Test(grpc_receive, what_a_client_has, .init = open_room)
     cr_assert_eq(fake_shard.last_message_max, 8);
     cr_assert_eq(session->held_count, 2048);
 
-    began_ms = compute_room_now_ms(&r);
+    began_ms = compute_fixture_now_ms(&r);
     ask_start(&r, &asked, "ReceiveMessage", &request->base, &hoarder, 23000);
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 40401);
-    cr_assert_geq(compute_room_now_ms(&r) - began_ms, 900, "it asks again at once");
+    cr_assert_geq(compute_fixture_now_ms(&r) - began_ms, 900, "it asks again at once");
 
     ask(&r, &asked, "ReceiveMessage", &request->base); /* others count for themselves */
     cr_assert_eq(fake_shard.last_message_max, 32);
     session->held_count = 2048;
-    compute_room_run_ms(&r, 60000);
+    compute_fixture_run_ms(&r, 60000);
     session->held_ns = env_now_ns(r.node->env) - UINT64_C(600000000000);
     ask_start(&r, &asked, "ReceiveMessage", &request->base, &hoarder, 23000);
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 20000);
     cr_assert_eq(session->held_count, 1056);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* All queues of the topic by one poll, whatever broker and queue it names. */
-Test(grpc_receive, gathers, .init = open_room)
+Test(grpc_receive, gathers, .init = open_fixture)
 {
     static const char *const brokers[] = { "default-s2", "virtual-broker", "", "default-s99999",
         "default-s2" };
@@ -209,10 +209,10 @@ Test(grpc_receive, gathers, .init = open_room)
         total += count;
     }
     cr_assert_eq(total, 20);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_receive, refusals, .init = open_room)
+Test(grpc_receive, refusals, .init = open_fixture)
 {
     static const struct {
         const char *topic, *group, *filter;
@@ -253,11 +253,11 @@ Test(grpc_receive, refusals, .init = open_room)
     V2(ReceiveMessageRequest) *bare = make_receive(&r, "one", "g", 16);
     bare->message_queue = NULL;
     cr_assert_eq(receive(bare, &count), 40002);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Rust's push consumers ask again at once whatever they hear: a refusal takes a second. */
-Test(grpc_receive, refusals_of_rust, .init = open_room)
+Test(grpc_receive, refusals_of_rust, .init = open_fixture)
 {
     static const struct caller rust = { .language = "RUST" };
     static const struct {
@@ -273,35 +273,35 @@ Test(grpc_receive, refusals_of_rust, .init = open_room)
 
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         V2(ReceiveMessageRequest) *request = make_receive(&r, cases[i].topic, cases[i].group, 16);
-        uint64_t began_ms = compute_room_now_ms(&r);
+        uint64_t began_ms = compute_fixture_now_ms(&r);
 
         request->long_polling_timeout = make_duration(&r, 40000);
         fake_shard.next_receive = cases[i].status;
         ask_start(&r, &asked, "ReceiveMessage", &request->base, &rust, 40000);
         ask_wait(&asked);
         cr_assert_eq(asked_code(&asked, 0), cases[i].code, "case %u", i);
-        cr_assert_geq(compute_room_now_ms(&r) - began_ms, 900, "case %u", i);
-        cr_assert_leq(compute_room_now_ms(&r) - began_ms, 1100, "case %u", i);
+        cr_assert_geq(compute_fixture_now_ms(&r) - began_ms, 900, "case %u", i);
+        cr_assert_leq(compute_fixture_now_ms(&r) - began_ms, 1100, "case %u", i);
         fake_shard.next_receive = cases[i].status;
         ask_start(&r, &asked, "ReceiveMessage", &request->base, &rust, 40000);
-        compute_room_run_ms(&r, 300);
+        compute_fixture_run_ms(&r, 300);
         cr_assert(!asked.is_done);
         grpc_client_cancel(asked.call); /* while it is held */
-        compute_room_run_ms(&r, 100);
+        compute_fixture_run_ms(&r, 100);
     }
     V2(ReceiveMessageRequest) *last = make_receive(&r, "one", "gfifo", 16);
     last->long_polling_timeout = make_duration(&r, 40000);
     ask_start(&r, &asked, "ReceiveMessage", &last->base, &rust, 40000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     compute_node_stop(r.node);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(asked_code(&asked, 0), 50500);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* After some refusals push consumers ask again within 20 ms, for as long as they hear them: Go's
  * after all but "too many requests", the others' after that one. */
-Test(grpc_receive, refusals_that_are_repeated, .init = open_room)
+Test(grpc_receive, refusals_that_are_repeated, .init = open_fixture)
 {
     static const struct {
         const char *language, *topic;
@@ -323,23 +323,23 @@ Test(grpc_receive, refusals_that_are_repeated, .init = open_room)
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         const struct caller caller = { .language = cases[i].language };
         V2(ReceiveMessageRequest) *request = make_receive(&r, cases[i].topic, "g", 16);
-        uint64_t began_ms = compute_room_now_ms(&r);
+        uint64_t began_ms = compute_fixture_now_ms(&r);
 
         request->auto_renew = cases[i].auto_renew;
         request->long_polling_timeout = make_duration(&r, 20000);
         fake_shard.next_receive = cases[i].status;
         ask_start(&r, &asked, "ReceiveMessage", &request->base, &caller, 23000);
         ask_wait(&asked);
-        uint64_t took_ms = compute_room_now_ms(&r) - began_ms;
+        uint64_t took_ms = compute_fixture_now_ms(&r) - began_ms;
         cr_expect_eq(asked_code(&asked, 0), cases[i].code, "case %u", i);
         cr_expect(cases[i].is_held ? took_ms >= 900 && took_ms <= 1100 : took_ms < 200,
             "case %u: %llu ms", i, (unsigned long long)took_ms);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* How long an empty poll waits: by its field, by its deadline, by what its settings keep. */
-Test(grpc_receive, poll_times, .init = open_room)
+Test(grpc_receive, poll_times, .init = open_fixture)
 {
     static const struct {
         int64_t poll_ms; /* -1: absent */
@@ -362,25 +362,25 @@ Test(grpc_receive, poll_times, .init = open_room)
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 16);
         const struct caller caller = { .language = cases[i].language };
-        uint64_t began_ms = compute_room_now_ms(&r);
+        uint64_t began_ms = compute_fixture_now_ms(&r);
 
         request->auto_renew = cases[i].auto_renew;
         request->long_polling_timeout =
             cases[i].poll_ms < 0 ? NULL : make_duration(&r, cases[i].poll_ms);
         ask_start(&r, &asked, "ReceiveMessage", &request->base, &caller, cases[i].timeout_ms);
         ask_wait(&asked);
-        uint64_t took_ms = compute_room_now_ms(&r) - began_ms;
+        uint64_t took_ms = compute_fixture_now_ms(&r) - began_ms;
         cr_assert_eq(asked.grpc_code, 0, "case %u: %d", i, asked.grpc_code);
         cr_assert_eq(asked_code(&asked, 0), 40401, "case %u", i);
         cr_assert(took_ms >= cases[i].low_ms && took_ms <= cases[i].high_ms, "case %u: %llu ms", i,
             (unsigned long long)took_ms);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Goal: polls of a Python push consumer do not keep its few threads from its other queues. Since
  * 5.1.2 it polls without threads, and would ask each node often for nothing. */
-Test(grpc_receive, polls_of_python_take_turns, .init = open_room)
+Test(grpc_receive, polls_of_python_take_turns, .init = open_fixture)
 {
     static const struct caller callers[] = {
         { .language = "PYTHON", .version = "5.1.1", .client_id = "p" },
@@ -396,35 +396,35 @@ Test(grpc_receive, polls_of_python_take_turns, .init = open_room)
         for (unsigned k = 0; k < 6; k++)
             ask_start(&r, &polls[i][k], "ReceiveMessage", &request->base, &callers[i], 23000);
     }
-    compute_room_run_ms(&r, 1200);
+    compute_fixture_run_ms(&r, 1200);
     for (unsigned i = 0; i < ARRAY_COUNT(callers); i++) {
         for (unsigned k = 0; k < 6; k++)
             cr_expect_eq(polls[i][k].is_done, i == 0 && k > 0, "client %u, poll %u", i, k);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A message that comes while a poll is parked is delivered at once, and only to those that match.
  */
-Test(grpc_receive, parked_poll_wakes, .init = open_room)
+Test(grpc_receive, parked_poll_wakes, .init = open_fixture)
 {
     struct asked parked;
     V2(ReceiveMessageRequest) *request = make_receive(&r, "orders", "g", 16);
 
     request->long_polling_timeout = make_duration(&r, 20000);
     ask_start(&r, &parked, "ReceiveMessage", &request->base, NULL, 23000);
-    compute_room_run_ms(&r, 3000);
+    compute_fixture_run_ms(&r, 3000);
     cr_assert(!parked.is_done);
     cr_assert_eq(r.node->metrics.poll_parked, 1);
     (void)send_one(&r, "orders", "x");
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     cr_assert(parked.is_done);
     cr_assert_eq(asked_code(&parked, 0), 20000);
     cr_assert_eq(r.node->metrics.poll_parked, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_receive, tags_reach_the_shard, .init = open_room)
+Test(grpc_receive, tags_reach_the_shard, .init = open_fixture)
 {
     V2(FilterExpression) filter = V2_INIT(FILTER_EXPRESSION);
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 16);
@@ -441,13 +441,13 @@ Test(grpc_receive, tags_reach_the_shard, .init = open_room)
     ask(&r, &asked, "SendMessage", &make_send(&r, message)->base);
     cr_assert_eq(receive(request, &count), 20000);
     cr_assert_eq(count, 1);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* So many polls of a client wait; the next is not refused, since clients would ask again at once,
  * but finds nothing after a second. Another client is not concerned, and the places come back with
  * the polls. */
-Test(grpc_receive, poll_limit_per_client, .init = open_room)
+Test(grpc_receive, poll_limit_per_client, .init = open_fixture)
 {
     static struct asked many[8];
     const struct caller other = { .client_id = "client-2" };
@@ -457,35 +457,35 @@ Test(grpc_receive, poll_limit_per_client, .init = open_room)
     request->long_polling_timeout = make_duration(&r, 5000);
     for (unsigned i = 0; i < 5; i++)
         ask_start(&r, &many[i], "ReceiveMessage", &request->base, NULL, 10000);
-    compute_room_run_ms(&r, 900);
+    compute_fixture_run_ms(&r, 900);
     cr_assert(!many[4].is_done);
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     cr_assert(many[4].is_done);
     cr_assert_eq(asked_code(&many[4], 0), 40401);
     ask_start(&r, &many[7], "ReceiveMessage", &request->base, NULL, 10000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     grpc_client_cancel(many[7].call); /* while it is held */
     ask_start(&r, &many[5], "ReceiveMessage", &request->base, &other, 10000);
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     cr_assert(!many[5].is_done);
     grpc_client_cancel(many[0].call);
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     ask_start(&r, &many[6], "ReceiveMessage", &request->base, NULL, 10000);
-    compute_room_run_ms(&r, 6000);
+    compute_fixture_run_ms(&r, 6000);
     for (unsigned i = 1; i < 7; i++)
         cr_assert(many[i].is_done);
     cr_assert_eq(asked_code(&many[6], 0), 40401);
     for (unsigned i = 0; i < 5; i++)
         ask_start(&r, &many[i], "ReceiveMessage", &request->base, NULL, 10000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     compute_node_stop(r.node);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(asked_code(&many[4], 0), 40401, "held polls end with the others");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* The client goes away while its poll is in a shard: what it was given comes back. */
-Test(grpc_receive, cancelled_in_a_shard, .init = open_room)
+Test(grpc_receive, cancelled_in_a_shard, .init = open_fixture)
 {
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 16);
     unsigned count;
@@ -493,16 +493,16 @@ Test(grpc_receive, cancelled_in_a_shard, .init = open_room)
     (void)send_one(&r, "one", "x");
     fake_shard.answer_ms = 300;
     ask_start(&r, &asked, "ReceiveMessage", &request->base, NULL, 3000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     grpc_client_cancel(asked.call);
-    compute_room_run_ms(&r, 1500);
+    compute_fixture_run_ms(&r, 1500);
     fake_shard.answer_ms = 1;
     cr_assert_geq(fake_shard.cancel_count, 1);
     cr_assert_eq(receive(request, &count), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_receive, groups_on_first_use, .init = open_room)
+Test(grpc_receive, groups_on_first_use, .init = open_fixture)
 {
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "fresh", 16);
     static struct asked many[4];
@@ -527,10 +527,10 @@ Test(grpc_receive, groups_on_first_use, .init = open_room)
     r.config.auto_create_group = false;
     cr_assert_eq(receive(make_receive(&r, "one", "fresh4", 16), &count), 40403);
     cr_assert_not_null(strstr(asked_message(&asked, 0), "tidectl group create fresh4"));
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_receive, outcomes_inside, .init = open_room)
+Test(grpc_receive, outcomes_inside, .init = open_fixture)
 {
     static const struct {
         enum status status;
@@ -543,11 +543,11 @@ Test(grpc_receive, outcomes_inside, .init = open_room)
         cr_assert_eq(receive(make_receive(&r, "one", "g", 16), &count), cases[i].code);
         cr_assert_eq(count, 0);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A shard that begins to serve while polls are parked is asked too. */
-Test(grpc_receive, shard_comes_later, .init = open_room)
+Test(grpc_receive, shard_comes_later, .init = open_fixture)
 {
     struct asked parked;
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 16);
@@ -555,22 +555,22 @@ Test(grpc_receive, shard_comes_later, .init = open_room)
     (void)send_one(&r, "one", "x"); /* in shard 12, whose memory goes with it */
     fake_shard.is_held = true;
     fake_shard_depose((struct shard_id){ 12 });
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     request->long_polling_timeout = make_duration(&r, 20000);
     ask_start(&r, &parked, "ReceiveMessage", &request->base, NULL, 23000);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert(!parked.is_done);
     fake_shard_serve();
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     (void)send_one(&r, "one", "y");
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert(parked.is_done);
     cr_assert_eq(asked_code(&parked, 0), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* The node stops: parked polls are answered empty, at once. */
-Test(grpc_receive, stop, .init = open_room)
+Test(grpc_receive, stop, .init = open_fixture)
 {
     static struct asked parked[3];
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 16);
@@ -578,14 +578,14 @@ Test(grpc_receive, stop, .init = open_room)
     request->long_polling_timeout = make_duration(&r, 20000);
     for (unsigned i = 0; i < 3; i++)
         ask_start(&r, &parked[i], "ReceiveMessage", &request->base, NULL, 23000);
-    compute_room_run_ms(&r, 300);
-    uint64_t began_ms = compute_room_now_ms(&r);
+    compute_fixture_run_ms(&r, 300);
+    uint64_t began_ms = compute_fixture_now_ms(&r);
     compute_node_stop(r.node);
     for (unsigned i = 0; i < 3; i++) {
         ask_wait(&parked[i]);
         cr_assert_eq(parked[i].grpc_code, 0, "%d %s", parked[i].grpc_code, parked[i].text);
         cr_assert_eq(asked_code(&parked[i], 0), 40401);
     }
-    cr_assert_lt(compute_room_now_ms(&r) - began_ms, 500);
-    compute_room_close(&r);
+    cr_assert_lt(compute_fixture_now_ms(&r) - began_ms, 500);
+    compute_fixture_close(&r);
 }

@@ -3,16 +3,16 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 #include "net/pb.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
 static V2(Endpoints) * make_endpoints(V2(AddressScheme) scheme, const char *host, int port)
@@ -105,7 +105,7 @@ static void put_node(uint8_t uuid, const char *advertise, uint8_t state, uint64_
     put_node_at(uuid, "", advertise, state, incarnation);
 }
 
-Test(grpc_route, one_node, .init = open_room)
+Test(grpc_route, one_node, .init = open_fixture)
 {
     V2(QueryRouteResponse) *answer = route("orders", true);
 
@@ -135,10 +135,10 @@ Test(grpc_route, one_node, .init = open_room)
     cr_assert_eq((int)route("reads", true)->message_queues[0]->permission, 2);
     cr_assert_eq((int)route("writes", true)->message_queues[0]->permission, 3);
     cr_assert_eq((int)route("delay", true)->message_queues[0]->accept_message_types[0], 3);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_route, refusals, .init = open_room)
+Test(grpc_route, refusals, .init = open_fixture)
 {
     cr_assert_eq((int)route("nowhere", true)->status->code, 40402);
     cr_assert_eq((int)route("no topic", true)->status->code, 40002);
@@ -147,24 +147,24 @@ Test(grpc_route, refusals, .init = open_room)
     cr_assert_eq((int)assignment("no topic", "g")->status->code, 40002);
     cr_assert_eq((int)assignment("orders", "gfifo")->status->code, 50500);
     cr_assert_eq((int)assignment("writes", "g")->status->code, 40300);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Meta says that it lives, and nobody listens there: not named. */
-Test(grpc_route, not_there, .init = open_room)
+Test(grpc_route, not_there, .init = open_fixture)
 {
     put_node_at(20, "n2:9721", "10.0.0.2:8081", META_NODE_ACTIVE, 5);
     put_shard(0, 20, 5);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     V2(QueryRouteResponse) *answer = route("orders", true);
     for (unsigned i = 0; i < 8; i++)
         cr_assert_str_eq(answer->message_queues[i]->broker->endpoints->addresses[0]->host, "n1");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Owners elsewhere: their addresses, taking turns; who is lost, leaving or of an earlier life is
  * not named. */
-Test(grpc_route, owners, .init = open_room)
+Test(grpc_route, owners, .init = open_fixture)
 {
     put_node(20, "10.0.0.2:8081", META_NODE_ACTIVE, 5);
     put_node(21, "[fd00::3]:9000", META_NODE_ACTIVE, 5);
@@ -172,7 +172,7 @@ Test(grpc_route, owners, .init = open_room)
     put_shard(1, 20, 5);
     put_shard(2, 21, 5);
     put_shard(3, 21, 4); /* its life before the last: this node's address instead */
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     V2(QueryRouteResponse) *answer = route("orders", true);
     unsigned by_scheme[4] = { 0 };
     for (unsigned i = 0; i < 8; i++) {
@@ -198,18 +198,18 @@ Test(grpc_route, owners, .init = open_room)
     }
     put_node(20, "10.0.0.2:8081", META_NODE_LOST, 5);
     put_node(21, "[fd00::3]:9000", META_NODE_DRAINING, 5);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     answer = route("orders", true);
     for (unsigned i = 0; i < 8; i++)
         cr_assert_str_eq(answer->message_queues[i]->broker->endpoints->addresses[0]->host, "n1");
     cr_assert_eq(assignment("orders", "g")->n_assignments, 1);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Node.js and C++ keep what they know of a queue as long as its broker's name is there: a name that
  * moved to another address would leave them at a node that went away. Method: all ways in which
  * three nodes can own four shards, and what the names stood for before. */
-Test(grpc_route, a_name_stands_for_one_address, .init = open_room)
+Test(grpc_route, a_name_stands_for_one_address, .init = open_fixture)
 {
     static const char *const addresses[] = { "10.0.0.2", "10.0.0.3", "10.0.0.4" };
     char names[3][300] = { "", "", "" };
@@ -227,7 +227,7 @@ Test(grpc_route, a_name_stands_for_one_address, .init = open_room)
             put_shard(k, (uint8_t)(20 + rest % 3), 5);
             owners |= 1u << rest % 3;
         }
-        compute_room_run_ms(&r, 20);
+        compute_fixture_run_ms(&r, 20);
         arena_reset(&r.arena);
         V2(QueryAssignmentResponse) *assigned = assignment_of("HTTP", "10.0.0.2");
         cr_assert_eq(assigned->n_assignments, (unsigned)__builtin_popcount(owners));
@@ -245,7 +245,7 @@ Test(grpc_route, a_name_stands_for_one_address, .init = open_room)
     }
     for (unsigned i = 0; i < 3; i++)
         cr_assert_str_neq(names[i], names[(i + 1) % 3]);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* The broker of a route is a shard: "default-s3". */
@@ -256,7 +256,7 @@ static int shard_of(const V2(MessageQueue) * queue)
 
 /* A C++ client never looks at an address again: it gets one queue under one name for ever, the
  * address that it asked with, and the others behind it. */
-Test(grpc_route, cpp, .init = open_room)
+Test(grpc_route, cpp, .init = open_fixture)
 {
     const struct caller caller = { .language = "CPP" };
     V2(QueryRouteRequest) request = V2_INIT(QUERY_ROUTE_REQUEST);
@@ -266,7 +266,7 @@ Test(grpc_route, cpp, .init = open_room)
     put_node(21, "10.0.0.3:8081", META_NODE_ACTIVE, 5);
     for (unsigned k = 0; k < CR_SHARDS; k++)
         put_shard(k, (uint8_t)(20 + k % 2), 5);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     V2(QueryAssignmentResponse) *assigned = assignment_of("CPP", "10.0.0.3");
     cr_assert_eq(assigned->n_assignments, 1);
     const V2(Broker) *broker = assigned->assignments[0]->message_queue->broker;
@@ -307,17 +307,17 @@ Test(grpc_route, cpp, .init = open_room)
     for (unsigned k = 0; k < CR_SHARDS; k++)
         put_shard(k, 21, 5);
     put_node(20, "10.0.0.2:8081", META_NODE_LOST, 5);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     assigned = assignment_of("CPP", "10.0.0.3");
     cr_assert_eq(assigned->n_assignments, 1);
     cr_assert_str_eq(assigned->assignments[0]->message_queue->broker->name, name);
     cr_assert_eq(assigned->assignments[0]->message_queue->broker->endpoints->n_addresses, 1);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Nodes that advertise names cannot stand beside the address that it asked with: its sends go to
  * the names, or all of them fail for as long as that one node is away. */
-Test(grpc_route, cpp_asks_by_address_among_names, .init = open_room)
+Test(grpc_route, cpp_asks_by_address_among_names, .init = open_fixture)
 {
     const struct caller caller = { .language = "CPP" };
     V2(QueryRouteRequest) request = V2_INIT(QUERY_ROUTE_REQUEST);
@@ -327,7 +327,7 @@ Test(grpc_route, cpp_asks_by_address_among_names, .init = open_room)
     for (unsigned nodes = 2; nodes > 0; nodes--) {
         for (unsigned k = 0; k < CR_SHARDS; k++)
             put_shard(k, (uint8_t)(20 + k % nodes), 5);
-        compute_room_run_ms(&r, 50);
+        compute_fixture_run_ms(&r, 50);
         request.topic = make_resource(&r, "orders");
         request.endpoints = make_endpoints(V2_ENUM(ADDRESS_SCHEME__IPv4), "10.0.0.3", 8081);
         ask_start(&r, &asked, "QueryRoute", &request.base, &caller, 3000);
@@ -345,7 +345,7 @@ Test(grpc_route, cpp_asks_by_address_among_names, .init = open_room)
                                                                : "b.example");
         }
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A client says what it is before it asks for anything else. */
@@ -368,7 +368,7 @@ static void start_simple_consumer(struct asked *stream, const struct caller *cal
     pb_pack(&command.base, packed);
     ask_stream(&r, stream, "Telemetry", caller);
     grpc_client_send(stream->call, bytes_make(packed, size_bytes));
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(asked_code(stream, 0), 20000);
 }
 
@@ -387,7 +387,7 @@ static V2(QueryRouteResponse) * route_of(const struct caller *caller, V2(Endpoin
 /* Goal: a C++ consumer receives where its route says. Every ten seconds versions from 5.1 on drop
  * the connections that no route names, and the answers to acknowledgements that come there: a
  * simple consumer's ack() never returns, a push consumer reads less and less. */
-Test(grpc_route, cpp_consumer_receives_where_its_route_says, .init = open_room)
+Test(grpc_route, cpp_consumer_receives_where_its_route_says, .init = open_fixture)
 {
     static const struct {
         V2(AddressScheme) scheme;
@@ -401,7 +401,7 @@ Test(grpc_route, cpp_consumer_receives_where_its_route_says, .init = open_room)
     put_node(21, "b.example:8081", META_NODE_ACTIVE, 5);
     for (unsigned k = 0; k < CR_SHARDS; k++)
         put_shard(k, (uint8_t)(20 + k % 2), 5);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     start_simple_consumer(&stream, &caller);
     for (unsigned k = 0; k < ARRAY_COUNT(cases); k++) {
         V2(QueryAssignmentRequest) request = V2_INIT(QUERY_ASSIGNMENT_REQUEST);
@@ -422,12 +422,12 @@ Test(grpc_route, cpp_consumer_receives_where_its_route_says, .init = open_room)
             cr_assert_str_eq(
                 routes->message_queues[i]->broker->endpoints->addresses[0]->host, cases[k].host);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Goal: what a C++ consumer was told first stays true for it. It compares routes by queue, name and
  * order, and takes another one with its addresses, but goes on receiving at the old ones. */
-Test(grpc_route, cpp_consumer_keeps_its_route, .init = open_room)
+Test(grpc_route, cpp_consumer_keeps_its_route, .init = open_fixture)
 {
     const struct caller callers[] = { { .language = "CPP", .client_id = "cpp-1" },
         { .language = "CPP", .client_id = "at another node" } };
@@ -440,7 +440,7 @@ Test(grpc_route, cpp_consumer_keeps_its_route, .init = open_room)
     for (unsigned owners = 0; owners < 4; owners++) {
         for (unsigned k = 0; k < CR_SHARDS; k++)
             put_shard(k, (uint8_t)(20 + (owners >> k % 2 & 1)), 5);
-        compute_room_run_ms(&r, 50);
+        compute_fixture_run_ms(&r, 50);
         for (unsigned c = 0; c < ARRAY_COUNT(callers); c++) {
             const V2(QueryRouteResponse) *routes = route_of(
                 &callers[c], make_endpoints(V2_ENUM(ADDRESS_SCHEME__IPv4), "10.0.0.2", 8081));
@@ -457,12 +457,12 @@ Test(grpc_route, cpp_consumer_keeps_its_route, .init = open_room)
             }
         }
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Over TLS the client checks "10.0.0.2:8081,10.0.0.3:8081" as one host name: several addresses are
  * as good as none. */
-Test(grpc_route, cpp_over_tls, .init = open_room)
+Test(grpc_route, cpp_over_tls, .init = open_fixture)
 {
     const struct caller caller = { .language = "CPP" };
     V2(QueryRouteRequest) request = V2_INIT(QUERY_ROUTE_REQUEST);
@@ -471,9 +471,9 @@ Test(grpc_route, cpp_over_tls, .init = open_room)
     put_node(21, "10.0.0.3:8081", META_NODE_ACTIVE, 5);
     for (unsigned k = 0; k < CR_SHARDS; k++)
         put_shard(k, (uint8_t)(20 + k % 2), 5);
-    compute_room_disconnect(&r);
-    compute_room_connect(&r, r.client_tls);
-    compute_room_run_ms(&r, 500);
+    compute_fixture_disconnect(&r);
+    compute_fixture_connect(&r, r.client_tls);
+    compute_fixture_run_ms(&r, 500);
     V2(QueryAssignmentResponse) *assigned = assignment_of("CPP", "10.0.0.3");
     cr_assert_eq(assigned->n_assignments, 1);
     const V2(Endpoints) *told = assigned->assignments[0]->message_queue->broker->endpoints;
@@ -493,10 +493,10 @@ Test(grpc_route, cpp_over_tls, .init = open_room)
         cr_assert_str_eq(told->addresses[0]->host,
             shard_of(routes->message_queues[i]) % 2 == 0 ? "10.0.0.2" : "10.0.0.3");
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_route, access_point, .init = open_room)
+Test(grpc_route, access_point, .init = open_fixture)
 {
     struct meta_row row = { .table = META_TABLE_INSTANCE,
         .instance = { .id = { 1 },
@@ -505,7 +505,7 @@ Test(grpc_route, access_point, .init = open_room)
             .route = META_ROUTE_ACCESS_POINT } };
 
     fake_meta_put(&row);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     V2(QueryRouteResponse) *answer = route("orders", true);
     for (unsigned i = 0; i < 8; i++)
         cr_assert_str_eq(
@@ -516,17 +516,17 @@ Test(grpc_route, access_point, .init = open_room)
                          ->message_queue->broker->endpoints->addresses[0]
                          ->host,
         "lb.example");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Who keeps a route for ever is not sent to nodes that end by themselves. */
-Test(grpc_route, some_stay_at_the_access_point_of_an_elastic_cluster, .init = open_room)
+Test(grpc_route, some_stay_at_the_access_point_of_an_elastic_cluster, .init = open_fixture)
 {
     static const char *const languages[] = { "NODE_JS", "RUST", "CPP", "JAVA", "GOLANG", "PYTHON" };
 
     fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
         .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     for (size_t i = 0; i < ARRAY_COUNT(languages); i++) {
         const V2(Endpoints) *told = assignment_of(languages[i], "192.0.2.9")
                                         ->assignments[0]
@@ -535,25 +535,25 @@ Test(grpc_route, some_stay_at_the_access_point_of_an_elastic_cluster, .init = op
         cr_assert_eq(told->n_addresses, 1);
         cr_assert_eq(strcmp(told->addresses[0]->host, "192.0.2.9") == 0, i < 3, "%s", languages[i]);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_route, a_sleeping_instance_is_at_all_nodes, .init = open_room)
+Test(grpc_route, a_sleeping_instance_is_at_all_nodes, .init = open_fixture)
 {
-    compute_room_second(&r);
+    compute_fixture_second(&r);
     for (uint32_t number = 0; number < CR_SHARDS; number++)
         fake_meta_put(&(struct meta_row){ .table = META_TABLE_SHARD,
             .shard = {
                 .id = { 11 + number }, .instance = { 1 }, .number = number, .is_asleep = true } });
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     cr_assert_eq(assignment("orders", "g")->n_assignments, 2);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A push consumer's group comes into being with its first question too. */
-Test(grpc_route, assignment_makes_the_group, .init = open_room)
+Test(grpc_route, assignment_makes_the_group, .init = open_fixture)
 {
     cr_assert_eq((int)assignment("orders", "fresh")->status->code, 20000);
     cr_assert_eq(fake_meta.group_count, 1);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

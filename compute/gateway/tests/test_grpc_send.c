@@ -2,17 +2,17 @@
  * answered twice or for somebody who went away. Method: a node over fake shards, one client. */
 #include <criterion/criterion.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
-Test(grpc_send, one_and_a_batch, .init = open_room)
+Test(grpc_send, one_and_a_batch, .init = open_fixture)
 {
     struct asked asked;
 
@@ -36,7 +36,7 @@ Test(grpc_send, one_and_a_batch, .init = open_room)
     }
     cr_assert_eq(r.node->metrics.send_message_count, 5);
     cr_assert_eq(r.node->metrics.send_ns.count, 3);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static int send_code(V2(Message) * message)
@@ -48,7 +48,7 @@ static int send_code(V2(Message) * message)
     return asked_code(&asked, 0);
 }
 
-Test(grpc_send, refusals, .init = open_room)
+Test(grpc_send, refusals, .init = open_fixture)
 {
     struct asked asked;
     V2(Message) *message = make_message(&r, "orders", "x");
@@ -84,42 +84,42 @@ Test(grpc_send, refusals, .init = open_room)
         &other, 3000);
     ask_wait(&asked);
     cr_assert_not_null(strstr(asked_message(&asked, 0), "topic create nowhere --instance other"));
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A topic younger than the node's view is found, because its absence is confirmed first. */
-Test(grpc_send, young_topic, .init = open_room)
+Test(grpc_send, young_topic, .init = open_fixture)
 {
     struct asked asked;
 
     fake_meta.is_watch_held = true;
-    compute_room_topic("young", 500, META_TOPIC_NORMAL, META_PERM_READ_WRITE, 4);
+    compute_fixture_topic("young", 500, META_TOPIC_NORMAL, META_PERM_READ_WRITE, 4);
     ask_start(&r, &asked, "SendMessage", &make_send(&r, make_message(&r, "young", "x"))->base, NULL,
         3000);
-    compute_room_run_ms(&r, 500);
+    compute_fixture_run_ms(&r, 500);
     cr_assert(!asked.is_done);
     fake_meta.is_watch_held = false;
     fake_meta_tell();
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A silent leader: known topics go on, unknown ones are told that nobody could confirm. */
-Test(grpc_send, silent_leader, .init = open_room)
+Test(grpc_send, silent_leader, .init = open_fixture)
 {
     struct asked asked;
 
     fake_meta.is_silent = true;
-    compute_room_run_ms(&r, 5000);
+    compute_fixture_run_ms(&r, 5000);
     cr_assert_eq(send_code(make_message(&r, "orders", "x")), 20000);
     ask(&r, &asked, "SendMessage", &make_send(&r, make_message(&r, "nowhere", "x"))->base);
     cr_assert_eq(asked_code(&asked, 0), 50001);
     cr_assert_not_null(strstr(asked_message(&asked, 0), "metadata service"));
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_send, outcomes_inside, .init = open_room)
+Test(grpc_send, outcomes_inside, .init = open_fixture)
 {
     static const struct {
         enum status status;
@@ -145,16 +145,16 @@ Test(grpc_send, outcomes_inside, .init = open_room)
     fake_shard.next_send = STATUS_DEPOSED; /* and nobody takes the shard over */
     ask_start(&r, &asked, "SendMessage", &make_send(&r, make_message(&r, "orders", "x"))->base,
         NULL, 1000);
-    compute_room_run_ms(&r, 20);
+    compute_fixture_run_ms(&r, 20);
     fake_shard.is_held = true;
     fake_shard_depose(fake_shard.last_shard);
     ask_wait(&asked);
     cr_assert_eq(asked_code(&asked, 0), 50401);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Spread: eight queues over four shards, whatever queue ids clients name. */
-Test(grpc_send, every_queue_gets_some, .init = open_room)
+Test(grpc_send, every_queue_gets_some, .init = open_fixture)
 {
     unsigned by_shard[CR_SHARDS] = { 0 };
 
@@ -167,16 +167,16 @@ Test(grpc_send, every_queue_gets_some, .init = open_room)
     }
     for (unsigned i = 0; i < CR_SHARDS; i++)
         cr_assert_gt(by_shard[i], 20, "shard %u: %u", i, by_shard[i]);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static void open_held(void)
 {
-    compute_room_config(&r);
-    compute_room_make(&r, 2);
+    compute_fixture_config(&r);
+    compute_fixture_make(&r, 2);
     fake_shard.is_held = true;
-    compute_room_run_ms(&r, 50);
-    compute_room_connect(&r, NULL);
+    compute_fixture_run_ms(&r, 50);
+    compute_fixture_connect(&r, NULL);
 }
 
 /* No shard serves yet: the request is held, and answered when one does. */
@@ -188,9 +188,9 @@ Test(grpc_send, held_until_a_shard_serves, .init = open_held)
         &r, &first, "SendMessage", &make_send(&r, make_message(&r, "one", "a"))->base, NULL, 3000);
     ask_start(
         &r, &second, "SendMessage", &make_send(&r, make_message(&r, "one", "b"))->base, NULL, 1000);
-    uint64_t began_ms = compute_room_now_ms(&r);
+    uint64_t began_ms = compute_fixture_now_ms(&r);
     ask_wait(&second); /* before its deadline */
-    uint64_t took_ms = compute_room_now_ms(&r) - began_ms;
+    uint64_t took_ms = compute_fixture_now_ms(&r) - began_ms;
     cr_assert_eq(second.grpc_code, 0);
     cr_assert_eq(asked_code(&second, 0), 50001);
     cr_assert(took_ms >= 750 && took_ms <= 1000, "%llu ms", (unsigned long long)took_ms);
@@ -198,7 +198,7 @@ Test(grpc_send, held_until_a_shard_serves, .init = open_held)
     fake_shard_serve();
     ask_wait(&first);
     cr_assert_eq(asked_code(&first, 0), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Who went away while held is not stored behind his back. */
@@ -208,13 +208,13 @@ Test(grpc_send, cancelled_while_held, .init = open_held)
 
     ask_start(
         &r, &asked, "SendMessage", &make_send(&r, make_message(&r, "one", "a"))->base, NULL, 3000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     grpc_client_cancel(asked.call);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     fake_shard_serve();
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(fake_shard.send_count, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Who sent the message, as the shard sees it: with the message's id it tells resends. */
@@ -230,13 +230,13 @@ static uint64_t client_of(V2(Message) * message, const char *language, uint64_t 
 
 /* An application of the C++ client sends one message object several times, and each has its id.
  * Only what may be the client's own repetition is a resend. */
-Test(grpc_send, on_purpose_again, .init = open_room)
+Test(grpc_send, on_purpose_again, .init = open_fixture)
 {
     const struct meta_row format = { .table = META_TABLE_CLUSTER, .cluster = { .format = 2 } };
     V2(Message) *message = make_message(&r, "one", "x"), *other = make_message(&r, "one", "x");
 
     fake_meta_put(&format);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     uint64_t first = client_of(message, "CPP", 3000), second = client_of(message, "CPP", 3000);
 
     cr_assert_neq(first, second);
@@ -249,15 +249,15 @@ Test(grpc_send, on_purpose_again, .init = open_room)
     cr_assert_neq(third, second);
     cr_assert_eq(client_of(message, "CPP", 900), third, "it failed: the client repeats it");
     cr_assert_eq(client_of(message, "CPP", 3000), third, "the answer came late, perhaps");
-    compute_room_disconnect(&r);
-    compute_room_connect(&r, NULL);
+    compute_fixture_disconnect(&r);
+    compute_fixture_connect(&r, NULL);
     cr_assert_eq(client_of(message, "CPP", 3000), third, "the answer was lost, perhaps");
     cr_assert_neq(client_of(message, "CPP", 3000), third);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* The connection breaks while sends are in a shard: they come back to nobody. */
-Test(grpc_send, connection_gone_in_flight, .init = open_room)
+Test(grpc_send, connection_gone_in_flight, .init = open_fixture)
 {
     struct asked asked[8];
 
@@ -265,19 +265,19 @@ Test(grpc_send, connection_gone_in_flight, .init = open_room)
     for (unsigned i = 0; i < 8; i++)
         ask_start(&r, &asked[i], "SendMessage",
             &make_send(&r, make_message(&r, "orders", "a"))->base, NULL, 3000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(fake_shard.send_count, 8);
-    compute_room_disconnect(&r);
-    compute_room_run_ms(&r, 1000);
+    compute_fixture_disconnect(&r);
+    compute_fixture_run_ms(&r, 1000);
     cr_assert_eq(r.node->metrics.send_message_count, 8);
-    compute_room_connect(&r, NULL);
+    compute_fixture_connect(&r, NULL);
     fake_shard.answer_ms = 1;
     cr_assert_eq(send_code(make_message(&r, "orders", "x")), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* The deadline passes while a shard is busy: the client hears of it, the message may be there. */
-Test(grpc_send, deadline_in_flight, .init = open_room)
+Test(grpc_send, deadline_in_flight, .init = open_fixture)
 {
     struct asked asked;
 
@@ -286,8 +286,8 @@ Test(grpc_send, deadline_in_flight, .init = open_room)
         NULL, 1000);
     ask_wait(&asked);
     cr_assert_eq(asked.grpc_code, 4);
-    compute_room_run_ms(&r, 6000);
-    compute_room_close(&r);
+    compute_fixture_run_ms(&r, 6000);
+    compute_fixture_close(&r);
 }
 
 /* A node that leaves answers what is held in gRPC's words, at once. */
@@ -297,10 +297,10 @@ Test(grpc_send, leaving, .init = open_held)
 
     ask_start(
         &r, &asked, "SendMessage", &make_send(&r, make_message(&r, "one", "a"))->base, NULL, 30000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     compute_node_stop(r.node);
     ask_wait(&asked);
     cr_assert_eq(asked.grpc_code, 14);
     cr_assert_not_null(strstr(asked.text, "leaving"));
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

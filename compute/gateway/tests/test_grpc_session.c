@@ -4,15 +4,15 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 #include "net/pb.h"
 
-static struct compute_room r;
+static struct compute_fixture r;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
 }
 
 static V2(TelemetryCommand) * make_settings(bool is_producer, const char *topic, const char *group)
@@ -99,12 +99,12 @@ static void start(struct asked *stream, const char *client_id, bool is_producer)
 
     ask_stream(&r, stream, "Telemetry", &caller);
     say(stream, make_settings(is_producer, "orders", "g"));
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     cr_assert_eq(stream->frame_count, 1);
     cr_assert_eq(asked_code(stream, 0), 20000);
 }
 
-Test(grpc_session, producer_and_consumer_start, .init = open_room)
+Test(grpc_session, producer_and_consumer_start, .init = open_fixture)
 {
     struct asked producer, consumer;
 
@@ -127,14 +127,14 @@ Test(grpc_session, producer_and_consumer_start, .init = open_room)
     cr_assert_eq(session->group.value, 201);
     cr_assert_eq(session->request_timeout_ms, 7000);
 
-    compute_room_run_ms(&r, 2000); /* said again once, byte by byte; to Node only */
+    compute_fixture_run_ms(&r, 2000); /* said again once, byte by byte; to Node only */
     cr_assert_eq(consumer.frame_count, 1);
     cr_assert_eq(producer.frame_count, 2);
     cr_assert(bytes_equal(producer.frames[0], producer.frames[1]));
-    compute_room_run_ms(&r, 5000);
+    compute_fixture_run_ms(&r, 5000);
     cr_assert_eq(producer.frame_count, 2);
     say(&producer, make_settings(true, "orders", NULL)); /* every five minutes */
-    compute_room_run_ms(&r, 3000);
+    compute_fixture_run_ms(&r, 3000);
     cr_assert_eq(producer.frame_count, 3);
 
     cr_assert_eq(heartbeat("p", 1, NULL), 20000);
@@ -146,24 +146,24 @@ Test(grpc_session, producer_and_consumer_start, .init = open_room)
     grpc_client_half_close(producer.call);
     ask_wait(&producer);
     cr_assert_eq(producer.grpc_code, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
     cr_assert(consumer.is_done);
 }
 
 /* State outlives the stream: Go and Python do not open another one for minutes. */
-Test(grpc_session, stream_ends_state_stays, .init = open_room)
+Test(grpc_session, stream_ends_state_stays, .init = open_fixture)
 {
     struct asked stream;
 
     start(&stream, "c", false);
     grpc_client_cancel(stream.call);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(heartbeat("c", 2, "g"), 20000);
-    compute_room_run_ms(&r, 100000);
+    compute_fixture_run_ms(&r, 100000);
     cr_assert_eq(heartbeat("c", 2, "g"), 20000);
-    compute_room_run_ms(&r, 130000); /* silent for two minutes: gone */
+    compute_fixture_run_ms(&r, 130000); /* silent for two minutes: gone */
     cr_assert_eq(session_count(r.node->sessions), 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Starts a poll of `client_id` that waits for 20 s. */
@@ -174,13 +174,13 @@ static void park(struct asked *poll, const char *client_id)
     request->long_polling_timeout = make_duration(&r, 20000);
     ask_start(&r, poll, "ReceiveMessage", &request->base,
         &(struct caller){ .client_id = client_id }, 23000);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert(!poll->is_done);
 }
 
 /* Node.js, Java and C++ keep connections with waiting polls after a client has ended: a message
  * that one of them took came back only after its invisible time. */
-Test(grpc_session, polls_end_with_their_client, .init = open_room)
+Test(grpc_session, polls_end_with_their_client, .init = open_fixture)
 {
     static struct asked streams[2], gone[2], cut, other;
 
@@ -188,7 +188,7 @@ Test(grpc_session, polls_end_with_their_client, .init = open_room)
     park(&gone[1], "c");
     park(&other, "d");
     cr_assert_eq(goodbye("c"), 20000);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     for (unsigned i = 0; i < 2; i++) {
         cr_assert(gone[i].is_done);
         cr_assert_eq(asked_code(&gone[i], 0), 40401);
@@ -199,18 +199,18 @@ Test(grpc_session, polls_end_with_their_client, .init = open_room)
     start(&streams[1], "e", false);
     park(&cut, "e");
     grpc_client_half_close(streams[1].call);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert(!cut.is_done, "there is another stream");
     grpc_client_half_close(streams[0].call);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert(cut.is_done);
     cr_assert_eq(asked_code(&cut, 0), 40401);
 
     (void)send_one(&r, "one", "x"); /* to who is there */
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert(other.is_done);
     cr_assert_eq(asked_code(&other, 0), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static const struct session *session_of(const char *client_id)
@@ -220,7 +220,7 @@ static const struct session *session_of(const char *client_id)
 
 /* A node that was restarted knows nobody. Go and Python send their settings again minutes later, C#
  * never: what they say in their calls is enough, and no heartbeat fails meanwhile. */
-Test(grpc_session, without_settings, .init = open_room)
+Test(grpc_session, without_settings, .init = open_fixture)
 {
     static const struct caller receiver = { .client_id = "r" };
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 1);
@@ -240,44 +240,44 @@ Test(grpc_session, without_settings, .init = open_room)
     ask_start(&r, &asked, "ReceiveMessage", &request->base, &receiver, 3000);
     ask_wait(&asked);
     cr_assert_eq(session_of("r")->kind, SESSION_PUSH);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* It was paused for minutes, and its stream is open all the same: its end still ends the client's
  * polls, or they take messages that nobody reads. */
-Test(grpc_session, silent_with_an_open_stream, .init = open_room)
+Test(grpc_session, silent_with_an_open_stream, .init = open_fixture)
 {
     static struct asked stream, poll;
 
     start(&stream, "c", false);
-    compute_room_run_ms(&r, 130000);
+    compute_fixture_run_ms(&r, 130000);
     cr_assert_eq(heartbeat("c", 2, "g"), 20000);
     cr_expect_not_null(session_of("c")->telemetry, "deliveries are renewed for who is connected");
     park(&poll, "c");
     grpc_client_half_close(stream.call);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert(poll.is_done);
     cr_assert_eq(asked_code(&poll, 0), 40401);
-    compute_room_run_ms(&r, 130000);
+    compute_fixture_run_ms(&r, 130000);
     cr_assert_eq(session_count(r.node->sessions), 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Goal: a topic that is closed for writing is told where it is written to: the producer starts, and
  * sends to its other topics. */
-Test(grpc_session, a_closed_topic_stops_no_producer, .init = open_room)
+Test(grpc_session, a_closed_topic_stops_no_producer, .init = open_fixture)
 {
     struct asked stream;
 
     ask_stream(&r, &stream, "Telemetry", NULL);
     say(&stream, make_settings(true, "reads", NULL));
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     cr_assert_eq(asked_code(&stream, 0), 20000);
     cr_assert(!stream.is_done);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(grpc_session, failed_starts_say_why, .init = open_room)
+Test(grpc_session, failed_starts_say_why, .init = open_fixture)
 {
     static const struct caller wrong = { .secret_key = "no" }, nameless = { .has_no_id = true };
     struct asked stream;
@@ -317,12 +317,12 @@ Test(grpc_session, failed_starts_say_why, .init = open_room)
     grpc_client_send(stream.call, bytes_make(big, 300000));
     ask_wait(&stream);
     cr_assert_eq(asked_code(&stream, 0), 40000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Goal: who cannot consume hears it at the start. C++ and Python would wait for ever, C# would
  * start all the same; a simple consumer hears it when it receives. */
-Test(grpc_session, ordered_groups, .init = open_room)
+Test(grpc_session, ordered_groups, .init = open_fixture)
 {
     static const struct {
         const char *language, *version;
@@ -348,16 +348,16 @@ Test(grpc_session, ordered_groups, .init = open_room)
             command->settings->client_type = V2_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER);
         ask_stream(&r, &stream, "Telemetry", &caller);
         say(&stream, command);
-        compute_room_run_ms(&r, 200);
+        compute_fixture_run_ms(&r, 200);
         cr_assert_eq(asked_code(&stream, 0), cases[i].code, "case %u", i);
         cr_assert_eq(stream.is_done, cases[i].code != 20000, "case %u", i);
         if (stream.is_done)
             cr_assert_not_null(strstr(stream.text, "\"gfifo\" is ordered"), "%s", stream.text);
         else
             grpc_client_cancel(stream.call);
-        compute_room_run_ms(&r, 100);
+        compute_fixture_run_ms(&r, 100);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Opens a stream of a client, says `command`, and tells what it is answered. */
@@ -366,7 +366,7 @@ static int start_with(
 {
     ask_stream(&r, stream, "Telemetry", caller);
     say(stream, command);
-    compute_room_run_ms(&r, 4000);
+    compute_fixture_run_ms(&r, 4000);
     return asked_code(stream, 0);
 }
 
@@ -392,7 +392,7 @@ static V2(TelemetryCommand) * make_sql_settings(void)
 /* Goal: who would wait for ever at a refusal, or go on without a retry policy, starts, and hears it
  * from its calls; the others hear it at the start. Go 5.1.3 calls itself 5.0.1-rc1 and loops until
  * settings come, Java 5.0.0 waits without a limit, Python for ten seconds since 5.1.2. */
-Test(grpc_session, who_cannot_fail_starts, .init = open_room)
+Test(grpc_session, who_cannot_fail_starts, .init = open_fixture)
 {
     static const struct {
         const char *language, *version;
@@ -439,19 +439,19 @@ Test(grpc_session, who_cannot_fail_starts, .init = open_room)
         cr_assert_eq(settings->backoff_policy->max_attempts, 17);
         cr_assert_gt(settings->backoff_policy->customized_backoff->n_next, 0);
         say(&stream[2], make_settings(false, NULL, caller.client_id)); /* every five minutes */
-        compute_room_run_ms(&r, 1000);
+        compute_fixture_run_ms(&r, 1000);
         cr_assert_eq(asked_code(&stream[2], 1), 20000);
     }
     V2(TelemetryCommand) *lite = make_settings(false, NULL, "g");
     lite->settings->client_type = V2_ENUM(CLIENT_TYPE__LITE_PUSH_CONSUMER);
     const struct caller python = { .language = "PYTHON", .client_id = "p" };
     cr_assert_eq(start_with(&streams[0][3], &python, lite), 50500);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* One of two filters is refused; the other topic is consumed. C# makes the time until the next
  * delivery from these settings, and it is taken as it comes (grpc_ack.c, ack_invisible_ms). */
-Test(grpc_session, refused_settings_keep_the_retry_of_the_group, .init = open_room)
+Test(grpc_session, refused_settings_keep_the_retry_of_the_group, .init = open_fixture)
 {
     const struct caller caller = { .language = "DOTNET", .client_id = "net" };
     struct meta_row row = { .table = META_TABLE_GROUP,
@@ -465,21 +465,21 @@ Test(grpc_session, refused_settings_keep_the_retry_of_the_group, .init = open_ro
     static struct asked stream;
 
     fake_meta_put(&row);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
     command->settings->subscription->group = make_resource(&r, "fast");
     ask_stream(&r, &stream, "Telemetry", &caller);
     say(&stream, command);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(asked_code(&stream, 0), 20000);
     const V2(RetryPolicy) *policy = heard(&stream, 0)->settings->backoff_policy;
     cr_expect_eq(policy->max_attempts, 3);
     cr_expect_eq(policy->customized_backoff->next[0]->seconds, 1);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* An access key younger than the view: confirmed; settings that came meanwhile are not lost, and of
  * several the last counts. */
-Test(grpc_session, young_user, .init = open_room)
+Test(grpc_session, young_user, .init = open_fixture)
 {
     const struct caller young = { .access_key = "NEW", .secret_key = "S", .client_id = "n" };
     const struct meta_row row = { .table = META_TABLE_USER,
@@ -495,18 +495,18 @@ Test(grpc_session, young_user, .init = open_room)
     ask_stream(&r, &stream, "Telemetry", &young);
     say(&stream, make_settings(true, "one", NULL));
     say(&stream, make_settings(true, "orders", NULL));
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert_eq(stream.frame_count, 0);
     fake_meta.is_watch_held = false;
     fake_meta_tell();
-    compute_room_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 300);
     cr_assert_eq(stream.frame_count, 1);
     cr_assert_str_eq(heard(&stream, 0)->settings->publishing->topics[0]->name, "orders");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* A new group takes two trips to the leader: settings that come meanwhile wait, and count. */
-Test(grpc_session, settings_while_busy, .init = open_room)
+Test(grpc_session, settings_while_busy, .init = open_fixture)
 {
     struct asked stream;
 
@@ -514,50 +514,50 @@ Test(grpc_session, settings_while_busy, .init = open_room)
     say(&stream, make_settings(false, NULL, "fresh"));
     say(&stream, make_settings(false, NULL, "fresh2"));
     say(&stream, make_settings(false, NULL, "fresh3"));
-    compute_room_run_ms(&r, 1000);
+    compute_fixture_run_ms(&r, 1000);
     cr_assert_geq(stream.frame_count, 2);
     cr_assert_str_eq(
         heard(&stream, stream.frame_count - 1)->settings->subscription->group->name, "fresh3");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* Streams of one client: the newest stands for it, more than four are too many. */
-Test(grpc_session, streams_of_one_client, .init = open_room)
+Test(grpc_session, streams_of_one_client, .init = open_fixture)
 {
     static struct asked streams[6];
 
     for (unsigned i = 0; i < 6; i++)
         start(&streams[i], "c", true);
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     for (unsigned i = 0; i < 6; i++)
         cr_assert_eq(streams[i].is_done, i < 2, "stream %u", i);
     grpc_client_cancel(streams[4].call); /* out of the middle */
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     cr_assert_eq(heartbeat("c", 1, NULL), 20000);
     cr_assert_eq(goodbye("c"), 20000);
     say(&streams[5], make_settings(true, "orders", NULL));
-    compute_room_run_ms(&r, 200);
+    compute_fixture_run_ms(&r, 200);
     cr_assert_eq(heartbeat("c", 1, NULL), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(grpc_session, too_many_clients)
 {
     struct asked stream;
 
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     r.config.client_limit = 1;
-    compute_room_open(&r, 1);
+    compute_fixture_open(&r, 1);
     start(&stream, "c1", true);
     ask_stream(&r, &stream, "Telemetry", &(struct caller){ .client_id = "c2" });
     say(&stream, make_settings(true, "orders", NULL));
     ask_wait(&stream);
     cr_assert_eq(asked_code(&stream, 0), 42900);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 /* The node stops: streams end in order, at once. */
-Test(grpc_session, stop, .init = open_room)
+Test(grpc_session, stop, .init = open_fixture)
 {
     struct asked stream;
 
@@ -565,5 +565,5 @@ Test(grpc_session, stop, .init = open_room)
     compute_node_stop(r.node);
     ask_wait(&stream);
     cr_assert_eq(stream.grpc_code, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -4,11 +4,11 @@
 
 #include "base/text.h"
 #include "compute/gateway/grpc_private.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
 #define EXHAUSTED 8
 
-static struct compute_room r;
+static struct compute_fixture r;
 static struct asked asked;
 static const struct caller other = { .access_key = "AK2", .secret_key = "SK2" };
 
@@ -19,7 +19,7 @@ static void delete_other(void)
         .instance = { .id = { 2 }, .name = BYTES_LITERAL("other") } };
 
     fake_meta_put(&row);
-    compute_room_run_ms(&r, 50);
+    compute_fixture_run_ms(&r, 50);
 }
 
 /* The answer's code, or gRPC's where that is not OK. */
@@ -45,15 +45,15 @@ static void park(struct asked *poll, const char *padding)
     receive->long_polling_timeout = make_duration(&r, 15000);
     receive->group->resource_namespace = (char *)(uintptr_t)padding;
     ask_start(&r, poll, "ReceiveMessage", &receive->base, NULL, 20000);
-    compute_room_run_ms(&r, 500);
+    compute_fixture_run_ms(&r, 500);
     cr_assert(!poll->is_done, "%d %s", poll->grpc_code, poll->text);
 }
 
 Test(grpc_tenant, clients)
 {
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     r.config.client_limit = 4;
-    compute_room_open(&r, 1);
+    compute_fixture_open(&r, 1);
     cr_assert_eq(heartbeat_of("a"), 20000);
     cr_assert_eq(heartbeat_of("b"), 20000);
     cr_assert_eq(heartbeat_of("c"), 42900);
@@ -66,7 +66,7 @@ Test(grpc_tenant, clients)
     cr_assert_eq(asked_code(&asked, 0), 42900);
     cr_assert_eq(heartbeat_of("a"), 20000, "who is there stays");
     cr_assert_eq(heartbeat(&other), 20000);
-    compute_room_run_ms(&r, 130000); /* all were silent */
+    compute_fixture_run_ms(&r, 130000); /* all were silent */
     cr_assert_eq(heartbeat_of("c"), 20000);
     delete_other();
     cr_assert_eq(heartbeat_of("d"), 20000);
@@ -74,7 +74,7 @@ Test(grpc_tenant, clients)
     cr_assert_eq(heartbeat_of("f"), 20000);
     cr_assert_eq(heartbeat_of("g"), 42900);
     cr_assert_str_eq(asked_message(&asked, 0), "too many clients on this node");
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 static uint64_t grouped_count, last_group;
@@ -97,32 +97,32 @@ static void watch_groups(void)
 
 Test(grpc_tenant, a_connection_is_read_in_the_time_of_its_instance)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     watch_groups();
     cr_assert_eq(heartbeat(&other), 20000);
     cr_assert_eq(heartbeat(&other), 20000);
     cr_assert(grouped_count == 1 && last_group == 2);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(grpc_tenant, an_instance_that_is_alone_has_no_group)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     delete_other();
     watch_groups();
     cr_assert_eq(heartbeat(NULL), 20000);
     cr_assert_eq(grouped_count, 0);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(grpc_tenant, requests_at_once)
 {
     static struct asked polls[5];
 
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     r.node->gateway->op_count_max = 6;
     for (unsigned i = 0; i < 3; i++)
         park(&polls[i], "");
@@ -130,12 +130,12 @@ Test(grpc_tenant, requests_at_once)
     cr_assert_not_null(strstr(asked.text, "limit on requests at once of 6"), "%s", asked.text);
     cr_assert_eq(heartbeat(&other), 20000);
     ask_wait(&polls[0]);
-    cr_assert_eq(heartbeat(NULL), 20000, "what has ended makes room");
+    cr_assert_eq(heartbeat(NULL), 20000, "what has ended makes space");
     delete_other();
     park(&polls[3], "");
     park(&polls[4], "");
     cr_assert_eq(heartbeat(NULL), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(grpc_tenant, what_a_client_cannot_do_without_goes_on_beyond_the_half)
@@ -143,8 +143,8 @@ Test(grpc_tenant, what_a_client_cannot_do_without_goes_on_beyond_the_half)
     static struct asked polls[4], streams[3];
     V2(NotifyClientTerminationRequest) goodbye = V2_INIT(NOTIFY_CLIENT_TERMINATION_REQUEST);
 
-    compute_room_config(&r);
-    compute_room_open(&r, 1);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
     r.node->gateway->op_count_max = 8;
     for (unsigned i = 0; i < 4; i++)
         park(&polls[i], "");
@@ -159,11 +159,11 @@ Test(grpc_tenant, what_a_client_cannot_do_without_goes_on_beyond_the_half)
     cr_assert_eq(asked_code(&asked, 0), 20000);
     for (unsigned i = 0; i < 3; i++) {
         ask_stream(&r, &streams[i], "Telemetry", NULL);
-        compute_room_run_ms(&r, 100);
+        compute_fixture_run_ms(&r, 100);
         cr_assert_eq(streams[i].is_done, i == 2, "stream %u", i);
     }
     cr_assert_eq(heartbeat(&other), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(grpc_tenant, request_bytes)
@@ -172,9 +172,9 @@ Test(grpc_tenant, request_bytes)
     static char padding[200 << 10];
 
     memset(padding, 'p', sizeof(padding) - 1);
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     r.config.request_bytes = MIB(1);
-    compute_room_open(&r, 1);
+    compute_fixture_open(&r, 1);
     park(&polls[0], padding);
     park(&polls[1], padding);
     cr_assert_eq(heartbeat(NULL), 20000);
@@ -184,37 +184,37 @@ Test(grpc_tenant, request_bytes)
     cr_assert_eq(heartbeat(&other), 20000);
     delete_other();
     cr_assert_eq(heartbeat(NULL), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
 Test(grpc_tenant, connections)
 {
     static struct asked stream;
 
-    compute_room_config(&r);
+    compute_fixture_config(&r);
     r.config.connection_limit = 5;
-    compute_room_open(&r, 1);
+    compute_fixture_open(&r, 1);
     ask_stream(&r, &stream, "Telemetry", NULL); /* the first is never idle */
-    compute_room_connect(&r, NULL);
+    compute_fixture_connect(&r, NULL);
     cr_assert_eq(heartbeat(NULL), 20000);
-    compute_room_connect(&r, NULL);
+    compute_fixture_connect(&r, NULL);
     cr_assert_eq(heartbeat(NULL), EXHAUSTED);
     cr_assert_not_null(strstr(asked.text, "connection-limit of 5"), "%s", asked.text);
-    room_run(&r.room, &r.is_closed); /* it does not keep its place */
-    compute_room_connect(&r, NULL);
+    fixture_run(&r.fixture, &r.is_closed); /* it does not keep its place */
+    compute_fixture_connect(&r, NULL);
     cr_assert_eq(heartbeat(&other), 20000);
 
-    compute_room_run_ms(&r, 11000);
-    compute_room_connect(&r, NULL);
-    cr_assert_eq(heartbeat(NULL), 20000, "its own idle one makes room");
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 11000);
+    compute_fixture_connect(&r, NULL);
+    cr_assert_eq(heartbeat(NULL), 20000, "its own idle one makes space");
+    compute_fixture_run_ms(&r, 100);
     cr_assert(!stream.is_done);
     cr_assert_eq(grpc_server_session_count(r.node->gateway->server), 3);
-    compute_room_connect(&r, NULL);
+    compute_fixture_connect(&r, NULL);
     cr_assert_eq(heartbeat(NULL), EXHAUSTED, "the idle one of another instance stays");
-    room_run(&r.room, &r.is_closed);
+    fixture_run(&r.fixture, &r.is_closed);
     delete_other();
-    compute_room_connect(&r, NULL);
+    compute_fixture_connect(&r, NULL);
     cr_assert_eq(heartbeat(NULL), 20000);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

@@ -7,21 +7,21 @@
 
 #include "compute/router/router.h"
 #include "compute/router/router_kind.h"
-#include "compute/tests/compute_room.h"
+#include "compute/tests/compute_fixture.h"
 
 #define SHARD_HERE  11
 #define SHARD_THERE 12
 
-static struct compute_room r;
+static struct compute_fixture r;
 static unsigned done_count;
 
-static void open_room(void)
+static void open_fixture(void)
 {
-    compute_room_config(&r);
-    compute_room_open(&r, 6);
-    compute_room_second(&r);
-    compute_room_shard(&r, SHARD_THERE, CR_SECOND, CR_SECOND);
-    compute_room_run_ms(&r, 300);
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 6);
+    compute_fixture_second(&r);
+    compute_fixture_shard(&r, SHARD_THERE, CR_SECOND, CR_SECOND);
+    compute_fixture_run_ms(&r, 300);
 }
 
 static void on_done(struct shard_op *op)
@@ -34,7 +34,7 @@ static enum status run(uint64_t shard, const union router_any_op *wanted, bool i
 {
     struct router_target target = router_find(r.node, (struct shard_id){ shard });
     union router_any_op op = *wanted;
-    struct relay_call call;
+    struct forward_call call;
 
     cr_assert_eq(target.place, shard == SHARD_HERE ? ROUTER_HERE : ROUTER_THERE);
     op.head.done = on_done;
@@ -43,7 +43,7 @@ static enum status run(uint64_t shard, const union router_any_op *wanted, bool i
     for (unsigned i = 0; is_cancelled && i < 2; i++)
         router_cancel(r.node, &call, &op.head);
     cr_assert_eq(done_count, 0);
-    compute_room_run_ms(&r, 100);
+    compute_fixture_run_ms(&r, 100);
     cr_assert_eq(done_count, 1);
     return op.head.status;
 }
@@ -75,22 +75,22 @@ static const union router_any_op ops[] = {
     { .pull = { .head.kind = SHARD_OP_PULL, .topic = { 101 }, .message_max = 1 } },
 };
 
-Test(entrance, every_kind_here_and_there, .init = open_room)
+Test(entrance, every_kind_here_and_there, .init = open_fixture)
 {
-    uint64_t served_count = r.second.node->metrics.relay_served_count;
+    uint64_t served_count = r.second.node->metrics.forward_served_count;
 
     for (unsigned i = 0; i < ARRAY_COUNT(ops); i++) {
         cr_assert_eq(run(SHARD_HERE, &ops[i], false), STATUS_OK, "operation %u", i);
         cr_assert_eq(run(SHARD_THERE, &ops[i], false), STATUS_OK, "operation %u", i);
     }
-    cr_assert_eq(r.second.node->metrics.relay_served_count, served_count + ARRAY_COUNT(ops));
+    cr_assert_eq(r.second.node->metrics.forward_served_count, served_count + ARRAY_COUNT(ops));
     cr_assert_eq(fake_shard.send_count, 2);
     cr_assert_eq(fake_shard.change_count, 2);
     cr_assert_eq(fake_reads.dead_count, 2);
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }
 
-Test(entrance, a_cancel_ends_only_what_waits, .init = open_room)
+Test(entrance, a_cancel_ends_only_what_waits, .init = open_fixture)
 {
     const union router_any_op waiting = { .pull = { .head.kind = SHARD_OP_PULL,
                                               .topic = { 101 },
@@ -105,5 +105,5 @@ Test(entrance, a_cancel_ends_only_what_waits, .init = open_room)
         cr_assert_eq(fake_reads.waiting_count, 0);
         cr_assert_neq(run(shard, &ops[1], true), STATUS_OK);
     }
-    compute_room_close(&r);
+    compute_fixture_close(&r);
 }

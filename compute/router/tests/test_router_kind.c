@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "compute/router/relay_read_codec.h"
+#include "compute/router/forward_read_codec.h"
 
 #define U32(x) x "000000"
 #define U64(x) x "00000000000000"
@@ -49,7 +49,7 @@ static const struct {
 
 static void check_request(const struct shard_op *op, const char *hex, struct writer *out)
 {
-    char found[2 * RELAY_READ_BYTES + 1] = "";
+    char found[2 * FORWARD_READ_BYTES + 1] = "";
 
     router_kind_of(op)->request.encode(out, (struct shard_id){ 1 }, op);
     for (size_t i = 0; i < out->used_bytes; i++)
@@ -61,7 +61,7 @@ Test(router_kind, requests_keep_their_bytes)
 {
     for (unsigned i = 0; i < ARRAY_COUNT(requests); i++) {
         const struct shard_op *op = &requests[i].op.head;
-        uint8_t wire[RELAY_READ_BYTES], again[RELAY_READ_BYTES];
+        uint8_t wire[FORWARD_READ_BYTES], again[FORWARD_READ_BYTES];
         struct writer out = writer_make(wire, sizeof(wire));
         struct writer out_again = writer_make(again, sizeof(again));
         uint16_t method = requests[i].method;
@@ -87,7 +87,7 @@ Test(router_kind, requests_keep_their_bytes)
 Test(router_kind, methods)
 {
     static const uint16_t ours[] = { 0x0301, 0x0302, 0x0303, 0x0305, 0x0306, 0x0307, 0x0308, 0 };
-    static const uint16_t methods[] = { 0, RELAY_INTEREST, RELAY_CLIENTS, UINT16_MAX };
+    static const uint16_t methods[] = { 0, FORWARD_INTEREST, FORWARD_CLIENTS, UINT16_MAX };
     union router_any_op op;
     struct shard_id shard;
 

@@ -6,7 +6,7 @@
 
 #include "compute/shard/core/core_find.h"
 
-/* Later, while there is no room for messages. */
+/* Later, while there is no space for messages. */
 #define CORE_DEAD_LATER_MS 10000u
 
 /* The message under the cursor, which was delivered to `group` with this attempt. OK; FULL: a

@@ -203,7 +203,7 @@ static void plan_done(struct receive_plan *plan, const struct unacked *unacked)
         (struct record_entry){ unacked->offset, unacked->attempt };
 }
 
-static bool has_room(const struct receive_work *work)
+static bool has_space(const struct receive_work *work)
 {
     return work->taken_count < work->op->message_max && !work->is_throttled;
 }
@@ -308,7 +308,7 @@ static enum status take_due(struct shard_core *core, struct receive_work *work,
     enum status failure = STATUS_OK;
 
     plan_init(&plan, work, queue, group);
-    for (uint32_t i = 0; i < count && has_room(work) && look != LOOK_STOP; i++) {
+    for (uint32_t i = 0; i < count && has_space(work) && look != LOOK_STOP; i++) {
         struct message_cursor cursor = core_find_from(queue, due[i]->offset);
         go_on(work, queue, due[i]->offset, &cursor);
         enum status status = core_find(core, queue, due[i]->offset, &cursor);
@@ -366,7 +366,7 @@ static enum status take_fresh(struct shard_core *core, struct receive_work *work
 
     plan_init(&plan, work, queue, group);
     plan.delivery.visible_at_ms = visible_at_ms(core, work->op, 1);
-    while (plan.delivery.next < queue->next_offset && has_room(work) && work->scan_left > 0 &&
+    while (plan.delivery.next < queue->next_offset && has_space(work) && work->scan_left > 0 &&
            group->unacked_count + plan.delivery.count < core->limits.unacked_max) {
         enum look look;
         enum status status = core_find(core, queue, plan.delivery.next, &cursor);
@@ -443,7 +443,7 @@ static void take_from(struct shard_core *core, struct receive_work *work, struct
 {
     struct consumption *group = queue == NULL ? NULL : group_in(core, work, queue);
 
-    if (group == NULL || !has_room(work))
+    if (group == NULL || !has_space(work))
         return; /* it could not start, or was deleted while a block was loaded */
     enum status status = kind == CONSUMPTION_DUE ? take_due(core, work, queue, group)
                                                  : take_fresh(core, work, queue, group);
@@ -454,9 +454,9 @@ static void take_from(struct shard_core *core, struct receive_work *work, struct
 static void take_from_each(
     struct shard_core *core, struct receive_work *work, uint32_t count, enum consumption_kind kind)
 {
-    uint32_t first = has_room(work) ? first_queue(core, work, count, kind) : 0;
+    uint32_t first = has_space(work) ? first_queue(core, work, count, kind) : 0;
 
-    for (uint32_t i = 0; i < count && has_room(work); i++)
+    for (uint32_t i = 0; i < count && has_space(work); i++)
         take_from(core, work, queue_at(core, work->op->topic, (first + i) % count), kind);
 }
 
@@ -493,7 +493,7 @@ static void choose_cold(struct shard_core *core, struct receive_work *work, uint
     }
 }
 
-/* True: its block has to be loaded, before the others take all there is room for. */
+/* True: its block has to be loaded, before the others take all there is space for. */
 static bool take_cold(struct shard_core *core, struct receive_work *work)
 {
     struct shard_queue *queue = shard_state_queue(&core->state, work->op->topic, work->walk_queue);

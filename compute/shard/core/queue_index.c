@@ -39,7 +39,7 @@ static void thin(struct queue_index *index)
         index->shift++;
 }
 
-static void make_room(struct queue_index *index, struct mem *mem)
+static void make_space(struct queue_index *index, struct mem *mem)
 {
     if (index->count == QUEUE_INDEX_ENTRIES_MAX)
         thin(index);
@@ -67,7 +67,7 @@ void queue_index_add(struct queue_index *index, struct mem *mem,
         if (!is_wanted(index, last, entry, raw_bytes))
             return;
     }
-    make_room(index, mem);
+    make_space(index, mem);
     live(index)[index->count++] = *entry;
     index->last_raw_bytes = raw_bytes;
 }

@@ -42,7 +42,7 @@ MUST_USE enum status raw_block_load(struct mem *mem, uint64_t position, uint8_t 
 struct raw_block *raw_block_ref(struct raw_block *block);
 void raw_block_unref(struct raw_block *block);
 
-/* Room for one more record of at most `size_bytes`. */
+/* Space for one more record of at most `size_bytes`. */
 struct writer raw_block_begin(struct raw_block *block, size_t size_bytes);
 /* What was written is one record; `time_ms` is its time. */
 struct record_frame raw_block_end(

@@ -57,8 +57,8 @@ struct shard_core {
     uint64_t kept_ms;       /* the time that retention goes by: shard_core_keep(); 0: now */
     uint64_t kept_at_ns;
     uint64_t slept_to_ms; /* it came so far while the shard slept, which is no pause */
-    uint32_t age_count; /* records that were written to say it */
-    bool is_full;       /* storage has no room: sends are refused */
+    uint32_t age_count;   /* records that were written to say it */
+    bool is_full;         /* storage has no space: sends are refused */
 
     struct record_rules rules; /* the instance's; unit_bytes 0: not told */
     uint64_t metered_block;    /* 1 + position of the last one whose METER names them */
@@ -121,7 +121,7 @@ bool shard_core_age(struct shard_core *core, bool is_soon);
 /* Messages stored before it are not given any more, whether they were trimmed yet or not. */
 uint64_t shard_core_expired_ms(const struct shard_core *core);
 
-/* Room for a record of at most `size_bytes`; then, when it is written, its end: folds it. */
+/* Space for a record of at most `size_bytes`; then, when it is written, its end: folds it. */
 struct writer shard_core_record_begin(struct shard_core *core, size_t size_bytes);
 void shard_core_record_end(struct shard_core *core, const struct writer *out, uint64_t time_ms);
 /* What records may be written. */

@@ -123,7 +123,7 @@ struct consumption *shard_state_consumption(
     return found == NULL ? NULL : find_group(found, group);
 }
 
-/* Room for one more pointer at `index` of a sorted array. */
+/* Space for one more pointer at `index` of a sorted array. */
 static void *insert_at(
     struct mem *mem, void *array, uint32_t *count, uint32_t *capacity, uint32_t index)
 {
@@ -238,9 +238,9 @@ uint64_t shard_state_hash(const struct shard_state *state)
         state->delivery_count, state->queue_count, state->checkpoint_raw_bytes,
         state->checkpoint_bytes, state->checkpoint_ids_bytes };
     uint64_t hash = checksum_xxh3(bytes_make(head, sizeof(head)));
-    size_t room = sent_ids_bytes(&state->ids) + meter_bytes(&state->meter);
-    uint8_t *buffer = (uint8_t *)mem_alloc(state->mem, room);
-    struct writer ids = writer_make(buffer, room);
+    size_t space = sent_ids_bytes(&state->ids) + meter_bytes(&state->meter);
+    uint8_t *buffer = (uint8_t *)mem_alloc(state->mem, space);
+    struct writer ids = writer_make(buffer, space);
 
     sent_ids_encode(&ids, &state->ids);
     if (state->meter.block != 0)
@@ -255,11 +255,11 @@ uint64_t shard_state_hash(const struct shard_state *state)
             const struct consumption *consumption = group == 0 ? NULL : queue->groups[group - 1];
             size_t need = checkpoint_object_bytes(queue, consumption);
 
-            if (need > room) {
-                room = 2 * need;
-                buffer = (uint8_t *)mem_realloc(state->mem, buffer, room);
+            if (need > space) {
+                space = 2 * need;
+                buffer = (uint8_t *)mem_realloc(state->mem, buffer, space);
             }
-            struct writer out = writer_make(buffer, room);
+            struct writer out = writer_make(buffer, space);
             checkpoint_object_encode(&out, queue, consumption);
             ASSERT(!out.failed);
             hash = checksum_xxh3_seeded(writer_slice(&out), hash);

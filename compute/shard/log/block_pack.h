@@ -16,7 +16,7 @@ void block_pack_pool_deinit(struct block_pack_pool *pool);
 struct compress *block_pack_take(struct block_pack_pool *pool);
 void block_pack_return(struct block_pack_pool *pool, struct compress *compress);
 
-/* raw -> frame with BLOCK_HEADER_BYTES of room in front of the payload. */
+/* raw -> frame with BLOCK_HEADER_BYTES of space in front of the payload. */
 struct block_pack {
     struct compress *compress; /* in */
     struct mem *mem;           /* in */

@@ -16,7 +16,7 @@ struct log_block {
     struct shard_log *log;
     bool is_packed;
     bool is_durable;
-    uint8_t beat; /* of storage_link_small_out() */
+    uint8_t round; /* of storage_link_small_out() */
     uint32_t chain_before;
     struct bytes frame; /* header and payload; empty until it has its header */
     struct log_block *prev, *next;
@@ -29,7 +29,7 @@ struct log_block {
 /* Its place is known: what the block itself knows is added to `header`, and it has its frame.
  * Returns the chain up to it. */
 uint32_t log_block_seal(struct log_block *block, struct block_header *header, uint32_t chain);
-/* Of `first` and those behind it in its list, up to one without a frame: as many as there is room
+/* Of `first` and those behind it in its list, up to one without a frame: as many as there is space
  * for, at least one. */
 uint32_t log_block_count(const struct log_block *first, size_t bytes_max, size_t *size_bytes);
 /* Their frames, one behind the other: the caller's memory. */

@@ -47,15 +47,15 @@ static void on_timer(struct env_timer *timer)
     command_call(CONTAINER_OF(timer, struct log_command, timer));
 }
 
-static void on_call(struct stub_meta_call *call)
+static void on_call(struct meta_client_call *call)
 {
     struct log_command *op = (struct log_command *)call->context;
     enum status_class kind = status_class(call->status);
-    bool is_refused = op->is_optional && !op->is_doubted && log_command_is_refusal(call->status);
+    bool is_refused = op->is_optional && !op->is_uncertain && log_command_is_refusal(call->status);
 
-    op->is_doubted |= kind == STATUS_CLASS_IN_DOUBT;
+    op->is_uncertain |= kind == STATUS_CLASS_UNCERTAIN;
     if (op->is_cancelled || is_refused ||
-        (kind != STATUS_CLASS_RETRY && kind != STATUS_CLASS_IN_DOUBT &&
+        (kind != STATUS_CLASS_RETRY && kind != STATUS_CLASS_UNCERTAIN &&
             call->status != STATUS_NOT_LEADER)) {
         finish(op, call->status, &call->answer);
         return;
@@ -77,13 +77,13 @@ static void command_call(struct log_command *op)
     op->call.deadline_ns = env_now_ns(op->env) + DEADLINE_MS * 1000000ull;
     op->call.done = on_call;
     op->call.context = op;
-    stub_meta_call(op->meta, &op->call);
+    meta_client_call(op->meta, &op->call);
 }
 
 void log_command_submit(struct log_command *op)
 {
     ASSERT(op->sm.now == IDLE);
-    op->is_cancelled = op->is_doubted = false;
+    op->is_cancelled = op->is_uncertain = false;
     op->attempt_count = 0;
     env_secret(op->env, op->command.request, sizeof(op->command.request));
     command_call(op);

@@ -8,18 +8,18 @@
 
 #include "base/env.h"
 #include "base/sm.h"
-#include "net/stub_meta.h"
+#include "net/meta_client.h"
 
 struct log_command;
 typedef void (*log_command_cb)(struct log_command *op);
 
 struct log_command {
     struct env *env;             /* in, once: borrowed */
-    struct stub_meta *meta;      /* in, once: borrowed */
+    struct meta_client *meta;    /* in, once: borrowed */
     struct meta_command command; /* in; request: zero, made here */
     bool is_optional;            /* in, each time: who refuses it for now ends it */
     /* out: OK with `answer` (valid until done returns), or why not: REROUTE, FINAL or FATAL class,
-     * or CANCELLED. Never IN_DOUBT, and RETRY only if it is optional and did not take effect:
+     * or CANCELLED. Never UNCERTAIN, and RETRY only if it is optional and did not take effect:
      * else these are asked again. */
     log_command_cb done; /* in: never inside submit */
     enum status status;
@@ -28,14 +28,14 @@ struct log_command {
     /* private */
     struct sm sm;
     bool is_cancelled;
-    bool is_doubted; /* an earlier attempt may have taken effect */
+    bool is_uncertain; /* an earlier attempt may have taken effect */
     uint32_t attempt_count;
-    struct stub_meta_call call;
+    struct meta_client_call call;
     struct env_timer timer;
     struct env_req deferred;
 };
 
-/* For now: there is no room, or no leader. */
+/* For now: there is no space, or no leader. */
 MUST_USE bool log_command_is_refusal(enum status status);
 void log_command_init(struct log_command *op);
 void log_command_submit(struct log_command *op);

@@ -98,9 +98,9 @@ static enum status blocks_take(struct log_copy *op, struct bytes answer, struct 
 
 static void append_start(struct log_copy *op, struct bytes blocks)
 {
-    size_t room_bytes = STORAGE_APPEND_PART_BYTES + blocks.size_bytes;
-    uint8_t *payload = (uint8_t *)mem_alloc(op->env->mem, room_bytes);
-    struct writer out = writer_make(payload, room_bytes);
+    size_t space_bytes = STORAGE_APPEND_PART_BYTES + blocks.size_bytes;
+    uint8_t *payload = (uint8_t *)mem_alloc(op->env->mem, space_bytes);
+    struct writer out = writer_make(payload, space_bytes);
     struct storage_append_part part = { .segment = op->segment.id,
         .owner = op->owner,
         .epoch = op->epoch,
@@ -153,7 +153,7 @@ static void read_start(struct log_copy *op)
 /* ---- who gets what -----------------------------------------------------------------------------
  */
 
-/* False: all that have room have it. */
+/* False: all that have space have it. */
 static bool choose_target(struct log_copy *op)
 {
     for (uint8_t i = 0; i < op->segment.replica_count; i++) {

@@ -9,7 +9,7 @@
 #define THIRD_MS          100u
 #define THIRD_LONG_MS     10000u
 #define COPY_FAILURES_MAX 20u
-#define FULL_MS           500u /* until a replica without room is asked again */
+#define FULL_MS           500u /* until a replica without space is asked again */
 
 static void fence_step(struct log_fence *op);
 static void on_timer(struct env_timer *timer);
@@ -167,7 +167,7 @@ static void look_at_time(struct log_fence *op)
 
 static void decide(struct log_fence *op)
 {
-    bool is_doubtful;
+    bool is_unverified;
 
     if (op->is_copying)
         return;
@@ -175,14 +175,15 @@ static void decide(struct log_fence *op)
     for (uint8_t i = 0; i < op->segment.replica_count; i++)
         op->recover.replies[i].is_known_dead =
             storage_link_is_removed(op->link, op->segment.replicas[i]);
-    enum log_recover_verdict verdict = log_recover_decide(&op->recover, &op->length, &is_doubtful);
+    enum log_recover_verdict verdict =
+        log_recover_decide(&op->recover, &op->length, &is_unverified);
     if (BUG(op->env, sealed_before_copied) && verdict == LOG_RECOVER_COPY)
         verdict = LOG_RECOVER_SEAL;
-    bool is_without_room =
+    bool is_without_space =
         BUG(op->env, away_is_empty) && verdict == LOG_RECOVER_WAIT && op->full_until_ns != 0;
-    if (is_without_room)
+    if (is_without_space)
         verdict = LOG_RECOVER_SEAL;
-    if (is_without_room || (BUG(op->env, shortest_copy_counts) && verdict == LOG_RECOVER_SEAL)) {
+    if (is_without_space || (BUG(op->env, shortest_copy_counts) && verdict == LOG_RECOVER_SEAL)) {
         for (uint8_t i = 0; i < REPLICAS_MAX; i++)
             if (op->recover.replies[i].is_there)
                 op->length = u64_min(op->length, op->recover.replies[i].result.durable_length);
@@ -196,7 +197,7 @@ static void decide(struct log_fence *op)
         finish(op, STATUS_OK);
         return;
     case LOG_RECOVER_SEAL:
-        if (is_doubtful)
+        if (is_unverified)
             LOG_EVENT(op->env, LOG_WARN, "data.doubtful", "shard=%llu length=%llu",
                 (unsigned long long)op->segment.id.shard.value, (unsigned long long)op->length);
         finish(op, STATUS_OK);

@@ -42,7 +42,7 @@ struct log_fence {
     struct log_fence_call calls[REPLICAS_MAX];
     struct env_timer timer;
     uint32_t attempt_count, copy_failures, full_count;
-    uint64_t full_until_ns; /* a replica had no room for a copy */
+    uint64_t full_until_ns; /* a replica had no space for a copy */
 };
 
 void log_fence_submit(struct log_fence *op);

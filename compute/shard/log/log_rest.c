@@ -141,7 +141,7 @@ static void take_answer(struct log_rest *rest, const struct rest_part *part)
         refused(rest, part->replica, status_name(status));
     else if (status == STATUS_NOT_FOUND && !replica->is_named)
         take_length(rest, part->replica, 0);
-    else if (kind == STATUS_CLASS_RETRY || kind == STATUS_CLASS_IN_DOUBT)
+    else if (kind == STATUS_CLASS_RETRY || kind == STATUS_CLASS_UNCERTAIN)
         ask_later(rest, replica);
     else
         give_up(rest, part->replica, status_name(status));

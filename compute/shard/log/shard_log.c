@@ -7,7 +7,7 @@
 
 #define PART_BYTES_MAX  (4u << 20) /* one block may be larger */
 #define ANNOUNCE_MS     10u
-#define ASK_ROOM_MS     200u
+#define ASK_SPACE_MS    200u
 #define RETRY_MS_MIN    20u
 #define RETRY_MS_MAX    500u /* and for a node that is away, while no client waits for it */
 #define RETRY_DOUBLINGS 5u
@@ -123,18 +123,18 @@ void shard_log_close(struct shard_log *log)
     idle_check(log);
 }
 
-/* Sends are refused while fewer than the ack quorum have room. Who has none is asked again. */
-static void note_room(struct shard_log *log, uint8_t replica, bool has_room)
+/* Sends are refused while fewer than the ack quorum have space. Who has none is asked again. */
+static void note_space(struct shard_log *log, uint8_t replica, bool has_space)
 {
     uint64_t since_ns = log->replicas[replica].full_ns, now_ns = env_now_ns(log->options.env);
-    uint32_t room_count = 0;
+    uint32_t space_count = 0;
 
-    log->replicas[replica].full_ns = has_room ? 0 : since_ns != 0 ? since_ns : now_ns;
+    log->replicas[replica].full_ns = has_space ? 0 : since_ns != 0 ? since_ns : now_ns;
     for (uint8_t i = 0; i < log->tail.replica_count; i++)
-        room_count += !log->replicas[i].is_lost && log->replicas[i].full_ns == 0;
-    bool is_full = room_count < log->tail.ack_quorum;
+        space_count += !log->replicas[i].is_lost && log->replicas[i].full_ns == 0;
+    bool is_full = space_count < log->tail.ack_quorum;
     if (is_full && log->announce_at_ns == 0)
-        announce_later(log, ASK_ROOM_MS);
+        announce_later(log, ASK_SPACE_MS);
     if (log->is_full == is_full)
         return;
     log->is_full = is_full;
@@ -168,7 +168,7 @@ static void replica_lost(struct shard_log *log, uint8_t replica, enum status rea
     if (left < log->tail.ack_quorum)
         over(log, reason);
     else
-        note_room(log, replica, false);
+        note_space(log, replica, false);
 }
 
 /* ---- what is durable ----------------------------------------------------------------- */
@@ -215,7 +215,7 @@ static void advance(struct shard_log *log, uint64_t lac_before)
         block->is_durable = true;
         raw_bytes += block->raw->raw_bytes;
         log->ring_bytes += block->frame.size_bytes;
-        storage_link_small_in(log->options.link, &log->step, block->beat);
+        storage_link_small_in(log->options.link, &log->step, block->round);
     }
     log_rest_shrink(&log->rests, log->options.ring_bytes_max, log->ring_bytes);
     log->durable = log->segment.base + log->tail.lac_count;
@@ -254,7 +254,7 @@ static void part_ok(struct shard_log *log, uint8_t i, const struct storage_appen
     log->replicas[i].failure_count = 0;
     log->replicas[i].trouble_ns = 0;
     (void)log_tail_step(&log->tail, &ack);
-    note_room(log, i, !result->is_nearly_full);
+    note_space(log, i, !result->is_nearly_full);
     advance(log, before);
 }
 
@@ -277,10 +277,10 @@ static void part_refused(
         return;
     case STATUS_CLASS_RETRY:
         if (result->status == STATUS_FULL)
-            note_room(log, i, false);
+            note_space(log, i, false);
         replica_failed(log, i);
         return;
-    case STATUS_CLASS_IN_DOUBT:
+    case STATUS_CLASS_UNCERTAIN:
         replica_failed(log, i);
         return;
     case STATUS_CLASS_OK:
@@ -467,7 +467,7 @@ static void pump(struct shard_log *log)
     }
 }
 
-/* Tells the durable position to replicas that nothing else told it; asks those without room. */
+/* Tells the durable position to replicas that nothing else told it; asks those without space. */
 static void announce(struct shard_log *log)
 {
     if (log->is_over)
@@ -530,7 +530,7 @@ void shard_log_push(struct shard_log *log, struct raw_block *raw)
     if (log->unsent == NULL)
         log->unsent = block;
     if (raw->raw_bytes < BLOCK_SMALL_BYTES)
-        block->beat = storage_link_small_out(log->options.link, &log->step, raw->record_count);
+        block->round = storage_link_small_out(log->options.link, &log->step, raw->record_count);
     log->block_count++;
     log->raw_bytes += raw->raw_bytes;
     if (raw->raw_bytes < log->options.compress_inline_bytes) {
@@ -575,7 +575,7 @@ void shard_log_open(struct shard_log *log, const struct meta_segment *segment)
         log->replicas[i] = (struct log_replica){ .node = segment->replicas[i],
             .full_ns = log->is_full ? env_now_ns(log->options.env) : 0 };
     if (log->is_full)
-        announce_later(log, ASK_ROOM_MS);
+        announce_later(log, ASK_SPACE_MS);
     log->is_held = false;
     pump(log);
 }

@@ -1,16 +1,13 @@
 /* The owner's side of one shard's log: closed blocks in, the durable position out. Blocks are
  * packed (in a worker above a size), chained and sent in order to each replica of the open segment,
  * several in flight; each is kept until all replicas have it, and is sent again after a failure
- * from where the replica says it is. What a replica acknowledges goes through log_tail.
- *
- * Idle: 10 ms after the durable position moved and nothing else told a replica, an empty APPEND
- * does: a journaled commit, which proves the tail to a later owner.
- *
- * A replica that is nearly full says so with its answers, and takes what comes all the same: the
- * owner decides no more messages, and what is left is for blocks on their way, deliveries and
- * acknowledgements. One that is FULL wrote nothing of the part; the same blocks are tried again
- * until there is room. on_full: the ack quorum has no room for messages any more, or has it again;
- * idle, the replicas are asked. */
+ * from where the replica says it is. What a replica acknowledges goes through log_tail.  Idle: 10
+ * ms after the durable position moved and nothing else told a replica, an empty APPEND does: a
+ * journaled commit, which proves the tail to a later owner.  A replica that is nearly full says so
+ * with its answers, and takes what comes all the same: the owner decides no more messages, and what
+ * is left is for blocks on their way, deliveries and acknowledgements. One that is FULL wrote
+ * nothing of the part; the same blocks are tried again until there is space. on_full: the ack
+ * quorum has no space for messages any more, or has it again; idle, the replicas are asked. */
 #pragma once
 
 #include "base/env.h"
@@ -74,7 +71,7 @@ struct shard_log {
     bool is_over;
     bool is_closing;
 
-    struct storage_link_step step; /* in the beat of the node's shards; may_close: the owner's */
+    struct storage_link_step step; /* in the round of the node's shards; may_close: the owner's */
 
     /* private */
     uint32_t chain;          /* of the last block that got its header */

@@ -8,11 +8,11 @@
 
 #define INFLIGHT_MAX       16u
 #define APPEND_DEADLINE_MS 10000u
-#define BEAT_MS_MAX        5u
-#define BEAT_LARGE         8u      /* records on their way: fewer are not waited for */
-#define BEAT_WAIT_NS_MAX   500000u /* for those that were answered to come back */
-#define BEAT_DEEP          32u     /* fewer never begin one beside another */
-#define BEAT_SHARE         8u      /* of the newest beat in the usual count: an eighth */
+#define ROUND_MS_MAX       5u
+#define ROUND_LARGE        8u      /* records on their way: fewer are not waited for */
+#define ROUND_WAIT_NS_MAX  500000u /* for those that were answered to come back */
+#define ROUND_DEEP         32u     /* fewer never begin one beside another */
+#define ROUND_SHARE        8u      /* of the newest round in the usual count: an eighth */
 #define REQUEST_HEAD_BYTES 16
 #define TIDY_NS            200000000u   /* a roll that no client waits for */
 #define TIDY_AHEAD_NS      60000000000u /* shards ask once a minute */
@@ -35,7 +35,7 @@ struct link_node {
 };
 
 /* What closed in one turn. */
-struct link_beat {
+struct link_round {
     uint64_t number;
     uint64_t at_ns;     /* when it began */
     uint32_t out_count; /* shards whose blocks of it are not durable */
@@ -44,29 +44,29 @@ struct link_beat {
 };
 
 struct storage_link {
-    struct env *env;              /* borrowed */
-    struct stub_storage *storage; /* borrowed */
+    struct env *env;                /* borrowed */
+    struct storage_client *storage; /* borrowed */
     struct block_pack_pool pool;
     struct link_node *nodes;
     struct env_req flush;
     bool is_flushing;
-    struct link_beat beats[STORAGE_LINK_BEATS]; /* by number */
-    uint64_t beat_number;                       /* of the newest */
-    struct storage_link_step *refused;          /* waiting for the next one */
-    struct env_timer timer;                     /* armed while one waits */
-    uint64_t beat_end_ns;                       /* when the last one was over, how long it took */
-    uint64_t beat_ns;
+    struct link_round rounds[STORAGE_LINK_ROUNDS]; /* by number */
+    uint64_t round_number;                         /* of the newest */
+    struct storage_link_step *refused;             /* waiting for the next one */
+    struct env_timer timer;                        /* armed while one waits */
+    uint64_t round_end_ns; /* when the last one was over, how long it took */
+    uint64_t round_ns;
     uint32_t packing_count;   /* blocks with workers */
     bool is_held;             /* parts wait for these */
     uint64_t held_ns;         /* since then */
     uint32_t waiting_records; /* of the refused */
-    uint32_t usual_records;   /* in a beat or waiting when it ends, times BEAT_SHARE */
+    uint32_t usual_records;   /* in a round or waiting when it ends, times ROUND_SHARE */
     uint64_t tidy_ns;         /* until then rolls that no client waits for have had their turn */
     uint8_t *buffer;          /* a request is encoded here */
     size_t buffer_bytes;
 };
 
-struct storage_link *storage_link_create(struct env *env, struct stub_storage *storage)
+struct storage_link *storage_link_create(struct env *env, struct storage_client *storage)
 {
     struct storage_link *link = (struct storage_link *)mem_alloc(env->mem, sizeof(*link));
 
@@ -93,9 +93,9 @@ void storage_link_destroy(struct storage_link *link)
     mem_free(link->env->mem, link);
 }
 
-static struct link_beat *beat_of(struct storage_link *link, uint64_t number)
+static struct link_round *round_of(struct storage_link *link, uint64_t number)
 {
-    return &link->beats[number % STORAGE_LINK_BEATS];
+    return &link->rounds[number % STORAGE_LINK_ROUNDS];
 }
 
 static struct link_node *node_get(struct storage_link *link, struct uuid uuid)
@@ -233,7 +233,7 @@ static void append_send(struct link_node *node)
     append->call.done = append_on_done;
     DL_APPEND(node->inflight, append);
     node->inflight_count++;
-    stub_storage_call(link->storage, node->uuid, &append->call);
+    storage_client_call(link->storage, node->uuid, &append->call);
 }
 
 /* While many shards are busy there is always a block with a worker: no part waits until none is. */
@@ -244,7 +244,7 @@ static bool is_held_long(struct storage_link *link)
     if (!link->is_held)
         link->held_ns = now_ns;
     link->is_held = true;
-    return now_ns - link->held_ns >= BEAT_MS_MAX * 1000000ull;
+    return now_ns - link->held_ns >= ROUND_MS_MAX * 1000000ull;
 }
 
 static void on_flush(struct env_req *req)
@@ -256,7 +256,7 @@ static void on_flush(struct env_req *req)
     if (link->packing_count > 0 && !is_held_long(link))
         return;
     link->is_held = false;
-    beat_of(link, link->beat_number)->is_sent = true;
+    round_of(link, link->round_number)->is_sent = true;
     DL_FOREACH(link->nodes, node)
     {
         while (node->waiting != NULL && node->inflight_count < INFLIGHT_MAX)
@@ -293,7 +293,7 @@ void storage_link_packed(struct storage_link *link)
         flush_later(link);
 }
 
-/* ---- the beat ------------------------------------------------------------------------ */
+/* ---- the round ------------------------------------------------------------------------ */
 
 static void refused_remove(struct storage_link *link, struct storage_link_step *step)
 {
@@ -302,7 +302,7 @@ static void refused_remove(struct storage_link *link, struct storage_link_step *
     DL_DELETE2(link->refused, step, refused_prev, refused_next);
 }
 
-static void beat_ask(struct storage_link *link)
+static void round_ask(struct storage_link *link)
 {
     struct storage_link_step *step;
 
@@ -313,80 +313,80 @@ static void beat_ask(struct storage_link *link)
     }
 }
 
-/* The newest beat, if blocks may still join it. */
-static struct link_beat *beat_open(struct storage_link *link)
+/* The newest round, if blocks may still join it. */
+static struct link_round *round_open(struct storage_link *link)
 {
-    struct link_beat *beat = beat_of(link, link->beat_number);
+    struct link_round *round = round_of(link, link->round_number);
 
-    return beat->out_count > 0 && !beat->is_sent ? beat : NULL;
+    return round->out_count > 0 && !round->is_sent ? round : NULL;
 }
 
-static struct link_beat *beat_oldest(struct storage_link *link)
+static struct link_round *round_oldest(struct storage_link *link)
 {
-    struct link_beat *older = beat_of(link, link->beat_number + 1); /* the next one's place */
-    struct link_beat *newest = beat_of(link, link->beat_number);
+    struct link_round *older = round_of(link, link->round_number + 1); /* the next one's place */
+    struct link_round *newest = round_of(link, link->round_number);
 
     if (older->out_count > 0)
         return older;
     return newest->out_count > 0 ? newest : NULL;
 }
 
-/* Until when the next beat waits for those that are out, or to be worth its commit; 0: not. */
-static uint64_t beat_due_ns(struct storage_link *link)
+/* Until when the next round waits for those that are out, or to be worth its commit; 0: not. */
+static uint64_t round_due_ns(struct storage_link *link)
 {
-    const struct link_beat *oldest = beat_oldest(link);
+    const struct link_round *oldest = round_oldest(link);
 
     if (oldest != NULL) {
-        bool has_place = beat_of(link, link->beat_number + 1)->out_count == 0;
+        bool has_place = round_of(link, link->round_number + 1)->out_count == 0;
 
-        if (has_place && beat_open(link) == NULL &&
-            link->waiting_records >= u64_max(BEAT_DEEP, link->usual_records / BEAT_SHARE / 3))
+        if (has_place && round_open(link) == NULL &&
+            link->waiting_records >= u64_max(ROUND_DEEP, link->usual_records / ROUND_SHARE / 3))
             return 0;
-        return oldest->at_ns + BEAT_MS_MAX * 1000000ull;
+        return oldest->at_ns + ROUND_MS_MAX * 1000000ull;
     }
-    if (link->usual_records < BEAT_LARGE * BEAT_SHARE ||
-        link->waiting_records >= link->usual_records / BEAT_SHARE * 5 / 8)
+    if (link->usual_records < ROUND_LARGE * ROUND_SHARE ||
+        link->waiting_records >= link->usual_records / ROUND_SHARE * 5 / 8)
         return 0;
-    return link->beat_end_ns + u64_min(link->beat_ns / 2, BEAT_WAIT_NS_MAX);
+    return link->round_end_ns + u64_min(link->round_ns / 2, ROUND_WAIT_NS_MAX);
 }
 
 /* Who is out still is late: the others go on without it. */
-static void on_beat(struct env_timer *timer)
+static void on_round(struct env_timer *timer)
 {
     struct storage_link *link = CONTAINER_OF(timer, struct storage_link, timer);
     uint64_t now_ns = env_now_ns(link->env);
-    struct link_beat *oldest;
+    struct link_round *oldest;
 
-    while (
-        (oldest = beat_oldest(link)) != NULL && oldest->at_ns + BEAT_MS_MAX * 1000000ull <= now_ns)
+    while ((oldest = round_oldest(link)) != NULL &&
+           oldest->at_ns + ROUND_MS_MAX * 1000000ull <= now_ns)
         oldest->out_count = 0;
-    uint64_t due_ns = beat_due_ns(link);
+    uint64_t due_ns = round_due_ns(link);
     if (oldest != NULL && link->refused != NULL && due_ns > now_ns)
-        env_timer_start(link->env, timer, due_ns, on_beat);
+        env_timer_start(link->env, timer, due_ns, on_round);
     else
-        beat_ask(link);
+        round_ask(link);
 }
 
 bool storage_link_has_place(const struct storage_link_step *step)
 {
-    for (uint32_t i = 0; i < STORAGE_LINK_BEATS; i++) {
-        if (step->beats[i].count == 0)
+    for (uint32_t i = 0; i < STORAGE_LINK_ROUNDS; i++) {
+        if (step->rounds[i].count == 0)
             return true;
     }
     return false;
 }
 
-static bool is_in(const struct storage_link_step *step, uint64_t beat)
+static bool is_in(const struct storage_link_step *step, uint64_t round)
 {
-    uint32_t place = beat % STORAGE_LINK_BEATS;
+    uint32_t place = round % STORAGE_LINK_ROUNDS;
 
-    return step->beats[place].count > 0 && step->beats[place].number == beat;
+    return step->rounds[place].count > 0 && step->rounds[place].number == round;
 }
 
 bool storage_link_may_close(
     struct storage_link *link, struct storage_link_step *step, uint32_t record_count)
 {
-    const struct link_beat *open = beat_open(link);
+    const struct link_round *open = round_open(link);
 
     if (step->is_waiting)
         refused_remove(link, step);
@@ -394,14 +394,14 @@ bool storage_link_may_close(
         return true;
     step->record_count = record_count;
     link->waiting_records += record_count;
-    uint64_t due_ns = beat_due_ns(link);
+    uint64_t due_ns = round_due_ns(link);
     if (due_ns <= env_now_ns(link->env)) {
         link->waiting_records -= record_count;
-        beat_ask(link);
+        round_ask(link);
         return true;
     }
     if (link->refused == NULL)
-        env_timer_start(link->env, &link->timer, due_ns, on_beat);
+        env_timer_start(link->env, &link->timer, due_ns, on_round);
     step->is_waiting = true;
     DL_APPEND2(link->refused, step, refused_prev, refused_next);
     return false;
@@ -410,50 +410,52 @@ bool storage_link_may_close(
 uint8_t storage_link_small_out(
     struct storage_link *link, struct storage_link_step *step, uint32_t record_count)
 {
-    struct link_beat *beat = beat_open(link);
+    struct link_round *round = round_open(link);
 
-    if (beat == NULL) {
-        beat = beat_of(link, link->beat_number + 1);
-        if (beat->out_count > 0)
+    if (round == NULL) {
+        round = round_of(link, link->round_number + 1);
+        if (round->out_count > 0)
             return 0;
-        *beat = (struct link_beat){ .number = ++link->beat_number, .at_ns = env_now_ns(link->env) };
+        *round =
+            (struct link_round){ .number = ++link->round_number, .at_ns = env_now_ns(link->env) };
     }
-    uint32_t place = beat->number % STORAGE_LINK_BEATS;
-    if (step->beats[place].count > 0 && step->beats[place].number != beat->number)
+    uint32_t place = round->number % STORAGE_LINK_ROUNDS;
+    if (step->rounds[place].count > 0 && step->rounds[place].number != round->number)
         return 0; /* left behind in an old one */
-    beat->records += record_count;
-    beat->out_count += step->beats[place].count == 0;
-    step->beats[place].number = beat->number;
-    step->beats[place].count++;
+    round->records += record_count;
+    round->out_count += step->rounds[place].count == 0;
+    step->rounds[place].number = round->number;
+    step->rounds[place].count++;
     return (uint8_t)(1 + place);
 }
 
-static void beat_part_over(struct storage_link *link, uint64_t number)
+static void round_part_over(struct storage_link *link, uint64_t number)
 {
-    struct link_beat *beat = beat_of(link, number);
+    struct link_round *round = round_of(link, number);
 
-    if (beat->number != number || beat->out_count == 0 || --beat->out_count > 0)
+    if (round->number != number || round->out_count == 0 || --round->out_count > 0)
         return;
-    link->beat_end_ns = env_now_ns(link->env);
-    link->beat_ns = link->beat_end_ns - beat->at_ns;
-    link->usual_records += beat->records + link->waiting_records - link->usual_records / BEAT_SHARE;
-    beat_ask(link);
+    link->round_end_ns = env_now_ns(link->env);
+    link->round_ns = link->round_end_ns - round->at_ns;
+    link->usual_records +=
+        round->records + link->waiting_records - link->usual_records / ROUND_SHARE;
+    round_ask(link);
 }
 
 void storage_link_small_in(struct storage_link *link, struct storage_link_step *step, uint8_t name)
 {
-    if (name > 0 && step->beats[name - 1].count > 0 && --step->beats[name - 1].count == 0)
-        beat_part_over(link, step->beats[name - 1].number);
+    if (name > 0 && step->rounds[name - 1].count > 0 && --step->rounds[name - 1].count == 0)
+        round_part_over(link, step->rounds[name - 1].number);
 }
 
 void storage_link_leave(struct storage_link *link, struct storage_link_step *step)
 {
-    for (uint32_t i = 0; i < STORAGE_LINK_BEATS; i++) {
-        bool is_out = step->beats[i].count > 0;
+    for (uint32_t i = 0; i < STORAGE_LINK_ROUNDS; i++) {
+        bool is_out = step->rounds[i].count > 0;
 
-        step->beats[i].count = 0;
+        step->rounds[i].count = 0;
         if (is_out)
-            beat_part_over(link, step->beats[i].number);
+            round_part_over(link, step->rounds[i].number);
     }
     if (!step->is_waiting)
         return;
@@ -474,22 +476,22 @@ bool storage_link_may_tidy(struct storage_link *link)
 
 bool storage_link_is_up(const struct storage_link *link, struct uuid node)
 {
-    return stub_storage_is_up(link->storage, node);
+    return storage_client_is_up(link->storage, node);
 }
 
 bool storage_link_is_removed(const struct storage_link *link, struct uuid node)
 {
-    return stub_storage_is_removed(link->storage, node);
+    return storage_client_is_removed(link->storage, node);
 }
 
 void storage_link_call(struct storage_link *link, struct uuid node, struct rpc_call *call)
 {
-    stub_storage_call(link->storage, node, call);
+    storage_client_call(link->storage, node, call);
 }
 
 void storage_link_cancel(struct storage_link *link, struct uuid node, struct rpc_call *call)
 {
-    stub_storage_cancel(link->storage, node, call);
+    storage_client_cancel(link->storage, node, call);
 }
 
 struct block_pack_pool *storage_link_pool(struct storage_link *link)

@@ -1,22 +1,21 @@
 /* The node's one link to storage: what all shards append in a turn of the loop leaves as one APPEND
- * rpc per storage node: one write, one TLS record, one commit there. Fences and reads
- * go through it as single calls. It repeats nothing: who submitted a part decides.
- *
- * The beat (docs/adr/0012-beat.md): small blocks of all shards close in one turn, when those of the
+ * rpc per storage node: one write, one TLS record, one commit there. Fences and reads go through it
+ * as single calls. It repeats nothing: who submitted a part decides.  The round
+ * (docs/adr/0012-append-rounds.md): small blocks of all shards close in one turn, when those of the
  * turn before are durable, so that they share a commit; and, once many records are on their way,
  * not with the first one that comes: with five eighths of what was on its way or waited when the
- * last beat was over, or after half as long as that beat took, 0.5 ms at most. When a third of that
- * waits, and 32 records, a second beat begins beside the one that is out: the disks are not idle
- * while blocks are packed. Lone records and small beats wait for nothing. A shard whose storage
- * does not answer holds the others back once, for BEAT_MS_MAX. */
+ * last round was over, or after half as long as that round took, 0.5 ms at most. When a third of
+ * that waits, and 32 records, a second round begins beside the one that is out: the disks are not
+ * idle while blocks are packed. Lone records and small rounds wait for nothing. A shard whose
+ * storage does not answer holds the others back once, for ROUND_MS_MAX. */
 #pragma once
 
 #include "compute/shard/log/block_pack.h"
 #include "compute/shard/shard.h"
 #include "net/proto/storage_rpc.h"
-#include "net/stub_storage.h"
+#include "net/storage_client.h"
 
-#define STORAGE_LINK_BEATS 2u /* on their way at once */
+#define STORAGE_LINK_ROUNDS 2u /* on their way at once */
 
 struct storage_link_part;
 typedef void (*storage_link_cb)(struct storage_link_part *part);
@@ -33,7 +32,7 @@ struct storage_link_part {
     struct storage_link_part *prev, *next;
 };
 
-/* A shard's place in the beats; all zero at first. */
+/* A shard's place in the rounds; all zero at first. */
 struct storage_link_step {
     void (*may_close)(struct storage_link_step *step); /* after a refusal: ask again */
 
@@ -43,11 +42,11 @@ struct storage_link_step {
     struct {
         uint64_t number;
         uint32_t count; /* its small blocks that are not durable */
-    } beats[STORAGE_LINK_BEATS];
+    } rounds[STORAGE_LINK_ROUNDS];
     struct storage_link_step *refused_prev, *refused_next; /* with is_waiting */
 };
 
-/* Whether it may ask at all: it is not in all beats that there can be. */
+/* Whether it may ask at all: it is not in all rounds that there can be. */
 bool storage_link_has_place(const struct storage_link_step *step);
 /* May a small block of so many records close now? If not, step->may_close() says when to ask again.
  */
@@ -58,7 +57,7 @@ uint8_t storage_link_small_out(
     struct storage_link *link, struct storage_link_step *step, uint32_t record_count);
 void storage_link_small_in(struct storage_link *link, struct storage_link_step *step, uint8_t name);
 /* A block is with a worker; it is back. What is ready meanwhile waits, so that all of a turn's
- * blocks leave together, until one is back after BEAT_MS_MAX. */
+ * blocks leave together, until one is back after ROUND_MS_MAX. */
 void storage_link_packs(struct storage_link *link);
 void storage_link_packed(struct storage_link *link);
 /* It asks no more, and nothing of it will be durable any more. */
@@ -72,7 +71,7 @@ void storage_link_append(struct storage_link *link, struct storage_link_part *pa
 bool storage_link_is_up(const struct storage_link *link, struct uuid node);
 /* An operator said that it will not come back. */
 bool storage_link_is_removed(const struct storage_link *link, struct uuid node);
-/* FENCE and READ: as stub_storage_call() and stub_storage_cancel(). */
+/* FENCE and READ: as storage_client_call() and storage_client_cancel(). */
 void storage_link_call(struct storage_link *link, struct uuid node, struct rpc_call *call);
 void storage_link_cancel(struct storage_link *link, struct uuid node, struct rpc_call *call);
 struct block_pack_pool *storage_link_pool(struct storage_link *link);

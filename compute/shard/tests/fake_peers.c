@@ -4,12 +4,12 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-struct stub_meta {
+struct meta_client {
     struct fake *fake;
     struct env *env;
 };
 
-struct stub_storage {
+struct storage_client {
     struct fake *fake;
     struct env *env;
 };
@@ -45,20 +45,20 @@ struct uuid fake_node(uint8_t replica)
     return (struct uuid){ { 0xAA, (uint8_t)(replica + 1) } };
 }
 
-struct stub_meta *fake_meta(struct fake *fake, struct env *env)
+struct meta_client *fake_meta(struct fake *fake, struct env *env)
 {
-    struct stub_meta *stub = (struct stub_meta *)mem_alloc(env->mem, sizeof(*stub));
+    struct meta_client *client = (struct meta_client *)mem_alloc(env->mem, sizeof(*client));
 
-    *stub = (struct stub_meta){ fake, env };
-    return stub;
+    *client = (struct meta_client){ fake, env };
+    return client;
 }
 
-struct stub_storage *fake_storage(struct fake *fake, struct env *env)
+struct storage_client *fake_storage(struct fake *fake, struct env *env)
 {
-    struct stub_storage *stub = (struct stub_storage *)mem_alloc(env->mem, sizeof(*stub));
+    struct storage_client *client = (struct storage_client *)mem_alloc(env->mem, sizeof(*client));
 
-    *stub = (struct stub_storage){ fake, env };
-    return stub;
+    *client = (struct storage_client){ fake, env };
+    return client;
 }
 
 void fake_lose_last(struct fake_replica *replica)
@@ -82,8 +82,8 @@ static uint64_t draw_delay(struct fake *fake, struct env *env)
 /* ---- meta ---------------------------------------------------------------------------- */
 
 struct meta_pending {
-    struct stub_meta *stub;
-    struct stub_meta_call *call;
+    struct meta_client *client;
+    struct meta_client_call *call;
     struct env_timer timer;
     bool is_applied;
     enum status status;
@@ -184,7 +184,7 @@ static bool is_trimmed(
 
 static void meta_apply(struct meta_pending *pending)
 {
-    struct fake *fake = pending->stub->fake;
+    struct fake *fake = pending->client->fake;
     struct meta_row row = { .table = META_TABLE_SHARD };
     uint32_t count = 1;
 
@@ -208,8 +208,8 @@ static void meta_apply(struct meta_pending *pending)
 static void meta_on_timer(struct env_timer *timer)
 {
     struct meta_pending *pending = CONTAINER_OF(timer, struct meta_pending, timer);
-    struct stub_meta_call *call = pending->call;
-    struct fake *fake = pending->stub->fake;
+    struct meta_client_call *call = pending->call;
+    struct fake *fake = pending->client->fake;
     bool is_lost = prng_chance(&fake->prng, fake->lose_in_thousand) || fake->is_meta_down;
 
     if (fake->is_leaderless) {
@@ -223,31 +223,31 @@ static void meta_on_timer(struct env_timer *timer)
         if (!is_lost)
             cr_assert_eq(meta_answer_decode(writer_slice(&pending->out), &call->answer), STATUS_OK);
     }
-    struct env *env = pending->stub->env;
+    struct env *env = pending->client->env;
     call->done(call);
     mem_free(env->mem, pending);
 }
 
-void stub_meta_call(struct stub_meta *stub, struct stub_meta_call *call)
+void meta_client_call(struct meta_client *client, struct meta_client_call *call)
 {
     struct meta_pending *pending =
-        (struct meta_pending *)mem_alloc(stub->env->mem, sizeof(*pending));
+        (struct meta_pending *)mem_alloc(client->env->mem, sizeof(*pending));
 
-    pending->stub = stub;
+    pending->client = client;
     pending->call = call;
-    if (call->method == META_COMMAND && !stub->fake->is_meta_down && !stub->fake->is_leaderless &&
-        prng_chance(&stub->fake->prng, 500))
+    if (call->method == META_COMMAND && !client->fake->is_meta_down &&
+        !client->fake->is_leaderless && prng_chance(&client->fake->prng, 500))
         meta_apply(pending); /* before its answer: a crash may fall between */
     uint64_t more_ns =
-        call->method == META_COMMAND ? stub->fake->meta_delay_ms * UINT64_C(1000000) : 0;
-    env_timer_start(
-        stub->env, &pending->timer, draw_delay(stub->fake, stub->env) + more_ns, meta_on_timer);
+        call->method == META_COMMAND ? client->fake->meta_delay_ms * UINT64_C(1000000) : 0;
+    env_timer_start(client->env, &pending->timer, draw_delay(client->fake, client->env) + more_ns,
+        meta_on_timer);
 }
 
 /* ---- storage ------------------------------------------------------------------------- */
 
 struct storage_pending {
-    struct stub_storage *stub;
+    struct storage_client *client;
     struct rpc_call *call;
     struct env_timer timer;
     uint8_t replica;
@@ -382,16 +382,16 @@ static void do_append(struct storage_pending *pending)
 
     cr_assert_eq(storage_parts_decode_begin(&in, &count), STATUS_OK);
     storage_append_encode_begin(&pending->out, count);
-    pending->stub->fake->append_rpc_count++;
+    pending->client->fake->append_rpc_count++;
     for (uint16_t i = 0; i < count; i++) {
         struct storage_append_part part;
 
         cr_assert_eq(storage_append_decode_part(&in, &part), STATUS_OK);
         struct storage_append_result result = { .segment = part.segment };
-        if (!append_unwritten(pending->stub->fake, pending->replica, &part, &result))
-            result.status = append_one(pending->stub->fake, pending->replica, &part, &result);
+        if (!append_unwritten(pending->client->fake, pending->replica, &part, &result))
+            result.status = append_one(pending->client->fake, pending->replica, &part, &result);
         append_lie(
-            pending->stub->fake, pending->stub->fake->lies[pending->replica], &part, &result);
+            pending->client->fake, pending->client->fake->lies[pending->replica], &part, &result);
         storage_append_result_encode(&pending->out, &result);
     }
 }
@@ -413,7 +413,7 @@ static void fence_lie(struct fake *fake, enum fake_lie lie, struct storage_fence
 
 static void do_fence(struct storage_pending *pending)
 {
-    struct fake *fake = pending->stub->fake;
+    struct fake *fake = pending->client->fake;
     struct reader in = { bytes_make(pending->request, pending->request_bytes) };
     struct storage_fence_part part;
     uint16_t count;
@@ -443,7 +443,7 @@ static void do_fence(struct storage_pending *pending)
 
 static enum status do_read(struct storage_pending *pending)
 {
-    struct fake *fake = pending->stub->fake;
+    struct fake *fake = pending->client->fake;
     struct reader in = { bytes_make(pending->request, pending->request_bytes) };
     struct storage_read_request request;
     struct storage_read_result result = { 0 };
@@ -480,10 +480,10 @@ static enum status do_read(struct storage_pending *pending)
 static void storage_apply(struct storage_pending *pending)
 {
     static uint8_t draft[2 << 20];
-    size_t room = pending->call->method == STORAGE_READ ? sizeof(draft) : 64u << 10;
+    size_t fixture = pending->call->method == STORAGE_READ ? sizeof(draft) : 64u << 10;
 
     pending->is_applied = true;
-    pending->out = writer_make(draft, room);
+    pending->out = writer_make(draft, fixture);
     pending->status = STATUS_OK;
     if (pending->call->method == STORAGE_APPEND)
         do_append(pending);
@@ -494,7 +494,7 @@ static void storage_apply(struct storage_pending *pending)
     cr_assert(!pending->out.failed);
     /* No larger than what it holds: a sanitizer sees a read beyond it, and has less to fill. */
     struct bytes written = writer_slice(&pending->out);
-    pending->answer = (uint8_t *)mem_realloc(pending->stub->env->mem, NULL, written.size_bytes);
+    pending->answer = (uint8_t *)mem_realloc(pending->client->env->mem, NULL, written.size_bytes);
     pending->answer_bytes = written.size_bytes;
     memcpy(pending->answer, written.base, written.size_bytes);
 }
@@ -502,8 +502,8 @@ static void storage_apply(struct storage_pending *pending)
 static void storage_on_timer(struct env_timer *timer)
 {
     struct storage_pending *pending = CONTAINER_OF(timer, struct storage_pending, timer);
-    struct fake *fake = pending->stub->fake;
-    struct env *env = pending->stub->env;
+    struct fake *fake = pending->client->fake;
+    struct env *env = pending->client->env;
     struct rpc_call *call = pending->call;
     bool is_lost = !pending->is_applied || fake->is_node_down[pending->replica] ||
                    prng_chance(&fake->prng, fake->lose_in_thousand);
@@ -519,16 +519,16 @@ static void storage_on_timer(struct env_timer *timer)
     mem_free(env->mem, pending);
 }
 
-void stub_storage_call(struct stub_storage *stub, struct uuid node, struct rpc_call *call)
+void storage_client_call(struct storage_client *client, struct uuid node, struct rpc_call *call)
 {
-    struct fake *fake = stub->fake;
+    struct fake *fake = client->fake;
     struct storage_pending *pending =
-        (struct storage_pending *)mem_alloc(stub->env->mem, sizeof(*pending));
+        (struct storage_pending *)mem_alloc(client->env->mem, sizeof(*pending));
 
-    pending->stub = stub;
+    pending->client = client;
     pending->call = call;
     pending->request_bytes = call->payload.size_bytes;
-    pending->request = (uint8_t *)mem_alloc(stub->env->mem, pending->request_bytes);
+    pending->request = (uint8_t *)mem_alloc(client->env->mem, pending->request_bytes);
     memcpy(pending->request, call->payload.base, pending->request_bytes);
     while (!uuid_equal(fake_node(pending->replica), node))
         pending->replica++;
@@ -537,32 +537,32 @@ void stub_storage_call(struct stub_storage *stub, struct uuid node, struct rpc_c
     /* In order on one connection, as in life: effects happen at the call. */
     if (!fake->is_node_down[pending->replica] && !prng_chance(&fake->prng, fake->lose_in_thousand))
         storage_apply(pending);
-    env_timer_start(stub->env, &pending->timer, draw_delay(fake, stub->env), storage_on_timer);
+    env_timer_start(client->env, &pending->timer, draw_delay(fake, client->env), storage_on_timer);
 }
 
-void stub_storage_cancel(struct stub_storage *stub, struct uuid node, struct rpc_call *call)
+void storage_client_cancel(struct storage_client *client, struct uuid node, struct rpc_call *call)
 {
     struct storage_pending *pending = (struct storage_pending *)(void *)call->client;
 
-    (void)stub;
+    (void)client;
     (void)node;
     pending->call = NULL;
 }
 
-bool stub_storage_is_removed(const struct stub_storage *stub, struct uuid node)
+bool storage_client_is_removed(const struct storage_client *client, struct uuid node)
 {
-    for (uint8_t i = 0; i < stub->fake->replica_count; i++) {
+    for (uint8_t i = 0; i < client->fake->replica_count; i++) {
         if (uuid_equal(fake_node(i), node))
-            return stub->fake->is_node_removed[i];
+            return client->fake->is_node_removed[i];
     }
     return false;
 }
 
-bool stub_storage_is_up(const struct stub_storage *stub, struct uuid node)
+bool storage_client_is_up(const struct storage_client *client, struct uuid node)
 {
-    for (uint8_t i = 0; i < stub->fake->replica_count; i++) {
+    for (uint8_t i = 0; i < client->fake->replica_count; i++) {
         if (uuid_equal(fake_node(i), node))
-            return !stub->fake->is_node_down[i];
+            return !client->fake->is_node_down[i];
     }
     return false;
 }

@@ -1,11 +1,12 @@
 /* Meta and storage as a shard sees them, in memory that survives its node: the functions of
- * stub_meta.h and stub_storage.h, answered after a drawn delay, with drawn faults. One shard, up to
- * REPLICAS_MAX storage nodes. For tests of the shard's machinery; the real peers have their own. */
+ * meta_client.h and storage_client.h, answered after a drawn delay, with drawn faults. One shard,
+ * up to REPLICAS_MAX storage nodes. For tests of the shard's machinery; the real peers have their
+ * own. */
 #pragma once
 
 #include "base/prng.h"
-#include "net/stub_meta.h"
-#include "net/stub_storage.h"
+#include "net/meta_client.h"
+#include "net/storage_client.h"
 
 #define FAKE_SEGMENTS_MAX 256
 #define FAKE_BLOCKS_MAX   8192
@@ -58,7 +59,7 @@ struct fake {
     bool is_leaderless; /* meta answers that it has no leader */
     bool is_full, is_nearly_full;
     uint32_t full_node; /* one alone is nearly full; 0: none, else 1 + replica */
-    bool is_cut; /* storage says it cut a tail at boot */
+    bool is_cut;        /* storage says it cut a tail at boot */
     uint8_t health;
     uint32_t lose_in_thousand; /* calls that end DISCONNECTED, with or without their effect */
     uint32_t delay_us_max;
@@ -71,8 +72,8 @@ struct fake {
 struct fake *fake_create(uint64_t seed, uint8_t replica_count);
 void fake_destroy(struct fake *fake);
 struct uuid fake_node(uint8_t replica);
-struct stub_meta *fake_meta(struct fake *fake, struct env *env);
-struct stub_storage *fake_storage(struct fake *fake, struct env *env);
+struct meta_client *fake_meta(struct fake *fake, struct env *env);
+struct storage_client *fake_storage(struct fake *fake, struct env *env);
 /* Its last block is gone. */
 void fake_lose_last(struct fake_replica *replica);
 /* Somebody else acquires: the epoch moves on and storage is fenced. */

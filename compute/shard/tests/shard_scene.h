@@ -1,4 +1,4 @@
-/* One shard on the simulated door with peers in memory, for the tests of its machinery: each
+/* One shard on the simulated backend with peers in memory, for the tests of its machinery: each
  * includes it once. */
 #pragma once
 

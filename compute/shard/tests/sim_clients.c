@@ -108,8 +108,8 @@ static void on_sent(struct shard_op *head)
         clients->last_ok_ns = env_sim_now_ns(clients->world);
         clients->values[client->value].is_ok = true;
         name_value(clients, client->value, op->queue, op->first_offset);
-    } else if (status_class(head->status) == STATUS_CLASS_IN_DOUBT) {
-        clients->sends_doubtful++;
+    } else if (status_class(head->status) == STATUS_CLASS_UNCERTAIN) {
+        clients->sends_uncertain++;
     } else {
         clients->sends_refused++;
         clients->sends_full += head->status == STATUS_FULL ? 1 : 0;
@@ -238,8 +238,8 @@ static void on_acked(struct shard_op *head)
         if (!known->is_acked)
             known->acked_ns = clients->last_ok_ns;
         known->is_acked = true;
-    } else if (status_class(head->status) == STATUS_CLASS_IN_DOUBT) {
-        known->is_ack_doubtful = true;
+    } else if (status_class(head->status) == STATUS_CLASS_UNCERTAIN) {
+        known->is_ack_uncertain = true;
     } else {
         cr_assert_neq(head->status, STATUS_NOT_FOUND, "it was delivered");
     }
@@ -269,7 +269,7 @@ static void on_invisible(struct shard_op *head)
     struct client *client = CONTAINER_OF(head, struct client, invisible.head);
     struct client_value *known = &client->clients->values[client->value];
 
-    if (head->status != STATUS_OK && status_class(head->status) != STATUS_CLASS_IN_DOUBT)
+    if (head->status != STATUS_OK && status_class(head->status) != STATUS_CLASS_UNCERTAIN)
         cr_assert_neq(head->status, STATUS_NOT_FOUND);
     /* Answered: so it holds, whoever owns the shard then. It may have come again already. */
     if (head->status == STATUS_OK && known->attempt == op->attempt &&
@@ -341,7 +341,7 @@ void clients_stop(struct clients *clients)
     clients->shard = NULL;
     for (uint32_t i = 0; i < CLIENTS; i++) {
         if (clients->client[i].is_acking)
-            clients->values[clients->client[i].value].is_ack_doubtful = true;
+            clients->values[clients->client[i].value].is_ack_uncertain = true;
         clients->client[i].is_acking = false;
         clients->client[i].is_busy = false;
         clients->client[i].has_held = false;
@@ -354,7 +354,7 @@ bool clients_are_drained(const struct clients *clients)
     for (uint32_t i = 0; i < clients->value_count; i++) {
         const struct client_value *value = &clients->values[i];
 
-        if (value->is_ok && !value->is_acked && !value->is_ack_doubtful)
+        if (value->is_ok && !value->is_acked && !value->is_ack_uncertain)
             return false;
     }
     return true;
@@ -365,10 +365,10 @@ void clients_check_all_acked(const struct clients *clients)
     for (uint32_t i = 0; i < clients->value_count; i++) {
         const struct client_value *value = &clients->values[i];
 
-        cr_assert(!value->is_ok || value->attempt > 0 || value->is_ack_doubtful,
+        cr_assert(!value->is_ok || value->attempt > 0 || value->is_ack_uncertain,
             "value %u was acknowledged to its producer and never came (queue %u offset %llu)", i,
             value->queue, (unsigned long long)value->offset);
-        cr_assert(!value->is_ok || value->is_acked || value->is_ack_doubtful,
+        cr_assert(!value->is_ok || value->is_acked || value->is_ack_uncertain,
             "value %u is not drained", i);
     }
 }

@@ -4,7 +4,7 @@
  *  - an acknowledged delivery never comes back to a receive that was submitted after the answer
  *  - no message is delivered again before the invisible time of an answered delivery is over
  *  - attempts grow
- * An operation that a crash swallowed, or that ended in doubt, may have happened or not. */
+ * An operation that a crash swallowed, or that ended uncertain, may have happened or not. */
 #pragma once
 
 #include "base/env_sim/env_sim.h"
@@ -19,10 +19,10 @@
 #define INVISIBLE_MS  1500u
 
 struct client_value {
-    bool is_ok;           /* its send was answered OK */
-    bool is_named;        /* queue and offset are known */
-    bool is_acked;        /* an ack was answered OK */
-    bool is_ack_doubtful; /* an ack may have happened */
+    bool is_ok;            /* its send was answered OK */
+    bool is_named;         /* queue and offset are known */
+    bool is_acked;         /* an ack was answered OK */
+    bool is_ack_uncertain; /* an ack may have happened */
     uint32_t queue;
     uint64_t offset;
     uint32_t size_bytes;
@@ -67,7 +67,7 @@ struct clients {
     struct client_value values[CLIENT_VALUES];
     uint64_t named_by_offset[CLIENT_QUEUES][CLIENT_VALUES]; /* value + 1 */
     struct client client[CLIENTS];
-    uint64_t sends_ok, sends_doubtful, sends_refused, sends_full, received, acks_ok, redelivered,
+    uint64_t sends_ok, sends_uncertain, sends_refused, sends_full, received, acks_ok, redelivered,
         empty;
     uint64_t last_ok_ns; /* of any answer */
 };
@@ -76,7 +76,7 @@ struct clients *clients_create(struct env_sim_world *world, uint64_t seed);
 void clients_destroy(struct clients *clients);
 /* The node has started and its shard serves: go. */
 void clients_start(struct clients *clients, struct env *env, struct shard *shard);
-/* The node is gone: what was on the way is in doubt. */
+/* The node is gone: what was on the way is uncertain. */
 void clients_stop(struct clients *clients);
 /* All ok sends were acknowledged: after a drain. */
 void clients_check_all_acked(const struct clients *clients);

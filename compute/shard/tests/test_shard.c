@@ -1,5 +1,5 @@
 /* Goal: a shard answers nothing that a crash can take away, whatever its peers do. Method: the real
- * shard on the simulated door with peers in memory; drawn delays, lost answers, crashes, full
+ * shard on the simulated backend with peers in memory; drawn delays, lost answers, crashes, full
  * disks, deposals; clients that check every answer; and single cases by table. */
 #include "compute/shard/tests/shard_scene.h"
 
@@ -229,7 +229,7 @@ Test(shard, full_refuses_sends_and_comes_back_by_itself)
     scene.fake->is_full = true;
     send_one(&scene, &first);
     run_ms(&scene, 500);
-    cr_expect(!first.is_done, "it is in a block that waits for room");
+    cr_expect(!first.is_done, "it is in a block that waits for space");
     send_one(&scene, &second);
     cr_assert(env_sim_run_while_not(scene.world, &second.is_done, SECOND_NS));
     cr_expect_eq(second.op.head.status, STATUS_FULL);

@@ -178,7 +178,7 @@ Test(shard_idle, an_idle_shard_outlives_its_storage_nodes)
     }
 }
 
-/* Metadata has no room for two hours: rolls that it refused do not put off the next ones. */
+/* Metadata has no space for two hours: rolls that it refused do not put off the next ones. */
 Test(shard_idle, refused_rolls_are_none)
 {
     struct scene scene;

@@ -251,7 +251,7 @@ Test(shard_keep, a_large_segment_without_a_leader)
     scene_close(&scene);
 }
 
-/* One has no room, another one cannot follow, and there is one spare: it comes for the latter. */
+/* One has no space, another one cannot follow, and there is one spare: it comes for the latter. */
 Test(shard_keep, who_is_lost_is_replaced_before_who_is_full)
 {
     struct scene scene;
@@ -272,7 +272,7 @@ Test(shard_keep, who_is_lost_is_replaced_before_who_is_full)
     scene_close(&scene);
 }
 
-/* Two of three have no room for more messages: others that have some take their place. */
+/* Two of three have no space for more messages: others that have some take their place. */
 Test(shard_keep, leaves_a_set_that_is_full)
 {
     for (unsigned i = 0; i < 2; i++) {
@@ -325,7 +325,7 @@ Test(shard_keep, refused_rolls_are_not_in_vain)
     scene_close(&scene);
 }
 
-/* Metadata has no room for a further segment, or its disk is full: what waited for the roll goes
+/* Metadata has no space for a further segment, or its disk is full: what waited for the roll goes
  * into the old one, and the roll comes when it can. */
 Test(shard_keep, a_roll_that_is_refused)
 {

@@ -79,7 +79,7 @@ Test(shard_retention, a_cluster_that_is_off_at_night)
 }
 
 /* Storage is full and takes no record, that of a trim neither: meta is told of it first, or nothing
- * would ever make room. The next owner knows what is gone. */
+ * would ever make space. The next owner knows what is gone. */
 Test(shard_retention, a_full_quorum_is_trimmed_all_the_same)
 {
     for (unsigned i = 0; i < 2; i++) {

@@ -6,20 +6,20 @@
 #include "base/text.h"
 #include "meta/billing/ledger.h"
 #include "meta/state/store_ledger.h"
-#include "meta/tests/meta_room.h"
+#include "meta/tests/meta_fixture.h"
 #include "meta/voter_private.h"
 
-static struct meta_room room;
-static struct stub_meta_call call;
+static struct meta_fixture fixture;
+static struct meta_client_call call;
 static uint8_t result[4096];
 static bool is_done;
-static struct meta_room_answer answer;
+static struct meta_fixture_answer answer;
 static struct ledger_account account;
 static struct ledger_hour hour;
 static struct bill_buffer groups; /* for the next report */
 static struct reader asks;        /* of the last one's answer */
 
-static void on_done(struct stub_meta_call *done)
+static void on_done(struct meta_client_call *done)
 {
     if (done->status == STATUS_OK && done->result.size_bytes > 0)
         memcpy(result, done->result.base, done->result.size_bytes);
@@ -30,12 +30,12 @@ static void on_done(struct stub_meta_call *done)
 static struct reader ask(uint16_t method, struct bill_buffer *request)
 {
     is_done = false;
-    call = (struct stub_meta_call){ .method = method,
+    call = (struct meta_client_call){ .method = method,
         .payload = bill_buffer_bytes(request),
-        .deadline_ns = env_now_ns(room.client_env) + META_ROOM_WAIT_NS / 2,
+        .deadline_ns = env_now_ns(fixture.client_env) + META_FIXTURE_WAIT_NS / 2,
         .done = on_done };
-    stub_meta_call(room.stub, &call);
-    cr_assert(meta_room_wait(&room, &is_done));
+    meta_client_call(fixture.meta, &call);
+    cr_assert(meta_fixture_wait(&fixture, &is_done));
     cr_assert_eq(call.status, STATUS_OK);
     bill_buffer_free(request);
     return (struct reader){ bytes_make(result, call.result.size_bytes) };
@@ -43,17 +43,17 @@ static struct reader ask(uint16_t method, struct bill_buffer *request)
 
 static struct bill_order report_of(uint8_t node, struct bill_report head)
 {
-    struct bill_buffer request = { .mem = room.client_env->mem };
-    struct uuid uuid = meta_room_uuid(node);
+    struct bill_buffer request = { .mem = fixture.client_env->mem };
+    struct uuid uuid = meta_fixture_uuid(node);
     struct bill_order order;
 
     memcpy(head.node, uuid.bytes, sizeof(head.node));
     BILL_PUT(&request, BILL_REPORT, head);
-    request.room_bytes = request.used_bytes + groups.used_bytes;
-    request.base = (uint8_t *)mem_realloc(request.mem, request.base, request.room_bytes);
+    request.space_bytes = request.used_bytes + groups.used_bytes;
+    request.base = (uint8_t *)mem_realloc(request.mem, request.base, request.space_bytes);
     if (groups.used_bytes > 0)
         memcpy(request.base + request.used_bytes, groups.base, groups.used_bytes);
-    request.used_bytes = request.room_bytes;
+    request.used_bytes = request.space_bytes;
     bill_buffer_free(&groups);
     asks = ask(META_METER, &request);
     cr_assert_eq(BILL_TAKE(&asks, BILL_ORDER, order), STATUS_OK);
@@ -92,42 +92,43 @@ static struct bill_order order_now(uint8_t node)
 static void pass_s(uint64_t seconds)
 {
     for (uint64_t i = 0; i < 4 * seconds; i++) {
-        call = (struct stub_meta_call){ .method = META_RENEW,
-            .renew = { .node = { meta_room_uuid(i % 2 == 0 ? 33 : 34), 1 },
+        call = (struct meta_client_call){ .method = META_RENEW,
+            .renew = { .node = { meta_fixture_uuid(i % 2 == 0 ? 33 : 34), 1 },
                 .state = META_NODE_ACTIVE,
                 .wall_ms = 1,
                 .format = FORMAT_LAST },
-            .deadline_ns = env_now_ns(room.client_env) + 200000000u,
+            .deadline_ns = env_now_ns(fixture.client_env) + 200000000u,
             .done = on_done };
-        stub_meta_call(room.stub, &call);
-        env_sim_run_until(room.world, env_sim_now_ns(room.world) + 250000000u);
+        meta_client_call(fixture.meta, &call);
+        env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 250000000u);
         cr_assert(call.status == STATUS_OK && call.renew_result.is_known);
     }
 }
 
 static void command(struct meta_command wanted)
 {
-    meta_room_command(&room, &wanted, &answer);
+    meta_fixture_command(&fixture, &wanted, &answer);
     cr_assert_eq(answer.status, STATUS_OK, "%s", answer.text);
 }
 
 /* Compute nodes 33 and 34, storage node 35; instance 1 has shard 1. */
 static void begin_at(uint64_t speed)
 {
-    struct meta_command commands[] = { meta_room_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 33, 0),
-        meta_room_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 34, 0),
-        meta_room_node(META_NODE_REGISTER, META_ROLE_STORAGE, 35, 0),
-        meta_room_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, 33, 1),
-        meta_room_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, 34, 1),
-        meta_room_instance("default", 1) };
+    struct meta_command commands[] = { meta_fixture_node(
+                                           META_NODE_REGISTER, META_ROLE_COMPUTE, 33, 0),
+        meta_fixture_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 34, 0),
+        meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 35, 0),
+        meta_fixture_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, 33, 1),
+        meta_fixture_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, 34, 1),
+        meta_fixture_instance("default", 1) };
 
     commands[1].row.node.name = BYTES_LITERAL("second");
     commands[2].row.node.name = BYTES_LITERAL("third");
-    meta_room_init(&room, 1);
-    room.config.bill_speed = speed;
-    room.config.create_wait_ms = 1;
-    cr_assert(meta_room_start(&room));
-    groups.mem = room.client_env->mem;
+    meta_fixture_init(&fixture, 1);
+    fixture.config.bill_speed = speed;
+    fixture.config.create_wait_ms = 1;
+    cr_assert(meta_fixture_start(&fixture));
+    groups.mem = fixture.client_env->mem;
     for (size_t i = 0; i < ARRAY_COUNT(commands); i++)
         command(commands[i]);
 }
@@ -139,13 +140,13 @@ static void begin(void)
 
 static void end(void)
 {
-    meta_room_close(&room);
-    meta_room_deinit(&room);
+    meta_fixture_close(&fixture);
+    meta_fixture_deinit(&fixture);
 }
 
 static struct bytes row_of(uint64_t kind, uint64_t key)
 {
-    struct bill_buffer request = { .mem = room.client_env->mem };
+    struct bill_buffer request = { .mem = fixture.client_env->mem };
     struct bill_keys keys = { kind, key, key + 1 };
     struct bytes row;
 
@@ -173,10 +174,10 @@ static uint8_t acquire(uint64_t shard)
 {
     for (uint8_t node = 33;; node++) {
         struct meta_command wanted = {
-            .type = META_SHARD_ACQUIRE, .shard = { shard }, .owner = { meta_room_uuid(node), 1 }
+            .type = META_SHARD_ACQUIRE, .shard = { shard }, .owner = { meta_fixture_uuid(node), 1 }
         };
 
-        meta_room_command(&room, &wanted, &answer);
+        meta_fixture_command(&fixture, &wanted, &answer);
         if (answer.status == STATUS_OK)
             return node;
         cr_assert_eq(node, 33, "%s", answer.text);
@@ -186,7 +187,7 @@ static uint8_t acquire(uint64_t shard)
 /* Until a period has just begun, the first of an hour if so wanted. */
 static struct bill_order next_period(bool is_first)
 {
-    uint64_t before = order_now(33).period, hour_ms = 3600000 / room.config.bill_speed;
+    uint64_t before = order_now(33).period, hour_ms = 3600000 / fixture.config.bill_speed;
 
     for (;; pass_s(1)) {
         struct bill_order order = order_now(33);
@@ -199,8 +200,8 @@ static struct bill_order next_period(bool is_first)
 
 static void change_leader(void)
 {
-    meta_room_crash(&room);
-    cr_assert(meta_room_start(&room));
+    meta_fixture_crash(&fixture);
+    cr_assert(meta_fixture_start(&fixture));
     while (order_now(33).period == 0)
         pass_s(1);
 }
@@ -211,12 +212,12 @@ Test(biller, the_ledger_does_not_use_up_a_low_disk)
     (void)report(0, 1, 1);
     pass_s(10);
     env_sim_disk_limit(
-        room.node, room.voter->space.total_bytes - room.voter->space.free_bytes + MIB(40));
+        fixture.node, fixture.voter->space.total_bytes - fixture.voter->space.free_bytes + MIB(40));
     pass_s(12);
     uint64_t seq = open_seq();
     pass_s(15);
     cr_assert_eq(open_seq(), seq);
-    env_sim_disk_limit(room.node, MIB(1000));
+    env_sim_disk_limit(fixture.node, MIB(1000));
     pass_s(15);
     cr_assert_gt(open_seq(), seq);
     end();
@@ -236,7 +237,7 @@ Test(biller, a_report_counts_once)
     (void)report(term + 1, 3, 300);
     (void)report(term, 4, 4000);
     pass_s(3);
-    struct bill_buffer request = { .mem = room.client_env->mem };
+    struct bill_buffer request = { .mem = fixture.client_env->mem };
     BILL_PUT(&request, BILL_KEYS, keys);
     for (struct reader in = ask(META_LEDGER, &request);
          BILL_TAKE(&in, BILL_KEYS, keys) == STATUS_OK;) {
@@ -305,7 +306,7 @@ Test(biller, network_bytes_outlive_the_leader_and_count_once)
     end();
 }
 
-static void on_deleted(struct stub_meta_call *done)
+static void on_deleted(struct meta_client_call *done)
 {
     cr_assert_eq(done->status, STATUS_OK);
     *(bool *)done->context = true;
@@ -315,7 +316,7 @@ static void on_deleted(struct stub_meta_call *done)
 static struct rate_bill delete_instance(bool owner_answers)
 {
     bool is_deleted = false;
-    struct stub_meta_call deletion = { .method = META_COMMAND,
+    struct meta_client_call deletion = { .method = META_COMMAND,
         .command = { .type = META_INSTANCE_DELETE,
             .row = { .table = META_TABLE_INSTANCE,
                 .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } } },
@@ -329,8 +330,8 @@ static struct rate_bill delete_instance(bool owner_answers)
     struct bill_order order = next_period(false);
     tell(BILL_OUTBOUND, 1, 0, 300);
     (void)follow(owner, order);
-    deletion.deadline_ns = env_now_ns(room.client_env) + 10000000000u; /* as tidectl's */
-    stub_meta_call(room.stub, &deletion);
+    deletion.deadline_ns = env_now_ns(fixture.client_env) + 10000000000u; /* as tidectl's */
+    meta_client_call(fixture.meta, &deletion);
     while (!is_deleted) {
         pass_s(1);
         (void)follow(owner, order);
@@ -340,7 +341,7 @@ static struct rate_bill delete_instance(bool owner_answers)
         BILL_PUT(&groups, BILL_CUT, cut);
         tell(BILL_SECOND, wanted.start_second, 0, 7);
         (void)follow(owner, order);
-        env_sim_run_until(room.world, env_sim_now_ns(room.world) + 300000000u);
+        env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 300000000u);
         break;
     }
     while (!is_deleted)
@@ -372,7 +373,7 @@ Test(biller, a_silent_shard_does_not_stop_a_deletion)
 /* Written past the log: there is one voter. */
 static void put_accounts(uint64_t first, uint64_t count, struct ledger_head head)
 {
-    struct store *store = room.voter->store;
+    struct store *store = fixture.voter->store;
 
     account = (struct ledger_account){ .head = head };
     ledger_account_encode(&groups, &account);
@@ -400,17 +401,17 @@ Test(biller, deleted_instances_do_not_shorten_the_history_of_others)
     end();
 }
 
-Test(biller, samples_leave_room_for_other_commands)
+Test(biller, samples_leave_fixture_for_other_commands)
 {
     begin_at(20);
     struct bill_order order = next_period(false);
     put_accounts(2, 4500, deleted);
     for (uint64_t id = 2; id < 4502; id++)
         tell(BILL_OUTBOUND, id, 0, 1);
-    uint64_t before = room.voter->propose.count;
+    uint64_t before = fixture.voter->propose.count;
     (void)follow(33, order);
     pass_s(4);
-    uint64_t count = room.voter->propose.count - before;
+    uint64_t count = fixture.voter->propose.count - before;
     cr_assert(count >= 4096 && count < 4110, "%llu", (unsigned long long)count);
     end();
 }
@@ -443,7 +444,7 @@ Test(biller, hours_that_end_together_scan_the_shards_once)
     begin();
     for (unsigned i = 0; i < 60; i++) {
         (void)text_format(name, sizeof(name), "shop%u", i);
-        command(meta_room_instance(name, 1));
+        command(meta_fixture_instance(name, 1));
     }
     (void)next_period(true);
     pass_s(3);

@@ -1,5 +1,5 @@
 /* Goal: what several nodes say of one thing counts once (B9: three replicas are one copy), or adds
- * up. Method: more tallies than the first room holds. */
+ * up. Method: more tallies than the first space holds. */
 #include <criterion/criterion.h>
 
 #include "meta/billing/tallies.h"

@@ -239,7 +239,7 @@ static bool grant(UNUSED const struct shares *shares, struct holding *own, uint6
         all.level = level_of(own->account, all.limit);
     const struct others others = others_of(own, &all, now_ms);
     uint64_t due = fair_share(claim, &all);
-    if (is_short && claim->share <= due + due / 16 + request) /* room that moves is unused */
+    if (is_short && claim->share <= due + due / 16 + request) /* space that moves is unused */
         due = u64_max(due, claim->share);
     if (is_short) /* nobody keeps what it cannot use now, and who can use it gets it */
         due = u64_min(u64_max(due, rest_of(all.limit, others.due)), claim->usable);

@@ -16,7 +16,7 @@ struct shares;
 struct shares *shares_create(struct mem *mem, const char *bug);
 void shares_destroy(struct shares *shares);
 
-/* A node's report, and its answer: out->grants has room for a grant for each claim. Nothing is
+/* A node's report, and its answer: out->grants has space for a grant for each claim. Nothing is
  * granted unless `grants`. Returns how many of its first seconds were counted before. */
 uint32_t shares_report(struct shares *shares, const struct quota_report *report, bool grants,
     uint64_t now_ms, struct quota_answer *out);

@@ -5,14 +5,14 @@
 #include "meta/voter_private.h"
 #include "net/proto/bill.h"
 
-static struct meta_room room;
+static struct meta_fixture fixture;
 
 static enum status ask(enum meta_method method, struct bytes payload)
 {
-    struct call call = { .stub.payload = payload };
+    struct call call = { .meta.payload = payload };
 
-    call_begin(&room, &call, method);
-    return call_wait(&room, &call);
+    call_begin(&fixture, &call, method);
+    return call_wait(&fixture, &call);
 }
 
 /* Shards 1 to `count` are said to be idle in that epoch. */
@@ -25,16 +25,16 @@ static void pass_ms(uint64_t ms, uint64_t count, uint64_t epoch)
         sleep_idle_encode(&out, &(struct sleep_idle){ .shard = { id }, .epoch = epoch });
     for (uint64_t at = 0; at < ms; at += 250) {
         for (uint8_t node = 33; node <= 34; node++) {
-            struct call call = { .stub.renew = { .node = { meta_room_uuid(node), 1 },
+            struct call call = { .meta.renew = { .node = { meta_fixture_uuid(node), 1 },
                                      .state = META_NODE_ACTIVE,
                                      .wall_ms = 1,
                                      .format = FORMAT_LAST } };
 
-            call_begin(&room, &call, META_RENEW);
-            cr_assert_eq(call_wait(&room, &call), STATUS_OK);
+            call_begin(&fixture, &call, META_RENEW);
+            cr_assert_eq(call_wait(&fixture, &call), STATUS_OK);
         }
         cr_assert_eq(ask(META_IDLE, writer_slice(&out)), STATUS_OK);
-        run_ms(&room, 250);
+        run_ms(&fixture, 250);
     }
 }
 
@@ -43,26 +43,26 @@ static struct meta_shard shard(uint64_t id)
     struct arena arena;
     struct meta_row row;
 
-    arena_init(&arena, room.client_env->mem, 1u << 16);
-    cr_assert_eq(store_get(room.voter->store, &arena, META_TABLE_SHARD, id, 0, &row), STATUS_OK);
+    arena_init(&arena, fixture.client_env->mem, 1u << 16);
+    cr_assert_eq(store_get(fixture.voter->store, &arena, META_TABLE_SHARD, id, 0, &row), STATUS_OK);
     arena_deinit(&arena);
     return row.shard;
 }
 
 static void begin(bool with_unlimited)
 {
-    meta_room_init(&room, 5);
-    room.config.sleep_unlimited = with_unlimited;
-    cr_assert(meta_room_start(&room));
-    join(&room, META_ROLE_COMPUTE, 33);
-    join(&room, META_ROLE_COMPUTE, 34);
-    cr_assert_eq(command(&room, meta_room_instance("default", 2)), STATUS_OK);
+    meta_fixture_init(&fixture, 5);
+    fixture.config.sleep_unlimited = with_unlimited;
+    cr_assert(meta_fixture_start(&fixture));
+    join(&fixture, META_ROLE_COMPUTE, 33);
+    join(&fixture, META_ROLE_COMPUTE, 34);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("default", 2)), STATUS_OK);
     for (uint64_t id = 1; id <= 2; id++) {
         const struct meta_command acquisition = {
             .type = META_SHARD_ACQUIRE, .shard = { id }, .owner = { shard(id).desired, 1 }
         };
 
-        cr_assert_eq(command(&room, acquisition), STATUS_OK);
+        cr_assert_eq(command(&fixture, acquisition), STATUS_OK);
     }
 }
 
@@ -77,21 +77,21 @@ Test(sleep, all_owners_have_to_say_so_and_to_seal)
     pass_ms(7000, 0, 0);
     cr_assert(!shard(1).is_asleep, "nobody sealed");
     cr_assert(!uuid_is_zero(shard(1).desired));
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 Test(sleep, its_last_hour_is_asked_for_before_it_is_deleted)
 {
     struct bill_report head = { 0 };
-    struct uuid node = meta_room_uuid(33);
+    struct uuid node = meta_fixture_uuid(33);
     struct call deletion = {
-        .stub.command = { .type = META_INSTANCE_DELETE,
+        .meta.command = { .type = META_INSTANCE_DELETE,
             .row = { .table = META_TABLE_INSTANCE,
                 .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } } }
     };
 
     begin(true);
-    struct bill_buffer report = { .mem = room.client_env->mem };
+    struct bill_buffer report = { .mem = fixture.client_env->mem };
     memcpy(head.node, node.bytes, sizeof(head.node));
     BILL_PUT(&report, BILL_REPORT, head);
     cr_assert_eq(ask(META_METER, bill_buffer_bytes(&report)), STATUS_OK);
@@ -105,15 +105,15 @@ Test(sleep, its_last_hour_is_asked_for_before_it_is_deleted)
             .epoch = 1,
             .row = { .table = META_TABLE_SHARD, .shard.sleep.metered = 5 } };
 
-        cr_assert_eq(command(&room, seal), STATUS_OK);
+        cr_assert_eq(command(&fixture, seal), STATUS_OK);
     }
     pass_ms(7000, 0, 0);
     cr_assert(shard(1).is_asleep);
-    call_begin(&room, &deletion, META_COMMAND);
+    call_begin(&fixture, &deletion, META_COMMAND);
     pass_ms(1500, 0, 0);
     cr_assert(!shard(1).is_asleep);
-    (void)call_wait(&room, &deletion);
-    meta_room_deinit(&room);
+    (void)call_wait(&fixture, &deletion);
+    meta_fixture_deinit(&fixture);
 }
 
 Test(sleep, an_unlimited_instance_stays_awake)
@@ -123,7 +123,7 @@ Test(sleep, an_unlimited_instance_stays_awake)
         pass_ms(1000, 2, 1);
         cr_assert(!shard(1).is_asleep);
     }
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 Test(sleep, calls_that_are_none)
@@ -135,5 +135,5 @@ Test(sleep, calls_that_are_none)
     cr_assert_eq(ask(META_WAKE, bytes_make(bytes, 7)), STATUS_INVALID);
     cr_assert_eq(ask(META_WAKE, bytes_make(bytes, 9)), STATUS_INVALID);
     cr_assert_eq(ask(META_WAKE, bytes_make(bytes, 8)), STATUS_NOT_FOUND);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }

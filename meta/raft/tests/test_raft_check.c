@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 #include <criterion/parameterized.h>
 
-#include "meta/raft/tests/raft_check_room.h"
+#include "meta/raft/tests/raft_check_fixture.h"
 
 /* The right order passes, so that the cases below fail for their own reason. */
 Test(raft_check, the_right_order_passes)

@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 #include <criterion/parameterized.h>
 
-#include "meta/raft/tests/raft_check_room.h"
+#include "meta/raft/tests/raft_check_fixture.h"
 
 /* One of three voters, a follower: what peers make possible. */
 static void start_of_three(struct fixture *f)

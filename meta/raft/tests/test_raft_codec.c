@@ -5,7 +5,7 @@
 #include "base/prng.h"
 #include "meta/raft/raft_codec.h"
 
-#define ROOM 8192
+#define FIXTURE 8192
 
 static struct mem mem;
 
@@ -19,7 +19,7 @@ static const struct raft_envelope envelope = { .from_id = 1,
 /* An append with entries, by hand: the encoder takes them from a log. */
 static size_t append_make(uint8_t *bytes, uint64_t term, uint8_t type, struct bytes payload)
 {
-    struct writer out = writer_make(bytes, ROOM);
+    struct writer out = writer_make(bytes, FIXTURE);
     struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
     struct raft_log log = { .cache_first = 100 };
 
@@ -58,7 +58,7 @@ static struct raft_received *round_trip(
 {
     static const struct raft_ticket ticket = { 0x1234, 70000, 0xABCDEF };
     struct raft_log log = { .cache_first = 100 };
-    uint8_t bytes[ROOM];
+    uint8_t bytes[FIXTURE];
     struct writer out = writer_make(bytes, sizeof(bytes));
     struct raft_received *received;
 
@@ -144,7 +144,7 @@ Test(raft_codec, an_install_carries_configuration_and_ticket)
 
 Test(raft_codec, entries_are_checked)
 {
-    uint8_t bytes[ROOM];
+    uint8_t bytes[FIXTURE];
     struct raft_received *got;
     size_t size = append_make(bytes, 9, RAFT_RECORD_COMMAND, BYTES_LITERAL("de"));
 
@@ -177,7 +177,7 @@ Test(raft_codec, entries_are_checked)
  * fields are within bounds. */
 Test(raft_codec, changed_bytes_do_no_harm)
 {
-    uint8_t bytes[ROOM], changed[ROOM];
+    uint8_t bytes[FIXTURE], changed[FIXTURE];
     struct raft_received *got;
     struct prng prng;
     size_t size = append_make(bytes, 9, RAFT_RECORD_COMMAND, BYTES_LITERAL("de"));

@@ -278,8 +278,8 @@ Test(raft_node, snapshots_trim_the_log)
     env_sim_destroy(fixture.world);
 }
 
-/* Goal: after a failed write, submitted proposals are in doubt, later ones did not happen. */
-Test(raft_node, a_failed_disk_leaves_doubt)
+/* Goal: after a failed write, submitted proposals are uncertain, later ones did not happen. */
+Test(raft_node, a_failed_disk_leaves_uncertain)
 {
     static struct fixture fixture;
 

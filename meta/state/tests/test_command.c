@@ -1,9 +1,9 @@
 /* Who may send what, and what the leader fills in. */
 #include "meta/state/command.h"
-#include "meta/tests/meta_room.h"
+#include "meta/tests/meta_fixture.h"
 
-static const struct command_defaults defaults = { 4, 3, 2, 1000, 8, 25000,
-    CAPACITY_RULES_PUBLISHED, NULL };
+static const struct command_defaults defaults = { 4, 3, 2, 1000, 8, 25000, CAPACITY_RULES_PUBLISHED,
+    NULL };
 
 struct fixture {
     struct env_sim_world *world;
@@ -63,7 +63,7 @@ Test(command, each_role_has_its_own)
             bool may = (cases[i].roles & (1u << role)) != 0;
 
             command.row.table = cases[i].table;
-            command.owner.node = meta_room_uuid(5);
+            command.owner.node = meta_fixture_uuid(5);
             cr_assert_eq(prepare(&fixture, role, 5, &command), may ? STATUS_OK : STATUS_DENIED,
                 "%s as role %d", meta_command_name(cases[i].type), (int)role);
             cr_assert_eq(strlen(fixture.why) > 0, !may);
@@ -78,10 +78,10 @@ Test(command, nobody_speaks_for_another)
     struct meta_command command = { .type = META_SHARD_ACQUIRE };
 
     init(&fixture);
-    command.owner.node = meta_room_uuid(5);
+    command.owner.node = meta_fixture_uuid(5);
     cr_assert_eq(prepare(&fixture, TLS_ROLE_COMPUTE, 6, &command), STATUS_DENIED);
     cr_assert_eq(prepare(&fixture, TLS_ROLE_COMPUTE, 5, &command), STATUS_OK);
-    command = meta_room_node(META_NODE_REGISTER, META_ROLE_STORAGE, 5, 1);
+    command = meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 5, 1);
     cr_assert_eq(prepare(&fixture, TLS_ROLE_STORAGE, 6, &command), STATUS_DENIED);
     cr_assert_eq(prepare(&fixture, TLS_ROLE_COMPUTE, 5, &command), STATUS_DENIED); /* role */
     cr_assert_eq(prepare(&fixture, TLS_ROLE_STORAGE, 5, &command), STATUS_OK);
@@ -95,7 +95,7 @@ Test(command, nobody_speaks_for_another)
 Test(command, the_leader_fills_in_what_apply_may_not_draw)
 {
     struct fixture fixture;
-    struct meta_command command = meta_room_instance("a", 0);
+    struct meta_command command = meta_fixture_instance("a", 0);
 
     init(&fixture);
     cr_assert_eq(prepare(&fixture, TLS_ROLE_OPERATOR, 1, &command), STATUS_OK);
@@ -104,24 +104,24 @@ Test(command, the_leader_fills_in_what_apply_may_not_draw)
     cr_assert_eq(command.row.instance.ack_quorum, 2);
     cr_assert_eq(command.row.instance.retention_ms, 1000);
     cr_assert_eq(command.row.instance.receipt_keys[0].id, 1);
-    command = meta_room_instance("a", 2);
+    command = meta_fixture_instance("a", 2);
     command.row.instance.replicas = 1;
     cr_assert_eq(prepare(&fixture, TLS_ROLE_OPERATOR, 1, &command), STATUS_OK);
     cr_assert_eq(command.row.instance.shard_count, 2);
     cr_assert_eq(command.row.instance.ack_quorum, 1);
-    command = meta_room_topic(1, "t", 0);
+    command = meta_fixture_topic(1, "t", 0);
     cr_assert_eq(prepare(&fixture, TLS_ROLE_OPERATOR, 1, &command), STATUS_OK);
     cr_assert_eq(command.row.topic.queue_count, 8);
     cr_assert_eq(command.row.topic.type, META_TOPIC_NORMAL);
-    command = meta_room_topic(1, "t", 0);
+    command = meta_fixture_topic(1, "t", 0);
     command.type = META_TOPIC_UPDATE;
     cr_assert_eq(prepare(&fixture, TLS_ROLE_OPERATOR, 1, &command), STATUS_OK);
     cr_assert_eq(command.row.topic.queue_count, 0); /* as it is */
-    command = meta_room_user(1, "");
+    command = meta_fixture_user(1, "");
     cr_assert_eq(prepare(&fixture, TLS_ROLE_OPERATOR, 1, &command), STATUS_OK);
     cr_assert_eq(command.row.user.access_key.size_bytes, 20);
     cr_assert_eq(command.row.user.secret_key.size_bytes, 40);
-    command = meta_room_user(1, "AK");
+    command = meta_fixture_user(1, "AK");
     command.row.user.secret_key = BYTES_LITERAL("my own secret");
     cr_assert_eq(prepare(&fixture, TLS_ROLE_OPERATOR, 1, &command), STATUS_OK);
     cr_assert(bytes_equal_text(command.row.user.access_key, "AK"));
@@ -149,11 +149,11 @@ Test(command, what_is_later_waits_for_the_cluster)
 }
 
 /* Goal: a node says what it reads before it knows the cluster; what the cluster's format has no
- * room for is left out, and a node that cannot read that format is told which version to start. */
+ * space for is left out, and a node that cannot read that format is told which version to start. */
 Test(command, a_node_reads_what_the_cluster_writes)
 {
     struct fixture fixture;
-    struct meta_command command = meta_room_node(META_NODE_REGISTER, META_ROLE_STORAGE, 5, 1);
+    struct meta_command command = meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 5, 1);
 
     init(&fixture);
     command.row.node.format = 2;

@@ -4,13 +4,13 @@
 #include "meta/billing/ledger.h"
 #include "meta/state/store_copy.h"
 #include "meta/state/store_ledger.h"
-#include "meta/state/tests/fsm_room.h"
-#include "meta/tests/meta_room.h"
+#include "meta/state/tests/fsm_fixture.h"
+#include "meta/tests/meta_fixture.h"
 
 #define HOUR_MS UINT64_C(3600000)
 #define T0      (500000 * HOUR_MS)
 
-static struct fsm_room room;
+static struct fsm_fixture fixture;
 static struct fsm_heard heard;
 static struct bill_buffer groups;
 static struct arena arena;
@@ -21,7 +21,7 @@ static enum status apply(struct meta_command command)
 {
     command.time_ms = now_ms;
     command.bill = bill_buffer_bytes(&groups);
-    enum status status = fsm_room_apply(&room, &command, &heard);
+    enum status status = fsm_fixture_apply(&fixture, &command, &heard);
     bill_buffer_free(&groups);
     return status;
 }
@@ -53,7 +53,7 @@ static struct bytes row_of(uint64_t kind, uint64_t seq)
 {
     struct bytes row;
 
-    return store_ledger_get(store_ledger(room.store), &arena, kind, ledger_key(1, seq), &row) ==
+    return store_ledger_get(store_ledger(fixture.store), &arena, kind, ledger_key(1, seq), &row) ==
                    STATUS_OK
                ? row
                : BYTES_NONE;
@@ -67,12 +67,12 @@ static const struct ledger_hour *hour_of(uint64_t seq)
 
 static void begin(void)
 {
-    struct meta_command instance = meta_room_instance("default", 1);
+    struct meta_command instance = meta_fixture_instance("default", 1);
 
-    fsm_room_init(&room);
-    fsm_room_raise(&room, BILL_FORMAT);
-    groups.mem = room.env->mem;
-    arena_init(&arena, room.env->mem, 1u << 20);
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, BILL_FORMAT);
+    groups.mem = fixture.env->mem;
+    arena_init(&arena, fixture.env->mem, 1u << 20);
     instance.row.instance.replicas = instance.row.instance.ack_quorum = 1;
     now_ms = T0;
     cr_assert_eq(apply(instance), STATUS_OK, "%s", heard.text);
@@ -81,8 +81,8 @@ static void begin(void)
 static void end(void)
 {
     arena_deinit(&arena);
-    fsm_room_reopen(&room);
-    fsm_room_deinit(&room);
+    fsm_fixture_reopen(&fixture);
+    fsm_fixture_deinit(&fixture);
 }
 
 TestSuite(fsm_bill, .init = begin, .fini = end);
@@ -106,14 +106,14 @@ static void sample(struct bill_sample head)
 Test(fsm_bill, samples)
 {
     cr_assert_eq(turn(T0 + 5), STATUS_OK);
-    cr_assert_eq(store_changes(room.store)->row_count, 0, "no watcher hears of it");
+    cr_assert_eq(store_changes(fixture.store)->row_count, 0, "no watcher hears of it");
     reserve(9000);
     reserve(5000);
-    struct meta_command topic = meta_room_topic(1, "orders", 1);
+    struct meta_command topic = meta_fixture_topic(1, "orders", 1);
     topic.row.topic.type = META_TOPIC_NORMAL;
     topic.row.topic.permission = META_PERM_READ_WRITE;
     cr_assert_eq(apply(topic), STATUS_OK, "%s", heard.text);
-    struct meta_command group = meta_room_group(1, "g");
+    struct meta_command group = meta_fixture_group(1, "g");
     group.row.group.max_attempts = 3;
     group.row.group.max_renew_ms = 900000;
     cr_assert_eq(apply(group), STATUS_OK, "%s", heard.text);
@@ -166,10 +166,11 @@ static void delete_instance(void)
 {
     struct meta_row row;
 
-    cr_assert_eq(store_get(room.store, &arena, META_TABLE_INSTANCE, 1, 0, &row), STATUS_OK);
+    cr_assert_eq(store_get(fixture.store, &arena, META_TABLE_INSTANCE, 1, 0, &row), STATUS_OK);
     row.deleted = true;
-    cr_assert(store_begin(room.store) == STATUS_OK && store_put(room.store, &row) == STATUS_OK &&
-              store_commit(room.store, ++room.index, 1) == STATUS_OK);
+    cr_assert(store_begin(fixture.store) == STATUS_OK &&
+              store_put(fixture.store, &row) == STATUS_OK &&
+              store_commit(fixture.store, ++fixture.index, 1) == STATUS_OK);
 }
 
 Test(fsm_bill, from_format_8_on_the_open_hour_takes_cuts_for_a_deletion)
@@ -180,7 +181,7 @@ Test(fsm_bill, from_format_8_on_the_open_hour_takes_cuts_for_a_deletion)
 
     cr_assert_eq(turn(T0), STATUS_OK);
     cr_assert_eq(close_part(early, cut), STATUS_CONFLICT);
-    fsm_room_raise(&room, BILL_FORMAT_2);
+    fsm_fixture_raise(&fixture, BILL_FORMAT_2);
     cr_assert_eq(close_part(last, cut), STATUS_CONFLICT, "it is open");
     cr_assert_eq(close_part(early, cut), STATUS_OK);
     delete_instance();
@@ -229,7 +230,8 @@ static void copy_to(const char *path)
     struct store_copy *copy;
 
     cr_assert_eq(
-        store_copy_begin(room.store, room.env->mem, env_sql_vfs(room.env), path, &copy), STATUS_OK);
+        store_copy_begin(fixture.store, fixture.env->mem, env_sql_vfs(fixture.env), path, &copy),
+        STATUS_OK);
     for (bool is_done = false; !is_done;)
         cr_assert_eq(store_copy_step(copy, &is_done, &mark), STATUS_OK);
     store_copy_end(copy);
@@ -238,15 +240,16 @@ static void copy_to(const char *path)
 Test(fsm_bill, snapshots_with_and_without_the_table)
 {
     static const char *const paths[] = { "/without.db", "/with.db" };
-    const char *vfs = env_sql_vfs(room.env);
+    const char *vfs = env_sql_vfs(fixture.env);
     struct store_copy_mark mark;
 
     copy_to(paths[0]);
     cr_assert_eq(turn(T0), STATUS_OK);
     copy_to(paths[1]);
     for (size_t i = 0; i < 3; i++) {
-        cr_assert_eq(store_copy_verify(room.env->mem, vfs, paths[i % 2], &mark), STATUS_OK);
-        cr_assert_eq(store_copy_restore(room.store, room.env->mem, vfs, paths[i % 2]), STATUS_OK);
+        cr_assert_eq(store_copy_verify(fixture.env->mem, vfs, paths[i % 2], &mark), STATUS_OK);
+        cr_assert_eq(
+            store_copy_restore(fixture.store, fixture.env->mem, vfs, paths[i % 2]), STATUS_OK);
         cr_assert_eq(row_of(LEDGER_HOUR, 1).size_bytes > 0, i == 1);
     }
     cr_assert_eq(turn(T0), STATUS_OK);

@@ -1,20 +1,20 @@
 /* Goal: an instance's capacity and its history are state like any other: refused whole, repeated
  * without effect, bounded, and there after a restart. Method: commands to a state machine. */
-#include "meta/state/tests/fsm_room.h"
-#include "meta/tests/meta_room.h"
+#include "meta/state/tests/fsm_fixture.h"
+#include "meta/tests/meta_fixture.h"
 
-static struct fsm_room room;
+static struct fsm_fixture fixture;
 static struct fsm_heard heard;
 static struct arena arena;
 
 static enum status apply(struct meta_command command)
 {
-    return fsm_room_apply(&room, &command, &heard);
+    return fsm_fixture_apply(&fixture, &command, &heard);
 }
 
 static enum status specify(enum meta_command_type type, struct capacity wanted)
 {
-    struct meta_command command = meta_room_instance("a", 4);
+    struct meta_command command = meta_fixture_instance("a", 4);
 
     command.type = type;
     command.row.instance.replicas = command.row.instance.ack_quorum = 1;
@@ -26,7 +26,7 @@ static struct meta_instance stored(void)
 {
     struct meta_row row;
 
-    cr_assert_eq(store_get(room.store, &arena, META_TABLE_INSTANCE, 1, 0, &row), STATUS_OK);
+    cr_assert_eq(store_get(fixture.store, &arena, META_TABLE_INSTANCE, 1, 0, &row), STATUS_OK);
     return row.instance;
 }
 
@@ -46,15 +46,15 @@ static enum status scale(uint32_t revision, uint32_t threshold)
 
 static void begin(void)
 {
-    fsm_room_init(&room);
-    fsm_room_raise(&room, 7);
-    arena_init(&arena, room.env->mem, 1 << 20);
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, 7);
+    arena_init(&arena, fixture.env->mem, 1 << 20);
 }
 
 static void end(void)
 {
     arena_deinit(&arena);
-    fsm_room_deinit(&room);
+    fsm_fixture_deinit(&fixture);
 }
 
 Test(fsm_capacity, only_what_may_be_asked_for_is_taken, .init = begin, .fini = end)
@@ -99,7 +99,7 @@ Test(fsm_capacity, an_operator_goes_before_a_decision_that_did_not_know_of_it, .
 
     for (uint32_t i = 1; i <= 100; i++)
         cr_assert_eq(scale(stored().capacity.revision, i), STATUS_OK);
-    fsm_room_reopen(&room);
+    fsm_fixture_reopen(&fixture);
     struct reader history = { stored().history };
     for (uint32_t i = 100 - CAPACITY_HISTORY_COUNT + 1; i <= 100; i++) {
         cr_assert_eq(capacity_change_decode(&history, &change), STATUS_OK);

@@ -14,30 +14,30 @@ Test(fsm_cluster_region, one_of_the_list)
 {
     static const char *const unknown[] = { "", "cn", "cn-hangzhou-1", "Local",
         "local,cn-hangzhou" };
-    struct meta_room room;
+    struct meta_fixture fixture;
 
-    meta_room_init(&room, 1);
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    cr_assert_eq(command(&room, region("local")), STATUS_OK);
+    meta_fixture_init(&fixture, 1);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, region("local")), STATUS_OK);
     cr_assert_str_eq(answer.text, "unchanged");
     for (size_t i = 0; i < ARRAY_COUNT(unknown); i++) {
-        cr_assert_eq(command(&room, region(unknown[i])), STATUS_INVALID, "%s", unknown[i]);
-        cr_assert_not_null(strstr(answer.text, room.config.regions), "%s", answer.text);
+        cr_assert_eq(command(&fixture, region(unknown[i])), STATUS_INVALID, "%s", unknown[i]);
+        cr_assert_not_null(strstr(answer.text, fixture.config.regions), "%s", answer.text);
     }
-    cr_assert_eq(command(&room, region("us-east-1")), STATUS_OK);
-    meta_room_crash(&room);
-    (void)text_copy(
-        room.config.regions, sizeof(room.config.regions), BYTES_LITERAL("us-east-1 , ,attic"));
-    cr_assert(meta_room_start(&room), "%s", room.reason);
-    cr_assert_eq(command(&room, region("us-east-1")), STATUS_OK);
+    cr_assert_eq(command(&fixture, region("us-east-1")), STATUS_OK);
+    meta_fixture_crash(&fixture);
+    (void)text_copy(fixture.config.regions, sizeof(fixture.config.regions),
+        BYTES_LITERAL("us-east-1 , ,attic"));
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, region("us-east-1")), STATUS_OK);
     cr_assert_str_eq(answer.text, "unchanged");
-    cr_assert_eq(command(&room, region("")), STATUS_INVALID);
-    cr_assert_eq(command(&room, region("cn-hangzhou")), STATUS_INVALID);
-    cr_assert_eq(command(&room, region("attic")), STATUS_OK);
+    cr_assert_eq(command(&fixture, region("")), STATUS_INVALID);
+    cr_assert_eq(command(&fixture, region("cn-hangzhou")), STATUS_INVALID);
+    cr_assert_eq(command(&fixture, region("attic")), STATUS_OK);
     struct meta_row row = first_row();
     cr_assert(bytes_equal_text(row.cluster.region, "attic"));
     cr_assert_eq(row.cluster.format, FORMAT_LAST);
-    meta_room_deinit(&room);
+    meta_fixture_deinit(&fixture);
 }
 
 Test(fsm_cluster_region, not_before_its_format)

@@ -1,24 +1,24 @@
 /* Goal: an operator's marks hold as long as they should, and the commands of a hand-over change who
  * is desired and nothing else. Method: commands to a state machine, the refused ones too. */
-#include "meta/state/tests/fsm_room.h"
-#include "meta/tests/meta_room.h"
+#include "meta/state/tests/fsm_fixture.h"
+#include "meta/tests/meta_fixture.h"
 
-static struct fsm_room room;
+static struct fsm_fixture fixture;
 static struct fsm_heard heard;
 
 static enum status apply(struct meta_command command)
 {
-    return fsm_room_apply(&room, &command, &heard);
+    return fsm_fixture_apply(&fixture, &command, &heard);
 }
 
 static enum status node(enum meta_command_type type, uint8_t byte, uint64_t incarnation)
 {
-    return apply(meta_room_node(type, META_ROLE_COMPUTE, byte, incarnation));
+    return apply(meta_fixture_node(type, META_ROLE_COMPUTE, byte, incarnation));
 }
 
 static enum status mark(uint8_t byte, enum meta_node_mark wanted)
 {
-    struct meta_command command = meta_room_node(META_NODE_MARK, META_ROLE_COMPUTE, byte, 0);
+    struct meta_command command = meta_fixture_node(META_NODE_MARK, META_ROLE_COMPUTE, byte, 0);
 
     command.row.node.mark = (uint8_t)wanted;
     return apply(command);
@@ -26,7 +26,7 @@ static enum status mark(uint8_t byte, enum meta_node_mark wanted)
 
 static enum status make_instance(uint32_t shard_count)
 {
-    struct meta_command command = meta_room_instance("default", shard_count);
+    struct meta_command command = meta_fixture_instance("default", shard_count);
 
     command.row.instance.replicas = command.row.instance.ack_quorum = 1;
     return apply(command);
@@ -34,10 +34,12 @@ static enum status make_instance(uint32_t shard_count)
 
 static void begin(void)
 {
-    fsm_room_init(&room);
-    fsm_room_raise(&room, 7);
-    cr_assert_eq(apply(meta_room_node(META_NODE_REGISTER, META_ROLE_STORAGE, 0x20, 1)), STATUS_OK);
-    cr_assert_eq(apply(meta_room_node(META_NODE_ACTIVATE, META_ROLE_STORAGE, 0x20, 1)), STATUS_OK);
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, 7);
+    cr_assert_eq(
+        apply(meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 0x20, 1)), STATUS_OK);
+    cr_assert_eq(
+        apply(meta_fixture_node(META_NODE_ACTIVATE, META_ROLE_STORAGE, 0x20, 1)), STATUS_OK);
     for (uint8_t byte = 0x30; byte <= 0x31; byte++) {
         cr_assert_eq(node(META_NODE_REGISTER, byte, 0), STATUS_OK);
         cr_assert_eq(node(META_NODE_ACTIVATE, byte, 1), STATUS_OK);
@@ -46,8 +48,8 @@ static void begin(void)
 
 static void end(void)
 {
-    fsm_room_reopen(&room);
-    fsm_room_deinit(&room);
+    fsm_fixture_reopen(&fixture);
+    fsm_fixture_deinit(&fixture);
 }
 
 static struct meta_shard shard(uint64_t id)
@@ -55,8 +57,8 @@ static struct meta_shard shard(uint64_t id)
     struct arena arena;
     struct meta_row row;
 
-    arena_init(&arena, room.env->mem, 1u << 20);
-    cr_assert_eq(store_get(room.store, &arena, META_TABLE_SHARD, id, 0, &row), STATUS_OK);
+    arena_init(&arena, fixture.env->mem, 1u << 20);
+    cr_assert_eq(store_get(fixture.store, &arena, META_TABLE_SHARD, id, 0, &row), STATUS_OK);
     arena_deinit(&arena);
     return row.shard;
 }
@@ -103,7 +105,7 @@ Test(fsm_node, new_shards_avoid_a_cordoned_node, .init = begin)
     cr_assert_eq(mark(0x30, META_MARK_CORDON), STATUS_OK);
     cr_assert_eq(make_instance(4), STATUS_OK);
     for (uint64_t id = 1; id <= 4; id++)
-        cr_assert(uuid_equal(shard(id).desired, meta_room_uuid(0x31)));
+        cr_assert(uuid_equal(shard(id).desired, meta_fixture_uuid(0x31)));
     end();
 }
 
@@ -118,15 +120,15 @@ static enum status batch(enum meta_command_type type, struct uuid to)
 static enum status ask(enum meta_command_type type, uint8_t byte)
 {
     return apply((struct meta_command){
-        .type = type, .shard = { 1 }, .owner = { meta_room_uuid(byte), 1 } });
+        .type = type, .shard = { 1 }, .owner = { meta_fixture_uuid(byte), 1 } });
 }
 
 Test(fsm_node, only_the_standby_says_that_it_is_ready, .init = begin)
 {
-    const struct uuid first = meta_room_uuid(0x30), second = meta_room_uuid(0x31);
+    const struct uuid first = meta_fixture_uuid(0x30), second = meta_fixture_uuid(0x31);
 
     cr_assert_eq(make_instance(2), STATUS_OK);
-    cr_assert_eq(batch(META_SHARD_MOVE, meta_room_uuid(0x39)), STATUS_NOT_FOUND);
+    cr_assert_eq(batch(META_SHARD_MOVE, meta_fixture_uuid(0x39)), STATUS_NOT_FOUND);
     cr_assert_eq(batch(META_SHARD_MOVE, (struct uuid){ { 0 } }), STATUS_NOT_FOUND);
     cr_assert_eq(batch(META_SHARD_MOVE, first), STATUS_OK);
     cr_assert_eq(ask(META_SHARD_ACQUIRE, 0x30), STATUS_OK);
@@ -134,9 +136,9 @@ Test(fsm_node, only_the_standby_says_that_it_is_ready, .init = begin)
     cr_assert_eq(batch(META_SHARD_STANDBY, second), STATUS_OK);
     cr_assert_eq(ask(META_SHARD_ACQUIRE, 0x31), STATUS_NOT_OWNER);
     cr_assert_eq(ask(META_SHARD_FOLLOW, 0x30), STATUS_NOT_OWNER);
-    uint64_t hash = store_hash(room.store);
+    uint64_t hash = store_hash(fixture.store);
     cr_assert_eq(ask(META_SHARD_FOLLOW, 0x31), STATUS_OK);
-    cr_assert_eq(store_hash(room.store), hash);
+    cr_assert_eq(store_hash(fixture.store), hash);
     cr_assert_eq(ask(META_SHARD_READY, 0x31), STATUS_OK);
     cr_assert(uuid_equal(shard(1).desired, second));
     cr_assert(uuid_is_zero(shard(1).standby));

@@ -1,31 +1,32 @@
 /* Goal: the autoscaler's word on a node counts only while nothing has come between. Method:
  * commands to a state machine, the refused ones too. */
-#include "meta/state/tests/fsm_room.h"
-#include "meta/tests/meta_room.h"
+#include "meta/state/tests/fsm_fixture.h"
+#include "meta/tests/meta_fixture.h"
 
 #define FIRST  0x30
 #define SECOND 0x31
 
-static struct fsm_room room;
+static struct fsm_fixture fixture;
 static struct fsm_heard heard;
 
 static enum status tell(enum meta_command_type type, uint8_t byte, struct meta_node wanted)
 {
-    struct meta_command command = meta_room_node(type, META_ROLE_COMPUTE, byte, wanted.incarnation);
+    struct meta_command command =
+        meta_fixture_node(type, META_ROLE_COMPUTE, byte, wanted.incarnation);
 
     command.row.node.state = wanted.state;
     command.row.node.mark = wanted.mark;
     command.row.node.surplus = wanted.surplus;
     command.row.node.dedicated_to = wanted.dedicated_to;
-    return fsm_room_apply(&room, &command, &heard);
+    return fsm_fixture_apply(&fixture, &command, &heard);
 }
 #define TELL(type, byte, ...) tell(META_NODE_##type, byte, (struct meta_node){ __VA_ARGS__ })
-#define SEND_AWAY(byte)       TELL(POOL, byte, .incarnation = 1, .surplus = META_SURPLUS_RELAYS)
+#define SEND_AWAY(byte)       TELL(POOL, byte, .incarnation = 1, .surplus = META_SURPLUS_FORWARDS)
 
 static void begin(void)
 {
-    fsm_room_init(&room);
-    fsm_room_raise(&room, POOL_FORMAT);
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, POOL_FORMAT);
     for (uint8_t byte = FIRST; byte <= SECOND; byte++) {
         cr_assert_eq(TELL(REGISTER, byte, 0), STATUS_OK);
         cr_assert_eq(TELL(ACTIVATE, byte, .incarnation = 1), STATUS_OK);
@@ -34,8 +35,8 @@ static void begin(void)
 
 static void end(void)
 {
-    fsm_room_reopen(&room);
-    fsm_room_deinit(&room);
+    fsm_fixture_reopen(&fixture);
+    fsm_fixture_deinit(&fixture);
 }
 
 TestSuite(fsm_pool, .init = begin, .fini = end);

@@ -1,28 +1,30 @@
 /* Goal: nothing gives a sleeping shard an owner, what its last one said stays for as long as it is
  * true, and only the cluster's uptime is age. Method: commands to a state machine. */
-#include "meta/state/tests/fsm_room.h"
-#include "meta/tests/meta_room.h"
+#include "meta/state/tests/fsm_fixture.h"
+#include "meta/tests/meta_fixture.h"
 #include "net/proto/sleep.h"
 
 #define NODE  0x30
 #define SHARD 4 /* the second of the second instance */
 
-static struct fsm_room room;
+static struct fsm_fixture fixture;
 static struct fsm_heard heard;
 
 static enum status apply(struct meta_command command)
 {
-    return fsm_room_apply(&room, &command, &heard);
+    return fsm_fixture_apply(&fixture, &command, &heard);
 }
 
 static void begin(void)
 {
-    fsm_room_init(&room);
-    fsm_room_raise(&room, SLEEP_FORMAT);
-    cr_assert_eq(apply(meta_room_node(META_NODE_REGISTER, META_ROLE_COMPUTE, NODE, 0)), STATUS_OK);
-    cr_assert_eq(apply(meta_room_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, NODE, 1)), STATUS_OK);
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, SLEEP_FORMAT);
+    cr_assert_eq(
+        apply(meta_fixture_node(META_NODE_REGISTER, META_ROLE_COMPUTE, NODE, 0)), STATUS_OK);
+    cr_assert_eq(
+        apply(meta_fixture_node(META_NODE_ACTIVATE, META_ROLE_COMPUTE, NODE, 1)), STATUS_OK);
     for (unsigned i = 0; i < 2; i++) {
-        struct meta_command command = meta_room_instance(i == 0 ? "other" : "shop", 2);
+        struct meta_command command = meta_fixture_instance(i == 0 ? "other" : "shop", 2);
 
         command.row.instance.replicas = command.row.instance.ack_quorum = 1;
         command.row.instance.is_asleep = true;
@@ -33,8 +35,8 @@ static void begin(void)
 
 static void end(void)
 {
-    fsm_room_reopen(&room);
-    fsm_room_deinit(&room);
+    fsm_fixture_reopen(&fixture);
+    fsm_fixture_deinit(&fixture);
 }
 
 TestSuite(fsm_sleep, .init = begin, .fini = end);
@@ -44,8 +46,8 @@ static struct meta_shard shard(uint64_t id)
     struct arena arena;
     struct meta_row row;
 
-    arena_init(&arena, room.env->mem, 1u << 16);
-    cr_assert_eq(store_get(room.store, &arena, META_TABLE_SHARD, id, 0, &row), STATUS_OK);
+    arena_init(&arena, fixture.env->mem, 1u << 16);
+    cr_assert_eq(store_get(fixture.store, &arena, META_TABLE_SHARD, id, 0, &row), STATUS_OK);
     arena_deinit(&arena);
     return row.shard;
 }
@@ -59,7 +61,7 @@ static enum status lead(enum meta_command_type type, uint64_t uptime_ms, uint64_
 static enum status own(enum meta_command_type type, uint64_t epoch)
 {
     struct meta_command command = {
-        .type = type, .shard = { SHARD }, .owner = { meta_room_uuid(NODE), 1 }, .epoch = epoch
+        .type = type, .shard = { SHARD }, .owner = { meta_fixture_uuid(NODE), 1 }, .epoch = epoch
     };
 
     if (type == META_SHARD_SLEEP)
@@ -71,7 +73,7 @@ static enum status own(enum meta_command_type type, uint64_t epoch)
 Test(fsm_sleep, a_sleeping_shard_gets_no_owner)
 {
     static const uint8_t ids[8] = { SHARD };
-    struct meta_command move = { .shard = { SHARD }, .desired = meta_room_uuid(NODE) };
+    struct meta_command move = { .shard = { SHARD }, .desired = meta_fixture_uuid(NODE) };
 
     cr_assert_eq(lead(META_INSTANCE_WAKE, 0, 0), STATUS_CONFLICT);
     cr_assert_eq(lead(META_INSTANCE_SLEEP, 0, 0), STATUS_OK);

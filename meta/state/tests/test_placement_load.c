@@ -101,7 +101,7 @@ Test(placement_load, a_hot_shard_has_a_node_to_itself_and_stays)
     cr_assert_eq(settle(), 0);
 }
 
-Test(placement_load, the_shards_of_a_lost_node_go_where_there_is_room)
+Test(placement_load, the_shards_of_a_lost_node_go_where_there_is_space)
 {
     for (int i = 0; i < 3; i++)
         add_node(0);

@@ -4,7 +4,7 @@
 #include "net/proto/meta_rpc.h"
 #include "net/proto/quota.h"
 
-#define COMMAND_ROOM (2 * META_COMMAND_BYTES_MAX)
+#define COMMAND_SPACE (2 * META_COMMAND_BYTES_MAX)
 
 static void check_quota(struct bytes in)
 {
@@ -31,10 +31,10 @@ static void check_quota(struct bytes in)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
-static size_t row_again(struct bytes in, uint8_t *again, size_t room)
+static size_t row_again(struct bytes in, uint8_t *again, size_t space)
 {
     struct reader reader = { in };
-    struct writer out = writer_make(again, room);
+    struct writer out = writer_make(again, space);
     struct meta_row row;
     char text[64];
 
@@ -50,10 +50,10 @@ static size_t row_again(struct bytes in, uint8_t *again, size_t room)
     return out.used_bytes;
 }
 
-static size_t command_again(struct bytes in, uint8_t *again, size_t room)
+static size_t command_again(struct bytes in, uint8_t *again, size_t space)
 {
     struct reader reader = { in };
-    struct writer out = writer_make(again, room);
+    struct writer out = writer_make(again, space);
     struct meta_command command;
 
     if (meta_command_decode(&reader, &command) != STATUS_OK)
@@ -66,9 +66,9 @@ static size_t command_again(struct bytes in, uint8_t *again, size_t room)
 
 /* What our encoder made of it stays as it is. */
 static void check_again(
-    struct bytes in, size_t (*again)(struct bytes in, uint8_t *out, size_t room))
+    struct bytes in, size_t (*again)(struct bytes in, uint8_t *out, size_t space))
 {
-    uint8_t first[COMMAND_ROOM], second[COMMAND_ROOM];
+    uint8_t first[COMMAND_SPACE], second[COMMAND_SPACE];
     size_t first_bytes = again(in, first, sizeof(first));
 
     if (first_bytes == 0)

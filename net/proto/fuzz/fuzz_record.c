@@ -13,9 +13,9 @@ static void try_message(struct bytes body, struct arena *arena)
 
     if (record_message_decode(body, arena, &message) != STATUS_OK)
         return;
-    size_t room = record_message_bytes(&message);
-    uint8_t *bytes = (uint8_t *)malloc(room);
-    struct writer out = writer_make(bytes, room);
+    size_t space = record_message_bytes(&message);
+    uint8_t *bytes = (uint8_t *)malloc(space);
+    struct writer out = writer_make(bytes, space);
     struct record_frame frame;
     record_message_encode(&out, &message);
     ASSERT(!out.failed);

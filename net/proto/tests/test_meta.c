@@ -398,7 +398,7 @@ Test(meta, small_messages_come_back_and_cuts_are_refused)
     }
 }
 
-Test(meta, printed_rows_hide_secrets_and_stay_in_their_room)
+Test(meta, printed_rows_hide_secrets_and_stay_in_their_space)
 {
     struct meta_row row = { .table = META_TABLE_USER };
     char text[256], small[8];

@@ -5,9 +5,9 @@
 #include "base/text.h"
 #include "net/proto/record.h"
 
-static struct bytes encode_consume(uint8_t *out, size_t room, enum record_type type)
+static struct bytes encode_consume(uint8_t *out, size_t fixture, enum record_type type)
 {
-    struct writer writer = writer_make(out, room);
+    struct writer writer = writer_make(out, fixture);
     struct record_consume consume = { .time_ms = 1000,
         .group = { 7 },
         .topic = { 300 },
@@ -22,9 +22,9 @@ static struct bytes encode_consume(uint8_t *out, size_t room, enum record_type t
     return writer_slice(&writer);
 }
 
-static struct bytes encode_checkpoint(uint8_t *out, size_t room, uint8_t kind)
+static struct bytes encode_checkpoint(uint8_t *out, size_t fixture, uint8_t kind)
 {
-    struct writer writer = writer_make(out, room);
+    struct writer writer = writer_make(out, fixture);
     struct record_checkpoint checkpoint = { .kind = kind,
         .id = 9,
         .time_ms = 1000,
@@ -44,9 +44,9 @@ static struct bytes encode_checkpoint(uint8_t *out, size_t room, uint8_t kind)
     return writer_slice(&writer);
 }
 
-static struct bytes encode_other(uint8_t *out, size_t room, enum record_type type)
+static struct bytes encode_other(uint8_t *out, size_t fixture, enum record_type type)
 {
-    struct writer writer = writer_make(out, room);
+    struct writer writer = writer_make(out, fixture);
     struct record_offset offset = { 1000, { 7 }, { 300 }, 2, 128, false };
     struct record_trim trim = { 1000, 4096 };
 
@@ -137,16 +137,16 @@ static const struct {
         "00030904" },
 };
 
-static struct bytes encode_case(size_t i, uint8_t *out, size_t room)
+static struct bytes encode_case(size_t i, uint8_t *out, size_t fixture)
 {
     switch (golden[i].type) {
     case RECORD_DELIVERY:
     case RECORD_ACK:
     case RECORD_INVISIBLE:
     case RECORD_RENEW:
-        return encode_consume(out, room, golden[i].type);
+        return encode_consume(out, fixture, golden[i].type);
     case RECORD_CHECKPOINT:
-        return encode_checkpoint(out, room, golden[i].kind);
+        return encode_checkpoint(out, fixture, golden[i].kind);
     case RECORD_OFFSET:
     case RECORD_TRIM:
     case RECORD_MOVE:
@@ -158,7 +158,7 @@ static struct bytes encode_case(size_t i, uint8_t *out, size_t room)
     case RECORD_MESSAGE:
         break;
     }
-    return encode_other(out, room, golden[i].type);
+    return encode_other(out, fixture, golden[i].type);
 }
 
 static enum status decode_any(const struct record_frame *frame)

@@ -226,7 +226,7 @@ Test(journal_format, rows)
         JOURNAL_VOLUME_ROW_BYTES + JOURNAL_FENCE_ROW_BYTES + JOURNAL_SEGMENT_ROW_BYTES);
     struct reader in = { writer_slice(&out) };
     cr_assert_eq(journal_rows_table_decode(&in, &table_got), STATUS_OK);
-    cr_assert(table_got.has_doubt);
+    cr_assert(table_got.is_unverified);
     cr_assert_eq(journal_rows_volume_decode(&in, &volume_got), STATUS_OK);
     cr_assert(volume_got.footer_bytes == 8192 && uuid_equal(volume_got.volume, id));
     cr_assert_eq(journal_rows_fence_decode(&in, &fence_got), STATUS_OK);

@@ -13,10 +13,10 @@ static uint8_t blocks[BLOCKS][BLOCK_HEADER_BYTES + 8];
 static uint32_t chains[BLOCKS + 1]; /* at length i */
 static const struct segment_id segment_id = { { 1 }, 5, 1 };
 static const struct owner_id owner = { { { 1 } }, 1 }, other = { { { 2 } }, 1 };
-static const struct segment_limits limits = { .has_queue_room = true,
-    .has_segment_room = true,
-    .has_table_room = true,
-    .has_copy_room = true,
+static const struct segment_limits limits = { .has_queue_space = true,
+    .has_segment_space = true,
+    .has_table_space = true,
+    .has_copy_space = true,
     .block_bytes_max = 4096 };
 
 /* A segment with four blocks stored, three of them durable; the fence is (5, owner). */
@@ -101,8 +101,8 @@ Test(segment_rules, append_decisions)
         { "another base", 4, 1, BASE, STATUS_INVALID, 0 },
         { "sealed", 4, 1, SEALED, STATUS_SEALED, 0 },
         { "sealed, sent again", 2, 1, SEALED, STATUS_OK, 0 },
-        { "in doubt, the next", 4, 1, LIMBO, STATUS_OK, 1 },
-        { "in doubt, again", 2, 2, LIMBO, STATUS_GAP, 0 },
+        { "unverified, the next", 4, 1, LIMBO, STATUS_OK, 1 },
+        { "unverified, again", 2, 2, LIMBO, STATUS_GAP, 0 },
         { "deleted", 4, 1, DELETED, STATUS_NOT_FOUND, 0 },
         { "a later epoch that fenced nothing", 4, 1, RECOVERY_EARLY, STATUS_INVALID, 0 },
         { "a later epoch, a gap", 5, 1, RECOVERY, STATUS_GAP, 0 },
@@ -195,12 +195,12 @@ Test(segment_rules, limits_are_answers)
         uint32_t count;
         enum status status;
     } cases[] = {
-        { { .is_failed = true, .has_queue_room = true, .block_bytes_max = 4096 }, 1, STATUS_IO },
-        { { .is_full = true, .has_queue_room = true, .block_bytes_max = 4096 }, 1, STATUS_FULL },
-        { { .is_full = true, .has_queue_room = true, .block_bytes_max = 4096 }, 0, STATUS_OK },
+        { { .is_failed = true, .has_queue_space = true, .block_bytes_max = 4096 }, 1, STATUS_IO },
+        { { .is_full = true, .has_queue_space = true, .block_bytes_max = 4096 }, 1, STATUS_FULL },
+        { { .is_full = true, .has_queue_space = true, .block_bytes_max = 4096 }, 0, STATUS_OK },
         { { .block_bytes_max = 4096 }, 1, STATUS_OVERLOAD },
     };
-    struct storage_append_part next = part_at(0, 0); /* asks for room, as an owner does */
+    struct storage_append_part next = part_at(0, 0); /* asks for space, as an owner does */
 
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct storage_append_part part = part_at(4, cases[i].count);
@@ -212,22 +212,22 @@ Test(segment_rules, limits_are_answers)
         .shard = { 2 }, .epoch = 1, .owner = owner, .has_segment = true, .segment = { { 2 }, 1, 1 }
     };
     struct segment_limits full = limits;
-    full.has_segment_room = false;
+    full.has_segment_space = false;
     next.segment.seq++;
     next.replica_count = 1;
     cr_assert_eq(segment_rules_append(&table, &next, &full, &accepted), STATUS_FULL);
-    full.has_table_room = false;
+    full.has_table_space = false;
     cr_assert_eq(segment_rules_fence(&table, &fence, &full, &accepted), STATUS_OVERLOAD);
-    full.has_table_room = true;
+    full.has_table_space = true;
     full.is_full = true;
     cr_assert_eq(segment_rules_fence(&table, &fence, &full, &accepted), STATUS_OK);
 
     struct storage_append_part copy = part_at(4, 1); /* by the next owner */
     copy.epoch = 6;
     segment_table_raise(&table, segment_id.shard, 6, owner);
-    full.has_copy_room = false;
+    full.has_copy_space = false;
     cr_assert_eq(segment_rules_append(&table, &copy, &full, &accepted), STATUS_FULL);
-    full.has_copy_room = true;
+    full.has_copy_space = true;
     cr_assert_eq(segment_rules_append(&table, &copy, &full, &accepted), STATUS_OK);
 }
 
@@ -281,28 +281,28 @@ Test(segment_rules, seals)
     cr_assert_eq(segment_effective_length(segment), 3);
 }
 
-/* A doubt ends the valid prefix. What is behind it stays; where nothing is, the next append goes on
- * there, when what is queued has come to an end. */
-Test(segment_rules, doubt_and_writing_again)
+/* The unverified state ends the valid prefix. What is behind it stays; where nothing is, the next
+ * append goes on there, when what is queued has come to an end. */
+Test(segment_rules, unverified_and_writing_again)
 {
     struct segment *segment = segment_table_find(&table, segment_id);
     static struct volume volume; /* outlives the table */
 
     for (uint64_t i = 0; i < 3; i++)
         segment_place(segment, i, &volume, (uint32_t)(4096 * (i + 1)));
-    segment_doubt(segment, 3);
-    segment_settle_doubt(segment);
+    segment_unverified(segment, 3);
+    segment_settle_unverified(segment);
     cr_assert_eq(segment->stored, 4, "one is queued");
     cr_assert_eq(segment_valid_length(segment), 3);
     segment->durable = 4;
     segment_place(segment, 3, &volume, 16384);
-    segment_settle_doubt(segment);
+    segment_settle_unverified(segment);
     cr_assert_eq(segment->stored, 3);
     cr_assert_eq(segment->durable, 3);
     cr_assert_eq(segment->suspect_length, 4);
     cr_assert_eq(volume.live_count, 3, "what is not its any more holds no volume");
-    segment_doubt(segment, 1);
-    segment_settle_doubt(segment);
+    segment_unverified(segment, 1);
+    segment_settle_unverified(segment);
     cr_assert_eq(segment_valid_length(segment), 1);
     cr_assert_eq(segment->stored, 3, "block 2 is whole");
     segment_push(&table, segment, 10, 5);
@@ -316,8 +316,8 @@ Test(segment_rules, doubt_and_writing_again)
     cr_assert_eq(segment->first, 4);
 }
 
-/* The seal of one that is in doubt: its good blocks count, and so it is short or not. */
-Test(segment_rules, a_seal_ends_a_doubt)
+/* The seal of one that is unverified: its good blocks count, and so it is short or not. */
+Test(segment_rules, a_seal_ends_being_unverified)
 {
     struct segment *segment = segment_table_find(&table, segment_id);
     static struct volume volume;
@@ -326,7 +326,7 @@ Test(segment_rules, a_seal_ends_a_doubt)
     segment->durable = 4;
     for (uint64_t i = 0; i < 4; i++)
         segment_place(segment, i, &volume, (uint32_t)(4096 * (i + 1)));
-    segment_doubt(segment, 1);
+    segment_unverified(segment, 1);
     cr_assert(segment_rules_seal(segment, 5, 10, &is_short));
     cr_assert_eq(segment_effective_length(segment), 4);
     cr_assert_eq(segment->health, STORAGE_CORRUPT, "one is missing");

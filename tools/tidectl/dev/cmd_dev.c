@@ -35,7 +35,7 @@ static int order(const struct dev_cluster *cluster, const char *what, const char
     if (status == STATUS_OK)
         status = json_parse(bytes_from_text(answer), &object, error);
     if (status != STATUS_OK)
-        return tool_fail(TOOL_IN_DOUBT, what, "`tidectl dev status` shows what happened",
+        return tool_fail(TOOL_UNCERTAIN, what, "`tidectl dev status` shows what happened",
             "the supervisor gave no answer");
     if (!json_get_bool(object, "ok", false)) {
         int code = tool_fail(TOOL_FAILED, what, NULL, "%s",
@@ -222,7 +222,7 @@ static int kill_node(struct tool *tool, const struct tool_args *args)
     (void)text_format(text, sizeof(text), "kill %s %s", node->name, signal_name);
     code = order(&cluster, name, text, KILL_TIMEOUT_MS, &answer);
     if (code == TOOL_DONE && json_get_bool(answer, "leaving", false))
-        printf("%s is leaving: it hands over, and relays for clients that still use it; "
+        printf("%s is leaving: it hands over, and forwards for clients that still use it; "
                "`tidectl dev status` shows when it has gone\n",
             name);
     else if (code == TOOL_DONE)

@@ -16,7 +16,7 @@
 #include "tools/tidectl/tool_meta.h"
 
 #define LOOK_NS      500000000u /* at the processes, where the row does not change */
-#define ORDER_MS 5000u
+#define ORDER_MS     5000u
 #define PAUSE_MS_MIN 250u /* between two attempts to bring a node that is named all the time */
 #define PAUSE_MS_MAX 30000u
 
@@ -34,7 +34,7 @@ int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
     const struct dev_elastic last = cluster->elastic;
     struct dev_elastic *out = &cluster->elastic;
     static const char *const flags[] = { "node-tps", "max-compute" };
-    uint64_t room = DEV_NODES_MAX;
+    uint64_t space = DEV_NODES_MAX;
     struct dev_count count;
     int code = dev_count_parse(args, &count);
 
@@ -46,18 +46,18 @@ int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
     if (code != TOOL_DONE || !tool_args_has(args, "elastic"))
         return code;
     for (unsigned i = 0; i < cluster->node_count; i++)
-        room -= cluster->nodes[i].role != META_ROLE_COMPUTE;
+        space -= cluster->nodes[i].role != META_ROLE_COMPUTE;
     out->min_compute = count.roles[META_ROLE_COMPUTE];
     if (!tool_args_has(args, "compute"))
         out->min_compute = u64_max(out->min_compute, last.min_compute);
     uint64_t usual = last.max_compute != 0 ? last.max_compute : core_count();
     out->max_compute =
-        tool_args_number(args, "max-compute", u64_min(u64_max(usual, out->min_compute), room));
+        tool_args_number(args, "max-compute", u64_min(u64_max(usual, out->min_compute), space));
     out->node_tps = tool_args_number(args, "node-tps", last.node_tps);
-    if (out->max_compute < out->min_compute || out->max_compute > room)
+    if (out->max_compute < out->min_compute || out->max_compute > space)
         return tool_fail(TOOL_USAGE, "--max-compute", NULL,
             "%" PRIu64 " to %" PRIu64 " here: at least --compute, and %u nodes in all",
-            out->min_compute, room, DEV_NODES_MAX);
+            out->min_compute, space, DEV_NODES_MAX);
     if (tool_args_has(args, "node-tps") && (out->node_tps < 1 || out->node_tps > CAPACITY_TPS_MAX))
         return tool_fail(TOOL_USAGE, "--node-tps", NULL, "1 to %u", CAPACITY_TPS_MAX);
     return TOOL_DONE;
@@ -244,7 +244,7 @@ int dev_elastic_provision(struct tool *tool, const struct tool_args *args)
 {
     struct provisioner *provisioner =
         (struct provisioner *)mem_alloc(tool->mem, sizeof(*provisioner));
-    const struct stub_meta_watch_handlers handlers = { on_snapshot_begin, on_row, on_index,
+    const struct meta_client_watch_handlers handlers = { on_snapshot_begin, on_row, on_index,
         provisioner };
     int code = dev_cluster_open(tool, &provisioner->cluster);
 
@@ -254,7 +254,7 @@ int dev_elastic_provision(struct tool *tool, const struct tool_args *args)
         code = tool_meta_open(tool, &provisioner->meta);
     if (code != TOOL_DONE)
         return code;
-    stub_meta_watch(provisioner->meta.stub, &handlers, false);
+    meta_client_watch(provisioner->meta.client, &handlers, false);
     for (;;) {
         (void)tool_wait(tool, env_now_ns(tool->env) + LOOK_NS);
         provisioner->is_changed = false;

@@ -42,7 +42,7 @@ struct kept {
     int exit_status; /* as waitpid(2) gave it; 0 before the first */
     int waiter;      /* connection that waits for the end of the process, or -1 */
     uint64_t waiter_until_ms;
-    bool is_leaving; /* it was asked to end, and may hand over and relay for a while */
+    bool is_leaving; /* it was asked to end, and may hand over and forward for a while */
 };
 
 struct supervisor {
@@ -406,7 +406,7 @@ static void order_add(
     if (role > META_ROLE_COMPUTE || uuid_hex == NULL ||
         text_parse_hex(bytes_from_text(uuid_hex), uuid.bytes, sizeof(uuid.bytes)) != STATUS_OK ||
         cluster->node_count == DEV_NODES_MAX) {
-        dev_control_answer(connection, "{\"ok\":false,\"error\":\"no such role, or no room\"}");
+        dev_control_answer(connection, "{\"ok\":false,\"error\":\"no such role, or no space\"}");
         return;
     }
     for (unsigned i = 0; i < cluster->node_count; i++) {

@@ -128,7 +128,7 @@ static int check_space(const char *dir)
     uint64_t free_bytes = (uint64_t)found.f_bavail * found.f_frsize;
     if (free_bytes >= SPACE_BYTES_MIN)
         return TOOL_DONE;
-    return tool_fail(TOOL_REFUSED, dir, "make room, or name another disk with --dir",
+    return tool_fail(TOOL_REFUSED, dir, "make space, or name another disk with --dir",
         "too little space: %" PRIu64 " MiB are free, 256 MiB are needed", free_bytes >> 20);
 }
 

@@ -16,8 +16,8 @@ Test(tool, exits)
         enum tool_exit code = tool_exit_of((enum status)i);
 
         cr_expect_eq(code == TOOL_DONE, i == STATUS_OK, "%s", status_name((enum status)i));
-        if (status_class((enum status)i) == STATUS_CLASS_IN_DOUBT)
-            cr_expect_eq(code, TOOL_IN_DOUBT);
+        if (status_class((enum status)i) == STATUS_CLASS_UNCERTAIN)
+            cr_expect_eq(code, TOOL_UNCERTAIN);
     }
     cr_assert_eq(tool_exit_of(STATUS_NOT_FOUND), TOOL_NOT_FOUND);
     cr_assert_eq(tool_exit_of(STATUS_EXISTS), TOOL_CONFLICT);

@@ -27,7 +27,7 @@ Test(tool_client, message_id)
     cr_assert_eq(strlen(id), 34);
 }
 
-/* Goal: each family of codes has its exit code; the ones that say "perhaps" are in doubt. */
+/* Goal: each family of codes has its exit code; the ones that say "perhaps" are uncertain. */
 Test(tool_client, exits)
 {
     static const struct {
@@ -35,8 +35,8 @@ Test(tool_client, exits)
         enum tool_exit wanted;
     } rows[] = { { 20000, TOOL_DONE }, { 40100, TOOL_DENIED }, { 40300, TOOL_DENIED },
         { 40402, TOOL_NOT_FOUND }, { 42900, TOOL_REFUSED }, { 41301, TOOL_USAGE },
-        { 40014, TOOL_USAGE }, { 50401, TOOL_IN_DOUBT }, { 50002, TOOL_IN_DOUBT },
-        { 40800, TOOL_IN_DOUBT }, { 50500, TOOL_FAILED }, { 30000, TOOL_FAILED } };
+        { 40014, TOOL_USAGE }, { 50401, TOOL_UNCERTAIN }, { 50002, TOOL_UNCERTAIN },
+        { 40800, TOOL_UNCERTAIN }, { 50500, TOOL_FAILED }, { 30000, TOOL_FAILED } };
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++)
         cr_expect_eq(cmd_message_exit(rows[i].code), rows[i].wanted, "%d", rows[i].code);

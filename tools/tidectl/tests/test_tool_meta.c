@@ -47,7 +47,7 @@ static void on_watch(struct rpc_request *request, void *context)
     }
 }
 
-static struct rpc_server *serve(struct env *env, struct stub_meta_options *client)
+static struct rpc_server *serve(struct env *env, struct meta_client_options *client)
 {
     const struct rpc_server_options options = { .env = env, .address = { .host = "127.0.0.1" } };
     struct rpc_server *server;
@@ -72,7 +72,7 @@ static void on_closed(void *context)
 Test(tool_meta, rows_of_a_later_version)
 {
     const struct env_uv_options options = { .log_level = LOG_ERROR };
-    struct stub_meta_options client = { .address_count = 0 };
+    struct meta_client_options client = { .address_count = 0 };
     struct tool tool = { .timeout_ms = 500 };
     struct tool_meta meta = { .tool = &tool };
     char said[512];
@@ -82,7 +82,7 @@ Test(tool_meta, rows_of_a_later_version)
     tool.mem = tool.env->mem;
     arena_init(&meta.arena, tool.mem, 1 << 20);
     struct rpc_server *server = serve(tool.env, &client);
-    meta.stub = stub_meta_create(&client);
+    meta.client = meta_client_create(&client);
     cr_assert_eq(pipe(ends), 0);
     cr_assert_eq(dup2(ends[1], STDERR_FILENO), STDERR_FILENO);
     int code = tool_meta_look(&meta, "topic");
@@ -92,7 +92,7 @@ Test(tool_meta, rows_of_a_later_version)
     cr_expect_eq(code, TOOL_FAILED);
     cr_expect_not_null(strstr(said, "Use the tidectl of that version"), "%s", said);
 
-    stub_meta_close(meta.stub, on_closed, &tool);
+    meta_client_close(meta.client, on_closed, &tool);
     (void)tool_wait(&tool, 0);
     rpc_server_close(server, on_closed, &tool);
     (void)tool_wait(&tool, 0);

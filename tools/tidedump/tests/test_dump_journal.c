@@ -1,15 +1,17 @@
 /* Goal: a sound volume is listed and verified, and a flipped bit in any commit but the last is
- * found. Method: a volume made by a depot in the simulator, its bytes read back and changed. */
+ * found. Method: a volume made by a segment store in the simulator, its bytes read back and
+ * changed. */
 #include <criterion/criterion.h>
 #include <string.h>
 
 #include "base/checksum.h"
-#include "storage/tests/depot_room.h"
+#include "storage/tests/segment_store_fixture.h"
 #include "tools/tidedump/dump.h"
 
-static int run(const uint8_t *bytes, size_t size_bytes, bool only_verify, char *text, size_t room)
+static int run(
+    const uint8_t *bytes, size_t size_bytes, bool only_verify, char *text, size_t fixture)
 {
-    FILE *out = fmemopen(text, room, "w");
+    FILE *out = fmemopen(text, fixture, "w");
     struct dump_volume volume = { "00000001.vol", bytes, size_bytes };
 
     cr_assert_not_null(out);
@@ -20,23 +22,23 @@ static int run(const uint8_t *bytes, size_t size_bytes, bool only_verify, char *
 
 Test(dump_journal, lists_and_finds_damage)
 {
-    static struct depot_room room;
+    static struct segment_store_fixture fixture;
     static char text[1 << 16];
-    struct room_append what = { .segment = { { 1 }, 2, 3 }, .count = 2 };
+    struct fixture_append what = { .segment = { { 1 }, 2, 3 }, .count = 2 };
     struct mem mem;
     uint8_t *bytes;
     size_t size_bytes;
 
-    depot_room_open(&room, 1);
-    cr_assert(depot_room_boot(&room));
+    segment_store_fixture_open(&fixture, 1);
+    cr_assert(segment_store_fixture_boot(&fixture));
     for (unsigned i = 0; i < 4; i++) {
-        cr_assert_eq(depot_room_append(&room, &what).status, STATUS_OK);
+        cr_assert_eq(segment_store_fixture_append(&fixture, &what).status, STATUS_OK);
         what.first += 2;
     }
-    cr_assert_eq(depot_room_fence(&room, 7, 1, &what).status, STATUS_OK);
+    cr_assert_eq(segment_store_fixture_fence(&fixture, 7, 1, &what).status, STATUS_OK);
     mem_init(&mem, 0);
-    cr_assert_eq(
-        env_sim_disk_read(room.node, "journal/00000001.vol", &mem, &bytes, &size_bytes), STATUS_OK);
+    cr_assert_eq(env_sim_disk_read(fixture.node, "journal/00000001.vol", &mem, &bytes, &size_bytes),
+        STATUS_OK);
     cr_assert_eq(run(bytes, size_bytes, false, text, sizeof(text)), DUMP_OK, "%s", text);
     cr_assert_not_null(strstr(text, "APPEND shard=1 epoch=2 seq=3 first=4 count=2"));
     cr_assert_not_null(strstr(text, "FENCE shard=1 epoch=7"));
@@ -56,7 +58,7 @@ Test(dump_journal, lists_and_finds_damage)
     bytes[100] ^= 1;
     cr_assert_eq(run(bytes, 100, true, text, sizeof(text)), DUMP_CORRUPT);
     mem_free(&mem, bytes);
-    depot_room_free(&room);
+    segment_store_fixture_free(&fixture);
 }
 
 static void put_u32(uint8_t *at, uint32_t value)
@@ -106,20 +108,20 @@ static void make_later(uint8_t *bytes, size_t size_bytes, enum later what, size_
 /* Goal: nobody gives up a sound disk because an older tidedump looks at it. */
 Test(dump_journal, what_a_later_version_wrote_is_no_damage)
 {
-    static struct depot_room room;
+    static struct segment_store_fixture fixture;
     static char text[1 << 16];
-    struct room_append some = { .segment = { { 1 }, 2, 3 }, .count = 1 };
+    struct fixture_append some = { .segment = { { 1 }, 2, 3 }, .count = 1 };
     struct mem mem;
     uint8_t *bytes;
     size_t size_bytes;
 
-    depot_room_open(&room, 2);
-    cr_assert(depot_room_boot(&room));
-    depot_room_append_some(&room, &some, 3);
+    segment_store_fixture_open(&fixture, 2);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    segment_store_fixture_append_some(&fixture, &some, 3);
     for (unsigned i = 0; i < LATER_COUNT; i++) {
         mem_init(&mem, 0);
         cr_assert_eq(
-            env_sim_disk_read(room.node, "journal/00000001.vol", &mem, &bytes, &size_bytes),
+            env_sim_disk_read(fixture.node, "journal/00000001.vol", &mem, &bytes, &size_bytes),
             STATUS_OK);
         make_later(bytes, size_bytes, (enum later)i, 2 * JOURNAL_PAGE_BYTES);
         cr_expect_eq(run(bytes, size_bytes, true, text, sizeof(text)), DUMP_FAILED, "%s", text);
@@ -129,5 +131,5 @@ Test(dump_journal, what_a_later_version_wrote_is_no_damage)
         mem_free(&mem, bytes);
         mem_deinit(&mem);
     }
-    depot_room_free(&room);
+    segment_store_fixture_free(&fixture);
 }

@@ -78,7 +78,7 @@ func produce(producer rmq.Producer, topic string, next *atomic.Int64) {
 		write(`{"t":"send","n":%d,"at":%d}`, n, now())
 		receipts, err := producer.Send(context.Background(), message)
 		if err != nil {
-			write(`{"t":"doubt","n":%d,"at":%d,"text":"%s"}`, n, now(), text(err))
+			write(`{"t":"uncertain","n":%d,"at":%d,"text":"%s"}`, n, now(), text(err))
 			time.Sleep(20 * time.Millisecond)
 			continue
 		}
@@ -126,7 +126,7 @@ func take(consumer rmq.SimpleConsumer, view *rmq.MessageView, started int64) {
 	if err := consumer.Ack(context.Background(), view); err != nil {
 		answer = text(err)
 	}
-	write(`{"t":"ack-doubt","n":%d,%s,"at":%d,"text":"%s"}`, n, stands, now(), answer)
+	write(`{"t":"ack-uncertain","n":%d,%s,"at":%d,"text":"%s"}`, n, stands, now(), answer)
 }
 
 func consume(consumer rmq.SimpleConsumer) {

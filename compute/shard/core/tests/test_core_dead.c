@@ -1,5 +1,5 @@
 /* Goal: a message is delivered as often as its group says, then it is a dead letter of the group,
- * once, whole, with its origin, in a queue that is read like others; with no room it waits, and a
+ * once, whole, with its origin, in a queue that is read like others; with no space it waits, and a
  * client may give a message up before. Method: one group with three attempts, receives and time. */
 #include <criterion/criterion.h>
 

@@ -1,6 +1,6 @@
 /* Goal: a checkpoint is due by the log since the last one, over all owners and at four times its
- * size; time in the log never falls, whoever owns it; small records have room when sends have none.
- */
+ * size; time in the log never falls, whoever owns it; small records have space when sends have
+ * none.  */
 #include <criterion/criterion.h>
 
 #include "compute/shard/core/tests/shard_harness.h"
@@ -138,7 +138,7 @@ Test(shard_core, time_in_the_log_never_falls)
     harness_deinit(&harness);
 }
 
-Test(shard_core, small_records_have_room_when_sends_have_none)
+Test(shard_core, small_records_have_fixture_when_sends_have_none)
 {
     struct shard_limits limits = { .pending_bytes_max = 10000 };
     struct harness harness;

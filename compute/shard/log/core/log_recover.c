@@ -75,9 +75,9 @@ bool log_recover_is_target(const struct log_recover_reply *reply, uint64_t lengt
            reply->result.durable_length < length;
 }
 
-/* There is no room for the tail that stands on too few nodes. If every replica says what it has,
+/* There is no space for the tail that stands on too few nodes. If every replica says what it has,
  * and has lost nothing, then nobody acknowledged that tail: the segment may end before it. */
-static enum log_recover_verdict decide_without_room(
+static enum log_recover_verdict decide_without_space(
     const struct log_recover *recover, const struct counts *counts, uint64_t *length)
 {
     uint64_t acknowledged = 0;
@@ -147,18 +147,18 @@ static enum log_recover_verdict decide_accepted(
         return LOG_RECOVER_COPY;
     for (uint8_t i = 0; i < recover->replica_count; i++) {
         if (recover->replies[i].is_there && recover->replies[i].is_full)
-            return LOG_RECOVER_WAIT; /* room is no loss */
+            return LOG_RECOVER_WAIT; /* space is no loss */
     }
     return LOG_RECOVER_GIVE_UP;
 }
 
 static enum log_recover_verdict decide(
-    const struct log_recover *recover, uint64_t *length, bool *is_doubtful)
+    const struct log_recover *recover, uint64_t *length, bool *is_unverified)
 {
     struct counts counts = count_replies(recover);
     uint32_t fence_quorum = recover->replica_count - recover->ack_quorum + 1u;
 
-    *is_doubtful = false;
+    *is_unverified = false;
     if (should_wait(recover, &counts))
         return LOG_RECOVER_WAIT;
     if (!chains_agree(recover))
@@ -171,22 +171,22 @@ static enum log_recover_verdict decide(
         /* The full-ensemble rule: no other copy can exist. Not below a suspect_length (P10). */
         if (counts.there < recover->replica_count || counts.length < counts.suspect_length)
             return counts.there < recover->replica_count ? LOG_RECOVER_WAIT : LOG_RECOVER_SUSPECT;
-        *is_doubtful = true;
+        *is_unverified = true;
     }
     *length = counts.length;
-    if (counts.length > 0 && !*is_doubtful &&
+    if (counts.length > 0 && !*is_unverified &&
         copies_of(recover, counts.length) < recover->ack_quorum)
         return has_target(recover, counts.length) ? LOG_RECOVER_COPY
-                                                  : decide_without_room(recover, &counts, length);
+                                                  : decide_without_space(recover, &counts, length);
     /* Two faults on one range, if what was cut was more than torn (1.10 f). */
-    *is_doubtful |= counts.was_cut && counts.there < recover->replica_count;
+    *is_unverified |= counts.was_cut && counts.there < recover->replica_count;
     return LOG_RECOVER_SEAL;
 }
 
 enum log_recover_verdict log_recover_decide(
-    const struct log_recover *recover, uint64_t *length, bool *is_doubtful)
+    const struct log_recover *recover, uint64_t *length, bool *is_unverified)
 {
-    enum log_recover_verdict verdict = decide(recover, length, is_doubtful);
+    enum log_recover_verdict verdict = decide(recover, length, is_unverified);
 
     if (recover->is_accepted && (verdict == LOG_RECOVER_WAIT || verdict == LOG_RECOVER_SUSPECT))
         return decide_accepted(recover, verdict, length);

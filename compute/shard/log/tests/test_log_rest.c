@@ -73,7 +73,7 @@ Test(log_rest, answers_may_be_lost)
     }
 }
 
-/* It refuses first, as one does that is in doubt until it hears of the seal. */
+/* It refuses first, as one does that is unverified until it hears of the seal. */
 Test(log_rest, a_refusal_is_not_the_last_word)
 {
     unsigned refused = 0;

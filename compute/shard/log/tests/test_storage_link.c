@@ -2,64 +2,64 @@
  * whatever else is in flight; shards share one rpc, and their small blocks close in step. */
 #include <criterion/criterion.h>
 
-#include "compute/shard/log/tests/log_room.h"
+#include "compute/shard/log/tests/log_fixture.h"
 
 Test(storage_link, parts_of_one_segment_keep_their_order_whatever_is_in_flight)
 {
-    struct room room;
+    struct fixture fixture;
 
-    log_room_open(&room, 1);
-    log_room_fill(&room); /* more than the link has in flight */
-    cr_expect_eq(room.fake->append_count, LOG_ROOM_BLOCKS);
-    log_room_close(&room);
+    log_fixture_open(&fixture, 1);
+    log_fixture_fill(&fixture); /* more than the link has in flight */
+    cr_expect_eq(fixture.fake->append_count, LOG_FIXTURE_BLOCKS);
+    log_fixture_close(&fixture);
 }
 
 static void on_announced(struct storage_link_part *part)
 {
     (void)part;
-    log_room_done();
+    log_fixture_done();
 }
 
 Test(storage_link, all_parts_of_a_turn_are_one_rpc_and_each_is_answered)
 {
-    struct room room;
+    struct fixture fixture;
     struct storage_link_part parts[3];
 
-    log_room_open(&room, 2);
-    log_room_fill(&room);
-    room.fake->append_rpc_count = 0;
-    room.done_count = 0;
+    log_fixture_open(&fixture, 2);
+    log_fixture_fill(&fixture);
+    fixture.fake->append_rpc_count = 0;
+    fixture.done_count = 0;
     for (uint32_t i = 0; i < ARRAY_COUNT(parts); i++) { /* two segments, and one nobody knows */
-        struct meta_segment row = room.fake->segments[0].row;
+        struct meta_segment row = fixture.fake->segments[0].row;
 
         row.id.seq = 1 + i;
         if (i == 1)
-            room.fake->segments[room.fake->segment_count++].row = row;
+            fixture.fake->segments[fixture.fake->segment_count++].row = row;
         parts[i] = (struct storage_link_part){ .node = fake_node(0),
             .append = { .segment = row.id,
-                .owner = room.owner,
+                .owner = fixture.owner,
                 .epoch = row.id.epoch,
                 .replica_count = 1,
                 .replicas = { fake_node(0) } },
             .done = on_announced };
-        storage_link_append(room.link, &parts[i]);
+        storage_link_append(fixture.link, &parts[i]);
     }
-    env_sim_run_until(room.world, env_sim_now_ns(room.world) + SECOND_NS);
-    cr_expect_eq(room.fake->append_rpc_count, 1);
-    cr_expect_eq(room.done_count, 3);
+    env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + SECOND_NS);
+    cr_expect_eq(fixture.fake->append_rpc_count, 1);
+    cr_expect_eq(fixture.done_count, 3);
     cr_expect_eq(parts[0].result.status, STATUS_OK);
-    cr_expect_eq(parts[0].result.durable_length, LOG_ROOM_BLOCKS);
+    cr_expect_eq(parts[0].result.durable_length, LOG_FIXTURE_BLOCKS);
     cr_expect_eq(parts[1].result.status, STATUS_OK);
     cr_expect_eq(parts[2].result.status, STATUS_NOT_FOUND);
 
-    room.fake->is_node_down[0] = true;
-    storage_link_append(room.link, &parts[0]);
-    env_sim_run_until(room.world, env_sim_now_ns(room.world) + SECOND_NS);
-    cr_expect_eq(status_class(parts[0].status), STATUS_CLASS_IN_DOUBT);
-    log_room_close(&room);
+    fixture.fake->is_node_down[0] = true;
+    storage_link_append(fixture.link, &parts[0]);
+    env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + SECOND_NS);
+    cr_expect_eq(status_class(parts[0].status), STATUS_CLASS_UNCERTAIN);
+    log_fixture_close(&fixture);
 }
 
-/* ---- the beat: three shards as steps, driven by hand, with the room's clock ---- */
+/* ---- the round: three shards as steps, driven by hand, with the fixture's clock ---- */
 
 static uint32_t asked_again;
 
@@ -69,24 +69,24 @@ static void on_may_close(struct storage_link_step *step)
     asked_again++;
 }
 
-static void run_us(struct room *room, uint64_t us)
+static void run_us(struct fixture *fixture, uint64_t us)
 {
-    env_sim_run_until(room->world, env_sim_now_ns(room->world) + us * 1000);
+    env_sim_run_until(fixture->world, env_sim_now_ns(fixture->world) + us * 1000);
 }
 
-/* Parts of a turn have left: nothing joins that beat any more. */
-static void flush_turn(struct room *room)
+/* Parts of a turn have left: nothing joins that round any more. */
+static void flush_turn(struct fixture *fixture)
 {
     struct storage_link_part part = { .node = fake_node(0),
-        .append = { .segment = room->fake->segments[0].row.id,
-            .owner = room->owner,
-            .epoch = room->fake->segments[0].row.id.epoch },
+        .append = { .segment = fixture->fake->segments[0].row.id,
+            .owner = fixture->owner,
+            .epoch = fixture->fake->segments[0].row.id.epoch },
         .done = on_announced };
 
-    storage_link_append(room->link, &part);
-    run_us(room, 100);
+    storage_link_append(fixture->link, &part);
+    run_us(fixture, 100);
     while (part.status == STATUS_OK && part.result.durable_length == 0)
-        run_us(room, 1000);
+        run_us(fixture, 1000);
 }
 
 static void steps_init(struct storage_link_step *steps)
@@ -98,169 +98,171 @@ static void steps_init(struct storage_link_step *steps)
 
 Test(storage_link, small_blocks_of_a_turn_close_together_and_the_next_ones_when_all_are_durable)
 {
-    struct room room;
+    struct fixture fixture;
     struct storage_link_step steps[3];
 
-    log_room_open(&room, 3);
-    log_room_fill(&room);
+    log_fixture_open(&fixture, 3);
+    log_fixture_fill(&fixture);
     steps_init(steps);
-    cr_assert(storage_link_may_close(room.link, &steps[0], 1));
-    uint8_t beat = storage_link_small_out(room.link, &steps[0], 1);
-    cr_expect(storage_link_may_close(room.link, &steps[1], 1), "it joins: nothing has left");
-    cr_expect_eq(storage_link_small_out(room.link, &steps[1], 1), beat);
-    cr_expect_not(storage_link_may_close(room.link, &steps[1], 1), "once a beat");
-    flush_turn(&room);
-    cr_expect_not(storage_link_may_close(room.link, &steps[2], 1));
-    cr_expect_not(storage_link_may_close(room.link, &steps[2], 2), "asked twice is refused twice");
-    storage_link_small_in(room.link, &steps[0], beat);
+    cr_assert(storage_link_may_close(fixture.link, &steps[0], 1));
+    uint8_t round = storage_link_small_out(fixture.link, &steps[0], 1);
+    cr_expect(storage_link_may_close(fixture.link, &steps[1], 1), "it joins: nothing has left");
+    cr_expect_eq(storage_link_small_out(fixture.link, &steps[1], 1), round);
+    cr_expect_not(storage_link_may_close(fixture.link, &steps[1], 1), "once a round");
+    flush_turn(&fixture);
+    cr_expect_not(storage_link_may_close(fixture.link, &steps[2], 1));
+    cr_expect_not(
+        storage_link_may_close(fixture.link, &steps[2], 2), "asked twice is refused twice");
+    storage_link_small_in(fixture.link, &steps[0], round);
     cr_expect_eq(asked_again, 0, "one is out still");
-    storage_link_small_in(room.link, &steps[1], beat);
+    storage_link_small_in(fixture.link, &steps[1], round);
     cr_expect_eq(asked_again, 2, "the two that were refused");
-    cr_expect(storage_link_may_close(room.link, &steps[2], 2));
+    cr_expect(storage_link_may_close(fixture.link, &steps[2], 2));
     for (unsigned i = 0; i < 3; i++)
-        storage_link_leave(room.link, &steps[i]);
-    log_room_close(&room);
+        storage_link_leave(fixture.link, &steps[i]);
+    log_fixture_close(&fixture);
 }
 
 /* What waits is worth a commit of its own: it does not wait for the one that is out. Never a third.
  */
-Test(storage_link, a_second_beat_begins_beside_the_first_when_many_wait)
+Test(storage_link, a_second_round_begins_beside_the_first_when_many_wait)
 {
-    struct room room;
+    struct fixture fixture;
     struct storage_link_step steps[3];
 
-    log_room_open(&room, 6);
-    log_room_fill(&room);
+    log_fixture_open(&fixture, 6);
+    log_fixture_fill(&fixture);
     steps_init(steps);
-    uint8_t first = storage_link_small_out(room.link, &steps[0], 40);
-    flush_turn(&room);
-    cr_expect_not(storage_link_may_close(room.link, &steps[1], 20), "not enough");
-    cr_expect(storage_link_may_close(room.link, &steps[2], 20), "enough with the other one's");
+    uint8_t first = storage_link_small_out(fixture.link, &steps[0], 40);
+    flush_turn(&fixture);
+    cr_expect_not(storage_link_may_close(fixture.link, &steps[1], 20), "not enough");
+    cr_expect(storage_link_may_close(fixture.link, &steps[2], 20), "enough with the other one's");
     cr_expect_eq(asked_again, 1, "which goes along");
-    uint8_t second = storage_link_small_out(room.link, &steps[2], 20);
+    uint8_t second = storage_link_small_out(fixture.link, &steps[2], 20);
     cr_expect_neq(second, first);
-    cr_expect_eq(storage_link_small_out(room.link, &steps[1], 20), second);
-    flush_turn(&room);
-    cr_expect_not(storage_link_may_close(room.link, &steps[0], 1000), "two are out");
-    cr_expect_eq(storage_link_small_out(room.link, &steps[0], 1), 0, "closed for another reason");
-    storage_link_small_in(room.link, &steps[0], first);
-    cr_expect(storage_link_may_close(room.link, &steps[0], 1000));
+    cr_expect_eq(storage_link_small_out(fixture.link, &steps[1], 20), second);
+    flush_turn(&fixture);
+    cr_expect_not(storage_link_may_close(fixture.link, &steps[0], 1000), "two are out");
+    cr_expect_eq(
+        storage_link_small_out(fixture.link, &steps[0], 1), 0, "closed for another reason");
+    storage_link_small_in(fixture.link, &steps[0], first);
+    cr_expect(storage_link_may_close(fixture.link, &steps[0], 1000));
     for (unsigned i = 0; i < 3; i++)
-        storage_link_leave(room.link, &steps[i]);
-    log_room_close(&room);
+        storage_link_leave(fixture.link, &steps[i]);
+    log_fixture_close(&fixture);
 }
 
 Test(storage_link, a_silent_shard_holds_the_others_back_once)
 {
-    struct room room;
+    struct fixture fixture;
     struct storage_link_step steps[3];
 
-    log_room_open(&room, 4);
-    log_room_fill(&room);
+    log_fixture_open(&fixture, 4);
+    log_fixture_fill(&fixture);
     steps_init(steps);
-    uint8_t silent = storage_link_small_out(room.link, &steps[0], 1);
-    flush_turn(&room);
-    cr_expect_not(storage_link_may_close(room.link, &steps[1], 1));
-    run_us(&room, 20000);
+    uint8_t silent = storage_link_small_out(fixture.link, &steps[0], 1);
+    flush_turn(&fixture);
+    cr_expect_not(storage_link_may_close(fixture.link, &steps[1], 1));
+    run_us(&fixture, 20000);
     cr_expect_eq(asked_again, 1);
-    cr_expect(storage_link_may_close(room.link, &steps[1], 1));
-    uint8_t beat = storage_link_small_out(room.link, &steps[1], 1);
-    flush_turn(&room);
-    storage_link_small_in(room.link, &steps[1], beat);
-    cr_expect(storage_link_may_close(room.link, &steps[2], 1), "the first one does not count");
-    storage_link_small_in(room.link, &steps[0], silent); /* late, and nobody minds */
+    cr_expect(storage_link_may_close(fixture.link, &steps[1], 1));
+    uint8_t round = storage_link_small_out(fixture.link, &steps[1], 1);
+    flush_turn(&fixture);
+    storage_link_small_in(fixture.link, &steps[1], round);
+    cr_expect(storage_link_may_close(fixture.link, &steps[2], 1), "the first one does not count");
+    storage_link_small_in(fixture.link, &steps[0], silent); /* late, and nobody minds */
     for (unsigned i = 0; i < 3; i++)
-        storage_link_leave(room.link, &steps[i]);
-    log_room_close(&room);
+        storage_link_leave(fixture.link, &steps[i]);
+    log_fixture_close(&fixture);
 }
 
-Test(storage_link, large_beats_wait_for_their_like_and_small_ones_for_nothing)
+Test(storage_link, large_rounds_wait_for_their_like_and_small_ones_for_nothing)
 {
-    struct room room;
+    struct fixture fixture;
     struct storage_link_step steps[3];
 
-    log_room_open(&room, 5);
-    log_room_fill(&room);
+    log_fixture_open(&fixture, 5);
+    log_fixture_fill(&fixture);
     for (unsigned records = 1; records <= 64; records *= 4) {
         steps_init(steps);
         for (unsigned i = 0; i < 40; i++) { /* until it is usual */
-            storage_link_leave(room.link, &steps[0]);
-            run_us(&room, 5000);
+            storage_link_leave(fixture.link, &steps[0]);
+            run_us(&fixture, 5000);
             cr_assert(
-                storage_link_may_close(room.link, &steps[0], records), "nothing is usual yet");
-            uint8_t beat = storage_link_small_out(room.link, &steps[0], records);
-            run_us(&room, 400);
-            storage_link_small_in(room.link, &steps[0], beat);
+                storage_link_may_close(fixture.link, &steps[0], records), "nothing is usual yet");
+            uint8_t round = storage_link_small_out(fixture.link, &steps[0], records);
+            run_us(&fixture, 400);
+            storage_link_small_in(fixture.link, &steps[0], round);
         }
         bool is_large = records > 8;
-        cr_expect_eq(storage_link_may_close(room.link, &steps[1], 1), !is_large, "%u", records);
+        cr_expect_eq(storage_link_may_close(fixture.link, &steps[1], 1), !is_large, "%u", records);
         if (!is_large)
             continue;
-        cr_expect(storage_link_may_close(room.link, &steps[2], records), "enough has come");
+        cr_expect(storage_link_may_close(fixture.link, &steps[2], records), "enough has come");
         cr_expect_eq(asked_again, 1, "and the first one may go along");
-        storage_link_leave(room.link, &steps[1]);
-        cr_expect_not(storage_link_may_close(room.link, &steps[1], 1));
-        run_us(&room, 2000);
+        storage_link_leave(fixture.link, &steps[1]);
+        cr_expect_not(storage_link_may_close(fixture.link, &steps[1], 1));
+        run_us(&fixture, 2000);
         cr_expect_eq(asked_again, 2, "it has waited long enough");
-        cr_expect(storage_link_may_close(room.link, &steps[1], 1));
+        cr_expect(storage_link_may_close(fixture.link, &steps[1], 1));
         for (unsigned i = 0; i < 3; i++)
-            storage_link_leave(room.link, &steps[i]);
+            storage_link_leave(fixture.link, &steps[i]);
     }
-    log_room_close(&room);
+    log_fixture_close(&fixture);
 }
 
-static void open_with_part(struct room *room, uint64_t seed, struct storage_link_part *part)
+static void open_with_part(struct fixture *fixture, uint64_t seed, struct storage_link_part *part)
 {
-    log_room_open(room, seed);
-    log_room_fill(room);
-    room->fake->append_rpc_count = 0;
+    log_fixture_open(fixture, seed);
+    log_fixture_fill(fixture);
+    fixture->fake->append_rpc_count = 0;
     *part = (struct storage_link_part){ .node = fake_node(0),
-        .append = { .segment = room->fake->segments[0].row.id,
-            .owner = room->owner,
-            .epoch = room->fake->segments[0].row.id.epoch },
+        .append = { .segment = fixture->fake->segments[0].row.id,
+            .owner = fixture->owner,
+            .epoch = fixture->fake->segments[0].row.id.epoch },
         .done = on_announced };
 }
 
 Test(storage_link, parts_wait_for_blocks_that_are_with_a_worker)
 {
-    struct room room;
+    struct fixture fixture;
     struct storage_link_part part;
 
-    open_with_part(&room, 6, &part);
-    storage_link_packs(room.link);
-    storage_link_packs(room.link);
-    storage_link_append(room.link, &part);
-    run_us(&room, 1000);
-    cr_expect_eq(room.fake->append_rpc_count, 0);
-    storage_link_packed(room.link);
-    run_us(&room, 1000);
-    cr_expect_eq(room.fake->append_rpc_count, 0);
-    storage_link_packed(room.link);
-    run_us(&room, 1000000);
-    cr_expect_eq(room.fake->append_rpc_count, 1);
-    log_room_close(&room);
+    open_with_part(&fixture, 6, &part);
+    storage_link_packs(fixture.link);
+    storage_link_packs(fixture.link);
+    storage_link_append(fixture.link, &part);
+    run_us(&fixture, 1000);
+    cr_expect_eq(fixture.fake->append_rpc_count, 0);
+    storage_link_packed(fixture.link);
+    run_us(&fixture, 1000);
+    cr_expect_eq(fixture.fake->append_rpc_count, 0);
+    storage_link_packed(fixture.link);
+    run_us(&fixture, 1000000);
+    cr_expect_eq(fixture.fake->append_rpc_count, 1);
+    log_fixture_close(&fixture);
 }
 
 /* Many shards are busy with large blocks: before one is packed the next one has begun. */
 Test(storage_link, parts_do_not_wait_for_ever_newer_blocks)
 {
-    struct room room;
+    struct fixture fixture;
     struct storage_link_part part;
 
-    open_with_part(&room, 7, &part);
-    storage_link_packs(room.link);
-    storage_link_append(room.link, &part);
+    open_with_part(&fixture, 7, &part);
+    storage_link_packs(fixture.link);
+    storage_link_append(fixture.link, &part);
     for (unsigned i = 0; i < 100; i++) {
-        run_us(&room, 1000);
-        storage_link_packs(room.link);
-        storage_link_packed(room.link);
+        run_us(&fixture, 1000);
+        storage_link_packs(fixture.link);
+        storage_link_packed(fixture.link);
         if (i == 3)
-            cr_expect_eq(room.fake->append_rpc_count, 0, "blocks of its own turn go with it");
+            cr_expect_eq(fixture.fake->append_rpc_count, 0, "blocks of its own turn go with it");
         if (i == 10)
-            cr_expect_eq(room.fake->append_rpc_count, 1);
+            cr_expect_eq(fixture.fake->append_rpc_count, 1);
     }
-    storage_link_packed(room.link);
-    run_us(&room, 1000000);
-    cr_expect_eq(room.fake->append_rpc_count, 1);
-    log_room_close(&room);
+    storage_link_packed(fixture.link);
+    run_us(&fixture, 1000000);
+    cr_expect_eq(fixture.fake->append_rpc_count, 1);
+    log_fixture_close(&fixture);
 }

@@ -22,7 +22,7 @@ static void begin(uint32_t serving)
     pools_init(&pools, &rules, 1, nodes, NODES);
 }
 
-/* A letter for each of the first nodes: serving, dedicated, relaying, barred, or - */
+/* A letter for each of the first nodes: serving, dedicated, forwarding, barred, or - */
 static const char *run(uint64_t tps, unsigned seconds)
 {
     static char text[7];
@@ -62,7 +62,7 @@ Test(pools, out_at_once_and_in_after_the_window)
     cr_assert_str_eq(run(0, 30), "srr---");
     cr_assert_not(pool_names_has(&pools.desired, 2));
     provisions = false;
-    cr_assert_str_eq(run(1001, 1), "ssr---", "one that relays is taken back");
+    cr_assert_str_eq(run(1001, 1), "ssr---", "one that forwards is taken back");
 }
 
 Test(pools, traffic_at_the_edge_does_not_flap)
@@ -84,10 +84,10 @@ Test(pools, no_more_nodes_than_shards_or_allowed)
     cr_assert_str_eq(run(90000, 3), "ssss--");
     cr_assert_eq(pools.reason, POOL_OUT_BOUNDED);
     cr_assert_eq(pools_stop(&pools), CAPACITY_STOP_MAX_COMPUTE);
-    cr_assert_eq(pools_room_tps(&pools), 0);
+    cr_assert_eq(pools_space_tps(&pools), 0);
     cr_assert_str_eq(run(3500, 40), "ssss--");
     cr_assert_eq(pools_stop(&pools), 0);
-    cr_assert_eq(pools_room_tps(&pools), 500);
+    cr_assert_eq(pools_space_tps(&pools), 500);
 }
 
 Test(pools, a_provisioner_that_starts_nothing)

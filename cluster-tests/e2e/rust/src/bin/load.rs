@@ -73,7 +73,7 @@ impl Run {
                     self.sent.lock().unwrap().insert(n);
                     self.write(format!(r#""t":"sent","n":{n}"#));
                 }
-                Err(error) => self.write(format!(r#""t":"doubt","n":{n},"text":"{}""#, text(error))),
+                Err(error) => self.write(format!(r#""t":"uncertain","n":{n},"text":"{}""#, text(error))),
             }
             tokio::time::sleep(self.pause).await;
         }
@@ -92,7 +92,7 @@ impl Run {
         self.left.lock().unwrap().remove(&n);
         match consumer.ack(view).await {
             Ok(_) => self.write(format!(r#""t":"acked","n":{n},{stands}"#)),
-            Err(error) => self.write(format!(r#""t":"ack-doubt","n":{n},{stands},"text":"{}""#, text(error))),
+            Err(error) => self.write(format!(r#""t":"ack-uncertain","n":{n},{stands},"text":"{}""#, text(error))),
         }
     }
 

@@ -23,7 +23,7 @@
             .cut_at_boot = true                                                                    \
         }                                                                                          \
     }
-#define DOUBT(of, length, suspect, lac)                                                            \
+#define UNVERIFIED(of, length, suspect, lac)                                                       \
     {                                                                                              \
         .is_there = true, .result = {                                                              \
             .durable_length = length,                                                              \
@@ -33,7 +33,7 @@
             .health = of                                                                           \
         }                                                                                          \
     }
-#define NO_ROOM(length, lac)                                                                       \
+#define NO_SPACE(length, lac)                                                                      \
     {                                                                                              \
         .is_there = true, .is_full = true, .result = {                                             \
             .durable_length = length,                                                              \
@@ -56,7 +56,7 @@ static const struct {
     struct log_recover recover;
     enum log_recover_verdict want;
     uint64_t length;
-    bool is_doubtful;
+    bool is_unverified;
 } cases[] = {
     { "one, nothing yet", { 1, 1, false, false, .replies = { SILENT } }, LOG_RECOVER_WAIT, 0,
         false },
@@ -70,9 +70,10 @@ static const struct {
         5, false },
     { "one, cut below its lac", { 1, 1, true, true, .replies = { CUT(4, 5) } }, LOG_RECOVER_SUSPECT,
         0, false },
-    { "one, limbo", { 1, 1, false, false, .replies = { DOUBT(STORAGE_LIMBO, 5, 5, 5) } },
+    { "one, limbo", { 1, 1, false, false, .replies = { UNVERIFIED(STORAGE_LIMBO, 5, 5, 5) } },
         LOG_RECOVER_SEAL, 5, true },
-    { "one, corrupt tail", { 1, 1, false, false, .replies = { DOUBT(STORAGE_CORRUPT, 5, 7, 5) } },
+    { "one, corrupt tail",
+        { 1, 1, false, false, .replies = { UNVERIFIED(STORAGE_CORRUPT, 5, 7, 5) } },
         LOG_RECOVER_SUSPECT, 0, false },
     { "three, one answered", { 3, 2, true, true, .replies = { CLEAN(5, 5), SILENT, SILENT } },
         LOG_RECOVER_WAIT, 0, false },
@@ -88,24 +89,24 @@ static const struct {
     { "three, the tail is on one",
         { 3, 2, true, true, .replies = { CLEAN(6, 5), CLEAN(5, 5), SILENT } }, LOG_RECOVER_COPY, 6,
         false },
-    { "three, the tail is on one, one of the others has room",
-        { 3, 2, true, true, .replies = { CLEAN(6, 5), NO_ROOM(5, 5), CLEAN(4, 4) } },
+    { "three, the tail is on one, one of the others has space",
+        { 3, 2, true, true, .replies = { CLEAN(6, 5), NO_SPACE(5, 5), CLEAN(4, 4) } },
         LOG_RECOVER_COPY, 6, false },
-    { "three, no room for the tail that is on one",
-        { 3, 2, true, true, .replies = { CLEAN(6, 4), NO_ROOM(5, 4), NO_ROOM(4, 4) } },
+    { "three, no space for the tail that is on one",
+        { 3, 2, true, true, .replies = { CLEAN(6, 4), NO_SPACE(5, 4), NO_SPACE(4, 4) } },
         LOG_RECOVER_SEAL, 5, false },
-    { "three, no room, and who is away may have the tail",
-        { 3, 2, true, true, .replies = { CLEAN(6, 5), NO_ROOM(5, 5), SILENT } }, LOG_RECOVER_WAIT,
+    { "three, no space, and who is away may have the tail",
+        { 3, 2, true, true, .replies = { CLEAN(6, 5), NO_SPACE(5, 5), SILENT } }, LOG_RECOVER_WAIT,
         0, false },
-    { "three, no room, and who is gone may have had it",
-        { 3, 2, true, true, .replies = { CLEAN(6, 5), NO_ROOM(5, 5), DEAD } }, LOG_RECOVER_WAIT, 0,
+    { "three, no space, and who is gone may have had it",
+        { 3, 2, true, true, .replies = { CLEAN(6, 5), NO_SPACE(5, 5), DEAD } }, LOG_RECOVER_WAIT, 0,
         false },
-    { "three, no room, and one lost some of what it had",
-        { 3, 2, true, true, .replies = { CLEAN(6, 5), NO_ROOM(5, 5), CUT(5, 5) } },
+    { "three, no space, and one lost some of what it had",
+        { 3, 2, true, true, .replies = { CLEAN(6, 5), NO_SPACE(5, 5), CUT(5, 5) } },
         LOG_RECOVER_COPY, 6, false },
-    { "three, no room, and one does not know what it had",
+    { "three, no space, and one does not know what it had",
         { 3, 2, true, true,
-            .replies = { CLEAN(6, 5), NO_ROOM(5, 5), DOUBT(STORAGE_LIMBO, 5, 5, 5) } },
+            .replies = { CLEAN(6, 5), NO_SPACE(5, 5), UNVERIFIED(STORAGE_LIMBO, 5, 5, 5) } },
         LOG_RECOVER_WAIT, 0, false },
     { "three, one cut: waits long for the third",
         { 3, 2, true, false, .replies = { CUT(5, 4), CLEAN(5, 4), SILENT } }, LOG_RECOVER_WAIT, 0,
@@ -120,17 +121,18 @@ static const struct {
         { 3, 2, true, true, .replies = { CLEAN(5, 7), CLEAN(5, 4), CLEAN(5, 4) } },
         LOG_RECOVER_SUSPECT, 0, false },
     { "three, one limbo and one silent",
-        { 3, 2, true, true, .replies = { DOUBT(STORAGE_LIMBO, 5, 5, 5), CLEAN(5, 5), SILENT } },
+        { 3, 2, true, true,
+            .replies = { UNVERIFIED(STORAGE_LIMBO, 5, 5, 5), CLEAN(5, 5), SILENT } },
         LOG_RECOVER_WAIT, 0, false },
     { "three, one clean of all three",
         { 3, 2, true, true,
-            .replies = { DOUBT(STORAGE_LIMBO, 5, 5, 5), CLEAN(5, 5),
-                DOUBT(STORAGE_CORRUPT, 3, 5, 3) } },
+            .replies = { UNVERIFIED(STORAGE_LIMBO, 5, 5, 5), CLEAN(5, 5),
+                UNVERIFIED(STORAGE_CORRUPT, 3, 5, 3) } },
         LOG_RECOVER_SEAL, 5, true },
     { "three, one clean, below a suspect length",
         { 3, 2, true, true,
-            .replies = { DOUBT(STORAGE_LIMBO, 5, 5, 5), CLEAN(5, 5),
-                DOUBT(STORAGE_CORRUPT, 3, 6, 3) } },
+            .replies = { UNVERIFIED(STORAGE_LIMBO, 5, 5, 5), CLEAN(5, 5),
+                UNVERIFIED(STORAGE_CORRUPT, 3, 6, 3) } },
         LOG_RECOVER_SUSPECT, 0, false },
 };
 
@@ -138,15 +140,15 @@ Test(log_recover, verdicts)
 {
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         uint64_t length = 0;
-        bool is_doubtful = false;
+        bool is_unverified = false;
         enum log_recover_verdict verdict =
-            log_recover_decide(&cases[i].recover, &length, &is_doubtful);
+            log_recover_decide(&cases[i].recover, &length, &is_unverified);
 
         cr_expect_eq(verdict, cases[i].want, "%s: %d", cases[i].name, (int)verdict);
         if (verdict != cases[i].want || verdict != LOG_RECOVER_SEAL)
             continue;
         cr_expect_eq(length, cases[i].length, "%s", cases[i].name);
-        cr_expect_eq(is_doubtful, cases[i].is_doubtful, "%s", cases[i].name);
+        cr_expect_eq(is_unverified, cases[i].is_unverified, "%s", cases[i].name);
     }
 }
 
@@ -155,10 +157,10 @@ Test(log_recover, equal_lengths_with_different_chains_freeze)
     struct log_recover recover = { 3, 2, true, true,
         .replies = { CLEAN(5, 5), CLEAN(5, 5), CLEAN(4, 4) } };
     uint64_t length;
-    bool is_doubtful;
+    bool is_unverified;
 
     recover.replies[1].result.chain = 99;
-    cr_expect_eq(log_recover_decide(&recover, &length, &is_doubtful), LOG_RECOVER_FROZEN);
+    cr_expect_eq(log_recover_decide(&recover, &length, &is_unverified), LOG_RECOVER_FROZEN);
 }
 
 #define DOWN                                                                                       \
@@ -175,11 +177,11 @@ static const struct {
     { "two removed, the third is whole",
         { 3, 2, true, true, .replies = { CLEAN(5, 5), DEAD, DEAD } }, LOG_RECOVER_WAIT,
         LOG_RECOVER_GIVE_UP, 5 },
-    { "one in doubt, one removed",
-        { 3, 2, true, true, .replies = { DOUBT(STORAGE_LIMBO, 7, 7, 5), CLEAN(5, 5), DEAD } },
+    { "one unverified, one removed",
+        { 3, 2, true, true, .replies = { UNVERIFIED(STORAGE_LIMBO, 7, 7, 5), CLEAN(5, 5), DEAD } },
         LOG_RECOVER_WAIT, LOG_RECOVER_COPY, 7 },
     { "the same, and copied",
-        { 3, 2, true, true, .replies = { DOUBT(STORAGE_LIMBO, 7, 7, 5), CLEAN(7, 5), DEAD } },
+        { 3, 2, true, true, .replies = { UNVERIFIED(STORAGE_LIMBO, 7, 7, 5), CLEAN(7, 5), DEAD } },
         LOG_RECOVER_WAIT, LOG_RECOVER_GIVE_UP, 7 },
     { "all answer, less than was acknowledged",
         { 3, 2, true, true, .replies = { CLEAN(5, 7), CLEAN(5, 4), CLEAN(5, 4) } },
@@ -205,8 +207,8 @@ static const struct {
     { "nothing was lost after all",
         { 3, 2, true, true, .replies = { CLEAN(7, 7), CLEAN(7, 7), DEAD } }, LOG_RECOVER_SEAL,
         LOG_RECOVER_SEAL, 7 },
-    { "one removed, no room on the other",
-        { 3, 2, true, true, .replies = { CLEAN(7, 5), NO_ROOM(5, 5), DEAD } }, LOG_RECOVER_WAIT,
+    { "one removed, no space on the other",
+        { 3, 2, true, true, .replies = { CLEAN(7, 5), NO_SPACE(5, 5), DEAD } }, LOG_RECOVER_WAIT,
         LOG_RECOVER_WAIT, 7 },
     { "one, below its own lac", { 1, 1, true, true, .replies = { CLEAN(5, 6) } },
         LOG_RECOVER_SUSPECT, LOG_RECOVER_GIVE_UP, 5 },
@@ -219,14 +221,14 @@ Test(log_recover, accepted_losses)
     for (size_t i = 0; i < ARRAY_COUNT(losses); i++) {
         struct log_recover recover = losses[i].recover;
         uint64_t length = 0;
-        bool is_doubtful;
-        enum log_recover_verdict verdict = log_recover_decide(&recover, &length, &is_doubtful);
+        bool is_unverified;
+        enum log_recover_verdict verdict = log_recover_decide(&recover, &length, &is_unverified);
 
         cr_expect_eq(verdict, losses[i].without, "%s: %d", losses[i].name, (int)verdict);
         recover.is_accepted = true;
         recover.accepted_length = 5;
         length = 0;
-        verdict = log_recover_decide(&recover, &length, &is_doubtful);
+        verdict = log_recover_decide(&recover, &length, &is_unverified);
         cr_expect_eq(verdict, losses[i].want, "%s: %d", losses[i].name, (int)verdict);
         cr_expect_eq(length, losses[i].length, "%s: %d", losses[i].name, (int)length);
     }
@@ -237,10 +239,10 @@ Test(log_recover, an_accepted_loss_chooses_no_side)
     struct log_recover recover = { 3, 2, true, true, .replies = { CLEAN(5, 6), CLEAN(5, 6), DEAD },
         true, 5 };
     uint64_t length;
-    bool is_doubtful;
+    bool is_unverified;
 
     recover.replies[1].result.chain = 99;
-    cr_expect_eq(log_recover_decide(&recover, &length, &is_doubtful), LOG_RECOVER_FROZEN);
+    cr_expect_eq(log_recover_decide(&recover, &length, &is_unverified), LOG_RECOVER_FROZEN);
 }
 
 Test(log_recover, what_a_person_has_to_know)
@@ -283,7 +285,7 @@ static struct log_recover_reply reply_of(
  * below what a quorum has acknowledged, but where an operator is told. Method: all of them. */
 Test(log_recover, no_end_below_what_was_acknowledged)
 {
-    uint32_t sealed = 0, without_room = 0;
+    uint32_t sealed = 0, without_space = 0;
 
     for (uint32_t n = 0; n < 4 * 4 * 4 * 4 * 8 * 2 * FATES * FATES * FATES; n++) {
         const uint64_t had[3] = { n % 4, n / 4 % 4, n / 16 % 4 };
@@ -294,7 +296,7 @@ Test(log_recover, no_end_below_what_was_acknowledged)
         uint64_t acknowledged = u64_max(low, u64_min(high, had[2])), length = 0;
         uint64_t lac = n / 2048 % 2 == 0 ? 0 : acknowledged;
         struct log_recover recover = { 3, 2, true, true, .replies = { { 0 } } };
-        bool is_doubtful;
+        bool is_unverified;
         uint32_t faults = 0;
 
         for (unsigned i = 0; i < 3; i++) {
@@ -304,14 +306,15 @@ Test(log_recover, no_end_below_what_was_acknowledged)
             recover.replies[i] = reply_of(fate[i], (full >> i & 1) != 0, had[i],
                 is_faulty ? u64_min(n / 64 % 4, had[i]) : 0, lac);
         }
-        if (faults > 1 || log_recover_decide(&recover, &length, &is_doubtful) != LOG_RECOVER_SEAL ||
-            is_doubtful)
+        if (faults > 1 ||
+            log_recover_decide(&recover, &length, &is_unverified) != LOG_RECOVER_SEAL ||
+            is_unverified)
             continue;
         sealed++;
-        without_room += length < u64_max(high, had[2]);
+        without_space += length < u64_max(high, had[2]);
         cr_assert_geq(length, acknowledged, "%u: had %lu %lu %lu, fates %u %u %u", n, had[0],
             had[1], had[2], fate[0], fate[1], fate[2]);
     }
     cr_expect_gt(sealed, 1000);
-    cr_expect_gt(without_room, 10);
+    cr_expect_gt(without_space, 10);
 }

@@ -1,5 +1,5 @@
 /* Goal: the durable count is that of the ack quorum, never moves back, never beyond what was sent,
- * and never after a stop; doubtful replicas count for nothing. Method: tables of events. */
+ * and never after a stop; unverified replicas count for nothing. Method: tables of events. */
 #include <criterion/criterion.h>
 
 #include "compute/shard/log/core/log_tail.h"

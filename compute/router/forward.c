@@ -1,0 +1,348 @@
+/* Calls of this node to others: each is in forwarder->calls while its rpc is out. Interests are in
+ * forward_interest.c. */
+#include "base/assert.h"
+#include "base/list.h"
+#include "base/text.h"
+#include "compute/compute_node.h"
+#include "compute/router/forward_private.h"
+#include "compute/router/forward_read_codec.h"
+#include "compute/router/router_kind.h"
+#include "net/rpc_peers.h"
+
+#define FORWARD_STALE_MS     200
+#define FORWARD_LOOK_MS      50
+#define FORWARD_TELL_MS      UINT64_C(5000)
+#define FORWARD_INFLIGHT_MAX 65536
+#define FORWARD_ARENA_BYTES  (64u << 20)
+#define FORWARD_NODES_MAX    1024u /* as many as a cluster has */
+
+static void forward_on_timer(struct env_timer *timer);
+
+void forward_look_later(struct forwarder *forwarder)
+{
+    if (forwarder->is_timing || forwarder->is_stopping)
+        return;
+    forwarder->is_timing = true;
+    env_timer_after_ms(forwarder->env, &forwarder->timer, FORWARD_LOOK_MS, forward_on_timer);
+}
+
+struct owned {
+    struct uuid node;
+    bool is_owner;
+};
+
+static void owned_visit(const struct view_shard *shard, void *context)
+{
+    struct owned *owned = (struct owned *)context;
+
+    owned->is_owner |= uuid_equal(shard->row.owner.node, owned->node);
+}
+
+/* Compute nodes come and go, each with a uuid of its own. One that metadata called lost is worth an
+ * attempt only while it may still serve a shard: see can_ask() in router.c. If it comes back, it
+ * registers again, and its row says so. */
+static bool forward_has_left(const struct forwarder *forwarder, struct uuid uuid)
+{
+    const struct view_node *row = cluster_view_node(forwarder->node->view, uuid);
+    struct owned owned = { .node = uuid };
+
+    if (row != NULL && row->state != META_NODE_LOST)
+        return false;
+    cluster_view_shards(forwarder->node->view, owned_visit, &owned);
+    return !owned.is_owner;
+}
+
+/* Each attempt that fails is told, too. */
+static void forward_on_state(struct uuid node, bool is_up, void *context)
+{
+    struct forwarder *forwarder = (struct forwarder *)context;
+
+    if (!is_up && forward_has_left(forwarder, node))
+        rpc_peers_forget(forwarder->peers, node);
+    compute_node_look_again(forwarder->node);
+}
+
+struct forwarder *forward_create(struct compute_node *node)
+{
+    struct forwarder *forwarder = (struct forwarder *)mem_alloc(node->env->mem, sizeof(*forwarder));
+    const struct rpc_peers_options options = { .env = node->env,
+        .tls = node->tls_internal,
+        .role = TLS_ROLE_COMPUTE,
+        .inflight_limit = FORWARD_INFLIGHT_MAX,
+        .cluster = node->cluster,
+        .on_state = forward_on_state,
+        .context = forwarder };
+
+    forwarder->node = node;
+    forwarder->env = node->env;
+    forwarder->peers = rpc_peers_create(&options);
+    return forwarder;
+}
+
+static void forward_on_closed(void *context)
+{
+    struct forwarder *forwarder = (struct forwarder *)context;
+
+    forwarder->peers = NULL;
+    forwarder->done(forwarder->context);
+}
+
+void forward_stop(struct forwarder *forwarder, void (*done)(void *context), void *context)
+{
+    ASSERT(!forwarder->is_stopping);
+    forwarder->is_stopping = true;
+    forwarder->done = done;
+    forwarder->context = context;
+    env_timer_stop(forwarder->env, &forwarder->timer);
+    rpc_peers_close(forwarder->peers, forward_on_closed, forwarder);
+}
+
+void forward_destroy(struct forwarder *forwarder)
+{
+    ASSERT(forwarder->peers == NULL);
+    ASSERT(forwarder->calls == NULL);
+    ASSERT(forwarder->interests == NULL);
+    mem_free(forwarder->env->mem, forwarder);
+}
+
+/* ---- where ----------------------------------------------------------------------------------- */
+
+static void forward_connect(struct forwarder *forwarder, const struct view_node *row)
+{
+    struct env_address address;
+
+    if (forwarder->is_stopping || row->role != META_ROLE_COMPUTE ||
+        uuid_equal(row->uuid, forwarder->node->uuid) ||
+        text_parse_address(bytes_from_text(row->rpc), address.host, sizeof(address.host),
+            &address.port) != STATUS_OK)
+        return;
+    rpc_peers_node(forwarder->peers, row->uuid, &address);
+}
+
+/* The rows of nodes that left stay. */
+void forward_on_node(struct forwarder *forwarder, const struct view_node *row)
+{
+    if (row->state != META_NODE_LOST)
+        forward_connect(forwarder, row);
+}
+
+bool forward_is_up(const struct forwarder *forwarder, struct uuid node)
+{
+    return !forwarder->is_stopping && rpc_peers_is_up(forwarder->peers, node);
+}
+
+bool forward_is_down(const struct forwarder *forwarder, struct uuid node)
+{
+    return forwarder->is_stopping || rpc_peers_is_down(forwarder->peers, node);
+}
+
+/* ---- calls ----------------------------------------------------------------------------------- */
+
+static void call_forget(struct forward_call *call)
+{
+    DL_DELETE(call->forwarder->calls, call);
+    call->forwarder = NULL;
+}
+
+static void call_on_answer(struct rpc_call *rpc)
+{
+    struct forward_call *call = CONTAINER_OF(rpc, struct forward_call, rpc);
+    struct forwarder *forwarder = call->forwarder;
+    enum status status = rpc->status;
+    const struct router_answer *answer = router_kind_answer(call->op, status);
+    struct arena arena;
+
+    arena_init(&arena, forwarder->env->mem, FORWARD_ARENA_BYTES);
+    if (answer != NULL && answer->decode(rpc->answer, &arena, call->op) != STATUS_OK) {
+        LOG_EVENT(forwarder->env, LOG_ERROR, "relay_answer.invalid", "method=%u bytes=%zu",
+            rpc->method, rpc->answer.size_bytes);
+        status = STATUS_DISCONNECTED; /* whatever it was, the outcome is not known */
+    }
+    if (status == STATUS_UNAVAILABLE && !forward_is_up(forwarder, call->node))
+        status = STATUS_NOT_OWNER; /* it never left this node */
+    if (status_class(status) == STATUS_CLASS_UNCERTAIN)
+        forwarder->node->metrics.forward_uncertain_count++;
+    call->op->status = status;
+    call_forget(call);
+    call->op->done(call->op);
+    arena_deinit(&arena);
+}
+
+static void call_on_ending(struct env_timer *timer)
+{
+    struct forward_call *call = CONTAINER_OF(timer, struct forward_call, ending);
+
+    call->op->done(call->op);
+}
+
+/* Ends without an answer. */
+static void call_end(struct forward_call *call, enum status status)
+{
+    struct env *env = call->forwarder->env;
+
+    rpc_peers_cancel(call->forwarder->peers, call->node, &call->rpc);
+    call->op->status = status;
+    call_forget(call);
+    env_timer_after_ms(env, &call->ending, 0, call_on_ending);
+}
+
+void forward_submit(struct forwarder *forwarder, struct forward_call *call, struct uuid node,
+    struct shard_id shard, struct shard_op *op, uint64_t deadline_ns)
+{
+    const struct router_kind *kind = router_kind_of(op);
+    uint8_t small[FORWARD_READ_BYTES];
+    size_t size_bytes = kind->request.bytes != NULL ? kind->request.bytes(op) : sizeof(small);
+    uint8_t *buffer = size_bytes <= sizeof(small)
+                          ? small
+                          : (uint8_t *)mem_realloc(forwarder->env->mem, NULL, size_bytes);
+    struct writer out = writer_make(buffer, size_bytes);
+
+    ASSERT(!forwarder->is_stopping);
+    kind->request.encode(&out, shard, op);
+    ASSERT(!out.failed);
+    *call = (struct forward_call){ .op = op,
+        .forwarder = forwarder,
+        .node = node,
+        .shard = shard,
+        .rpc = { .method = kind->method,
+            .payload = writer_slice(&out),
+            .deadline_ns = deadline_ns,
+            .done = call_on_answer } };
+    DL_APPEND(forwarder->calls, call);
+    forwarder->node->metrics.forward_count++;
+    rpc_peers_call(forwarder->peers, node, &call->rpc);
+    if (buffer != small)
+        mem_free(forwarder->env->mem, buffer);
+}
+
+void forward_cancel(struct forward_call *call)
+{
+    const struct router_kind *kind = router_kind_of(call->op);
+
+    if (call->forwarder == NULL || kind->cancel_status == NULL)
+        return;
+    enum status status = kind->cancel_status(call->op);
+    if (status != STATUS_OK)
+        call_end(call, status);
+}
+
+/* ---- words ----------------------------------------------------------------------------------- */
+
+struct forward_word {
+    struct forwarder *forwarder;
+    struct rpc_call rpc;
+};
+
+static void word_on_answer(struct rpc_call *rpc)
+{
+    struct forward_word *word = CONTAINER_OF(rpc, struct forward_word, rpc);
+
+    mem_free(word->forwarder->env->mem, word);
+}
+
+void forward_tell(
+    struct forwarder *forwarder, struct uuid node, uint16_t method, struct bytes payload)
+{
+    if (!forward_is_up(forwarder, node))
+        return;
+    struct forward_word *word =
+        (struct forward_word *)mem_alloc(forwarder->env->mem, sizeof(*word));
+
+    word->forwarder = forwarder;
+    word->rpc = (struct rpc_call){ .method = method,
+        .payload = payload,
+        .deadline_ns = env_now_ns(forwarder->env) + FORWARD_TELL_MS * 1000000u,
+        .done = word_on_answer };
+    rpc_peers_call(forwarder->peers, node, &word->rpc);
+}
+
+struct owners {
+    struct compute_node *node;
+    struct uuid nodes[FORWARD_NODES_MAX];
+    unsigned count;
+};
+
+static void add_owner(const struct view_shard *row, void *context)
+{
+    struct owners *owners = (struct owners *)context;
+    struct uuid owner = row->row.owner.node;
+
+    if (uuid_is_zero(owner) || uuid_equal(owner, owners->node->uuid) ||
+        owners->count == FORWARD_NODES_MAX)
+        return;
+    for (unsigned i = 0; i < owners->count; i++) {
+        if (uuid_equal(owners->nodes[i], owner))
+            return;
+    }
+    if (forward_is_up(owners->node->forwarder, owner))
+        owners->nodes[owners->count++] = owner;
+}
+
+void forward_tell_clients(struct forwarder *forwarder, const struct forward_clients *clients)
+{
+    struct owners owners = { .node = forwarder->node };
+    struct mem *mem = forwarder->env->mem;
+
+    cluster_view_shards(owners.node->view, add_owner, &owners);
+    if (owners.count == 0)
+        return;
+    size_t size_bytes = forward_read_codec_clients_bytes(clients);
+    uint8_t *buffer = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
+    struct writer out = writer_make(buffer, size_bytes);
+    forward_read_codec_clients(&out, clients);
+    ASSERT(!out.failed);
+    for (unsigned i = 0; i < owners.count; i++)
+        forward_tell(forwarder, owners.nodes[i], FORWARD_CLIENTS, writer_slice(&out));
+    mem_free(mem, buffer);
+}
+
+/* ---- what changes ---------------------------------------------------------------------------- */
+
+/* A later owner is there: who was asked before may be paused. What it knows it says soon. */
+void forward_on_shard(struct forwarder *forwarder, const struct view_shard *row)
+{
+    uint64_t now_ns = env_now_ns(forwarder->env);
+    struct forward_call *call;
+
+    if (uuid_is_zero(row->row.owner.node))
+        return;
+    const struct view_node *owner = cluster_view_node(forwarder->node->view, row->row.owner.node);
+    if (owner != NULL) /* lost before we heard of it, and serving all the same */
+        forward_connect(forwarder, owner);
+    forward_interest_follow(forwarder, row);
+    DL_FOREACH(forwarder->calls, call)
+    {
+        if (call->shard.value != row->row.id.value || call->stale_at_ns != 0 ||
+            uuid_equal(call->node, row->row.owner.node))
+            continue;
+        call->stale_at_ns = now_ns + FORWARD_STALE_MS * 1000000u;
+        forward_look_later(forwarder);
+    }
+}
+
+static void end_stale(struct forwarder *forwarder)
+{
+    uint64_t now_ns = env_now_ns(forwarder->env);
+    struct forward_call *call, *next;
+
+    DL_FOREACH_SAFE(forwarder->calls, call, next)
+    {
+        if (call->stale_at_ns == 0)
+            continue;
+        if (now_ns < call->stale_at_ns) {
+            forward_look_later(forwarder);
+            continue;
+        }
+        forwarder->node->metrics.forward_uncertain_count++;
+        call_end(call, STATUS_DISCONNECTED);
+    }
+}
+
+static void forward_on_timer(struct env_timer *timer)
+{
+    struct forwarder *forwarder = CONTAINER_OF(timer, struct forwarder, timer);
+
+    forwarder->is_timing = false;
+    end_stale(forwarder);
+    forward_interest_place_lost(forwarder);
+}

@@ -1,0 +1,343 @@
+/* One request is one forward_op, in service->ops until it is answered:
+ *
+ *   WAITING (the shard is on its way here) <--> RUNNING --> answered, gone
+ *
+ * An operation that its shard has taken goes its way even if the caller is gone: then its answer is
+ * dropped. Interests are taken back. */
+#include "compute/router/forward_service.h"
+
+#include "base/assert.h"
+#include "base/list.h"
+#include "compute/compute_node.h"
+#include "compute/router/entrance.h"
+#include "compute/membership.h"
+#include "compute/router/forward_read_codec.h"
+#include "compute/renewal.h"
+#include "compute/router/router_kind.h"
+#include "compute/metering.h"
+#include "compute/shard_reports.h"
+#include "net/rpc_server.h"
+
+#define SEND_HOLD_MS            250u
+#define FORWARD_REQUESTS_MAX    65536
+#define FORWARD_INTERESTS_MAX   (FORWARD_REQUESTS_MAX / 4 * 3) /* parked polls of other nodes */
+#define FORWARD_OP_ARENA_BYTES  (64u << 20)
+#define FORWARD_OP_ATTEMPTS_MAX 64
+#define FORWARD_WAIT_MS_MAX     20000 /* for a request without a deadline */
+
+enum forward_op_state { OP_WAITING, OP_RUNNING };
+
+struct forward_op {
+    uint64_t begun_ns;
+    struct forward_service *service;
+    struct rpc_request *request;
+    struct shard_id shard;
+    uint8_t state;
+    uint32_t attempt_count;
+    uint32_t *interest_count; /* of its instance, where it is an interest that counts */
+    struct compute_wait wait;
+    struct arena arena;
+    union {
+        union router_any_op any;
+        struct shard_interest interest; /* of FORWARD_INTEREST */
+    };
+    struct forward_op *prev, *next;
+};
+
+struct forward_service {
+    struct compute_node *node; /* borrowed */
+    struct env *env;
+    struct rpc_server *server; /* NULL: closed */
+    struct forward_op *ops;
+    uint32_t interest_count; /* of ops */
+    uint32_t tenant_interest_counts[COMPUTE_TENANT_SLOTS];
+    bool is_closing;
+    void (*closed)(void *context);
+    void *context;
+};
+
+static void op_step(struct forward_op *op);
+
+/* ---- answers --------------------------------------------------------------------------------- */
+
+static void op_answer(struct forward_op *op, enum status status, struct bytes payload)
+{
+    struct forward_service *service = op->service;
+
+    if (op->interest_count != NULL) {
+        service->interest_count--;
+        --*op->interest_count;
+    }
+    rpc_request_answer(op->request, status, payload);
+    DL_DELETE(service->ops, op);
+    arena_deinit(&op->arena);
+    mem_free(service->env->mem, op);
+}
+
+/* An outcome that another attempt may change: the shard was given up before anything happened. */
+static bool op_again(struct forward_op *op, enum status status)
+{
+    if (status_class(status) != STATUS_CLASS_REROUTE || op->request->is_cancelled ||
+        ++op->attempt_count >= FORWARD_OP_ATTEMPTS_MAX)
+        return false;
+    op_step(op);
+    return true;
+}
+
+static void op_answer_with(struct forward_op *op, const struct router_answer *answer)
+{
+    const struct shard_op *head = &op->any.head;
+    struct mem *mem = op->service->env->mem;
+    uint8_t small[FORWARD_READ_BYTES];
+    size_t size_bytes = answer->bytes != NULL ? answer->bytes(head) : sizeof(small);
+    uint8_t *buffer =
+        size_bytes <= sizeof(small) ? small : (uint8_t *)mem_realloc(mem, NULL, size_bytes);
+    struct writer out = writer_make(buffer, size_bytes);
+
+    answer->encode(&out, head);
+    ASSERT(!out.failed);
+    op_answer(op, head->status, writer_slice(&out));
+    if (buffer != small)
+        mem_free(mem, buffer);
+}
+
+static void op_on_done(struct shard_op *head)
+{
+    struct forward_op *op = (struct forward_op *)head->context;
+    const struct router_kind *kind = router_kind_of(head);
+    const struct router_answer *answer = router_kind_answer(head, head->status);
+
+    if (op_again(op, head->status))
+        return;
+    if (answer != NULL)
+        op_answer_with(op, answer);
+    else if (kind->pads_failures)
+        op_answer_with(op, kind->answer);
+    else
+        op_answer(op, head->status, BYTES_NONE);
+}
+
+static void op_on_ready(struct shard_interest *interest)
+{
+    op_answer((struct forward_op *)interest->context, STATUS_OK, BYTES_NONE);
+}
+
+/* ---- steps ----------------------------------------------------------------------------------- */
+
+static void op_submit(struct forward_op *op, struct shard *shard)
+{
+    if (op->request->method == FORWARD_INTEREST)
+        shard_interest_add(shard, &op->interest);
+    else
+        entrance_submit(
+            op->service->node, shard, op->shard, &op->any.head, op->request->deadline_ns);
+}
+
+/* It is here, or on its way here. */
+static bool op_is_ours(const struct forward_op *op)
+{
+    const struct view_shard *row = cluster_view_shard(op->service->node->view, op->shard);
+
+    return row != NULL && uuid_equal(row->row.desired, op->service->node->uuid);
+}
+
+static void op_on_wait(struct compute_wait *wait)
+{
+    op_step((struct forward_op *)wait->context);
+}
+
+static void op_step(struct forward_op *op)
+{
+    struct compute_node *node = op->service->node;
+    struct shard *shard = compute_node_shard(node, op->shard);
+    uint64_t now_ns = env_now_ns(node->env);
+    uint64_t until_ns = op->request->deadline_ns != 0
+                            ? op->request->deadline_ns
+                            : now_ns + (uint64_t)FORWARD_WAIT_MS_MAX * 1000000u;
+
+    /* It may have been sent here for balance alone, by a node that has a shard that serves. */
+    if (op->any.head.kind == SHARD_OP_SEND && op->request->method != FORWARD_INTEREST &&
+        cluster_view_is_elastic(node->view))
+        until_ns = u64_min(until_ns, op->begun_ns + SEND_HOLD_MS * UINT64_C(1000000));
+    op->state = OP_RUNNING;
+    if (shard != NULL) {
+        op_submit(op, shard);
+        return;
+    }
+    if (!op_is_ours(op) || op->service->is_closing || node->is_stopping || now_ns >= until_ns) {
+        op_answer(op, STATUS_NOT_OWNER, BYTES_NONE);
+        return;
+    }
+    op->state = OP_WAITING;
+    op->wait = (struct compute_wait){ .until_ns = until_ns, .done = op_on_wait, .context = op };
+    compute_node_wait(node, &op->wait);
+}
+
+static void op_on_cancel(struct rpc_request *request)
+{
+    struct forward_op *op = (struct forward_op *)request->context;
+
+    if (op->state == OP_WAITING) {
+        compute_node_wait_cancel(&op->wait);
+        op_answer(op, STATUS_CANCELLED, BYTES_NONE);
+    } else if (request->method == FORWARD_INTEREST) {
+        shard_interest_remove(&op->interest);
+        op_answer(op, STATUS_CANCELLED, BYTES_NONE);
+    } else {
+        entrance_cancel(op->service->node, &op->any.head);
+    }
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+static enum status op_decode(struct forward_op *op)
+{
+    const struct rpc_request *request = op->request;
+
+    if (request->method == FORWARD_INTEREST) {
+        op->interest.ready = op_on_ready;
+        op->interest.context = op;
+        return forward_codec_interest_decode(
+            request->payload, &op->arena, &op->shard, &op->interest);
+    }
+    op->any.head.done = op_on_done;
+    op->any.head.context = op;
+    return router_kind_decode(request->method, request->payload, &op->arena, &op->shard, &op->any);
+}
+
+/* What another gateway heard of clients. */
+static void service_on_clients(struct rpc_request *request, void *context)
+{
+    struct forward_service *service = (struct forward_service *)context;
+    struct forward_clients clients;
+    struct arena arena;
+
+    arena_init(&arena, service->env->mem, FORWARD_OP_ARENA_BYTES);
+    enum status status = forward_read_codec_clients_decode(request->payload, &arena, &clients);
+    if (status == STATUS_OK)
+        renewal_take(service->node, &clients);
+    arena_deinit(&arena);
+    rpc_request_answer(request, status, BYTES_NONE);
+}
+
+/* As at the public port, an instance gets half while there are others. */
+static enum status op_count_interest(struct forward_op *op)
+{
+    struct forward_service *service = op->service;
+    const struct view_shard *row = cluster_view_shard(service->node->view, op->shard);
+    uint32_t *count =
+        &service
+             ->tenant_interest_counts[row == NULL ? 0
+                                                  : row->row.instance.value % COMPUTE_TENANT_SLOTS];
+
+    if (service->interest_count >= FORWARD_INTERESTS_MAX ||
+        (*count >= FORWARD_INTERESTS_MAX / 2 &&
+            cluster_view_instance_count(service->node->view) > 1))
+        return STATUS_OVERLOAD;
+    op->interest_count = count;
+    service->interest_count++;
+    ++*count;
+    return STATUS_OK;
+}
+
+static void service_on_request(struct rpc_request *request, void *context)
+{
+    struct forward_service *service = (struct forward_service *)context;
+    struct forward_op *op;
+
+    if (service->is_closing) {
+        rpc_request_answer(request, STATUS_NOT_OWNER, BYTES_NONE);
+        return;
+    }
+    op = (struct forward_op *)mem_alloc(service->env->mem, sizeof(*op));
+    op->service = service;
+    op->request = request;
+    op->begun_ns = env_turn_ns(service->env);
+    op->state = OP_RUNNING;
+    arena_init(&op->arena, service->env->mem, FORWARD_OP_ARENA_BYTES);
+    DL_APPEND(service->ops, op);
+    request->context = op;
+    request->on_cancel = op_on_cancel;
+    membership_used(service->node->membership);
+    service->node->metrics.forward_served_count += request->method != FORWARD_INTEREST;
+    enum status status = op_decode(op);
+    if (status == STATUS_OK && request->method == FORWARD_INTEREST)
+        status = op_count_interest(op);
+    if (status != STATUS_OK)
+        op_answer(op, status, BYTES_NONE);
+    else
+        op_step(op);
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+enum status forward_service_open(struct compute_node *node, const struct env_address *address,
+    struct forward_service **out, uint32_t *holder_pid)
+{
+    struct rpc_server_options options = { .env = node->env,
+        .address = *address,
+        .tls = node->tls_internal,
+        .inflight_limit = FORWARD_REQUESTS_MAX };
+    struct forward_service *service =
+        (struct forward_service *)mem_alloc(node->env->mem, sizeof(*service));
+
+    memcpy(options.cluster_uuid, node->cluster.bytes, sizeof(options.cluster_uuid));
+    service->node = node;
+    service->env = node->env;
+    enum status status = rpc_server_open(&options, &service->server, holder_pid);
+    if (status != STATUS_OK) {
+        mem_free(node->env->mem, service);
+        return status;
+    }
+    for (uint16_t method = 0; (method = router_kind_next_method(method)) != 0;)
+        rpc_server_handle(
+            service->server, method, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
+    rpc_server_handle(
+        service->server, FORWARD_INTEREST, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
+    rpc_server_handle(
+        service->server, FORWARD_CLIENTS, 1u << TLS_ROLE_COMPUTE, service_on_clients, service);
+    shard_reports_serve(service->server, node);
+    metering_serve(node->metering, service->server);
+    *out = service;
+    return STATUS_OK;
+}
+
+void forward_service_address(struct forward_service *service, struct env_address *out)
+{
+    rpc_server_address(service->server, out);
+}
+
+void forward_service_shard_gone(struct forward_service *service, const struct shard *shard)
+{
+    struct forward_op *op, *next;
+
+    DL_FOREACH_SAFE(service->ops, op, next)
+    {
+        if (op->state != OP_RUNNING || op->request->method != FORWARD_INTEREST ||
+            op->interest.shard != shard)
+            continue;
+        shard_interest_remove(&op->interest);
+        op_answer(op, STATUS_NOT_OWNER, BYTES_NONE);
+    }
+}
+
+static void service_on_closed(void *context)
+{
+    struct forward_service *service = (struct forward_service *)context;
+    void (*closed)(void *context) = service->closed;
+    void *closed_context = service->context;
+
+    ASSERT(service->ops == NULL);
+    mem_free(service->env->mem, service);
+    closed(closed_context);
+}
+
+void forward_service_close(
+    struct forward_service *service, void (*closed)(void *context), void *context)
+{
+    ASSERT(!service->is_closing);
+    service->is_closing = true;
+    service->closed = closed;
+    service->context = context;
+    rpc_server_close(service->server, service_on_closed, service);
+}

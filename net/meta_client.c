@@ -1,0 +1,572 @@
+/* Typed calls to the metadata service. One rpc client per address; a call goes to the address that
+ * is believed to lead and moves on when it does not. What may be repeated is repeated with the same
+ * request id, so that the service answers a command that had happened with its first answer.
+ *
+ * A call ends inside the callback of its last attempt, because the answer's bytes live no longer.
+ * It is therefore decided there whether there is time for another one.
+ *
+ * The watch is one streamed call at a time: asking (from the index reached, in its history, or from
+ * nothing) ->
+ * items -> ended -> waiting -> asking the next address. A stream that is silent for
+ * WATCH_SILENCE_MS is given up: META_WATCH_TIME comes every 500 ms. */
+#include "net/meta_client.h"
+
+#include "base/assert.h"
+#include "base/list.h"
+#include "base/text.h"
+
+#define ATTEMPT_MS_MAX   2000u /* then somebody else is asked */
+#define RENEW_MS_MAX     400u /* a leader that hangs must not make us look silent to the next one */
+#define BACKOFF_MS_MIN   20u
+#define BACKOFF_MS_MAX   80u /* an election is soon over */
+#define TOLD_ATTEMPTS    4   /* so often a word of who leads is followed at once */
+#define TOLD_NS          1000000u
+#define WATCH_BACKOFF_MS 100u
+#define WATCH_DOUBLINGS  6u /* of the back-off, while what comes cannot be read */
+#define WATCH_SILENCE_MS 3000u
+#define WATCH_SAID_NS    60000000000u /* the same reason is said once in that time */
+
+struct meta_client_watcher {
+    const struct meta_client_watch_handlers *handlers; /* borrowed; NULL: no watch */
+    bool with_secrets;
+    bool asking;          /* `call` is in flight */
+    bool in_snapshot;     /* between BEGIN and END */
+    uint64_t index;       /* reached; 0: nothing yet */
+    uint64_t history;     /* of it */
+    uint64_t whole_index; /* the last that was reached, also while a snapshot is broken off */
+    uint32_t target;
+    uint32_t refused_count; /* streams in a row that could not be read */
+    enum status said;       /* why, as logged last */
+    uint64_t said_at_ns;
+    struct rpc_call call;
+    struct env_timer timer; /* asking: silence; else: when to ask again */
+};
+
+struct meta_client {
+    struct env *env;
+    struct meta_client_options options;
+    struct rpc_client *clients[META_CLIENT_ADDRESSES_MAX];
+    bool is_down[META_CLIENT_ADDRESSES_MAX]; /* refused, or lost and not back yet */
+    uint32_t client_count;                   /* not closed yet */
+    uint32_t leader;                         /* index of the address that is asked first */
+    struct meta_client_call *calls;
+    struct meta_client_watcher watch;
+    bool closing;
+    void (*closed)(void *context);
+    void *closed_context;
+};
+
+static void attempt_begin(struct meta_client_call *call);
+
+/* ---- life -------------------------------------------------------------------------------------
+ */
+
+static void client_on_state(
+    struct rpc_client *client, bool is_up, enum status reason, void *context)
+{
+    struct meta_client *meta = (struct meta_client *)context;
+
+    (void)reason;
+    for (uint32_t i = 0; i < meta->options.address_count; i++) {
+        if (meta->clients[i] == client)
+            meta->is_down[i] = !is_up;
+    }
+}
+
+struct meta_client *meta_client_create(const struct meta_client_options *options)
+{
+    struct meta_client *meta = (struct meta_client *)mem_alloc(options->env->mem, sizeof(*meta));
+
+    ASSERT(options->address_count > 0);
+    ASSERT(options->address_count <= META_CLIENT_ADDRESSES_MAX);
+    meta->env = options->env;
+    meta->options = *options;
+    for (uint32_t i = 0; i < options->address_count; i++) {
+        struct rpc_client_options client = {
+            .env = options->env,
+            .address = options->addresses[i],
+            .tls = options->tls,
+            .expected_role = TLS_ROLE_META,
+            .on_state = client_on_state,
+            .context = meta,
+        };
+
+        memcpy(client.cluster_uuid, options->cluster.bytes, sizeof(client.cluster_uuid));
+        meta->clients[i] = rpc_client_create(&client);
+        meta->client_count++;
+    }
+    return meta;
+}
+
+static void close_if_done(struct meta_client *meta)
+{
+    if (!meta->closing || meta->client_count > 0 || meta->calls != NULL)
+        return;
+    void (*closed)(void *context) = meta->closed;
+    void *context = meta->closed_context;
+
+    mem_free(meta->env->mem, meta);
+    if (closed != NULL)
+        closed(context);
+}
+
+static void client_on_closed(void *context)
+{
+    struct meta_client *meta = (struct meta_client *)context;
+
+    ASSERT(meta->client_count > 0);
+    meta->client_count--;
+    close_if_done(meta);
+}
+
+/* ---- calls ------------------------------------------------------------------------------------
+ */
+
+static void call_finish(struct meta_client_call *call, enum status status)
+{
+    struct meta_client *meta = call->meta;
+
+    env_timer_stop(meta->env, &call->timer);
+    DL_DELETE(meta->calls, call);
+    call->meta = NULL;
+    call->status = status;
+    call->done(call);
+    close_if_done(meta);
+}
+
+static void call_on_timer(struct env_timer *timer)
+{
+    struct meta_client_call *call = CONTAINER_OF(timer, struct meta_client_call, timer);
+
+    call->waiting = false;
+    if (call->meta->closing)
+        call_finish(call, call->uncertain ? STATUS_DISCONNECTED : STATUS_CANCELLED);
+    else
+        attempt_begin(call);
+}
+
+static enum status answer_decode(struct meta_client_call *call, struct bytes payload)
+{
+    struct reader in = { payload };
+
+    switch ((enum meta_method)call->method) {
+    case META_COMMAND:
+        return meta_answer_decode(payload, &call->answer);
+    case META_RENEW:
+        return meta_renew_result_decode(&in, &call->renew_result); /* may have grown at its end */
+    case META_BARRIER:
+        TRY(reader_u64_le(&in, &call->barrier_index));
+        break;
+    case META_STATUS:
+        return meta_status_decode(&in, &call->status_result); /* as well */
+    case META_SHARES:
+    case META_USAGE:
+    case META_IDLE:
+    case META_WAKE:
+    case META_SPACE:
+    case META_STORED:
+    case META_METER:
+    case META_LEDGER:
+        call->result = payload;
+        return STATUS_OK;
+    case META_WATCH:
+        return STATUS_UNSUPPORTED;
+    }
+    return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+/* The next address that is not down: a call to one that is would wait for its next attempt. */
+static uint32_t address_after(const struct meta_client *meta, uint32_t asked)
+{
+    for (uint32_t i = 1; i <= meta->options.address_count; i++) {
+        uint32_t address = (asked + i) % meta->options.address_count;
+
+        if (!meta->is_down[address])
+            return address;
+    }
+    return (asked + 1) % meta->options.address_count;
+}
+
+/* Who leads, by a voter's word (true); otherwise the next address. */
+static bool leader_look_elsewhere(struct meta_client *meta, uint32_t asked, struct bytes hint)
+{
+    char host[ENV_HOST_BYTES_MAX];
+    uint16_t port;
+
+    if (meta->leader != asked)
+        return false; /* another call has moved it already */
+    meta->leader = address_after(meta, asked);
+    if (text_parse_address(hint, host, sizeof(host), &port) != STATUS_OK)
+        return false;
+    for (uint32_t i = 0; i < meta->options.address_count; i++) {
+        const struct env_address *address = &meta->options.addresses[i];
+
+        if (i != asked && !meta->is_down[i] && address->port == port &&
+            strcmp(address->host, host) == 0) {
+            meta->leader = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* May the same call be made again after this outcome? FULL and THROTTLED are for a person to see.
+ */
+static bool outcome_can_repeat(enum status status)
+{
+    switch (status_class(status)) {
+    case STATUS_CLASS_RETRY:
+        return status != STATUS_FULL && status != STATUS_THROTTLED;
+    case STATUS_CLASS_REROUTE:
+        return status == STATUS_NOT_LEADER;
+    case STATUS_CLASS_UNCERTAIN:
+        return true;
+    case STATUS_CLASS_OK:
+    case STATUS_CLASS_FINAL:
+    case STATUS_CLASS_FATAL:
+        return false;
+    }
+    return false;
+}
+
+static uint64_t backoff_ns(struct meta_client *meta, uint32_t attempt_count)
+{
+    uint64_t ms = (uint64_t)BACKOFF_MS_MIN << (attempt_count < 6 ? attempt_count - 1 : 5);
+
+    ms = u64_min(ms, BACKOFF_MS_MAX);
+    return (ms / 2 + env_random(meta->env) % ms) * 1000000u;
+}
+
+static void attempt_on_done(struct rpc_call *rpc)
+{
+    struct meta_client_call *call = CONTAINER_OF(rpc, struct meta_client_call, rpc);
+    struct meta_client *meta = call->meta;
+    enum status status = rpc->status;
+    struct bytes hint = BYTES_NONE;
+
+    if (status == STATUS_OK && answer_decode(call, rpc->answer) != STATUS_OK) {
+        LOG_EVENT(meta->env, LOG_WARN, "meta.answer_unreadable", "method=%u bytes=%zu",
+            call->method, rpc->answer.size_bytes);
+        status = STATUS_DISCONNECTED; /* it may have happened */
+    } else if (status == STATUS_NOT_LEADER) {
+        hint = rpc->answer;
+    } else if (status != STATUS_OK) {
+        /* A refusal's sentence; whoever cannot be reached has none. */
+        if (meta_answer_decode(rpc->answer, &call->answer) != STATUS_OK)
+            memset(&call->answer, 0, sizeof(call->answer));
+    }
+    if (!outcome_can_repeat(status)) {
+        /* FULL says that this attempt did nothing; one before it may have. */
+        bool is_uncertain = call->uncertain && status_class(status) == STATUS_CLASS_RETRY;
+
+        call_finish(call, is_uncertain ? STATUS_TIMEOUT : status);
+        return;
+    }
+    if (status_class(status) == STATUS_CLASS_UNCERTAIN)
+        call->uncertain = true;
+    if (meta->closing) {
+        call_finish(call, call->uncertain ? STATUS_DISCONNECTED : STATUS_CANCELLED);
+        return;
+    }
+    bool is_reached = rpc->answer.size_bytes > 0 && status != STATUS_NOT_LEADER;
+    bool is_told = !is_reached && leader_look_elsewhere(meta, call->target, hint);
+    uint64_t again_ns = env_now_ns(meta->env) + (is_told && call->attempt_count < TOLD_ATTEMPTS
+                                                        ? TOLD_NS
+                                                        : backoff_ns(meta, call->attempt_count));
+    if (again_ns >= call->deadline_ns) {
+        call_finish(call, call->uncertain ? STATUS_TIMEOUT : status);
+        return;
+    }
+    call->waiting = true;
+    env_timer_start(meta->env, &call->timer, again_ns, call_on_timer);
+}
+
+/* A clock that waits for a connection, or for a leader, is late when it comes: it is read for each
+ * attempt, and not told where the attempt has to wait. */
+static void renew_encode(const struct meta_client_call *call, struct writer *out)
+{
+    const struct meta_client *meta = call->meta;
+    struct meta_renew renew = call->renew;
+    bool is_up = rpc_client_is_up(meta->clients[meta->leader]);
+
+    if (renew.wall_ms != 0)
+        renew.wall_ms = is_up ? env_wall_ms(meta->env) : 0;
+    if (renew.time_ms != 0)
+        renew.time_ms =
+            is_up ? renew.time_ms + (env_now_ns(meta->env) - call->begun_ns) / 1000000u : 0;
+    meta_renew_encode(out, &renew);
+}
+
+static void payload_encode(const struct meta_client_call *call, struct writer *out)
+{
+    switch ((enum meta_method)call->method) {
+    case META_COMMAND:
+        meta_command_encode(out, &call->command);
+        return;
+    case META_RENEW:
+        renew_encode(call, out);
+        return;
+    case META_BARRIER:
+    case META_STATUS:
+    case META_SHARES: /* the caller has encoded them */
+    case META_USAGE:
+    case META_IDLE:
+    case META_WAKE:
+    case META_SPACE:
+    case META_STORED:
+    case META_METER:
+    case META_LEDGER:
+        return;
+    case META_WATCH:
+        break;
+    }
+    ASSERT(false && "meta_client_call() makes no such call");
+}
+
+static void attempt_begin(struct meta_client_call *call)
+{
+    struct meta_client *meta = call->meta;
+    uint8_t payload[META_COMMAND_BYTES_MAX];
+    struct writer out = writer_make(payload, sizeof(payload));
+    uint64_t now_ns = env_now_ns(meta->env);
+
+    payload_encode(call, &out);
+    if (writer_done(&out) != STATUS_OK) { /* a text of the caller's above NAME_BYTES_MAX */
+        call_finish(call, STATUS_TOO_LARGE);
+        return;
+    }
+    memset(&call->answer, 0, sizeof(call->answer));
+    memset(&call->rpc, 0, sizeof(call->rpc));
+    call->attempt_count++;
+    call->target = meta->leader;
+    call->rpc.method = call->method;
+    call->rpc.payload = call->payload.size_bytes > 0 ? call->payload : writer_slice(&out);
+    uint64_t attempt_ms = call->method == META_RENEW ? RENEW_MS_MAX : ATTEMPT_MS_MAX;
+    call->rpc.deadline_ns = u64_min(call->deadline_ns, now_ns + attempt_ms * 1000000u);
+    call->rpc.done = attempt_on_done;
+    rpc_client_call(meta->clients[call->target], &call->rpc);
+}
+
+void meta_client_call(struct meta_client *meta, struct meta_client_call *call)
+{
+    static const uint8_t none[sizeof(call->command.request)] = { 0 };
+
+    ASSERT(call->method != META_WATCH);
+    ASSERT(call->done != NULL);
+    ASSERT(call->deadline_ns > 0);
+    call->meta = meta;
+    call->begun_ns = env_now_ns(meta->env);
+    call->attempt_count = 0;
+    call->uncertain = false;
+    memset(&call->timer, 0, sizeof(call->timer));
+    if (call->method == META_COMMAND && memcmp(call->command.request, none, sizeof(none)) == 0)
+        env_secret(meta->env, call->command.request, sizeof(call->command.request));
+    DL_APPEND(meta->calls, call);
+    call->waiting = true;
+    env_timer_start(meta->env, &call->timer, env_now_ns(meta->env), call_on_timer);
+}
+
+/* ---- watch ------------------------------------------------------------------------------------
+ */
+
+static void watch_ask(struct meta_client *meta);
+
+static void watch_on_timer(struct env_timer *timer)
+{
+    struct meta_client_watcher *watch = CONTAINER_OF(timer, struct meta_client_watcher, timer);
+    struct meta_client *meta = CONTAINER_OF(watch, struct meta_client, watch);
+
+    if (watch->asking) {
+        LOG_EVENT(meta->env, LOG_WARN, "meta.watch_silent", "index=%llu",
+            (unsigned long long)watch->index);
+        rpc_client_cancel(meta->clients[watch->target], &watch->call);
+        watch->asking = false;
+        watch->target = address_after(meta, watch->target);
+    }
+    watch_ask(meta);
+}
+
+/* The stream has ended or is given up: another voter, a little later. */
+static void watch_retry(struct meta_client *meta)
+{
+    struct meta_client_watcher *watch = &meta->watch;
+    uint64_t ms = WATCH_BACKOFF_MS / 2 + env_random(meta->env) % WATCH_BACKOFF_MS;
+
+    ms <<= u64_min(watch->refused_count, WATCH_DOUBLINGS);
+    ASSERT(!watch->asking);
+    if (watch->in_snapshot)
+        watch->index = 0; /* half a snapshot is nothing to go on from */
+    watch->in_snapshot = false;
+    watch->target = address_after(meta, watch->target);
+    env_timer_after_ms(meta->env, &watch->timer, ms, watch_on_timer);
+}
+
+static void watch_on_done(struct rpc_call *call)
+{
+    struct meta_client *meta = (struct meta_client *)call->context;
+
+    meta->watch.asking = false;
+    if (!meta->closing)
+        watch_retry(meta);
+}
+
+/* Bytes of a peer that make no sense here: nothing of its stream is trusted any more. A row of a
+ * later version comes again each time, until that version is started here. */
+static void watch_refuse(struct meta_client *meta, enum status status)
+{
+    struct meta_client_watcher *watch = &meta->watch;
+    uint64_t now_ns = env_now_ns(meta->env);
+
+    if (status != watch->said || now_ns - watch->said_at_ns >= WATCH_SAID_NS) {
+        LOG_EVENT(meta->env, LOG_WARN, "meta.watch_unreadable", "index=%llu reason=\"%s\"",
+            (unsigned long long)watch->index,
+            status == STATUS_VERSION ? "it is of a later version: start that version here"
+                                     : status_text(status));
+        watch->said = status;
+        watch->said_at_ns = now_ns;
+    }
+    rpc_client_cancel(meta->clients[watch->target], &watch->call);
+    watch->asking = false;
+    watch->in_snapshot = true; /* begin again from nothing */
+    watch_retry(meta);
+    watch->refused_count++;
+}
+
+static bool watch_item_fits(const struct meta_client_watcher *watch, const struct meta_watch *item)
+{
+    if (item->kind != META_WATCH_SNAPSHOT_BEGIN && item->history != watch->history)
+        return false;
+    switch (item->kind) {
+    case META_WATCH_SNAPSHOT_BEGIN: /* in the midst of one too: changes have outrun it */
+        return true;
+    case META_WATCH_ROWS:
+        return watch->in_snapshot || (watch->index > 0 && item->index > watch->index);
+    case META_WATCH_SNAPSHOT_END:
+        return watch->in_snapshot;
+    case META_WATCH_TIME:
+        return watch->in_snapshot || (watch->index > 0 && item->index >= watch->index);
+    }
+    return false;
+}
+
+static void watch_take(struct meta_client_watcher *watch, const struct meta_watch *item)
+{
+    const struct meta_client_watch_handlers *handlers = watch->handlers;
+    struct reader rows = item->rows;
+    bool is_end = item->kind == META_WATCH_SNAPSHOT_END;
+
+    if (item->kind == META_WATCH_SNAPSHOT_BEGIN) {
+        watch->in_snapshot = true;
+        watch->history = item->history;
+        handlers->on_snapshot_begin(handlers->context);
+        return;
+    }
+    for (uint32_t i = 0; i < item->row_count; i++) {
+        struct meta_row row;
+        enum status status = meta_row_decode(&rows, &row);
+
+        ASSERT(status == STATUS_OK); /* meta_watch_decode() has checked them */
+        handlers->on_row(&row, handlers->context);
+    }
+    if (watch->in_snapshot && !is_end)
+        return;
+    watch->in_snapshot = false;
+    watch->refused_count = 0;
+    watch->index = watch->whole_index = item->index;
+    handlers->on_index(item->index, item->time_ms, is_end, handlers->context);
+}
+
+/* The decoder has read every row; this node may be one of the version before (simulation). */
+static MUST_USE enum status watch_read(
+    const struct meta_client *meta, struct bytes payload, struct meta_watch *out)
+{
+    TRY(meta_watch_decode(payload, out));
+    struct reader rows = out->rows;
+    for (uint32_t i = 0; FORMAT_READ(meta->env) < FORMAT_LAST && i < out->row_count; i++) {
+        struct meta_row row;
+
+        TRY(meta_row_decode(&rows, &row));
+        if (meta_row_format(&row) > FORMAT_READ(meta->env))
+            return STATUS_VERSION;
+    }
+    return watch_item_fits(&meta->watch, out) ? STATUS_OK : STATUS_INVALID;
+}
+
+static void watch_on_item(struct rpc_call *call, struct bytes payload)
+{
+    struct meta_client *meta = (struct meta_client *)call->context;
+    struct meta_watch item;
+
+    enum status status = watch_read(meta, payload, &item);
+    if (status != STATUS_OK) {
+        watch_refuse(meta, status);
+        return;
+    }
+    env_timer_after_ms(meta->env, &meta->watch.timer, WATCH_SILENCE_MS, watch_on_timer);
+    watch_take(&meta->watch, &item);
+}
+
+static void watch_ask(struct meta_client *meta)
+{
+    struct meta_client_watcher *watch = &meta->watch;
+    struct meta_watch_request request = { watch->index, watch->with_secrets, watch->history };
+    uint8_t payload[32];
+    struct writer out = writer_make(payload, sizeof(payload));
+
+    if (meta->closing)
+        return;
+    if (watch->in_snapshot)
+        watch->index = 0;
+    /* A history that nobody has brings a snapshot, and the index keeps a voter that is cut off from
+     * giving an older one: what that lacks would be taken for deleted. */
+    if (watch->index == 0)
+        request = (struct meta_watch_request){ watch->whole_index, watch->with_secrets, 0 };
+    watch->in_snapshot = false;
+    meta_watch_request_encode(&out, &request);
+    memset(&watch->call, 0, sizeof(watch->call));
+    watch->call.method = META_WATCH;
+    watch->call.payload = writer_slice(&out);
+    watch->call.on_item = watch_on_item;
+    watch->call.done = watch_on_done;
+    watch->call.context = meta;
+    watch->asking = true;
+    env_timer_after_ms(meta->env, &watch->timer, WATCH_SILENCE_MS, watch_on_timer);
+    rpc_client_call(meta->clients[watch->target], &watch->call);
+}
+
+void meta_client_watch(
+    struct meta_client *meta, const struct meta_client_watch_handlers *handlers, bool with_secrets)
+{
+    ASSERT(meta->watch.handlers == NULL);
+    meta->watch.handlers = handlers;
+    meta->watch.with_secrets = with_secrets;
+    watch_ask(meta);
+}
+
+uint64_t meta_client_watch_index(const struct meta_client *meta)
+{
+    return meta->watch.in_snapshot ? 0 : meta->watch.index;
+}
+
+void meta_client_close(struct meta_client *meta, void (*closed)(void *context), void *context)
+{
+    struct meta_client_call *call;
+    uint64_t now_ns = env_now_ns(meta->env);
+
+    ASSERT(!meta->closing);
+    meta->closing = true;
+    meta->closed = closed;
+    meta->closed_context = context;
+    env_timer_stop(meta->env, &meta->watch.timer);
+    if (meta->watch.asking) {
+        meta->watch.asking = false;
+        rpc_client_cancel(meta->clients[meta->watch.target], &meta->watch.call);
+    }
+    DL_FOREACH(meta->calls, call)
+    {
+        if (call->waiting)
+            env_timer_start(meta->env, &call->timer, now_ns, call_on_timer);
+    }
+    for (uint32_t i = 0; i < meta->options.address_count; i++)
+        rpc_client_close(meta->clients[i], client_on_closed, meta);
+}

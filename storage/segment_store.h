@@ -1,0 +1,268 @@
+/* What a storage node does, without its network: append, fence, read, seal, trim over the journal.
+ * Everything is answered when it is durable.
+ *
+ * Life: create -> recover (reads the disk, writes nothing) -> what meta knows (seals, trims,
+ * epochs)
+ * -> start (journals what recovery found; from here on it serves) -> close. */
+#pragma once
+
+#include "storage/journal.h"
+#include "storage/journal_recover.h"
+#include "storage/core/segment_rules.h"
+#include "storage/volume_file.h"
+
+struct segment_store_options {
+    struct env *env;
+    const char *dir; /* of the volumes; made if it is not there */
+    struct uuid cluster, node, disk;
+    uint64_t incarnation;
+    uint64_t volume_bytes;
+    uint64_t first_volume_bytes;
+    uint64_t queue_bytes_limit;
+    uint64_t read_bytes_limit;        /* of reads in flight together */
+    uint64_t index_bytes_limit;       /* of memory for the places of blocks; 0: none */
+    uint32_t files_limit;             /* of open volumes; 0: VOLUME_FILES_MAX */
+    uint64_t reserve_bytes;           /* of the file system, kept free */
+    uint64_t space_interval_ms;       /* how often space is looked at; 0: never */
+    uint64_t volume_idle_ms;          /* a free volume goes back after it; 0: never */
+    void (*on_failed)(void *context); /* the disk */
+    void *context;
+};
+
+struct segment_store_stats {
+    uint64_t appends, appends_refused, fences, reads, read_bytes, reads_corrupt, reads_failed;
+    uint64_t seals_ignored, cut_at_boot, corrupt_at_boot, unreadable_at_boot;
+    uint64_t moved_bytes, recovered_bytes; /* written: by repair; for an owner that recovers */
+    struct metric_histogram append_ns;
+};
+
+struct segment_store;
+typedef void (*segment_store_cb)(struct segment_store *store, enum status status, void *context);
+
+struct segment_store *segment_store_create(const struct segment_store_options *options);
+/* Of a segment store that is closed, or that was never recovered. */
+void segment_store_destroy(struct segment_store *store);
+/* CORRUPT, DENIED, VERSION, IO: segment_store_error() says it in a sentence. */
+void segment_store_recover(struct segment_store *store, segment_store_cb done, void *context);
+const char *segment_store_error(const struct segment_store *store);
+void segment_store_start(struct segment_store *store, segment_store_cb done, void *context);
+/* It is to be closed when it has started: a start that waits for space ends CANCELLED. */
+void segment_store_stop_waiting(struct segment_store *store);
+/* Commits what is queued (what cannot be any more ends CANCELLED), closes the files. */
+void segment_store_close(struct segment_store *store, segment_store_cb done, void *context);
+
+/* ---- what meta knows: any time after recover ------------------------------------------------- */
+
+/* The fence of a shard is max(journal, meta's epoch) at a boot, and as long as the
+ * unverified state is open. */
+void segment_store_floor(
+    struct segment_store *store, struct shard_id shard, uint64_t epoch, struct owner_id owner);
+void segment_store_seal(
+    struct segment_store *store, struct segment_id id, uint64_t length, uint64_t index);
+/* Log positions below it are not needed; volumes that hold nothing else are used again. */
+void segment_store_trim(struct segment_store *store, struct shard_id shard, uint64_t position);
+/* A tombstone: the segment is deleted (I10). */
+void segment_store_delete(struct segment_store *store, struct segment_id id);
+/* While the cluster's format is the first, a version may come back that would take a moved block
+ * for one that was written again after the unverified state: nothing moves until then. */
+void segment_store_move_hold(struct segment_store *store, bool is_held);
+/* A snapshot of metadata: what it has, between begin and end. What it does not name any more is
+ * deleted at its end. */
+void segment_store_names_begin(struct segment_store *store);
+void segment_store_names_shard(
+    struct segment_store *store, struct shard_id shard, uint64_t epoch, uint32_t next_seq);
+void segment_store_names_segment(struct segment_store *store, struct segment_id id);
+void segment_store_names_end(struct segment_store *store);
+/* Shards of deleted instances (segment_store_shards.c): one that is gone, the highest id of such a
+ * shard, and that all changes of an index were told. Their segments are deleted then, and who
+ * writes to them is FENCED. */
+void segment_store_shards_remove(struct segment_store *store, struct shard_id id);
+void segment_store_shards_deleted_max(struct segment_store *store, uint64_t id);
+void segment_store_shards_settle(struct segment_store *store);
+struct segment_store_expected {
+    struct segment_id id;
+    uint64_t base;
+    uint64_t sealed_length; /* 0: open */
+    uint8_t replica_count;
+    const struct uuid *replicas;
+};
+/* A segment that meta gave to this node before this life. If the journal does not know it, a loss
+ * that the boot found may have been the whole of it: then "nothing" is no answer. */
+void segment_store_unverified_expect(
+    struct segment_store *store, const struct segment_store_expected *what);
+/* The node cannot prove what it holds (restored disk, failed disk): all it has and all it does not
+ * know is LIMBO. Between recover and start. */
+void segment_store_unverified(struct segment_store *store);
+/* Meta has named all of them: what is still unknown was never here. */
+void segment_store_unverified_settle(struct segment_store *store);
+/* Unverified, and meta has not: who appends or fences has to wait. */
+bool segment_store_unverified_is_open(const struct segment_store *store);
+
+/* ---- serving --------------------------------------------------------------------------------- */
+
+struct segment_store_append;
+typedef void (*segment_store_append_cb)(struct segment_store_append *op);
+
+struct segment_store_append {
+    const struct storage_append_part *parts; /* in, borrowed until done() */
+    uint32_t part_count;                     /* in, at most STORAGE_PARTS_MAX */
+    struct storage_append_result *results;   /* out: part_count of them, the caller's memory */
+    bool is_repair;                          /* in: no owner sent it */
+    segment_store_append_cb done;            /* in: last touch */
+    void *context;
+
+    /* private */
+    struct segment_store *store;
+    struct segment_store_part *items;
+    uint32_t pending_count;
+    uint64_t start_ns;
+    struct env_req req;
+};
+
+void segment_store_append(struct segment_store *store, struct segment_store_append *op);
+
+struct segment_store_fence;
+typedef void (*segment_store_fence_cb)(struct segment_store_fence *op);
+
+struct segment_store_fence {
+    const struct storage_fence_part *parts; /* in, borrowed until done() */
+    uint32_t part_count;
+    struct storage_fence_result *results; /* out */
+    segment_store_fence_cb done;
+    void *context;
+
+    /* private */
+    struct segment_store *store;
+    struct segment_store_part *items;
+    uint32_t pending_count;
+    struct env_req req;
+};
+
+void segment_store_fence(struct segment_store *store, struct segment_store_fence *op);
+
+/* The rows of a volume, brought into memory (volume_rows.h). */
+struct segment_store_rows;
+typedef void (*segment_store_rows_cb)(struct segment_store_rows *op);
+
+enum segment_store_rows_step {
+    SEGMENT_STORE_ROWS_FOOTER,
+    SEGMENT_STORE_ROWS_WHOLE, /* the footer is rotten: all of the volume is read */
+    SEGMENT_STORE_ROWS_DISK,  /* does it give anything? */
+    SEGMENT_STORE_ROWS_AGAIN, /* what it did not give */
+};
+
+struct segment_store_rows {
+    struct volume *volume;      /* in */
+    segment_store_rows_cb done; /* in: last touch */
+    void *context;
+    enum status status; /* out: OK, IO, OVERLOAD */
+
+    /* private */
+    struct segment_store *store;
+    enum segment_store_rows_step step;
+    uint64_t size_bytes, read_bytes, step_bytes;
+    uint64_t silent_bytes; /* since the disk gave something */
+    uint8_t *missed;       /* pages of a whole volume that it did not give: a bit for each */
+    bool has_missed;
+    struct volume *other; /* that is read to see whether it gives anything */
+    struct volume_open open;
+    uint8_t *buffer;
+    struct env_req req;
+};
+
+void segment_store_rows_load(struct segment_store *store, struct segment_store_rows *op);
+
+struct segment_store_read;
+typedef void (*segment_store_read_cb)(struct segment_store_read *op);
+
+struct segment_store_read {
+    struct storage_read_request request; /* in */
+    segment_store_read_cb done;          /* in: last touch */
+    void *context;
+    enum status status;                /* out: OK, AGAIN, CORRUPT, NOT_FOUND, IO, OVERLOAD */
+    struct storage_read_result result; /* out; blocks are valid until done() returns */
+
+    /* private */
+    struct segment_store *store;
+    struct segment_id segment;
+    struct volume *volume;
+    uint64_t position, span_bytes;
+    uint32_t count;
+    bool is_repeated;
+    uint8_t *buffer, *answer;
+    struct segment_store_rows rows;
+    struct volume_open open;
+    struct env_req req;
+};
+
+void segment_store_read(struct segment_store *store, struct segment_store_read *op);
+
+/* ---- what is missing of sealed segments ------------------------------------------------------ */
+
+struct segment_store_missing {
+    struct segment_id id;
+    uint64_t index, end;
+    uint8_t replica_count;
+    struct uuid replicas[REPLICAS_MAX];
+    bool is_away; /* in, when it was in vain: one of them could not be asked */
+};
+
+/* A sealed segment that was given to this node: if it never heard of it, all of it is missing. */
+void segment_store_repair_expect(
+    struct segment_store *store, const struct segment_store_expected *what);
+/* What comes after *missing, in the same segment first; all zero: anything. False: nothing, or not
+ * yet. */
+bool segment_store_repair_next(struct segment_store *store, struct segment_store_missing *missing);
+void segment_store_repair_later(
+    struct segment_store *store, struct segment_id id, uint64_t wait_ms);
+/* No replica gives it. The next bad block's turn comes; when all had theirs, they are asked again
+ * after longer and longer waits: each question is a line in their logs. */
+void segment_store_repair_in_vain(
+    struct segment_store *store, const struct segment_store_missing *missing);
+
+struct segment_store_repair;
+typedef void (*segment_store_repair_cb)(struct segment_store_repair *op);
+
+/* Blocks from `index` on, as another replica gave them. */
+struct segment_store_repair {
+    struct segment_store_missing what; /* in */
+    struct bytes blocks;               /* in: whole ones, borrowed until done() */
+    segment_store_repair_cb done;      /* in: last touch */
+    void *context;
+    enum status status; /* out: OK, AGAIN (later), CORRUPT (not what is missing), FULL ... */
+
+    /* private */
+    struct segment_store *store;
+    uint32_t count;
+    struct storage_append_part part;
+    struct storage_append_result result;
+    struct segment_store_append append;
+    struct journal_item item;
+    struct env_req req;
+};
+
+void segment_store_repair(struct segment_store *store, struct segment_store_repair *op);
+
+const struct segment_store_stats *segment_store_stats(const struct segment_store *store);
+const struct journal_stats *segment_store_journal_stats(const struct segment_store *store);
+bool segment_store_is_failed(const struct segment_store *store);
+bool segment_store_is_full(const struct segment_store *store);
+/* A write takes, or just took, JOURNAL_SLOW_NS. */
+bool segment_store_is_slow(const struct segment_store *store);
+/* It holds nearly as many segments as it may. */
+bool segment_store_is_nearly_crowded(const struct segment_store *store);
+bool segment_store_is_nearly_full(const struct segment_store *store);
+/* What new blocks may take, in volumes and beside them. UINT64_MAX: not known. */
+uint64_t segment_store_space_bytes(const struct segment_store *store);
+struct segment_store_gauges {
+    uint32_t segments_max;
+    uint64_t volumes, journal_bytes, queue_bytes, segments, blocks, corrupt_segments, free_bytes;
+    uint64_t filled_bytes, recycled, returned, index_bytes;
+};
+void segment_store_gauges(const struct segment_store *store, struct segment_store_gauges *out);
+/* Simulation compares it with what it knows. */
+struct segment_table *segment_store_table(struct segment_store *store);
+const struct journal_scan *segment_store_scan(const struct segment_store *store);
+/* Its journal's last durable commit; 0: none. */
+uint64_t segment_store_journal_seq(const struct segment_store *store);
+bool segment_store_was_torn(const struct segment_store *store);

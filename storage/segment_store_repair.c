@@ -1,0 +1,292 @@
+/* What this node lacks of sealed segments that were given to it, and how it takes that from another
+ * replica: the end of a short one is appended as from its owner, in the place of a single bad block
+ * a good one is written as one that moves. What does not hang on what is here is refused. */
+#include "base/assert.h"
+#include "storage/segment_store_private.h"
+
+#define OWNER_NS       10000000000u /* so long the segment's owner may still send it */
+#define VAIN_MS        60000u
+#define VAIN_DOUBLINGS 6u /* 64 minutes */
+#define AWAY_DOUBLINGS 2u /* 4 minutes: a replica was not asked, and may have it */
+#define VAIN_ROW       16u
+
+/* Of these nothing is here: they count as empty, and as short. */
+void segment_store_repair_expect(
+    struct segment_store *store, const struct segment_store_expected *what)
+{
+    const struct fence *fence = segment_table_fence(&store->table, what->id.shard);
+
+    if (store->state != SEGMENT_STORE_SERVING || what->sealed_length == 0 ||
+        what->replica_count < 2 || segment_table_find(&store->table, what->id) != NULL ||
+        !segment_store_has_segment_space(store) ||
+        (fence != NULL && what->base + what->sealed_length <= fence->trim))
+        return;
+    /* Its owner may never come: that there was one, of this epoch, is enough to fetch it. */
+    if (fence == NULL || fence->epoch < what->id.epoch)
+        segment_table_raise(
+            &store->table, what->id.shard, what->id.epoch, (struct owner_id){ { { 0 } }, 0 });
+    struct segment *segment = segment_table_add(&store->table, what->id, what->base);
+    segment->replica_count = what->replica_count;
+    memcpy(segment->replicas, what->replicas, sizeof(segment->replicas[0]) * what->replica_count);
+}
+
+static bool is_still(const struct segment *segment)
+{
+    return segment->sealed_length != SEGMENT_OPEN && !segment->is_deleted &&
+           segment->replica_count >= 2 && segment->pending_count == 0;
+}
+
+static bool find_missing(const struct segment *segment, struct segment_store_missing *out)
+{
+    uint64_t tail = u64_min(segment->tail_first, segment->sealed_length);
+
+    if (!is_still(segment))
+        return false;
+    out->index = segment->durable;
+    out->end = segment->sealed_length;
+    if (segment->has_bad) {
+        uint64_t from = u64_max(segment->first, segment->repair_from);
+        uint64_t lost = segment_first_lost(segment, from);
+        uint64_t bad = segment->bad_at >= from ? u64_min(lost, segment->bad_at) : lost;
+
+        if (bad < tail) {
+            out->index = bad;
+            out->end = bad + 1;
+        }
+    }
+    return out->index < out->end;
+}
+
+static void wait_longer(struct segment_store *store, struct segment *segment)
+{
+    segment->repair_from = 0;
+    segment->repair_ns =
+        env_now_ns(store->env) + (VAIN_MS << segment->repair_vain_count) * 1000000ull;
+    if (segment->repair_vain_count < (segment->is_replica_away ? AWAY_DOUBLINGS : VAIN_DOUBLINGS))
+        segment->repair_vain_count++;
+    segment->is_replica_away = false;
+}
+
+static bool is_due(
+    struct segment_store *store, struct segment *segment, struct segment_store_missing *out)
+{
+    uint64_t now_ns = env_now_ns(store->env);
+
+    if (!find_missing(segment, out)) {
+        if (segment->repair_from > 0 && is_still(segment))
+            wait_longer(store, segment);
+        return false;
+    }
+    if (segment->repair_ns == 0)
+        segment->repair_ns = now_ns + OWNER_NS;
+    const struct fence *fence = segment_table_fence(&store->table, segment->id.shard);
+    if (now_ns < segment->repair_ns || fence == NULL || fence->epoch < segment->id.epoch ||
+        segment->base + out->index < fence->trim)
+        return false; /* its owner was never here; or nobody has what was trimmed */
+    out->id = segment->id;
+    out->replica_count = segment->replica_count;
+    memcpy(out->replicas, segment->replicas, sizeof(out->replicas));
+    return true;
+}
+
+bool segment_store_repair_next(struct segment_store *store, struct segment_store_missing *missing)
+{
+    struct segment *segment = segment_table_find(&store->table, missing->id);
+
+    if (store->state != SEGMENT_STORE_SERVING || store->journal.is_failed ||
+        store->journal.is_closing || segment_store_is_nearly_full(store))
+        return false;
+    if (segment != NULL && is_due(store, segment, missing))
+        return true;
+    /* From there on in a circle: those that wait for a replica keep no others waiting. */
+    for (uint32_t i = 0; i < store->table.segment_count; i++) {
+        segment = segment == NULL ? NULL : (struct segment *)segment->hh.next;
+        if (segment == NULL)
+            segment = store->table.segments;
+        if (is_due(store, segment, missing))
+            return true;
+    }
+    return false;
+}
+
+void segment_store_repair_later(struct segment_store *store, struct segment_id id, uint64_t wait_ms)
+{
+    struct segment *segment = segment_table_find(&store->table, id);
+
+    if (segment != NULL)
+        segment->repair_ns = env_now_ns(store->env) + wait_ms * 1000000u;
+}
+
+void segment_store_repair_in_vain(
+    struct segment_store *store, const struct segment_store_missing *missing)
+{
+    struct segment *segment = segment_table_find(&store->table, missing->id);
+
+    if (segment == NULL)
+        return;
+    segment->is_replica_away |= missing->is_away;
+    if (missing->index >= segment->durable) {
+        wait_longer(store, segment);
+        return;
+    }
+    segment->repair_from = missing->index + 1;
+    if (++segment->repair_vain_row % VAIN_ROW == 0) /* a large hole: others' turn */
+        segment_store_repair_later(store, missing->id, VAIN_MS);
+}
+
+static void repair_finish(struct segment_store_repair *op, enum status status)
+{
+    struct segment *segment = segment_table_find(&op->store->table, op->what.id);
+    struct segment_store_missing left;
+
+    op->status = status;
+    if (status == STATUS_OK && segment != NULL)
+        segment->repair_vain_count = 0;
+    if (status == STATUS_OK && segment != NULL && segment->repair_from == 0 &&
+        !find_missing(segment, &left))
+        LOG_EVENT(op->store->env, LOG_INFO, "segment.repaired",
+            "shard=%llu epoch=%llu seq=%u length=%llu", (unsigned long long)segment->id.shard.value,
+            (unsigned long long)segment->id.epoch, segment->id.seq,
+            (unsigned long long)segment->sealed_length);
+    op->done(op);
+}
+
+static void repair_on_refused(struct env_req *req)
+{
+    struct segment_store_repair *op = CONTAINER_OF(req, struct segment_store_repair, req);
+
+    repair_finish(op, op->status);
+}
+
+static void repair_refuse(struct segment_store_repair *op, enum status status)
+{
+    op->status = status;
+    env_defer(op->store->env, &op->req, repair_on_refused);
+}
+
+/* ---- the end --------------------------------------------------------------------------------- */
+
+static void repair_on_appended(struct segment_store_append *append)
+{
+    struct segment_store_repair *op = (struct segment_store_repair *)append->context;
+
+    repair_finish(op, op->result.status);
+}
+
+static void repair_end(struct segment_store_repair *op, const struct segment *segment)
+{
+    const struct fence *fence = segment_table_fence(&op->store->table, segment->id.shard);
+
+    if (fence == NULL || op->what.index != segment->stored) {
+        repair_refuse(op, STATUS_AGAIN);
+        return;
+    }
+    op->part = (struct storage_append_part){ .segment = segment->id,
+        .owner = fence->owner,
+        .epoch = fence->epoch,
+        .first = op->what.index,
+        .count = op->count,
+        .base = segment->base,
+        .chain_prev = segment_chain(segment, segment->stored),
+        .replica_count = segment->replica_count,
+        .blocks = op->blocks };
+    memcpy(op->part.replicas, segment->replicas, sizeof(op->part.replicas));
+    op->append = (struct segment_store_append){ .parts = &op->part,
+        .part_count = 1,
+        .results = &op->result,
+        .is_repair = true,
+        .done = repair_on_appended,
+        .context = op };
+    segment_store_append(op->store, &op->append);
+}
+
+/* ---- one bad block --------------------------------------------------------------------------- */
+
+static void repair_on_moved(struct journal_item *item)
+{
+    struct segment_store_repair *op = (struct segment_store_repair *)item->context;
+    struct segment_store *store = op->store;
+    struct segment *segment = segment_table_find(&store->table, op->what.id);
+
+    store->move.is_busy = false;
+    if (item->status == STATUS_OK)
+        store->stats.moved_bytes += item->blocks.size_bytes;
+    if (item->status == STATUS_OK && segment != NULL) {
+        if (segment->bad_at == op->what.index)
+            segment->bad_at = SEGMENT_NOT_CORRUPT;
+        segment->has_bad =
+            segment->bad_at != SEGMENT_NOT_CORRUPT ||
+            segment_first_lost(segment, 0) < u64_min(segment->tail_first, segment->sealed_length);
+    }
+    repair_finish(op, item->status);
+}
+
+static void repair_block(
+    struct segment_store_repair *op, struct segment *segment, const struct block_header *header)
+{
+    struct segment_store *store = op->store;
+    struct volume *volume;
+    uint32_t chain;
+    enum status status = segment_find_chain(segment, header->index, &chain, &volume);
+
+    if (status == STATUS_AGAIN)
+        segment_store_rows_want(store, volume);
+    if (status == STATUS_OK && header->chain != block_chain(chain, header))
+        status = STATUS_CORRUPT;
+    if (status == STATUS_OK && (store->move.is_busy || store->journal.moving != NULL))
+        status = STATUS_AGAIN;
+    if (status != STATUS_OK) {
+        repair_refuse(op, status);
+        return;
+    }
+    store->move.is_busy = true; /* one at a time in the journal */
+    op->item = (struct journal_item){ .type = JOURNAL_ITEM_MOVE,
+        .segment = segment,
+        .first = header->index,
+        .count = 1,
+        .blocks = op->blocks,
+        .done = repair_on_moved,
+        .context = op };
+    journal_submit(&store->journal, &op->item);
+}
+
+/* As many of the blocks as are wanted, each whole and in its place. */
+static void take_wanted(struct segment_store_repair *op, struct block_header *first)
+{
+    struct bytes rest = op->blocks;
+
+    op->count = 0;
+    while (rest.size_bytes > 0 && op->what.index + op->count < op->what.end) {
+        struct block_header header;
+        size_t block_bytes;
+
+        if (block_verify(rest, &header, &block_bytes) != STATUS_OK ||
+            header.index != op->what.index + op->count ||
+            !segment_equal(header.segment, op->what.id))
+            break;
+        if (op->count++ == 0)
+            *first = header;
+        rest = bytes_after(rest, block_bytes);
+    }
+    op->blocks.size_bytes -= rest.size_bytes;
+}
+
+void segment_store_repair(struct segment_store *store, struct segment_store_repair *op)
+{
+    struct segment *segment = segment_table_find(&store->table, op->what.id);
+    struct segment_store_missing now;
+    struct block_header first;
+
+    op->store = store;
+    take_wanted(op, &first);
+    if (op->count == 0)
+        repair_refuse(op, STATUS_CORRUPT);
+    else if (store->state != SEGMENT_STORE_SERVING || store->journal.is_failed ||
+             store->journal.is_closing || segment == NULL || !find_missing(segment, &now) ||
+             now.index != op->what.index)
+        repair_refuse(op, STATUS_AGAIN); /* it has changed meanwhile */
+    else if (op->what.index < segment->durable)
+        repair_block(op, segment, &first);
+    else
+        repair_end(op, segment);
+}

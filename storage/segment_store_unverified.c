@@ -1,0 +1,126 @@
+/* What this node cannot say "no" to, and how that ends.  A boot that lost something, or a disk that
+ * may be an old one, puts the whole node that is unverified: what it does not know is LIMBO, not
+ * absent (I11). Meta names every segment that was ever given to this node; once it has named all of
+ * before this life, the unverified state is theirs one by one and the node's is over: what is still
+ * unknown was opened since. A segment's own unverified state is about its tail, and ends when a
+ * seal says that nothing is missing. */
+#include "base/assert.h"
+#include "storage/segment_store_private.h"
+#include "storage/journal_write.h"
+
+void segment_store_unverified_expect(
+    struct segment_store *store, const struct segment_store_expected *what)
+{
+    bool is_boot = store->state == SEGMENT_STORE_RECOVERED;
+
+    ASSERT(what->replica_count <= REPLICAS_MAX);
+    if (store->state >= SEGMENT_STORE_CLOSING ||
+        segment_table_find(&store->table, what->id) != NULL)
+        return;
+    if (!is_boot && !store->table.is_unverified)
+        return;
+    if (!journal_write_has_table_space(&store->journal)) {
+        store->is_unlisted = true;
+        return;
+    }
+    struct segment *segment = segment_table_add(&store->table, what->id, what->base);
+    segment->replica_count = what->replica_count;
+    memcpy(segment->replicas, what->replicas, sizeof(segment->replicas[0]) * what->replica_count);
+    segment->suspect_length = what->sealed_length;
+    segment->is_expected = is_boot;
+    if (is_boot)
+        return;
+    segment->health = STORAGE_LIMBO;
+    segment_store_mark(store, segment);
+}
+
+void segment_store_unverified(struct segment_store *store)
+{
+    ASSERT(store->state == SEGMENT_STORE_RECOVERED);
+    store->table.is_unverified = true;
+    for (struct segment *segment = store->table.segments; segment != NULL;
+         segment = (struct segment *)segment->hh.next) {
+        if (segment->health == STORAGE_CLEAN)
+            segment->health = STORAGE_LIMBO;
+    }
+}
+
+/* Where nothing was lost, what the journal does not know was never here. */
+static void forget_expected(struct segment_store *store)
+{
+    struct segment *segment, *next;
+
+    for (segment = store->table.segments; segment != NULL; segment = next) {
+        /* A torn tail hides the beginning of an open one; a seal would say how much is missing. */
+        bool is_cut = store->recover.is_torn && segment->suspect_length == 0;
+
+        next = (struct segment *)segment->hh.next;
+        if (!segment->is_expected)
+            continue;
+        bool is_owed = segment->sealed_length != SEGMENT_OPEN && segment->sealed_length > 0 &&
+                       segment->replica_count > 1;
+
+        if (segment->is_deleted || (!is_cut && !store->table.is_unverified && !is_owed)) {
+            segment_table_remove(&store->table, segment);
+            continue;
+        }
+        if (is_owed &&
+            !store->table.is_unverified) /* it was away all the time: segment_store_repair.c */
+            segment->suspect_length = 0;
+        if (store->table.is_unverified)
+            segment->health = STORAGE_LIMBO;
+        segment->is_expected = false;
+    }
+}
+
+/* What the boot found is durable before anything is served: cuts are remembered until the segment
+ * is sealed, unverified ones until they are settled. */
+static void mark_all(struct segment_store *store)
+{
+    struct segment *segment;
+    bool is_cut = store->recover.is_torn; /* proven for one segment: the others may have lost too */
+
+    if (BUG(store->env, cut_not_remembered))
+        is_cut = false;
+    for (segment = store->table.segments; segment != NULL;
+         segment = (struct segment *)segment->hh.next) {
+        segment_settle_seal(segment);
+        if (is_cut && segment->sealed_length == SEGMENT_OPEN) {
+            segment->is_cut = true;
+            store->stats.cut_at_boot++;
+        }
+        if (segment->health == STORAGE_CORRUPT)
+            store->stats.corrupt_at_boot++;
+        if (segment->is_cut || segment->health != STORAGE_CLEAN)
+            segment_store_mark(store, segment);
+        if (segment->sealed_length != SEGMENT_OPEN && !segment->is_seal_recorded)
+            journal_submit(
+                &store->journal, &segment_store_change(store, JOURNAL_ITEM_SEALED, segment)->item);
+        if (segment->is_deleted || segment->trim_wanted > 0)
+            segment_store_trim_segment(
+                store, segment, segment->is_deleted ? JOURNAL_TRIM_ALL : segment->trim_wanted);
+    }
+    if (store->table.is_unverified)
+        segment_store_mark(store, NULL);
+}
+
+void segment_store_unverified_begin(struct segment_store *store)
+{
+    forget_expected(store);
+    mark_all(store);
+}
+
+bool segment_store_unverified_is_open(const struct segment_store *store)
+{
+    return store->table.is_unverified && !store->is_settled;
+}
+
+void segment_store_unverified_settle(struct segment_store *store)
+{
+    store->is_settled = true;
+    if (!store->table.is_unverified || store->is_unlisted || store->state != SEGMENT_STORE_SERVING)
+        return;
+    /* Not written by itself: the next TABLE says it, and a boot before that asks meta again. */
+    store->table.is_unverified = false;
+    LOG_EVENT(store->env, LOG_INFO, "doubt.settled", "segments=%u", store->table.segment_count);
+}
