@@ -5,3 +5,4 @@ add_subdirectory(flood)
 
 # What perf/instructions counts of a whole compute node.
 tide_bench(bench_node SOURCES perf/instructions_node.c USES tide_sim)
+tide_bench(bench_send SOURCES perf/instructions_send.c USES tide_sim)
