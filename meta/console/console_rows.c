@@ -76,6 +76,8 @@ static bool node_visit(void *context, const struct meta_row *row, struct bytes e
     json_put_text(object, "state",
         name_of(row->node.surplus != META_SURPLUS_NONE ? of_surplus : states, ARRAY_COUNT(states),
             row->node.state));
+    json_put_bool(
+        object, "forwarding", strcmp(json_get_text(object, "state", ""), "relaying") == 0);
     json_put_bytes(object, "version", row->node.version);
     json_append((struct json_value *)context, object);
     return true;

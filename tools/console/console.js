@@ -97,7 +97,7 @@ function showPool(first, last) {
   if (!pool) return;
   byId('pool-note').textContent = pool.provisioner === 'none' ? 'by all instances; advice only, nothing starts nodes' : `by all instances, up to ${pool.maxNodes}`;
   fill('nodes', cluster.nodes.filter(({ role, state }) => role === 'compute' && state !== 'stopped'),
-    ({ name, state }) => element('li', ['serving', 'lost'].find((known) => known === state) ?? '', state === 'serving' ? name : `${name} ${state}`));
+    ({ name, state, forwarding }) => element('li', ['serving', 'lost'].find((known) => known === state) ?? '', state === 'serving' ? name : `${name} ${forwarding ? 'forwarding' : state}`));
   drawWanted(byId('wanted'), pool, first, last);
 }
 

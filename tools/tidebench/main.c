@@ -79,14 +79,15 @@ static void on_phase(bool is_measuring, void *context)
     }
 }
 
-/* As the SDKs' loads write it: cluster-tests/chaos/gaps.js reads them all. */
+/* As the SDKs' loads write it: cluster-tests/chaos/gaps.js reads them all. "doubt" is the
+ * former word for an uncertain send. */
 static void on_answer(bool is_good, uint64_t waited_ns, void *context)
 {
     struct program *program = (struct program *)context;
 
-    (void)fprintf(program->history, "{\"t\":\"%s\",\"at\":%llu,\"waited\":%llu}\n",
+    (void)fprintf(program->history, "{\"t\":\"%s\",\"at\":%llu,\"waited\":%llu%s}\n",
         is_good ? "sent" : "doubt", (unsigned long long)env_wall_ms(program->env),
-        (unsigned long long)(waited_ns / 1000000u));
+        (unsigned long long)(waited_ns / 1000000u), is_good ? "" : ",\"uncertain\":true");
 }
 
 static void on_done(void *context)

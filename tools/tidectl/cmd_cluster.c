@@ -100,6 +100,7 @@ static struct json_value *node_json(
     json_put_text(object, "role", role_name(row->node.role));
     json_put_text(object, "id", id);
     json_put_text(object, "state", state_name(&row->node));
+    json_put_bool(object, "forwarding", strcmp(state_name(&row->node), "relaying") == 0);
     json_put_bytes(object, "address", address_of(row));
     json_put_bytes(object, "http", row->node.http);
     json_put_bytes(object, "version", row->node.version);

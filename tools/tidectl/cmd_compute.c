@@ -70,6 +70,7 @@ static struct json_value *node_json(const struct tool_view *view, const struct m
     json_put_bytes(object, "name", node->name);
     json_put_text(object, "id", id);
     json_put_text(object, "state", state_name(node, holding));
+    json_put_bool(object, "forwarding", strcmp(state_name(node, holding), "relaying") == 0);
     json_put_bool(object, "cordoned", node->mark != META_MARK_NONE);
     json_put_bytes(object, "address", node->advertise);
     json_put_bytes(object, "version", node->version);

@@ -336,7 +336,8 @@ static int send_report(struct sending *sending, uint64_t took_ns)
 
         json_put_u64(object, "sent", sending->sent);
         json_put_u64(object, "failed", sending->failed);
-        json_put_u64(object, "inDoubt", sending->uncertain);
+        json_put_u64(object, "uncertain", sending->uncertain);
+        json_put_u64(object, "inDoubt", sending->uncertain); /* its former name */
         json_put_real(object, "seconds", rounded(seconds));
         json_put_real(object, "perSecond", rounded(rate));
         json_put_real(object, "p50Ms", latency_ms(sending, 50));

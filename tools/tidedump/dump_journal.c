@@ -95,8 +95,10 @@ static void print_table(struct dump *dump, const struct journal_entry *entry)
 
     if (journal_rows_table_decode(&in, &table) != STATUS_OK)
         return;
-    (void)fprintf(dump->out, "  TABLE volumes=%u fences=%u segments=%u doubt=%d\n",
-        table.volume_count, table.fence_count, table.segment_count, table.is_unverified);
+    /* doubt is the former name of unverified. */
+    (void)fprintf(dump->out, "  TABLE volumes=%u fences=%u segments=%u doubt=%d unverified=%d\n",
+        table.volume_count, table.fence_count, table.segment_count, table.is_unverified,
+        table.is_unverified);
     for (uint32_t i = 0; i < table.volume_count; i++) {
         if (journal_rows_volume_decode(&in, &volume) == STATUS_OK)
             (void)fprintf(dump->out, "    volume number=%u generation=%llu footer=%llu\n",
