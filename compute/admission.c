@@ -1,16 +1,61 @@
-/* See admission.h. A send that is not admitted at once is a struct admission_send:
+/* See admission.h. Three parts: the tenants and quotas that are in use here; the decisions on sends
+ * and receives; the reports to the metadata leader.
+ *
+ * A send that is not admitted at once is a struct admission_send:
  *
  *   waiting at the quota that it does not fit --> at the shard
  *                                             \-> ended (its done comes in the next turn)
  *
  * A topic's cap comes first: what it refuses was not offered to the instance, and raises no
- * threshold. Nothing is charged before all quotas admit it. */
-#include "compute/admission_private.h"
+ * threshold. Nothing is charged before all quotas admit it.
+ *
+ * The leader is told a claim for each quota, every 50 ms, and each second of usage when it is over.
+ * One report is in flight at a time. A node without traffic says nothing. One that stops reports on
+ * until its windows are empty: so any leader knows them, and nothing hangs on one last message. */
+#define uthash_malloc(size)    mem_alloc(admission->env->mem, size)
+#define uthash_free(ptr, size) mem_free(admission->env->mem, ptr)
+
+#include "compute/admission.h"
 
 #include "base/assert.h"
+#include "base/hash.h"
 #include "base/list.h"
+#include "compute/compute_node.h"
+#include "compute/core/throttle.h"
+#include "compute/ownership.h"
+#include "compute/shard/shard_meter.h"
+#include "net/meta_client.h"
 
 #define STORE_MS 100u /* of its time are kept for a send that has waited */
+#define REPORT_MS         50u
+#define REPORT_PRESSED_MS 10u /* while shares move */
+#define REPORT_URGENT_MS  4u
+#define REPORT_LIMIT_MS   200u
+#define WEIGHT_MS         200u
+#define QUOTAS_SINCE      7u /* the format from which a leader takes reports */
+#define TENANT_QUOTAS_MAX (QUOTA_CLAIMS_MAX / 4)
+#define ARENA_BYTES       (4u << 20)
+
+/* An instance that had traffic here lately. */
+struct admission_tenant {
+    struct instance_id id;
+    struct capacity capacity;
+    uint32_t send_tps, receive_tps;         /* by it; 0: no quota */
+    struct admission_quota *send, *receive; /* the instance's own, where they are in use */
+    uint32_t quota_count;
+    struct quota_second second; /* that is being counted; 0: none */
+    uint32_t weight;            /* see struct throttle */
+    uint64_t weighed_ms;
+    UT_hash_handle hh;
+};
+
+/* A quota that is in use here. */
+struct admission_quota {
+    struct throttle throttle;
+    struct admission_tenant *tenant;
+    struct admission_send *waiting; /* in the order in which they came */
+    UT_hash_handle hh;
+};
 
 struct admission_send {
     struct shard_send *op;
@@ -21,6 +66,213 @@ struct admission_send {
     struct admission_quota *quota; /* where it waits */
     struct admission_send *prev, *next;
 };
+
+struct admission {
+    struct compute_node *node;
+    struct env *env;
+    struct admission_tenant *tenants, *last; /* `last` was looked up last */
+    struct admission_quota *quotas;
+    uint64_t turn_ns, turn_second; /* the second of cluster time, as of that turn */
+    bool is_stopped;
+    admission_observer observer;
+    void *observer_context;
+
+    /* Sends that wait. */
+    uint32_t waiting_count;
+    struct env_timer waiting_timer;
+    struct admission_send *ended; /* their done comes from `ending` */
+    struct env_req ending;
+    bool is_ending;
+
+    /* Reports. */
+    struct quota_second *seconds; /* complete, and not confirmed by a leader */
+    uint32_t second_count, second_capacity;
+    uint64_t second_serial; /* of seconds[0] */
+    struct env_timer timer;
+    uint64_t due_ms; /* of the timer; 0: it does not run */
+    struct meta_client_call call;
+    uint8_t *payload; /* of the call; NULL: none is in flight */
+    uint64_t serial, reported_ms;
+    uint64_t reported_end; /* serial behind its seconds */
+    bool has_claims;       /* the leader may think so */
+    bool is_pressed, is_urgent;
+    void (*closed)(void *context); /* NULL: admission_close() was not called */
+    void *closed_context;
+    bool is_last; /* the last report has left, or none was needed */
+};
+
+static uint64_t admission_now_ms(const struct admission *admission)
+{
+    return env_turn_ns(admission->env) / 1000000u;
+}
+
+static void on_timer(struct env_timer *timer);
+static void admission_release(struct admission *admission);
+
+static void report_at(struct admission *admission, uint64_t at_ms)
+{
+    if (admission->is_last || (admission->due_ms != 0 && admission->due_ms <= at_ms))
+        return;
+    admission->due_ms = u64_max(at_ms, 1);
+    env_timer_start(admission->env, &admission->timer, at_ms * 1000000u, on_timer);
+}
+
+static uint64_t second_end_ms(const struct admission *admission)
+{
+    return admission_now_ms(admission) + 1001 -
+           cluster_view_leader_ms(admission->node->view) % 1000;
+}
+
+/* A request does not fit its share: the leader hears of it at once. */
+static void report_soon(struct admission *admission)
+{
+    admission->is_urgent = true;
+    if (admission->payload == NULL)
+        report_at(admission, admission->reported_ms + REPORT_URGENT_MS);
+}
+
+/* ---- tenants and their seconds --------------------------------------------------------------- */
+
+static void tenant_set_capacity(struct admission_tenant *tenant, const struct capacity *capacity)
+{
+    tenant->capacity = *capacity;
+    tenant->send_tps = capacity_send_tps(capacity);
+    tenant->receive_tps = capacity_receive_tps(capacity);
+    if (tenant->send != NULL)
+        tenant->send->throttle.limit = tenant->send_tps;
+    if (tenant->receive != NULL)
+        tenant->receive->throttle.limit = tenant->receive_tps;
+}
+
+/* NULL: the view has no such instance. */
+static struct admission_tenant *tenant_find(struct admission *admission, struct instance_id id)
+{
+    struct admission_tenant *tenant = admission->last;
+
+    if (BUG(admission->env, quota_crossed))
+        id.value = 1;
+    if (tenant != NULL && tenant->id.value == id.value)
+        return tenant;
+    HASH_FIND(hh, admission->tenants, &id, sizeof(id), tenant);
+    if (tenant == NULL) {
+        const struct view_instance *instance = cluster_view_instance(admission->node->view, id);
+
+        if (instance == NULL)
+            return NULL;
+        tenant = (struct admission_tenant *)mem_alloc(admission->env->mem, sizeof(*tenant));
+        tenant->id = id;
+        tenant_set_capacity(tenant, &instance->capacity);
+        HASH_ADD(hh, admission->tenants, id, sizeof(id), tenant);
+        report_at(admission, second_end_ms(admission));
+    }
+    admission->last = tenant;
+    return tenant;
+}
+
+static void seconds_forget(struct admission *admission, uint32_t count)
+{
+    if (count == 0)
+        return;
+    admission->second_count -= count;
+    admission->second_serial += count;
+    memmove(admission->seconds, &admission->seconds[count],
+        admission->second_count * sizeof(*admission->seconds));
+}
+
+static void second_close(struct admission *admission, struct admission_tenant *tenant)
+{
+    if (tenant->second.second != 0 && *cluster_view_format(admission->node->view) >= QUOTAS_SINCE) {
+        if (admission->second_count == QUOTA_SECONDS_MAX) /* no leader for long: the oldest go */
+            seconds_forget(admission, QUOTA_SECONDS_MAX / 4);
+        if (admission->second_count == admission->second_capacity) {
+            admission->second_capacity = u32_max(admission->second_capacity * 2, 8);
+            admission->seconds = (struct quota_second *)mem_realloc(admission->env->mem,
+                admission->seconds, admission->second_capacity * sizeof(*admission->seconds));
+        }
+        admission->seconds[admission->second_count++] = tenant->second;
+    }
+    tenant->second = (struct quota_second){ .instance = tenant->id };
+}
+
+/* The second that is being counted. Cluster time stands still within a turn. */
+static struct quota_second *tenant_second(
+    struct admission *admission, struct admission_tenant *tenant)
+{
+    if (admission->turn_ns != env_turn_ns(admission->env)) {
+        admission->turn_ns = env_turn_ns(admission->env);
+        admission->turn_second = cluster_view_leader_ms(admission->node->view) / 1000;
+    }
+    if (tenant->second.second != admission->turn_second) {
+        second_close(admission, tenant);
+        tenant->second.second = admission->turn_second;
+    }
+    return &tenant->second;
+}
+
+static void tenant_drop(struct admission *admission, struct admission_tenant *tenant)
+{
+    if (admission->last == tenant)
+        admission->last = NULL;
+    HASH_DELETE(hh, admission->tenants, tenant);
+    mem_free(admission->env->mem, tenant);
+}
+
+static uint32_t tenant_weight(struct admission *admission, struct admission_tenant *tenant)
+{
+    struct compute_node *node = admission->node;
+    uint64_t now_ms = admission_now_ms(admission);
+    uint32_t here = 0;
+
+    if (tenant->weighed_ms != 0 && now_ms < tenant->weighed_ms + WEIGHT_MS)
+        return tenant->weight;
+    const struct view_instance *instance = cluster_view_instance(node->view, tenant->id);
+    for (uint32_t i = 0; instance != NULL && i < instance->shard_count; i++) {
+        const struct view_shard *row = cluster_view_shard_by_number(node->view, tenant->id, i);
+
+        here += row != NULL && ownership_serving(node->ownership, row->row.id) != NULL;
+    }
+    tenant->weight = here == 0 ? 0 : here * 1000 / instance->shard_count;
+    tenant->weighed_ms = now_ms;
+    return tenant->weight;
+}
+
+/* ---- quotas ---------------------------------------------------------------------------------- */
+
+/* Made if it is not in use yet. NULL: too many are. */
+static struct admission_quota *quota_find(struct admission *admission,
+    struct admission_tenant *tenant, struct quota_key key, uint32_t limit)
+{
+    struct admission_quota *quota;
+
+    HASH_FIND(hh, admission->quotas, &key, sizeof(key), quota);
+    if (quota == NULL) {
+        if (HASH_COUNT(admission->quotas) == QUOTA_CLAIMS_MAX ||
+            tenant->quota_count == TENANT_QUOTAS_MAX)
+            return NULL;
+        quota = (struct admission_quota *)mem_alloc(admission->env->mem, sizeof(*quota));
+        throttle_init(&quota->throttle, key, admission_now_ms(admission));
+        quota->tenant = tenant;
+        tenant->quota_count++;
+        HASH_ADD(hh, admission->quotas, throttle.key, sizeof(key), quota);
+        report_soon(admission);
+    }
+    quota->throttle.limit = limit;
+    return quota;
+}
+
+static void quota_drop(struct admission *admission, struct admission_quota *quota)
+{
+    struct admission_tenant *tenant = quota->tenant;
+
+    ASSERT(quota->waiting == NULL);
+    if (tenant->send == quota)
+        tenant->send = NULL;
+    if (tenant->receive == quota)
+        tenant->receive = NULL;
+    tenant->quota_count--;
+    HASH_DELETE(hh, admission->quotas, quota);
+    mem_free(admission->env->mem, quota);
+}
 
 static void observe(const struct admission *admission, enum admission_event event,
     const struct admission_quota *quota, uint32_t units)
@@ -48,7 +300,7 @@ static struct instance_id instance_of(struct admission *admission, struct shard_
     return row == NULL ? (struct instance_id){ 0 } : row->row.instance;
 }
 
-/* The cap and the instance's quota, where there is one. False: there is no space to keep it. */
+/* The cap and the instance's quota, where there is one. False: too many quotas are in use. */
 static bool find_quotas(struct admission *admission, struct admission_tenant *tenant,
     struct quota_key cap_key, uint32_t cap, struct admission_quota *out[2])
 {
@@ -57,11 +309,11 @@ static bool find_quotas(struct admission *admission, struct admission_tenant *te
     struct admission_quota **own = is_send ? &tenant->send : &tenant->receive;
 
     if (limit != 0 && *own == NULL)
-        *own = admission_report_quota(admission, tenant,
+        *own = quota_find(admission, tenant,
             (struct quota_key){
                 is_send ? QUOTA_INSTANCE_SEND : QUOTA_INSTANCE_RECEIVE, tenant->id.value },
             limit);
-    out[0] = cap == 0 ? NULL : admission_report_quota(admission, tenant, cap_key, cap);
+    out[0] = cap == 0 ? NULL : quota_find(admission, tenant, cap_key, cap);
     out[1] = limit == 0 ? NULL : *own;
     return (cap == 0 || out[0] != NULL) && (limit == 0 || out[1] != NULL);
 }
@@ -81,7 +333,7 @@ static void charge(struct admission *admission, struct admission_quota *quotas[2
 static enum status send_refuse(
     struct admission *admission, const struct admission_send *send, struct admission_quota *quota)
 {
-    struct quota_second *second = admission_report_second(admission, quota->tenant);
+    struct quota_second *second = tenant_second(admission, quota->tenant);
 
     send->op->head.refusal =
         throttle_refusal(&quota->throttle, send->units, admission_now_ms(admission));
@@ -110,7 +362,7 @@ static enum status send_judge(
 {
     const struct shard_send *op = send->op;
     const struct view_topic *topic = cluster_view_topic_by_id(admission->node->view, op->topic);
-    struct admission_tenant *tenant = admission_report_tenant(
+    struct admission_tenant *tenant = tenant_find(
         admission, topic != NULL ? topic->instance : instance_of(admission, send->shard));
     uint64_t now_ms = admission_now_ms(admission);
     struct admission_quota *quotas[2];
@@ -140,7 +392,7 @@ static enum status send_judge(
                                                 : send_refuse(admission, send, quota);
     }
     charge(admission, quotas, send->units);
-    count(&admission_report_second(admission, tenant)->sent, send->units);
+    count(&tenant_second(admission, tenant)->sent, send->units);
     admission->node->metrics.sent_units += send->units;
     return STATUS_OK;
 }
@@ -188,7 +440,7 @@ static void send_wait(
         env_timer_after_ms(
             admission->env, &admission->waiting_timer, WINDOW_SLOT_MS, on_waiting_timer);
     if (!throttle_is_over(&quota->throttle, admission_now_ms(admission)))
-        admission_report_soon(admission);
+        report_soon(admission);
 }
 
 static void send_unwait(struct admission *admission, struct admission_send *send)
@@ -240,7 +492,7 @@ bool admission_send(
 /* The first one that waits at its quota. False: it still does. */
 static bool send_release(struct admission *admission, struct admission_send *send)
 {
-    struct shard *shard = compute_node_shard(admission->node, send->shard);
+    struct shard *shard = ownership_serving(admission->node->ownership, send->shard);
     struct shard_send *op = send->op;
     struct admission_quota *blocker = NULL;
     enum status status = shard == NULL || admission->is_stopped
@@ -261,7 +513,8 @@ static bool send_release(struct admission *admission, struct admission_send *sen
     return true;
 }
 
-void admission_release(struct admission *admission)
+/* Sends that wait look again. */
+static void admission_release(struct admission *admission)
 {
     for (struct admission_quota *quota = admission->quotas;
          quota != NULL && admission->waiting_count > 0;
@@ -299,12 +552,12 @@ static void receive_block(
     if (!is_full)
         return;
     if (!throttle_is_over(&quota->throttle, now_ms)) {
-        admission_report_soon(admission);
+        report_soon(admission);
         return;
     }
     if (!throttle_count_once(&quota->throttle))
         return;
-    struct quota_second *second = admission_report_second(admission, quota->tenant);
+    struct quota_second *second = tenant_second(admission, quota->tenant);
     count(&second->throttled_received, units);
     if (quota == quota->tenant->receive)
         count(&second->over_received, units);
@@ -316,7 +569,7 @@ static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
 {
     const struct shard_allowance *allowance = &op->allowance;
     struct admission *admission = (struct admission *)allowance->context;
-    struct admission_tenant *tenant = admission_report_tenant(admission, allowance->instance);
+    struct admission_tenant *tenant = tenant_find(admission, allowance->instance);
     const struct quota_key cap = { QUOTA_GROUP_RECEIVE, allowance->group.value };
     struct admission_quota *quotas[2];
 
@@ -335,7 +588,7 @@ static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
         }
     }
     charge(admission, quotas, units);
-    count(&admission_report_second(admission, tenant)->received, units);
+    count(&tenant_second(admission, tenant)->received, units);
     admission->node->metrics.received_units += units;
     return true;
 }
@@ -352,6 +605,172 @@ void admission_receive(struct admission *admission, struct shard_id id, struct s
         .instance = group != NULL ? group->instance : instance_of(admission, id),
         .group = group != NULL ? group->id : (struct group_id){ 0 },
         .group_tps = group != NULL ? group->max_receive_tps : 0 };
+}
+
+/* ---- reports --------------------------------------------------------------------------------- */
+
+static void take_answer(struct admission *admission, const struct quota_answer *answer)
+{
+    admission->is_pressed = answer->is_pressed;
+    for (uint32_t i = 0; i < answer->grant_count; i++) {
+        const struct quota_grant *grant = &answer->grants[i];
+        struct admission_quota *quota;
+
+        HASH_FIND(hh, admission->quotas, &grant->key, sizeof(grant->key), quota);
+        if (quota != NULL)
+            throttle_grant(
+                &quota->throttle, grant, admission->reported_ms, admission_now_ms(admission));
+    }
+    if (admission->reported_end > admission->second_serial)
+        seconds_forget(admission, (uint32_t)(admission->reported_end - admission->second_serial));
+    admission->has_claims = admission->quotas != NULL || answer->grant_count > 0;
+    admission_release(admission);
+}
+
+static bool has_news(const struct admission *admission)
+{
+    return admission->quotas != NULL || admission->has_claims || admission->second_count > 0;
+}
+
+static void plan(struct admission *admission)
+{
+    uint64_t after_ms = admission->is_urgent    ? REPORT_URGENT_MS
+                        : admission->is_pressed ? REPORT_PRESSED_MS
+                                                : REPORT_MS;
+
+    if (admission->tenants != NULL)
+        report_at(admission, second_end_ms(admission));
+    if (admission->payload != NULL) /* its end plans again; until then quotas look at the time */
+        report_at(admission, admission_now_ms(admission) + REPORT_MS);
+    else if (has_news(admission) || admission->closed != NULL)
+        report_at(admission, admission->reported_ms + after_ms);
+}
+
+static void on_closed(struct env_timer *timer)
+{
+    struct admission *admission = CONTAINER_OF(timer, struct admission, timer);
+
+    admission->closed(admission->closed_context);
+}
+
+static void on_answer(struct meta_client_call *call)
+{
+    struct admission *admission = (struct admission *)call->context;
+    struct quota_answer answer;
+    struct arena arena;
+
+    mem_free(admission->env->mem, admission->payload);
+    admission->payload = NULL;
+    if (admission->is_last) { /* the client is not closed from within its own call */
+        env_timer_after_ms(admission->env, &admission->timer, 0, on_closed);
+        return;
+    }
+    arena_init(&arena, admission->env->mem, ARENA_BYTES);
+    if (call->status == STATUS_OK &&
+        quota_answer_decode(call->result, &arena, &answer) == STATUS_OK)
+        take_answer(admission, &answer);
+    else
+        admission->is_urgent = admission->is_pressed = false;
+    arena_deinit(&arena);
+    plan(admission);
+}
+
+static void load_visit(struct shard *shard, void *context)
+{
+    struct quota_report *report = (struct quota_report *)context;
+    struct quota_load load =
+        shard_meter_load(shard, report->seconds[report->second_count - 1].second);
+
+    if (load.tps > 0 && report->load_count < QUOTA_LOADS_MAX)
+        report->loads[report->load_count++] = load;
+}
+
+/* The leader packs shards to nodes by them. */
+static void add_loads(struct compute_node *node, struct quota_report *report)
+{
+    if (report->second_count == 0)
+        return;
+    report->loads = (struct quota_load *)mem_alloc(
+        node->env->mem, (ownership_count(node->ownership) + 1) * sizeof(*report->loads));
+    ownership_each_serving(node->ownership, load_visit, report);
+}
+
+static void report(struct admission *admission)
+{
+    struct compute_node *node = admission->node;
+    struct mem *mem = admission->env->mem;
+    struct quota_report report = { .node = { node->uuid, node->incarnation },
+        .serial = ++admission->serial,
+        .claims = (struct quota_claim *)mem_alloc(
+            mem, (HASH_COUNT(admission->quotas) + 1) * sizeof(struct quota_claim)),
+        .second_serial = admission->second_serial,
+        .second_count = admission->second_count,
+        .seconds = admission->seconds };
+
+    admission->reported_ms = admission_now_ms(admission);
+    admission->reported_end = report.second_serial + report.second_count;
+    admission->is_urgent = false;
+    for (struct admission_quota *quota = admission->quotas; quota != NULL;
+         quota = (struct admission_quota *)quota->hh.next)
+        report.claims[report.claim_count++] =
+            throttle_claim(&quota->throttle, admission->reported_ms);
+    add_loads(node, &report);
+    size_t size_bytes = quota_report_bytes(&report);
+    admission->payload = (uint8_t *)mem_alloc(mem, size_bytes);
+    struct writer out = writer_make(admission->payload, size_bytes);
+    quota_report_encode(&out, &report);
+    ASSERT(!out.failed);
+    mem_free(mem, report.claims);
+    mem_free(mem, report.loads);
+    admission->call = (struct meta_client_call){ .method = META_SHARES,
+        .payload = writer_slice(&out),
+        .deadline_ns = env_now_ns(admission->env) + REPORT_LIMIT_MS * UINT64_C(1000000),
+        .done = on_answer,
+        .context = admission };
+    meta_client_call(node->meta, &admission->call);
+}
+
+/* Nothing is forgotten while a report is out: its answer would be taken for a newer claim's. */
+static void look_at_tables(struct admission *admission)
+{
+    uint64_t now_ms = admission_now_ms(admission);
+    uint64_t second = cluster_view_leader_ms(admission->node->view) / 1000;
+    struct admission_quota *quota, *next_quota;
+    struct admission_tenant *tenant, *next_tenant;
+
+    HASH_ITER(hh, admission->quotas, quota, next_quota)
+    {
+        quota->throttle.weight = tenant_weight(admission, quota->tenant);
+        throttle_tick(&quota->throttle, now_ms);
+        bool is_done = admission->closed != NULL ? throttle_is_empty(&quota->throttle, now_ms) ||
+                                                       BUG(admission->env, left_too_soon)
+                                                 : throttle_is_idle(&quota->throttle, now_ms);
+        if (admission->payload == NULL && is_done)
+            quota_drop(admission, quota);
+    }
+    HASH_ITER(hh, admission->tenants, tenant, next_tenant)
+    {
+        if (tenant->second.second != second || admission->closed != NULL)
+            second_close(admission, tenant);
+        if (tenant->second.second == 0 && tenant->quota_count == 0)
+            tenant_drop(admission, tenant);
+    }
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct admission *admission = CONTAINER_OF(timer, struct admission, timer);
+
+    admission->due_ms = 0;
+    look_at_tables(admission);
+    admission->is_last =
+        admission->closed != NULL && admission->payload == NULL && admission->quotas == NULL;
+    if (admission->payload == NULL && has_news(admission))
+        report(admission);
+    if (admission->is_last && admission->payload == NULL)
+        on_closed(timer);
+    else
+        plan(admission);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -372,9 +791,9 @@ void admission_on_instance(struct admission *admission, const struct view_instan
     HASH_FIND(hh, admission->tenants, &instance->id, sizeof(instance->id), tenant);
     if (tenant == NULL)
         return;
-    admission_report_capacity(tenant, &instance->capacity);
+    tenant_set_capacity(tenant, &instance->capacity);
     if (tenant->quota_count > 0)
-        admission_report_soon(admission);
+        report_soon(admission);
 }
 
 void admission_observe(struct admission *admission, admission_observer observer, void *context)
@@ -393,11 +812,20 @@ void admission_destroy(struct admission *admission)
 {
     ASSERT(admission->waiting_count == 0);
     ASSERT(!admission->is_ending);
-    admission_report_deinit(admission);
+    ASSERT(admission->payload == NULL);
+    while (admission->quotas != NULL)
+        quota_drop(admission, admission->quotas);
+    while (admission->tenants != NULL)
+        tenant_drop(admission, admission->tenants);
+    mem_free(admission->env->mem, admission->seconds);
     mem_free(admission->env->mem, admission);
 }
 
 void admission_close(struct admission *admission, void (*closed)(void *context), void *context)
 {
-    admission_report_close(admission, closed, context);
+    ASSERT(admission->is_stopped);
+    admission->closed = closed;
+    admission->closed_context = context;
+    env_timer_stop(admission->env, &admission->timer);
+    on_timer(&admission->timer);
 }

@@ -4,12 +4,110 @@
  * Invariant: a row is in its id map and (topics, groups, users) in its name map, or in neither. */
 #define uthash_malloc(size)    mem_alloc(view->env->mem, size)
 #define uthash_free(ptr, size) mem_free(view->env->mem, ptr)
-#define TIME_BACK_MS           30000 /* no answer is so late */
+/* Each request looks up several rows, and uthash's own function takes 250 instructions for a
+ * key. */
+#define HASH_FUNCTION(key, size_bytes, out)                                                        \
+    ((out) = (unsigned)checksum_xxh3(bytes_make(key, size_bytes)))
 
-#include "compute/cluster_view_private.h"
+#include "compute/cluster_view.h"
 
 #include "base/assert.h"
+#include "base/checksum.h"
+#include "base/hash.h"
 #include "base/list.h"
+#include "base/text.h"
+#include "net/meta_client.h"
+
+#define TIME_BACK_MS     30000      /* no answer is so late */
+#define CONFIRM_CACHE_NS 100000000u /* 100 ms */
+#define CONFIRM_LIMIT_NS 2000000000u
+
+struct view_name_key {
+    uint64_t instance;
+    uint64_t table;
+    char name[NAME_BYTES_MAX + 1];
+};
+
+struct view_id_key {
+    uint64_t table;
+    uint8_t id[16];
+};
+
+struct view_number_key {
+    uint64_t instance, number;
+};
+
+struct view_row {
+    enum meta_table table;
+    bool is_marked; /* not repeated by the snapshot so far */
+    struct view_id_key id_key;
+    struct view_name_key name_key;     /* name[0] == 0: no name */
+    struct view_number_key number_key; /* shards only */
+    union {
+        struct view_node node;
+        struct view_instance instance;
+        struct view_shard shard;
+        struct view_topic topic;
+        struct view_group group;
+        struct view_user user;
+    };
+    struct view_row *next_storage; /* in cluster_view.storages */
+    UT_hash_handle hh_id, hh_name, hh_number;
+};
+
+struct cluster_view {
+    struct env *env;
+    struct meta_client *meta; /* borrowed */
+    struct cluster_view_handlers handlers;
+    struct meta_client_watch_handlers watch; /* the client borrows it */
+    struct view_row *by_id, *by_name, *by_number;
+    struct view_row *storages; /* nodes: asked for in turns of shards, where topics are many */
+    bool is_ready, in_snapshot;
+    uint64_t index;
+    uint64_t time_ms, time_at_ns;
+    bool has_time;        /* from a leader */
+    uint64_t ahead_ms[2]; /* of our time, at the leader's last two words */
+    uint32_t format;
+    bool is_elastic;
+    uint32_t instance_count;
+
+    struct cluster_view_confirm *waiting;  /* for the barrier's answer */
+    struct cluster_view_confirm *reaching; /* for the watch to reach their index */
+    struct cluster_view_confirm *cached;   /* answered from the cache, deferred */
+    struct meta_client_call barrier;
+    bool barrier_inflight;
+    uint64_t barrier_index, barrier_at_ns;
+    struct env_req deferred;
+    bool is_deferred;
+    struct env_timer timer;
+};
+
+static void view_id_key_make(
+    struct view_id_key *key, enum meta_table table, const void *id, size_t bytes)
+{
+    memset(key, 0, sizeof(*key));
+    key->table = table;
+    memcpy(key->id, id, bytes);
+}
+
+static void view_name_key_make(struct view_name_key *key, enum meta_table table,
+    struct instance_id instance, struct bytes name)
+{
+    memset(key, 0, sizeof(*key));
+    key->table = table;
+    key->instance = instance.value;
+    (void)text_copy(key->name, sizeof(key->name), name);
+}
+
+/* What is hashed of it: the name without what follows its end. */
+static size_t view_name_key_bytes(const struct view_name_key *key)
+{
+    return offsetof(struct view_name_key, name) + strlen(key->name);
+}
+
+static void confirm_settle(struct cluster_view *view);
+
+/* ---- rows ------------------------------------------------------------------------------------ */
 
 static bool is_storage(const struct view_row *row)
 {
@@ -253,7 +351,7 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
         if (view->handlers.on_ready != NULL)
             view->handlers.on_ready(view->handlers.context);
     }
-    cluster_view_confirm_settle(view);
+    confirm_settle(view);
 }
 
 struct cluster_view *cluster_view_create(
@@ -388,18 +486,44 @@ const struct view_instance *cluster_view_instance_by_name(
     return row == NULL ? NULL : &row->instance;
 }
 
+static const struct view_topic *dead_letters_of(
+    struct cluster_view *view, const struct view_group *found)
+{
+    struct view_group *group = (struct view_group *)(uintptr_t)found; /* the view's own, a memo */
+    const struct view_instance *instance =
+        found == NULL ? NULL : cluster_view_instance(view, found->instance);
+
+    if (instance == NULL)
+        return NULL;
+    group->dead = (struct view_topic){ .id = topic_dead(group->id),
+        .instance = group->instance,
+        .type = META_TOPIC_NORMAL,
+        .permission = META_PERM_READ,
+        .queue_count = instance->shard_count };
+    (void)text_format(group->dead.name, sizeof(group->dead.name), "%s%.*s", DEAD_TOPIC_PREFIX,
+        GROUP_NAME_BYTES_MAX, group->name);
+    return &group->dead;
+}
+
 const struct view_topic *cluster_view_topic(
     struct cluster_view *view, struct instance_id instance, struct bytes name)
 {
-    struct view_row *row = row_by_name(view, META_TABLE_TOPIC, instance, name);
+    const size_t prefix_bytes = sizeof(DEAD_TOPIC_PREFIX) - 1;
 
+    if (name.size_bytes > prefix_bytes && memcmp(name.base, DEAD_TOPIC_PREFIX, prefix_bytes) == 0)
+        return dead_letters_of(
+            view, cluster_view_group(view, instance,
+                      bytes_make(name.base + prefix_bytes, name.size_bytes - prefix_bytes)));
+    struct view_row *row = row_by_name(view, META_TABLE_TOPIC, instance, name);
     return row == NULL ? NULL : &row->topic;
 }
 
 const struct view_topic *cluster_view_topic_by_id(struct cluster_view *view, struct topic_id id)
 {
+    if (topic_is_dead(id))
+        return dead_letters_of(
+            view, cluster_view_group_by_id(view, (struct group_id){ id.value & ~TOPIC_DEAD_BIT }));
     struct view_row *row = row_by_id(view, META_TABLE_TOPIC, &id, sizeof(id));
-
     return row == NULL ? NULL : &row->topic;
 }
 
@@ -535,4 +659,134 @@ uint32_t cluster_view_shard_number(
 {
     ASSERT(shard_count > 0);
     return (topic->shard_base + queue) % shard_count;
+}
+
+/* ---- confirming that something is not there -------------------------------------------------- */
+
+/* One barrier at the leader serves all that ask at a time, and is kept for a moment. Then whoever
+ * asked waits until the watch has reached its index. */
+
+static void confirm_finish(struct cluster_view_confirm *list, enum status status)
+{
+    while (list != NULL) {
+        struct cluster_view_confirm *op = list;
+
+        DL_DELETE(list, op);
+        op->status = status;
+        op->done(op);
+    }
+}
+
+static void confirm_on_deferred(struct env_req *req)
+{
+    struct cluster_view *view = CONTAINER_OF(req, struct cluster_view, deferred);
+    struct cluster_view_confirm *op, *next, *ready = view->cached;
+
+    view->is_deferred = false;
+    view->cached = NULL;
+    DL_FOREACH_SAFE(view->reaching, op, next)
+    {
+        if (op->index <= view->index) {
+            DL_DELETE(view->reaching, op);
+            DL_APPEND(ready, op);
+        }
+    }
+    confirm_finish(ready, STATUS_OK);
+}
+
+/* The watch has moved: whoever waits for an index that it has reached is answered, from the
+ * loop. */
+static void confirm_settle(struct cluster_view *view)
+{
+    if (view->is_deferred || (view->reaching == NULL && view->cached == NULL))
+        return;
+    view->is_deferred = true;
+    env_defer(view->env, &view->deferred, confirm_on_deferred);
+}
+
+static void confirm_on_timer(struct env_timer *timer);
+
+/* The list is in the order of time: its head is due first. */
+static void confirm_arm(struct cluster_view *view)
+{
+    if (view->reaching != NULL)
+        env_timer_start(view->env, &view->timer, view->reaching->until_ns, confirm_on_timer);
+}
+
+/* A watch that lags is not waited for longer than the limit. */
+static void confirm_on_timer(struct env_timer *timer)
+{
+    struct cluster_view *view = CONTAINER_OF(timer, struct cluster_view, timer);
+    uint64_t now_ns = env_now_ns(view->env);
+
+    while (view->reaching != NULL && view->reaching->until_ns <= now_ns) {
+        struct cluster_view_confirm *op = view->reaching;
+
+        DL_DELETE(view->reaching, op);
+        op->status = STATUS_TIMEOUT;
+        op->done(op);
+    }
+    confirm_arm(view);
+}
+
+static void confirm_wait(struct cluster_view *view, struct cluster_view_confirm *op, uint64_t index)
+{
+    bool is_first = view->reaching == NULL;
+
+    op->index = index;
+    op->until_ns = env_now_ns(view->env) + CONFIRM_LIMIT_NS;
+    DL_APPEND(view->reaching, op);
+    if (is_first)
+        confirm_arm(view);
+}
+
+void cluster_view_confirm_reach(
+    struct cluster_view *view, struct cluster_view_confirm *op, uint64_t index)
+{
+    confirm_wait(view, op, index);
+    confirm_settle(view);
+}
+
+static void confirm_on_barrier(struct meta_client_call *call)
+{
+    struct cluster_view *view = (struct cluster_view *)call->context;
+
+    view->barrier_inflight = false;
+    if (call->status != STATUS_OK) {
+        struct cluster_view_confirm *refused = view->waiting;
+
+        view->waiting = NULL;
+        confirm_finish(refused, STATUS_UNAVAILABLE);
+        return;
+    }
+    view->barrier_index = call->barrier_index;
+    view->barrier_at_ns = env_now_ns(view->env);
+    while (view->waiting != NULL) {
+        struct cluster_view_confirm *op = view->waiting;
+
+        DL_DELETE(view->waiting, op);
+        confirm_wait(view, op, call->barrier_index);
+    }
+    confirm_settle(view);
+}
+
+void cluster_view_confirm_submit(struct cluster_view *view, struct cluster_view_confirm *op)
+{
+    uint64_t now_ns = env_now_ns(view->env);
+
+    if (view->barrier_at_ns != 0 && now_ns - view->barrier_at_ns < CONFIRM_CACHE_NS &&
+        view->barrier_index <= view->index) {
+        DL_APPEND(view->cached, op);
+        confirm_settle(view);
+        return;
+    }
+    DL_APPEND(view->waiting, op);
+    if (view->barrier_inflight)
+        return;
+    view->barrier_inflight = true;
+    view->barrier = (struct meta_client_call){ .method = META_BARRIER,
+        .deadline_ns = now_ns + CONFIRM_LIMIT_NS,
+        .done = confirm_on_barrier,
+        .context = view };
+    meta_client_call(view->meta, &view->barrier);
 }

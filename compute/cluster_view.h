@@ -7,6 +7,8 @@
 #include "base/env.h"
 #include "net/proto/meta_rpc.h"
 
+#define DEAD_TOPIC_PREFIX "%DLQ%"
+
 struct meta_client;
 struct cluster_view;
 
@@ -49,7 +51,7 @@ struct view_group {
     uint8_t retry;
     uint64_t retry_fixed_ms, max_renew_ms, created_ms;
     uint32_t max_receive_tps; /* 0: no cap */
-    struct view_topic dead;   /* dead_topic.c fills it in when it is asked for */
+    struct view_topic dead;   /* filled in when it is asked for */
 };
 struct view_user {
     struct user_id id;
@@ -94,6 +96,8 @@ bool cluster_view_is_elastic(const struct cluster_view *view);
 const struct view_instance *cluster_view_instance(struct cluster_view *view, struct instance_id id);
 const struct view_instance *cluster_view_instance_by_name(
     struct cluster_view *view, struct bytes name);
+/* Dead letters included: "%DLQ%" and a group's name is the topic of what that group failed on. It
+ * has no row and one queue in each shard, and lasts as long as the group. Only shards write it. */
 const struct view_topic *cluster_view_topic(
     struct cluster_view *view, struct instance_id instance, struct bytes name);
 const struct view_topic *cluster_view_topic_by_id(struct cluster_view *view, struct topic_id id);

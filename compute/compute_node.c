@@ -15,11 +15,10 @@
 #include "compute/gateway/port.h"
 #include "compute/membership.h"
 #include "compute/metering.h"
-#include "compute/traffic.h"
 #include "compute/ownership.h"
 #include "compute/router/forward.h"
 #include "compute/router/forward_service.h"
-#include "compute/begin.h"
+#include "compute/group_start.h"
 #include "compute/forget.h"
 #include "compute/renewal.h"
 #include "compute/sleeping.h"
@@ -149,8 +148,7 @@ void compute_node_destroy(struct compute_node *node)
     forget_destroy(node->forget);
     metering_destroy(node->metering);
     sleeping_destroy(node->sleeping);
-    traffic_destroy(node->traffic);
-    begin_destroy(node->begin);
+    group_start_destroy(node->starts);
     forward_destroy(node->forwarder);
     ownership_destroy(node->ownership);
     storage_link_destroy(node->link);
@@ -235,13 +233,6 @@ void compute_node_look_again(struct compute_node *node)
         return;
     node->is_looking = true;
     env_defer(node->env, &node->look_again, compute_on_look_again);
-}
-
-struct shard *compute_node_shard(struct compute_node *node, struct shard_id id)
-{
-    struct shard *shard = ownership_shard(node->ownership, id);
-
-    return shard != NULL && shard_is_serving(shard) ? shard : NULL;
 }
 
 /* ---- what the view tells --------------------------------------------------------------------- */
@@ -555,11 +546,10 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
         access_create(node->env, node->view, node->config->allow_clear, node->config->insecure);
     node->renewal = renewal_create(node);
     node->forget = forget_create(node);
+    compute_metrics_register(node);
     node->metering = metering_create(node);
     node->sleeping = sleeping_create(node);
-    node->begin = begin_create(node);
-    compute_metrics_register(node);
-    node->traffic = traffic_create(node);
+    node->starts = group_start_create(node);
     compute_sweep(&node->sweep_timer);
 }
 
@@ -581,7 +571,7 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
     node->on_stopped = options->on_stopped;
     for (uint32_t i = 0; i < CONSUME_TURNS; i++)
         node->consume_turns[i] = (uint32_t)env_random(env);
-    receives_init(&node->receives, env);
+    arrivals_init(&node->arrivals, env);
     (void)text_format(node->http_address, sizeof(node->http_address), "%.*s", ENV_HOST_BYTES_MAX,
         node->config->http);
     bool is_good = compute_meta_addresses(node->config->meta, &meta);

@@ -7,7 +7,7 @@
 #include "compute/access.h"
 #include "compute/cluster_view.h"
 #include "compute/receipt.h"
-#include "compute/receives.h"
+#include "compute/arrivals.h"
 #include "compute/session.h"
 #include "compute/shard/shard.h"
 
@@ -66,9 +66,8 @@ struct compute_node {
     struct forget *forget;
     struct metering *metering;
     struct sleeping *sleeping;
-    struct traffic *traffic;
-    struct receives receives; /* of push consumers, through this node */
-    struct begin *begin;
+    struct arrivals arrivals; /* of push consumers, through this node */
+    struct group_start *starts;
     struct access *access;
     struct session_table *sessions;
     struct grpc_gateway *gateway;
@@ -76,6 +75,10 @@ struct compute_node {
     struct http_admin *http;
     struct compute_metrics metrics;
     char advertise[ENV_HOST_BYTES_MAX + 8]; /* "host:port" in routes */
+    /* When a client last sent, received or acknowledged, or another node did here: a node that
+     * leaves lingers by it. Heartbeats and questions for routes keep nobody, for a node that is
+     * named in a client's configuration is asked for ever. */
+    uint64_t used_ns;
 
     /* private to produce.c and consume.c */
     uint32_t consume_turns[CONSUME_TURNS]; /* consume.c: by group and topic */
@@ -116,9 +119,6 @@ void compute_node_stop_for(struct compute_node *node, enum status reason, const 
 void compute_node_registered(struct compute_node *node); /* membership.c: shards may come */
 /* After on_stopped returned. */
 void compute_node_destroy(struct compute_node *node);
-
-/* The shard here if it serves now, or NULL. */
-struct shard *compute_node_shard(struct compute_node *node, struct shard_id id);
 
 /* A request whose shard does not serve at this moment is held, not failed: fires when some shard
  * began to serve or the view of shards and nodes changed (look again), or at until_ns. From the

@@ -12,9 +12,9 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/membership.h"
 #include "base/text.h"
-#include "compute/dead_topic.h"
+#include "compute/membership.h"
+#include "compute/ownership.h"
 #include "compute/retry_policy.h"
 #include "compute/sleeping.h"
 
@@ -197,7 +197,7 @@ static void consume_on_receive(struct shard_op *head)
 
     op->is_asking = false;
     if (head->status != STATUS_OK || op->cancelled)
-        receives_end(&op->node->receives, op->node->env, &op->taken, may_have_taken(head->status));
+        arrivals_end(&op->node->arrivals, op->node->env, &op->taken, may_have_taken(head->status));
     if (head->status == STATUS_OK && !op->cancelled) {
         op->epoch = receive->epoch;
         op->messages = receive->messages;
@@ -208,7 +208,7 @@ static void consume_on_receive(struct shard_op *head)
     if (head->status == STATUS_THROTTLED) {
         if (op->throttled.kind == 0 || head->refusal.retry_ms < op->throttled.retry_ms)
             op->throttled = head->refusal;
-        op->is_throttled_here |= compute_node_shard(op->node, op->shard) != NULL;
+        op->is_throttled_here |= ownership_serving(op->node->ownership, op->shard) != NULL;
     } else if (head->status != STATUS_OK && head->status != STATUS_NOT_FOUND) {
         op->failure = head->status;
     }
@@ -261,12 +261,12 @@ static bool consume_ask(
             .retry = retry_policy(group, topic, number),
             .client = op->client,
             .renew_ms_max = retry_policy_renew_ms(group),
-            .group_created_ms = begin_time_ms(op->node->begin, group, op->topic)
+            .group_created_ms = group_start_time_ms(op->node->starts, group, op->topic)
         };
         (void)text_copy(op->topic_name, sizeof(op->topic_name), op->receive.retry.topic_name);
         op->receive.retry.topic_name = bytes_from_text(op->topic_name);
         if (op->client != 0 && *cluster_view_format(op->node->view) >= 4)
-            receives_begin(&op->node->receives, op->node->env, &op->taken);
+            arrivals_begin(&op->node->arrivals, op->node->env, &op->taken);
         op->receive.receive = op->taken.number;
         op->is_asking = true;
         router_submit(op->node, &target, &op->call, &op->receive.head, consume_limit_ns(op));
@@ -285,7 +285,7 @@ static bool consume_can_wait(enum status status)
 
 static void consume_step(struct consume *op)
 {
-    const struct view_topic *topic = dead_topic_find_by_id(op->node->view, op->topic);
+    const struct view_topic *topic = cluster_view_topic_by_id(op->node->view, op->topic);
     const struct view_group *group = cluster_view_group_by_id(op->node->view, op->group);
 
     ASSERT(op->sm.now == ASKING);
@@ -320,7 +320,7 @@ static void consume_step(struct consume *op)
         consume_park(op, topic);
 }
 
-static void consume_on_begun(struct begin_wait *wait)
+static void consume_on_begun(struct group_start_wait *wait)
 {
     consume_step(CONTAINER_OF(wait, struct consume, begin));
 }
@@ -355,7 +355,7 @@ static void consume_begin(struct consume *op)
         return;
     op->begin.done = consume_on_begun;
     if (op->cancelled || topic_is_dead(op->topic) ||
-        !begin_submit(op->node->begin, op->group, op->topic, &op->begin))
+        !group_start_submit(op->node->starts, op->group, op->topic, &op->begin))
         consume_step(op);
 }
 
@@ -399,7 +399,7 @@ void consume_submit(struct compute_node *node, struct consume *op)
 
     ASSERT(op->message_max >= 1);
     ASSERT(op->message_max <= RECEIVE_MESSAGES_MAX);
-    membership_used(node->membership);
+    node->used_ns = env_turn_ns(node->env);
     op->node = node;
     op->interests = NULL;
     op->taken.number = 0;

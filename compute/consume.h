@@ -5,7 +5,7 @@
 #pragma once
 
 #include "base/sm.h"
-#include "compute/begin.h"
+#include "compute/group_start.h"
 #include "compute/compute_node.h"
 #include "compute/rest.h"
 #include "compute/router/router.h"
@@ -33,7 +33,7 @@ struct consume {
     struct shard_id shard;                /* out: where they came from, for the receipts */
     uint64_t epoch;                       /* out */
     /* out, of a push consumer's with OK: whoever knows what became of the answer ends it */
-    struct receive taken;
+    struct arrival taken;
 
     char topic_name[NAME_BYTES_MAX + 1]; /* private; the view's may go while a shard is asked */
 
@@ -52,7 +52,7 @@ struct consume {
     bool asks_all; /* shards of other nodes too, although none of them said that it has something */
     struct env_timer timer;
     struct env_req deferred;
-    struct begin_wait begin;
+    struct group_start_wait begin;
     struct compute_wait wait; /* for its instance to wake */
     bool cancelled;
     uint64_t begun_ns;

@@ -2,7 +2,6 @@
 #include "compute/forget.h"
 
 #include "base/mem.h"
-#include "compute/dead_topic.h"
 #include "compute/ownership.h"
 
 #define LOOK_MS   600000u
@@ -26,7 +25,7 @@ struct forget {
 
 static bool is_there(struct cluster_view *view, struct topic_id topic, struct group_id group)
 {
-    return topic.value != 0 ? dead_topic_find_by_id(view, topic) != NULL
+    return topic.value != 0 ? cluster_view_topic_by_id(view, topic) != NULL
                             : cluster_view_group_by_id(view, group) != NULL;
 }
 

@@ -36,7 +36,7 @@ struct membership {
     struct meta_client_call call, leave_call;
     struct env_timer timer, leave_timer;
     struct env_req deferred;
-    uint64_t started_ns, left_ns, used_ns, operations;
+    uint64_t started_ns, left_ns, operations;
     uint64_t renewed_ns; /* when the renewal in flight left */
     bool renew_inflight, is_stopped;
     bool has_time;       /* the cluster's: what an owner stamps with */
@@ -73,11 +73,6 @@ void membership_stop(struct membership *membership)
     membership->is_stopped = true;
     env_timer_stop(membership->env, &membership->timer);
     env_timer_stop(membership->env, &membership->leave_timer);
-}
-
-void membership_used(struct membership *membership)
-{
-    membership->used_ns = env_turn_ns(membership->env);
 }
 
 void membership_gave(struct membership *membership, uint64_t invisible_ms)
@@ -322,7 +317,7 @@ static bool linger_is_over(const struct membership *membership)
     uint64_t now_ns = env_now_ns(membership->env);
     uint64_t from_ns = membership->surplus_ns != 0 ? membership->surplus_ns : membership->left_ns;
     uint64_t left_ms = (now_ns - from_ns) / 1000000u;
-    uint64_t used_ns = u64_max(membership->used_ns, from_ns);
+    uint64_t used_ns = u64_max(membership->node->used_ns, from_ns);
 
     return left_ms >= config->linger_max_ms ||
            (left_ms >= config->linger_min_ms &&

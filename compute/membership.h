@@ -40,6 +40,3 @@ void membership_stop(struct membership *membership);
 void membership_destroy(struct membership *membership);
 /* A client may acknowledge here for so long: a surplus node stays for it. */
 void membership_gave(struct membership *membership, uint64_t invisible_ms);
-/* A client sends, receives or acknowledges, or another node does here. Heartbeats and questions for
- * routes keep nobody: who is named in a client's configuration is asked for ever. */
-void membership_used(struct membership *membership);

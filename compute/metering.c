@@ -6,6 +6,8 @@
 
 #include "base/checksum.h"
 #include "base/hash.h"
+#include "base/metrics_family.h"
+#include "base/text.h"
 #include "compute/networks.h"
 #include "compute/ownership.h"
 #include "compute/shard/shard_meter.h"
@@ -15,6 +17,20 @@
 
 #define CUTS_BYTES  (1u << 20) /* of a report; the rest is asked for again */
 #define PEERS_KNOWN 256u
+
+#define GROUP_OF_SENDS UINT64_MAX
+
+enum traffic_figure { MESSAGES_IN, BYTES_IN, MESSAGES_OUT, BYTES_OUT };
+
+struct traffic_key {
+    uint64_t topic, group;
+};
+
+struct traffic_row {
+    struct traffic_key key;
+    uint64_t message_count, body_bytes;
+    UT_hash_handle hh;
+};
 
 struct outbound {
     struct bill_tally tally; /* since the last report */
@@ -27,6 +43,7 @@ struct metering {
     struct bill_link link;
     struct networks internal;
     enum status networks_status;
+    struct traffic_row *traffic;
     struct outbound *outbound; /* by instance */
     uint64_t term;             /* of the leader that was told last */
     uint64_t periods[2];       /* the last one that it was told in, and the one before */
@@ -35,6 +52,99 @@ struct metering {
         bool is_internal;
     } peers[PEERS_KNOWN];
 };
+
+/* ---- for metrics ----------------------------------------------------------------------------- */
+
+/* Ids are counted up by metadata: no client chooses them. */
+static unsigned key_hash(struct traffic_key key)
+{
+    return (unsigned)((key.topic * 0x9e3779b97f4a7c15u + key.group * 0xc2b2ae3d27d4eb4fu) >> 32);
+}
+
+static void count_at(struct metering *metering, struct traffic_key key,
+    const struct shard_message *messages, uint32_t count)
+{
+    struct traffic_row *row = NULL;
+
+    HASH_FIND_BYHASHVALUE(hh, metering->traffic, &key, sizeof(key), key_hash(key), row);
+    if (row == NULL) {
+        if (HASH_COUNT(metering->traffic) >= TRAFFIC_ROWS_MAX)
+            return;
+        row = (struct traffic_row *)mem_alloc(metering->node->env->mem, sizeof(*row));
+        row->key = key;
+        HASH_ADD_BYHASHVALUE(hh, metering->traffic, key, sizeof(key), key_hash(key), row);
+    }
+    row->message_count += count;
+    for (uint32_t i = 0; i < count; i++)
+        row->body_bytes += messages[i].body.size_bytes;
+}
+
+void metering_sent(struct metering *metering, struct topic_id topic,
+    const struct shard_message *messages, uint32_t count)
+{
+    count_at(metering, (struct traffic_key){ topic.value, GROUP_OF_SENDS }, messages, count);
+}
+
+void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,
+    const struct shard_message *messages, uint32_t count)
+{
+    count_at(metering, (struct traffic_key){ topic.value, group.value }, messages, count);
+}
+
+/* False: its topic or group is gone. Names have no character that a label would have to escape. */
+static bool labels_of(struct compute_node *node, struct traffic_key key, char *out)
+{
+    const char *const types[] = { "normal", "fifo", "delay", "transaction", "lite", "priority" };
+    const struct view_topic *topic =
+        cluster_view_topic_by_id(node->view, (struct topic_id){ key.topic });
+    const struct view_group *group =
+        cluster_view_group_by_id(node->view, (struct group_id){ key.group });
+    const struct view_instance *instance =
+        topic == NULL ? NULL : cluster_view_instance(node->view, topic->instance);
+    bool is_in = key.group == GROUP_OF_SENDS;
+    char cluster[TEXT_UUID_BYTES];
+
+    if (instance == NULL || (group == NULL && !is_in && key.group != 0))
+        return false;
+    const char *last = group != NULL ? group->name : "";
+    if (is_in && topic->type >= 1 && topic->type <= ARRAY_COUNT(types))
+        last = types[topic->type - 1];
+    text_hex(node->cluster.bytes, sizeof(node->cluster.bytes), false, cluster);
+    const char *name = node->config->name; /* an operator's, and may have any character */
+    return text_format(out, METRICS_FAMILY_LABELS_BYTES_MAX,
+        "cluster=\"%s\",node_type=\"broker\",node_id=\"%.*s\",instance_id=\"%s\",topic=\"%s\",%s="
+        "\"%s\"",
+        cluster, (int)u64_min(strcspn(name, "\"\\\n"), NAME_BYTES_MAX), name, instance->name,
+        topic->name, is_in ? "message_type" : "consumer_group", last);
+}
+
+static void row_drop(struct metering *metering, struct traffic_row *row)
+{
+    HASH_DEL(metering->traffic, row);
+    mem_free(metering->node->env->mem, row);
+}
+
+/* A scrape drops the rows of what was deleted. */
+static void collect(const struct metrics_family *family, struct metrics_page *page)
+{
+    struct metering *metering = (struct metering *)family->context;
+    bool is_in = family->index == MESSAGES_IN || family->index == BYTES_IN;
+    bool is_bytes = family->index == BYTES_IN || family->index == BYTES_OUT;
+    char labels[METRICS_FAMILY_LABELS_BYTES_MAX];
+    struct traffic_row *row, *next;
+
+    HASH_ITER(hh, metering->traffic, row, next)
+    {
+        if ((row->key.group == GROUP_OF_SENDS) != is_in)
+            continue;
+        if (labels_of(metering->node, row->key, labels))
+            metrics_put(page, family, labels, is_bytes ? row->body_bytes : row->message_count);
+        else
+            row_drop(metering, row);
+    }
+}
+
+/* ---- for the bill ---------------------------------------------------------------------------- */
 
 void metering_answered(struct metering *metering, struct instance_id instance,
     const struct grpc_call *call, uint64_t size_bytes)
@@ -127,7 +237,8 @@ static void client_visit(struct session *session, void *context)
 
 static bool put_cut(struct metering *metering, const struct bill_ask *ask, struct bill_buffer *out)
 {
-    struct shard *shard = compute_node_shard(metering->node, (struct shard_id){ ask->shard });
+    struct shard *shard =
+        ownership_serving(metering->node->ownership, (struct shard_id){ ask->shard });
 
     if (shard != NULL)
         shard_meter_cut(shard, ask, out);
@@ -196,6 +307,11 @@ struct metering *metering_create(struct compute_node *node)
         .fill = fill,
         .context = metering };
     bill_link_start(&metering->link);
+#define METRIC(type, figure, text, about)                                                          \
+    metrics_register_family(node->env->metrics,                                                    \
+        &(struct metrics_family){ text, about, METRIC_##type, collect, metering, figure });
+#include "compute/traffic_metrics.def"
+#undef METRIC
     return metering;
 }
 
@@ -211,6 +327,8 @@ void metering_stop(struct metering *metering)
 
 void metering_destroy(struct metering *metering)
 {
+    while (metering->traffic != NULL)
+        row_drop(metering, metering->traffic);
     while (metering->outbound != NULL)
         outbound_drop(metering, metering->outbound);
     mem_free(metering->node->env->mem, metering);

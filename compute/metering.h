@@ -1,8 +1,13 @@
-/* What this node tells for the bill: where hours end in the logs of its shards, who its clients
- * are, and how much went to those outside `internal-networks`. */
+/* Counts what clients do at this node. For metrics: messages and bytes by topic and group, under
+ * RocketMQ's names; a request costs one look-up, and names are found when somebody scrapes. For the
+ * bill: who the clients are, how much went to those outside `internal-networks`, and where hours
+ * end in the logs of this node's shards. */
 #pragma once
 
 #include "compute/compute_node.h"
+
+/* Topics, and pairs of topic and group; further ones are not counted. */
+#define TRAFFIC_ROWS_MAX 16384u
 
 struct grpc_call;
 struct metering;
@@ -12,6 +17,11 @@ struct metering *metering_create(struct compute_node *node);
 /* Of the setting `internal-networks`: the node does not start with a bad one. */
 MUST_USE enum status metering_networks_status(const struct metering *metering);
 void metering_serve(struct metering *metering, struct rpc_server *server);
+void metering_sent(struct metering *metering, struct topic_id topic,
+    const struct shard_message *messages, uint32_t count);
+/* A pull has no group: 0. */
+void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,
+    const struct shard_message *messages, uint32_t count);
 /* So much was answered to a call of the instance's. */
 void metering_answered(struct metering *metering, struct instance_id instance,
     const struct grpc_call *call, uint64_t size_bytes);

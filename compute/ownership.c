@@ -397,6 +397,13 @@ struct shard *ownership_shard(struct ownership *ownership, struct shard_id id)
     return owned == NULL || owned->is_closing ? NULL : owned->shard;
 }
 
+struct shard *ownership_serving(struct ownership *ownership, struct shard_id id)
+{
+    struct shard *shard = ownership_shard(ownership, id);
+
+    return shard != NULL && shard_is_serving(shard) ? shard : NULL;
+}
+
 bool ownership_report(struct ownership *ownership, struct shard_id id, struct shard_report *out)
 {
     struct owned_shard *owned;

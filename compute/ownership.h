@@ -16,6 +16,8 @@ void ownership_on_shard(struct ownership *ownership, const struct view_shard *ro
 /* Its settings may have changed: shards that are here follow. */
 void ownership_on_instance(struct ownership *ownership, const struct view_instance *instance);
 struct shard *ownership_shard(struct ownership *ownership, struct shard_id id); /* NULL: not here */
+/* NULL also if it is here and does not serve now. */
+struct shard *ownership_serving(struct ownership *ownership, struct shard_id id);
 /* Why it does not serve; false: it is not to be owned here. */
 bool ownership_report(struct ownership *ownership, struct shard_id id, struct shard_report *out);
 uint32_t ownership_count(const struct ownership *ownership); /* serving or acquiring */

@@ -194,7 +194,7 @@ void produce_submit(struct compute_node *node, struct produce *op)
 {
     ASSERT(op->message_count >= 1);
     ASSERT(op->message_count <= SEND_MESSAGES_MAX);
-    membership_used(node->membership);
+    node->used_ns = env_turn_ns(node->env);
     op->node = node;
     op->attempt_count = 0;
     op->uncertain = STATUS_OK;

@@ -5,6 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/mem.h"
+#include "compute/ownership.h"
 #include "compute/router/forward.h"
 #include "compute/shard/core/core_renew.h"
 
@@ -30,13 +31,6 @@ struct renewal {
     uint32_t place_count;
     uint64_t placed_ns;
 };
-
-uint64_t renewal_client(struct instance_id instance, struct bytes client_id)
-{
-    uint64_t number = checksum_xxh3_seeded(client_id, instance.value);
-
-    return number == 0 ? 1 : number;
-}
 
 static uint64_t place_number(const struct view_node *node)
 {
@@ -103,7 +97,7 @@ static struct shard_clients told_of(
 static void take_one(const struct view_shard *row, void *context)
 {
     const struct taking *taking = (const struct taking *)context;
-    struct shard *shard = compute_node_shard(taking->node, row->row.id);
+    struct shard *shard = ownership_serving(taking->node->ownership, row->row.id);
 
     if (shard == NULL)
         return;
@@ -225,7 +219,7 @@ void renewal_tell(struct renewal *renewal)
     session_each(node->sessions, add_receiver, renewal); /* as far as there is space */
     list_clients(renewal, &clients);
     clients.told.period_ms = node->config->invisible_push_ms;
-    bool is_due = receives_tell(&node->receives, node->env, &clients.told);
+    bool is_due = arrivals_tell(&node->arrivals, node->env, &clients.told);
     if ((renewal->count > 0 || (is_due && clients.has_receives)) && node->is_registered)
         tell_all(renewal, &clients);
 }

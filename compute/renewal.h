@@ -1,10 +1,11 @@
 /* Push deliveries are renewed while their client lives. What this node hears of
- * clients, and which answers reached them (receives.h), goes to all shards, here and at other
+ * clients, and which answers reached them (arrivals.h), goes to all shards, here and at other
  * nodes, each sixth of a push delivery's invisible time; who says goodbye is told at once. A
  * shard hears of its own instance's clients alone: their numbers are hashes of what a client calls
  * itself, and another tenant could choose a name with the same one. */
 #pragma once
 
+#include "base/checksum.h"
 #include "compute/compute_node.h"
 #include "compute/router/forward_read_codec.h"
 
@@ -14,7 +15,11 @@ struct renewal *renewal_create(struct compute_node *node);
 void renewal_stop(struct renewal *renewal);
 void renewal_destroy(struct renewal *renewal);
 /* The number by which shards know a client; never 0. */
-uint64_t renewal_client(struct instance_id instance, struct bytes client_id);
+static inline uint64_t renewal_client(struct instance_id instance, struct bytes client_id)
+{
+    return u64_max(checksum_xxh3_seeded(client_id, instance.value), 1);
+}
+
 /* As deliveries name it: XOR the number of this node's address, where the client has to acknowledge
  * what it got from here. Behind an access point any node will do. */
 uint64_t renewal_receiver(

@@ -144,8 +144,9 @@ static void report_visit(const struct view_shard *row, void *context)
 {
     struct sleeping *sleeping = (struct sleeping *)context;
     struct compute_node *node = sleeping->node;
-    struct shard *shard =
-        uuid_equal(row->row.desired, node->uuid) ? compute_node_shard(node, row->row.id) : NULL;
+    struct shard *shard = uuid_equal(row->row.desired, node->uuid)
+                              ? ownership_serving(node->ownership, row->row.id)
+                              : NULL;
     const struct view_instance *instance =
         shard == NULL ? NULL : cluster_view_instance(node->view, row->row.instance);
     struct sleep_idle idle;

@@ -6,7 +6,6 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/assert.h"
-#include "compute/dead_topic.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
@@ -282,7 +281,7 @@ static bool ack_had_topic(
 
     for (uint32_t i = 0; i < state->entry_count; i++) {
         if (ack_decode(op, handle_of(op, i), &receipt) &&
-            dead_topic_find_by_id(op->node->view, receipt.topic) == NULL)
+            cluster_view_topic_by_id(op->node->view, receipt.topic) == NULL)
             return true;
     }
     return false;
@@ -299,7 +298,7 @@ static void ack_start(struct grpc_op *op, const struct view_topic *topic, const 
         grpc_op_refuse_topic(op);
         return;
     }
-    membership_used(op->node->membership);
+    op->node->used_ns = env_turn_ns(op->node->env);
     for (uint32_t i = 0; i < state->entry_count; i++) {
         struct ack_entry *entry = &state->entries[i];
 

@@ -3,7 +3,7 @@
  * in the table are UNIMPLEMENTED. */
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/gateway/grpc_tenant.h"
+#include "compute/gateway/grpc_private.h"
 #include "net/proto/limits.h"
 
 #define SERVICE "/apache.rocketmq.v2.MessagingService/"
@@ -63,7 +63,7 @@ void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct
     void (*closed)(void *context), void *context)
 {
     ASSERT(!gateway->is_stopping); /* the port takes no more before the gateway stops */
-    grpc_tenant_accept(gateway, conn, received, closed, context);
+    grpc_op_accept(gateway, conn, received, closed, context);
 }
 
 bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host)
@@ -78,7 +78,7 @@ static void gateway_on_done(struct env_req *req)
     gateway->done(gateway->done_context);
 }
 
-static void gateway_step_stop(struct grpc_gateway *gateway)
+void grpc_gateway_step_stop(struct grpc_gateway *gateway)
 {
     if (gateway->done == NULL || gateway->server != NULL || gateway->op_count > 0 ||
         gateway->given_count > 0)
@@ -86,17 +86,12 @@ static void gateway_step_stop(struct grpc_gateway *gateway)
     env_defer(gateway->env, &gateway->done_req, gateway_on_done);
 }
 
-void grpc_gateway_op_gone(struct grpc_gateway *gateway)
-{
-    gateway_step_stop(gateway);
-}
-
 static void gateway_on_server_closed(void *context)
 {
     struct grpc_gateway *gateway = (struct grpc_gateway *)context;
 
     gateway->server = NULL;
-    gateway_step_stop(gateway);
+    grpc_gateway_step_stop(gateway);
 }
 
 void grpc_gateway_stop(

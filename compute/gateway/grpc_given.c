@@ -10,7 +10,7 @@
  * connection ended--> LOST
  *
  * What a node had sent when it was killed is not known to anybody: owners renew only what is known
- * to have arrived (receives.h). */
+ * to have arrived (arrivals.h). */
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/consume.h"
@@ -38,7 +38,7 @@ struct grpc_given {
     struct group_id group;
     struct topic_id topic;
     uint64_t wait_ms;
-    struct receive receive;
+    struct arrival receive;
     struct grpc_arrival arrival;
     struct env_timer timer;
     bool is_whole;   /* all of it was put into the answer */
@@ -61,12 +61,12 @@ static void given_release(struct grpc_given *given)
 
     ASSERT(!given->is_awaited);
     ASSERT(given->open_count == 0);
-    receives_end(&gateway->node->receives, gateway->env, &given->receive, false);
+    arrivals_end(&gateway->node->arrivals, gateway->env, &given->receive, false);
     env_timer_stop(gateway->env, &given->timer);
     mem_free(gateway->env->mem, given->returns);
     mem_free(gateway->env->mem, given);
     gateway->given_count--;
-    grpc_gateway_op_gone(gateway);
+    grpc_gateway_step_stop(gateway);
 }
 
 static void given_on_timer(struct env_timer *timer)
@@ -84,7 +84,7 @@ static void given_settle(struct grpc_given *given)
     for (uint32_t i = 0; i < given->count; i++)
         is_over = is_over && !given->returns[i].is_open;
     /* Renewal of all that was given later waits for this number: not until the client wakes up. */
-    receives_end(&given->gateway->node->receives, given->gateway->env, &given->receive, !is_over);
+    arrivals_end(&given->gateway->node->arrivals, given->gateway->env, &given->receive, !is_over);
     if (!is_over && given->try_count < GIVEN_TRIES_MAX && !given->gateway->node->is_stopping) {
         env_timer_after_ms(given->gateway->env, &given->timer, GIVEN_AGAIN_MS, given_on_timer);
         return;
@@ -199,7 +199,7 @@ struct grpc_given *grpc_given_create(struct grpc_op *op, struct consume *consume
             /* Nobody failed on it: it does not wait as long as after a failure. */
             .visible_at_ms = u64_min(message->invisible_until_ms, due_ms) };
     }
-    receives_move(&gateway->node->receives, &consume->taken, &given->receive);
+    arrivals_move(&gateway->node->arrivals, &consume->taken, &given->receive);
     gateway->given_count++;
     return given;
 }

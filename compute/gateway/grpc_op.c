@@ -1,24 +1,287 @@
-/* The life of one request: grpc_private.h.
+/* The life of one request (grpc_private.h), and what its instance may hold of this node:
+ * connections, requests at once, their bytes, and clients.
+ *
+ * While the cluster has more than one instance, one that holds half of a limit of the node gets no
+ * more of it. Each refusal has the form of the node's own at that limit, which clients try again
+ * after. The credential says whose a request is, so what has shown none counts for no instance. A
+ * connection belongs to the instance of its first such request, and shares that instance's part of
+ * the loop's time.
  *
  * Invariants: op->call is NULL from on_end on. An op is released exactly when its call is over and
- * busy_count is 0; a call never ends inside a call of ours to it. */
+ * busy_count is 0; a call never ends inside a call of ours to it. A tenant exists exactly while a
+ * connection or an op counts in it. */
+#define uthash_malloc(size)    mem_alloc(gateway->env->mem, size)
+#define uthash_free(ptr, size) mem_free(gateway->env->mem, ptr)
+
 #include <stdarg.h>
 
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/assert.h"
+#include "base/hash.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "compute/dead_topic.h"
-#include "compute/gateway/grpc_tenant.h"
+#include "compute/gateway/grpc_private.h"
 #include "compute/metering.h"
+#include "net/meta_client.h"
 #include "net/pb.h"
 #include "net/proto/group_defaults.h"
-#include "net/meta_client.h"
 
 #define OP_SPARES_MAX      1024 /* each with up to ARENA_KEPT_BYTES */
 #define OP_ARENA_BYTES_MAX (4u * GRPC_REQUEST_BYTES_MAX)
 #define OP_CREATE_LIMIT_MS 2000
+
+struct grpc_tenant {
+    struct instance_id instance;
+    uint64_t connection_count, op_count, request_bytes;
+    UT_hash_handle hh;
+};
+
+struct tenant_connection {
+    struct grpc_gateway *gateway; /* borrowed */
+    struct grpc_tenant *tenant;   /* borrowed; NULL: nobody's yet */
+    bool is_grouped;              /* it is read by turns with its tenant's others */
+    void (*closed)(void *context);
+    void *context;
+};
+
+/* ---- an instance's half ---------------------------------------------------------------------- */
+
+static struct grpc_tenant *tenant_take(struct grpc_gateway *gateway, struct instance_id instance)
+{
+    struct grpc_tenant *tenant;
+
+    HASH_FIND(hh, gateway->tenants, &instance, sizeof(instance), tenant);
+    if (tenant != NULL)
+        return tenant;
+    tenant = (struct grpc_tenant *)mem_alloc(gateway->env->mem, sizeof(*tenant));
+    tenant->instance = instance;
+    HASH_ADD(hh, gateway->tenants, instance, sizeof(tenant->instance), tenant);
+    return tenant;
+}
+
+static void tenant_settle(struct grpc_gateway *gateway, struct grpc_tenant *tenant)
+{
+    if (tenant->connection_count > 0 || tenant->op_count > 0)
+        return;
+    ASSERT(tenant->request_bytes == 0);
+    HASH_DELETE(hh, gateway->tenants, tenant);
+    mem_free(gateway->env->mem, tenant);
+}
+
+static bool is_at_half(const struct grpc_op *op, uint64_t used, uint64_t limit)
+{
+    return used >= u64_max(limit / 2, 1) && cluster_view_instance_count(op->node->view) > 1;
+}
+
+/* Some clients never finish a start whose Telemetry was refused, and what is not acknowledged is
+ * delivered again: such requests may go on to three quarters. */
+static bool is_refused(const struct grpc_op *op, uint64_t used, uint64_t limit)
+{
+    const struct ProtobufCMessageDescriptor *request = op->rpc->request;
+
+    if (!is_at_half(op, used, limit))
+        return false;
+    return used >= limit - limit / 4 ||
+           (request != NULL && request != PB_DESCRIPTOR(ack_message_request) &&
+               request != PB_DESCRIPTOR(change_invisible_duration_request) &&
+               request != PB_DESCRIPTOR(forward_message_to_dead_letter_queue_request) &&
+               request != PB_DESCRIPTOR(notify_client_termination_request));
+}
+
+static void say_half(
+    const struct grpc_op *op, const char *what, uint64_t limit, char *out, size_t out_bytes)
+{
+    const struct view_instance *instance =
+        cluster_view_instance(op->node->view, op->grant.instance);
+
+    (void)text_format(out, out_bytes,
+        "instance \"%.64s\" has half of this node's %s of %llu; the rest is kept for other "
+        "instances",
+        instance == NULL ? "?" : instance->name, what, (unsigned long long)limit);
+}
+
+/* A flood writes a line for each doubling. */
+static void note_refusal(struct grpc_op *op, const char *what)
+{
+    uint64_t count = ++op->gateway->tenant_refused_count;
+
+    if ((count & (count - 1)) == 0)
+        LOG_EVENT(op->gateway->env, LOG_WARN, "instance.refused",
+            "instance=%llu limit=\"%s\" count=%llu", (unsigned long long)op->grant.instance.value,
+            what, (unsigned long long)count);
+}
+
+static void refuse_at_half(struct grpc_op *op, const char *what, uint64_t limit)
+{
+    char text[256];
+
+    note_refusal(op, what);
+    say_half(op, what, limit, text, sizeof(text));
+    /* A push consumer of Go asks again after 20 ms, on a new connection, unless it hears this. */
+    if (op->language == CLIENT_GO && op->rpc->request == PB_DESCRIPTOR(receive_message_request))
+        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "%s", text);
+    else
+        grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, text);
+}
+
+/* ---- an instance's connections --------------------------------------------------------------- */
+
+static void connection_leave(struct tenant_connection *connection)
+{
+    struct grpc_tenant *tenant = connection->tenant;
+
+    if (tenant == NULL)
+        return;
+    ASSERT(tenant->connection_count > 0);
+    tenant->connection_count--;
+    connection->tenant = NULL;
+    connection->is_grouped = false;
+    tenant_settle(connection->gateway, tenant);
+}
+
+static void connection_on_closed(void *context)
+{
+    struct tenant_connection *connection = (struct tenant_connection *)context;
+    void (*closed)(void *closed_context) = connection->closed;
+    void *closed_context = connection->context;
+
+    connection_leave(connection);
+    mem_free(connection->gateway->env->mem, connection);
+    if (closed != NULL)
+        closed(closed_context);
+}
+
+void grpc_op_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
+    void (*closed)(void *context), void *context)
+{
+    struct tenant_connection *connection =
+        (struct tenant_connection *)mem_alloc(gateway->env->mem, sizeof(*connection));
+
+    *connection =
+        (struct tenant_connection){ .gateway = gateway, .closed = closed, .context = context };
+    grpc_server_accept(gateway->server, conn, received, connection_on_closed, connection);
+}
+
+static bool connection_is_of(const void *context, const void *tenant)
+{
+    return ((const struct tenant_connection *)context)->tenant == tenant;
+}
+
+/* As at the node's limit, an idle connection makes space; here only one of the same instance. */
+static bool connection_enter(
+    struct grpc_op *op, struct tenant_connection *connection, struct grpc_tenant *tenant)
+{
+    uint64_t limit = op->node->config->connection_limit;
+
+    if (is_refused(op, tenant->connection_count, limit) &&
+        !grpc_server_drop_idle_of(op->gateway->server, connection_is_of, tenant)) {
+        grpc_call_goaway(op->call);
+        refuse_at_half(op, "connection-limit", limit);
+        return false;
+    }
+    connection->tenant = tenant;
+    tenant->connection_count++;
+    return true;
+}
+
+/* The op's connection belongs to an instance that was deleted. */
+static bool tenant_is_orphan(const struct grpc_op *op)
+{
+    const struct tenant_connection *connection =
+        (const struct tenant_connection *)grpc_call_connection_context(op->call);
+
+    return connection->tenant != NULL &&
+           cluster_view_instance(op->node->view, connection->tenant->instance) == NULL;
+}
+
+/* ---- an instance's requests ------------------------------------------------------------------ */
+
+static bool request_enter(struct grpc_op *op, struct grpc_tenant *tenant)
+{
+    if (is_refused(op, tenant->op_count, op->gateway->op_count_max)) {
+        refuse_at_half(op, "limit on requests at once", op->gateway->op_count_max);
+        return false;
+    }
+    /* What is held counts, not this one: the largest request may be more than half. */
+    if (is_refused(op, tenant->request_bytes, op->node->config->request_bytes)) {
+        refuse_at_half(op, "request-bytes", op->node->config->request_bytes);
+        return false;
+    }
+    op->tenant = tenant;
+    op->tenant_bytes = grpc_call_held_bytes(op->call);
+    tenant->op_count++;
+    tenant->request_bytes += op->tenant_bytes;
+    return true;
+}
+
+/* Counts an op that has its grant. False: it was refused. */
+static bool tenant_enter(struct grpc_op *op)
+{
+    struct tenant_connection *connection =
+        (struct tenant_connection *)grpc_call_connection_context(op->call);
+    struct grpc_tenant *tenant = connection->tenant;
+
+    ASSERT(op->tenant == NULL);
+    if (!connection->is_grouped && cluster_view_instance_count(op->node->view) > 1) {
+        grpc_call_read_group(op->call, op->grant.instance.value);
+        connection->is_grouped = true;
+    }
+    if (tenant != NULL && tenant->instance.value == op->grant.instance.value)
+        return request_enter(op, tenant);
+    if (tenant_is_orphan(op))
+        connection_leave(connection);
+    tenant = tenant_take(op->gateway, op->grant.instance);
+    bool is_in = (connection->tenant != NULL || connection_enter(op, connection, tenant)) &&
+                 request_enter(op, tenant);
+    tenant_settle(op->gateway, tenant);
+    return is_in;
+}
+
+static void tenant_leave(struct grpc_op *op)
+{
+    struct grpc_tenant *tenant = op->tenant;
+
+    if (tenant == NULL)
+        return;
+    ASSERT(tenant->op_count > 0);
+    ASSERT(tenant->request_bytes >= op->tenant_bytes);
+    tenant->op_count--;
+    tenant->request_bytes -= op->tenant_bytes;
+    op->tenant = NULL;
+    tenant_settle(op->gateway, tenant);
+}
+
+/* ---- an instance's clients ------------------------------------------------------------------- */
+
+static bool sessions_are_at_half(const struct grpc_op *op)
+{
+    return is_at_half(op, session_count_of(op->node->sessions, op->grant.instance),
+        op->node->config->client_limit);
+}
+
+struct session *grpc_op_session(struct grpc_op *op)
+{
+    struct session_table *table = op->node->sessions;
+    struct bytes client_id = bytes_from_text(op->client_id);
+
+    if (sessions_are_at_half(op) && session_find(table, op->grant.instance, client_id) == NULL)
+        return NULL;
+    return session_touch(table, op->grant.instance, client_id);
+}
+
+void grpc_op_refuse_session(struct grpc_op *op)
+{
+    char text[256];
+
+    if (!sessions_are_at_half(op)) {
+        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "too many clients on this node");
+        return;
+    }
+    note_refusal(op, "client-limit");
+    say_half(op, "client-limit", op->node->config->client_limit, text, sizeof(text));
+    grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "too many clients: %s", text);
+}
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
@@ -50,7 +313,7 @@ static void op_release(struct grpc_op *op)
 
     if (op->rpc->release != NULL)
         op->rpc->release(op);
-    grpc_tenant_leave(op);
+    tenant_leave(op);
     DL_DELETE(gateway->ops, op);
     gateway->op_count--;
     if (gateway->spare_count >= OP_SPARES_MAX) {
@@ -62,7 +325,8 @@ static void op_release(struct grpc_op *op)
         gateway->spare = op;
         gateway->spare_count++;
     }
-    grpc_gateway_op_gone(gateway);
+    if (gateway->is_stopping)
+        grpc_gateway_step_stop(gateway);
 }
 
 void grpc_op_drop_spares(struct grpc_gateway *gateway)
@@ -385,7 +649,7 @@ static void op_authenticate(struct grpc_op *op)
         STATUS_OK) {
         if (!is_unknown || op->is_confirmed) {
             op_refuse_unknown(
-                op, is_unknown && grpc_tenant_is_orphan(op)
+                op, is_unknown && tenant_is_orphan(op)
                         ? "the instance of this client was deleted, and its access keys with it"
                         : text);
             return;
@@ -410,7 +674,7 @@ static void op_authenticate(struct grpc_op *op)
     }
     op->language = op_language(op);
     op->version = op_version(op);
-    if (grpc_tenant_enter(op))
+    if (tenant_enter(op))
         op_run(op);
 }
 
@@ -473,7 +737,8 @@ static const char *instance_flag(struct grpc_op *op)
 
 static void op_find_topic(struct grpc_op *op)
 {
-    const struct view_topic *topic = dead_topic_find(op->node->view, op->grant.instance, op->name);
+    const struct view_topic *topic =
+        cluster_view_topic(op->node->view, op->grant.instance, op->name);
 
     if (topic == NULL && BUG(op->node->env, topic_crossed))
         topic = cluster_view_topic(op->node->view, (struct instance_id){ 1 }, op->name);

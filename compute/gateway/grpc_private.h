@@ -87,11 +87,9 @@ struct grpc_op {
     /* Gets the first refusal, and refuses with it when it likes. NULL: at once. */
     void (*on_refuse)(struct grpc_op *op, const struct refusal *refusal);
 
-    /* private to grpc_tenant.c */
+    /* private to grpc_op.c */
     struct grpc_tenant *tenant; /* borrowed; NULL: it is not counted */
     size_t tenant_bytes;
-
-    /* private to grpc_op.c */
     uint64_t answered_bytes;
     uint32_t busy_count; /* callbacks that have to come */
     bool is_confirmed;   /* a negative look-up was */
@@ -112,7 +110,7 @@ struct grpc_gateway {
     struct grpc_op *ops;        /* all that live */
     struct grpc_op *spare;
     uint32_t op_count, op_count_max, spare_count;
-    struct grpc_tenant *tenants; /* grpc_tenant.c's, by instance */
+    struct grpc_tenant *tenants; /* grpc_op.c's, by instance */
     uint64_t tenant_refused_count;
     uint32_t given_count;     /* answers of which is not known whether they arrived */
     struct send_again *again; /* grpc_send.c's: what C++ clients sent; NULL: nothing yet */
@@ -162,6 +160,13 @@ void grpc_op_fail(struct grpc_op *op, enum status status, enum answer_kind kind)
 void *grpc_op_alloc(struct grpc_op *op, size_t size_bytes);
 /* A copy with a NUL behind; "" and is_short when there is no memory. */
 char *grpc_op_text(struct grpc_op *op, struct bytes text);
+/* Gives the connection to the server, as grpc_server_accept(). */
+void grpc_op_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
+    void (*closed)(void *context), void *context);
+/* session_touch() of the op's client. NULL: there is no space, and grpc_op_refuse_session()
+ * says which. */
+struct session *grpc_op_session(struct grpc_op *op);
+void grpc_op_refuse_session(struct grpc_op *op);
 void grpc_op_drop_spares(struct grpc_gateway *gateway);
 
 /* ---- grpc_frame.c ---------------------------------------------------------------------------- */
@@ -205,8 +210,8 @@ void grpc_place_cancel(
 
 /* ---- grpc_gateway.c -------------------------------------------------------------------------- */
 
-/* An op was released: a stop may go on. */
-void grpc_gateway_op_gone(struct grpc_gateway *gateway);
+/* An op or a delivery was released: a stop may go on. */
+void grpc_gateway_step_stop(struct grpc_gateway *gateway);
 
 /* ---- grpc_given.c ---------------------------------------------------------------------------- */
 

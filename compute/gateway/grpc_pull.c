@@ -9,7 +9,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/rest.h"
 #include "compute/router/router.h"
-#include "compute/traffic.h"
+#include "compute/metering.h"
 
 #define NS_PER_MS UINT64_C(1000000)
 
@@ -72,7 +72,7 @@ static bool pull_send_messages(struct grpc_op *op, const struct shard_pull *pull
             return false;
         op->node->metrics.receive_message_count++;
     }
-    traffic_out(op->node->traffic, pull->topic, (struct group_id){ 0 }, pull->messages,
+    metering_received(op->node->metering, pull->topic, (struct group_id){ 0 }, pull->messages,
         pull->message_count);
     return true;
 }

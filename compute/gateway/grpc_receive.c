@@ -10,9 +10,8 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
-#include "compute/gateway/grpc_tenant.h"
 #include "compute/renewal.h"
-#include "compute/traffic.h"
+#include "compute/metering.h"
 
 #define NS_PER_MS             UINT64_C(1000000)
 #define RECEIVE_LATE_MS       1000
@@ -119,8 +118,8 @@ static void receive_answer(struct grpc_op *op, struct consume *consume)
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
         return;
     }
-    traffic_out(
-        op->node->traffic, state->topic, state->group, consume->messages, consume->message_count);
+    metering_received(
+        op->node->metering, state->topic, state->group, consume->messages, consume->message_count);
     if (consume->client != 0)
         receive_taken(op, consume->message_count);
     else
@@ -173,7 +172,7 @@ static void receive_on_consumed(struct consume *consume)
     receive_uncount(op);
     op->node->metrics.receive_count++;
     if (op->call == NULL) /* nobody is there for it */
-        receives_end(&op->node->receives, op->gateway->env, &consume->taken, true);
+        arrivals_end(&op->node->arrivals, op->gateway->env, &consume->taken, true);
     if (!grpc_op_resume(op))
         return;
     if (consume->status == STATUS_OK)
@@ -314,11 +313,11 @@ static uint64_t receive_client(const struct grpc_op *op)
 static void receive_submit(struct grpc_op *op)
 {
     struct receive_state *state = (struct receive_state *)op->state;
-    struct session *session = grpc_tenant_session(op);
+    struct session *session = grpc_op_session(op);
     int32_t batch = state->request->batch_size;
 
     if (session == NULL) {
-        grpc_tenant_refuse_session(op);
+        grpc_op_refuse_session(op);
         return;
     }
     /* Only push consumers leave renewal to the server. */

@@ -8,7 +8,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/produce.h"
 #include "compute/renewal.h"
-#include "compute/traffic.h"
+#include "compute/metering.h"
 
 #define SEND_AGAIN_SLOTS 8192
 #define SEND_AGAIN_MS    1000
@@ -168,7 +168,7 @@ static void send_count(struct grpc_op *op, const struct produce *produce)
         return;
     }
     metrics->send_message_count += produce->message_count;
-    traffic_in(op->node->traffic, produce->topic, produce->messages, produce->message_count);
+    metering_sent(op->node->metering, produce->topic, produce->messages, produce->message_count);
 }
 
 static void send_answer(struct grpc_op *op, const struct send_state *state)

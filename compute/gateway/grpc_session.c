@@ -17,7 +17,6 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/grpc_settings.h"
-#include "compute/gateway/grpc_tenant.h"
 #include "compute/renewal.h"
 #include "net/pb.h"
 
@@ -203,7 +202,7 @@ static bool telemetry_can_fail(const struct grpc_op *op)
 static void telemetry_accept(struct telemetry *telemetry, const struct view_group *group)
 {
     struct grpc_op *op = telemetry->op;
-    struct session *session = grpc_tenant_session(op);
+    struct session *session = grpc_op_session(op);
     const struct view_instance *instance =
         cluster_view_instance(op->node->view, op->grant.instance);
 
@@ -212,7 +211,7 @@ static void telemetry_accept(struct telemetry *telemetry, const struct view_grou
     if (session != NULL) {
         telemetry_introduce(telemetry, session, group);
     } else if (telemetry_can_fail(op)) {
-        grpc_tenant_refuse_session(op);
+        grpc_op_refuse_session(op);
         return;
     }
     if (!grpc_settings_merge(telemetry->command->settings, group,
@@ -456,9 +455,9 @@ static void heartbeat_run(struct grpc_op *op)
         group = cluster_view_group(
             op->node->view, op->grant.instance, bytes_from_text(request->group->name));
     }
-    struct session *session = grpc_tenant_session(op);
+    struct session *session = grpc_op_session(op);
     if (session == NULL) {
-        grpc_tenant_refuse_session(op);
+        grpc_op_refuse_session(op);
         return;
     }
     session->kind = kind;

@@ -9,12 +9,13 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/compute_node.h"
-#include "compute/router/entrance.h"
 #include "compute/membership.h"
-#include "compute/router/forward_read_codec.h"
-#include "compute/renewal.h"
-#include "compute/router/router_kind.h"
 #include "compute/metering.h"
+#include "compute/ownership.h"
+#include "compute/renewal.h"
+#include "compute/router/entrance.h"
+#include "compute/router/forward_read_codec.h"
+#include "compute/router/router_kind.h"
 #include "compute/shard_reports.h"
 #include "net/rpc_server.h"
 
@@ -149,7 +150,7 @@ static void op_on_wait(struct compute_wait *wait)
 static void op_step(struct forward_op *op)
 {
     struct compute_node *node = op->service->node;
-    struct shard *shard = compute_node_shard(node, op->shard);
+    struct shard *shard = ownership_serving(node->ownership, op->shard);
     uint64_t now_ns = env_now_ns(node->env);
     uint64_t until_ns = op->request->deadline_ns != 0
                             ? op->request->deadline_ns
@@ -258,7 +259,7 @@ static void service_on_request(struct rpc_request *request, void *context)
     DL_APPEND(service->ops, op);
     request->context = op;
     request->on_cancel = op_on_cancel;
-    membership_used(service->node->membership);
+    service->node->used_ns = env_turn_ns(service->node->env);
     service->node->metrics.forward_served_count += request->method != FORWARD_INTEREST;
     enum status status = op_decode(op);
     if (status == STATUS_OK && request->method == FORWARD_INTEREST)

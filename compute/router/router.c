@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "compute/compute_node.h"
+#include "compute/ownership.h"
 #include "compute/router/entrance.h"
 #include "compute/sleeping.h"
 
@@ -26,7 +27,7 @@ struct router_target router_find(struct compute_node *node, struct shard_id id)
     struct router_target target = { .place = ROUTER_NOWHERE, .id = id };
     const struct view_shard *row = cluster_view_shard(node->view, id);
 
-    target.shard = compute_node_shard(node, id);
+    target.shard = ownership_serving(node->ownership, id);
     if (target.shard != NULL) {
         target.place = ROUTER_HERE;
         return target;

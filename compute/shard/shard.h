@@ -236,7 +236,7 @@ struct shard_receive {
      * none
      */
     uint64_t client;
-    uint64_t receive; /* in: its number at the gateway, see compute/receives.h; 0: none */
+    uint64_t receive; /* in: its number at the gateway, see compute/arrivals.h; 0: none */
     uint64_t renew_ms_max;
     uint64_t group_created_ms;            /* in: start of a group without an offset */
     const struct shard_message *messages; /* out: valid until done returns */

@@ -1,7 +1,7 @@
 /* Goal: a group's dead letters are a topic for readers, with one queue in each shard, and for
  * nobody else; clients that fail are told to shards with their group's settings. Method: the
  * fixture, its view and receives of it. */
-#include "compute/dead_topic.h"
+#include "compute/cluster_view.h"
 
 #include <criterion/criterion.h>
 
@@ -18,7 +18,7 @@ static void open_fixture(void)
 
 static const struct view_topic *find(const char *name)
 {
-    return dead_topic_find(r.node->view, (struct instance_id){ 1 }, bytes_from_text(name));
+    return cluster_view_topic(r.node->view, (struct instance_id){ 1 }, bytes_from_text(name));
 }
 
 Test(dead_topic, by_name_and_by_id, .init = open_fixture)
@@ -32,15 +32,16 @@ Test(dead_topic, by_name_and_by_id, .init = open_fixture)
     cr_assert_str_eq(topic->name, "%DLQ%gfixed");
     for (uint32_t i = 0; i < CR_SHARDS; i++)
         cr_assert_eq(cluster_view_shard_number(topic, CR_SHARDS, i), i);
-    cr_assert_eq(dead_topic_find_by_id(r.node->view, topic->id), topic);
+    cr_assert_eq(cluster_view_topic_by_id(r.node->view, topic->id), topic);
     cr_assert_eq(find("orders")->id.value, 101);
-    cr_assert_eq(dead_topic_find_by_id(r.node->view, (struct topic_id){ 101 })->id.value, 101);
+    cr_assert_eq(cluster_view_topic_by_id(r.node->view, (struct topic_id){ 101 })->id.value, 101);
     cr_assert_null(find("%DLQ%"));
     cr_assert_null(find("%DLQ%nobody"));
     cr_assert_null(find("%dlq%g"));
-    cr_assert_null(dead_topic_find_by_id(r.node->view, (struct topic_id){ 999 | TOPIC_DEAD_BIT }));
     cr_assert_null(
-        dead_topic_find(r.node->view, (struct instance_id){ 2 }, bytes_from_text("%DLQ%g")),
+        cluster_view_topic_by_id(r.node->view, (struct topic_id){ 999 | TOPIC_DEAD_BIT }));
+    cr_assert_null(
+        cluster_view_topic(r.node->view, (struct instance_id){ 2 }, bytes_from_text("%DLQ%g")),
         "another tenant's");
     compute_fixture_close(&r);
 }

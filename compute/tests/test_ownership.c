@@ -65,7 +65,7 @@ Test(ownership, deposed_is_acquired_again, .init = open_fixture)
     fake_shard_depose((struct shard_id){ 12 });
     cr_assert_null(ownership_shard(r.node->ownership, (struct shard_id){ 12 }));
     compute_fixture_run_ms(&r, 400);
-    cr_assert_not_null(compute_node_shard(r.node, (struct shard_id){ 12 }));
+    cr_assert_not_null(ownership_serving(r.node->ownership, (struct shard_id){ 12 }));
     fake_shard_depose((struct shard_id){ 12 });
     compute_fixture_run_ms(&r, 5); /* closed, and waits for its next try */
     desire(12, 9);
@@ -141,7 +141,7 @@ Test(ownership, instance_comes_later, .init = open_fixture)
             .ack_quorum = 1 } };
     fake_meta_put(&row);
     compute_fixture_run_ms(&r, 250);
-    cr_assert_not_null(compute_node_shard(r.node, (struct shard_id){ 31 }));
+    cr_assert_not_null(ownership_serving(r.node->ownership, (struct shard_id){ 31 }));
     compute_fixture_close(&r);
 }
 

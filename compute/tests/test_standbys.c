@@ -37,7 +37,7 @@ Test(standbys, one_ends_with_its_use, .init = open_fixture)
     put(100, CR_NODE, 0);
     put(101, 9, 0);
     compute_fixture_run_ms(&r, 50);
-    cr_assert_not_null(compute_node_shard(r.node, (struct shard_id){ 100 }));
+    cr_assert_not_null(ownership_serving(r.node->ownership, (struct shard_id){ 100 }));
     cr_assert_eq(fake_standby.close_count, 2);
     compute_fixture_run_ms(&r, STANDBYS_KEPT_MS);
     cr_assert_eq(fake_standby.close_count, 3);

@@ -1,6 +1,6 @@
 /* Goal: RocketMQ's metrics count by topic and group, forget what was deleted, and have a bound.
  * Method: a node in the fixture, and its metrics as a scrape gets them. */
-#include "compute/traffic.h"
+#include "compute/metering.h"
 
 #include <criterion/criterion.h>
 
@@ -53,7 +53,7 @@ Test(traffic, what_is_gone_makes_space)
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
     for (uint64_t i = 0; i < TRAFFIC_ROWS_MAX; i++)
-        traffic_in(r.node->traffic, (struct topic_id){ 1000000 + i }, &message, 1);
+        metering_sent(r.node->metering, (struct topic_id){ 1000000 + i }, &message, 1);
     (void)send_one(&r, "orders", "beyond the bound");
     cr_assert_not(has_line(&r, "rocketmq_messages_in_total{", ""));
     (void)send_one(&r, "orders", "counted");

@@ -25,8 +25,8 @@ static void open_fixture(void)
     compute_fixture_second(&r);
     compute_fixture_shard(&r, SHARD_ONE, CR_SECOND, CR_SECOND);
     compute_fixture_run_ms(&r, 300);
-    cr_assert_null(compute_node_shard(r.node, (struct shard_id){ SHARD_ONE }));
-    cr_assert_not_null(compute_node_shard(r.second.node, (struct shard_id){ SHARD_ONE }));
+    cr_assert_null(ownership_serving(r.node->ownership, (struct shard_id){ SHARD_ONE }));
+    cr_assert_not_null(ownership_serving(r.second.node->ownership, (struct shard_id){ SHARD_ONE }));
 }
 
 static uint64_t served_by_second(void)

@@ -1,7 +1,7 @@
 /* Goal: the first poll of a group and topic begins in all queues at once, with what is ten minutes
  * old at most; a group that read the topic before is not cut off from what it did not see; nothing
  * is asked twice. Method: polls of old and new groups, answers of shards that know them or not. */
-#include "compute/begin.h"
+#include "compute/group_start.h"
 
 #include <criterion/criterion.h>
 
@@ -37,7 +37,7 @@ static void poll(const char *topic, const char *group)
     cr_assert_eq(asked_code(&asked, 0), 40401);
 }
 
-Test(begin, an_old_group, .init = open_fixture)
+Test(group_start, an_old_group, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view);
 
@@ -59,7 +59,7 @@ Test(begin, an_old_group, .init = open_fixture)
 }
 
 /* After a restart: nothing is written for a group that stands everywhere. */
-Test(begin, a_group_that_reads, .init = open_fixture)
+Test(group_start, a_group_that_reads, .init = open_fixture)
 {
     poll("orders", "g");
     cr_assert_eq(fake_reads.query_count, 8);
@@ -68,7 +68,7 @@ Test(begin, a_group_that_reads, .init = open_fixture)
 }
 
 /* It stands in one queue and not in the others: they have what came since it was there. */
-Test(begin, a_group_that_stands_in_some, .init = open_fixture)
+Test(group_start, a_group_that_stands_in_some, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view);
 
@@ -82,7 +82,7 @@ Test(begin, a_group_that_stands_in_some, .init = open_fixture)
 }
 
 /* No answer: the poll goes on, and the next one asks again. */
-Test(begin, an_owner_is_silent, .init = open_fixture)
+Test(group_start, an_owner_is_silent, .init = open_fixture)
 {
     fake_reads.next_query = STATUS_TIMEOUT;
     poll("one", "g");
@@ -96,7 +96,7 @@ Test(begin, an_owner_is_silent, .init = open_fixture)
 
 /* One shard has no owner for a moment: its queue would begin at the group's creation, an hour ago.
  */
-Test(begin, an_owner_is_away_for_a_moment, .init = open_fixture)
+Test(group_start, an_owner_is_away_for_a_moment, .init = open_fixture)
 {
     for (unsigned is_beginning = 0; is_beginning < 2; is_beginning++) {
         uint64_t now_ms = cluster_view_time_ms(r.node->view);
@@ -120,7 +120,7 @@ Test(begin, an_owner_is_away_for_a_moment, .init = open_fixture)
 
 /* One shard has no owner for longer than a poll waits. When it is back its queue begins where the
  * others did, by the next look as by a receive that comes first. */
-Test(begin, an_owner_is_away_for_long, .init = open_fixture)
+Test(group_start, an_owner_is_away_for_long, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view), time_ms;
 
@@ -142,7 +142,7 @@ Test(begin, an_owner_is_away_for_long, .init = open_fixture)
 
 /* All clocks were a month ahead when the group was made, and are right again: it does not wait for
  * that month to come before it gets what was sent to a topic that is new to it. */
-Test(begin, a_group_made_by_wrong_clocks, .init = open_fixture)
+Test(group_start, a_group_made_by_wrong_clocks, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view);
 
@@ -160,7 +160,7 @@ Test(begin, a_group_made_by_wrong_clocks, .init = open_fixture)
 }
 
 /* It began by wrong clocks, one shard was away, and time was set back since. */
-Test(begin, an_owner_comes_back_to_an_earlier_time, .init = open_fixture)
+Test(group_start, an_owner_comes_back_to_an_earlier_time, .init = open_fixture)
 {
     uint64_t now_ms = cluster_view_time_ms(r.node->view);
 

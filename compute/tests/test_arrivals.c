@@ -1,6 +1,6 @@
 /* Goal: owners hear that a receive has arrived when it has, never of one whose answer is under way
  * or lost. Method: receives that end in any order, time, more losses than are remembered. */
-#include "compute/receives.h"
+#include "compute/arrivals.h"
 
 #include <criterion/criterion.h>
 
@@ -10,45 +10,45 @@
 #define PERIOD_MS 60000u
 
 static struct fixture fixture;
-static struct receives receives;
+static struct arrivals arrivals;
 
 static void open_fixture(void)
 {
     fixture_open_sim(&fixture, 1);
-    receives_init(&receives, fixture.env);
+    arrivals_init(&arrivals, fixture.env);
 }
 
 static bool tell(struct shard_clients *out)
 {
     *out = (struct shard_clients){ .period_ms = PERIOD_MS };
-    return receives_tell(&receives, fixture.env, out);
+    return arrivals_tell(&arrivals, fixture.env, out);
 }
 
-Test(receives, in_any_order, .init = open_fixture)
+Test(arrivals, in_any_order, .init = open_fixture)
 {
-    struct receive all[4] = { 0 }, moved = { 0 };
+    struct arrival all[4] = { 0 }, moved = { 0 };
     struct shard_clients told;
 
     cr_expect_not(tell(&told), "nobody received anything");
     cr_expect_eq(told.first, told.next);
     for (unsigned i = 0; i < 4; i++)
-        receives_begin(&receives, fixture.env, &all[i]);
+        arrivals_begin(&arrivals, fixture.env, &all[i]);
     uint64_t first = all[0].number;
     cr_assert_neq(first, 0);
-    receives_end(&receives, fixture.env, &all[1], false);
+    arrivals_end(&arrivals, fixture.env, &all[1], false);
     cr_expect(tell(&told));
     cr_expect_eq(told.first, first);
     cr_expect_eq(told.next, first, "the first is under way");
-    receives_move(&receives, &all[0], &moved);
+    arrivals_move(&arrivals, &all[0], &moved);
     cr_expect_eq(all[0].number, 0);
-    receives_end(&receives, fixture.env, &all[0], true); /* not open any more */
-    receives_end(&receives, fixture.env, &all[3], true);
+    arrivals_end(&arrivals, fixture.env, &all[0], true); /* not open any more */
+    arrivals_end(&arrivals, fixture.env, &all[3], true);
     (void)tell(&told);
     cr_expect_eq(told.next, first);
-    receives_end(&receives, fixture.env, &moved, false);
+    arrivals_end(&arrivals, fixture.env, &moved, false);
     (void)tell(&told);
     cr_expect_eq(told.next, first + 2);
-    receives_end(&receives, fixture.env, &all[2], false);
+    arrivals_end(&arrivals, fixture.env, &all[2], false);
     (void)tell(&told);
     cr_expect_eq(told.next, first + 4);
     cr_assert_eq(told.lost_count, 1);
@@ -61,25 +61,25 @@ Test(receives, in_any_order, .init = open_fixture)
 }
 
 /* More are lost than can be told: then none of this life has arrived for whoever hears of it. */
-Test(receives, too_many_are_lost, .init = open_fixture)
+Test(arrivals, too_many_are_lost, .init = open_fixture)
 {
-    struct receive early = { 0 }, one = { 0 };
+    struct arrival early = { 0 }, one = { 0 };
     struct shard_clients told;
 
-    receives_begin(&receives, fixture.env, &early);
+    arrivals_begin(&arrivals, fixture.env, &early);
     uint64_t first = early.number;
-    for (unsigned i = 0; i <= RECEIVES_LOST_MAX; i++) {
-        receives_begin(&receives, fixture.env, &one);
-        receives_end(&receives, fixture.env, &one, true);
+    for (unsigned i = 0; i <= ARRIVALS_LOST_MAX; i++) {
+        arrivals_begin(&arrivals, fixture.env, &one);
+        arrivals_end(&arrivals, fixture.env, &one, true);
     }
     (void)tell(&told);
     cr_expect_neq(told.first, first);
     cr_expect_eq(told.first, told.next, "the one that is open is of an earlier life");
     cr_expect_eq(told.lost_count, 0);
-    receives_begin(&receives, fixture.env, &one);
+    arrivals_begin(&arrivals, fixture.env, &one);
     cr_expect_eq(one.number, told.first);
-    receives_end(&receives, fixture.env, &early, true);
-    receives_end(&receives, fixture.env, &one, false);
+    arrivals_end(&arrivals, fixture.env, &early, true);
+    arrivals_end(&arrivals, fixture.env, &one, false);
     (void)tell(&told);
     cr_expect_eq(told.next, told.first + 1);
     cr_expect_eq(told.lost_count, 0);

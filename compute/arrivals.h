@@ -7,28 +7,28 @@
 #include "base/env.h"
 #include "compute/shard/shard.h"
 
-#define RECEIVES_LOST_MAX 1024u /* known at a time; more: older numbers mean nothing any more */
+#define ARRIVALS_LOST_MAX 1024u /* known at a time; more: older numbers mean nothing any more */
 
-struct receive {
+struct arrival {
     uint64_t number; /* 0: not open */
-    struct receive *prev, *next;
+    struct arrival *prev, *next;
 };
 
-struct receives {
+struct arrivals {
     uint64_t first, next;                                         /* of this life */
     uint64_t last_ns;                                             /* when the last one began */
-    struct receive *open;                                         /* by number */
-    uint64_t lost[RECEIVES_LOST_MAX], lost_ns[RECEIVES_LOST_MAX]; /* the oldest first */
+    struct arrival *open;                                         /* by number */
+    uint64_t lost[ARRIVALS_LOST_MAX], lost_ns[ARRIVALS_LOST_MAX]; /* the oldest first */
     uint32_t lost_count;
 };
 
-void receives_init(struct receives *receives, struct env *env);
-void receives_begin(struct receives *receives, struct env *env, struct receive *receive);
+void arrivals_init(struct arrivals *arrivals, struct env *env);
+void arrivals_begin(struct arrivals *arrivals, struct env *env, struct arrival *receive);
 /* `to` stands for it from here on. */
-void receives_move(struct receives *receives, struct receive *from, struct receive *to);
+void arrivals_move(struct arrivals *arrivals, struct arrival *from, struct arrival *to);
 /* Fine if not open. is_lost: what it took, if anything, is not known to have reached a client. */
-void receives_end(
-    struct receives *receives, struct env *env, struct receive *receive, bool is_lost);
+void arrivals_end(
+    struct arrivals *arrivals, struct env *env, struct arrival *receive, bool is_lost);
 /* What owners are told: fills `first`, `next` and `lost`, which is borrowed until the next call.
  * False: whatever was taken has been told, or has come again, for two periods. */
-bool receives_tell(struct receives *receives, struct env *env, struct shard_clients *out);
+bool arrivals_tell(struct arrivals *arrivals, struct env *env, struct shard_clients *out);

@@ -7,20 +7,20 @@
 
 #include "compute/compute_node.h"
 
-struct begin;
+struct group_start;
 
-/* `done` comes once, never inside begin_submit(). */
-struct begin_wait {
-    void (*done)(struct begin_wait *wait);
-    struct begin_wait *next; /* private */
+/* `done` comes once, never inside group_start_submit(). */
+struct group_start_wait {
+    void (*done)(struct group_start_wait *wait);
+    struct group_start_wait *next; /* private */
 };
 
-struct begin *begin_create(struct compute_node *node);
-void begin_destroy(struct begin *begin);
+struct group_start *group_start_create(struct compute_node *node);
+void group_start_destroy(struct group_start *starts);
 /* False: the group stands somewhere in all queues, as far as this node knows; nobody is called. */
-MUST_USE bool begin_submit(
-    struct begin *begin, struct group_id group, struct topic_id topic, struct begin_wait *wait);
+MUST_USE bool group_start_submit(struct group_start *starts, struct group_id group,
+    struct topic_id topic, struct group_start_wait *wait);
 /* Where the group begins in a queue in which it stands nowhere: where it did in the topic's others,
  * as far as this node knows, and not before it was made. */
-MUST_USE uint64_t begin_time_ms(
-    const struct begin *begin, const struct view_group *group, struct topic_id topic);
+MUST_USE uint64_t group_start_time_ms(
+    const struct group_start *starts, const struct view_group *group, struct topic_id topic);
