@@ -3,15 +3,15 @@ tide_library(tide_elastic SOURCES elastic/core/elastic.c USES tide_proto)
 
 # The rules of the bill: tidectl runs them, too.
 tide_library(tide_billing
-    SOURCES billing/ledger.c billing/price_file.c billing/rate.c billing/recount.c billing/tallies.c USES tide_proto)
+    SOURCES billing/core/*.c billing/price_file.c USES tide_proto)
 tide_test(billing_tests
-    SOURCES billing/tests/*.c state/tests/test_fsm_bill.c state/tests/fsm_fixture.c tests/meta_fixture.c
+    SOURCES billing/tests/*.c billing/core/tests/*.c state/tests/test_fsm_bill.c state/tests/fsm_fixture.c tests/meta_fixture.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_billing)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
-    SOURCES *.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller*.c billing/closing.c
+    SOURCES *.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller*.c
     EXCEPT main.c elastic/core/elastic.c
     USES tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
@@ -30,11 +30,11 @@ tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_http_ad
 
 tide_test(meta_sim_tests
     SOURCES state/tests/fsm_fixture.c tests/meta_cuts.c tests/meta_fixture.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
-        elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_voter.c tests/test_watch.c
+        elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_metadata_node.c tests/test_watch.c
         ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
 tide_test(voters_sim_tests
-    SOURCES tests/meta_fixture.c tests/test_voters.c tests/test_voters_bad.c tests/voters_fixture.c
+    SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/voters_fixture.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
     SOURCES raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_lease.c tests/test_space_rule.c

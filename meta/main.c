@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "meta/elastic/autoscaler.h"
 #include "meta/console/console.h"
-#include "meta/voter.h"
+#include "meta/metadata_node.h"
 #include "net/http_admin.h"
 #include "net/proto/meta_rpc.h"
 #include "net/tls_files.h"
@@ -24,7 +24,7 @@
 struct meta_main {
     struct meta_config config;
     struct env *env;
-    struct voter *voter;
+    struct metadata_node *voter;
     struct http_admin *admin;
     struct console *console;
     struct http_admin *secure;      /* --https */
@@ -206,7 +206,7 @@ static void on_closed(void *context)
 
 static void on_console_closed(void *context)
 {
-    voter_close(((struct meta_main *)context)->voter, on_closed);
+    metadata_node_close(((struct meta_main *)context)->voter, on_closed);
 }
 
 static void close_all(struct meta_main *program)
@@ -230,12 +230,12 @@ static void say_and_close(struct meta_main *program, const char *reason)
 
 static const char *not_ready(void *context)
 {
-    return voter_not_ready(((struct meta_main *)context)->voter);
+    return metadata_node_not_ready(((struct meta_main *)context)->voter);
 }
 
 static void on_scrape(void *context)
 {
-    voter_on_scrape(((struct meta_main *)context)->voter);
+    metadata_node_on_scrape(((struct meta_main *)context)->voter);
 }
 
 static void on_request(struct http_admin_request *request, void *context)
@@ -321,7 +321,7 @@ static void on_signal(void *context, int signal)
 }
 
 /* Who we are comes from the certificate; --cluster may only agree with it. */
-static void identify(struct meta_main *program, struct voter_options *options)
+static void identify(struct meta_main *program, struct metadata_node_options *options)
 {
     struct tls_peer self;
     struct uuid wanted;
@@ -361,7 +361,7 @@ int main(int argc, char **argv)
             DESCRIPTORS_MIN);
     if (env_wall_ms(program.env) < CLOCK_EARLIEST_MS)
         die("%s", "the clock says it is before 2020: set it first, certificates depend on it");
-    struct voter_options voter = { .env = program.env,
+    struct metadata_node_options voter = { .env = program.env,
         .config = &program.config,
         .tls = make_context(&program),
         .on_open = on_open,
@@ -376,7 +376,7 @@ int main(int argc, char **argv)
         tls_files_add(program.files, "public", program.public_tls, false);
         tls_files_observe(program.files, on_pair, &program);
     }
-    program.voter = voter_create(&voter);
+    program.voter = metadata_node_create(&voter);
     program.console = console_create(program.voter, &voter);
     public_own(&program);
     password_load(&program);

@@ -1,5 +1,5 @@
 /* The table of meta's knobs: config.def. */
-#include "meta/voter.h"
+#include "meta/metadata_node.h"
 
 #define CONFIG_NAME meta_config
 #define CONFIG_DEF  "meta/config.def"

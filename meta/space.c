@@ -6,8 +6,8 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "meta/billing/rate.h"
-#include "meta/billing/tallies.h"
+#include "meta/billing/core/rate.h"
+#include "meta/billing/core/tallies.h"
 #include "meta/space_rule.h"
 #include "net/proto/space.h"
 

@@ -1,7 +1,7 @@
 /* See space_rule.h. */
 #include "meta/space_rule.h"
 
-#include "meta/billing/rate.h"
+#include "meta/billing/core/rate.h"
 
 /* A full instance has to get clear of its limit, or each trim would let a few sends in. */
 #define CLEAR_PARTS 32u

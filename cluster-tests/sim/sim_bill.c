@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_client.h"
-#include "meta/billing/recount.h"
+#include "meta/billing/core/recount.h"
 
 #define MS            UINT64_C(1000000)
 #define CALL_MS       10000u

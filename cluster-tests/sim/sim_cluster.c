@@ -85,14 +85,14 @@ static void meta_on_failed(void *context, const char *reason)
 
 static void meta_start(struct sim_cluster *cluster)
 {
-    struct voter_options options = { .env = cluster->env[SIM_META],
+    struct metadata_node_options options = { .env = cluster->env[SIM_META],
         .config = &cluster->meta_config,
         .cluster = cluster_uuid,
         .on_open = meta_on_open,
         .on_failed = meta_on_failed,
         .context = cluster };
 
-    cluster->voter = voter_create(&options);
+    cluster->voter = metadata_node_create(&options);
 }
 
 /* ---- storage ----------------------------------------------------------------------------------

@@ -7,7 +7,7 @@
 #include "base/env_sim/env_sim.h"
 #include "base/prng.h"
 #include "compute/shard/tests/sim_clients.h"
-#include "meta/voter.h"
+#include "meta/metadata_node.h"
 #include "net/meta_client.h"
 #include "net/storage_client.h"
 #include "storage/storage_node.h"
@@ -22,7 +22,7 @@ struct sim_cluster {
     struct clients *clients;
 
     struct meta_config meta_config;
-    struct voter *voter;
+    struct metadata_node *voter;
     bool is_meta_open;
     char meta_reason[512];
 

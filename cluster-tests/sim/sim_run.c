@@ -69,7 +69,7 @@ static void describe(struct run *run, char *out, size_t out_bytes)
     for (uint32_t i = 0; i < run->world.count; i++) {
         const struct sim_node *node = &run->world.nodes[i];
         const char *why = node->env == NULL              ? "down"
-                          : node->role == SIM_META       ? voter_not_ready(node->voter)
+                          : node->role == SIM_META       ? metadata_node_not_ready(node->voter)
                           : node->role == SIM_STORAGE    ? storage_node_not_ready(node->storage)
                           : node->compute->is_registered ? NULL
                                                          : "not registered";

@@ -174,11 +174,11 @@ static void look_at_leader(struct sim_watch *watch)
 {
     for (uint32_t i = 0; i < watch->world->count; i++) {
         const struct sim_node *node = &watch->world->nodes[i];
-        struct voter_status status;
+        struct metadata_node_status status;
 
         if (node->role != SIM_META || !is_up(node))
             continue;
-        voter_status(node->voter, &status);
+        metadata_node_status(node->voter, &status);
         if (status.leads != 0 && status.raft.term > watch->term) {
             watch->term = status.raft.term;
             watch->leader_count++;

@@ -271,7 +271,7 @@ static void compute_on_stopped(struct compute_node *compute, enum status status,
 
 static void start_meta(struct sim_node *node)
 {
-    const struct voter_options options = { .env = node->env,
+    const struct metadata_node_options options = { .env = node->env,
         .config = &node->meta_config,
         .tls = node->tls,
         .cluster = node->world->cluster,
@@ -280,7 +280,7 @@ static void start_meta(struct sim_node *node)
         .on_failed = meta_on_failed,
         .context = node };
 
-    node->voter = voter_create(&options);
+    node->voter = metadata_node_create(&options);
 }
 
 static void start_storage(struct sim_node *node)

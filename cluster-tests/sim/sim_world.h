@@ -7,7 +7,7 @@
 #include "base/prng.h"
 #include "cluster-tests/sim/sim_options.h"
 #include "compute/compute_node.h"
-#include "meta/voter.h"
+#include "meta/metadata_node.h"
 #include "net/tls_context.h"
 #include "storage/storage_node.h"
 
@@ -28,7 +28,7 @@ struct sim_node {
     struct env_sim_node *machine;
     struct env *env; /* NULL: down */
     union {
-        struct voter *voter;
+        struct metadata_node *voter;
         struct storage_node *storage;
         struct compute_node *compute;
     };

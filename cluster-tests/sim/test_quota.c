@@ -445,9 +445,9 @@ static void expect_change(
 static void kill_leader(struct rig *rig)
 {
     for (uint32_t i = 0; i < rig->world.options.meta; i++) {
-        struct voter_status status;
+        struct metadata_node_status status;
 
-        voter_status(rig->world.nodes[i].voter, &status);
+        metadata_node_status(rig->world.nodes[i].voter, &status);
         if (status.leads != 0) {
             kill_for_good(&rig->world.nodes[i]);
             return;

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "meta/billing/biller.h"
-#include "meta/billing/closing.h"
+#include "meta/billing/core/closing.h"
 #include "meta/state/store_ledger.h"
 
 struct biller_node {

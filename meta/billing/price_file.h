@@ -4,7 +4,7 @@
  * could mean two things is refused, never guessed. */
 #pragma once
 
-#include "meta/billing/rate.h"
+#include "meta/billing/core/rate.h"
 
 #define PRICE_FILE_BYTES_MAX (256u << 10)
 #define PRICE_FILE_WHY_BYTES 256

@@ -202,7 +202,7 @@ void console_on_request(struct console *console, struct http_admin_request *requ
     const char *type;
     struct bytes body;
 
-    console->store = voter_store(console->voter);
+    console->store = metadata_node_store(console->voter);
     if (!request->is_secure && !is_open(console, request))
         console_refuse(console, request, CONSOLE_FORBIDDEN,
             console->config->console_open
@@ -233,7 +233,7 @@ static void peers_on_state(struct uuid node, bool is_up, void *context)
 }
 
 static void peers_init(
-    struct console_peers *peers, const struct voter_options *voter, enum tls_role role)
+    struct console_peers *peers, const struct metadata_node_options *voter, enum tls_role role)
 {
     const struct rpc_peers_options options = { .env = voter->env,
         .tls = voter->tls,
@@ -245,7 +245,8 @@ static void peers_init(
     peers->client = rpc_peers_create(&options);
 }
 
-struct console *console_create(struct voter *voter, const struct voter_options *options)
+struct console *console_create(
+    struct metadata_node *voter, const struct metadata_node_options *options)
 {
     struct console *console = (struct console *)mem_alloc(options->env->mem, sizeof(*console));
 

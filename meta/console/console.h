@@ -4,13 +4,14 @@
  * connections to those nodes, and what each address has asked of it. */
 #pragma once
 
-#include "meta/voter.h"
+#include "meta/metadata_node.h"
 #include "net/http_admin.h"
 
 struct console;
 
 /* The voter, and what `options` points to, are borrowed until it is closed. */
-struct console *console_create(struct voter *voter, const struct voter_options *options);
+struct console *console_create(
+    struct metadata_node *voter, const struct metadata_node_options *options);
 /* The content of the operator's password file. False: it is none, and no operator logs in. */
 bool console_set_password(struct console *console, struct bytes file);
 void console_on_request(struct console *console, struct http_admin_request *request);

@@ -2,8 +2,8 @@
  * owners say now; hours before it that are not closed yet take their part first. All that is
  * needed of the state is copied at the start, so the sum is of one moment of the ledger. */
 #include "base/text.h"
-#include "meta/billing/ledger.h"
-#include "meta/billing/tallies.h"
+#include "meta/billing/core/ledger.h"
+#include "meta/billing/core/tallies.h"
 #include "meta/console/console_private.h"
 #include "meta/state/store_ledger.h"
 #include "net/proto/sleep.h"

@@ -23,7 +23,7 @@ struct console_peers {
 
 struct console {
     struct env *env; /* borrowed, as the next two */
-    struct voter *voter;
+    struct metadata_node *voter;
     const struct meta_config *config;
     struct store *store; /* borrowed anew by each request */
     struct arena arena;  /* rows that a request has read, until its handler returns */

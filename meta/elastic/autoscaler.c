@@ -3,7 +3,7 @@
 #include "meta/elastic/autoscaler.h"
 
 #include "base/assert.h"
-#include "meta/voter.h"
+#include "meta/metadata_node.h"
 
 #define ARENA_BYTES (64u << 10)
 

@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
-#include "meta/billing/ledger.h"
+#include "meta/billing/core/ledger.h"
 #include "meta/state/store_ledger.h"
 
 #define SEAL_MS         5000u /* for owners to give their shards back: above what a release takes */

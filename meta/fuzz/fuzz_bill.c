@@ -1,7 +1,7 @@
 /* An operator's price file, and the ledger's rows as a disk or a leader gives them. The first byte
  * says as what the rest is read. What is accepted is written and read again, and can be rated. */
 #include "base/assert.h"
-#include "meta/billing/ledger.h"
+#include "meta/billing/core/ledger.h"
 #include "meta/billing/price_file.h"
 
 enum { AS_PRICE_FILE, AS_ACCOUNT, AS_HOUR, AS_BILL, AS_COUNT };

@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "meta/raft/raft_apply.h"
-#include "meta/raft/raft_found.h"
+#include "meta/raft/raft_bootstrap.h"
 #include "meta/raft/raft_receive.h"
 #include "meta/raft/raft_snapshot.h"
 #include "meta/raft/raft_submit.h"
@@ -81,7 +81,7 @@ void raft_node_fail(struct raft_node *node, enum status status, const char *reas
     node->phase = FAILED;
     node->is_leader = false;
     env_timer_stop(node->env, &node->timer);
-    raft_found_stop(node);
+    raft_bootstrap_stop(node);
     if (!node->is_opened) {
         node->is_opened = true;
         node->options.on_open(node->options.context, status, reason);
@@ -334,7 +334,7 @@ static void log_on_written(void *context, const struct raft_log_written *written
 {
     struct raft_node *node = (struct raft_node *)context;
 
-    if (node->phase == PREPARING || node->phase == FOUNDING) {
+    if (node->phase == PREPARING || node->phase == BOOTSTRAPPING) {
         if (raft_log_is_idle(&node->log))
             raft_start_on_written(node);
         return;
@@ -412,7 +412,7 @@ enum status raft_node_start(struct raft_node *node, uint64_t incarnation, uint32
         .listen = node->options.address,
         .on_message = raft_receive_on_message,
         .why_not = node_why_not,
-        .on_hello = raft_found_on_hello,
+        .on_hello = raft_bootstrap_on_hello,
         .on_fetch = node_on_fetch,
         .context = node };
 
@@ -426,9 +426,9 @@ enum status raft_node_start(struct raft_node *node, uint64_t incarnation, uint32
         raft_start_run(node);
         return STATUS_OK;
     }
-    node->phase = FOUNDING;
+    node->phase = BOOTSTRAPPING;
     raft_peers_set(node->peers, &node->options.voters, &node->options.voters);
-    raft_found_begin(node);
+    raft_bootstrap_begin(node);
     return STATUS_OK;
 }
 
@@ -522,6 +522,6 @@ void raft_node_close(struct raft_node *node, void (*closed)(void *context))
     node->is_leader = false;
     node->closed = closed;
     env_timer_stop(node->env, &node->timer);
-    raft_found_stop(node);
+    raft_bootstrap_stop(node);
     raft_node_turn(node);
 }

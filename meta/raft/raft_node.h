@@ -6,12 +6,11 @@
  * Invariants
  *  - term and vote are durable before anything else of that or a later update leaves
  *  - entries are applied up to min(commit index, durable here), in order, once
- *  - a proposal's done() comes exactly once, never inside raft_node_propose(), and OK only after
- * apply
- *  - after a failed write the node takes nothing more; who waits is told UNCERTAIN
+ *  - a proposal's done() comes exactly once, never inside raft_node_propose(); OK only after apply
+ *  - after a failed write the node takes nothing more; who waits is told DEPOSED: outcome unknown
  *
- *   OPENING -> (PREPARING) -> OPEN -> (FOUNDING) -> RUNNING -> CLOSING;  any -> FAILED -> CLOSING
- */
+ *   OPENING -> (PREPARING) -> OPEN -> (BOOTSTRAPPING) -> RUNNING -> CLOSING
+ *   any -> FAILED -> CLOSING */
 #pragma once
 
 #include "meta/raft/raft_peers.h"
@@ -31,7 +30,7 @@ struct raft_node_options {
     const char *address;       /* "host:port" for the peers; borrowed while the node lives */
     struct raft_voters voters; /* where they are; fewer than two: this voter is alone */
     struct uuid cluster;
-    struct uuid disk;          /* what this voter swears on */
+    struct uuid disk;          /* the one that its votes are kept on */
     struct tls_context *tls;   /* borrowed; NULL: clear, tests only */
     bool bootstrap;            /* write the first entry: the directory is new */
     uint64_t applied_index;    /* what the state machine holds */

@@ -14,15 +14,15 @@
 
 enum raft_node_phase {
     OPENING,
-    PREPARING, /* a sole voter's term and vote, or a first entry, is on its way to disk */
-    OPEN,      /* told; waits for raft_node_start() */
-    FOUNDING,  /* a blank voter learns who is there, see raft_found.h */
+    PREPARING,     /* a sole voter's term and vote, or a first entry, is on its way to disk */
+    OPEN,          /* told; waits for raft_node_start() */
+    BOOTSTRAPPING, /* a blank voter learns who is there, see raft_bootstrap.h */
     RUNNING,
     FAILED,
     CLOSING,
 };
 
-struct raft_found;     /* raft_found.c */
+struct raft_bootstrap; /* raft_bootstrap.c */
 struct raft_snapshots; /* raft_snapshot.c */
 
 struct raft_node {
@@ -41,7 +41,7 @@ struct raft_node {
     bool is_voting;                 /* term or vote is on its way to disk: events wait */
     struct raft_voters voters;      /* of the newest configuration in the log; empty: blank */
     struct raft_peers *peers;       /* NULL: alone */
-    struct raft_found *found;       /* while FOUNDING */
+    struct raft_bootstrap *bootstrap; /* while BOOTSTRAPPING */
     struct raft_received *received; /* not fed yet */
     uint32_t received_count;
     size_t received_bytes;
@@ -82,5 +82,5 @@ void raft_node_turn(struct raft_node *node); /* at the end of this turn: apply, 
 
 /* raft_start.c. The log was opened: verify, bootstrap, make term + 1 and our vote durable (T3). */
 void raft_start_on_open(void *context, enum status status);
-void raft_start_on_written(struct raft_node *node); /* what PREPARING or FOUNDING waits for */
+void raft_start_on_written(struct raft_node *node); /* what PREPARING or BOOTSTRAPPING waits for */
 void raft_start_run(struct raft_node *node);        /* RAFT_START with what is on disk */

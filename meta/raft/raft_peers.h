@@ -18,7 +18,7 @@
 
 enum raft_method {
     RAFT_METHOD_MESSAGE = 0x0181, /* raft_codec.h; the answer is the verdict, a sentence with it */
-    RAFT_METHOD_HELLO = 0x0182,   /* raft_found.h */
+    RAFT_METHOD_HELLO = 0x0182,   /* raft_bootstrap.h */
     RAFT_METHOD_FETCH = 0x0183,   /* raft_snapshot.h */
 };
 

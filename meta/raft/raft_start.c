@@ -1,10 +1,10 @@
 /* How a node starts: what the disk says is verified; an empty log gets its first entry (alone) or
- * waits for it (raft_found.h); a sole voter makes term + 1 and its own vote durable before the core
- * sees anything (T3). */
+ * waits for it (raft_bootstrap.h); a sole voter makes term + 1 and its own vote durable before the
+ * core sees anything (T3). */
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/raft/raft_apply.h"
-#include "meta/raft/raft_found.h"
+#include "meta/raft/raft_bootstrap.h"
 #include "meta/raft/raft_install.h"
 #include "meta/raft/raft_receive.h"
 

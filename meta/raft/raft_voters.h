@@ -1,6 +1,7 @@
 /* Who votes: ids, addresses and disks. The knob --voters says where they are,
  * "1@10.0.0.1:9700,2@10.0.0.2:9700"; the raft configuration says who they are: an address there is
- * "host:port/disk", and the disk is what its voter swore on. A voter that comes with another disk
+ * "host:port/disk", and the disk is the one that keeps its votes. A voter that comes with another
+ * disk
  * is not that voter: it has forgotten its vote. */
 #pragma once
 

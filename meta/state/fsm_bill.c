@@ -1,6 +1,6 @@
 /* The bill's commands: hours turn, take samples and close; prices wait for the next hour. */
 #include "base/text.h"
-#include "meta/billing/ledger.h"
+#include "meta/billing/core/ledger.h"
 #include "meta/state/fsm_call.h"
 #include "meta/state/store_ledger.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "meta/voter_private.h"
+#include "meta/metadata_node_private.h"
 
 #define CALL_MS 20000
 
@@ -51,12 +51,12 @@ static void model_apply(struct cuts_model *model, const struct raft_log_entry *e
 }
 
 /* Takes what the node's log has more than the model, up to what the node has applied. */
-static void model_follow(struct cuts_model *model, struct voter *voter)
+static void model_follow(struct cuts_model *model, struct metadata_node *voter)
 {
     struct raft_log *log = &voter->raft->log;
-    struct voter_status status;
+    struct metadata_node_status status;
 
-    voter_status(voter, &status);
+    metadata_node_status(voter, &status);
     cr_assert_leq(raft_log_first(log), model->index + 1, "the log was trimmed unseen");
     for (uint64_t i = raft_log_first(log); i <= status.raft.applied_index; i++) {
         const struct raft_log_entry *entry = raft_log_at(log, i);
@@ -193,9 +193,9 @@ static void check_answers(struct cuts *cuts)
 
 void cuts_check_after_start(struct cuts *cuts)
 {
-    struct voter_status status;
+    struct metadata_node_status status;
 
-    voter_status(cuts->fixture.voter, &status);
+    metadata_node_status(cuts->fixture.voter, &status);
     cr_assert_gt(status.raft.term, cuts->term, "the term fell or stayed");
     cuts->term = status.raft.term;
     cuts->trimmed += status.raft.first_index > 1;

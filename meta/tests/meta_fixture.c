@@ -83,7 +83,7 @@ static void on_failed(void *context, const char *reason)
 
 bool meta_fixture_start(struct meta_fixture *fixture)
 {
-    struct voter_options options = { .config = &fixture->config,
+    struct metadata_node_options options = { .config = &fixture->config,
         .cluster = fixture->cluster,
         .on_open = on_open,
         .on_failed = on_failed,
@@ -95,7 +95,7 @@ bool meta_fixture_start(struct meta_fixture *fixture)
     options.env = fixture->env;
     fixture->is_told = fixture->is_open = fixture->is_failed = false;
     fixture->reason[0] = 0;
-    fixture->voter = voter_create(&options);
+    fixture->voter = metadata_node_create(&options);
     while (!fixture->is_told && env_sim_node_is_up(fixture->node) &&
            env_sim_now_ns(fixture->world) < until_ns && env_sim_step(fixture->world)) {
     }
@@ -115,7 +115,7 @@ void meta_fixture_close(struct meta_fixture *fixture)
 {
     cr_assert_not_null(fixture->voter);
     fixture->is_closed = false;
-    voter_close(fixture->voter, on_closed);
+    metadata_node_close(fixture->voter, on_closed);
     cr_assert(meta_fixture_wait(fixture, &fixture->is_closed));
     fixture->voter = NULL;
     env_sim_node_kill(fixture->node);

@@ -6,7 +6,7 @@
 
 #include "base/env_sim/env_sim.h"
 #include "base/sql.h"
-#include "meta/voter.h"
+#include "meta/metadata_node.h"
 #include "net/meta_client.h"
 
 #define META_FIXTURE_DIR     "/meta"
@@ -20,7 +20,7 @@ struct meta_fixture {
     struct env *client_env;
     struct meta_config config;
     struct uuid cluster;
-    struct voter *voter; /* NULL: closed, or its machine is down */
+    struct metadata_node *voter; /* NULL: closed, or its machine is down */
     bool is_told;        /* on_open came */
     bool is_open;
     bool is_failed;

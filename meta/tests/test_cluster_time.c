@@ -1,7 +1,7 @@
 /* Cluster time: one clock does not move it, all clocks together not at once, and a person does. The
  * fixture's metadata node leads; a compute and a storage node renew as real ones do. */
 #include "meta/tests/meta_desk.h"
-#include "meta/voter_private.h"
+#include "meta/metadata_node_private.h"
 
 #define HOUR_MS 3600000
 

@@ -1,7 +1,7 @@
 /* The service over rpc in the simulated backend: creates that wait for the serving nodes, barriers
  * that share an entry, status, a full disk. */
 #include "meta/tests/meta_desk.h"
-#include "meta/voter_private.h"
+#include "meta/metadata_node_private.h"
 #include "net/tests/net_fixture.h"
 
 /* Goal: a create waits until the serving nodes have its index, one second at most. */
@@ -9,7 +9,7 @@ Test(service, creates_wait_for_the_serving_nodes)
 {
     struct meta_fixture fixture;
     struct call create = { .is_done = false };
-    struct voter_status status;
+    struct metadata_node_status status;
 
     meta_fixture_init(&fixture, 4);
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
@@ -19,7 +19,7 @@ Test(service, creates_wait_for_the_serving_nodes)
     call_begin(&fixture, &create, META_COMMAND);
     run_ms(&fixture, 300);
     cr_assert(!create.is_done, "answered before the node has seen it");
-    voter_status(fixture.voter, &status);
+    metadata_node_status(fixture.voter, &status);
     uint64_t index = status.raft.applied_index;     /* of the create */
     cr_assert(renew(&fixture, 0x30, 1, index - 1)); /* not far enough */
     run_ms(&fixture, 100);
@@ -104,19 +104,19 @@ Test(service, barriers_share_an_entry)
 {
     struct meta_fixture fixture;
     struct call calls[20] = { { .is_done = false } };
-    struct voter_status before, after;
+    struct metadata_node_status before, after;
 
     meta_fixture_init(&fixture, 5);
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
     cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_OK);
-    voter_status(fixture.voter, &before);
+    metadata_node_status(fixture.voter, &before);
     for (unsigned i = 0; i < ARRAY_COUNT(calls); i++)
         call_begin(&fixture, &calls[i], META_BARRIER);
     for (unsigned i = 0; i < ARRAY_COUNT(calls); i++) {
         cr_assert_eq(call_wait(&fixture, &calls[i]), STATUS_OK);
         cr_assert_geq(calls[i].meta.barrier_index, answer.index);
     }
-    voter_status(fixture.voter, &after);
+    metadata_node_status(fixture.voter, &after);
     cr_assert_gt(after.raft.last_index, before.raft.last_index);
     cr_assert_lt(after.raft.last_index - before.raft.last_index, 10);
     meta_fixture_deinit(&fixture);
@@ -126,13 +126,13 @@ Test(service, status_says_who_leads)
 {
     struct meta_fixture fixture;
     struct call call = { .is_done = false };
-    struct voter_status status;
+    struct metadata_node_status status;
 
     meta_fixture_init(&fixture, 6);
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
     call_begin(&fixture, &call, META_STATUS);
     cr_assert_eq(call_wait(&fixture, &call), STATUS_OK);
-    voter_status(fixture.voter, &status);
+    metadata_node_status(fixture.voter, &status);
     cr_assert(uuid_equal(call.meta.status_result.cluster, fixture.cluster));
     cr_assert_eq(call.meta.status_result.node_id, 1);
     cr_assert_eq(call.meta.status_result.leader_id, 1);

@@ -342,24 +342,24 @@ Test(voters_bad, a_follower_that_forgot)
 Test(voters_bad, certificates_of_others)
 {
     struct voters_fixture *fixture = three(22);
-    struct voter *voter = fixture->ones[0].voter;
+    struct metadata_node *voter = fixture->ones[0].voter;
     struct tls_peer peer = { .role = TLS_ROLE_META };
     struct raft_envelope envelope = { .from_id = 2, .incarnation = 1 };
 
     envelope.from_disk = raft_voters_find(&voter->raft->voters, 2)->disk;
     memset(peer.node_uuid, 0xA1, sizeof(peer.node_uuid)); /* voter 2's */
-    cr_assert_null(voter_leader_why_not(voter, &peer, &envelope));
+    cr_assert_null(leader_lookup_why_not(voter, &peer, &envelope));
     envelope.incarnation = 7; /* a start that has not registered yet */
-    cr_assert_null(voter_leader_why_not(voter, &peer, &envelope));
+    cr_assert_null(leader_lookup_why_not(voter, &peer, &envelope));
     memset(peer.node_uuid, 0xA2, sizeof(peer.node_uuid)); /* voter 3's, for voter 2's disk */
-    cr_assert_not_null(voter_leader_why_not(voter, &peer, &envelope));
+    cr_assert_not_null(leader_lookup_why_not(voter, &peer, &envelope));
     voters_fixture_kill(fixture, 1);
     voters_fixture_start(fixture, 1); /* its second start registers */
     cr_assert(voters_fixture_settle(fixture, SETTLE_NS));
     run_for(fixture, 1000);
     memset(peer.node_uuid, 0xA1, sizeof(peer.node_uuid));
     envelope.incarnation = 1;
-    const char *why = voter_leader_why_not(voter, &peer, &envelope);
+    const char *why = leader_lookup_why_not(voter, &peer, &envelope);
     cr_assert_not_null(why);
     cr_assert_not_null(strstr(why, "restored disk"));
     voters_fixture_destroy(fixture);
@@ -370,14 +370,14 @@ Test(voters_bad, certificates_of_others)
 Test(voters_bad, a_refused_first_command)
 {
     struct voters_fixture *fixture = voters_fixture_create(23);
-    struct voter *voter = NULL;
+    struct metadata_node *voter = NULL;
 
     for (unsigned i = 0; i < VOTERS; i++)
         voters_fixture_start(fixture, i);
     while (voter == NULL) {
         voters_fixture_step(fixture);
         for (unsigned i = 0; i < VOTERS; i++) {
-            if (fixture->ones[i].voter != NULL && fixture->ones[i].voter->leading.has_barrier)
+            if (fixture->ones[i].voter != NULL && fixture->ones[i].voter->duties.is_busy)
                 voter = fixture->ones[i].voter;
         }
     }

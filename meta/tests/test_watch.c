@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "meta/raft/raft_node_private.h"
 #include "meta/tests/meta_fixture.h"
-#include "meta/voter_private.h"
+#include "meta/metadata_node_private.h"
 
 #define TOPICS_MAX 4096
 
@@ -72,9 +72,9 @@ static struct meta_client_watch_handlers handlers(struct follower *follower)
 
 static void catch_up(struct follower *follower)
 {
-    struct voter_status status;
+    struct metadata_node_status status;
 
-    voter_status(follower->fixture->voter, &status);
+    metadata_node_status(follower->fixture->voter, &status);
     follower->wanted = status.raft.applied_index;
     follower->is_there = follower->index >= follower->wanted;
     cr_assert(meta_fixture_wait(follower->fixture, &follower->is_there));

@@ -35,7 +35,7 @@ static void on_failed(void *context, const char *reason)
 void voters_fixture_start(struct voters_fixture *fixture, unsigned number)
 {
     struct voters_one *one = &fixture->ones[number];
-    struct voter_options options = { .config = &one->config,
+    struct metadata_node_options options = { .config = &one->config,
         .cluster = fixture->cluster,
         .node = meta_fixture_uuid((uint8_t)(0xA0 + number)),
         .on_open = on_open,
@@ -49,7 +49,7 @@ void voters_fixture_start(struct voters_fixture *fixture, unsigned number)
     one->is_told = one->is_open = one->is_failed = false;
     one->seen = 0;
     one->is_checked = false;
-    one->voter = voter_create(&options);
+    one->voter = metadata_node_create(&options);
 }
 
 void voters_fixture_crash(struct voters_fixture *fixture, unsigned number)
@@ -143,7 +143,7 @@ void voters_fixture_destroy(struct voters_fixture *fixture)
 
         if (one->voter == NULL)
             continue;
-        voter_close(one->voter, on_closed);
+        metadata_node_close(one->voter, on_closed);
         CHECK(
             fixture, env_sim_run_while_not(fixture->world, &one->is_closed, META_FIXTURE_WAIT_NS));
         one->voter = NULL;
@@ -215,7 +215,7 @@ static void check_memory(struct voters_fixture *fixture, struct voters_one *one)
 
 static void check_one(struct voters_fixture *fixture, struct voters_one *one)
 {
-    struct voter_status status;
+    struct metadata_node_status status;
 
     if (one->voter == NULL || one->voter->raft == NULL || one->voter->store == NULL ||
         one->voter->raft->phase != RUNNING)
@@ -242,7 +242,7 @@ static void check_one(struct voters_fixture *fixture, struct voters_one *one)
         check_entry(fixture, raft_log_at(&raft->log, i));
     one->seen = applied;
     fixture->last = u64_max(fixture->last, applied);
-    voter_status(one->voter, &status);
+    metadata_node_status(one->voter, &status);
     if (store_applied_index(one->voter->store) != applied)
         return;
     CHECK(fixture, fixture->hashes[applied] == 0 || fixture->hashes[applied] == status.state_hash);
@@ -346,7 +346,7 @@ void voters_fixture_issue(struct voters_fixture *fixture, uint32_t inflight_max)
 void voters_fixture_print(struct voters_fixture *fixture)
 {
     for (unsigned i = 0; i < VOTERS; i++) {
-        const struct voter *voter = fixture->ones[i].voter;
+        const struct metadata_node *voter = fixture->ones[i].voter;
 
         if (voter == NULL || voter->raft == NULL) {
             (void)fprintf(stderr, "voter %u: down or opening\n", i + 1);
@@ -387,7 +387,7 @@ int voters_fixture_leader(struct voters_fixture *fixture)
     uint64_t term = 0;
 
     for (unsigned i = 0; i < VOTERS; i++) {
-        const struct voter *voter = fixture->ones[i].voter;
+        const struct metadata_node *voter = fixture->ones[i].voter;
 
         if (voter != NULL && voter->raft != NULL && voter->raft->is_leader &&
             voter->raft->log.state.term > term) {
@@ -407,7 +407,7 @@ bool voters_fixture_settle(struct voters_fixture *fixture, uint64_t ns)
 
         for (unsigned i = 0; i < VOTERS; i++) {
             if (fixture->ones[i].voter != NULL)
-                is_settled = is_settled && voter_not_ready(fixture->ones[i].voter) == NULL;
+                is_settled = is_settled && metadata_node_not_ready(fixture->ones[i].voter) == NULL;
         }
         if (is_settled)
             return true;

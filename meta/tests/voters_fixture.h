@@ -15,7 +15,7 @@
 #include "base/prng.h"
 #include "meta/raft/raft_node_private.h"
 #include "meta/tests/meta_fixture.h"
-#include "meta/voter_private.h"
+#include "meta/metadata_node_private.h"
 
 #define VOTERS              3
 #define VOTERS_OPS_MAX      2048
@@ -28,7 +28,7 @@ struct voters_one {
     struct env_sim_node *node;
     struct env *env;
     struct meta_config config;
-    struct voter *voter; /* NULL: down */
+    struct metadata_node *voter; /* NULL: down */
     bool is_told, is_open, is_failed, is_closed;
     bool may_fail;                  /* a fault that ends it was put in */
     uint64_t seen;                  /* applied index that was checked */

@@ -13,7 +13,7 @@
  *   bill_turn        TURN           bill_close    CLOSE, CUT...
  *   bill_sample      SAMPLE         bill_prices   PRICES, TIER...
  *
- * meta/billing/ledger.h has the rows, docs/BILLING.md the rules. */
+ * meta/billing/core/ledger.h has the rows, docs/BILLING.md the rules. */
 #pragma once
 
 #include "base/mem.h"

@@ -2,7 +2,7 @@
  * have said what is wrong. */
 #pragma once
 
-#include "meta/billing/ledger.h"
+#include "meta/billing/core/ledger.h"
 #include "tools/tidectl/tool_meta.h"
 
 #define BILL_PEERS_MAX 256u

@@ -1,7 +1,7 @@
 /* Reads an instance's books from the metadata leader. An hour that is not closed is settled here,
  * on a copy, with what the shards' owners say now. */
 #include "base/text.h"
-#include "meta/billing/tallies.h"
+#include "meta/billing/core/tallies.h"
 #include "net/proto/sleep.h"
 #include "net/tls_context.h"
 #include "tools/tidectl/cmd_bill.h"

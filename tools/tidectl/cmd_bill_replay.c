@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "base/compress.h"
-#include "meta/billing/recount.h"
+#include "meta/billing/core/recount.h"
 #include "net/proto/storage_rpc.h"
 #include "tools/tidectl/cmd_bill.h"
 

@@ -3,7 +3,7 @@
  * whole, and its month begins with it. */
 #pragma once
 
-#include "meta/billing/rate.h"
+#include "meta/billing/core/rate.h"
 #include "meta/elastic/core/elastic.h"
 
 struct json_value;

@@ -4,10 +4,10 @@
 #include <sqlite3.h>
 
 #include "base/text.h"
-#include "meta/billing/ledger.h"
+#include "meta/billing/core/ledger.h"
 #include "meta/state/store_ledger.h"
 #include "meta/tests/meta_fixture.h"
-#include "meta/voter_private.h"
+#include "meta/metadata_node_private.h"
 
 static struct meta_fixture fixture;
 static struct meta_client_call call;

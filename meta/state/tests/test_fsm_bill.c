@@ -1,7 +1,7 @@
 /* Goal: hours turn, take samples and close once; clocks that jump and prices that change touch no
  * closed hour; the ledger is bounded, hashed, and absent from a state that has no row of it.
  * Method: commands with the times that the test likes. */
-#include "meta/billing/ledger.h"
+#include "meta/billing/core/ledger.h"
 #include "meta/state/store_copy.h"
 #include "meta/state/store_ledger.h"
 #include "meta/state/tests/fsm_fixture.h"

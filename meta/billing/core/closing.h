@@ -1,8 +1,8 @@
 /* Core. An hour that has ended, while the leader gathers its cuts from the shards' owners. */
 #pragma once
 
-#include "meta/billing/ledger.h"
-#include "meta/billing/tallies.h"
+#include "meta/billing/core/ledger.h"
+#include "meta/billing/core/tallies.h"
 
 struct closing_shard {
     struct bill_ask ask;

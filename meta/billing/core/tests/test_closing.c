@@ -2,7 +2,7 @@
  * instance go in parts that fit into commands. Method: all its shards say the same. */
 #include <criterion/criterion.h>
 
-#include "meta/billing/closing.h"
+#include "meta/billing/core/closing.h"
 
 Test(closing, parts)
 {

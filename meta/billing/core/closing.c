@@ -1,5 +1,5 @@
 /* See closing.h. */
-#include "meta/billing/closing.h"
+#include "meta/billing/core/closing.h"
 
 #include "base/assert.h"
 

@@ -1,9 +1,9 @@
 /* An array that is sorted and merged when it is full, or asked. */
-#include "meta/billing/tallies.h"
+#include "meta/billing/core/tallies.h"
 
 #include <stdlib.h>
 
-#include "meta/billing/rate.h"
+#include "meta/billing/core/rate.h"
 
 void tallies_clear(struct tallies *tallies)
 {

@@ -1,5 +1,5 @@
-/* See raft_found.h. */
-#include "meta/raft/raft_found.h"
+/* See raft_bootstrap.h. */
+#include "meta/raft/raft_bootstrap.h"
 
 #include "base/assert.h"
 #include "base/text.h"
@@ -11,14 +11,14 @@
 #define ANSWER_BYTES (32 + 2 * (RAFT_CONFIGURATION_BYTES + 8))
 
 struct asked {
-    struct raft_found *found;
+    struct raft_bootstrap *bootstrap;
     uint64_t id;
     struct uuid disk; /* zero: no answer yet */
     bool is_asking;
     struct rpc_call call;
 };
 
-struct raft_found {
+struct raft_bootstrap {
     struct raft_node *node; /* NULL: stopped, waits for its calls */
     struct env *env;
     struct env_timer timer;
@@ -47,16 +47,16 @@ static void entry_stage(struct raft_node *node, struct bytes configuration)
 }
 
 /* All are blank and known: the lowest id decides who they are. */
-static void found(struct raft_found *found)
+static void write_first_entry(struct raft_bootstrap *bootstrap)
 {
-    struct raft_node *node = found->node;
+    struct raft_node *node = bootstrap->node;
     struct raft_voters voters = node->options.voters;
     struct raft_configuration conf;
     struct raft_buffer bytes;
     char address[RAFT_VOTERS_ADDRESS_BYTES + TEXT_UUID_BYTES];
 
-    for (uint32_t i = 0; i < found->count; i++)
-        raft_voters_find(&voters, found->list[i].id)->disk = found->list[i].disk;
+    for (uint32_t i = 0; i < bootstrap->count; i++)
+        raft_voters_find(&voters, bootstrap->list[i].id)->disk = bootstrap->list[i].disk;
     raft_voters_find(&voters, node->options.id)->disk = node->options.disk;
     raft_node_heap_enter(node);
     raft_configuration_init(&conf);
@@ -69,7 +69,7 @@ static void found(struct raft_found *found)
     int code = raft_configuration_encode(&conf, &bytes);
     ASSERT(code == 0);
     LOG_EVENT(node->env, LOG_INFO, "raft.founded", "voters=%u", voters.count);
-    raft_found_stop(node);
+    raft_bootstrap_stop(node);
     entry_stage(node, bytes_make(bytes.base, bytes.len));
     raft_free(bytes.base);
     raft_configuration_close(&conf);
@@ -100,7 +100,7 @@ static void adopt(struct raft_node *node, const struct answer *answer)
         raft_node_fail(node, STATUS_CONFLICT, reason);
         return;
     }
-    raft_found_stop(node);
+    raft_bootstrap_stop(node);
     if (answer->first.size_bytes > 0 && raft_check_configuration(answer->first) == STATUS_OK) {
         entry_stage(node, answer->first);
         return;
@@ -126,10 +126,10 @@ static MUST_USE enum status answer_decode(struct bytes payload, struct answer *o
     return reader_left(&in) == 0 && !uuid_is_zero(out->disk) ? STATUS_OK : STATUS_INVALID;
 }
 
-static bool is_all_known(const struct raft_found *found)
+static bool is_all_known(const struct raft_bootstrap *bootstrap)
 {
-    for (uint32_t i = 0; i < found->count; i++) {
-        if (uuid_is_zero(found->list[i].disk))
+    for (uint32_t i = 0; i < bootstrap->count; i++) {
+        if (uuid_is_zero(bootstrap->list[i].disk))
             return false;
     }
     return true;
@@ -137,8 +137,8 @@ static bool is_all_known(const struct raft_found *found)
 
 static void take_answer(struct asked *asked, const struct rpc_call *call)
 {
-    struct raft_found *found_now = asked->found;
-    struct raft_node *node = found_now->node;
+    struct raft_bootstrap *bootstrap = asked->bootstrap;
+    struct raft_node *node = bootstrap->node;
     struct answer answer;
 
     if (call->status == STATUS_CONFLICT) {
@@ -156,26 +156,26 @@ static void take_answer(struct asked *asked, const struct rpc_call *call)
     }
     asked->disk = answer.disk;
     bool is_lowest = node->options.voters.list[0].id == node->options.id;
-    if (is_lowest && is_all_known(found_now))
-        found(found_now);
+    if (is_lowest && is_all_known(bootstrap))
+        write_first_entry(bootstrap);
 }
 
 static void on_done(struct rpc_call *call)
 {
     struct asked *asked = CONTAINER_OF(call, struct asked, call);
-    struct raft_found *found_now = asked->found;
+    struct raft_bootstrap *bootstrap = asked->bootstrap;
 
     asked->is_asking = false;
-    if (found_now->node != NULL)
+    if (bootstrap->node != NULL)
         take_answer(asked, call);
-    found_now->inflight--; /* until here it keeps what we stand in */
-    if (found_now->node == NULL && found_now->inflight == 0)
-        mem_free(found_now->env->mem, found_now);
+    bootstrap->inflight--; /* until here it keeps what we stand in */
+    if (bootstrap->node == NULL && bootstrap->inflight == 0)
+        mem_free(bootstrap->env->mem, bootstrap);
 }
 
-static void ask(struct raft_found *found_now, struct asked *asked)
+static void ask(struct raft_bootstrap *bootstrap, struct asked *asked)
 {
-    struct raft_node *node = found_now->node;
+    struct raft_node *node = bootstrap->node;
     struct rpc_client *client = raft_peers_client(node->peers, asked->id);
     uint8_t bytes[HELLO_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -189,7 +189,7 @@ static void ask(struct raft_found *found_now, struct asked *asked)
     writer_u64_le(&out, raft_voters_digest(&node->options.voters));
     ASSERT(!out.failed);
     asked->is_asking = true;
-    found_now->inflight++;
+    bootstrap->inflight++;
     asked->call = (struct rpc_call){ .method = RAFT_METHOD_HELLO,
         .payload = writer_slice(&out),
         .deadline_ns = env_now_ns(node->env) + (uint64_t)ANSWER_MS * 1000000u,
@@ -199,46 +199,46 @@ static void ask(struct raft_found *found_now, struct asked *asked)
 
 static void on_timer(struct env_timer *timer)
 {
-    struct raft_found *found_now = CONTAINER_OF(timer, struct raft_found, timer);
+    struct raft_bootstrap *bootstrap = CONTAINER_OF(timer, struct raft_bootstrap, timer);
 
-    for (uint32_t i = 0; i < found_now->count; i++)
-        ask(found_now, &found_now->list[i]);
-    env_timer_after_ms(found_now->env, &found_now->timer, ASK_MS, on_timer);
+    for (uint32_t i = 0; i < bootstrap->count; i++)
+        ask(bootstrap, &bootstrap->list[i]);
+    env_timer_after_ms(bootstrap->env, &bootstrap->timer, ASK_MS, on_timer);
 }
 
-void raft_found_begin(struct raft_node *node)
+void raft_bootstrap_begin(struct raft_node *node)
 {
-    struct raft_found *found_now =
-        (struct raft_found *)mem_alloc(node->env->mem, sizeof(*found_now));
+    struct raft_bootstrap *bootstrap =
+        (struct raft_bootstrap *)mem_alloc(node->env->mem, sizeof(*bootstrap));
     const struct raft_voters *voters = &node->options.voters;
 
-    ASSERT(node->phase == FOUNDING);
-    found_now->node = node;
-    found_now->env = node->env;
+    ASSERT(node->phase == BOOTSTRAPPING);
+    bootstrap->node = node;
+    bootstrap->env = node->env;
     for (uint32_t i = 0; i < voters->count; i++) {
-        struct asked *asked = &found_now->list[found_now->count];
+        struct asked *asked = &bootstrap->list[bootstrap->count];
 
         if (voters->list[i].id == node->options.id)
             continue;
-        asked->found = found_now;
+        asked->bootstrap = bootstrap;
         asked->id = voters->list[i].id;
-        found_now->count++;
+        bootstrap->count++;
     }
-    node->found = found_now;
-    env_timer_after_ms(node->env, &found_now->timer, 1, on_timer);
+    node->bootstrap = bootstrap;
+    env_timer_after_ms(node->env, &bootstrap->timer, 1, on_timer);
 }
 
-void raft_found_stop(struct raft_node *node)
+void raft_bootstrap_stop(struct raft_node *node)
 {
-    struct raft_found *found_now = node->found;
+    struct raft_bootstrap *bootstrap = node->bootstrap;
 
-    if (found_now == NULL)
+    if (bootstrap == NULL)
         return;
-    node->found = NULL;
-    found_now->node = NULL;
-    env_timer_stop(found_now->env, &found_now->timer);
-    if (found_now->inflight == 0)
-        mem_free(found_now->env->mem, found_now);
+    node->bootstrap = NULL;
+    bootstrap->node = NULL;
+    env_timer_stop(bootstrap->env, &bootstrap->timer);
+    if (bootstrap->inflight == 0)
+        mem_free(bootstrap->env->mem, bootstrap);
 }
 
 /* ---- answering ------------------------------------------------------------------------------- */
@@ -272,7 +272,7 @@ static MUST_USE enum status hello_check(struct raft_node *node, struct bytes pay
 
 static struct bytes newest_configuration(const struct raft_node *node)
 {
-    struct bytes found_bytes = node->log.snapshot.configuration;
+    struct bytes newest = node->log.snapshot.configuration;
 
     for (uint64_t i = raft_log_last(&node->log); i >= raft_log_first(&node->log); i--) {
         const struct raft_log_entry *entry = raft_log_at(&node->log, i);
@@ -282,10 +282,10 @@ static struct bytes newest_configuration(const struct raft_node *node)
         if (entry->type == RAFT_RECORD_CHANGE)
             return entry->payload;
     }
-    return found_bytes;
+    return newest;
 }
 
-void raft_found_on_hello(struct rpc_request *request, void *context)
+void raft_bootstrap_on_hello(struct rpc_request *request, void *context)
 {
     struct raft_node *node = (struct raft_node *)context;
     const struct raft_log_entry *first = raft_log_at(&node->log, 1);
@@ -294,10 +294,10 @@ void raft_found_on_hello(struct rpc_request *request, void *context)
     struct writer out = writer_make(bytes, sizeof(bytes));
     enum status status = STATUS_UNAVAILABLE;
 
-    if (node->phase == RUNNING || node->phase == FOUNDING)
+    if (node->phase == RUNNING || node->phase == BOOTSTRAPPING)
         status = hello_check(node, request->payload);
     /* What is being written is not said yet: it must not be taken back. */
-    if (status == STATUS_OK && node->phase == FOUNDING && raft_log_last(&node->log) > 0)
+    if (status == STATUS_OK && node->phase == BOOTSTRAPPING && raft_log_last(&node->log) > 0)
         status = STATUS_UNAVAILABLE;
     if (status != STATUS_OK) {
         rpc_request_answer(request, status, BYTES_NONE);

@@ -1,5 +1,5 @@
 /* See recount.h. */
-#include "meta/billing/recount.h"
+#include "meta/billing/core/recount.h"
 
 #include "net/proto/record.h"
 

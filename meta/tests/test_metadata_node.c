@@ -1,7 +1,7 @@
 /* The whole node in the simulated backend: opening, refusing what is not its own, a start over the
  * same directory, commands that survive, and what a closed or failed node says. */
 #include "meta/tests/meta_fixture.h"
-#include "meta/voter_private.h"
+#include "meta/metadata_node_private.h"
 
 #include "base/text.h"
 
@@ -16,17 +16,17 @@ Test(voter, answers_survive_every_kind_of_stop)
 
     meta_fixture_init(&fixture, 1);
     for (int round = 0; round < 4; round++) {
-        struct voter_status status;
+        struct metadata_node_status status;
         char name[16];
 
         cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
-        voter_status(fixture.voter, &status);
+        metadata_node_status(fixture.voter, &status);
         cr_assert_gt(status.raft.term, term);
         term = status.raft.term;
         cr_assert_eq(
             fixture.voter->id.identity.incarnation, (uint64_t)round + 1); /* counts starts */
         cr_assert(status.raft.is_leader);
-        cr_assert_null(voter_not_ready(fixture.voter));
+        cr_assert_null(metadata_node_not_ready(fixture.voter));
         meta_fixture_command(&fixture, &instance, &answer);
         cr_assert_eq(answer.status, STATUS_OK, "%s", answer.text);
         cr_assert_str_eq(answer.text, round == 0 ? "" : "unchanged");
@@ -116,7 +116,7 @@ Test(voter, refuses_what_is_taken_or_full)
 
     meta_fixture_init(&fixture, 3);
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
-    struct voter *first = fixture.voter;
+    struct metadata_node *first = fixture.voter;
     cr_assert(!meta_fixture_start(&fixture));
     cr_assert_str_eq(fixture.reason, "/meta: another process is using this directory");
     meta_fixture_close(&fixture);
@@ -227,7 +227,7 @@ Test(voter, rot_of_the_state_is_found)
     struct meta_fixture fixture;
     struct meta_fixture_answer answer;
     struct meta_command instance = meta_fixture_instance("default", 256);
-    struct voter_status before, after;
+    struct metadata_node_status before, after;
     struct mem mem;
     struct prng prng;
     size_t size;
@@ -240,7 +240,7 @@ Test(voter, rot_of_the_state_is_found)
         meta_fixture_init(&fixture, 100 + seed);
         cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
         meta_fixture_command(&fixture, &instance, &answer);
-        voter_status(fixture.voter, &before);
+        metadata_node_status(fixture.voter, &before);
         meta_fixture_close(&fixture);
         uint8_t *bytes = meta_fixture_file_get(&fixture, &mem, "state.db", &size);
         for (unsigned i = 0; i < 4; i++) { /* in the pages that hold rows */
@@ -254,7 +254,7 @@ Test(voter, rot_of_the_state_is_found)
             meta_fixture_command(&fixture, &instance, &answer);
             cr_assert_eq(answer.status, STATUS_OK);
             cr_assert_str_eq(answer.text, "unchanged");
-            voter_status(fixture.voter, &after);
+            metadata_node_status(fixture.voter, &after);
             cr_assert_gt(after.raft.applied_index, before.raft.applied_index);
         } else {
             cr_assert_not_null(strstr(fixture.reason, "state.db is damaged"), "%s", fixture.reason);
@@ -282,7 +282,7 @@ Test(voter, a_failed_disk_stops_the_node)
         if (fixture.is_failed) {
             cr_assert_neq(answer.status, STATUS_OK);
             cr_assert_not_null(strstr(fixture.reason, "the node stops"), "%s", fixture.reason);
-            cr_assert_str_eq(voter_not_ready(fixture.voter), "failed");
+            cr_assert_str_eq(metadata_node_not_ready(fixture.voter), "failed");
             meta_fixture_close(&fixture);
             cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
             meta_fixture_command(&fixture, &instance, &answer);

@@ -3,7 +3,7 @@
 #include "base/metrics_family.h"
 #include "base/text.h"
 #include "meta/elastic/core/usage.h"
-#include "meta/voter_private.h"
+#include "meta/metadata_node_private.h"
 
 enum figure {
     THRESHOLD,
@@ -50,24 +50,24 @@ static bool instance_visit(void *context, const struct meta_row *row, struct byt
 
 static void collect(const struct metrics_family *family, struct metrics_page *page)
 {
-    struct voter *voter = (struct voter *)family->context;
+    struct metadata_node *node = (struct metadata_node *)family->context;
     struct collection collection = { family, page, NULL };
     uint64_t a = 0, b = 0;
     bool is_done;
 
-    if (voter->sm.now != VOTER_SERVING || (collection.usage = scaler_usage(voter->scaler)) == NULL)
+    if (node->sm.now != NODE_SERVING || (collection.usage = scaler_usage(node->scaler)) == NULL)
         return;
-    enum status status = store_each(
-        voter->store, META_TABLE_INSTANCE, &a, &b, instance_visit, &collection, &is_done);
+    enum status status =
+        store_each(node->store, META_TABLE_INSTANCE, &a, &b, instance_visit, &collection, &is_done);
     if (status != STATUS_OK)
-        LOG_EVENT(voter->env, LOG_WARN, "metrics.incomplete", "status=%s", status_name(status));
+        LOG_EVENT(node->env, LOG_WARN, "metrics.incomplete", "status=%s", status_name(status));
 }
 
-void voter_instance_metrics(struct voter *voter)
+void metadata_node_metrics_register(struct metadata_node *node)
 {
 #define METRIC(type, figure, text, about)                                                          \
-    metrics_register_family(voter->env->metrics,                                                   \
-        &(struct metrics_family){ text, about, METRIC_##type, collect, voter, figure });
-#include "meta/voter_instance_metrics.def"
+    metrics_register_family(node->env->metrics,                                                    \
+        &(struct metrics_family){ text, about, METRIC_##type, collect, node, figure });
+#include "meta/instance_metrics.def"
 #undef METRIC
 }

@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "base/checksum.h"
-#include "meta/billing/rate.h"
+#include "meta/billing/core/rate.h"
 
 #define GB UINT64_C(1000000000)
 

@@ -1,6 +1,6 @@
-/* One metadata node, a voter: opens its directory, the state machine, raft and the service, keeps
- * house, closes. Everything goes through the env; the program adds the event loop and the admin
- * pages. */
+/* One metadata node: opens its directory, the state machine, Raft (where it is a voter) and the
+ * service, keeps house, closes. Everything goes through the env; the program adds the event loop
+ * and the admin pages. How the cluster's state changes is told in propose.c. */
 #pragma once
 
 #include "base/env.h"
@@ -12,9 +12,9 @@
 #define CONFIG_DEF  "meta/config.def"
 #include "base/config_table.h"
 
-struct voter;
+struct metadata_node;
 
-struct voter_options {
+struct metadata_node_options {
     struct env *env;
     const struct meta_config *config; /* borrowed while the node lives */
     struct tls_context *tls;          /* borrowed; NULL: clear, tests only */
@@ -27,7 +27,7 @@ struct voter_options {
     void *context;
 };
 
-struct voter_status {
+struct metadata_node_status {
     struct raft_node_status raft;
     uint64_t leads; /* 0 or 1 */
     uint64_t state_hash;
@@ -36,15 +36,14 @@ struct voter_status {
 };
 
 /* Begins to open at once. */
-struct voter *voter_create(const struct voter_options *options);
+struct metadata_node *metadata_node_create(const struct metadata_node_options *options);
 /* At any time after create; `closed` fires once and the node is gone. */
-void voter_close(struct voter *node, void (*closed)(void *context));
-void voter_status(const struct voter *node, struct voter_status *out);
-void voter_address(const struct voter *node, struct env_address *out); /* where it serves */
+void metadata_node_close(struct metadata_node *node, void (*closed)(void *context));
+void metadata_node_status(const struct metadata_node *node, struct metadata_node_status *out);
 /* NULL: it serves; else why not, static text. */
-const char *voter_not_ready(const struct voter *node);
+const char *metadata_node_not_ready(const struct metadata_node *node);
 /* Its state, to be read; NULL while it does not serve. A follower's may be behind. */
-struct store *voter_store(const struct voter *node);
+struct store *metadata_node_store(const struct metadata_node *node);
 /* "host:port" of the leader's rpc; false: nobody is known to lead. Only while it serves. */
-bool voter_leader_address(struct voter *node, char *out, size_t out_bytes);
-void voter_on_scrape(struct voter *node); /* refreshes gauges */
+bool metadata_node_leader_address(struct metadata_node *node, char *out, size_t out_bytes);
+void metadata_node_on_scrape(struct metadata_node *node); /* refreshes gauges */

@@ -2,7 +2,7 @@
  * written by hand. */
 #include <criterion/criterion.h>
 
-#include "meta/billing/recount.h"
+#include "meta/billing/core/recount.h"
 #include "net/proto/record.h"
 
 Test(recount, blocks_and_peaks)

@@ -2,7 +2,7 @@
  * up. Method: more tallies than the first space holds. */
 #include <criterion/criterion.h>
 
-#include "meta/billing/tallies.h"
+#include "meta/billing/core/tallies.h"
 
 Test(tallies, highest_or_sum)
 {

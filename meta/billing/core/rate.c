@@ -1,5 +1,5 @@
 /* See rate.h. */
-#include "meta/billing/rate.h"
+#include "meta/billing/core/rate.h"
 
 #include "base/assert.h"
 

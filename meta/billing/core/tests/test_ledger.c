@@ -2,7 +2,7 @@
  * one account through several hours. */
 #include <criterion/criterion.h>
 
-#include "meta/billing/ledger.h"
+#include "meta/billing/core/ledger.h"
 
 static struct ledger_account account;
 static struct ledger_hour hour;

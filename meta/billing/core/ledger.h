@@ -11,7 +11,7 @@
  * a shard's range begins where the one before ended: nothing is lost or counted twice. */
 #pragma once
 
-#include "meta/billing/rate.h"
+#include "meta/billing/core/rate.h"
 #include "net/proto/capacity.h"
 #include "net/proto/limits.h"
 

@@ -1,5 +1,5 @@
 /* See ledger.h. */
-#include "meta/billing/ledger.h"
+#include "meta/billing/core/ledger.h"
 
 uint64_t ledger_reservation(const struct capacity *capacity)
 {

@@ -2,8 +2,8 @@
  * but the records' decoders, and believes none of the counts that METER records repeat. */
 #pragma once
 
-#include "meta/billing/ledger.h"
-#include "meta/billing/tallies.h"
+#include "meta/billing/core/ledger.h"
+#include "meta/billing/core/tallies.h"
 
 struct recount_block {
     uint64_t second; /* 0: it is not metered */

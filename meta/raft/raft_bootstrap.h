@@ -14,7 +14,7 @@
 
 #include "meta/raft/raft_node_private.h"
 
-void raft_found_begin(struct raft_node *node); /* phase FOUNDING */
-void raft_found_stop(struct raft_node *node);  /* safe at any time */
+void raft_bootstrap_begin(struct raft_node *node); /* phase BOOTSTRAPPING */
+void raft_bootstrap_stop(struct raft_node *node);  /* safe at any time */
 /* rpc_handler of RAFT_METHOD_HELLO; the context is the node. */
-void raft_found_on_hello(struct rpc_request *request, void *context);
+void raft_bootstrap_on_hello(struct rpc_request *request, void *context);

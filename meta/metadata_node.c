@@ -1,0 +1,354 @@
+/* See metadata_node.h: what a node does while it serves, and how it closes. Closing goes the other
+ * way than opening: no new calls, what is in the log is answered, Raft, state.db, the lock. */
+#include "meta/metadata_node.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "meta/metadata_node_private.h"
+
+#define HOUSEKEEPING_MS    500
+#define CHECKPOINT_IDLE_NS 10000000000ull
+
+#define MAY_END (SM_TO(NODE_FAILED) | SM_TO(NODE_CLOSING))
+static const struct sm_state metadata_node_states[NODE_STATE_COUNT] = {
+    [NODE_MAKING_DIR] = { "making_dir", SM_TO(NODE_LOCKING) | MAY_END },
+    [NODE_LOCKING] = { "locking", SM_TO(NODE_MEASURING) | MAY_END },
+    [NODE_MEASURING] = { "measuring", SM_TO(NODE_READING_ID) | MAY_END },
+    [NODE_READING_ID] = { "reading_id",
+        SM_TO(NODE_LISTING) | SM_TO(NODE_WIPING) | SM_TO(NODE_SYNCING_FOUND) | MAY_END },
+    [NODE_LISTING] = { "listing", SM_TO(NODE_WRITING_NEW_ID) | MAY_END },
+    [NODE_WRITING_NEW_ID] = { "writing_new_id", SM_TO(NODE_WIPING) | MAY_END },
+    [NODE_WIPING] = { "wiping", SM_TO(NODE_SYNCING_FOUND) | MAY_END },
+    [NODE_SYNCING_FOUND] = { "syncing_found", SM_TO(NODE_OPENING_RAFT) | MAY_END },
+    [NODE_OPENING_RAFT] = { "opening_raft", SM_TO(NODE_SYNCING_DIR) | MAY_END },
+    [NODE_SYNCING_DIR] = { "syncing_dir", SM_TO(NODE_SYNCING_PARENT) | MAY_END },
+    [NODE_SYNCING_PARENT] = { "syncing_parent", SM_TO(NODE_WRITING_ID) | MAY_END },
+    [NODE_WRITING_ID] = { "writing_id", SM_TO(NODE_STARTING_RAFT) | MAY_END },
+    [NODE_STARTING_RAFT] = { "starting_raft",
+        SM_TO(NODE_REGISTERING) | SM_TO(NODE_SERVING) | MAY_END },
+    [NODE_REGISTERING] = { "registering", SM_TO(NODE_SERVING) | MAY_END },
+    [NODE_SERVING] = { "serving", MAY_END },
+    [NODE_FAILED] = { "failed", SM_TO(NODE_CLOSING) },
+    [NODE_CLOSING] = { "closing", 0 },
+};
+
+void metadata_node_fail(struct metadata_node *node, enum status status, const char *format, ...)
+{
+    va_list args;
+
+    if (node->sm.now == NODE_FAILED || node->sm.now == NODE_CLOSING)
+        return;
+    va_start(args, format);
+    (void)vsnprintf(node->reason, sizeof(node->reason), format, args);
+    va_end(args);
+    sm_move(&node->sm, NODE_FAILED);
+    env_timer_stop(node->env, &node->timer);
+    if (node->is_open_told) {
+        node->options.on_failed(node->options.context, node->reason);
+        return;
+    }
+    node->is_open_told = true;
+    node->options.on_open(node->options.context, status, node->reason);
+}
+
+/* ---- what raft calls ------------------------------------------------------------------------- */
+
+enum status metadata_node_apply_begin(void *context)
+{
+    return store_begin(((struct metadata_node *)context)->store);
+}
+
+enum status metadata_node_apply(void *context, uint64_t index, uint64_t term, struct bytes command,
+    struct raft_proposal *proposal)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+    struct store_changes *changes;
+    struct meta_row row;
+
+    (void)term;
+    TRY(propose_apply(&node->propose, index, command, proposal));
+    changes = store_changes(node->store);
+    struct reader rows = { bytes_make(changes->bytes, changes->used_bytes) };
+    while (reader_left(&rows) > 0) {
+        TRY(meta_row_decode(&rows, &row));
+        reconcile_on_row(&node->reconcile, &row);
+    }
+    watch_publish(node->watch, index, changes);
+    return STATUS_OK;
+}
+
+enum status metadata_node_apply_end(void *context, uint64_t index, uint64_t term)
+{
+    return store_commit(((struct metadata_node *)context)->store, index, term);
+}
+
+void metadata_node_on_raft_failed(void *context, enum status status, const char *reason)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    if (status == STATUS_VERSION)
+        metadata_node_fail(node, status,
+            "%s: the log has a command of a later version: start that version here",
+            node->config->data);
+    else
+        metadata_node_fail(node, status, "%s: %s (%s); the node stops, nothing it answered is lost",
+            node->config->data, reason, status_text(status));
+}
+
+/* ---- keeping house --------------------------------------------------------------------------- */
+
+/* What is committed becomes durable; then the log below it may go. */
+static enum status checkpoint(struct metadata_node *node)
+{
+    struct raft_node_status raft;
+
+    TRY(store_checkpoint(node->store));
+    node->checkpoint_at_ns = env_now_ns(node->env);
+    uint64_t durable = store_durable_index(node->store);
+    raft_node_status(node->raft, &raft);
+    if (durable >= raft.snapshot_index + node->config->snapshot_entries &&
+        durable <= raft.applied_index)
+        raft_node_snapshot(node->raft, durable);
+    return STATUS_OK;
+}
+
+static void on_space(struct env_req *req)
+{
+    struct metadata_node *node = CONTAINER_OF(req, struct metadata_node, space_req);
+
+    node->has_space_req = false;
+    if (node->sm.now == NODE_CLOSING) {
+        metadata_node_close_step(node);
+        return;
+    }
+    if (req->status == STATUS_OK && node->sm.now == NODE_SERVING)
+        service_set_free_bytes(node->service, node->space.free_bytes);
+}
+
+static void on_housekeeping(struct env_timer *timer)
+{
+    struct metadata_node *node = CONTAINER_OF(timer, struct metadata_node, timer);
+    uint64_t applied = store_applied_index(node->store);
+    uint64_t durable = store_durable_index(node->store);
+    bool is_idle_long = env_now_ns(node->env) >= node->checkpoint_at_ns + CHECKPOINT_IDLE_NS;
+
+    if (applied >= durable + node->config->checkpoint_entries ||
+        (applied > durable && is_idle_long)) {
+        enum status status = checkpoint(node);
+
+        if (status != STATUS_OK) {
+            metadata_node_fail(node, status, "%s: state.db could not be written (%s)",
+                node->config->data, status_text(status));
+            return;
+        }
+    }
+    leader_lookup_look(node);
+    if (node->options.tls != NULL)
+        tls_context_set_time(node->options.tls, propose_time_ms(&node->propose));
+    if (!node->has_space_req) {
+        node->has_space_req = true;
+        env_path_space(node->env, &node->space_req, node->config->data, &node->space, on_space);
+    }
+    env_timer_after_ms(node->env, &node->timer, HOUSEKEEPING_MS, on_housekeeping);
+}
+
+static void metadata_node_metrics(struct metadata_node *node)
+{
+    struct metrics *metrics = node->env->metrics;
+    struct metadata_node_status *now = &node->gauges;
+
+#include "meta/metrics.def"
+}
+
+void metadata_node_serve(struct metadata_node *node)
+{
+    if (!metadata_node_is_several(node) && !leader_duties_start(node))
+        return;
+    sm_move(&node->sm, NODE_SERVING);
+    metadata_node_metrics(node);
+    metadata_node_metrics_register(node);
+    node->checkpoint_at_ns = env_now_ns(node->env);
+    env_timer_after_ms(node->env, &node->timer, HOUSEKEEPING_MS, on_housekeeping);
+    LOG_EVENT(node->env, LOG_INFO, "meta.serving", "rpc=%s:%u incarnation=%llu applied=%llu",
+        node->address.host, (unsigned)node->address.port,
+        (unsigned long long)node->id.identity.incarnation,
+        (unsigned long long)store_applied_index(node->store));
+    node->is_open_told = true;
+    node->options.on_open(node->options.context, STATUS_OK, "");
+}
+
+/* ---- closing --------------------------------------------------------------------------------- */
+
+static void on_lock_closed(struct env_req *req)
+{
+    struct metadata_node *node = CONTAINER_OF(req, struct metadata_node, req);
+    void (*closed)(void *context) = node->closed;
+    void *context = node->options.context;
+
+    mem_free(node->env->mem, node);
+    closed(context);
+}
+
+static void close_store(struct metadata_node *node)
+{
+    if (node->service != NULL)
+        service_destroy(node->service);
+    if (node->watch != NULL)
+        watch_destroy(node->watch);
+    if (node->has_reconcile) {
+        scaler_destroy(node->scaler);
+        biller_destroy(node->biller);
+        sleep_destroy(node->sleep);
+        reconcile_deinit(&node->reconcile);
+    }
+    if (node->fsm != NULL)
+        fsm_destroy(node->fsm);
+    if (node->store != NULL)
+        store_close(node->store);
+    if (node->lock != NULL)
+        env_file_close(node->env, &node->req, node->lock, on_lock_closed);
+    else
+        env_defer(node->env, &node->req, on_lock_closed);
+}
+
+static void on_raft_closed(void *context)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    node->raft = NULL;
+    node->is_raft_closed = true;
+    metadata_node_close_step(node);
+}
+
+static void on_server_closed(void *context)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    node->server = NULL;
+    metadata_node_close_step(node);
+}
+
+static void on_client_closed(void *context)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    node->registration.client = NULL;
+    metadata_node_close_step(node);
+}
+
+/* Called again whenever something ended; goes on when nothing is in flight. */
+void metadata_node_close_step(struct metadata_node *node)
+{
+    ASSERT(node->sm.now == NODE_CLOSING);
+    if (node->server != NULL || node->has_req || node->has_space_req ||
+        node->registration.client != NULL)
+        return;
+    if (node->raft != NULL) {
+        struct raft_node *raft = node->raft;
+
+        if (node->is_raft_closed)
+            return; /* on its way */
+        node->is_raft_closed = true;
+        node->propose.raft = raft; /* who is still in it is told by it */
+        raft_node_close(raft, on_raft_closed);
+        return;
+    }
+    if (node->registration.has_own || node->duties.is_busy)
+        return;
+    close_store(node);
+}
+
+void metadata_node_close(struct metadata_node *node, void (*closed)(void *context))
+{
+    ASSERT(node->sm.now != NODE_CLOSING);
+    sm_move(&node->sm, NODE_CLOSING);
+    node->closed = closed;
+    env_timer_stop(node->env, &node->timer);
+    if (node->has_reconcile) {
+        scaler_stop(node->scaler);
+        biller_stop(node->biller);
+        sleep_stop(node->sleep);
+        reconcile_stop(&node->reconcile);
+    }
+    env_timer_stop(node->env, &node->registration.timer);
+    if (node->registration.client != NULL)
+        meta_client_close(node->registration.client, on_client_closed, node);
+    if (node->service != NULL)
+        service_stop(node->service);
+    if (node->watch != NULL)
+        watch_stop(node->watch);
+    if (node->server != NULL)
+        rpc_server_close(node->server, on_server_closed, node);
+    else
+        metadata_node_close_step(node);
+}
+
+/* ---- what others ask ------------------------------------------------------------------------- */
+
+struct metadata_node *metadata_node_create(const struct metadata_node_options *options)
+{
+    struct metadata_node *node =
+        (struct metadata_node *)mem_alloc(options->env->mem, sizeof(*node));
+
+    node->options = *options;
+    node->config = options->config;
+    node->env = options->env;
+    sm_init(&node->sm, metadata_node_states, NODE_STATE_COUNT, NODE_MAKING_DIR);
+    metadata_node_open_begin(node);
+    return node;
+}
+
+void metadata_node_status(const struct metadata_node *node, struct metadata_node_status *out)
+{
+    memset(out, 0, sizeof(*out));
+    if (node->raft != NULL)
+        raft_node_status(node->raft, &out->raft);
+    out->leads = out->raft.is_leader;
+    if (node->store != NULL) {
+        out->state_hash = store_hash(node->store);
+        out->durable_index = store_durable_index(node->store);
+    }
+    if (node->watch != NULL)
+        out->watch_count = watch_count(node->watch);
+}
+
+const char *metadata_node_not_ready(const struct metadata_node *node)
+{
+    if (node->sm.now == NODE_FAILED)
+        return "failed";
+    if (node->sm.now == NODE_CLOSING)
+        return "closing";
+    if (node->sm.now == NODE_STARTING_RAFT)
+        return "waiting for the other voters";
+    if (node->sm.now != NODE_SERVING)
+        return "opening";
+    if (metadata_node_is_several(node) && node->registration.step != REGISTRATION_RENEW)
+        return "no leader has registered this node yet";
+    if (leader_lookup_is_missing(node))
+        return "nobody leads: are two of three voters there?";
+    return NULL;
+}
+
+struct meta_command metadata_node_cluster_init(const struct metadata_node *node)
+{
+    return (struct meta_command){ .type = META_CLUSTER_INIT,
+        .row = { .table = META_TABLE_CLUSTER,
+            .cluster = { .uuid = node->id.identity.cluster, .format = FORMAT_READ(node->env) } } };
+}
+
+struct store *metadata_node_store(const struct metadata_node *node)
+{
+    return node->sm.now == NODE_SERVING ? node->store : NULL;
+}
+
+bool metadata_node_leader_address(struct metadata_node *node, char *out, size_t out_bytes)
+{
+    return leader_lookup_rpc(node, out, out_bytes);
+}
+
+void metadata_node_on_scrape(struct metadata_node *node)
+{
+    metadata_node_status(node, &node->gauges);
+}
