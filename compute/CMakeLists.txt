@@ -10,13 +10,13 @@ tide_library(tide_compute
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
 tide_test(compute_tests
     SOURCES tests/*.c core/tests/*.c gateway/tests/*.c router/tests/*.c
-        shard/core/message_record.c shard/core/retry.c ../net/rpc_peers.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
+        shard/core/retry.c ../net/rpc_peers.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_compute tide_env_uv tide_env_sim)
 
 tide_fuzz(fuzz_access
     SOURCES fuzz/fuzz_access.c tests/fake_meta.c
     CORPUS fuzz/corpus_access USES tide_compute tide_env_sim)
-tide_fuzz(fuzz_forward SOURCES fuzz/fuzz_forward.c shard/core/message_record.c
+tide_fuzz(fuzz_forward SOURCES fuzz/fuzz_forward.c
     CORPUS fuzz/corpus_forward USES tide_compute)
 tide_fuzz(fuzz_check
     SOURCES gateway/fuzz/fuzz_check.c CORPUS gateway/fuzz/corpus_check USES tide_compute)

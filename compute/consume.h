@@ -28,7 +28,7 @@ struct consume {
     void (*done)(struct consume *op);
     void *context;                        /* in */
     enum status status;                   /* out */
-    const struct shard_message *messages; /* out */
+    const struct record_message *messages; /* out */
     uint32_t message_count;               /* out */
     struct shard_id shard;                /* out: where they came from, for the receipts */
     uint64_t epoch;                       /* out */

@@ -62,7 +62,7 @@ static unsigned key_hash(struct traffic_key key)
 }
 
 static void count_at(struct metering *metering, struct traffic_key key,
-    const struct shard_message *messages, uint32_t count)
+    const struct record_message *messages, uint32_t count)
 {
     struct traffic_row *row = NULL;
 
@@ -80,13 +80,13 @@ static void count_at(struct metering *metering, struct traffic_key key,
 }
 
 void metering_sent(struct metering *metering, struct topic_id topic,
-    const struct shard_message *messages, uint32_t count)
+    const struct record_message *messages, uint32_t count)
 {
     count_at(metering, (struct traffic_key){ topic.value, GROUP_OF_SENDS }, messages, count);
 }
 
 void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,
-    const struct shard_message *messages, uint32_t count)
+    const struct record_message *messages, uint32_t count)
 {
     count_at(metering, (struct traffic_key){ topic.value, group.value }, messages, count);
 }

@@ -18,10 +18,10 @@ struct metering *metering_create(struct compute_node *node);
 MUST_USE enum status metering_networks_status(const struct metering *metering);
 void metering_serve(struct metering *metering, struct rpc_server *server);
 void metering_sent(struct metering *metering, struct topic_id topic,
-    const struct shard_message *messages, uint32_t count);
+    const struct record_message *messages, uint32_t count);
 /* A pull has no group: 0. */
 void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,
-    const struct shard_message *messages, uint32_t count);
+    const struct record_message *messages, uint32_t count);
 /* So much was answered to a call of the instance's. */
 void metering_answered(struct metering *metering, struct instance_id instance,
     const struct grpc_call *call, uint64_t size_bytes);

@@ -105,7 +105,7 @@ static bool produce_is_unknown(const struct produce *op, const struct view_shard
 static struct router_target produce_choose(
     struct produce *op, const struct view_topic *topic, uint32_t shard_count, uint32_t *queue)
 {
-    const struct shard_message *first = &op->messages[0];
+    const struct record_message *first = &op->messages[0];
     bool is_grouped = first->has_message_group && op->message_count == 1;
     struct router_target best = { .place = ROUTER_NOWHERE };
     uint32_t start = first->message_id.size_bytes > 0 ? (uint32_t)checksum_xxh3(first->message_id)

@@ -13,7 +13,7 @@
 struct produce {
     struct instance_id instance;          /* in */
     struct topic_id topic;                /* in */
-    const struct shard_message *messages; /* in, borrowed until done */
+    const struct record_message *messages; /* in, borrowed until done */
     uint32_t message_count;               /* in */
     uint64_t deadline_ns;             /* in: held until then while no shard of the topic serves */
     bool follows_routes;              /* in: its client is told the owners, and asks again */

@@ -28,7 +28,7 @@ struct bench;
 struct producer {
     struct bench *bench;
     struct produce produce;
-    struct shard_message message;
+    struct record_message message;
     char id[33];
     uint8_t body[BODY_BYTES];
 };
@@ -110,7 +110,7 @@ static void consumer_on_messages(struct consume *consume)
     ASSERT(consume->status == STATUS_OK);
     consumer->open_count = consume->message_count;
     for (uint32_t i = 0; i < consume->message_count; i++) {
-        const struct shard_message *message = &consume->messages[i];
+        const struct record_message *message = &consume->messages[i];
         struct router_target target = router_find(bench->node, consume->shard);
 
         ASSERT(message->attempt == 1);
@@ -229,7 +229,7 @@ static void bench_open(struct bench *bench)
         memset(producer->id, '0', sizeof(producer->id) - 1);
         for (uint32_t k = 0; k < BODY_BYTES; k++)
             producer->body[k] = (uint8_t)prng_below(&bench->prng, 256);
-        producer->message = (struct shard_message){ .message_id = bytes_from_text(producer->id),
+        producer->message = (struct record_message){ .message_id = bytes_from_text(producer->id),
             .body = bytes_make(producer->body, BODY_BYTES) };
     }
     for (uint32_t i = 0; i < CONSUMER_COUNT; i++) {

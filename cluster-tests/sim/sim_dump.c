@@ -79,8 +79,8 @@ static const char *topic_of(const struct sim_operator *op, struct topic_id id, c
 static struct bytes value_named(const struct record_message *message)
 {
     for (uint32_t i = 0; i < message->property_count; i++) {
-        if (bytes_equal_text(message->properties[2 * i], SIM_VALUE))
-            return message->properties[2 * i + 1];
+        if (bytes_equal_text(message->properties[i].key, SIM_VALUE))
+            return message->properties[i].value;
     }
     return BYTES_NONE;
 }

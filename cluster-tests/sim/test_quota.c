@@ -26,7 +26,7 @@ struct send {
     struct compute_node *node;
     struct env_timer timer;
     struct produce produce;
-    struct shard_message message;
+    struct record_message message;
     char id[20];
     struct send *next;
 };
@@ -190,7 +190,7 @@ static void send_units(struct rig *rig, uint32_t number, uint32_t units)
     (void)text_format(send->id, sizeof(send->id), "%016X", rig->send_count++);
     send->rig = rig;
     send->node = node->compute;
-    send->message = (struct shard_message){ .message_id = bytes_from_text(send->id),
+    send->message = (struct record_message){ .message_id = bytes_from_text(send->id),
         .body = bytes_make(rig->body, (size_t)units * UNIT_BYTES) };
     send->next = rig->sends;
     rig->sends = send;

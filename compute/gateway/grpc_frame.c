@@ -31,7 +31,7 @@ static void frame_time(Google__Protobuf__Timestamp *to, uint64_t ms)
 }
 
 static void frame_fill_lists(
-    struct grpc_op *op, struct frame *frame, const struct shard_message *from)
+    struct grpc_op *op, struct frame *frame, const struct record_message *from)
 {
     char **keys = (char **)arena_alloc(&op->arena, (from->key_count + 1u) * sizeof(*keys));
     PB(Message__UserPropertiesEntry) *entries = (PB(Message__UserPropertiesEntry) *)arena_alloc(
@@ -58,7 +58,7 @@ static void frame_fill_lists(
 }
 
 /* Digest over the bytes as they are on the wire; MD5 in upper case is what every client checks. */
-static void frame_fill_digest(struct frame *frame, const struct shard_message *from)
+static void frame_fill_digest(struct frame *frame, const struct record_message *from)
 {
     uint8_t md5[MD5_BYTES];
 
@@ -72,7 +72,7 @@ static void frame_fill_digest(struct frame *frame, const struct shard_message *f
 
 /* `from` has what a delivery adds; `base` the rest. */
 static void frame_fill_delivery(struct grpc_op *op, struct frame *frame,
-    const struct shard_message *from, const struct receipt *base)
+    const struct record_message *from, const struct receipt *base)
 {
     const struct view_instance *instance =
         cluster_view_instance(op->node->view, op->grant.instance);
@@ -101,7 +101,7 @@ static void frame_fill_delivery(struct grpc_op *op, struct frame *frame,
 }
 
 static void frame_fill_optional(
-    struct grpc_op *op, struct frame *frame, const struct shard_message *from)
+    struct grpc_op *op, struct frame *frame, const struct record_message *from)
 {
     PB(SystemProperties) *system = &frame->system;
 
@@ -128,7 +128,7 @@ static void frame_fill_optional(
 }
 
 static void frame_fill_system(
-    struct grpc_op *op, struct frame *frame, const struct shard_message *from)
+    struct grpc_op *op, struct frame *frame, const struct record_message *from)
 {
     PB(SystemProperties) *system = &frame->system;
 
@@ -148,7 +148,7 @@ static void frame_fill_system(
 }
 
 struct Apache__Rocketmq__V2__Message *grpc_frame_message(struct grpc_op *op,
-    struct Apache__Rocketmq__V2__Resource *topic, const struct shard_message *from,
+    struct Apache__Rocketmq__V2__Resource *topic, const struct record_message *from,
     const struct receipt *receipt)
 {
     struct frame *frame = (struct frame *)arena_alloc(&op->arena, sizeof(*frame));

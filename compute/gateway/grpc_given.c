@@ -191,7 +191,7 @@ struct grpc_given *grpc_given_create(struct grpc_op *op, struct consume *consume
     given->wait_ms = consume->invisible_ms / 3;
     given->count = consume->message_count;
     for (uint32_t i = 0; i < given->count; i++) {
-        const struct shard_message *message = &consume->messages[i];
+        const struct record_message *message = &consume->messages[i];
 
         given->messages[i] = (struct given_message){ .queue = message->queue,
             .attempt = message->attempt,

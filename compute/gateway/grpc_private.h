@@ -174,7 +174,7 @@ void grpc_op_drop_spares(struct grpc_gateway *gateway);
 /* `from` as a client gets it, as a delivery if there is a receipt: what `from` says of it is put
  * in. In the op's arena; NULL and is_short when there is no memory. */
 struct Apache__Rocketmq__V2__Message *grpc_frame_message(struct grpc_op *op,
-    struct Apache__Rocketmq__V2__Resource *topic, const struct shard_message *from,
+    struct Apache__Rocketmq__V2__Resource *topic, const struct record_message *from,
     const struct receipt *receipt);
 
 /* ---- grpc_place.c ---------------------------------------------------------------------------- */

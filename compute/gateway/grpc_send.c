@@ -23,7 +23,7 @@ struct send_again {
 struct send_state {
     const PB(SendMessageRequest) * request;
     struct produce produce;
-    struct shard_message *messages;
+    struct record_message *messages;
 };
 
 /* ---- one message, sent on purpose again ------------------------------------------------------ */
@@ -90,7 +90,7 @@ static uint64_t send_time_ms(const Google__Protobuf__Timestamp *time)
 }
 
 /* Keys and properties as slices; false: out of memory, refused. */
-static bool send_fill_lists(struct grpc_op *op, const PB(Message) * from, struct shard_message *to)
+static bool send_fill_lists(struct grpc_op *op, const PB(Message) * from, struct record_message *to)
 {
     const PB(SystemProperties) *system = from->system_properties;
 
@@ -106,13 +106,13 @@ static bool send_fill_lists(struct grpc_op *op, const PB(Message) * from, struct
         to->key_count = (uint32_t)system->n_keys;
     }
     if (from->n_user_properties > 0) {
-        struct shard_property *properties = (struct shard_property *)grpc_op_alloc(
-            op, from->n_user_properties * sizeof(struct shard_property));
+        struct record_property *properties = (struct record_property *)grpc_op_alloc(
+            op, from->n_user_properties * sizeof(struct record_property));
 
         if (properties == NULL)
             return false;
         for (size_t i = 0; i < from->n_user_properties; i++)
-            properties[i] = (struct shard_property){ send_text(from->user_properties[i]->key),
+            properties[i] = (struct record_property){ send_text(from->user_properties[i]->key),
                 send_text(from->user_properties[i]->value) };
         to->properties = properties;
         to->property_count = (uint32_t)from->n_user_properties;
@@ -120,11 +120,11 @@ static bool send_fill_lists(struct grpc_op *op, const PB(Message) * from, struct
     return true;
 }
 
-static bool send_fill(struct grpc_op *op, const PB(Message) * from, struct shard_message *to)
+static bool send_fill(struct grpc_op *op, const PB(Message) * from, struct record_message *to)
 {
     const PB(SystemProperties) *system = from->system_properties;
 
-    *to = (struct shard_message){
+    *to = (struct record_message){
         .message_id = send_text(system->message_id),
         .body = bytes_make(from->body.data, from->body.len),
         .born_host =
@@ -278,7 +278,7 @@ static void send_run(struct grpc_op *op)
     }
     state->request = request;
     state->messages =
-        (struct shard_message *)grpc_op_alloc(op, request->n_messages * sizeof(*state->messages));
+        (struct record_message *)grpc_op_alloc(op, request->n_messages * sizeof(*state->messages));
     if (state->messages == NULL)
         return;
     for (size_t i = 0; i < request->n_messages; i++) {

@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "compute/router/forward_read_codec.h"
-#include "compute/shard/core/message_record.h"
 
 static_assert(sizeof(struct shard_op) == 136, "a new field has to travel");
 static_assert(FORWARD_FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
@@ -64,17 +63,14 @@ static enum status at_end(const struct reader *in)
 }
 
 enum status forward_codec_message_decode(
-    struct reader *in, struct arena *arena, struct shard_message *message)
+    struct reader *in, struct arena *arena, struct record_message *message)
 {
     struct record_frame frame;
-    struct record_message record;
 
     TRY(record_next(in, &frame));
     if (frame.type != RECORD_MESSAGE)
         return STATUS_INVALID;
-    TRY(record_message_decode(frame.body, arena, &record));
-    message_record_to(&record, message);
-    return STATUS_OK;
+    return record_message_decode(frame.body, arena, message);
 }
 
 /* ---- send ------------------------------------------------------------------------------------ */
@@ -84,12 +80,8 @@ size_t forward_codec_send_bytes(const struct shard_op *head)
     const struct shard_send *op = (const struct shard_send *)head;
     size_t size_bytes = FORWARD_SMALL_BYTES;
 
-    for (uint32_t i = 0; i < op->message_count; i++) {
-        struct record_message record;
-
-        message_record_from(&op->messages[i], op->topic, &record);
-        size_bytes += record_message_bytes(&record);
-    }
+    for (uint32_t i = 0; i < op->message_count; i++)
+        size_bytes += record_message_bytes(&op->messages[i]);
     return size_bytes;
 }
 
@@ -103,10 +95,10 @@ void forward_codec_send_encode(
     writer_u32_le(out, op->queue);
     writer_u8(out, (uint8_t)op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++) {
-        struct record_message record;
+        struct record_message message = op->messages[i];
 
-        message_record_from(&op->messages[i], op->topic, &record);
-        record_message_encode(out, &record);
+        message.topic = op->topic;
+        record_message_encode(out, &message);
     }
 }
 
@@ -123,8 +115,8 @@ enum status forward_codec_send_decode(
     TRY(reader_u8(&in, &count));
     if (count == 0 || count > SEND_MESSAGES_MAX)
         return STATUS_INVALID;
-    struct shard_message *messages =
-        (struct shard_message *)arena_alloc(arena, count * sizeof(*messages));
+    struct record_message *messages =
+        (struct record_message *)arena_alloc(arena, count * sizeof(*messages));
     if (messages == NULL)
         return STATUS_OVERLOAD;
     for (uint8_t i = 0; i < count; i++)
@@ -224,12 +216,8 @@ size_t forward_codec_receive_result_bytes(const struct shard_op *head)
     const struct shard_receive *op = (const struct shard_receive *)head;
     size_t size_bytes = FORWARD_SMALL_BYTES;
 
-    for (uint32_t i = 0; i < op->message_count; i++) {
-        struct record_message record;
-
-        message_record_from(&op->messages[i], op->topic, &record);
-        size_bytes += FORWARD_RECORD_BYTES_MAX + record_message_bytes(&record);
-    }
+    for (uint32_t i = 0; i < op->message_count; i++)
+        size_bytes += FORWARD_RECORD_BYTES_MAX + record_message_bytes(&op->messages[i]);
     return size_bytes;
 }
 
@@ -241,13 +229,11 @@ void forward_codec_receive_result_encode(struct writer *out, const struct shard_
     writer_u64_le(out, op->epoch);
     writer_u8(out, (uint8_t)op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++) {
-        const struct shard_message *message = &op->messages[i];
-        struct record_message record;
+        const struct record_message *message = &op->messages[i];
 
         writer_u32_le(out, message->attempt);
         writer_u64_le(out, message->invisible_until_ms);
-        message_record_from(message, op->topic, &record);
-        record_message_encode(out, &record);
+        record_message_encode(out, message);
     }
 }
 
@@ -263,8 +249,8 @@ enum status forward_codec_receive_result_decode(
     TRY(reader_u8(&in, &count));
     if (count == 0 || count > op->message_max)
         return STATUS_INVALID;
-    struct shard_message *messages =
-        (struct shard_message *)arena_alloc(arena, count * sizeof(*messages));
+    struct record_message *messages =
+        (struct record_message *)arena_alloc(arena, count * sizeof(*messages));
     if (messages == NULL)
         return STATUS_OVERLOAD;
     for (uint8_t i = 0; i < count; i++) {

@@ -57,7 +57,7 @@ MUST_USE enum status forward_codec_tags_decode(
     struct reader *in, struct arena *arena, const struct bytes **tags, uint32_t *count);
 /* The next MESSAGE record. */
 MUST_USE enum status forward_codec_message_decode(
-    struct reader *in, struct arena *arena, struct shard_message *message);
+    struct reader *in, struct arena *arena, struct record_message *message);
 
 /* `head` is that of an operation of the kind that the name says: see router_kind.c. */
 size_t forward_codec_send_bytes(const struct shard_op *head); /* upper bound */

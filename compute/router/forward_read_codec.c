@@ -2,7 +2,6 @@
 #include "compute/router/forward_read_codec.h"
 
 #include "base/assert.h"
-#include "compute/shard/core/message_record.h"
 
 static_assert(FORWARD_FIELDS_BYTES(shard_dead) == 128, "a new field has to travel");
 static_assert(FORWARD_FIELDS_BYTES(shard_query) == 96, "a new field has to travel");
@@ -187,12 +186,8 @@ size_t forward_read_codec_pulled_bytes(const struct shard_op *head)
     const struct shard_pull *op = (const struct shard_pull *)head;
     size_t size_bytes = FORWARD_SMALL_BYTES;
 
-    for (uint32_t i = 0; i < op->message_count; i++) {
-        struct record_message record;
-
-        message_record_from(&op->messages[i], op->topic, &record);
-        size_bytes += record_message_bytes(&record);
-    }
+    for (uint32_t i = 0; i < op->message_count; i++)
+        size_bytes += record_message_bytes(&op->messages[i]);
     return size_bytes;
 }
 
@@ -202,12 +197,8 @@ void forward_read_codec_pulled(struct writer *out, const struct shard_op *head)
 
     writer_u64_le(out, op->next_offset);
     writer_u8(out, (uint8_t)op->message_count);
-    for (uint32_t i = 0; i < op->message_count; i++) {
-        struct record_message record;
-
-        message_record_from(&op->messages[i], op->topic, &record);
-        record_message_encode(out, &record);
-    }
+    for (uint32_t i = 0; i < op->message_count; i++)
+        record_message_encode(out, &op->messages[i]);
 }
 
 enum status forward_read_codec_pulled_decode(
@@ -221,8 +212,8 @@ enum status forward_read_codec_pulled_decode(
     TRY(reader_u8(&in, &count));
     if (count > op->message_max)
         return STATUS_INVALID;
-    struct shard_message *messages =
-        (struct shard_message *)arena_alloc(arena, (count + 1u) * sizeof(*messages));
+    struct record_message *messages =
+        (struct record_message *)arena_alloc(arena, (count + 1u) * sizeof(*messages));
     if (messages == NULL)
         return STATUS_OVERLOAD;
     for (uint8_t i = 0; i < count; i++)

@@ -12,6 +12,7 @@
 #include "net/proto/limits.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/quota.h"
+#include "net/proto/record.h"
 #include "net/proto/shard_report.h"
 
 struct shard;
@@ -151,43 +152,6 @@ static inline bool shard_op_may_take(struct shard_op *op, uint8_t type, size_t b
     return op->allowance.take == NULL || op->allowance.take(op, type, body_bytes);
 }
 
-/* ---- messages ------------------------------------------------------------------------ */
-
-struct shard_property {
-    struct bytes key, value;
-};
-
-/* A message as it is sent, and as it is delivered. Slices are borrowed. What the server does not
- * interpret is carried as it came. */
-struct shard_message {
-    struct bytes message_id;
-    uint64_t client;  /* who sends it; 0 while the cluster's format is the first */
-    struct bytes tag; /* empty: none; has_tag tells "" from none */
-    bool has_tag;
-    const struct bytes *keys;
-    uint32_t key_count;
-    const struct shard_property *properties;
-    uint32_t property_count;
-    struct bytes body;
-    struct bytes born_host;
-    struct bytes trace_context;
-    bool has_trace_context;
-    struct bytes message_group; /* FIFO key; stored and returned, no lock yet */
-    bool has_message_group;
-    struct bytes origin_topic; /* of a dead letter, on delivery: where it was sent to */
-    bool has_origin_topic;
-    uint64_t born_time_ms;
-    uint8_t body_encoding; /* gRPC Encoding number */
-    uint8_t message_type;  /* gRPC MessageType number */
-
-    /* delivery only */
-    uint64_t store_time_ms;
-    uint32_t queue; /* of the topic, 0..queue_count-1 */
-    uint64_t offset;
-    uint32_t attempt;            /* 1 on the first delivery */
-    uint64_t invisible_until_ms; /* cluster time */
-};
-
 /* ---- send: 1..SEND_MESSAGES_MAX messages to one queue ---------------------------------------- */
 
 /* All or nothing, also over a crash, up to BLOCK_RAW_BYTES_MAX of records: they are in one block.
@@ -198,7 +162,7 @@ struct shard_send {
     struct shard_op head;
     struct topic_id topic;                /* in */
     uint32_t queue;                       /* in: must live in this shard; out: the first one's */
-    const struct shard_message *messages; /* in, borrowed until done */
+    const struct record_message *messages; /* in, borrowed until done */
     uint32_t message_count;               /* in */
     /* out: of each message. One that was stored already within a minute, by id and body, keeps its
      * place, also in another queue of this shard. */
@@ -239,7 +203,7 @@ struct shard_receive {
     uint64_t receive; /* in: its number at the gateway, see compute/arrivals.h; 0: none */
     uint64_t renew_ms_max;
     uint64_t group_created_ms;            /* in: start of a group without an offset */
-    const struct shard_message *messages; /* out: valid until done returns */
+    const struct record_message *messages; /* out: valid until done returns */
     uint32_t message_count;               /* out */
     uint64_t epoch;                       /* out: of the owner that answers */
 
@@ -373,7 +337,7 @@ struct shard_pull {
     bool
         is_waiting; /* in: when nothing is there, until something is: shard_pull_cancel() ends it */
     uint64_t next_offset; /* out: pull from there next; unless it is another failure */
-    const struct shard_message *messages; /* out: valid until done returns */
+    const struct record_message *messages; /* out: valid until done returns */
     uint32_t message_count;
 
     /* private */

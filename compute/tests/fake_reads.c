@@ -7,7 +7,7 @@
 
 struct fake_reads_script fake_reads;
 
-static const struct shard_message *stored_message(
+static const struct record_message *stored_message(
     struct shard *shard, struct topic_id topic, uint32_t queue, uint64_t offset)
 {
     for (unsigned i = 0; i < shard->log->message_count; i++) {

@@ -182,11 +182,11 @@ static struct bytes keep(struct shard *shard, struct bytes text)
 }
 
 static void keep_message(
-    struct shard *shard, struct shard_message *to, const struct shard_message *from)
+    struct shard *shard, struct record_message *to, const struct record_message *from)
 {
     struct bytes *keys =
         (struct bytes *)arena_alloc(&shard->log->arena, (from->key_count + 1) * sizeof(*keys));
-    struct shard_property *properties = (struct shard_property *)arena_alloc(
+    struct record_property *properties = (struct record_property *)arena_alloc(
         &shard->log->arena, (from->property_count + 1) * sizeof(*properties));
 
     *to = *from;
@@ -199,7 +199,7 @@ static void keep_message(
     for (uint32_t i = 0; i < from->key_count; i++)
         keys[i] = keep(shard, from->keys[i]);
     for (uint32_t i = 0; i < from->property_count; i++)
-        properties[i] = (struct shard_property){ keep(shard, from->properties[i].key),
+        properties[i] = (struct record_property){ keep(shard, from->properties[i].key),
             keep(shard, from->properties[i].value) };
     to->keys = keys;
     to->properties = properties;
@@ -310,7 +310,7 @@ static bool matches(const struct fake_message *message, const struct shard_recei
 
 static void do_receive(struct shard *shard, struct shard_receive *op, bool is_cancelled)
 {
-    struct shard_message found[RECEIVE_MESSAGES_MAX];
+    struct record_message found[RECEIVE_MESSAGES_MAX];
     uint64_t now_ms = time_ms(shard);
 
     op->head.status = scripted(&fake_shard.next_receive);

@@ -19,7 +19,7 @@ struct fake_delivery {
 
 struct fake_message {
     struct topic_id topic;
-    struct shard_message message;
+    struct record_message message;
     struct fake_delivery deliveries[GROUPS_MAX];
 };
 

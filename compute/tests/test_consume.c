@@ -76,7 +76,7 @@ static void on_sent(struct produce *op)
 
 static void send(void)
 {
-    static const struct shard_message message = { .body = { (const uint8_t *)"x", 1 } };
+    static const struct record_message message = { .body = { (const uint8_t *)"x", 1 } };
 
     sends[send_count] = (struct produce){ .instance = { 1 },
         .topic = { 101 },

@@ -25,7 +25,7 @@ static void on_done(struct produce *op)
     done_count++;
 }
 
-static void submit_as(struct produce *op, const struct shard_message *messages, uint32_t count,
+static void submit_as(struct produce *op, const struct record_message *messages, uint32_t count,
     uint64_t topic, uint64_t hold_ms, bool follows_routes)
 {
     *op = (struct produce){ .instance = { 1 },
@@ -40,15 +40,15 @@ static void submit_as(struct produce *op, const struct shard_message *messages, 
     is_inside = false;
 }
 
-static void submit(struct produce *op, const struct shard_message *messages, uint32_t count,
+static void submit(struct produce *op, const struct record_message *messages, uint32_t count,
     uint64_t topic, uint64_t hold_ms)
 {
     submit_as(op, messages, count, topic, hold_ms, true);
 }
 
-static struct shard_message message_of(const char *group)
+static struct record_message message_of(const char *group)
 {
-    return (struct shard_message){ .message_id = BYTES_LITERAL("1"),
+    return (struct record_message){ .message_id = BYTES_LITERAL("1"),
         .body = BYTES_LITERAL("x"),
         .has_message_group = group != NULL,
         .message_group = bytes_from_text(group) };
@@ -56,8 +56,8 @@ static struct shard_message message_of(const char *group)
 
 Test(produce, groups_keep_their_queue, .init = open_fixture)
 {
-    const struct shard_message grouped = message_of("g1");
-    struct shard_message plain = message_of(NULL);
+    const struct record_message grouped = message_of("g1");
+    struct record_message plain = message_of(NULL);
     struct produce op;
     bool seen[8] = { false };
     uint32_t queue = 0;
@@ -91,7 +91,7 @@ Test(produce, groups_keep_their_queue, .init = open_fixture)
 
 static unsigned forwarded_of_100(bool follows_routes)
 {
-    struct shard_message plain = message_of(NULL);
+    struct record_message plain = message_of(NULL);
     uint64_t before = r.node->metrics.forward_count;
     struct produce op;
     char id[16];
@@ -129,7 +129,7 @@ Test(produce, new_nodes_get_work_before_clients_know_them, .init = open_fixture)
 /* Goal: a shard elsewhere that does not open costs time, and no send. */
 Test(produce, what_is_spread_comes_back_from_a_shard_that_does_not_open, .init = open_fixture)
 {
-    struct shard_message plain = message_of(NULL);
+    struct record_message plain = message_of(NULL);
     struct produce op;
     char id[16];
 
@@ -152,7 +152,7 @@ Test(produce, what_is_spread_comes_back_from_a_shard_that_does_not_open, .init =
 
 Test(produce, outcomes, .init = open_fixture)
 {
-    const struct shard_message plain = message_of(NULL);
+    const struct record_message plain = message_of(NULL);
     struct produce op;
 
     submit(&op, &plain, 1, 999, 1000); /* no such topic */
@@ -173,7 +173,7 @@ Test(produce, outcomes, .init = open_fixture)
  * answer. */
 Test(produce, uncertain, .init = open_fixture)
 {
-    struct shard_message plain = message_of(NULL);
+    struct record_message plain = message_of(NULL);
     struct produce op;
 
     fake_shard.next_send = STATUS_TIMEOUT;
@@ -230,7 +230,7 @@ Test(produce, uncertain, .init = open_fixture)
 /* Shards that do not serve: the others take it; none at all: held until the deadline. */
 Test(produce, unserved_shards, .init = open_fixture)
 {
-    const struct shard_message plain = message_of(NULL);
+    const struct record_message plain = message_of(NULL);
     struct produce op;
 
     fake_shard.is_held = true;

@@ -62,7 +62,7 @@ static void submit_poll(struct consume *op)
 
 Test(sleeping, a_send_is_held, .init = fall_asleep)
 {
-    const struct shard_message message = { .message_id = BYTES_LITERAL("1"),
+    const struct record_message message = { .message_id = BYTES_LITERAL("1"),
         .body = BYTES_LITERAL("x") };
     struct produce op = { .instance = { 1 },
         .topic = { 101 },

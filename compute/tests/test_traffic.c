@@ -47,7 +47,7 @@ Test(traffic, counts_by_topic_and_group)
 Test(traffic, what_is_gone_makes_space)
 {
     const char *const orders = "topic=\"orders\",message_type=\"normal\"} 1";
-    const struct shard_message message = { .body = BYTES_LITERAL("x") };
+    const struct record_message message = { .body = BYTES_LITERAL("x") };
     static struct compute_fixture r;
 
     compute_fixture_config(&r);

@@ -91,30 +91,38 @@ enum record_type {
 };
 #define RECORD_TYPE_LAST RECORD_METER
 
-/* `keys` are key_count slices; `properties` are 2 * property_count: key, value, key, value... */
+struct record_property {
+    struct bytes key, value;
+};
+
+/* A message, from the gateway that takes it to the gateway that hands it out. Slices and arrays are
+ * borrowed. What the server does not interpret is carried as it came. */
 struct record_message {
+    /* Its place: the shard that stores it fills this in. */
     struct topic_id topic;
-    uint32_t queue;
     uint64_t offset;
     uint64_t store_time_ms;
+    uint32_t queue; /* of the topic */
+
+    /* Of one delivery; in no MESSAGE record. */
+    uint32_t attempt;            /* 1 on the first */
+    uint64_t invisible_until_ms; /* cluster time */
+
     uint64_t born_time_ms;
-    uint8_t type;
-    uint8_t encoding;
-    bool has_tag;
-    bool has_trace;
-    bool has_group;
-    bool has_origin; /* a dead letter's: the topic that it was sent to */
-    uint64_t client; /* 0: not known */
+    uint64_t client;       /* who sends it; 0 while the cluster's format is the first */
+    uint8_t message_type;  /* gRPC MessageType number */
+    uint8_t body_encoding; /* gRPC Encoding number */
+    /* These tell "" from none. */
+    bool has_tag, has_trace_context, has_message_group, has_origin_topic;
+    uint32_t key_count, property_count;
+    const struct bytes *keys;
+    const struct record_property *properties;
     struct bytes message_id;
     struct bytes tag;
-    uint32_t key_count;
-    const struct bytes *keys;
-    uint32_t property_count;
-    const struct bytes *properties;
     struct bytes born_host;
-    struct bytes trace;
-    struct bytes group;
-    struct bytes origin;
+    struct bytes trace_context;
+    struct bytes message_group; /* FIFO key; stored and returned, no lock yet */
+    struct bytes origin_topic;  /* of a dead letter: where it was sent to */
     struct bytes body;
 };
 
@@ -144,7 +152,8 @@ static inline void record_units_add(
         return;
     uint64_t units = capacity_units(rules.unit_bytes, message->body.size_bytes);
     sum->plain += units;
-    sum->weighted += message->type <= 1 ? units : units * record_weight(rules, message->type);
+    sum->weighted +=
+        message->message_type <= 1 ? units : units * record_weight(rules, message->message_type);
 }
 
 struct record_entry {

@@ -13,18 +13,21 @@
 #define VARINT_BYTES_MAX  10
 #define BLOB_BYTES(slice) (5 + (slice).size_bytes)
 
+static_assert(sizeof(struct record_property) == 2 * sizeof(struct bytes), "read as two slices");
+
 size_t record_message_bytes(const struct record_message *message)
 {
     size_t size_bytes = RECORD_HEADER_BYTES + 7 * VARINT_BYTES_MAX + 3 + sizeof(uint64_t);
 
     size_bytes += BLOB_BYTES(message->message_id) + BLOB_BYTES(message->tag) +
-                  BLOB_BYTES(message->born_host) + BLOB_BYTES(message->trace) +
-                  BLOB_BYTES(message->group) + BLOB_BYTES(message->origin) +
+                  BLOB_BYTES(message->born_host) + BLOB_BYTES(message->trace_context) +
+                  BLOB_BYTES(message->message_group) + BLOB_BYTES(message->origin_topic) +
                   BLOB_BYTES(message->body);
     for (uint32_t i = 0; i < message->key_count; i++)
         size_bytes += BLOB_BYTES(message->keys[i]);
-    for (uint32_t i = 0; i < 2 * message->property_count; i++)
-        size_bytes += BLOB_BYTES(message->properties[i]);
+    for (uint32_t i = 0; i < message->property_count; i++)
+        size_bytes +=
+            BLOB_BYTES(message->properties[i].key) + BLOB_BYTES(message->properties[i].value);
     return size_bytes;
 }
 
@@ -33,9 +36,9 @@ static uint8_t message_flags(const struct record_message *message)
     unsigned flags = 0;
 
     flags |= message->has_tag ? FLAG_TAG : 0;
-    flags |= message->has_trace ? FLAG_TRACE : 0;
-    flags |= message->has_group ? FLAG_GROUP : 0;
-    flags |= message->has_origin ? FLAG_ORIGIN : 0;
+    flags |= message->has_trace_context ? FLAG_TRACE : 0;
+    flags |= message->has_message_group ? FLAG_GROUP : 0;
+    flags |= message->has_origin_topic ? FLAG_ORIGIN : 0;
     flags |= message->client != 0 ? FLAG_CLIENT : 0;
     return (uint8_t)flags;
 }
@@ -50,8 +53,8 @@ void record_message_write(struct writer *out, const struct record_message *messa
     writer_varint(out, message->store_time_ms);
     writer_varint(out, message->born_time_ms);
     writer_u8(out, message_flags(message));
-    writer_u8(out, message->type);
-    writer_u8(out, message->encoding);
+    writer_u8(out, message->message_type);
+    writer_u8(out, message->body_encoding);
     writer_blob(out, message->message_id);
     if (message->has_tag)
         writer_blob(out, message->tag);
@@ -61,15 +64,17 @@ void record_message_write(struct writer *out, const struct record_message *messa
     for (uint32_t i = 0; i < message->key_count; i++)
         writer_blob(out, message->keys[i]);
     writer_varint(out, message->property_count);
-    for (uint32_t i = 0; i < 2 * message->property_count; i++)
-        writer_blob(out, message->properties[i]);
+    for (uint32_t i = 0; i < message->property_count; i++) {
+        writer_blob(out, message->properties[i].key);
+        writer_blob(out, message->properties[i].value);
+    }
     writer_blob(out, message->born_host);
-    if (message->has_trace)
-        writer_blob(out, message->trace);
-    if (message->has_group)
-        writer_blob(out, message->group);
-    if (message->has_origin)
-        writer_blob(out, message->origin);
+    if (message->has_trace_context)
+        writer_blob(out, message->trace_context);
+    if (message->has_message_group)
+        writer_blob(out, message->message_group);
+    if (message->has_origin_topic)
+        writer_blob(out, message->origin_topic);
     writer_blob(out, message->body);
 }
 
@@ -132,17 +137,17 @@ static enum status read_head(struct reader *in, struct record_message *out)
     TRY(reader_varint(in, &out->store_time_ms));
     TRY(reader_varint(in, &out->born_time_ms));
     TRY(reader_u8(in, &flags));
-    TRY(reader_u8(in, &out->type));
-    TRY(reader_u8(in, &out->encoding));
+    TRY(reader_u8(in, &out->message_type));
+    TRY(reader_u8(in, &out->body_encoding));
     if (queue > UINT32_MAX)
         return STATUS_INVALID;
     if ((flags & ~FLAGS_ALL) != 0)
         return STATUS_VERSION;
     out->queue = (uint32_t)queue;
     out->has_tag = (flags & FLAG_TAG) != 0;
-    out->has_trace = (flags & FLAG_TRACE) != 0;
-    out->has_group = (flags & FLAG_GROUP) != 0;
-    out->has_origin = (flags & FLAG_ORIGIN) != 0;
+    out->has_trace_context = (flags & FLAG_TRACE) != 0;
+    out->has_message_group = (flags & FLAG_GROUP) != 0;
+    out->has_origin_topic = (flags & FLAG_ORIGIN) != 0;
     TRY(reader_blob(in, RECORD_TEXT_BYTES_MAX, &out->message_id));
     if (out->has_tag)
         TRY(reader_blob(in, RECORD_TEXT_BYTES_MAX, &out->tag));
@@ -156,19 +161,21 @@ static enum status message_read(struct bytes body, struct arena *arena, struct r
 {
     struct reader in = { body };
     struct record_message message = { 0 };
+    const struct bytes *pairs;
 
     TRY(read_head(&in, &message));
     TRY(read_count(&in, RECORD_KEYS_MAX, &message.key_count));
     TRY(read_slices(&in, message.key_count, arena, &message.keys));
     TRY(read_count(&in, RECORD_PROPERTIES_MAX, &message.property_count));
-    TRY(read_slices(&in, 2 * message.property_count, arena, &message.properties));
+    TRY(read_slices(&in, 2 * message.property_count, arena, &pairs));
+    message.properties = (const struct record_property *)(const void *)pairs;
     TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.born_host));
-    if (message.has_trace)
-        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.trace));
-    if (message.has_group)
-        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.group));
-    if (message.has_origin)
-        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.origin));
+    if (message.has_trace_context)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.trace_context));
+    if (message.has_message_group)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.message_group));
+    if (message.has_origin_topic)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.origin_topic));
     TRY(reader_blob(&in, RECORD_BODY_BYTES_MAX, &message.body));
     if (reader_left(&in) != 0)
         return STATUS_INVALID;

@@ -48,7 +48,7 @@ static enum status run(uint64_t shard, const union router_any_op *wanted, bool i
     return op.head.status;
 }
 
-static const struct shard_message message = { .body = { (const uint8_t *)"b", 1 } };
+static const struct record_message message = { .body = { (const uint8_t *)"b", 1 } };
 
 /* In this order, each of them succeeds. */
 static const union router_any_op ops[] = {

@@ -330,10 +330,10 @@ Test(forwarder, one_hop_only, .init = open_fixture)
 static uint8_t wire[8192];
 
 static const struct bytes keys[] = { { (const uint8_t *)"k1", 2 }, { (const uint8_t *)"k2", 2 } };
-static const struct shard_property properties[] = {
+static const struct record_property properties[] = {
     { { (const uint8_t *)"p", 1 }, { (const uint8_t *)"v", 1 } },
 };
-static const struct shard_message full = { .message_id = { (const uint8_t *)"id-1", 4 },
+static const struct record_message full = { .message_id = { (const uint8_t *)"id-1", 4 },
     .tag = { (const uint8_t *)"tag", 3 },
     .has_tag = true,
     .keys = keys,
@@ -355,7 +355,7 @@ static const struct shard_message full = { .message_id = { (const uint8_t *)"id-
     .attempt = 15,
     .invisible_until_ms = 16 };
 
-static void check_message(const struct shard_message *message)
+static void check_message(const struct record_message *message)
 {
     cr_assert(bytes_equal(message->message_id, full.message_id));
     cr_assert(message->has_tag && bytes_equal(message->tag, full.tag));
@@ -405,7 +405,7 @@ static enum status decode(unsigned kind, struct bytes in, struct arena *arena, s
 
 static size_t encode(unsigned kind)
 {
-    const struct shard_message both[] = { full, full };
+    const struct record_message both[] = { full, full };
     const struct shard_send send = { .topic = { 3 },
         .queue = 4,
         .messages = both,

@@ -125,7 +125,7 @@ static size_t encode(unsigned kind)
 {
     static const uint64_t ids[] = { 1, UINT64_MAX };
     static const struct bytes tags[] = { { (const uint8_t *)"red", 3 } };
-    const struct shard_message message = {
+    const struct record_message message = {
         .message_id = { (const uint8_t *)"id", 2 }, .body = { (const uint8_t *)"b", 1 }, .offset = 4
     };
     const struct shard_retry retry = { 2, 5000, 16, 3, { (const uint8_t *)"orders", 6 } };

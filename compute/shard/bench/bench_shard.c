@@ -47,14 +47,13 @@ static void bodies_make(struct bench *bench)
 static void send_batch(struct bench *bench, uint32_t batch)
 {
     struct bytes key = BYTES_LITERAL("order-4711");
-    struct shard_property property = {BYTES_LITERAL("region"), BYTES_LITERAL("eu-central")};
+    struct record_property property = { BYTES_LITERAL("region"), BYTES_LITERAL("eu-central") };
 
     for (uint32_t i = 0; i < batch; i++) {
         char id[35];
 
         (void)text_format(id, sizeof(id), "01A1B2C3D4E5F6%020llX", (unsigned long long)bench->ids++);
-        struct shard_message message = {
-            .message_id = bytes_from_text(id),
+        struct record_message message = { .message_id = bytes_from_text(id),
             .has_tag = true,
             .tag = BYTES_LITERAL("tag"),
             .keys = &key,
@@ -64,7 +63,7 @@ static void send_batch(struct bench *bench, uint32_t batch)
             .born_host = BYTES_LITERAL("host-1"),
             .body = bytes_make(bench->bodies[i % BODIES], BODY_BYTES),
             .born_time_ms = 1790000000000u,
-            .message_type = 1};
+            .message_type = 1 };
         struct shard_send op = {
             .topic = {7}, .queue = i % 4, .messages = &message, .message_count = 1};
         enum status status = core_send(&bench->core, &op);

@@ -81,9 +81,9 @@ enum status core_dead_move(struct shard_core *core, struct consumption *group,
             status = STATUS_OVERLOAD;
     }
     if (status == STATUS_OK) {
-        if (!message.has_origin)
-            message.origin = retry->topic_name;
-        message.has_origin = true;
+        if (!message.has_origin_topic)
+            message.origin_topic = retry->topic_name;
+        message.has_origin_topic = true;
         write_move(core, group, attempt, retry->dead_queue, offset, &message);
     }
     arena_deinit(&arena);

@@ -4,7 +4,6 @@
 #include "base/assert.h"
 #include "compute/shard/core/core_find.h"
 #include "compute/shard/core/core_interest.h"
-#include "compute/shard/core/message_record.h"
 
 #define SCAN_MESSAGES_MAX 2048u /* looked at in one call */
 #define ARENA_BYTES_MAX   (8u << 20)
@@ -169,7 +168,8 @@ static enum status take_from(
         bool is_wanted = message.store_time_ms >= shard_core_expired_ms(core) &&
                          core_interest_matches(
                              work->op->tags, work->op->tag_count, message.has_tag, message.tag);
-        if (is_wanted && !shard_op_may_take(&work->op->head, message.type, message.body.size_bytes))
+        if (is_wanted &&
+            !shard_op_may_take(&work->op->head, message.message_type, message.body.size_bytes))
             return STATUS_THROTTLED;
         work->at = message.offset + 1;
         if (!is_wanted)
@@ -218,13 +218,9 @@ bool core_read_pull_is_due(const struct shard_core *core, const struct pull_work
 
 enum status core_read_pull_answer(struct pull_work *work)
 {
-    for (uint32_t i = 0; i < work->taken_count; i++) {
-        struct record_message record;
-
+    for (uint32_t i = 0; i < work->taken_count; i++)
         TRY(record_message_decode(
-            raw_block_body(work->blocks[i], work->indexes[i]), &work->arena, &record));
-        message_record_to(&record, &work->messages[i]);
-    }
+            raw_block_body(work->blocks[i], work->indexes[i]), &work->arena, &work->messages[i]));
     work->op->messages = work->messages;
     work->op->message_count = work->taken_count;
     return STATUS_OK;

@@ -14,7 +14,7 @@ struct pull_work {
     struct record_units units; /* of what was taken */
     uint32_t taken_count;
     struct arena arena;
-    struct shard_message messages[RECEIVE_MESSAGES_MAX];
+    struct record_message messages[RECEIVE_MESSAGES_MAX];
     struct pull_work *prev, *next; /* of the shard: waits for messages */
 };
 

@@ -4,7 +4,6 @@
 #include "base/assert.h"
 #include "compute/shard/core/core_dead.h"
 #include "compute/shard/core/core_interest.h"
-#include "compute/shard/core/message_record.h"
 #include "compute/shard/core/retry.h"
 
 #define SCAN_MESSAGES_MAX     2048u /* looked at in one call; then the loop gets its turn */
@@ -227,7 +226,7 @@ static enum status look_at(
         *out = LOOK_STOP;
     else
         work->is_throttled =
-            !shard_op_may_take(&work->op->head, message.type, message.body.size_bytes);
+            !shard_op_may_take(&work->op->head, message.message_type, message.body.size_bytes);
     if (work->is_throttled)
         *out = LOOK_STOP;
     if (*out == LOOK_TAKE)
@@ -552,15 +551,14 @@ enum status core_receive_answer(struct receive_work *work)
 {
     for (uint32_t i = 0; i < work->taken_count; i++) {
         const struct receive_taken *taken = &work->taken[i];
-        struct record_message record;
+        struct record_message *message = &work->messages[i];
 
         TRY(record_message_decode(
-            raw_block_body(taken->block, taken->message), &work->arena, &record));
-        ASSERT(record.offset == taken->offset);
-        ASSERT(record.queue == taken->queue);
-        message_record_to(&record, &work->messages[i]);
-        work->messages[i].attempt = taken->attempt;
-        work->messages[i].invisible_until_ms = taken->visible_at_ms;
+            raw_block_body(taken->block, taken->message), &work->arena, message));
+        ASSERT(message->offset == taken->offset);
+        ASSERT(message->queue == taken->queue);
+        message->attempt = taken->attempt;
+        message->invisible_until_ms = taken->visible_at_ms;
     }
     work->op->messages = work->messages;
     work->op->message_count = work->taken_count;

@@ -50,7 +50,7 @@ struct receive_work {
 
     /* the answer */
     struct arena arena;
-    struct shard_message messages[RECEIVE_MESSAGES_MAX];
+    struct record_message messages[RECEIVE_MESSAGES_MAX];
 
     struct receive_work *prev, *next; /* of the shard: waits for a load */
 };

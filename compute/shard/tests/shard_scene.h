@@ -170,7 +170,7 @@ static inline void until_serving(struct scene *scene)
 
 struct one_send {
     struct shard_send op;
-    struct shard_message message;
+    struct record_message message;
     bool is_done;
 };
 

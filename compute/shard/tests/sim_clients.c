@@ -132,7 +132,7 @@ static void client_send(struct client *client)
     client->body = (uint8_t *)mem_alloc(clients->env->mem, size_bytes);
     body_fill(client->body, value, size_bytes);
     (void)text_format(client->id, sizeof(client->id), "%u", value);
-    client->message = (struct shard_message){ .message_id = bytes_from_text(client->id),
+    client->message = (struct record_message){ .message_id = bytes_from_text(client->id),
         .body = bytes_make(client->body, size_bytes),
         .message_type = 1 };
     client->send = (struct shard_send){ .topic = { CLIENT_TOPIC },
@@ -145,7 +145,7 @@ static void client_send(struct client *client)
 
 /* ---- receive ------------------------------------------------------------------------- */
 
-static void check_message(struct client *client, const struct shard_message *message)
+static void check_message(struct client *client, const struct record_message *message)
 {
     struct clients *clients = client->clients;
     uint64_t value, now_ns = env_sim_now_ns(clients->world);

@@ -42,7 +42,7 @@ struct client {
     uint64_t submitted_ns;
     struct env_timer timer;
     struct shard_send send;
-    struct shard_message message;
+    struct record_message message;
     uint8_t *body; /* of the node's memory */
     char id[32];
     uint32_t value;

@@ -170,7 +170,7 @@ Test(liars, are_not_believed, .timeout = 1000)
 struct one_send {
     char id[32];
     struct shard_send op;
-    struct shard_message message;
+    struct record_message message;
     bool is_done;
 };
 

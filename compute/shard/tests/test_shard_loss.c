@@ -148,7 +148,7 @@ static void send_new(struct scene *scene, uint32_t id)
     char text[16];
 
     (void)text_format(text, sizeof(text), "m%u", id);
-    one.message = (struct shard_message){ .message_id = bytes_from_text(text),
+    one.message = (struct record_message){ .message_id = bytes_from_text(text),
         .body = BYTES_LITERAL("body") };
     one.op = (struct shard_send){
         .topic = { 7 }, .messages = &one.message, .message_count = 1, .head.done = on_one

@@ -21,7 +21,7 @@ static enum status count_record(
         TRY(record_message_peek(frame->body, &message));
         uint64_t units = capacity_units(rules->unit_bytes, message.body.size_bytes);
         block->sent += units;
-        block->load += units * record_weight(*rules, message.type);
+        block->load += units * record_weight(*rules, message.message_type);
     } else if (frame->type == RECORD_DELIVERY && rules->unit_bytes != 0) {
         struct record_consume delivery;
 

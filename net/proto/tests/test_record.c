@@ -54,9 +54,9 @@ static struct bytes encode_other(uint8_t *out, size_t fixture, enum record_type 
     struct record_message message = { .topic = topic_dead((struct group_id){ 7 }),
         .queue = 1,
         .store_time_ms = 1000,
-        .has_origin = true,
+        .has_origin_topic = true,
         .message_id = BYTES_LITERAL("id"),
-        .origin = BYTES_LITERAL("orders"),
+        .origin_topic = BYTES_LITERAL("orders"),
         .body = BYTES_LITERAL("b") };
 
     if (type == RECORD_OFFSET)
@@ -372,7 +372,7 @@ Test(record, a_move_has_its_message)
     cr_expect(body.base == move.message.base);
     cr_assert_eq(record_message_peek(body, &message), STATUS_OK);
     cr_expect(topic_is_dead(message.topic));
-    cr_expect(message.has_origin && bytes_equal_text(message.origin, "orders"));
+    cr_expect(message.has_origin_topic && bytes_equal_text(message.origin_topic, "orders"));
     frame = frame_of(encode_other(buffer, sizeof(buffer), RECORD_BARRIER));
     cr_expect_eq(record_move_message(&frame, &body), STATUS_INVALID);
 }

@@ -6,8 +6,8 @@
 #include "net/proto/record.h"
 
 static const struct bytes keys[] = { BYTES_LITERAL("k1"), BYTES_LITERAL("") };
-static const struct bytes properties[] = { BYTES_LITERAL("a"), BYTES_LITERAL("1"),
-    BYTES_LITERAL("b"), BYTES_LITERAL("") };
+static const struct record_property properties[] = { { BYTES_LITERAL("a"), BYTES_LITERAL("1") },
+    { BYTES_LITERAL("b"), BYTES_LITERAL("") } };
 
 static struct record_message full(void)
 {
@@ -16,11 +16,11 @@ static struct record_message full(void)
         .offset = 5,
         .store_time_ms = 1000,
         .born_time_ms = 999,
-        .type = 1,
-        .encoding = 1,
+        .message_type = 1,
+        .body_encoding = 1,
         .has_tag = true,
-        .has_trace = true,
-        .has_group = true,
+        .has_trace_context = true,
+        .has_message_group = true,
         .message_id = BYTES_LITERAL("id"),
         .tag = BYTES_LITERAL("t"),
         .key_count = 2,
@@ -28,8 +28,8 @@ static struct record_message full(void)
         .property_count = 2,
         .properties = properties,
         .born_host = BYTES_LITERAL("h"),
-        .trace = BYTES_LITERAL("tr"),
-        .group = BYTES_LITERAL("g"),
+        .trace_context = BYTES_LITERAL("tr"),
+        .message_group = BYTES_LITERAL("g"),
         .body = BYTES_LITERAL("body") };
 }
 
@@ -64,14 +64,16 @@ Test(record_message, golden_and_round_trip)
     cr_expect_eq(out.topic.value, 300);
     cr_expect_eq(out.offset, 5);
     cr_expect_eq(out.born_time_ms, 999);
+    cr_expect(out.queue == 2 && out.store_time_ms == 1000);
+    cr_expect(out.message_type == 1 && out.body_encoding == 1);
     cr_expect(bytes_equal_text(out.message_id, "id"));
     cr_expect(out.has_tag && bytes_equal_text(out.tag, "t"));
     cr_expect_eq(out.key_count, 2);
     cr_expect(bytes_equal_text(out.keys[0], "k1"));
-    cr_expect(bytes_equal_text(out.properties[2], "b"));
-    cr_expect_eq(out.properties[3].size_bytes, 0);
-    cr_expect(out.has_trace && bytes_equal_text(out.trace, "tr"));
-    cr_expect(out.has_group && bytes_equal_text(out.group, "g"));
+    cr_expect(bytes_equal_text(out.properties[1].key, "b"));
+    cr_expect_eq(out.properties[1].value.size_bytes, 0);
+    cr_expect(out.has_trace_context && bytes_equal_text(out.trace_context, "tr"));
+    cr_expect(out.has_message_group && bytes_equal_text(out.message_group, "g"));
     cr_expect(bytes_equal_text(out.body, "body"));
     arena_deinit(&arena);
     arena_init(&arena, &mem, 16);
@@ -111,7 +113,7 @@ Test(record_message, nothing_is_not_an_empty_text)
 
     cr_assert_eq(record_next(&reader, &frame), STATUS_OK);
     cr_assert_eq(record_message_peek(frame.body, &out), STATUS_OK);
-    cr_expect(!out.has_tag && !out.has_trace && !out.has_group);
+    cr_expect(!out.has_tag && !out.has_trace_context && !out.has_message_group);
     in.has_tag = true;
     reader.rest = encode(buffer, sizeof(buffer), &in);
     cr_assert_eq(record_next(&reader, &frame), STATUS_OK);

@@ -51,7 +51,7 @@ uint64_t harness_send(
 {
     char id[24];
     (void)text_format(id, sizeof(id), "id-%llu", (unsigned long long)harness->send_count++);
-    struct shard_message message = { .message_id = bytes_from_text(id),
+    struct record_message message = { .message_id = bytes_from_text(id),
         .body = bytes_from_text(body),
         .has_tag = tag != NULL,
         .tag = bytes_from_text(tag),

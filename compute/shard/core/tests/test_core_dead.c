@@ -72,7 +72,7 @@ Test(core_dead, after_the_last_attempt)
     struct shard_receive op = ask(topic_dead((struct group_id){ GROUP }).value, 9);
     cr_assert_eq(harness_receive(&harness, &work, &op), STATUS_OK);
     cr_expect_eq(op.message_count, 1);
-    const struct shard_message *message = &op.messages[0];
+    const struct record_message *message = &op.messages[0];
     cr_expect_eq(message->queue, DEAD_QUEUE);
     cr_expect_eq(message->offset, 0);
     cr_expect_eq(message->attempt, 1, "attempts count from the start");

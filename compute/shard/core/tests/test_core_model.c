@@ -94,7 +94,8 @@ static void step_resend(struct model *model)
     model->resent++;
 }
 
-static void check_delivery(struct model *model, uint32_t group, const struct shard_message *message)
+static void check_delivery(
+    struct model *model, uint32_t group, const struct record_message *message)
 {
     struct reference_message *want = &model->messages[message->queue][message->offset];
     char body[64];

@@ -211,7 +211,7 @@ static uint32_t receive_and_ack(struct harness *harness, struct shard_receive *o
 
     cr_assert(status == STATUS_OK || status == STATUS_NOT_FOUND, "%s", status_name(status));
     for (uint32_t i = 0; status == STATUS_OK && i < op->message_count; i++) {
-        const struct shard_message *message = &op->messages[i];
+        const struct record_message *message = &op->messages[i];
 
         by[message->queue]++;
         cr_assert_eq(harness_ack(harness, op->group.value, TOPIC, message->queue, message->offset,

@@ -6,7 +6,8 @@
 
 static struct harness harness;
 
-static enum status send(const struct shard_message *messages, uint32_t count, struct shard_send *op)
+static enum status send(
+    const struct record_message *messages, uint32_t count, struct shard_send *op)
 {
     *op = (struct shard_send){
         .topic = { 7 }, .queue = 1, .messages = messages, .message_count = count
@@ -22,8 +23,8 @@ Test(core_send, refusals_leave_nothing)
     struct shard_send op;
 
     harness_init(&harness, &limits);
-    struct shard_message good = { .body = BYTES_LITERAL("x") };
-    struct shard_message batch[2] = { good, good };
+    struct record_message good = { .body = BYTES_LITERAL("x") };
+    struct record_message batch[2] = { good, good };
     batch[1].body = bytes_make(body, sizeof(body));
     cr_expect_eq(send(batch, 2, &op), STATUS_TOO_LARGE, "one of two");
     batch[1] = good;
@@ -37,7 +38,7 @@ Test(core_send, refusals_leave_nothing)
     harness.core.is_full = false;
     cr_expect_eq(harness.core.open, NULL, "nothing was written");
 
-    struct shard_message large = { .body = bytes_make(body, 20000) };
+    struct record_message large = { .body = bytes_make(body, 20000) };
     cr_expect_eq(send(&large, 1, &op), STATUS_OK, "one may pass the limit when nothing waits");
     cr_expect_eq(send(&good, 1, &op), STATUS_OVERLOAD);
     cr_expect(
@@ -52,12 +53,12 @@ Test(core_send, a_batch_spans_blocks_with_dense_offsets)
 {
     struct shard_limits limits = { 0 };
     static uint8_t body[BODY_BYTES_MAX];
-    struct shard_message batch[4];
+    struct record_message batch[4];
     struct shard_send op;
 
     harness_init(&harness, &limits);
     for (uint32_t i = 0; i < 4; i++)
-        batch[i] = (struct shard_message){ .body = bytes_make(body, sizeof(body) - i) };
+        batch[i] = (struct record_message){ .body = bytes_make(body, sizeof(body) - i) };
     cr_expect_eq(send(batch, 4, &op), STATUS_OK);
     cr_expect_eq(op.first_offset, 0);
     cr_expect_eq(op.head.wait.position, 3, "answered with the last block");
@@ -74,12 +75,12 @@ Test(core_send, a_batch_that_fits_a_block_is_in_one)
 {
     struct shard_limits limits = { 0 };
     static uint8_t body[600000];
-    struct shard_message batch[8];
+    struct record_message batch[8];
     struct shard_send op;
 
     harness_init(&harness, &limits);
     for (uint32_t i = 0; i < 8; i++)
-        batch[i] = (struct shard_message){ .body = bytes_make(body, sizeof(body)) };
+        batch[i] = (struct record_message){ .body = bytes_make(body, sizeof(body)) };
     cr_expect_eq(send(batch, 1, &op), STATUS_OK);
     cr_expect_eq(send(batch, 8, &op), STATUS_OK);
     cr_expect_eq(op.head.wait.position, 1);
@@ -97,7 +98,7 @@ Test(core_send, a_batch_that_fits_a_block_is_in_one)
 Test(core_send, store_time_never_falls)
 {
     struct shard_limits limits = { 0 };
-    struct shard_message good = { .body = BYTES_LITERAL("x") };
+    struct record_message good = { .body = BYTES_LITERAL("x") };
     struct shard_send op;
 
     harness_init(&harness, &limits);
@@ -115,7 +116,7 @@ Test(core_send, store_time_never_falls)
 Test(core_send, a_message_sent_again_keeps_its_place)
 {
     struct shard_limits limits = { 0 };
-    struct shard_message messages[] = {
+    struct record_message messages[] = {
         { .message_id = BYTES_LITERAL("a"), .body = BYTES_LITERAL("one") },
         { .message_id = BYTES_LITERAL("b"), .body = BYTES_LITERAL("two") },
         { .message_id = BYTES_LITERAL("a"), .body = BYTES_LITERAL("one") },
@@ -155,7 +156,7 @@ Test(core_send, a_message_sent_again_keeps_its_place)
 Test(core_send, a_checkpoint_has_the_ids)
 {
     struct shard_limits limits = { 0 };
-    struct shard_message message = { .message_id = BYTES_LITERAL("a"),
+    struct record_message message = { .message_id = BYTES_LITERAL("a"),
         .body = BYTES_LITERAL("one") };
     struct shard_send op = { .topic = { 7 }, .messages = &message, .message_count = 1 };
 

@@ -33,7 +33,7 @@ TestSuite(meter, .init = begin, .fini = end);
 static void send(size_t body_bytes, uint8_t type)
 {
     static uint8_t body[20000];
-    struct shard_message message = { .body = bytes_make(body, body_bytes), .message_type = type };
+    struct record_message message = { .body = bytes_make(body, body_bytes), .message_type = type };
     struct shard_send op = { .topic = { 7 }, .messages = &message, .message_count = 1 };
 
     cr_assert_eq(core_send(&harness.core, &op), STATUS_OK);

@@ -142,7 +142,7 @@ Test(shard_core, small_records_have_fixture_when_sends_have_none)
 {
     struct shard_limits limits = { .pending_bytes_max = 10000 };
     struct harness harness;
-    struct shard_message message = { .message_type = 1 };
+    struct record_message message = { .message_type = 1 };
     struct shard_send send = { .topic = { TOPIC }, .messages = &message, .message_count = 1 };
     struct shard_receive op = {
         .group = { 1 }, .topic = { TOPIC }, .message_max = 1, .invisible_ms = 1000

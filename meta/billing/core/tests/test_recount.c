@@ -8,7 +8,8 @@
 Test(recount, blocks_and_peaks)
 {
     static struct ledger_hour hour = { .head = { .start_ms = 10000, .end_ms = 20000 } };
-    const struct record_message message = { .type = 2, .body = BYTES_LITERAL("seventeen bytes..") };
+    const struct record_message message = { .message_type = 2,
+        .body = BYTES_LITERAL("seventeen bytes..") };
     const struct ledger_range range = { .peak_from = 5 };
     uint8_t raw[1024];
     struct writer out = writer_make(raw, sizeof(raw));
