@@ -27,8 +27,7 @@ tide_test(meta_client_tests
 # gRPC: sessions over nghttp2, and messages in an arena. tide_pb: C made from the schemas.
 add_subdirectory(pb)
 tide_library(tide_grpc
-    SOURCES grpc.c grpc_admit.c grpc_answer.c grpc_call.c grpc_client.c grpc_server.c grpc_session.c h2.c
-        h2_callbacks.c h2_guard.c h2_queue.c h2_stream.c pb.c
+    SOURCES grpc*.c h2*.c pb.c
     USES tide_net tide_pb PkgConfig::libnghttp2 PkgConfig::libprotobuf_c PkgConfig::zlib)
 
 tide_test(net_tests
@@ -46,7 +45,7 @@ tide_test(grpc_tests
 tide_fuzz(fuzz_frame SOURCES fuzz/fuzz_frame.c CORPUS fuzz/corpus_frame USES tide_net)
 tide_fuzz(fuzz_rpc SOURCES fuzz/fuzz_rpc.c CORPUS fuzz/corpus_rpc USES tide_net tide_env_sim)
 tide_fuzz(fuzz_tls SOURCES fuzz/fuzz_tls.c CORPUS fuzz/corpus_tls USES tide_net tide_env_sim)
-tide_bench(bench_grpc SOURCES bench/bench_grpc.c USES tide_grpc tide_env_uv)
+tide_bench(bench_grpc SOURCES bench/bench_grpc.c tests/h2_fixture.c USES tide_grpc tide_env_uv)
 tide_fuzz(fuzz_h2 SOURCES fuzz/fuzz_h2.c tests/h2_fixture.c CORPUS fuzz/corpus_h2 USES tide_grpc)
 tide_fuzz(fuzz_grpc SOURCES fuzz/fuzz_grpc.c CORPUS fuzz/corpus_grpc USES tide_grpc)
 tide_fuzz(fuzz_pb SOURCES fuzz/fuzz_pb.c CORPUS fuzz/corpus_pb USES tide_grpc)

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "base/writer.h"
 
 #define EXACT_BYTES_MAX  (64 * 1024) /* up to it a message's buffer is made in one step */
 #define GZIP_WINDOW_BITS (15 + 16)   /* gzip only */
@@ -47,12 +48,19 @@ uint8_t *grpc_reader_give(struct grpc_reader *reader, struct bytes message)
 
 void grpc_prefix_write(uint8_t *out, size_t message_bytes)
 {
+    struct writer writer = writer_make(out, GRPC_PREFIX_BYTES);
+
     ASSERT(message_bytes <= UINT32_MAX);
-    out[0] = 0;
-    out[1] = (uint8_t)(message_bytes >> 24);
-    out[2] = (uint8_t)(message_bytes >> 16);
-    out[3] = (uint8_t)(message_bytes >> 8);
-    out[4] = (uint8_t)message_bytes;
+    writer_u8(&writer, 0);
+    writer_u32_be(&writer, (uint32_t)message_bytes);
+}
+
+size_t grpc_message_write(uint8_t *out, struct bytes message)
+{
+    grpc_prefix_write(out, message.size_bytes);
+    if (message.size_bytes > 0)
+        memcpy(out + GRPC_PREFIX_BYTES, message.base, message.size_bytes);
+    return GRPC_PREFIX_BYTES + message.size_bytes;
 }
 
 static enum status reader_prefix(struct grpc_reader *reader, struct bytes *input)
@@ -101,12 +109,6 @@ static enum status reader_keep(struct grpc_reader *reader, struct bytes *input)
     return needed == reader->declared_bytes ? STATUS_OK : STATUS_AGAIN;
 }
 
-static void reader_between(struct grpc_reader *reader)
-{
-    reader->prefix_used_bytes = 0;
-    reader->declared_bytes = 0;
-}
-
 enum status grpc_reader_next(
     struct grpc_reader *reader, struct bytes *input, struct bytes *message, bool *is_compressed)
 {
@@ -127,7 +129,8 @@ enum status grpc_reader_next(
         reader->is_taken = true;
     }
     *is_compressed = reader->prefix[0] == 1;
-    reader_between(reader);
+    reader->prefix_used_bytes = 0;
+    reader->declared_bytes = 0;
     return STATUS_OK;
 }
 

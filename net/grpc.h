@@ -14,8 +14,7 @@
 
 /* Cuts a stream into messages. A message that lies whole in one piece of input is not copied. */
 struct grpc_reader {
-    size_t
-        declared_bytes; /* out: length of the message being read; 0 while its prefix is not whole */
+    size_t declared_bytes; /* out: of the message being read; 0 while its prefix is not whole */
 
     /* private */
     struct mem *mem; /* borrowed */
@@ -39,6 +38,8 @@ bool grpc_reader_is_between(const struct grpc_reader *reader);
 /* The buffer that `message` lies in becomes the caller's; NULL if it lies in the input. */
 MUST_USE uint8_t *grpc_reader_give(struct grpc_reader *reader, struct bytes message);
 void grpc_prefix_write(uint8_t *out, size_t message_bytes);
+/* Prefix and bytes; returns the size of both. */
+size_t grpc_message_write(uint8_t *out, struct bytes message);
 
 /* *out is from `mem`, the caller's. INVALID: not one whole gzip member. TOO_LARGE: above
  * `limit_bytes` or the ratio. OVERLOAD: no memory. */

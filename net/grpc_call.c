@@ -1,37 +1,309 @@
-/* One call of the gRPC server: request headers, messages in, messages and trailers out. */
+/* One call of the gRPC server: request headers, messages in, messages and trailers out, and the
+ * memory that it may hold meanwhile.
+ *
+ * Of a connection: a message is charged by its declared length while it comes. One that does not
+ * fit waits, unread beyond its stream's window, until others are done.
+ *
+ * Of all connections: what counts is what is really here.
+ *  - Requests that are not whole yet (headers and the part of the message that came): they stand in
+ *    one list, oldest first, and above a quarter of the budget the oldest are refused. Who sends at
+ *    a normal pace is never old; a small request is whole with the bytes that began it.
+ *  - Requests that handlers have: above the budget the next one is refused.
+ *  - Answers that are not taken cost their connection, not the call: see grpc_server.c. */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "net/grpc_private.h"
+#include "net/pb.h"
 
 #define NS_PER_S            UINT64_C(1000000000)
 #define DEADLINE_NS_DEFAULT (30 * NS_PER_S)
 #define DEADLINE_NS_MAX     (300 * NS_PER_S)
 #define REFUSAL_TEXT_BYTES  512
+#define SPARE_CALLS_MAX     1024    /* each with up to ARENA_KEPT_BYTES */
+#define WAITING_BYTES_MAX   MIB(16) /* that came already, of messages that have to wait */
+#define UNFINISHED_SHARE    4       /* of the budget: a quarter */
+#define CALL_BYTES          12288   /* of all its objects, in all layers */
 
 /* What this layer looks at in a request's headers. */
 struct request_headers {
     struct bytes method, path, content_type, te, timeout, encoding;
 };
 
-static struct grpc_call_state *state_of(struct grpc_call *call)
+static void state_fail(struct grpc_call_state *state, enum grpc_code code, const char *text);
+
+static struct grpc_call_state *state_of(const struct grpc_call *call)
 {
-    return CONTAINER_OF(call, struct grpc_call_state, call);
+    return CONTAINER_OF((uintptr_t)call, struct grpc_call_state, call);
 }
 
-static struct h2 *h2_of(const struct grpc_call_state *state)
+/* ---- the object ------------------------------------------------------------------------------ */
+
+static struct grpc_call_state *state_take(struct grpc_server *server)
 {
-    return state->call.session->h2;
+    struct grpc_call_state *state = server->spare;
+
+    server->call_count++;
+    if (state != NULL) {
+        struct arena arena = state->arena;
+
+        server->spare = state->next;
+        server->spare_count--;
+        *state = (struct grpc_call_state){ .arena = arena };
+    } else {
+        state = (struct grpc_call_state *)mem_alloc(server->mem, sizeof(*state));
+        /* Headers, the request, its decoded form, the answer before it is packed. */
+        arena_init(&state->arena, server->mem, 4 * server->options.message_bytes_max);
+    }
+    state->call.arena = &state->arena;
+    return state;
 }
 
-/* ---- answers -------------------------------------------------------------------------------- */
+static void state_release(struct grpc_server *server, struct grpc_call_state *state)
+{
+    ASSERT(server->call_count > 0);
+    server->call_count--;
+    if (server->spare_count >= SPARE_CALLS_MAX) {
+        arena_deinit(&state->arena);
+        mem_free(server->mem, state);
+        return;
+    }
+    arena_reset(&state->arena);
+    state->next = server->spare;
+    server->spare = state;
+    server->spare_count++;
+}
+
+/* Its headers and message are not wanted any more. */
+static void state_empty(struct grpc_server *server, struct grpc_call_state *state)
+{
+    mem_free(server->mem, state->owned);
+    state->owned = NULL;
+    state->message = BYTES_NONE;
+    state->headers = NULL;
+    state->header_count = 0;
+    arena_deinit(&state->arena);
+}
+
+/* ---- what a connection may hold -------------------------------------------------------------- */
+
+static void session_unlink_waiting(struct grpc_session *session, struct grpc_call_state *state)
+{
+    if (!state->is_waiting)
+        return;
+    state->is_waiting = false;
+    session->waiting_bytes -= state->unread_bytes;
+    DL_DELETE2(session->waiting, state, waiting_prev, waiting_next);
+}
+
+static bool session_fits(const struct grpc_session *session, size_t size_bytes)
+{
+    return session->held_bytes == 0 ||
+           session->held_bytes + size_bytes <= session->server->options.connection_bytes_max;
+}
+
+static void admit_charge(struct grpc_call_state *state, size_t size_bytes)
+{
+    state->charged_bytes += size_bytes;
+    state->call.session->held_bytes += size_bytes;
+}
+
+static void session_admit(struct grpc_session *session)
+{
+    while (session->waiting != NULL) {
+        struct grpc_call_state *state = session->waiting;
+
+        if (!session_fits(session, state->reader.declared_bytes))
+            return;
+        session_unlink_waiting(session, state);
+        admit_charge(state, state->reader.declared_bytes);
+        h2_consume(session->h2, state->stream, state->unread_bytes);
+        state->unread_bytes = 0;
+        grpc_session_flush_later(session);
+    }
+}
+
+/* The message was handled. */
+static void admit_release(struct grpc_call_state *state)
+{
+    struct grpc_session *session = state->call.session;
+
+    session_unlink_waiting(session, state);
+    session->held_bytes -= state->charged_bytes;
+    state->charged_bytes = 0;
+    session_admit(session);
+}
+
+/* Bytes that come on (`read_bytes` of them just now) for a message that is not whole: is there
+ * space for all of it on its connection? */
+static void admit_more(struct grpc_call_state *state, size_t read_bytes)
+{
+    struct grpc_session *session = state->call.session;
+    size_t declared_bytes = state->reader.declared_bytes;
+
+    if (!state->is_waiting && state->charged_bytes == 0 && declared_bytes > 0) {
+        if (session->waiting == NULL && session_fits(session, declared_bytes)) {
+            admit_charge(state, declared_bytes);
+        } else {
+            state->is_waiting = true;
+            DL_APPEND2(session->waiting, state, waiting_prev, waiting_next);
+        }
+    }
+    if (!state->is_waiting) {
+        h2_consume(session->h2, state->stream, read_bytes);
+        return;
+    }
+    state->unread_bytes += read_bytes;
+    session->waiting_bytes += read_bytes;
+    if (session->waiting_bytes > WAITING_BYTES_MAX)
+        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "too many bytes wait on this connection");
+}
+
+/* ---- what all connections may hold ----------------------------------------------------------- */
+
+static void unfinished_unlink(struct grpc_call_state *state)
+{
+    struct grpc_server *server = state->call.session->server;
+
+    if (!state->is_unfinished)
+        return;
+    state->is_unfinished = false;
+    server->unfinished_bytes -= state->counted_bytes;
+    state->counted_bytes = 0;
+    DL_DELETE2(server->unfinished, state, unfinished_prev, unfinished_next);
+}
+
+static size_t unfinished_bytes(const struct grpc_call_state *state)
+{
+    size_t size_bytes = state->reader.is_taken ? 0 : state->reader.space_bytes;
+
+    if (state->is_finished)
+        return 0;
+    if (!state->is_dispatched)
+        size_bytes += state->header_bytes + state->message.size_bytes + CALL_BYTES;
+    return size_bytes;
+}
+
+/* What the call holds has changed. Sheds the oldest unfinished requests when all hold too much: it
+ * may be this one. */
+static void admit_count(struct grpc_call_state *state)
+{
+    struct grpc_server *server = state->call.session->server;
+    size_t size_bytes = unfinished_bytes(state);
+
+    if (size_bytes == 0) {
+        unfinished_unlink(state);
+        return;
+    }
+    if (!state->is_unfinished) {
+        state->is_unfinished = true;
+        DL_APPEND2(server->unfinished, state, unfinished_prev, unfinished_next);
+    }
+    server->unfinished_bytes += size_bytes - state->counted_bytes;
+    state->counted_bytes = size_bytes;
+    while (server->unfinished_bytes > server->options.bytes_max / UNFINISHED_SHARE) {
+        struct grpc_call_state *oldest = server->unfinished;
+
+        grpc_session_shed(oldest->call.session, "an unfinished request", server->unfinished_bytes);
+        unfinished_unlink(oldest);
+        state_fail(oldest, GRPC_RESOURCE_EXHAUSTED,
+            "this node holds too many unfinished requests: send it again");
+        if (!oldest->is_dispatched)
+            state_empty(server, oldest); /* its answer may wait for a reader */
+    }
+}
+
+/* It was answered; it is over when the answer has left. May close sessions. */
+static void admit_answered(struct grpc_call_state *state)
+{
+    struct grpc_session *session = state->call.session;
+
+    session->server->hold_bytes -= state->hold_bytes;
+    state->hold_bytes = 0;
+    if (session->is_cut || state->answered_bytes > 0)
+        return;
+    state->answered_bytes = CALL_BYTES + state->header_bytes + state->message.size_bytes;
+    grpc_session_answered(session, state->answered_bytes);
+}
+
+/* The request is whole and goes to its handler. False: handlers hold too much. */
+static bool admit_hold(struct grpc_call_state *state)
+{
+    struct grpc_session *session = state->call.session;
+    struct grpc_server *server = session->server;
+    size_t size_bytes = state->message.size_bytes + state->header_bytes;
+
+    if (server->hold_bytes + size_bytes > server->options.bytes_max) {
+        grpc_session_shed(session, "a request", server->hold_bytes);
+        return false;
+    }
+    state->hold_bytes = size_bytes;
+    server->hold_bytes += size_bytes;
+    return true;
+}
+
+static void admit_close(struct grpc_call_state *state)
+{
+    struct grpc_session *session = state->call.session;
+    struct grpc_server *server = session->server;
+
+    unfinished_unlink(state);
+    server->hold_bytes -= state->hold_bytes;
+    state->hold_bytes = 0;
+    if (!session->is_cut) {
+        session->answered_bytes -= state->answered_bytes;
+        server->answered_bytes -= state->answered_bytes;
+    }
+    state->answered_bytes = 0;
+    admit_release(state);
+}
+
+/* ---- answers --------------------------------------------------------------------------------- */
+
+static const struct h2_header response_headers[] = {
+    { { (const uint8_t *)":status", 7 }, { (const uint8_t *)"200", 3 } },
+    { { (const uint8_t *)"content-type", 12 }, { (const uint8_t *)"application/grpc", 16 } },
+};
+
+/* grpc-status and grpc-message: as trailers, or with `is_alone` in one block with the response's
+ * headers, which ends the stream. `extra` may be NULL. */
+static void answer_status(struct h2 *h2, struct h2_stream *stream, bool is_alone,
+    enum grpc_code code, const char *text, const struct h2_header *extra)
+{
+    struct h2_header headers[5] = { response_headers[0], response_headers[1] };
+    const char digits[2] = { '1', (char)('0' + code % 10) };
+    char encoded[3 * GRPC_TEXT_BYTES_MAX];
+    unsigned count = is_alone ? 2 : 0;
+
+    ASSERT(code < 20);
+    if (extra != NULL)
+        headers[count++] = *extra;
+    headers[count++] = (struct h2_header){ BYTES_LITERAL("grpc-status"),
+        code < 10 ? bytes_make(digits + 1, 1) : bytes_make(digits, 2) };
+    if (text != NULL && text[0] != '\0')
+        headers[count++] = (struct h2_header){ BYTES_LITERAL("grpc-message"),
+            bytes_make(encoded, grpc_percent_encode(bytes_from_text(text), encoded)) };
+    if (is_alone)
+        h2_respond(h2, stream, headers, count, true);
+    else
+        h2_end(h2, stream, headers, count);
+}
+
+/* Not gRPC at all: a plain HTTP answer. */
+static void answer_http(struct h2 *h2, struct h2_stream *stream, const char *status)
+{
+    const struct h2_header header = { BYTES_LITERAL(":status"), bytes_from_text(status) };
+
+    h2_respond(h2, stream, &header, 1, true);
+}
 
 static void state_send_headers(struct grpc_call_state *state)
 {
     if (state->is_headed)
         return;
     state->is_headed = true;
-    grpc_answer_headers(h2_of(state), state->stream);
+    h2_respond(state->call.session->h2, state->stream, response_headers,
+        ARRAY_COUNT(response_headers), false);
 }
 
 void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *text)
@@ -41,38 +313,26 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *t
     if (state->is_finished)
         return;
     state->is_finished = true;
-    if (state->is_headed)
-        grpc_answer_trailers(h2_of(state), state->stream, code, text);
-    else
-        grpc_answer_alone(h2_of(state), state->stream, code, text, NULL);
+    answer_status(state->call.session->h2, state->stream, !state->is_headed, code, text, NULL);
     state->is_headed = true;
-    grpc_admit_answered(state);
+    admit_answered(state);
     grpc_session_flush_later(call->session);
 }
 
-void *grpc_call_reserve(struct grpc_call *call, size_t size_bytes)
+/* Space for messages with their prefixes. NULL: the call is over, or there is no memory. */
+static uint8_t *state_reserve(struct grpc_call_state *state, size_t size_bytes)
 {
-    struct grpc_call_state *state = state_of(call);
-
-    ASSERT(state->reserved == NULL);
-    ASSERT(size_bytes <= UINT32_MAX);
     if (state->is_finished)
         return NULL;
     state_send_headers(state);
-    state->reserved =
-        (uint8_t *)h2_reserve(h2_of(state), state->stream, GRPC_PREFIX_BYTES + size_bytes);
-    return state->reserved == NULL ? NULL : state->reserved + GRPC_PREFIX_BYTES;
+    return (uint8_t *)h2_reserve(state->call.session->h2, state->stream, size_bytes);
 }
 
-void grpc_call_commit(struct grpc_call *call, size_t used_bytes)
+static void state_commit(struct grpc_call_state *state, size_t size_bytes)
 {
-    struct grpc_call_state *state = state_of(call);
-    struct grpc_session *session = call->session;
+    struct grpc_session *session = state->call.session;
 
-    ASSERT(state->reserved != NULL);
-    grpc_prefix_write(state->reserved, used_bytes);
-    state->reserved = NULL;
-    h2_commit(session->h2, state->stream, GRPC_PREFIX_BYTES + used_bytes);
+    h2_commit(session->h2, state->stream, size_bytes);
     if (h2_backlog_bytes(session->h2) > GRPC_BACKLOG_BYTES)
         session->is_above = true;
     grpc_session_flush_later(session);
@@ -81,27 +341,45 @@ void grpc_call_commit(struct grpc_call *call, size_t used_bytes)
 void grpc_call_send(struct grpc_call *call, struct bytes message)
 {
     struct grpc_call_state *state = state_of(call);
+    uint8_t *at = state_reserve(state, GRPC_PREFIX_BYTES + message.size_bytes);
 
-    if (state->is_finished)
-        return;
-    void *space = grpc_call_reserve(call, message.size_bytes);
-    if (space == NULL) {
-        h2_reset(h2_of(state), state->stream); /* no memory, or over already */
+    if (at != NULL) {
+        state_commit(state, grpc_message_write(at, message));
+    } else if (!state->is_finished) {
+        h2_reset(call->session->h2, state->stream); /* no memory, or over already */
         grpc_session_flush_later(call->session);
-        return;
     }
-    if (message.size_bytes > 0)
-        memcpy(space, message.base, message.size_bytes);
-    grpc_call_commit(call, message.size_bytes);
+}
+
+bool grpc_call_send_all(struct grpc_call *call, const struct ProtobufCMessage *const *messages,
+    unsigned count, size_t *out_bytes)
+{
+    size_t size_bytes = 0;
+
+    for (unsigned i = 0; i < count; i++)
+        size_bytes += pb_packed_bytes(messages[i]);
+    size_t framed_bytes = size_bytes + (size_t)count * GRPC_PREFIX_BYTES;
+    uint8_t *at = state_reserve(state_of(call), framed_bytes);
+    if (at == NULL)
+        return false;
+    for (unsigned i = 0; i < count; i++) {
+        size_t packed_bytes = pb_pack(messages[i], at + GRPC_PREFIX_BYTES);
+
+        grpc_prefix_write(at, packed_bytes);
+        at += GRPC_PREFIX_BYTES + packed_bytes;
+    }
+    state_commit(state_of(call), framed_bytes);
+    *out_bytes = size_bytes;
+    return true;
 }
 
 bool grpc_call_is_writable(const struct grpc_call *call)
 {
-    struct grpc_call_state *state = state_of((struct grpc_call *)(uintptr_t)call);
+    struct grpc_call_state *state = state_of(call);
 
     if (state->is_finished)
         return false;
-    if (grpc_session_is_writable(call->session) &&
+    if (call->session->conn != NULL && !call->session->is_above &&
         h2_queued_bytes(state->stream) <= H2_STREAM_QUEUE_BYTES)
         return true;
     state->is_drain_wanted = true;
@@ -129,7 +407,7 @@ static void state_tell_end(struct grpc_call_state *state, enum status reason)
 }
 
 /* A refusal of ours: the handler, if it knows the call, hears INVALID. */
-void grpc_call_fail(struct grpc_call_state *state, enum grpc_code code, const char *text)
+static void state_fail(struct grpc_call_state *state, enum grpc_code code, const char *text)
 {
     state->end_reason = STATUS_INVALID;
     grpc_call_finish(&state->call, code, text);
@@ -154,7 +432,7 @@ static void state_on_deadline(struct env_timer *timer)
 
 void grpc_call_blame(struct grpc_call *call)
 {
-    h2_blame(h2_of(state_of(call)));
+    h2_blame(call->session->h2);
     grpc_session_flush_later(call->session);
 }
 
@@ -171,11 +449,11 @@ static void state_dispatch(struct grpc_call_state *state)
     const struct grpc_method *method = state->call.method;
 
     if (!state->has_message) {
-        grpc_call_fail(state, GRPC_INTERNAL, "the request ended without a message");
+        state_fail(state, GRPC_INTERNAL, "the request ended without a message");
         return;
     }
-    if (!grpc_admit_hold(state)) {
-        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "this node holds too many requests: again");
+    if (!admit_hold(state)) {
+        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "this node holds too many requests: again");
         return;
     }
     state->is_dispatched = true;
@@ -201,7 +479,7 @@ struct bytes grpc_call_keep(struct grpc_call *call)
 static void state_keep(struct grpc_call_state *state, struct bytes message)
 {
     if (state->has_message) {
-        grpc_call_fail(state, GRPC_INTERNAL, "more than one message in a call that takes one");
+        state_fail(state, GRPC_INTERNAL, "more than one message in a call that takes one");
         return;
     }
     state->has_message = true;
@@ -217,7 +495,7 @@ static void state_keep(struct grpc_call_state *state, struct bytes message)
     }
     state->message = arena_copy(&state->arena, message);
     if (state->message.base == NULL)
-        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the message");
+        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the message");
 }
 
 static void state_take_message(struct grpc_call_state *state, struct bytes message)
@@ -237,24 +515,24 @@ static void state_take_compressed(struct grpc_call_state *state, struct bytes me
     size_t inflated_bytes;
 
     if (!state->is_gzip) {
-        grpc_call_fail(state, GRPC_INTERNAL, "a compressed message without grpc-encoding");
+        state_fail(state, GRPC_INTERNAL, "a compressed message without grpc-encoding");
         return;
     }
     enum status status = grpc_gunzip(
         server->mem, message, server->options.message_bytes_max, &inflated, &inflated_bytes);
     if (status == STATUS_TOO_LARGE || status == STATUS_OVERLOAD) {
-        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED,
+        state_fail(state, GRPC_RESOURCE_EXHAUSTED,
             "the message is too large once decompressed (limit 16 MiB, 100 times)");
         return;
     }
     if (status != STATUS_OK) {
-        grpc_call_fail(state, GRPC_INTERNAL, "the message is not gzip");
+        state_fail(state, GRPC_INTERNAL, "the message is not gzip");
         return;
     }
     ASSERT(state->owned == NULL || state->has_message);
     mem_free(server->mem, state->owned);
     state->owned = inflated;
-    grpc_admit_charge(state, inflated_bytes);
+    admit_charge(state, inflated_bytes);
     state_take_message(state, bytes_make(inflated, inflated_bytes));
 }
 
@@ -265,11 +543,11 @@ static void state_refuse_message(struct grpc_call_state *state, enum status stat
     if (status == STATUS_TOO_LARGE) {
         (void)text_format(text, sizeof(text), "a message of %zu bytes is above the limit of %zu",
             state->reader.declared_bytes, state->call.session->server->options.message_bytes_max);
-        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, text);
+        state_fail(state, GRPC_RESOURCE_EXHAUSTED, text);
     } else if (status == STATUS_OVERLOAD) {
-        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the message");
+        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the message");
     } else {
-        grpc_call_fail(state, GRPC_INTERNAL, "a message begins with an unknown flag");
+        state_fail(state, GRPC_INTERNAL, "a message begins with an unknown flag");
     }
 }
 
@@ -282,7 +560,7 @@ static void state_half_close(struct grpc_call_state *state)
         (void)text_format(text, sizeof(text),
             "the request ended inside a message (its prefix says %zu bytes)",
             state->reader.declared_bytes);
-        grpc_call_fail(state, GRPC_INTERNAL, text);
+        state_fail(state, GRPC_INTERNAL, text);
     } else if (method->kind != GRPC_BIDI) {
         state_dispatch(state);
     } else if (method->on_half_close != NULL) {
@@ -299,14 +577,20 @@ static void state_message_done(struct grpc_call_state *state)
         return;
     mem_free(state->call.session->server->mem, state->owned);
     state->owned = NULL;
-    grpc_admit_release(state);
+    admit_release(state);
 }
 
-void grpc_call_receive(struct grpc_call_state *state, struct bytes data, bool is_end)
+static void call_on_body(
+    struct h2 *h2, struct h2_stream *stream, struct bytes data, bool is_end, void *context)
 {
-    struct grpc_session *session = state->call.session;
+    struct grpc_call_state *state = (struct grpc_call_state *)h2_stream_context(stream);
+    struct grpc_session *session = (struct grpc_session *)context;
     size_t read_bytes = data.size_bytes;
 
+    if (state == NULL) {
+        h2_consume(h2, stream, read_bytes); /* refused: what still comes is dropped */
+        return;
+    }
     while (!state->is_finished) {
         struct bytes message;
         bool is_compressed;
@@ -319,8 +603,10 @@ void grpc_call_receive(struct grpc_call_state *state, struct bytes data, bool is
             break;
         }
         state->is_last = is_end && data.size_bytes == 0;
-        grpc_admit_whole(state, message.size_bytes);
-        h2_consume(session->h2, state->stream, state->unread_bytes);
+        session_unlink_waiting(session, state); /* it is whole, so it is here */
+        if (state->charged_bytes == 0)
+            admit_charge(state, message.size_bytes);
+        h2_consume(h2, stream, state->unread_bytes);
         state->unread_bytes = 0;
         if (is_compressed)
             state_take_compressed(state, message);
@@ -329,36 +615,46 @@ void grpc_call_receive(struct grpc_call_state *state, struct bytes data, bool is
         state_message_done(state);
     }
     if (state->is_finished)
-        h2_consume(session->h2, state->stream, read_bytes);
+        h2_consume(h2, stream, read_bytes);
     else
-        grpc_admit_more(state, read_bytes);
+        admit_more(state, read_bytes);
     if (is_end && !state->is_finished)
         state_half_close(state);
-    grpc_admit_count(state);
+    admit_count(state);
 }
 
 /* ---- begin and end -------------------------------------------------------------------------- */
 
-static void request_header(struct request_headers *out, const struct h2_header *header)
+static struct request_headers request_read(const struct h2_header *headers, unsigned count)
 {
-    static const struct {
-        struct bytes name;
-        size_t field;
-    } fields[] = {
-        { { (const uint8_t *)":path", 5 }, offsetof(struct request_headers, path) },
-        { { (const uint8_t *)":method", 7 }, offsetof(struct request_headers, method) },
-        { { (const uint8_t *)"content-type", 12 }, offsetof(struct request_headers, content_type) },
-        { { (const uint8_t *)"te", 2 }, offsetof(struct request_headers, te) },
-        { { (const uint8_t *)"grpc-timeout", 12 }, offsetof(struct request_headers, timeout) },
-        { { (const uint8_t *)"grpc-encoding", 13 }, offsetof(struct request_headers, encoding) },
-    };
+    struct request_headers request = { 0 };
 
-    for (unsigned i = 0; i < ARRAY_COUNT(fields); i++) {
-        if (!bytes_equal(header->name, fields[i].name))
-            continue;
-        *(struct bytes *)(void *)((char *)out + fields[i].field) = header->value;
-        return;
+    for (unsigned i = 0; i < count; i++) {
+        struct bytes name = headers[i].name;
+
+        if (bytes_equal(name, BYTES_LITERAL(":path")))
+            request.path = headers[i].value;
+        else if (bytes_equal(name, BYTES_LITERAL(":method")))
+            request.method = headers[i].value;
+        else if (bytes_equal(name, BYTES_LITERAL("content-type")))
+            request.content_type = headers[i].value;
+        else if (bytes_equal(name, BYTES_LITERAL("te")))
+            request.te = headers[i].value;
+        else if (bytes_equal(name, BYTES_LITERAL("grpc-timeout")))
+            request.timeout = headers[i].value;
+        else if (bytes_equal(name, BYTES_LITERAL("grpc-encoding")))
+            request.encoding = headers[i].value;
     }
+    return request;
+}
+
+static const struct grpc_method *method_find(const struct grpc_server *server, struct bytes path)
+{
+    for (unsigned i = 0; i < server->options.method_count; i++) {
+        if (bytes_equal(server->paths[i], path))
+            return &server->options.methods[i];
+    }
+    return NULL;
 }
 
 /* The method, or NULL: refused and answered. */
@@ -367,23 +663,23 @@ static const struct grpc_method *request_check(
 {
     static const struct h2_header accepted = { { (const uint8_t *)"grpc-accept-encoding", 20 },
         { (const uint8_t *)"identity,gzip", 13 } };
-    const struct grpc_method *method = grpc_server_method(session->server, request->path);
+    const struct grpc_method *method = method_find(session->server, request->path);
     char text[REFUSAL_TEXT_BYTES];
 
     if (!bytes_equal_text(request->method, "POST")) {
-        grpc_answer_http(session->h2, stream, "405");
+        answer_http(session->h2, stream, "405");
     } else if (!grpc_is_content_type(request->content_type)) {
-        grpc_answer_http(session->h2, stream, "415");
+        answer_http(session->h2, stream, "415");
     } else if (!bytes_equal_text(request->te, "trailers")) {
-        grpc_answer_alone(session->h2, stream, GRPC_INVALID_ARGUMENT,
+        answer_status(session->h2, stream, true, GRPC_INVALID_ARGUMENT,
             "the header \"te: trailers\" is missing: does a proxy strip it?", NULL);
     } else if (method == NULL) {
         (void)text_format(text, sizeof(text), "unknown method %.*s",
             (int)u64_min(request->path.size_bytes, 256), (const char *)request->path.base);
-        grpc_answer_alone(session->h2, stream, GRPC_UNIMPLEMENTED, text, NULL);
+        answer_status(session->h2, stream, true, GRPC_UNIMPLEMENTED, text, NULL);
     } else if (request->encoding.size_bytes > 0 && !bytes_equal_text(request->encoding, "gzip") &&
                !bytes_equal_text(request->encoding, "identity")) {
-        grpc_answer_alone(session->h2, stream, GRPC_UNIMPLEMENTED,
+        answer_status(session->h2, stream, true, GRPC_UNIMPLEMENTED,
             "grpc-encoding: only identity and gzip are understood", &accepted);
     } else {
         return method;
@@ -435,18 +731,17 @@ static bool state_keep_headers(
     return true;
 }
 
-void grpc_call_open(struct grpc_session *session, struct h2_stream *stream,
-    const struct h2_header *headers, unsigned header_count, bool is_end)
+static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
+    const struct h2_header *headers, unsigned header_count, bool is_end, void *context)
 {
+    struct grpc_session *session = (struct grpc_session *)context;
     struct grpc_server *server = session->server;
-    struct request_headers request = { 0 };
-
-    for (unsigned i = 0; i < header_count; i++)
-        request_header(&request, &headers[i]);
+    struct request_headers request = request_read(headers, header_count);
     const struct grpc_method *method = request_check(session, stream, &request);
+
     if (method == NULL)
         return;
-    struct grpc_call_state *state = grpc_server_call_take(server);
+    struct grpc_call_state *state = state_take(server);
     state->call.method = method;
     state->call.session = session;
     state->stream = stream;
@@ -456,11 +751,11 @@ void grpc_call_open(struct grpc_session *session, struct h2_stream *stream,
     DL_APPEND(session->calls, state);
     session->call_count++;
     if (!state_keep_headers(state, headers, header_count)) {
-        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the headers");
+        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the headers");
         return;
     }
     if (state_set_deadline(state, request.timeout) != STATUS_OK) {
-        grpc_call_fail(state, GRPC_INVALID_ARGUMENT, "grpc-timeout: 1 to 8 digits and a unit");
+        state_fail(state, GRPC_INVALID_ARGUMENT, "grpc-timeout: 1 to 8 digits and a unit");
         return;
     }
     if (method->kind == GRPC_BIDI) {
@@ -471,14 +766,18 @@ void grpc_call_open(struct grpc_session *session, struct h2_stream *stream,
     }
     if (is_end && !state->is_finished)
         state_half_close(state);
-    grpc_admit_count(state);
+    admit_count(state);
 }
 
-void grpc_call_close(struct grpc_call_state *state, enum status reason)
+static void call_on_end(
+    UNUSED struct h2 *h2, struct h2_stream *stream, enum status reason, void *context)
 {
-    struct grpc_session *session = state->call.session;
+    struct grpc_call_state *state = (struct grpc_call_state *)h2_stream_context(stream);
+    struct grpc_session *session = (struct grpc_session *)context;
     struct grpc_server *server = session->server;
 
+    if (state == NULL)
+        return;
     env_timer_stop(session->env, &state->deadline);
     state->is_finished = true;
     state_tell_end(state, state->end_reason != STATUS_OK ? state->end_reason : reason);
@@ -488,15 +787,31 @@ void grpc_call_close(struct grpc_call_state *state, enum status reason)
         session->idle_since_ns = env_now_ns(session->env);
     grpc_reader_deinit(&state->reader);
     mem_free(server->mem, state->owned);
-    grpc_admit_close(state);
-    grpc_server_call_release(server, state);
+    admit_close(state);
+    state_release(server, state);
 }
+
+static void call_on_drain(UNUSED struct h2 *h2, struct h2_stream *stream, UNUSED void *context)
+{
+    struct grpc_call_state *state = (struct grpc_call_state *)h2_stream_context(stream);
+
+    if (state != NULL)
+        grpc_call_drain(state);
+}
+
+const struct h2_handlers grpc_call_handlers = {
+    .on_headers = call_on_headers,
+    .on_body = call_on_body,
+    .on_stream_end = call_on_end,
+    .on_stream_drain = call_on_drain,
+    .on_late_reset = grpc_session_on_late_reset,
+};
 
 /* ---- what a handler may ask ----------------------------------------------------------------- */
 
 struct bytes grpc_call_metadata(const struct grpc_call *call, const char *name)
 {
-    const struct grpc_call_state *state = state_of((struct grpc_call *)(uintptr_t)call);
+    const struct grpc_call_state *state = state_of(call);
     struct bytes wanted = bytes_from_text(name);
 
     for (unsigned i = 0; i < state->header_count; i++) {
@@ -539,15 +854,5 @@ void grpc_call_read_group(struct grpc_call *call, uint64_t group)
 
 size_t grpc_call_held_bytes(const struct grpc_call *call)
 {
-    return state_of((struct grpc_call *)(uintptr_t)call)->hold_bytes;
-}
-
-void grpc_call_goaway(struct grpc_call *call)
-{
-    grpc_session_goaway(call->session);
-}
-
-void grpc_call_await_arrival(struct grpc_call *call, struct grpc_arrival *arrival)
-{
-    grpc_session_await_arrival(call->session, state_of(call)->stream, arrival);
+    return state_of(call)->hold_bytes;
 }

@@ -445,10 +445,7 @@ void grpc_client_send(struct grpc_client_call *call, struct bytes message)
 
     if (space == NULL)
         return; /* over: on_end tells */
-    grpc_prefix_write(space, message.size_bytes);
-    if (message.size_bytes > 0)
-        memcpy(space + GRPC_PREFIX_BYTES, message.base, message.size_bytes);
-    h2_commit(h2, call->stream, GRPC_PREFIX_BYTES + message.size_bytes);
+    h2_commit(h2, call->stream, grpc_message_write(space, message));
     client_flush_later(call->client);
 }
 

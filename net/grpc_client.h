@@ -12,8 +12,7 @@ struct grpc_client_options {
     struct env *env;
     struct env_address address;
     struct tls_context *tls; /* NULL: clear */
-    const char
-        *authority; /* NULL: host:port. Its host is the name that TLS asks for and verifies */
+    const char *authority;   /* NULL: host:port. TLS asks for its host and verifies that */
     void (*on_open)(struct grpc_client *client, void *context);
     void (*on_close)(struct grpc_client *client, enum status reason, void *context);
     void *context;

@@ -1,22 +1,14 @@
-/* What the files of the gRPC server share: grpc_server.c (sessions of a port), grpc_session.c (one
- * connection: conn <-> h2, timers, flush), grpc_call.c (one call), grpc_admit.c (memory).
+/* What the two files of the gRPC server share: grpc_server.c (connections) and grpc_call.c (calls).
  *
  * A call's object lives from its request headers until its stream's end was delivered; the handler
- * is told the end earlier when the deadline passes, and then only the wire is waited for.
- * grpc_admit.c: what requests may hold, of a connection and of all together. */
+ * is told the end earlier when the deadline passes, and then only the wire is waited for. */
 #pragma once
 
 #include "net/grpc.h"
 #include "net/grpc_server.h"
 #include "net/h2.h"
 
-#define GRPC_SPARE_CALLS_MAX   1024               /* each with up to ARENA_KEPT_BYTES */
-#define GRPC_BACKLOG_BYTES     (4 * 1024 * 1024)  /* above it no call of the session is writable */
-#define GRPC_BACKLOG_BYTES_MAX (64 * 1024 * 1024) /* above it the session is cut off */
-#define GRPC_WAITING_BYTES_MAX                                                                     \
-    (16 * 1024 *                                                                                   \
-        1024) /* come already, of messages that have to wait                              \
-                        */
+#define GRPC_BACKLOG_BYTES MIB(4) /* above it no call of the session is writable */
 
 /* The object behind a struct grpc_call. */
 struct grpc_call_state {
@@ -32,7 +24,6 @@ struct grpc_call_state {
     unsigned header_count;
     struct bytes message; /* UNARY, SERVER_STREAM: the one */
     uint8_t *owned;       /* what `message` may point into, if not into the arena */
-    uint8_t *reserved;    /* between reserve and commit */
     size_t header_bytes;
     size_t charged_bytes;   /* of the session's budget */
     size_t counted_bytes;   /* of the server's: while it is not whole */
@@ -108,62 +99,15 @@ struct grpc_server {
     void *done_context;
 };
 
-extern const struct h2_handlers grpc_session_handlers;
+/* Of a session's h2; their context is the session. */
+extern const struct h2_handlers grpc_call_handlers;
+/* Tells the handler, if it waits to write and may. */
+void grpc_call_drain(struct grpc_call_state *state);
 
-struct grpc_session *grpc_session_create(
-    struct grpc_server *server, struct conn *conn, void (*closed)(void *context), void *context);
-void grpc_session_feed(struct grpc_session *session, struct bytes data);
 /* Output was queued: it leaves after the feed that is running, or at the end of the turn. */
 void grpc_session_flush_later(struct grpc_session *session);
-void grpc_session_await_arrival(
-    struct grpc_session *session, struct h2_stream *stream, struct grpc_arrival *arrival);
-void grpc_session_goaway(struct grpc_session *session);
-void grpc_session_close(struct grpc_session *session, uint64_t linger_ms);
-/* Output waits and nothing has left for `limit_ns`, between this look and one before it. */
-bool grpc_session_is_stuck(struct grpc_session *session, uint64_t now_ns, uint64_t limit_ns);
-/* Whether more may be queued. */
-bool grpc_session_is_writable(const struct grpc_session *session);
-
-void grpc_server_session_gone(struct grpc_server *server, struct grpc_session *session);
-struct grpc_call_state *grpc_server_call_take(struct grpc_server *server);
-void grpc_server_call_release(struct grpc_server *server, struct grpc_call_state *state);
-/* Its headers and message are not wanted any more. */
-void grpc_server_call_empty(struct grpc_server *server, struct grpc_call_state *state);
-const struct grpc_method *grpc_server_method(const struct grpc_server *server, struct bytes path);
-
-void grpc_call_open(struct grpc_session *session, struct h2_stream *stream,
-    const struct h2_header *headers, unsigned header_count, bool is_end);
-void grpc_call_receive(struct grpc_call_state *state, struct bytes data, bool is_end);
-void grpc_call_close(struct grpc_call_state *state, enum status reason);
-void grpc_call_drain(struct grpc_call_state *state);
-/* A refusal of ours: the handler, if it knows the call, hears INVALID. */
-void grpc_call_fail(struct grpc_call_state *state, enum grpc_code code, const char *text);
-
-/* Bytes that come on (`read_bytes` of them just now) for a message that is not whole: is there
- * space for all of it on its connection? */
-void grpc_admit_more(struct grpc_call_state *state, size_t read_bytes);
-/* A message is whole. */
-void grpc_admit_whole(struct grpc_call_state *state, size_t message_bytes);
-void grpc_admit_charge(struct grpc_call_state *state, size_t size_bytes);
-/* The message was handled. */
-void grpc_admit_release(struct grpc_call_state *state);
-/* What the call holds has changed. Sheds the oldest unfinished requests when all hold too much: it
- * may be this one. */
-void grpc_admit_count(struct grpc_call_state *state);
-/* The request is whole and goes to its handler. False: handlers hold too much. */
-MUST_USE bool grpc_admit_hold(struct grpc_call_state *state);
-/* It was answered; it is over when the answer has left. May close sessions. */
-void grpc_admit_answered(struct grpc_call_state *state);
-/* The call is over. */
-void grpc_admit_close(struct grpc_call_state *state);
-/* A session's output as of now: cuts the slowest reader off when all keep too much waiting. */
-void grpc_admit_backlog(struct grpc_session *session, size_t backlog_bytes);
-
-void grpc_answer_headers(struct h2 *h2, struct h2_stream *stream);
-void grpc_answer_trailers(
-    struct h2 *h2, struct h2_stream *stream, enum grpc_code code, const char *text);
-/* Trailers only: one HEADERS frame with END_STREAM. `extra` may be NULL. */
-void grpc_answer_alone(struct h2 *h2, struct h2_stream *stream, enum grpc_code code,
-    const char *text, const struct h2_header *extra);
-/* Not gRPC at all: a plain HTTP answer. */
-void grpc_answer_http(struct h2 *h2, struct h2_stream *stream, const char *status);
+/* A call that holds so much is answered and not over. May close sessions. */
+void grpc_session_answered(struct grpc_session *session, size_t size_bytes);
+/* Counts and logs that `what` goes for the memory of all. */
+void grpc_session_shed(const struct grpc_session *session, const char *what, size_t held_bytes);
+void grpc_session_on_late_reset(struct h2 *h2, int32_t id, void *context);

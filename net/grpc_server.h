@@ -3,8 +3,8 @@
  * refusals are gRPC codes: UNIMPLEMENTED (12), RESOURCE_EXHAUSTED (8), INTERNAL (13),
  * INVALID_ARGUMENT (3), DEADLINE_EXCEEDED (4), UNAVAILABLE (14).
  *
- * A call lives from its on_call until on_end returned. After grpc_call_finish() the handler touches
- * it no more, except that on_end still comes. */
+ * A call lives from its request headers until on_end returned. After grpc_call_finish() the handler
+ * touches it no more, except that on_end still comes. */
 #pragma once
 
 #include "base/arena.h"
@@ -12,6 +12,7 @@
 
 struct grpc_server;
 struct grpc_call;
+struct ProtobufCMessage;
 
 enum grpc_kind { GRPC_UNARY, GRPC_SERVER_STREAM, GRPC_BIDI };
 
@@ -34,8 +35,7 @@ struct grpc_method {
     /* A whole message, borrowed until return; grpc_call_keep() has that of UNARY and SERVER_STREAM
      * for longer. BIDI: called for each message; the first time call->context is NULL. */
     void (*on_message)(struct grpc_call *call, struct bytes message, void *context);
-    /* BIDI: headers came, before any message. The server answers response HEADERS at once itself.
-     */
+    /* BIDI: headers came, before any message. The server sends response HEADERS itself. */
     void (*on_open)(struct grpc_call *call, void *context);
     /* BIDI: the client half-closed. NULL: the server finishes with OK. */
     void (*on_half_close)(struct grpc_call *call, void *context);
@@ -53,7 +53,7 @@ struct grpc_call {
     /* A streaming handler may set it: grpc_call_is_writable() had said no and now says yes. */
     void (*on_drain)(struct grpc_call *call);
 
-    /* private: see grpc_server.c */
+    /* private */
     struct grpc_session *session;
 };
 
@@ -75,10 +75,10 @@ size_t grpc_call_held_bytes(const struct grpc_call *call);
 void grpc_call_goaway(struct grpc_call *call);
 /* One message, copied (prefix added). Streams may send many. */
 void grpc_call_send(struct grpc_call *call, struct bytes message);
-/* Space to encode `size_bytes` in place of a copy: the payload of a frame; NULL if the call is
- * over. Follow with grpc_call_commit() of the bytes used, in the same turn. */
-void *grpc_call_reserve(struct grpc_call *call, size_t size_bytes);
-void grpc_call_commit(struct grpc_call *call, size_t used_bytes);
+/* Protobuf messages, packed in place: all of an answer in one go, or none. *out_bytes: their size
+ * without prefixes. False: the call is over, or there is no memory. */
+MUST_USE bool grpc_call_send_all(struct grpc_call *call,
+    const struct ProtobufCMessage *const *messages, unsigned count, size_t *out_bytes);
 /* False while more than 1 MiB waits on the stream or 4 MiB on its connection: a streaming handler
  * then waits for on_drain. */
 bool grpc_call_is_writable(const struct grpc_call *call);

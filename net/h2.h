@@ -19,8 +19,7 @@ struct h2_header {
 };
 
 struct h2_handlers {
-    /* Request headers (server) or response headers (client), complete. `is_end`: no body follows.
-     */
+    /* Request headers (server) or response headers (client), whole. `is_end`: no body follows. */
     void (*on_headers)(struct h2 *h2, struct h2_stream *stream, const struct h2_header *headers,
         unsigned header_count, bool is_end, void *context);
     /* Body bytes; the stream's flow control credit is given back by h2_consume(), so a reader that
@@ -34,8 +33,7 @@ struct h2_handlers {
      * DISCONNECTED (session closed), INVALID (protocol). Last touch of the stream. */
     void (*on_stream_end)(
         struct h2 *h2, struct h2_stream *stream, enum status reason, void *context);
-    /* A stream's queued body fell below half of H2_STREAM_QUEUE_BYTES after it had been above it.
-     */
+    /* A stream's queued body fell below half of H2_STREAM_QUEUE_BYTES after being above it. */
     void (*on_stream_drain)(struct h2 *h2, struct h2_stream *stream, void *context);
     /* The peer gave up a stream that had ended with OK here: its answer crossed that word. It may
      * come for streams that ended long ago. Never calls h2. May be NULL. */
@@ -77,9 +75,7 @@ const char *h2_reason(const struct h2 *h2);
 /* Server: answer headers (":status" included). is_end: headers only. */
 void h2_respond(struct h2 *h2, struct h2_stream *stream, const struct h2_header *headers,
     unsigned header_count, bool is_end);
-/* Body bytes, copied and queued. */
-void h2_send(struct h2 *h2, struct h2_stream *stream, struct bytes data);
-/* The same without the copy: space to write in, then how much of it was used, in the same turn.
+/* Body bytes are queued: a buffer to write in, then how much of it was used, in the same turn.
  * NULL: the stream is over, or no memory within the limit. */
 MUST_USE void *h2_reserve(struct h2 *h2, struct h2_stream *stream, size_t size_bytes);
 void h2_commit(struct h2 *h2, struct h2_stream *stream, size_t used_bytes);

@@ -5,8 +5,8 @@
  *  - A header block (HEADERS and its CONTINUATIONs) has at most 8 CONTINUATIONs and 16 KiB, and is
  *    complete within 5 s; so is the connection's first SETTINGS.
  *  - Resets, PING, SETTINGS, PRIORITY (and frames of unknown type), WINDOW_UPDATE and empty DATA
- * have a bucket each. What we send earns the peer some of them back: clients probe the round trip
- * and open windows in answer to our frames. */
+ *    have a bucket each. What we send earns the peer some of them back: clients probe the round
+ *    trip and open windows in answer to our frames. */
 #pragma once
 
 #include "base/bytes.h"

@@ -162,7 +162,7 @@ size_t pb_packed_bytes(const struct ProtobufCMessage *message)
     return protobuf_c_message_get_packed_size(message);
 }
 
-void pb_pack(const struct ProtobufCMessage *message, void *out)
+size_t pb_pack(const struct ProtobufCMessage *message, void *out)
 {
-    (void)protobuf_c_message_pack(message, (uint8_t *)out);
+    return protobuf_c_message_pack(message, (uint8_t *)out);
 }

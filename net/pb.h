@@ -15,5 +15,5 @@ struct ProtobufCMessage;
 MUST_USE enum status pb_unpack(const struct ProtobufCMessageDescriptor *descriptor,
     struct arena *arena, struct bytes message, struct ProtobufCMessage **out);
 size_t pb_packed_bytes(const struct ProtobufCMessage *message);
-/* `out` has pb_packed_bytes(). */
-void pb_pack(const struct ProtobufCMessage *message, void *out);
+/* `out` has pb_packed_bytes(), which is also the result. */
+size_t pb_pack(const struct ProtobufCMessage *message, void *out);

@@ -385,17 +385,20 @@ static void op_on_end(struct grpc_call *call, enum status reason)
 
 /* ---- answers --------------------------------------------------------------------------------- */
 
-bool grpc_op_send(struct grpc_op *op, const struct ProtobufCMessage *message)
+bool grpc_op_send_all(
+    struct grpc_op *op, const struct ProtobufCMessage *const *messages, unsigned count)
 {
-    size_t size_bytes = pb_packed_bytes(message);
-    void *space = op->call == NULL ? NULL : grpc_call_reserve(op->call, size_bytes);
+    size_t size_bytes;
 
-    if (space == NULL)
+    if (op->call == NULL || !grpc_call_send_all(op->call, messages, count, &size_bytes))
         return false;
-    pb_pack(message, space);
-    grpc_call_commit(op->call, size_bytes);
     op->answered_bytes += size_bytes;
     return true;
+}
+
+bool grpc_op_send(struct grpc_op *op, const struct ProtobufCMessage *message)
+{
+    return grpc_op_send_all(op, &message, 1);
 }
 
 void grpc_op_send_time(struct grpc_op *op)
@@ -421,19 +424,12 @@ void grpc_op_finish(struct grpc_op *op, enum grpc_code code, const char *text)
 
 void grpc_op_answer(struct grpc_op *op, const struct ProtobufCMessage *message)
 {
-    size_t size_bytes = pb_packed_bytes(message);
-
-    if (op->call == NULL || op->is_answered)
+    if (op->is_answered)
         return;
-    void *space = grpc_call_reserve(op->call, size_bytes);
-    if (space == NULL) {
+    if (grpc_op_send(op, message))
+        grpc_op_finish(op, GRPC_OK, NULL);
+    else
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
-        return;
-    }
-    pb_pack(message, space);
-    grpc_call_commit(op->call, size_bytes);
-    op->answered_bytes += size_bytes;
-    grpc_op_finish(op, GRPC_OK, NULL);
 }
 
 /* Codes that end a Telemetry stream in order; the others are errors of the stream.

@@ -144,6 +144,9 @@ void grpc_op_group(struct grpc_op *op, struct bytes name, grpc_op_group_next nex
 void grpc_op_refuse_ordered(struct grpc_op *op, const struct view_group *group);
 /* One message, without an end: for streams. False: the call is over, or there is no memory. */
 bool grpc_op_send(struct grpc_op *op, const struct ProtobufCMessage *message);
+/* The same for several: all of them or none. */
+bool grpc_op_send_all(
+    struct grpc_op *op, const struct ProtobufCMessage *const *messages, unsigned count);
 /* The last frame of a server stream: when it was sent. */
 void grpc_op_send_time(struct grpc_op *op);
 /* The answer: unary calls. */

@@ -89,6 +89,7 @@ static void receive_answer(struct grpc_op *op, struct consume *consume)
         .epoch = consume->epoch };
     PB(ReceiveMessageResponse) frames[RECEIVE_MESSAGES_MAX];
     PB(ReceiveMessageResponse) first = PB_INIT(RECEIVE_MESSAGE_RESPONSE);
+    const struct ProtobufCMessage *answer[1 + RECEIVE_MESSAGES_MAX] = { &first.base };
     PB(Status) ok = PB_INIT(STATUS);
 
     ASSERT(consume->message_count >= 1);
@@ -97,6 +98,7 @@ static void receive_answer(struct grpc_op *op, struct consume *consume)
         op->given = grpc_given_create(op, consume);
     for (uint32_t i = 0; i < consume->message_count && !op->is_short; i++) {
         frames[i] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
+        answer[1 + i] = &frames[i].base;
         frames[i].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE);
         frames[i].message = grpc_frame_message(
             op, state->request->message_queue->topic, &consume->messages[i], &receipt);
@@ -109,15 +111,11 @@ static void receive_answer(struct grpc_op *op, struct consume *consume)
     ok.message = (char *)(uintptr_t) "OK";
     first.content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_STATUS);
     first.status = &ok;
-    bool is_sent = grpc_op_send(op, &first.base);
-    for (uint32_t i = 0; i < consume->message_count && is_sent; i++) {
-        is_sent = grpc_op_send(op, &frames[i].base);
-        op->node->metrics.receive_message_count += is_sent;
-    }
-    if (!is_sent) {
+    if (!grpc_op_send_all(op, answer, 1 + consume->message_count)) {
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
         return;
     }
+    op->node->metrics.receive_message_count += consume->message_count;
     metering_received(
         op->node->metering, state->topic, state->group, consume->messages, consume->message_count);
     if (consume->client != 0)

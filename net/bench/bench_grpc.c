@@ -11,6 +11,7 @@
 #include "net/grpc_server.h"
 #include "net/h2.h"
 #include "net/listener.h"
+#include "net/tests/h2_fixture.h"
 
 #define BODY_BYTES 1024
 
@@ -43,7 +44,7 @@ static void server_on_body(
     h2_consume(h2, stream, data.size_bytes);
     if (!is_end)
         return;
-    h2_send(h2, stream, bytes_make(data.base, 64));
+    h2_fixture_send(h2, stream, bytes_make(data.base, 64));
     h2_end(h2, stream, ok_trailers, 1);
 }
 
@@ -96,7 +97,7 @@ static void ask(struct memory_bench *bench, unsigned number)
     struct h2_stream *stream = h2_request(bench->client, headers, ARRAY_COUNT(headers), false);
 
     ASSERT(stream != NULL);
-    h2_send(bench->client, stream, bytes_make(body, sizeof(body)));
+    h2_fixture_send(bench->client, stream, bytes_make(body, sizeof(body)));
     h2_end(bench->client, stream, NULL, 0);
 }
 

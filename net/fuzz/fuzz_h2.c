@@ -45,7 +45,7 @@ static void on_body(
     ASSERT(h2_stream_context(stream) == context);
     if (data.size_bytes % 3 != 0)
         h2_consume(h2, stream, data.size_bytes);
-    h2_send(h2, stream, data);
+    h2_fixture_send(h2, stream, data);
     if (is_end || data.size_bytes % 11 == 1)
         h2_end(h2, stream, ok_trailers, 1);
 }
@@ -62,7 +62,7 @@ static void on_stream_end(
 
 static void on_stream_drain(struct h2 *h2, struct h2_stream *stream, UNUSED void *context)
 {
-    h2_send(h2, stream, BYTES_LITERAL("more"));
+    h2_fixture_send(h2, stream, BYTES_LITERAL("more"));
 }
 
 static const struct h2_handlers handlers = { on_headers, on_body, NULL, on_stream_end,

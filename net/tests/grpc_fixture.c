@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/tests/h2_fixture.h"
 
 /* ---- the service ---------------------------------------------------------------------------- */
 
@@ -88,11 +89,7 @@ static struct job *service_begin(struct grpc_call *call, struct bytes message, v
 static void echo_on_message(struct grpc_call *call, struct bytes message, void *context)
 {
     (void)service_begin(call, message, context);
-    void *fixture = grpc_call_reserve(call, message.size_bytes + 10);
-    cr_assert_not_null(fixture);
-    if (message.size_bytes > 0)
-        memcpy(fixture, message.base, message.size_bytes);
-    grpc_call_commit(call, message.size_bytes);
+    grpc_call_send(call, message);
     grpc_call_finish(call, GRPC_OK, NULL);
     grpc_call_finish(call, GRPC_INTERNAL, "ignored");
     grpc_call_send(call, message); /* ignored too */
@@ -140,11 +137,12 @@ static void count_some(struct grpc_call *call)
     struct grpc_fixture *g = job->g;
 
     while (job->left > 0 && grpc_call_is_writable(call)) {
-        void *fixture = grpc_call_reserve(call, job->each_bytes);
+        void *message = malloc(job->each_bytes + 1);
 
-        cr_assert_not_null(fixture);
-        memset(fixture, (int)(job->left & 0xff), job->each_bytes);
-        grpc_call_commit(call, job->each_bytes);
+        cr_assert_not_null(message);
+        memset(message, (int)(job->left & 0xff), job->each_bytes);
+        grpc_call_send(call, bytes_make(message, job->each_bytes));
+        free(message);
         job->left--;
     }
     size_t backlog = h2_backlog_bytes(call->session->h2) + conn_pending_bytes(call->session->conn);
@@ -556,7 +554,7 @@ struct h2_stream *raw_ask(struct raw *raw, const struct h2_header *more, unsigne
     struct h2_stream *stream = h2_request(raw->h2, headers, count, false);
     cr_assert_not_null(stream);
     if (body.size_bytes > 0)
-        h2_send(raw->h2, stream, body);
+        h2_fixture_send(raw->h2, stream, body);
     if (is_end)
         h2_end(raw->h2, stream, NULL, 0);
     raw_flush(raw);

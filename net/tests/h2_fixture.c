@@ -49,6 +49,17 @@ void h2_fixture_exchange(struct h2 *client, struct h2 *server, size_t piece_byte
     }
 }
 
+void h2_fixture_send(struct h2 *h2, struct h2_stream *stream, struct bytes data)
+{
+    void *buffer = h2_reserve(h2, stream, data.size_bytes);
+
+    if (buffer == NULL)
+        return;
+    if (data.size_bytes > 0)
+        memcpy(buffer, data.base, data.size_bytes);
+    h2_commit(h2, stream, data.size_bytes);
+}
+
 void h2_script_frame(struct h2_script *script, uint8_t type, uint8_t flags, uint32_t stream,
     const void *payload, size_t size_bytes)
 {

@@ -15,6 +15,8 @@ void h2_fixture_open(struct h2_fixture *fixture);
 void h2_fixture_close(struct h2_fixture *fixture); /* asserts that no memory is left */
 /* Moves bytes both ways until neither has any; `piece_bytes` at a time (0: all). */
 void h2_fixture_exchange(struct h2 *client, struct h2 *server, size_t piece_bytes);
+/* Body bytes, copied and queued; dropped if the stream is over. */
+void h2_fixture_send(struct h2 *h2, struct h2_stream *stream, struct bytes data);
 
 /* Frames by hand. */
 struct h2_script {

@@ -72,7 +72,7 @@ static void answer_end(struct side *side, struct h2_stream *stream)
     if (side->is_client || side->answer == SILENT || side->answer == HOLD)
         return;
     if (side->answer == BIG)
-        h2_send(side->h2, stream, bytes_make(big, side->big_bytes));
+        h2_fixture_send(side->h2, stream, bytes_make(big, side->big_bytes));
     h2_end(side->h2, stream, ok_trailers, 1);
 }
 
@@ -106,7 +106,7 @@ static void on_body(
     else
         h2_consume(h2, stream, data.size_bytes);
     if (!side->is_client && side->answer == ECHO)
-        h2_send(h2, stream, data);
+        h2_fixture_send(h2, stream, data);
     seen->is_ended = is_end;
     if (is_end)
         answer_end(side, stream);
@@ -185,7 +185,7 @@ static struct seen *ask(struct side *client, struct bytes body, bool is_end)
     cr_assert_not_null(stream);
     struct seen *seen = seen_of(client, stream);
     if (body.size_bytes > 0)
-        h2_send(client->h2, stream, body);
+        h2_fixture_send(client->h2, stream, body);
     if (is_end)
         h2_end(client->h2, stream, NULL, 0);
     return seen;
@@ -320,7 +320,7 @@ Test(h2, every_stream_ends_once_with_its_reason)
     h2_reset(pair.client.h2, cancelled->stream);
     h2_reset(pair.server.h2, there[1].stream);
     h2_end(pair.server.h2, there[2].stream, ok_trailers, 1); /* the client has more to say */
-    h2_send(pair.client.h2, cancelled->stream, BYTES_LITERAL("ignored"));
+    h2_fixture_send(pair.client.h2, cancelled->stream, BYTES_LITERAL("ignored"));
     h2_end(pair.client.h2, cancelled->stream, NULL, 0);
     h2_fixture_exchange(pair.client.h2, pair.server.h2, 0);
     cr_assert_eq(cancelled->reason, STATUS_CANCELLED);
