@@ -36,3 +36,25 @@ uint64_t cache_share_of_shard(const struct cache_share *share, struct instance_i
 
     return u64_min(share->shard_bytes_max, share->instance_bytes / count);
 }
+
+void cache_share_add_state(struct state_share *share, struct instance_id instance, uint64_t bytes)
+{
+    uint64_t *used = &share->instance_bytes[instance.value % COMPUTE_TENANT_SLOTS];
+
+    share->instance_count += *used == 0 && bytes > 0;
+    *used += bytes;
+    share->total_bytes += bytes;
+}
+
+enum shard_restriction cache_share_restriction(const struct state_share *share, uint64_t node_bytes,
+    struct instance_id instance, enum shard_restriction before)
+{
+    uint64_t used = share->instance_bytes[instance.value % COMPUTE_TENANT_SLOTS];
+    uint64_t left = node_bytes - u64_min(node_bytes, share->total_bytes - used);
+    uint64_t sixteenth = u64_max(node_bytes / u32_max(share->instance_count, 1), left) / 16;
+
+    if (used > (before == SHARD_NO_GROWTH ? 14 : 16) * sixteenth)
+        return SHARD_NO_GROWTH;
+    return used > (before == SHARD_UNRESTRICTED ? 8 : 7) * sixteenth ? SHARD_FEW_UNACKED
+                                                                     : SHARD_UNRESTRICTED;
+}

@@ -39,7 +39,7 @@ struct compute_metrics {
     uint64_t forward_count, forward_uncertain_count, forward_served_count;
     uint64_t sent_units, received_units, throttled_sent_units, throttled_received_units;
     uint64_t send_held_count;
-    uint64_t poll_parked;      /* gauge */
+    uint64_t state_bytes, poll_parked; /* gauge */
     uint64_t connection_count; /* gauge */
     uint64_t session_count;    /* gauge */
     uint64_t requests_shed;

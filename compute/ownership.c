@@ -27,6 +27,7 @@
 #define OWNERSHIP_DOUBLINGS   5u     /* 3.2 s: a replica that comes back is not waited for longer */
 #define OWNERSHIP_SERVED_MS   10000u /* who served for so long begins anew */
 #define OWNERSHIP_SHARE_MS    10u /* the cache is shared anew once for all that come or go in it */
+#define OWNERSHIP_STATE_MS    1000u /* the state of shards is weighed so often */
 #define ELASTIC_CHECKPOINTS   8u  /* times as many: a node that comes reads all since the last */
 #define AGE_SEGMENTS          32768u /* of all shards: the storage nodes have space for more */
 #define OWNERSHIP_HANDOVER_MS 5000   /* above what a release may take: shard_life.c */
@@ -35,6 +36,7 @@ struct owned_shard {
     uint64_t id;
     struct instance_id instance;
     uint64_t cache_bytes; /* its part; 0: none was given yet */
+    enum shard_restriction restriction;
     struct ownership *ownership;
     struct shard *shard; /* NULL: closed */
     bool is_desired;
@@ -58,8 +60,8 @@ struct ownership {
     struct env_req deferred;
     struct standbys *standbys;
     bool has_standbys; /* they have not stopped */
-    struct env_timer share, announce;
-    bool is_sharing, is_announcing;
+    struct env_timer share, announce, weigh;
+    bool is_sharing, is_announcing, is_weighing;
 };
 
 struct ownership *ownership_create(struct compute_node *node)
@@ -104,6 +106,41 @@ static uint64_t owned_cache_bytes(const struct owned_shard *owned)
     return u64_min(config->cache_bytes, config->node_cache_bytes / count);
 }
 
+static void ownership_on_weigh(struct env_timer *timer)
+{
+    struct ownership *ownership = CONTAINER_OF(timer, struct ownership, weigh);
+    struct compute_node *node = ownership->node;
+    enum shard_restriction before[COMPUTE_TENANT_SLOTS] = { SHARD_UNRESTRICTED };
+    struct state_share share = { 0 };
+    struct owned_shard *owned, *next;
+
+    HASH_ITER(hh, ownership->shards, owned, next)
+    {
+        if (owned->shard != NULL)
+            cache_share_add_state(&share, owned->instance, shard_state_bytes(owned->shard));
+        if (owned->restriction > before[owned->instance.value % COMPUTE_TENANT_SLOTS])
+            before[owned->instance.value % COMPUTE_TENANT_SLOTS] = owned->restriction;
+    }
+    HASH_ITER(hh, ownership->shards, owned, next)
+    {
+        enum shard_restriction now = cache_share_restriction(&share, node->config->node_state_bytes,
+            owned->instance, before[owned->instance.value % COMPUTE_TENANT_SLOTS]);
+
+        if (now != owned->restriction)
+            LOG_EVENT(node->env, now == SHARD_UNRESTRICTED ? LOG_INFO : LOG_WARN,
+                now == SHARD_UNRESTRICTED ? "shard.unrestricted" : "shard.restricted",
+                "shard=%llu instance=%llu level=%d", (unsigned long long)owned->id,
+                (unsigned long long)owned->instance.value, (int)now);
+        owned->restriction = now;
+        if (owned->shard != NULL)
+            shard_restrict(owned->shard, now);
+    }
+    node->metrics.state_bytes = share.total_bytes;
+    ownership->is_weighing = ownership->shards != NULL;
+    if (ownership->is_weighing)
+        env_timer_after_ms(node->env, timer, OWNERSHIP_STATE_MS, ownership_on_weigh);
+}
+
 static void ownership_on_share(struct env_timer *timer)
 {
     struct ownership *ownership = CONTAINER_OF(timer, struct ownership, share);
@@ -112,6 +149,8 @@ static void ownership_on_share(struct env_timer *timer)
     struct owned_shard *owned, *next;
 
     ownership->is_sharing = false;
+    if (!ownership->is_weighing)
+        ownership_on_weigh(&ownership->weigh);
     HASH_ITER(hh, ownership->shards, owned, next)
     {
         cache_share_add(&share, owned->instance);
@@ -316,6 +355,7 @@ static void ownership_open(struct owned_shard *owned)
     owned->shard = shard_create(&options);
     standbys_drop(owned->ownership->standbys, options.id);
     shard_meter_rules(owned->shard, &instance->capacity);
+    shard_restrict(owned->shard, owned->restriction);
 }
 
 void ownership_on_instance(struct ownership *ownership, const struct view_instance *instance)
@@ -469,6 +509,7 @@ void ownership_stop(struct ownership *ownership, void (*done)(void *context), vo
     ownership->context = context;
     env_timer_stop(ownership->node->env, &ownership->share);
     env_timer_stop(ownership->node->env, &ownership->announce);
+    env_timer_stop(ownership->node->env, &ownership->weigh);
     standbys_stop(ownership->standbys, ownership_on_standbys_stopped, ownership);
     HASH_ITER(hh, ownership->shards, owned, next)
     {

@@ -194,6 +194,49 @@ Test(tenants, half_of_the_space_is_kept_for_others_once_they_store_something)
     end();
 }
 
+/* ---- memory for the state of shards ---------------------------------------------------------- */
+
+static uint64_t state_bytes(void)
+{
+    const struct compute_node *node = sim_world_node(&world, SIM_COMPUTE, 1)->compute;
+
+    return node == NULL ? 0 : node->metrics.state_bytes;
+}
+
+Test(tenants, an_instance_whose_state_fills_a_node_is_stopped_and_its_neighbour_is_not)
+{
+    begin(0, 0);
+    hold(SIM_COMPUTE, 2, true);
+    cr_assert(sim_operator_make(&op, "other", "other"), "%s", op.text);
+    run_ms(30000); /* its indexes grow with each few messages */
+    others = sim_client_create(&world, "other");
+    others->think_ms = 3000;
+    sim_client_start(others);
+    uint64_t limit_bytes = state_bytes() + KIB(2);
+    for (uint32_t i = 1; i <= 2; i++)
+        sim_world_node(&world, SIM_COMPUTE, i)->compute_config.node_state_bytes = limit_bytes;
+    restart_all(SIM_COMPUTE, 1);
+    WITHIN_S(60, strncmp(clients->refusal, "42900 memory limit: ", 20) == 0);
+    run_ms(100000); /* it is eased when deliveries end, until the indexes alone are too large */
+    uint64_t sent = clients->sends_ok, others_sent = others->sends_ok;
+    others->refusal[0] = 0;
+    run_ms(10000);
+    cr_expect_eq(clients->sends_ok, sent);
+    cr_expect_eq(clients->pending[0], 0, "what was stored is consumed");
+    cr_expect_lt(state_bytes(), limit_bytes * 5 / 4);
+    cr_expect_gt(others->sends_ok, others_sent);
+    cr_expect_str_empty(others->refusal);
+
+    restart_all(SIM_COMPUTE, 1); /* the next owner stops it, too */
+    run_ms(20000);
+    sent = clients->sends_ok;
+    run_ms(5000);
+    cr_expect_eq(clients->sends_ok, sent);
+    hold(SIM_COMPUTE, 2, false); /* a second node takes half of it */
+    WITHIN_S(10, clients->sends_ok > sent);
+    end();
+}
+
 /* ---- bytes that were copied ------------------------------------------------------------------ */
 
 /* A node's row, as the answer to a count of nothing: that changes no total. */

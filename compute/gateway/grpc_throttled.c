@@ -38,6 +38,13 @@ void grpc_throttled_refuse(
         grpc_op_fail(op, STATUS_NOT_FOUND, ANSWER_SEND);
         return;
     }
+    if (refusal->rate == 0 && refusal->limit == 0) {
+        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
+            "memory limit: the queues, groups and unacknowledged messages of instance \"%s\" fill "
+            "its part of a compute node's `node-state-bytes`; nothing was stored",
+            instance->name);
+        return;
+    }
     if (refusal->rate <= refusal->limit)
         (void)text_format(more, sizeof(more),
             "this node has used its share, and the metadata service has granted no more");

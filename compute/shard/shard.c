@@ -36,6 +36,22 @@ void shard_cache(struct shard *shard, uint64_t bytes_max)
     shard->log.options.ring_bytes_max = shard_life_ring_bytes(shard);
 }
 
+uint64_t shard_state_bytes(struct shard *shard)
+{
+    return shard_state_memory(&shard->core.state);
+}
+
+void shard_restrict(struct shard *shard, enum shard_restriction restriction)
+{
+    bool is_eased = restriction < shard->core.restriction;
+
+    shard->core.restriction = restriction;
+    if (!is_eased || !shard_can_decide(shard))
+        return;
+    core_interest_look_again(&shard->core);
+    shard_turn_later(shard);
+}
+
 bool shard_can_decide(const struct shard *shard)
 {
     return shard_is_serving(shard);

@@ -27,6 +27,14 @@ struct interest_set;
 /* Cluster time in ms (from Watch, extrapolated); the shard keeps it monotone in its log. */
 typedef uint64_t (*shard_time_fn)(void *context);
 
+/* What a shard does not do while its instance's state takes too much of the node's memory. What is
+ * there can always be consumed, by the groups that read it already. */
+enum shard_restriction {
+    SHARD_UNRESTRICTED,
+    SHARD_FEW_UNACKED, /* one full answer for each group and queue */
+    SHARD_NO_GROWTH,   /* one delivery; no send; no group begins in a queue */
+};
+
 struct shard_limits {
     uint64_t pending_bytes_max; /* raw bytes not yet answered, per shard; above: OVERLOAD; 32 MiB */
     uint64_t cache_bytes_max;   /* decompressed recent blocks, per shard; 32 MiB */
@@ -86,6 +94,11 @@ void shard_loss_report(const struct shard *shard, struct shard_report *out);
 void shard_retain(struct shard *shard, uint64_t retention_ms);
 /* Memory for recent blocks, from now on. */
 void shard_cache(struct shard *shard, uint64_t bytes_max);
+
+/* Memory of what it knows of its queues and groups. That is a function of the log and cannot be
+ * dropped: it can only be kept from growing. */
+uint64_t shard_state_bytes(struct shard *shard);
+void shard_restrict(struct shard *shard, enum shard_restriction restriction);
 
 /* Where an operation waits for its answer; private. */
 struct shard_waiter {

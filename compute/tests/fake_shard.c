@@ -95,6 +95,18 @@ void shard_cache(struct shard *shard, uint64_t bytes_max)
     fake_shard.cache_bytes = bytes_max;
 }
 
+uint64_t shard_state_bytes(struct shard *shard)
+{
+    (void)shard;
+    return 0;
+}
+
+void shard_restrict(struct shard *shard, enum shard_restriction restriction)
+{
+    (void)shard;
+    (void)restriction;
+}
+
 void shard_retain(struct shard *shard, uint64_t retention_ms)
 {
     (void)shard;

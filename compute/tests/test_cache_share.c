@@ -28,3 +28,36 @@ Test(cache_share, equal_parts_and_what_is_left_over)
                 MIB(cases[i].of_shard[k]), "case %zu, instance %lu", i, k + 1);
     }
 }
+
+Test(cache_share, state_is_restricted_only_for_who_takes_more_than_its_part)
+{
+    static const struct {
+        uint64_t used[3]; /* of 1,600 */
+        enum shard_restriction before, after[3];
+    } cases[] = {
+        { { 800 }, SHARD_UNRESTRICTED, { SHARD_UNRESTRICTED } },
+        { { 801 }, SHARD_UNRESTRICTED, { SHARD_FEW_UNACKED } },
+        { { 701 }, SHARD_FEW_UNACKED, { SHARD_FEW_UNACKED } },
+        { { 700 }, SHARD_NO_GROWTH, { SHARD_UNRESTRICTED } },
+        { { 1601 }, SHARD_UNRESTRICTED, { SHARD_NO_GROWTH } },
+        { { 1401 }, SHARD_NO_GROWTH, { SHARD_NO_GROWTH } },
+        { { 1400 }, SHARD_NO_GROWTH, { SHARD_FEW_UNACKED } },
+        { { 780, 1, 1 }, SHARD_UNRESTRICTED, { SHARD_UNRESTRICTED } }, /* what others leave */
+        { { 3000, 200, 400 }, SHARD_UNRESTRICTED,
+            { SHARD_NO_GROWTH, SHARD_UNRESTRICTED, SHARD_FEW_UNACKED } },
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct state_share share = { 0 };
+
+        for (uint64_t k = 0; k < 3; k++) { /* two shards each */
+            cache_share_add_state(&share, (struct instance_id){ k + 1 }, cases[i].used[k] / 2);
+            cache_share_add_state(
+                &share, (struct instance_id){ k + 1 }, (cases[i].used[k] + 1) / 2);
+        }
+        for (uint64_t k = 0; k < 3; k++)
+            cr_expect_eq(cache_share_restriction(
+                             &share, 1600, (struct instance_id){ k + 1 }, cases[i].before),
+                cases[i].after[k], "case %zu, instance %lu", i, k);
+    }
+}

@@ -123,7 +123,7 @@ MUST_USE enum status quota_usage_decode(
 /* Why a request was throttled: from the owner to the node that answers the client. */
 struct quota_refusal {
     uint8_t kind; /* enum quota_kind */
-    uint32_t limit, rate;
+    uint32_t limit, rate; /* both 0: no quota refused it, but the limit on its memory */
     uint32_t retry_ms; /* there may be space for it then; 0: a larger share is on its way */
 };
 

@@ -100,7 +100,7 @@ static bool has_space(const struct shard_core *core, const struct shard_queue *q
     const struct consumption *consumption)
 {
     return consumption->next < queue->next_offset &&
-           consumption->unacked_count < core->limits.unacked_max;
+           consumption->unacked_count < shard_core_unacked_max(core);
 }
 
 /* Something this group could get now, tags aside. */
@@ -116,7 +116,7 @@ static bool is_available(
             shard_state_consumption(state, group, topic, queue->queue);
 
         if (consumption == NULL) {
-            if (queue->next_offset > queue->min_offset)
+            if (queue->next_offset > queue->min_offset && core->restriction != SHARD_NO_GROWTH)
                 return true;
             continue;
         }

@@ -110,6 +110,9 @@ enum status core_read_set(struct shard_core *core, struct shard_offset_set *op)
         return STATUS_INVALID;
     if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
         return STATUS_OVERLOAD;
+    if (core->restriction == SHARD_NO_GROWTH &&
+        shard_state_consumption(&core->state, op->group, op->topic, op->queue) == NULL)
+        return STATUS_OVERLOAD;
     struct record_offset record = { core->now_ms, op->group, op->topic, op->queue,
         u64_max(op->offset, min), true };
     struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);

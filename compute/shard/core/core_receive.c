@@ -116,6 +116,8 @@ static enum status group_start(
 
     if (shard_state_consumption(&core->state, op->group, op->topic, queue->queue) != NULL)
         return STATUS_OK;
+    if (core->restriction == SHARD_NO_GROWTH)
+        return STATUS_OVERLOAD;
     if (queue->min_offset == 0 && queue->created_ms + SHARD_YOUNG_MS > core->now_ms)
         offset = 0;
     else if (queue->last_time_ms < op->group_created_ms)
@@ -366,7 +368,7 @@ static enum status take_fresh(struct shard_core *core, struct receive_work *work
     plan_init(&plan, work, queue, group);
     plan.delivery.visible_at_ms = visible_at_ms(core, work->op, 1);
     while (plan.delivery.next < queue->next_offset && has_space(work) && work->scan_left > 0 &&
-           group->unacked_count + plan.delivery.count < core->limits.unacked_max) {
+           group->unacked_count + plan.delivery.count < shard_core_unacked_max(core)) {
         enum look look;
         enum status status = core_find(core, queue, plan.delivery.next, &cursor);
 

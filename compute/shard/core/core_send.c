@@ -62,6 +62,10 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
     ASSERT(op->message_count <= SEND_MESSAGES_MAX);
     if (core->is_full)
         return STATUS_FULL;
+    if (core->restriction == SHARD_NO_GROWTH) {
+        op->head.refusal = (struct quota_refusal){ .kind = QUOTA_INSTANCE_SEND };
+        return STATUS_THROTTLED;
+    }
     for (uint32_t i = 0; i < op->message_count; i++) {
         if (!fits(&op->messages[i], &sizes[i]))
             return STATUS_TOO_LARGE;

@@ -59,6 +59,7 @@ struct shard_core {
     uint64_t slept_to_ms; /* it came so far while the shard slept, which is no pause */
     uint32_t age_count;   /* records that were written to say it */
     bool is_full;         /* storage has no space: sends are refused */
+    enum shard_restriction restriction;
 
     struct record_rules rules; /* the instance's; unit_bytes 0: not told */
     uint64_t metered_block;    /* 1 + position of the last one whose METER names them */
@@ -128,6 +129,15 @@ void shard_core_record_end(struct shard_core *core, const struct writer *out, ui
 static inline uint32_t shard_core_format(const struct shard_core *core)
 {
     return core->format == NULL ? FORMAT_FIRST : *core->format;
+}
+/* Of one group in one queue: with so many it gets no fresh message. */
+static inline uint32_t shard_core_unacked_max(const struct shard_core *core)
+{
+    if (core->restriction == SHARD_UNRESTRICTED)
+        return core->limits.unacked_max;
+    return core->restriction == SHARD_NO_GROWTH
+               ? 1
+               : (uint32_t)u64_min(core->limits.unacked_max, RECEIVE_MESSAGES_MAX);
 }
 void shard_core_rules(struct shard_core *core, struct record_rules rules);
 /* By what usage is counted now; unit_bytes 0: it is not. */

@@ -269,6 +269,28 @@ uint64_t shard_state_hash(const struct shard_state *state)
     return hash;
 }
 
+/* By what is in use, not by the capacity of arrays: that does not fall when deliveries end. */
+uint64_t shard_state_memory(struct shard_state *state)
+{
+    const size_t delivery_bytes =
+        sizeof(struct unacked) + sizeof(struct unacked_slot) + sizeof(struct heap_node *);
+
+    if (state->memory_raw_bytes == state->raw_bytes)
+        return state->memory_bytes; /* only a record changes it */
+    state->memory_raw_bytes = state->raw_bytes;
+    state->memory_bytes = 0;
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct shard_queue *queue = state->queues[i];
+
+        state->memory_bytes +=
+            sizeof(*queue) + queue->index.count * sizeof(struct queue_index_entry);
+        for (uint32_t k = 0; k < queue->group_count; k++)
+            state->memory_bytes +=
+                sizeof(struct consumption) + queue->groups[k]->unacked_count * delivery_bytes;
+    }
+    return state->memory_bytes;
+}
+
 bool shard_state_has_messages(const struct shard_state *state, uint64_t position)
 {
     for (uint32_t i = 0; i < state->queue_count; i++) {

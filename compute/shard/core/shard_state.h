@@ -76,6 +76,7 @@ struct shard_state {
     /* private */
     struct mem *mem;
     uint32_t queue_capacity;
+    uint64_t memory_bytes, memory_raw_bytes; /* counted last, and `raw_bytes` then */
 };
 
 /* from_checkpoint: nothing is known until a BEGIN and its parts come. */
@@ -103,6 +104,9 @@ void shard_state_schedule(struct shard_state *state, struct consumption *consump
  * many: they are now. NULL: none. For the owner; not of the log. */
 struct consumption *shard_state_announce(
     struct shard_state *state, uint64_t now_ms, uint32_t *count);
+
+/* About what its queues, indexes, groups and deliveries take. */
+uint64_t shard_state_memory(struct shard_state *state);
 
 /* In blocks below this log position. */
 bool shard_state_has_messages(const struct shard_state *state, uint64_t position);

@@ -118,6 +118,42 @@ Test(core_receive, filters_and_budgets)
     harness_deinit(&harness);
 }
 
+Test(core_receive, a_restricted_shard_stops_growing_and_can_be_consumed)
+{
+    struct shard_limits limits = { 0 };
+    struct harness harness;
+    struct shard_receive op = ask(1, 32), late = ask(2, 32);
+    struct receive_work work;
+    uint64_t first;
+
+    harness_init(&harness, &limits);
+    for (uint32_t i = 0; i < 200; i++)
+        (void)harness_send(&harness, TOPIC, 0, "m", NULL);
+    uint64_t stored_bytes = shard_state_memory(&harness.core.state);
+    op.invisible_ms = 1000000;
+    harness.core.restriction = SHARD_FEW_UNACKED;
+    cr_expect_eq(receive(&harness, &op, &first), 32);
+    cr_expect_eq(receive(&harness, &op, &first), 0);
+    uint64_t held_bytes = shard_state_memory(&harness.core.state);
+    cr_expect_gt(held_bytes, stored_bytes + 32 * sizeof(struct unacked));
+
+    harness.core.restriction = SHARD_NO_GROWTH;
+    core_receive_init(&work, &late, &harness.mem);
+    cr_expect_eq(harness_receive(&harness, &work, &late), STATUS_OVERLOAD);
+    core_receive_deinit(&work);
+    cr_expect_eq(shard_state_memory(&harness.core.state), held_bytes);
+    for (uint64_t offset = 0; offset < 32; offset++) {
+        cr_expect_eq(receive(&harness, &op, &first), 0);
+        cr_expect_eq(harness_ack(&harness, 1, TOPIC, 0, offset, 1), STATUS_OK);
+    }
+    cr_expect_eq(receive(&harness, &op, &first), 1);
+    cr_expect_eq(first, 32);
+    cr_expect_lt(shard_state_memory(&harness.core.state), held_bytes);
+    harness.core.restriction = SHARD_UNRESTRICTED;
+    cr_expect_eq(receive(&harness, &late, &first), 32);
+    harness_deinit(&harness);
+}
+
 Test(core_receive, a_filter_that_nothing_passes_yields_and_goes_on)
 {
     struct shard_limits limits = { 0 };
