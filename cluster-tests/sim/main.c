@@ -224,7 +224,7 @@ static void make_run(const struct program *program, uint64_t seed, struct sim_ru
 
 static void print_result(const struct sim_result *result)
 {
-    printf("calls %llu sends %llu (uncertainty %llu) received %llu (again %llu) acks %llu, %u "
+    printf("calls %llu sends %llu (uncertain %llu) received %llu (again %llu) acks %llu, %u "
            "restarts, "
            "faults:",
         (unsigned long long)result->calls, (unsigned long long)result->sends_ok,

@@ -195,7 +195,7 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
 
     memset(world, 0, sizeof(*world));
     world->options = *options;
-    if (options->quota != 0 || options->elastic != 0 || options->neighbour != 0)
+    if (options->quota != 0 || options->elastic == 1 || options->neighbour != 0)
         world->options.sleep_ms = 0; /* their judges count on clients that go on */
     world->is_verbose = is_verbose;
     sql_process_init();
