@@ -22,9 +22,10 @@
 #include "compute/forget.h"
 #include "compute/renewal.h"
 #include "compute/sleeping.h"
+#include "compute/shard/log/storage_link.h"
 #include "net/http_admin.h"
 #include "net/meta_client.h"
-#include "net/storage_client.h"
+#include "net/rpc_peers.h"
 #include "net/tls_context.h"
 
 #define COMPUTE_LOOK_MS   30 /* how long a view that is behind is believed */
@@ -48,7 +49,7 @@ static void compute_on_meta_closed(void *context)
     struct compute_node *node = (struct compute_node *)context;
 
     node->meta = NULL;
-    storage_client_close(node->storage, compute_on_storage_closed, node);
+    rpc_peers_close(node->storage, compute_on_storage_closed, node);
 }
 
 static void compute_on_admission_closed(void *context)
@@ -259,9 +260,9 @@ static void compute_on_node(const struct view_node *row, void *context)
         return;
     if (text_parse_address(bytes_from_text(row->rpc), address.host, sizeof(address.host),
             &address.port) == STATUS_OK)
-        storage_client_node(node->storage, row->uuid, &address);
+        rpc_peers_node(node->storage, row->uuid, &address);
     if (row->state == META_NODE_REMOVED)
-        storage_client_remove(node->storage, row->uuid);
+        rpc_peers_remove(node->storage, row->uuid);
 }
 
 static void compute_on_instance(const struct view_instance *instance, void *context)
@@ -519,12 +520,13 @@ static bool compute_meta_addresses(const char *text, struct meta_client_options 
 
 static void compute_make_parts(struct compute_node *node, const struct meta_client_options *meta)
 {
-    const struct storage_client_options storage = {
-        .env = node->env, .tls = node->tls_internal, .cluster = node->cluster
-    };
+    const struct rpc_peers_options storage = { .env = node->env,
+        .role = TLS_ROLE_STORAGE,
+        .tls = node->tls_internal,
+        .cluster = node->cluster };
 
     node->meta = meta_client_create(meta);
-    node->storage = storage_client_create(&storage);
+    node->storage = rpc_peers_create(&storage);
     node->link = storage_link_create(node->env, node->storage);
     node->membership = membership_create(node);
     node->ownership = ownership_create(node);

@@ -29,7 +29,7 @@ struct membership;
 struct forwarder;
 struct forward_service;
 struct meta_client;
-struct storage_client;
+struct rpc_peers;
 struct tls_context;
 struct ownership;
 
@@ -54,7 +54,7 @@ struct compute_node {
     struct tls_context *tls_internal; /* node certificate */
     struct tls_context *tls_public;   /* public port's certificate */
     struct meta_client *meta;
-    struct storage_client *storage;
+    struct rpc_peers *storage;
     struct cluster_view *view;
     struct storage_link *link;
     struct membership *membership;

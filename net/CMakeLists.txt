@@ -15,7 +15,7 @@ if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/proto/CMakeLists.txt")
 endif()
 
 # Typed calls that several peers and tools make, and the identity of a data directory.
-tide_library(tide_clients SOURCES node_identity.c meta_client.c rpc_peers.c storage_client.c
+tide_library(tide_clients SOURCES node_identity.c meta_client.c rpc_peers.c
     USES tide_net tide_proto)
 # It calls meta_client, which tests replace.
 tide_library(tide_bill_link SOURCES bill_link.c USES tide_proto)
@@ -50,6 +50,6 @@ tide_fuzz(fuzz_h2 SOURCES fuzz/fuzz_h2.c tests/h2_fixture.c CORPUS fuzz/corpus_h
 tide_fuzz(fuzz_grpc SOURCES fuzz/fuzz_grpc.c CORPUS fuzz/corpus_grpc USES tide_grpc)
 tide_fuzz(fuzz_pb SOURCES fuzz/fuzz_pb.c CORPUS fuzz/corpus_pb USES tide_grpc)
 tide_bench(bench_rpc SOURCES bench/bench_rpc.c USES tide_net tide_env_uv)
-tide_test(storage_client_tests
-    SOURCES tests/test_storage_client.c tests/net_fixture.c ../base/tests/env_fixture.c
+tide_test(rpc_peers_tests
+    SOURCES tests/test_rpc_peers.c tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_clients tide_env_uv tide_env_sim)

@@ -212,11 +212,10 @@ void rpc_peers_call(struct rpc_peers *peers, struct uuid uuid, struct rpc_call *
 }
 
 /* Of the client that took it: the node may have moved since. */
-void rpc_peers_cancel(struct rpc_peers *peers, struct uuid uuid, struct rpc_call *call)
+void rpc_peers_cancel(struct rpc_peers *peers, struct rpc_call *call)
 {
     struct peers_unknown *unknown;
 
-    (void)uuid;
     if (call->client != NULL) {
         rpc_client_cancel(call->client, call);
         return;

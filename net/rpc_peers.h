@@ -25,7 +25,7 @@ void rpc_peers_node(struct rpc_peers *peers, struct uuid node, const struct env_
 void rpc_peers_forget(struct rpc_peers *peers, struct uuid node);
 /* A node that nobody told of: the call ends UNAVAILABLE. */
 void rpc_peers_call(struct rpc_peers *peers, struct uuid node, struct rpc_call *call);
-void rpc_peers_cancel(struct rpc_peers *peers, struct uuid node, struct rpc_call *call);
+void rpc_peers_cancel(struct rpc_peers *peers, struct rpc_call *call);
 bool rpc_peers_is_up(const struct rpc_peers *peers, struct uuid node);
 /* Its last connection, or the last attempt at one, ended: it is not there as far as we can see. */
 bool rpc_peers_is_down(const struct rpc_peers *peers, struct uuid node);

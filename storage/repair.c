@@ -3,7 +3,8 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "net/storage_client.h"
+#include "net/proto/storage_rpc.h"
+#include "net/rpc_peers.h"
 
 #define LOOK_MS     1000u
 #define PAUSE_MS    20u   /* with the pieces: some 12 MB a second */
@@ -14,7 +15,7 @@
 struct repair {
     struct repair_options options;
     struct env *env;
-    struct storage_client *peers;
+    struct rpc_peers *peers;
     struct segment_store_missing missing;
     uint8_t replica; /* that is asked */
     bool is_asked;   /* one of them was */
@@ -111,7 +112,7 @@ static bool is_there(struct repair *repair, struct uuid node)
 {
     if (uuid_equal(node, repair->options.node))
         return false;
-    bool is_up = storage_client_is_up(repair->peers, node);
+    bool is_up = rpc_peers_is_up(repair->peers, node);
     repair->missing.is_away |= !is_up;
     return is_up;
 }
@@ -144,7 +145,7 @@ static void ask(struct repair *repair)
         .deadline_ns = env_now_ns(repair->env) + DEADLINE_MS * 1000000ull,
         .done = on_call,
         .context = repair };
-    storage_client_call(repair->peers, missing->replicas[repair->replica], &repair->call);
+    rpc_peers_call(repair->peers, missing->replicas[repair->replica], &repair->call);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -152,13 +153,14 @@ static void ask(struct repair *repair)
 struct repair *repair_create(const struct repair_options *options)
 {
     struct repair *repair = (struct repair *)mem_alloc(options->env->mem, sizeof(struct repair));
-    const struct storage_client_options peers = {
-        .env = options->env, .tls = options->tls, .cluster = options->cluster
-    };
+    const struct rpc_peers_options peers = { .env = options->env,
+        .role = TLS_ROLE_STORAGE,
+        .tls = options->tls,
+        .cluster = options->cluster };
 
     repair->options = *options;
     repair->env = options->env;
-    repair->peers = storage_client_create(&peers);
+    repair->peers = rpc_peers_create(&peers);
     env_timer_after_ms(repair->env, &repair->timer, LOOK_MS, on_timer);
     return repair;
 }
@@ -172,9 +174,9 @@ void repair_on_node(struct repair *repair, const struct meta_node *row)
         return;
     if (text_parse_address(row->rpc, address.host, sizeof(address.host), &address.port) ==
         STATUS_OK)
-        storage_client_node(repair->peers, row->uuid, &address);
+        rpc_peers_node(repair->peers, row->uuid, &address);
     if (row->state == META_NODE_REMOVED)
-        storage_client_remove(repair->peers, row->uuid);
+        rpc_peers_remove(repair->peers, row->uuid);
 }
 
 static void on_peers_closed(void *context)
@@ -190,7 +192,7 @@ static void on_peers_closed(void *context)
 static void close_if_idle(struct repair *repair)
 {
     if (!repair->is_calling && !repair->is_putting)
-        storage_client_close(repair->peers, on_peers_closed, repair);
+        rpc_peers_close(repair->peers, on_peers_closed, repair);
 }
 
 void repair_close(struct repair *repair, void (*closed)(void *context), void *context)
@@ -201,8 +203,7 @@ void repair_close(struct repair *repair, void (*closed)(void *context), void *co
     repair->closed_context = context;
     env_timer_stop(repair->env, &repair->timer);
     if (repair->is_calling)
-        storage_client_cancel(
-            repair->peers, repair->missing.replicas[repair->replica], &repair->call);
+        rpc_peers_cancel(repair->peers, &repair->call);
     repair->is_calling = false;
     close_if_idle(repair);
 }

@@ -86,7 +86,7 @@ static void service_on_appended(struct segment_store_append *op)
     uint8_t *answer = (uint8_t *)mem_alloc(mem, size_bytes);
     struct writer out = writer_make(answer, size_bytes);
 
-    storage_append_encode_begin(&out, own->part_count);
+    storage_parts_encode_begin(&out, own->part_count);
     for (uint16_t i = 0; i < own->part_count; i++)
         storage_append_result_encode(&out, &own->append_results[i]);
     ASSERT(!out.failed);
@@ -144,7 +144,7 @@ static void service_on_fenced(struct segment_store_fence *op)
     uint8_t *answer = (uint8_t *)mem_alloc(mem, size_bytes);
     struct writer out = writer_make(answer, size_bytes);
 
-    storage_append_encode_begin(&out, own->part_count);
+    storage_parts_encode_begin(&out, own->part_count);
     for (uint16_t i = 0; i < own->part_count; i++)
         storage_fence_result_encode(&out, &own->fence_results[i]);
     ASSERT(!out.failed);

@@ -276,7 +276,7 @@ static void watch_on_row(const struct meta_row *row, void *context)
     cr_assert_eq(
         text_parse_address(row->node.rpc, address.host, sizeof(address.host), &address.port),
         STATUS_OK);
-    storage_client_node(cluster->storage_client, row->node.uuid, &address);
+    rpc_peers_node(cluster->storage_peers, row->node.uuid, &address);
 }
 
 static void watch_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *context)
@@ -294,7 +294,9 @@ static void owner_start(struct sim_cluster *cluster)
     };
     struct env *env = cluster->env[SIM_OWNER];
     struct meta_client_options meta = { .env = env, .address_count = 1, .cluster = cluster_uuid };
-    struct storage_client_options storage = { .env = env, .cluster = cluster_uuid };
+    struct rpc_peers_options storage = {
+        .env = env, .role = TLS_ROLE_STORAGE, .cluster = cluster_uuid
+    };
     struct meta_client_watch_handlers *mine =
         (struct meta_client_watch_handlers *)mem_alloc(env->mem, sizeof(*mine));
 
@@ -308,8 +310,8 @@ static void owner_start(struct sim_cluster *cluster)
     memset(&cluster->timer, 0, sizeof(cluster->timer));
     memset(&cluster->renew_timer, 0, sizeof(cluster->renew_timer));
     cluster->meta = meta_client_create(&meta);
-    cluster->storage_client = storage_client_create(&storage);
-    cluster->link = storage_link_create(env, cluster->storage_client);
+    cluster->storage_peers = rpc_peers_create(&storage);
+    cluster->link = storage_link_create(env, cluster->storage_peers);
     meta_client_watch(cluster->meta, mine, false);
     owner_step(cluster);
 }

@@ -9,7 +9,8 @@
 #include "compute/shard/tests/sim_clients.h"
 #include "meta/metadata_node.h"
 #include "net/meta_client.h"
-#include "net/storage_client.h"
+#include "net/proto/storage_rpc.h"
+#include "net/rpc_peers.h"
 #include "storage/storage_node.h"
 
 enum sim_role { SIM_META, SIM_STORAGE, SIM_OWNER, SIM_ROLES };
@@ -32,7 +33,7 @@ struct sim_cluster {
     char storage_reason[512];
 
     struct meta_client *meta;
-    struct storage_client *storage_client;
+    struct rpc_peers *storage_peers;
     struct storage_link *link;
     struct shard *shard;
     struct shard_limits limits;

@@ -49,7 +49,7 @@ static enum status read_once(
         .deadline_ns = env_now_ns(op->world->operator_env) + READ_MS * MS,
         .done = on_read,
         .context = op };
-    storage_client_call(op->storage, node, &op->rpc);
+    rpc_peers_call(op->storage, node, &op->rpc);
     while (!op->is_done)
         sim_world_run_until(op->world, env_sim_now_ns(op->world->sim) + MS);
     return op->status;

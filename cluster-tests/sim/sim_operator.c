@@ -193,7 +193,7 @@ static void on_row(const struct meta_row *row, void *context)
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE &&
         text_parse_address(row->node.rpc, address.host, sizeof(address.host), &address.port) ==
             STATUS_OK)
-        storage_client_node(op->storage, row->node.uuid, &address);
+        rpc_peers_node(op->storage, row->node.uuid, &address);
 }
 
 static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *context)
@@ -210,8 +210,8 @@ void sim_operator_open(struct sim_operator *op, struct sim_world *world)
     struct meta_client_options meta = {
         .env = env, .tls = world->operator_tls, .cluster = world->cluster
     };
-    const struct storage_client_options storage = {
-        .env = env, .tls = world->operator_tls, .cluster = world->cluster
+    const struct rpc_peers_options storage = {
+        .env = env, .role = TLS_ROLE_STORAGE, .tls = world->operator_tls, .cluster = world->cluster
     };
 
     memset(op, 0, sizeof(*op));
@@ -225,7 +225,7 @@ void sim_operator_open(struct sim_operator *op, struct sim_world *world)
         address->port = 9701;
     }
     op->meta = meta_client_create(&meta);
-    op->storage = storage_client_create(&storage);
+    op->storage = rpc_peers_create(&storage);
     op->handlers = (struct meta_client_watch_handlers){
         .on_snapshot_begin = on_snapshot, .on_row = on_row, .on_index = on_index, .context = op
     };
@@ -251,7 +251,7 @@ void sim_operator_close(struct sim_operator *op)
     meta_client_close(op->meta, on_closed, op);
     wait_done(op);
     op->is_done = false;
-    storage_client_close(op->storage, on_closed, op);
+    rpc_peers_close(op->storage, on_closed, op);
     wait_done(op);
     mem_free(mem, op->segments);
     mem_free(mem, op->answer);

@@ -5,7 +5,8 @@
 #include "cluster-tests/checkers/history.h"
 #include "cluster-tests/sim/sim_world.h"
 #include "net/meta_client.h"
-#include "net/storage_client.h"
+#include "net/proto/storage_rpc.h"
+#include "net/rpc_peers.h"
 
 #define SIM_TOPICS_MAX   4
 #define SIM_GROUPS_MAX   4 /* and the auditor */
@@ -25,7 +26,7 @@ struct sim_name {
 struct sim_operator {
     struct sim_world *world;
     struct meta_client *meta;
-    struct storage_client *storage;
+    struct rpc_peers *storage;
     struct meta_client_watch_handlers handlers;
     struct meta_client_call call;
     struct rpc_call rpc;

@@ -204,7 +204,7 @@ static void call_end(struct forward_call *call, enum status status)
 {
     struct env *env = call->forwarder->env;
 
-    rpc_peers_cancel(call->forwarder->peers, call->node, &call->rpc);
+    rpc_peers_cancel(call->forwarder->peers, &call->rpc);
     call->op->status = status;
     call_forget(call);
     env_timer_after_ms(env, &call->ending, 0, call_on_ending);
@@ -421,7 +421,7 @@ static void interest_take_back(struct forward_interest *interest)
     if (interest->state == INTEREST_LOCAL)
         shard_interest_remove(&interest->at);
     else if (interest->state == INTEREST_REMOTE)
-        rpc_peers_cancel(interest->forwarder->peers, interest->node, &interest->rpc);
+        rpc_peers_cancel(interest->forwarder->peers, &interest->rpc);
     else if (interest->state == INTEREST_REFUSED)
         env_timer_stop(interest->forwarder->env, &interest->timer);
     interest->state = INTEREST_LOST;

@@ -522,9 +522,9 @@ static void flush(struct shard *shard)
         return;
     const struct raw_block *open = shard->core.open;
 
-    if (storage_link_has_place(&shard->log.step) &&
+    if (append_rounds_has_place(&shard->log.member) &&
         (open == NULL ||
-            storage_link_may_close(shard->options.link, &shard->log.step, open->record_count))) {
+            storage_link_may_close(shard->options.link, &shard->log.member, open->record_count))) {
         if (shard_can_decide(shard))
             shard_keep_before_close(shard);
         shard_core_close(&shard->core);

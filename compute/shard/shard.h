@@ -19,7 +19,6 @@ struct shard;
 struct standby;
 struct storage_link; /* the node's one link to storage: one APPEND per storage node and turn */
 struct meta_client;
-struct storage_client;
 struct receive_work;
 struct pull_work;
 struct interest_set;
@@ -401,8 +400,3 @@ struct shard_figures {
     const char *state;
 };
 void shard_figures(const struct shard *shard, struct shard_figures *out);
-
-/* ---- the node's link to storage -------------------------------------------------------------- */
-
-struct storage_link *storage_link_create(struct env *env, struct storage_client *storage);
-void storage_link_destroy(struct storage_link *link); /* no shard is left */

@@ -179,7 +179,7 @@ static void look_for_nodes(struct shard *shard)
     for (uint8_t i = 0; i < log->tail.replica_count; i++) {
         struct log_replica *replica = &log->replicas[i];
 
-        if (storage_link_is_up(shard->options.link, replica->node))
+        if (rpc_peers_is_up(shard->options.link->peers, replica->node))
             replica->away_ns = 0;
         else if (replica->away_ns == 0 && has_spare(shard, i) && may_tidy(shard))
             replica->away_ns = now_ns;
@@ -364,7 +364,7 @@ static bool wants_another_set(struct shard *shard)
     for (uint8_t i = 0; i < log->tail.replica_count; i++)
         can_itself |= (very_late >> i & 1) != 0 && log->replicas[i].is_lost &&
                       log->replicas[i].lost != STATUS_IO &&
-                      storage_link_is_up(shard->options.link, log->replicas[i].node);
+                      rpc_peers_is_up(shard->options.link->peers, log->replicas[i].node);
     look_again(shard);
     return can_itself ||
            (unwanted != 0 && shard->options.replace != NULL &&
@@ -380,7 +380,7 @@ void shard_keep_step(struct shard *shard)
         roll_step(shard);
     if (shard->sm.now == SHARD_SERVING && shard->core.checkpoint.is_open &&
         shard->core.open == NULL && !shard->log.is_over &&
-        storage_link_has_place(&shard->log.step) && !shard->has_checkpoint_end &&
+        append_rounds_has_place(&shard->log.member) && !shard->has_checkpoint_end &&
         !shard->is_closing)
         shard_turn_later(shard); /* the next part, although nobody sends */
     if (shard->sm.now != SHARD_SERVING || shard->is_closing)

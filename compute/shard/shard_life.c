@@ -82,9 +82,9 @@ static void on_log_trouble(struct shard_log *log)
     shard_turn_later(CONTAINER_OF(log, struct shard, log));
 }
 
-static void on_log_step(struct storage_link_step *step)
+static void on_round_ready(struct append_member *member)
 {
-    shard_turn_later(CONTAINER_OF(step, struct shard, log.step));
+    shard_turn_later(CONTAINER_OF(member, struct shard, log.member));
 }
 
 static void on_log_over(struct shard_log *log, enum status reason)
@@ -198,7 +198,7 @@ static void on_opened(struct log_command *op)
         .on_over = on_log_over,
         .on_idle = on_log_idle };
     shard_log_init(&shard->log, &options);
-    shard->log.step.may_close = on_log_step;
+    shard->log.member.on_ready = on_round_ready;
     shard_log_open(&shard->log, &shard->open_row);
     serve(shard);
 }

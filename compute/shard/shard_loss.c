@@ -80,8 +80,8 @@ static void add_blocks(
         struct shard_report_replica *replica = &loss->replicas[i];
 
         replica->node = row->replicas[i];
-        replica->is_there = storage_link_is_up(shard->options.link, replica->node);
-        replica->is_removed = storage_link_is_removed(shard->options.link, replica->node);
+        replica->is_there = rpc_peers_is_up(shard->options.link->peers, replica->node);
+        replica->is_removed = rpc_peers_is_removed(shard->options.link->peers, replica->node);
     }
 }
 

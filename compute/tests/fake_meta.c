@@ -4,8 +4,8 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/shard/shard.h"
+#include "compute/shard/log/storage_link.h"
 #include "net/http_admin.h"
-#include "net/storage_client.h"
 
 #define ROWS_MAX  2048
 #define NODES_MAX 4
@@ -370,58 +370,7 @@ void meta_client_close(struct meta_client *client, void (*closed)(void *context)
 
 /* ---- storage, admin -------------------------------------------------------------------------- */
 
-struct storage_client {
-    struct env *env;
-    struct env_req req;
-    void (*closed)(void *context);
-    void *context;
-};
-
-struct storage_client *storage_client_create(const struct storage_client_options *options)
-{
-    struct storage_client *client =
-        (struct storage_client *)mem_alloc(options->env->mem, sizeof(*client));
-
-    client->env = options->env;
-    return client;
-}
-
-void storage_client_node(
-    struct storage_client *client, struct uuid node, const struct env_address *at)
-{
-    (void)client;
-    (void)node;
-    (void)at;
-}
-
-static void on_storage_closed(struct env_req *req)
-{
-    struct storage_client *client = CONTAINER_OF(req, struct storage_client, req);
-    void (*closed)(void *context) = client->closed;
-    void *context = client->context;
-
-    mem_free(client->env->mem, client);
-    closed(context);
-}
-
-void storage_client_remove(struct storage_client *client, struct uuid node)
-{
-    (void)client, (void)node;
-}
-
-void storage_client_close(
-    struct storage_client *client, void (*closed)(void *context), void *context)
-{
-    client->closed = closed;
-    client->context = context;
-    env_defer(client->env, &client->req, on_storage_closed);
-}
-
-struct storage_link {
-    struct env *env;
-};
-
-struct storage_link *storage_link_create(struct env *env, struct storage_client *storage)
+struct storage_link *storage_link_create(struct env *env, struct rpc_peers *storage)
 {
     struct storage_link *link = (struct storage_link *)mem_alloc(env->mem, sizeof(*link));
 

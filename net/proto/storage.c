@@ -85,7 +85,7 @@ static MUST_USE enum status health_decode(struct reader *in, uint8_t *out)
     return STATUS_OK;
 }
 
-void storage_append_encode_begin(struct writer *out, uint16_t part_count)
+void storage_parts_encode_begin(struct writer *out, uint16_t part_count)
 {
     writer_u16_le(out, part_count);
 }

@@ -89,7 +89,7 @@ struct storage_read_result {
 };
 
 /* Encoders write one part (the request is: count u16, then parts); decoders iterate. */
-void storage_append_encode_begin(struct writer *out, uint16_t part_count);
+void storage_parts_encode_begin(struct writer *out, uint16_t part_count);
 void storage_append_encode_part(struct writer *out, const struct storage_append_part *part);
 MUST_USE enum status storage_parts_decode_begin(struct reader *in, uint16_t *part_count);
 MUST_USE enum status storage_append_decode_part(struct reader *in, struct storage_append_part *out);

@@ -232,7 +232,7 @@ void node_fixture_call(struct node_fixture *fixture, uint16_t method, struct byt
         .context = fixture };
 
     fixture->is_called = false;
-    storage_client_call(fixture->client, fixture_node_uuid, &call);
+    rpc_peers_call(fixture->client, fixture_node_uuid, &call);
     cr_assert(env_sim_run_while_not(fixture->world, &fixture->is_called, WAIT_NS));
 }
 
@@ -256,10 +256,11 @@ void node_fixture_open(struct node_fixture *fixture, uint64_t seed)
     (void)text_copy(
         fixture->config.listen, sizeof(fixture->config.listen), BYTES_LITERAL("n1:9711"));
     fixture->config.volume_bytes = fixture->config.first_volume_bytes = KIB(256);
-    struct storage_client_options client = { .env = fixture->client_env,
-        .cluster = fixture_cluster_uuid };
-    fixture->client = storage_client_create(&client);
-    storage_client_node(fixture->client, fixture_node_uuid, &address);
+    struct rpc_peers_options client = {
+        .env = fixture->client_env, .role = TLS_ROLE_STORAGE, .cluster = fixture_cluster_uuid
+    };
+    fixture->client = rpc_peers_create(&client);
+    rpc_peers_node(fixture->client, fixture_node_uuid, &address);
     node_fixture_meta_start(fixture);
 }
 

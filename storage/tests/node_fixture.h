@@ -3,7 +3,8 @@
 #pragma once
 
 #include "base/env_sim/env_sim.h"
-#include "net/storage_client.h"
+#include "net/proto/storage_rpc.h"
+#include "net/rpc_peers.h"
 #include "storage/storage_node.h"
 
 #define FIXTURE_ROWS_MAX 16
@@ -38,7 +39,7 @@ struct node_fixture {
     char stop_reason[400];
 
     /* The client. */
-    struct storage_client *client;
+    struct rpc_peers *client;
     bool is_called;
     enum status call_status;
     uint8_t answer[1 << 16];

@@ -5,7 +5,8 @@
 
 #include <criterion/criterion.h>
 
-#include "net/storage_client.h"
+#include "net/proto/storage_rpc.h"
+#include "net/rpc_peers.h"
 #include "storage/tests/segment_store_fixture.h"
 
 #define ANSWER_BYTES_MAX KIB(16)
@@ -30,28 +31,27 @@ static uint32_t peer_of(struct uuid node)
     return node.bytes[0] == 8 ? 0 : 1;
 }
 
-struct storage_client *storage_client_create(const struct storage_client_options *options)
+struct rpc_peers *rpc_peers_create(const struct rpc_peers_options *options)
 {
     memset(&peers, 0, sizeof(peers)); /* of a node that is gone */
     peers.env = options->env;
-    return (struct storage_client *)(void *)&peers;
+    return (struct rpc_peers *)(void *)&peers;
 }
 
-void storage_client_node(
-    struct storage_client *client, struct uuid node, const struct env_address *address)
+void rpc_peers_node(struct rpc_peers *client, struct uuid node, const struct env_address *address)
 {
     (void)client;
     (void)address;
     peers.is_up[peer_of(node)] = true;
 }
 
-bool storage_client_is_up(const struct storage_client *client, struct uuid node)
+bool rpc_peers_is_up(const struct rpc_peers *client, struct uuid node)
 {
     (void)client;
     return peers.is_up[peer_of(node)];
 }
 
-void storage_client_remove(struct storage_client *client, struct uuid node)
+void rpc_peers_remove(struct rpc_peers *client, struct uuid node)
 {
     (void)client;
     peers.is_up[peer_of(node)] = false;
@@ -80,7 +80,7 @@ static void on_answer(struct env_timer *timer)
     peers.call->done(peers.call);
 }
 
-void storage_client_call(struct storage_client *client, struct uuid node, struct rpc_call *call)
+void rpc_peers_call(struct rpc_peers *client, struct uuid node, struct rpc_call *call)
 {
     (void)client;
     peers.call = call;
@@ -89,10 +89,9 @@ void storage_client_call(struct storage_client *client, struct uuid node, struct
     env_timer_after_ms(peers.env, &peers.timer, 2, on_answer);
 }
 
-void storage_client_cancel(struct storage_client *client, struct uuid node, struct rpc_call *call)
+void rpc_peers_cancel(struct rpc_peers *client, struct rpc_call *call)
 {
     (void)client;
-    (void)node;
     cr_assert_eq(call, peers.call);
     env_timer_stop(peers.env, &peers.timer);
 }
@@ -103,8 +102,7 @@ static void on_closed(struct env_timer *timer)
     peers.closed(peers.closed_context);
 }
 
-void storage_client_close(
-    struct storage_client *client, void (*closed)(void *context), void *context)
+void rpc_peers_close(struct rpc_peers *client, void (*closed)(void *context), void *context)
 {
     (void)client;
     peers.closed = closed;

@@ -30,7 +30,7 @@ static size_t make_append(uint8_t *out, size_t out_bytes, uint64_t first, uint64
     block_header_encode(&header, block);
     part.blocks = bytes_make(block, sizeof(block));
     struct writer writer = writer_make(out, out_bytes);
-    storage_append_encode_begin(&writer, 1);
+    storage_parts_encode_begin(&writer, 1);
     storage_append_encode_part(&writer, &part);
     cr_assert_eq(writer_done(&writer), STATUS_OK);
     return writer.used_bytes;
@@ -85,7 +85,7 @@ static struct storage_fence_result fence_segment(
     struct storage_fence_result result;
     uint16_t count;
 
-    storage_append_encode_begin(&out, 1);
+    storage_parts_encode_begin(&out, 1);
     storage_fence_encode_part(&out, &part);
     node_fixture_call(fixture, STORAGE_FENCE, writer_slice(&out));
     cr_assert_eq(fixture->call_status, STATUS_OK);

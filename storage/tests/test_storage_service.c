@@ -94,7 +94,7 @@ static enum status fence(
     };
 
     net_uuid(node, part.owner.node.bytes);
-    storage_append_encode_begin(&out, 1);
+    storage_parts_encode_begin(&out, 1);
     storage_fence_encode_part(&out, &part);
     return call(fixture, role, STORAGE_FENCE, writer_slice(&out));
 }

@@ -93,7 +93,7 @@ static struct log_block *renew_one(struct log_block *block, struct mem *mem)
         .pack = block->pack,
         .log = block->log,
         .is_packed = true,
-        .round = block->round };
+        .ticket = block->ticket };
     renewed->pack.frame = (uint8_t *)mem_alloc(mem, block->frame.size_bytes);
     memcpy(renewed->pack.frame, block->frame.base, block->frame.size_bytes);
     block->raw = NULL;

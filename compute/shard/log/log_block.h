@@ -16,7 +16,7 @@ struct log_block {
     struct shard_log *log;
     bool is_packed;
     bool is_durable;
-    uint8_t round; /* of storage_link_small_out() */
+    uint8_t ticket; /* of its append round */
     uint32_t chain_before;
     struct bytes frame; /* header and payload; empty until it has its header */
     struct log_block *prev, *next;

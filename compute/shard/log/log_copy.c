@@ -19,14 +19,13 @@ static void finish(struct log_copy *op, enum status status, uint8_t failed)
 static void call_start(struct log_copy *op, uint8_t replica, uint16_t method, struct bytes payload,
     void (*done)(struct rpc_call *call))
 {
-    op->called = replica;
     op->is_inflight = true;
     op->call = (struct rpc_call){ .method = method,
         .payload = payload,
         .deadline_ns = env_now_ns(op->env) + DEADLINE_MS * 1000000ull,
         .done = done,
         .context = op };
-    storage_link_call(op->link, op->segment.replicas[replica], &op->call);
+    rpc_peers_call(op->link->peers, op->segment.replicas[replica], &op->call);
 }
 
 /* ---- append ------------------------------------------------------------------------------------
@@ -112,7 +111,7 @@ static void append_start(struct log_copy *op, struct bytes blocks)
         .blocks = blocks };
 
     memcpy(part.replicas, op->segment.replicas, sizeof(part.replicas));
-    storage_append_encode_begin(&out, 1);
+    storage_parts_encode_begin(&out, 1);
     storage_append_encode_part(&out, &part);
     ASSERT(!out.failed);
     op->copied_bytes += blocks.size_bytes;
@@ -200,7 +199,7 @@ void log_copy_submit(struct log_copy *op)
 void log_copy_cancel(struct log_copy *op)
 {
     if (op->is_inflight)
-        storage_link_cancel(op->link, op->segment.replicas[op->called], &op->call);
+        rpc_peers_cancel(op->link->peers, &op->call);
     op->is_inflight = false;
     op->is_done = true;
 }

@@ -27,7 +27,6 @@ struct log_copy {
 
     /* private */
     uint8_t source, target; /* replicas */
-    uint8_t called;         /* the replica whose call is in flight */
     bool is_inflight, is_done;
     uint64_t at; /* next index for the target */
     uint32_t chain, sent_count, sent_chain;

@@ -24,7 +24,7 @@ static void fence_stop(struct log_fence *op)
         struct log_fence_call *call = &op->calls[i];
 
         if (call->is_inflight)
-            storage_link_cancel(op->link, op->segment.replicas[i], &call->call);
+            rpc_peers_cancel(op->link->peers, &call->call);
         call->is_inflight = false;
     }
 }
@@ -174,7 +174,7 @@ static void decide(struct log_fence *op)
     look_at_time(op);
     for (uint8_t i = 0; i < op->segment.replica_count; i++)
         op->recover.replies[i].is_known_dead =
-            storage_link_is_removed(op->link, op->segment.replicas[i]);
+            rpc_peers_is_removed(op->link->peers, op->segment.replicas[i]);
     enum log_recover_verdict verdict =
         log_recover_decide(&op->recover, &op->length, &is_unverified);
     if (BUG(op->env, sealed_before_copied) && verdict == LOG_RECOVER_COPY)
@@ -277,7 +277,7 @@ static void ask(struct log_fence *op, uint8_t i)
     struct writer out = writer_make(call->request, sizeof(call->request));
 
     memcpy(part.replicas, op->segment.replicas, sizeof(part.replicas));
-    storage_append_encode_begin(&out, 1);
+    storage_parts_encode_begin(&out, 1);
     storage_fence_encode_part(&out, &part);
     ASSERT(!out.failed);
     call->op = op;
@@ -287,7 +287,7 @@ static void ask(struct log_fence *op, uint8_t i)
         .payload = writer_slice(&out),
         .deadline_ns = env_now_ns(op->env) + DEADLINE_MS * 1000000ull,
         .done = on_call };
-    storage_link_call(op->link, op->segment.replicas[i], &call->call);
+    rpc_peers_call(op->link->peers, op->segment.replicas[i], &call->call);
 }
 
 static void on_timer(struct env_timer *timer)

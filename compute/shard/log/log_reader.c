@@ -93,9 +93,9 @@ static bool is_corrupt(const struct log_reader *reader)
     for (uint8_t i = 0; i < reader->segment.replica_count; i++) {
         struct uuid node = reader->segment.replicas[i];
 
-        if (storage_link_is_removed(reader->link, node) ||
+        if (rpc_peers_is_removed(reader->link->peers, node) ||
             (is_given_up(reader) && (reader->segment.lost_without >> i & 1) != 0 &&
-                reader->is_patient && !storage_link_is_up(reader->link, node)))
+                reader->is_patient && !rpc_peers_is_up(reader->link->peers, node)))
             gone |= 1u << i;
     }
     return gone == (1u << reader->segment.replica_count) - 1;
@@ -156,7 +156,7 @@ static void failed(struct log_reader *reader, enum status status)
 
 static void unpacked(struct log_reader *reader)
 {
-    block_pack_return(storage_link_pool(reader->link), reader->unpack.compress);
+    block_pack_return(&reader->link->pool, reader->unpack.compress);
     mem_free(reader->env->mem, reader->bytes);
     reader->bytes = NULL;
     reader->count = reader->unpack.count;
@@ -193,7 +193,7 @@ static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
     if (reader->segment.state == META_SEGMENT_SEALED) /* truncation is logical */
         reader->unpack.count_max =
             (uint32_t)u64_min(result.count, reader->segment.length - reader->unpack.index);
-    reader->unpack.compress = block_pack_take(storage_link_pool(reader->link));
+    reader->unpack.compress = block_pack_take(&reader->link->pool);
     return STATUS_OK;
 }
 
@@ -227,7 +227,7 @@ static void choose_replica(struct log_reader *reader)
     for (uint8_t i = 0; i < reader->segment.replica_count; i++) {
         uint8_t replica = (uint8_t)((reader->replica + i) % reader->segment.replica_count);
 
-        if (storage_link_is_up(reader->link, reader->segment.replicas[replica])) {
+        if (rpc_peers_is_up(reader->link->peers, reader->segment.replicas[replica])) {
             reader->replica = replica;
             return;
         }
@@ -249,7 +249,7 @@ static void read_call(struct log_reader *reader)
         .payload = writer_slice(&out),
         .deadline_ns = env_now_ns(reader->env) + DEADLINE_MS * 1000000ull,
         .done = on_call };
-    storage_link_call(reader->link, reader->segment.replicas[reader->replica], &reader->call);
+    rpc_peers_call(reader->link->peers, reader->segment.replicas[reader->replica], &reader->call);
 }
 
 void log_reader_read(struct log_reader *reader)
@@ -284,7 +284,7 @@ void log_reader_cancel(struct log_reader *reader)
         return;
     reader->is_cancelled = true;
     if (reader->sm.now == CALLING) {
-        storage_link_cancel(reader->link, reader->segment.replicas[reader->replica], &reader->call);
+        rpc_peers_cancel(reader->link->peers, &reader->call);
         settle(reader, STATUS_CANCELLED);
     } else if (reader->sm.now == WAITING) {
         env_timer_stop(reader->env, &reader->timer);

@@ -232,9 +232,9 @@ static void rest_pump(struct log_rest *rest)
 
         if (replica->is_over || replica->is_busy || replica->is_waiting)
             continue;
-        if (storage_link_is_removed(link, rest->segment.replicas[i]))
+        if (rpc_peers_is_removed(link->peers, rest->segment.replicas[i]))
             give_up(rest, i, "removed");
-        else if (!storage_link_is_up(link, rest->segment.replicas[i]))
+        else if (!rpc_peers_is_up(link->peers, rest->segment.replicas[i]))
             ask_later(rest, replica);
         else
             part_send(rest, i);

@@ -98,7 +98,7 @@ static void over(struct shard_log *log, enum status reason)
     log->is_over = true;
     (void)log_tail_step(&log->tail, &stop);
     log_rest_stop(&log->rests);
-    storage_link_leave(log->options.link, &log->step);
+    storage_link_leave(log->options.link, &log->member);
     env_timer_stop(log->options.env, &log->timer);
     log->timer_at_ns = 0;
     if (!log->is_closing)
@@ -215,7 +215,7 @@ static void advance(struct shard_log *log, uint64_t lac_before)
         block->is_durable = true;
         raw_bytes += block->raw->raw_bytes;
         log->ring_bytes += block->frame.size_bytes;
-        storage_link_small_in(log->options.link, &log->step, block->round);
+        storage_link_durable(log->options.link, &log->member, block->ticket);
     }
     log_rest_shrink(&log->rests, log->options.ring_bytes_max, log->ring_bytes);
     log->durable = log->segment.base + log->tail.lac_count;
@@ -412,7 +412,7 @@ static bool is_usable(struct shard_log *log, uint8_t i)
         arm(log, replica->retry_at_ns);
         return false;
     }
-    if (!storage_link_is_up(log->options.link, replica->node)) {
+    if (!rpc_peers_is_up(log->options.link->peers, replica->node)) {
         replica->retry_at_ns =
             now_ns + (shard_log_is_settled(log) ? RETRY_MS_MAX : RETRY_MS_MIN) * 1000000u;
         arm(log, replica->retry_at_ns);
@@ -494,7 +494,7 @@ static void pack_done(struct log_block *block)
     struct shard_log *log = block->log;
 
     if (block->pack.compress != NULL)
-        block_pack_return(storage_link_pool(log->options.link), block->pack.compress);
+        block_pack_return(&log->options.link->pool, block->pack.compress);
     block->pack.compress = NULL;
     block->is_packed = true;
 }
@@ -522,15 +522,14 @@ void shard_log_push(struct shard_log *log, struct raw_block *raw)
     log->next_position++;
     block->raw = raw;
     block->log = log;
-    block->pack =
-        (struct block_pack){ .compress = block_pack_take(storage_link_pool(log->options.link)),
-            .mem = log->options.env->mem,
-            .raw = bytes_make(raw->raw, raw->raw_bytes) };
+    block->pack = (struct block_pack){ .compress = block_pack_take(&log->options.link->pool),
+        .mem = log->options.env->mem,
+        .raw = bytes_make(raw->raw, raw->raw_bytes) };
     DL_APPEND(log->blocks, block);
     if (log->unsent == NULL)
         log->unsent = block;
     if (raw->raw_bytes < BLOCK_SMALL_BYTES)
-        block->round = storage_link_small_out(log->options.link, &log->step, raw->record_count);
+        block->ticket = storage_link_closed(log->options.link, &log->member, raw->record_count);
     log->block_count++;
     log->raw_bytes += raw->raw_bytes;
     if (raw->raw_bytes < log->options.compress_inline_bytes) {

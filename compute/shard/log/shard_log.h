@@ -71,7 +71,7 @@ struct shard_log {
     bool is_over;
     bool is_closing;
 
-    struct storage_link_step step; /* in the round of the node's shards; may_close: the owner's */
+    struct append_member member; /* of the node's append rounds; on_ready is the shard's */
 
     /* private */
     uint32_t chain;          /* of the last block that got its header */

@@ -1,21 +1,14 @@
-/* The node's one link to storage: what all shards append in a turn of the loop leaves as one APPEND
- * rpc per storage node: one write, one TLS record, one commit there. Fences and reads go through it
- * as single calls. It repeats nothing: who submitted a part decides.  The round
- * (docs/adr/0012-append-rounds.md): small blocks of all shards close in one turn, when those of the
- * turn before are durable, so that they share a commit; and, once many records are on their way,
- * not with the first one that comes: with five eighths of what was on its way or waited when the
- * last round was over, or after half as long as that round took, 0.5 ms at most. When a third of
- * that waits, and 32 records, a second round begins beside the one that is out: the disks are not
- * idle while blocks are packed. Lone records and small rounds wait for nothing. A shard whose
- * storage does not answer holds the others back once, for ROUND_MS_MAX. */
+/* What the shards of a node share on their way to storage. All that they append in a turn of the
+ * loop leaves as one APPEND per storage node: one write, one TLS record, one commit there. The link
+ * repeats nothing: who submitted a part decides. It also lends its clock and a timer to the append
+ * rounds, which say when a block may close. FENCE and READ are single calls on `peers`. */
 #pragma once
 
 #include "compute/shard/log/block_pack.h"
-#include "compute/shard/shard.h"
+#include "compute/shard/log/core/append_rounds.h"
+#include "net/proto/meta_rpc.h"
 #include "net/proto/storage_rpc.h"
-#include "net/storage_client.h"
-
-#define STORAGE_LINK_ROUNDS 2u /* on their way at once */
+#include "net/rpc_peers.h"
 
 struct storage_link_part;
 typedef void (*storage_link_cb)(struct storage_link_part *part);
@@ -32,46 +25,44 @@ struct storage_link_part {
     struct storage_link_part *prev, *next;
 };
 
-/* A shard's place in the rounds; all zero at first. */
-struct storage_link_step {
-    void (*may_close)(struct storage_link_step *step); /* after a refusal: ask again */
+struct storage_link {
+    struct env *env;         /* borrowed */
+    struct rpc_peers *peers; /* the storage nodes; borrowed */
+    struct block_pack_pool pool;
 
     /* private */
-    uint32_t record_count; /* of the block that waits */
-    bool is_waiting;
-    struct {
-        uint64_t number;
-        uint32_t count; /* its small blocks that are not durable */
-    } rounds[STORAGE_LINK_ROUNDS];
-    struct storage_link_step *refused_prev, *refused_next; /* with is_waiting */
+    struct link_node *nodes;
+    struct env_req flush;
+    bool is_flushing;
+    uint8_t *buffer; /* a request is encoded here */
+    size_t buffer_bytes;
+    uint32_t packing_count; /* blocks with workers */
+    bool is_held;           /* parts wait for these */
+    uint64_t held_ns;       /* since then */
+    struct append_rounds rounds;
+    struct env_timer timer;
+    uint64_t timer_at_ns; /* 0: off */
+    uint64_t tidy_ns;     /* until then rolls that no client waits for have had their turn */
 };
 
-/* Whether it may ask at all: it is not in all rounds that there can be. */
-bool storage_link_has_place(const struct storage_link_step *step);
-/* May a small block of so many records close now? If not, step->may_close() says when to ask again.
- */
-bool storage_link_may_close(
-    struct storage_link *link, struct storage_link_step *step, uint32_t record_count);
-/* One has closed. Returns what to name it by when it is durable; 0: it counts nowhere. */
-uint8_t storage_link_small_out(
-    struct storage_link *link, struct storage_link_step *step, uint32_t record_count);
-void storage_link_small_in(struct storage_link *link, struct storage_link_step *step, uint8_t name);
+struct storage_link *storage_link_create(struct env *env, struct rpc_peers *peers);
+/* No shard is left. */
+void storage_link_destroy(struct storage_link *link);
+
+void storage_link_append(struct storage_link *link, struct storage_link_part *part);
 /* A block is with a worker; it is back. What is ready meanwhile waits, so that all of a turn's
- * blocks leave together, until one is back after ROUND_MS_MAX. */
+ * blocks leave together, until one is back after APPEND_ROUND_NS_MAX. */
 void storage_link_packs(struct storage_link *link);
 void storage_link_packed(struct storage_link *link);
-/* It asks no more, and nothing of it will be durable any more. */
-void storage_link_leave(struct storage_link *link, struct storage_link_step *step);
+
+/* The events of append_rounds.h, now. A member that was refused is told by its on_ready(). */
+bool storage_link_may_close(
+    struct storage_link *link, struct append_member *member, uint32_t record_count);
+uint8_t storage_link_closed(
+    struct storage_link *link, struct append_member *member, uint32_t record_count);
+void storage_link_durable(struct storage_link *link, struct append_member *member, uint8_t ticket);
+void storage_link_leave(struct storage_link *link, struct append_member *member);
 
 /* May a shard roll for a storage node's sake now, although no client waits for it? Five a second
  * may, and a minute's at once: when a node restarts, thousands of shards that are idle would. */
 bool storage_link_may_tidy(struct storage_link *link);
-
-void storage_link_append(struct storage_link *link, struct storage_link_part *part);
-bool storage_link_is_up(const struct storage_link *link, struct uuid node);
-/* An operator said that it will not come back. */
-bool storage_link_is_removed(const struct storage_link *link, struct uuid node);
-/* FENCE and READ: as storage_client_call() and storage_client_cancel(). */
-void storage_link_call(struct storage_link *link, struct uuid node, struct rpc_call *call);
-void storage_link_cancel(struct storage_link *link, struct uuid node, struct rpc_call *call);
-struct block_pack_pool *storage_link_pool(struct storage_link *link);

@@ -9,7 +9,7 @@ struct meta_client {
     struct env *env;
 };
 
-struct storage_client {
+struct rpc_peers {
     struct fake *fake;
     struct env *env;
 };
@@ -53,11 +53,11 @@ struct meta_client *fake_meta(struct fake *fake, struct env *env)
     return client;
 }
 
-struct storage_client *fake_storage(struct fake *fake, struct env *env)
+struct rpc_peers *fake_storage(struct fake *fake, struct env *env)
 {
-    struct storage_client *client = (struct storage_client *)mem_alloc(env->mem, sizeof(*client));
+    struct rpc_peers *client = (struct rpc_peers *)mem_alloc(env->mem, sizeof(*client));
 
-    *client = (struct storage_client){ fake, env };
+    *client = (struct rpc_peers){ fake, env };
     return client;
 }
 
@@ -247,7 +247,7 @@ void meta_client_call(struct meta_client *client, struct meta_client_call *call)
 /* ---- storage ------------------------------------------------------------------------- */
 
 struct storage_pending {
-    struct storage_client *client;
+    struct rpc_peers *client;
     struct rpc_call *call;
     struct env_timer timer;
     uint8_t replica;
@@ -381,7 +381,7 @@ static void do_append(struct storage_pending *pending)
     uint16_t count;
 
     cr_assert_eq(storage_parts_decode_begin(&in, &count), STATUS_OK);
-    storage_append_encode_begin(&pending->out, count);
+    storage_parts_encode_begin(&pending->out, count);
     pending->client->fake->append_rpc_count++;
     for (uint16_t i = 0; i < count; i++) {
         struct storage_append_part part;
@@ -437,7 +437,7 @@ static void do_fence(struct storage_pending *pending)
     }
     result.epoch = fake->fence_epoch;
     fence_lie(fake, fake->lies[pending->replica], &result);
-    storage_append_encode_begin(&pending->out, 1);
+    storage_parts_encode_begin(&pending->out, 1);
     storage_fence_result_encode(&pending->out, &result);
 }
 
@@ -519,7 +519,7 @@ static void storage_on_timer(struct env_timer *timer)
     mem_free(env->mem, pending);
 }
 
-void storage_client_call(struct storage_client *client, struct uuid node, struct rpc_call *call)
+void rpc_peers_call(struct rpc_peers *client, struct uuid node, struct rpc_call *call)
 {
     struct fake *fake = client->fake;
     struct storage_pending *pending =
@@ -540,16 +540,15 @@ void storage_client_call(struct storage_client *client, struct uuid node, struct
     env_timer_start(client->env, &pending->timer, draw_delay(fake, client->env), storage_on_timer);
 }
 
-void storage_client_cancel(struct storage_client *client, struct uuid node, struct rpc_call *call)
+void rpc_peers_cancel(struct rpc_peers *client, struct rpc_call *call)
 {
     struct storage_pending *pending = (struct storage_pending *)(void *)call->client;
 
     (void)client;
-    (void)node;
     pending->call = NULL;
 }
 
-bool storage_client_is_removed(const struct storage_client *client, struct uuid node)
+bool rpc_peers_is_removed(const struct rpc_peers *client, struct uuid node)
 {
     for (uint8_t i = 0; i < client->fake->replica_count; i++) {
         if (uuid_equal(fake_node(i), node))
@@ -558,7 +557,7 @@ bool storage_client_is_removed(const struct storage_client *client, struct uuid 
     return false;
 }
 
-bool storage_client_is_up(const struct storage_client *client, struct uuid node)
+bool rpc_peers_is_up(const struct rpc_peers *client, struct uuid node)
 {
     for (uint8_t i = 0; i < client->fake->replica_count; i++) {
         if (uuid_equal(fake_node(i), node))

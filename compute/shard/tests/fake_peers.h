@@ -1,12 +1,13 @@
 /* Meta and storage as a shard sees them, in memory that survives its node: the functions of
- * meta_client.h and storage_client.h, answered after a drawn delay, with drawn faults. One shard,
+ * meta_client.h and rpc_peers.h, answered after a drawn delay, with drawn faults. One shard,
  * up to REPLICAS_MAX storage nodes. For tests of the shard's machinery; the real peers have their
  * own. */
 #pragma once
 
 #include "base/prng.h"
 #include "net/meta_client.h"
-#include "net/storage_client.h"
+#include "net/proto/storage_rpc.h"
+#include "net/rpc_peers.h"
 
 #define FAKE_SEGMENTS_MAX 256
 #define FAKE_BLOCKS_MAX   8192
@@ -73,7 +74,7 @@ struct fake *fake_create(uint64_t seed, uint8_t replica_count);
 void fake_destroy(struct fake *fake);
 struct uuid fake_node(uint8_t replica);
 struct meta_client *fake_meta(struct fake *fake, struct env *env);
-struct storage_client *fake_storage(struct fake *fake, struct env *env);
+struct rpc_peers *fake_storage(struct fake *fake, struct env *env);
 /* Its last block is gone. */
 void fake_lose_last(struct fake_replica *replica);
 /* Somebody else acquires: the epoch moves on and storage is fenced. */

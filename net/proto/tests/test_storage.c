@@ -24,7 +24,7 @@ Test(storage_rpc, append_round_trip_and_truncation)
     struct writer out = writer_make(bytes, sizeof(bytes));
     uint16_t count = 0;
 
-    storage_append_encode_begin(&out, 1);
+    storage_parts_encode_begin(&out, 1);
     storage_append_encode_part(&out, &part);
     cr_assert_eq(writer_done(&out), STATUS_OK);
     cr_assert_leq(out.used_bytes, STORAGE_APPEND_PART_BYTES + sizeof(blocks));
@@ -79,7 +79,7 @@ Test(storage_rpc, append_lies)
         struct writer out = writer_make(bytes, sizeof(bytes));
         uint16_t count;
 
-        storage_append_encode_begin(&out, counts[i]);
+        storage_parts_encode_begin(&out, counts[i]);
         struct reader in = { writer_slice(&out) };
         cr_assert_eq(storage_parts_decode_begin(&in, &count), STATUS_INVALID);
     }

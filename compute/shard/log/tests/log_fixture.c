@@ -66,10 +66,10 @@ static void block_make(
     struct block_pack pack = { .mem = fixture->env->mem };
 
     record_trim_encode(&out, &trim);
-    pack.compress = block_pack_take(storage_link_pool(fixture->link));
+    pack.compress = block_pack_take(&fixture->link->pool);
     pack.raw = writer_slice(&out);
     block_pack_run(&pack);
-    block_pack_return(storage_link_pool(fixture->link), pack.compress);
+    block_pack_return(&fixture->link->pool, pack.compress);
     struct block_header header = { .codec = pack.codec,
         .segment = fixture->fake->segments[0].row.id,
         .record_count = 1,

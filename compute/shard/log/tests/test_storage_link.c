@@ -1,5 +1,5 @@
 /* Goal: parts of one segment leave in the order in which they were submitted, each answered once,
- * whatever else is in flight; shards share one rpc, and their small blocks close in step. */
+ * whatever else is in flight; shards share one rpc, and their small blocks close together. */
 #include <criterion/criterion.h>
 
 #include "compute/shard/log/tests/log_fixture.h"
@@ -59,13 +59,13 @@ Test(storage_link, all_parts_of_a_turn_are_one_rpc_and_each_is_answered)
     log_fixture_close(&fixture);
 }
 
-/* ---- the round: three shards as steps, driven by hand, with the fixture's clock ---- */
+/* ---- the round: three shards as members, driven by hand, with the fixture's clock ---- */
 
 static uint32_t asked_again;
 
-static void on_may_close(struct storage_link_step *step)
+static void on_ready(struct append_member *member)
 {
-    (void)step;
+    (void)member;
     asked_again++;
 }
 
@@ -89,37 +89,37 @@ static void flush_turn(struct fixture *fixture)
         run_us(fixture, 1000);
 }
 
-static void steps_init(struct storage_link_step *steps)
+static void members_init(struct append_member *members)
 {
     asked_again = 0;
     for (unsigned i = 0; i < 3; i++)
-        steps[i] = (struct storage_link_step){ .may_close = on_may_close };
+        members[i] = (struct append_member){ .on_ready = on_ready };
 }
 
 Test(storage_link, small_blocks_of_a_turn_close_together_and_the_next_ones_when_all_are_durable)
 {
     struct fixture fixture;
-    struct storage_link_step steps[3];
+    struct append_member members[3];
 
     log_fixture_open(&fixture, 3);
     log_fixture_fill(&fixture);
-    steps_init(steps);
-    cr_assert(storage_link_may_close(fixture.link, &steps[0], 1));
-    uint8_t round = storage_link_small_out(fixture.link, &steps[0], 1);
-    cr_expect(storage_link_may_close(fixture.link, &steps[1], 1), "it joins: nothing has left");
-    cr_expect_eq(storage_link_small_out(fixture.link, &steps[1], 1), round);
-    cr_expect_not(storage_link_may_close(fixture.link, &steps[1], 1), "once a round");
+    members_init(members);
+    cr_assert(storage_link_may_close(fixture.link, &members[0], 1));
+    uint8_t round = storage_link_closed(fixture.link, &members[0], 1);
+    cr_expect(storage_link_may_close(fixture.link, &members[1], 1), "it joins: nothing has left");
+    cr_expect_eq(storage_link_closed(fixture.link, &members[1], 1), round);
+    cr_expect_not(storage_link_may_close(fixture.link, &members[1], 1), "once a round");
     flush_turn(&fixture);
-    cr_expect_not(storage_link_may_close(fixture.link, &steps[2], 1));
+    cr_expect_not(storage_link_may_close(fixture.link, &members[2], 1));
     cr_expect_not(
-        storage_link_may_close(fixture.link, &steps[2], 2), "asked twice is refused twice");
-    storage_link_small_in(fixture.link, &steps[0], round);
+        storage_link_may_close(fixture.link, &members[2], 2), "asked twice is refused twice");
+    storage_link_durable(fixture.link, &members[0], round);
     cr_expect_eq(asked_again, 0, "one is out still");
-    storage_link_small_in(fixture.link, &steps[1], round);
+    storage_link_durable(fixture.link, &members[1], round);
     cr_expect_eq(asked_again, 2, "the two that were refused");
-    cr_expect(storage_link_may_close(fixture.link, &steps[2], 2));
+    cr_expect(storage_link_may_close(fixture.link, &members[2], 2));
     for (unsigned i = 0; i < 3; i++)
-        storage_link_leave(fixture.link, &steps[i]);
+        storage_link_leave(fixture.link, &members[i]);
     log_fixture_close(&fixture);
 }
 
@@ -128,85 +128,85 @@ Test(storage_link, small_blocks_of_a_turn_close_together_and_the_next_ones_when_
 Test(storage_link, a_second_round_begins_beside_the_first_when_many_wait)
 {
     struct fixture fixture;
-    struct storage_link_step steps[3];
+    struct append_member members[3];
 
     log_fixture_open(&fixture, 6);
     log_fixture_fill(&fixture);
-    steps_init(steps);
-    uint8_t first = storage_link_small_out(fixture.link, &steps[0], 40);
+    members_init(members);
+    uint8_t first = storage_link_closed(fixture.link, &members[0], 40);
     flush_turn(&fixture);
-    cr_expect_not(storage_link_may_close(fixture.link, &steps[1], 20), "not enough");
-    cr_expect(storage_link_may_close(fixture.link, &steps[2], 20), "enough with the other one's");
+    cr_expect_not(storage_link_may_close(fixture.link, &members[1], 20), "not enough");
+    cr_expect(storage_link_may_close(fixture.link, &members[2], 20), "enough with the other one's");
     cr_expect_eq(asked_again, 1, "which goes along");
-    uint8_t second = storage_link_small_out(fixture.link, &steps[2], 20);
+    uint8_t second = storage_link_closed(fixture.link, &members[2], 20);
     cr_expect_neq(second, first);
-    cr_expect_eq(storage_link_small_out(fixture.link, &steps[1], 20), second);
+    cr_expect_eq(storage_link_closed(fixture.link, &members[1], 20), second);
     flush_turn(&fixture);
-    cr_expect_not(storage_link_may_close(fixture.link, &steps[0], 1000), "two are out");
-    cr_expect_eq(
-        storage_link_small_out(fixture.link, &steps[0], 1), 0, "closed for another reason");
-    storage_link_small_in(fixture.link, &steps[0], first);
-    cr_expect(storage_link_may_close(fixture.link, &steps[0], 1000));
+    cr_expect_not(storage_link_may_close(fixture.link, &members[0], 1000), "two are out");
+    cr_expect_eq(storage_link_closed(fixture.link, &members[0], 1), 0, "closed for another reason");
+    storage_link_durable(fixture.link, &members[0], first);
+    cr_expect(storage_link_may_close(fixture.link, &members[0], 1000));
     for (unsigned i = 0; i < 3; i++)
-        storage_link_leave(fixture.link, &steps[i]);
+        storage_link_leave(fixture.link, &members[i]);
     log_fixture_close(&fixture);
 }
 
 Test(storage_link, a_silent_shard_holds_the_others_back_once)
 {
     struct fixture fixture;
-    struct storage_link_step steps[3];
+    struct append_member members[3];
 
     log_fixture_open(&fixture, 4);
     log_fixture_fill(&fixture);
-    steps_init(steps);
-    uint8_t silent = storage_link_small_out(fixture.link, &steps[0], 1);
+    members_init(members);
+    uint8_t silent = storage_link_closed(fixture.link, &members[0], 1);
     flush_turn(&fixture);
-    cr_expect_not(storage_link_may_close(fixture.link, &steps[1], 1));
+    cr_expect_not(storage_link_may_close(fixture.link, &members[1], 1));
     run_us(&fixture, 20000);
     cr_expect_eq(asked_again, 1);
-    cr_expect(storage_link_may_close(fixture.link, &steps[1], 1));
-    uint8_t round = storage_link_small_out(fixture.link, &steps[1], 1);
+    cr_expect(storage_link_may_close(fixture.link, &members[1], 1));
+    uint8_t round = storage_link_closed(fixture.link, &members[1], 1);
     flush_turn(&fixture);
-    storage_link_small_in(fixture.link, &steps[1], round);
-    cr_expect(storage_link_may_close(fixture.link, &steps[2], 1), "the first one does not count");
-    storage_link_small_in(fixture.link, &steps[0], silent); /* late, and nobody minds */
+    storage_link_durable(fixture.link, &members[1], round);
+    cr_expect(storage_link_may_close(fixture.link, &members[2], 1), "the first one does not count");
+    storage_link_durable(fixture.link, &members[0], silent); /* late, and nobody minds */
     for (unsigned i = 0; i < 3; i++)
-        storage_link_leave(fixture.link, &steps[i]);
+        storage_link_leave(fixture.link, &members[i]);
     log_fixture_close(&fixture);
 }
 
 Test(storage_link, large_rounds_wait_for_their_like_and_small_ones_for_nothing)
 {
     struct fixture fixture;
-    struct storage_link_step steps[3];
+    struct append_member members[3];
 
     log_fixture_open(&fixture, 5);
     log_fixture_fill(&fixture);
     for (unsigned records = 1; records <= 64; records *= 4) {
-        steps_init(steps);
+        members_init(members);
         for (unsigned i = 0; i < 40; i++) { /* until it is usual */
-            storage_link_leave(fixture.link, &steps[0]);
+            storage_link_leave(fixture.link, &members[0]);
             run_us(&fixture, 5000);
             cr_assert(
-                storage_link_may_close(fixture.link, &steps[0], records), "nothing is usual yet");
-            uint8_t round = storage_link_small_out(fixture.link, &steps[0], records);
+                storage_link_may_close(fixture.link, &members[0], records), "nothing is usual yet");
+            uint8_t round = storage_link_closed(fixture.link, &members[0], records);
             run_us(&fixture, 400);
-            storage_link_small_in(fixture.link, &steps[0], round);
+            storage_link_durable(fixture.link, &members[0], round);
         }
         bool is_large = records > 8;
-        cr_expect_eq(storage_link_may_close(fixture.link, &steps[1], 1), !is_large, "%u", records);
+        cr_expect_eq(
+            storage_link_may_close(fixture.link, &members[1], 1), !is_large, "%u", records);
         if (!is_large)
             continue;
-        cr_expect(storage_link_may_close(fixture.link, &steps[2], records), "enough has come");
+        cr_expect(storage_link_may_close(fixture.link, &members[2], records), "enough has come");
         cr_expect_eq(asked_again, 1, "and the first one may go along");
-        storage_link_leave(fixture.link, &steps[1]);
-        cr_expect_not(storage_link_may_close(fixture.link, &steps[1], 1));
+        storage_link_leave(fixture.link, &members[1]);
+        cr_expect_not(storage_link_may_close(fixture.link, &members[1], 1));
         run_us(&fixture, 2000);
         cr_expect_eq(asked_again, 2, "it has waited long enough");
-        cr_expect(storage_link_may_close(fixture.link, &steps[1], 1));
+        cr_expect(storage_link_may_close(fixture.link, &members[1], 1));
         for (unsigned i = 0; i < 3; i++)
-            storage_link_leave(fixture.link, &steps[i]);
+            storage_link_leave(fixture.link, &members[i]);
     }
     log_fixture_close(&fixture);
 }

@@ -5,7 +5,8 @@
 
 #include "base/env_sim/env_sim.h"
 #include "net/rpc_server.h"
-#include "net/storage_client.h"
+#include "net/proto/storage_rpc.h"
+#include "net/rpc_peers.h"
 #include "net/tests/net_fixture.h"
 
 #define WAIT_NS 60000000000ull
@@ -16,7 +17,7 @@ struct client_fixture {
     struct env_sim_world *world;
     struct env *env;
     struct rpc_server *servers[2];
-    struct storage_client *client;
+    struct rpc_peers *client;
     struct tls_context *tls[3]; /* of the servers, ours; NULL: clear */
     struct net_pki pki;
     bool is_done, is_closed;
@@ -75,21 +76,21 @@ static void client_fixture_open(struct client_fixture *fixture, uint64_t seed, b
         rpc_server_handle(fixture->servers[i], STORAGE_READ, UINT32_MAX, on_request, &names[i]);
     }
     fixture->env = env_sim_node_start(env_sim_node_add(fixture->world, "c"));
-    struct storage_client_options options = {
-        .env = fixture->env, .on_state = on_state, .context = fixture
+    struct rpc_peers_options options = {
+        .env = fixture->env, .role = TLS_ROLE_STORAGE, .on_state = on_state, .context = fixture
     };
     const struct net_identity compute = { .role = TLS_ROLE_COMPUTE };
 
     net_uuid(1, options.cluster.bytes);
     if (is_secure)
         options.tls = fixture->tls[2] = net_context(&fixture->pki, fixture->env, &compute);
-    fixture->client = storage_client_create(&options);
+    fixture->client = rpc_peers_create(&options);
 }
 
 /* The servers' connections too, so that what is left is a leak. */
 static void client_fixture_close(struct client_fixture *fixture)
 {
-    storage_client_close(fixture->client, on_closed, fixture);
+    rpc_peers_close(fixture->client, on_closed, fixture);
     cr_assert(env_sim_run_while_not(fixture->world, &fixture->is_closed, WAIT_NS));
     for (unsigned i = 0; i < 2; i++) {
         fixture->is_closed = false;
@@ -111,37 +112,37 @@ static enum status ask(struct client_fixture *fixture, struct uuid node)
         .context = fixture };
 
     fixture->is_done = false;
-    storage_client_call(fixture->client, node, &call);
+    rpc_peers_call(fixture->client, node, &call);
     cr_assert_not(fixture->is_done, "never inside the call");
     cr_assert(env_sim_run_while_not(fixture->world, &fixture->is_done, WAIT_NS));
     return fixture->status;
 }
 
-Test(storage_client, finds_nodes_by_uuid)
+Test(rpc_peers, finds_nodes_by_uuid)
 {
     static struct client_fixture fixture;
     struct env_address a = { .host = "a", .port = 9711 }, b = { .host = "b", .port = 9711 };
 
     client_fixture_open(&fixture, 1, false);
     cr_assert_eq(ask(&fixture, first), STATUS_UNAVAILABLE);
-    storage_client_node(fixture.client, first, &a);
-    storage_client_node(fixture.client, second, &b);
+    rpc_peers_node(fixture.client, first, &a);
+    rpc_peers_node(fixture.client, second, &b);
     cr_assert_eq(ask(&fixture, first), STATUS_OK);
     cr_assert_eq(fixture.answer, 'a');
     cr_assert_eq(ask(&fixture, second), STATUS_OK);
     cr_assert_eq(fixture.answer, 'b');
-    cr_assert(storage_client_is_up(fixture.client, first));
+    cr_assert(rpc_peers_is_up(fixture.client, first));
     cr_assert_eq(fixture.ups, 2);
-    storage_client_node(fixture.client, first, &a); /* the same: nothing happens */
-    cr_assert(storage_client_is_up(fixture.client, first));
-    storage_client_node(fixture.client, first, &b); /* it moved */
+    rpc_peers_node(fixture.client, first, &a); /* the same: nothing happens */
+    cr_assert(rpc_peers_is_up(fixture.client, first));
+    rpc_peers_node(fixture.client, first, &b); /* it moved */
     cr_assert_eq(ask(&fixture, first), STATUS_OK);
     cr_assert_eq(fixture.answer, 'b');
     client_fixture_close(&fixture);
 }
 
 /* The certificate says who is at an address: nobody else is asked, or believed. */
-Test(storage_client, another_nodes_identity)
+Test(rpc_peers, another_nodes_identity)
 {
     static struct client_fixture fixture;
     struct env_address a = { .host = "a", .port = 9711 };
@@ -149,36 +150,35 @@ Test(storage_client, another_nodes_identity)
 
     net_uuid(7, true_one.bytes);
     client_fixture_open(&fixture, 3, true);
-    storage_client_node(fixture.client, first, &a);
+    rpc_peers_node(fixture.client, first, &a);
     cr_assert_eq(ask(&fixture, first), STATUS_UNAVAILABLE, "%s", status_name(fixture.status));
-    cr_assert_not(storage_client_is_up(fixture.client, first));
+    cr_assert_not(rpc_peers_is_up(fixture.client, first));
     cr_assert_eq(fixture.ups, 0);
-    storage_client_node(fixture.client, true_one, &a);
+    rpc_peers_node(fixture.client, true_one, &a);
     cr_assert_eq(ask(&fixture, true_one), STATUS_OK);
     cr_assert_eq(fixture.answer, 'a');
     client_fixture_close(&fixture);
 }
 
 /* One that was removed comes back never: it is remembered, and not tried for ever. */
-Test(storage_client, a_removed_node_is_left_alone)
+Test(rpc_peers, a_removed_node_is_left_alone)
 {
     static struct client_fixture fixture;
     struct env_address a = { .host = "a", .port = 9711 }, nobody = { .host = "a", .port = 1 };
 
     client_fixture_open(&fixture, 4, false);
-    storage_client_node(fixture.client, first, &nobody);
-    storage_client_node(fixture.client, second, &a);
+    rpc_peers_node(fixture.client, first, &nobody);
+    rpc_peers_node(fixture.client, second, &a);
     env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 5000000000u);
     cr_assert_gt(fixture.downs, 3, "it may come back");
-    storage_client_remove(fixture.client, first);
-    storage_client_remove(fixture.client, second); /* by mistake: it is there */
+    rpc_peers_remove(fixture.client, first);
+    rpc_peers_remove(fixture.client, second); /* by mistake: it is there */
     fixture.downs = 0;
     env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 5000000000u);
     cr_assert_eq(fixture.downs, 0);
-    storage_client_node(
-        fixture.client, first, &nobody); /* its row comes again with each snapshot */
-    storage_client_remove(fixture.client, first);
-    cr_assert(storage_client_is_removed(fixture.client, first));
+    rpc_peers_node(fixture.client, first, &nobody); /* its row comes again with each snapshot */
+    rpc_peers_remove(fixture.client, first);
+    cr_assert(rpc_peers_is_removed(fixture.client, first));
     cr_assert_eq(ask(&fixture, first), STATUS_UNAVAILABLE);
     cr_assert_eq(ask(&fixture, second), STATUS_OK);
     cr_assert_eq(fixture.downs, 0);
@@ -186,7 +186,7 @@ Test(storage_client, a_removed_node_is_left_alone)
 }
 
 /* A cancelled call is not called back, known node or not; closing ends what is left. */
-Test(storage_client, cancel_and_close)
+Test(rpc_peers, cancel_and_close)
 {
     static struct client_fixture fixture;
     struct env_address a = { .host = "a", .port = 9711 };
@@ -194,16 +194,16 @@ Test(storage_client, cancel_and_close)
     struct rpc_call unknown = known, left = known;
 
     client_fixture_open(&fixture, 2, false);
-    storage_client_node(fixture.client, first, &a);
+    rpc_peers_node(fixture.client, first, &a);
     known.deadline_ns = unknown.deadline_ns = left.deadline_ns =
         env_now_ns(fixture.env) + 2000000000u;
-    storage_client_call(fixture.client, first, &known);
-    storage_client_call(fixture.client, second, &unknown);
-    storage_client_cancel(fixture.client, first, &known);
-    storage_client_cancel(fixture.client, second, &unknown);
+    rpc_peers_call(fixture.client, first, &known);
+    rpc_peers_call(fixture.client, second, &unknown);
+    rpc_peers_cancel(fixture.client, &known);
+    rpc_peers_cancel(fixture.client, &unknown);
     env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 100000000u);
     cr_assert_not(fixture.is_done);
-    storage_client_call(fixture.client, second, &left);
+    rpc_peers_call(fixture.client, second, &left);
     client_fixture_close(&fixture);
     cr_assert(fixture.is_done);
 }
