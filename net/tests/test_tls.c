@@ -157,6 +157,37 @@ Test(tls, alpn_without_h2)
     duo_close(&duo);
 }
 
+/* What a server first says to a client that offers TLS 1.2 and no more. */
+static size_t answer_to_1_2(const struct net_identity *server, uint8_t *bytes, size_t bytes_max)
+{
+    struct net_identity client = { .is_public_client = true };
+    struct duo duo = { .server_done = false };
+
+    duo_open(&duo, server, &client);
+    cr_assert_eq(tls_handshake(duo.client, &duo.client_done), STATUS_OK);
+    size_t size = tls_take_cipher(duo.client, bytes, bytes_max);
+    /* The extension supported_versions: 1.3 and 1.2 become 1.2 twice. */
+    bytes[find(bytes, size, BYTES_LITERAL("\x00\x2b\x00\x05\x04\x03\x04\x03\x03")) + 6] = 3;
+    cr_assert_eq(tls_feed_cipher(duo.server, bytes_make(bytes, size)), STATUS_OK);
+    enum status status = tls_handshake(duo.server, &duo.server_done);
+    size = tls_take_cipher(duo.server, bytes, bytes_max);
+    cr_assert_eq(status == STATUS_OK, bytes[0] == 0x16, "an error, or the handshake goes on");
+    duo_close(&duo);
+    return size;
+}
+
+/* The public port goes on with the handshake; a node says protocol_version (70). */
+Test(tls, version_1_2_is_for_the_public_port_alone)
+{
+    struct net_identity port = { .is_public_port = true }, node = { .role = TLS_ROLE_META };
+    uint8_t bytes[4096];
+
+    cr_assert_gt(answer_to_1_2(&port, bytes, sizeof(bytes)), 7);
+    cr_assert_arr_eq(bytes, "\x16\x03\x03", 3);
+    cr_assert_eq(answer_to_1_2(&node, bytes, sizeof(bytes)), 7);
+    cr_assert_arr_eq(bytes, "\x15\x03\x03\x00\x02\x02\x46", 7);
+}
+
 /* ---- time -------------------------------------------------------------------------------------
  */
 

@@ -181,6 +181,27 @@ Test(shard, before_serving_and_after_the_end_nothing_happened)
     scene_close(&scene);
 }
 
+Test(shard, one_copy_of_three_is_not_durable)
+{
+    for (uint8_t alone = 0; alone < 3; alone++) {
+        struct scene scene;
+        struct one_send one;
+
+        scene_open(&scene, 50u + alone, 3);
+        start_node(&scene);
+        until_serving(&scene);
+        for (uint8_t node = 0; node < 3; node++)
+            scene.fake->is_node_down[node] = node != alone;
+        send_one(&scene, &one);
+        run_ms(&scene, 2000);
+        cr_assert_not(one.is_done, "answered with replica %u alone", alone);
+        scene.fake->is_node_down[(alone + 1) % 3] = false;
+        cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
+        cr_expect_eq(one.op.head.status, STATUS_OK);
+        scene_close(&scene);
+    }
+}
+
 static const struct {
     const char *name;
     enum status append;
