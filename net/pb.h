@@ -1,4 +1,4 @@
-/* protobuf-c with a request's arena. `*.pb-c.h` of net/pb/rocketmq (package apache.rocketmq.v2) is
+/* protobuf-c with a request's arena. `*.pb-c.h` of net/pb/apache (package apache.rocketmq.v2) is
  * generated into the build tree; only compute/gateway/grpc_*.c, tools and tests include it. */
 #pragma once
 

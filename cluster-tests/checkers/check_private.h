@@ -35,7 +35,7 @@ void check_range(const struct check_list *list, int (*compare)(check_ref, check_
     size_t *first, size_t *end);
 int check_compare_value(check_ref a, check_ref b); /* value only */
 bool check_is_dead_topic(const struct check *check, uint32_t topic, uint32_t *group);
-/* Answered ok, or outcome unknown and seen by somebody until then. */
+/* Answered ok, or uncertain and seen by somebody until then. */
 bool check_is_promised(const struct check *check, check_ref send, uint64_t until_us);
 /* Until when what is seen has to be done in a group that was drained. */
 uint64_t check_drained_us(check_ref group);

@@ -45,7 +45,7 @@ static void add(struct history *history, const char *path)
 
 static int print(const struct check_report *report, uint64_t proof)
 {
-    printf("sends=%llu ok=%llu uncertainty=%llu failed=%llu got=%llu again=%llu acked=%llu "
+    printf("sends=%llu ok=%llu uncertain=%llu failed=%llu got=%llu again=%llu acked=%llu "
            "stored=%llu "
            "dead=%llu breaches=%llu\n",
         (unsigned long long)report->sends, (unsigned long long)report->sends_ok,

@@ -43,7 +43,7 @@ uint64_t sim_client_hash(struct bytes message_id, struct bytes body)
     return checksum_xxh3_seeded(body, checksum_xxh64(message_id));
 }
 
-/* 40x: refused, nothing happened. 50001 says so in words. 40800, 50002, 504xx: uncertainty. */
+/* 40x: refused, nothing happened. 50001 says so in words. 40800, 50002, 504xx: uncertain. */
 enum history_outcome sim_client_outcome(int code, bool is_answered)
 {
     if (!is_answered || code == 0)

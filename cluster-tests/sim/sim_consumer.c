@@ -255,8 +255,7 @@ static void answer_on_end(struct grpc_client_call *call, int code, struct bytes 
     event->outcome = (uint8_t)outcome;
     event->completed_us = sim_client_now_us(clients);
     event->code = (uint32_t)(process->code != 0 ? process->code : code);
-    if (event->kind == HISTORY_ACK &&
-        outcome != HISTORY_FAIL) { /* outcome unknown: nobody need come */
+    if (event->kind == HISTORY_ACK && outcome != HISTORY_FAIL) { /* uncertain: nobody need come */
         clients->acks_ok += outcome == HISTORY_OK;
         sim_client_done(process, event->value);
     }

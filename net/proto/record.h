@@ -232,7 +232,7 @@ struct record_checkpoint {
     uint64_t trim;
     uint64_t message_count;
     uint64_t delivery_count;
-    struct bytes ids;   /* what shard_ids.h encodes; empty: version 1 */
+    struct bytes ids;   /* what sent_ids.h encodes; empty: version 1 */
     struct bytes meter; /* what meter.h encodes; empty: before version 3 */
     /* PART: all objects from the end of the part before up to this key, which is not in it */
     struct topic_id topic;

@@ -95,7 +95,7 @@ static void print_table(struct dump *dump, const struct journal_entry *entry)
 
     if (journal_rows_table_decode(&in, &table) != STATUS_OK)
         return;
-    /* doubt is the former name of unverified. */
+    /* "doubt" is the former name of unverified. */
     (void)fprintf(dump->out, "  TABLE volumes=%u fences=%u segments=%u doubt=%d unverified=%d\n",
         table.volume_count, table.fence_count, table.segment_count, table.is_unverified,
         table.is_unverified);

@@ -290,7 +290,7 @@ static void hole(struct bench *b)
     drop(b, HISTORY_GOT, 26);
 }
 
-static void against_time(struct bench *b) /* outcome unknown, asked last, and stands first */
+static void against_time(struct bench *b) /* uncertain, asked last, and stands first */
 {
     struct history_event *e = find(b, HISTORY_SEND, UNCERTAIN, 0);
 
@@ -410,7 +410,7 @@ static void retry_other_offset(struct bench *b)
 static void dead_too_soon(struct bench *b)
 {
     find(b, HISTORY_GOT, DEAD, 2)->attempt = find(b, HISTORY_GOT, DEAD, 2)->told = 2;
-    drop(b, HISTORY_RECEIVE, 0); /* no uncertainty may explain it */
+    drop(b, HISTORY_RECEIVE, 0); /* no uncertain call may explain it */
     find(b, HISTORY_GOT, DEAD, 1)->attempt = find(b, HISTORY_GOT, DEAD, 1)->told = 1;
 }
 

@@ -1,7 +1,7 @@
 /* Goal: a send of unknown outcome whose message was seen is promised as one that was answered: to a
  * group that never got it (C3), to one that lost it after its last attempt (C12), and as the
  * message that a dead letter was made of (C1). What was first seen after a group had been found
- * drained may be hidden there still. A change of the invisible time outcome unknown may take effect
+ * drained may be hidden there still. An uncertain change of the invisible time may take effect
  * after a later one. Method: histories of one message. */
 #include "cluster-tests/checkers/check.h"
 
