@@ -7,32 +7,28 @@
 #include "compute/compute_node.h"
 
 #include "base/assert.h"
-#include "base/list.h"
 #include "base/text.h"
 #include "compute/admission.h"
-#include "compute/consume.h"
+#include "compute/gateway/receive.h"
+#include "compute/forget.h"
 #include "compute/gateway/grpc_gateway.h"
 #include "compute/gateway/port.h"
+#include "compute/group_start.h"
 #include "compute/membership.h"
 #include "compute/metering.h"
 #include "compute/ownership.h"
-#include "compute/router/forward.h"
-#include "compute/router/forward_service.h"
-#include "compute/group_start.h"
-#include "compute/forget.h"
 #include "compute/renewal.h"
-#include "compute/sleeping.h"
+#include "compute/router/forward_service.h"
+#include "compute/router/router.h"
 #include "compute/shard/log/storage_link.h"
+#include "compute/sleeping.h"
 #include "net/http_admin.h"
 #include "net/meta_client.h"
 #include "net/rpc_peers.h"
 #include "net/tls_context.h"
 
-#define COMPUTE_LOOK_MS   30 /* how long a view that is behind is believed */
 #define COMPUTE_SWEEP_MS  5000
 #define COMPUTE_LINGER_MS 1000
-
-static void compute_wake_waits(struct compute_node *node, enum status status);
 
 /* ---- stop ------------------------------------------------------------------------------------ */
 
@@ -120,7 +116,7 @@ void compute_node_stop_for(struct compute_node *node, enum status reason, const 
     forget_stop(node->forget);
     metering_stop(node->metering);
     sleeping_stop(node->sleeping);
-    compute_wake_waits(node, STATUS_CANCELLED);
+    router_wake(node, STATUS_CANCELLED);
     ownership_stop(node->ownership, compute_on_released, node);
 }
 
@@ -162,53 +158,7 @@ void compute_node_destroy(struct compute_node *node)
     mem_free(env->mem, node);
 }
 
-/* ---- held requests --------------------------------------------------------------------------- */
-
-static void wait_finish(struct compute_wait *wait, enum status status)
-{
-    DL_DELETE(wait->node->waits, wait);
-    env_timer_stop(wait->node->env, &wait->timer);
-    wait->status = status;
-    wait->done(wait);
-}
-
-static void wait_on_timer(struct env_timer *timer)
-{
-    wait_finish(CONTAINER_OF(timer, struct compute_wait, timer), STATUS_TIMEOUT);
-}
-
-void compute_node_wait(struct compute_node *node, struct compute_wait *wait)
-{
-    wait->node = node;
-    memset(&wait->timer, 0, sizeof(wait->timer));
-    DL_APPEND(node->waits, wait);
-    env_timer_start(node->env, &wait->timer, wait->until_ns, wait_on_timer);
-}
-
-uint64_t compute_node_soon_ns(const struct compute_node *node)
-{
-    return env_now_ns(node->env) + COMPUTE_LOOK_MS * 1000000u;
-}
-
-void compute_node_wait_cancel(struct compute_wait *wait)
-{
-    DL_DELETE(wait->node->waits, wait);
-    env_timer_stop(wait->node->env, &wait->timer);
-}
-
-/* Each of those that wait now, once: who waits again is behind them. */
-static void compute_wake_waits(struct compute_node *node, enum status status)
-{
-    struct compute_wait *wait;
-    uint32_t count = 0;
-
-    DL_FOREACH(node->waits, wait)
-    {
-        count++;
-    }
-    for (; count > 0 && node->waits != NULL; count--)
-        wait_finish(node->waits, status);
-}
+/* ---- what the view tells --------------------------------------------------------------------- */
 
 void compute_node_shard_serving(struct compute_node *node)
 {
@@ -216,27 +166,9 @@ void compute_node_shard_serving(struct compute_node *node)
         node->is_announced = true;
         node->on_serving(node);
     }
-    compute_wake_waits(node, STATUS_OK);
-    consume_look_again(node, (struct topic_id){ 0 });
+    router_wake(node, STATUS_OK);
+    receive_look_again(node, (struct topic_id){ 0 });
 }
-
-static void compute_on_look_again(struct env_req *req)
-{
-    struct compute_node *node = CONTAINER_OF(req, struct compute_node, look_again);
-
-    node->is_looking = false;
-    compute_wake_waits(node, STATUS_OK);
-}
-
-void compute_node_look_again(struct compute_node *node)
-{
-    if (node->is_looking || node->waits == NULL)
-        return;
-    node->is_looking = true;
-    env_defer(node->env, &node->look_again, compute_on_look_again);
-}
-
-/* ---- what the view tells --------------------------------------------------------------------- */
 
 static void compute_on_shard(const struct view_shard *shard, void *context)
 {
@@ -245,7 +177,7 @@ static void compute_on_shard(const struct view_shard *shard, void *context)
     if (node->is_registered && membership_has_time(node->membership))
         ownership_on_shard(node->ownership, shard);
     forward_on_shard(node->forwarder, shard);
-    compute_node_look_again(node);
+    router_wake_soon(node);
 }
 
 static void compute_on_node(const struct view_node *row, void *context)
@@ -255,7 +187,7 @@ static void compute_on_node(const struct view_node *row, void *context)
 
     forward_on_node(node->forwarder, row);
     if (row->role == META_ROLE_COMPUTE)
-        compute_node_look_again(node);
+        router_wake_soon(node);
     if (row->role != META_ROLE_STORAGE || node->storage == NULL)
         return;
     if (text_parse_address(bytes_from_text(row->rpc), address.host, sizeof(address.host),
@@ -281,7 +213,7 @@ static void compute_on_shard_gone(const struct view_shard *shard, void *context)
     const struct view_shard unwanted = { .row = { .id = shard->row.id } };
 
     ownership_on_shard(node->ownership, &unwanted);
-    compute_node_look_again(node);
+    router_wake_soon(node);
 }
 
 static void compute_on_instance_gone(const struct view_instance *instance, void *context)
@@ -302,7 +234,7 @@ static void compute_on_user(struct user_id user, void *context)
 /* Polls wait at the shards where their topic had queues. */
 static void compute_on_queues(struct topic_id topic, void *context)
 {
-    consume_look_again((struct compute_node *)context, topic);
+    receive_look_again((struct compute_node *)context, topic);
 }
 
 static void compute_on_ready(void *context)
@@ -571,8 +503,8 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
     node->tls_public = options->tls_public;
     node->on_serving = options->on_serving;
     node->on_stopped = options->on_stopped;
-    for (uint32_t i = 0; i < CONSUME_TURNS; i++)
-        node->consume_turns[i] = (uint32_t)env_random(env);
+    for (uint32_t i = 0; i < COMPUTE_POLL_TURNS; i++)
+        node->poll_turns[i] = (uint32_t)env_random(env);
     arrivals_init(&node->arrivals, env);
     (void)text_format(node->http_address, sizeof(node->http_address), "%.*s", ENV_HOST_BYTES_MAX,
         node->config->http);

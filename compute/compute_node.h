@@ -11,7 +11,7 @@
 #include "compute/session.h"
 #include "compute/shard/shard.h"
 
-#define CONSUME_TURNS 64u
+#define COMPUTE_POLL_TURNS 64u
 /* Counts that only have to keep tenants apart are kept by instance id modulo this. */
 #define COMPUTE_TENANT_SLOTS 1024u
 
@@ -20,8 +20,8 @@
 #include "base/config_table.h"
 
 struct admission;
-struct consume;
-struct compute_wait;
+struct receive_op;
+struct router_wait;
 struct grpc_gateway;
 struct port;
 struct http_admin;
@@ -80,19 +80,22 @@ struct compute_node {
      * named in a client's configuration is asked for ever. */
     uint64_t used_ns;
 
-    /* private to produce.c and consume.c */
-    uint32_t consume_turns[CONSUME_TURNS]; /* consume.c: by group and topic */
-    struct consume *parked;
-    uint32_t rest_counts[COMPUTE_TENANT_SLOTS]; /* rest.c */
-    struct compute_wait *waits;
+    /* private to gateway/receive.c and gateway/throttled.c */
+    uint32_t poll_turns[COMPUTE_POLL_TURNS]; /* by group and topic */
+    struct receive_op *parked;
+    uint32_t backoff_counts[COMPUTE_TENANT_SLOTS];
+
+    /* private to router.c */
+    struct router_wait *waits;
+    struct env_req wake;
+    bool is_waking;
 
     /* private to compute_node.c */
     struct cluster_view_handlers handlers;
     void (*on_serving)(struct compute_node *node);
     void (*on_stopped)(struct compute_node *node, enum status reason, const char *text);
     struct env_timer sweep_timer;
-    struct env_req deferred, look_again;
-    bool is_looking;
+    struct env_req deferred;
     bool is_registered, is_announced, is_stopping;
     enum status stop_reason;
     char stop_text[256];
@@ -120,26 +123,5 @@ void compute_node_registered(struct compute_node *node); /* membership.c: shards
 /* After on_stopped returned. */
 void compute_node_destroy(struct compute_node *node);
 
-/* A request whose shard does not serve at this moment is held, not failed: fires when some shard
- * began to serve or the view of shards and nodes changed (look again), or at until_ns. From the
- * loop, never inside submit. */
-struct compute_wait {
-    uint64_t until_ns;                       /* in */
-    void (*done)(struct compute_wait *wait); /* in */
-    void *context;                           /* in */
-    enum status status;                      /* out: OK, TIMEOUT, CANCELLED (the node stops) */
-
-    /* private */
-    struct compute_node *node;
-    struct compute_wait *prev, *next;
-    struct env_timer timer;
-};
-void compute_node_wait(struct compute_node *node, struct compute_wait *wait);
-/* When to look again after an answer that the view did not foresee. */
-uint64_t compute_node_soon_ns(const struct compute_node *node);
-/* No callback will come. */
-void compute_node_wait_cancel(struct compute_wait *wait);
 /* A shard began to serve: parked polls and held requests look again. */
 void compute_node_shard_serving(struct compute_node *node);
-/* ... and so they do when shards or nodes changed: in the next turn, once for all changes. */
-void compute_node_look_again(struct compute_node *node);

@@ -39,6 +39,7 @@ struct grpc_method {
     void (*on_open)(struct grpc_call *call, void *context);
     /* BIDI: the client half-closed. NULL: the server finishes with OK. */
     void (*on_half_close)(struct grpc_call *call, void *context);
+    const void *data; /* the handler's own */
 };
 
 struct grpc_call {

@@ -1,6 +1,6 @@
 /* A workload for `instructions`: from the bytes of a SendMessage request to its record in the open
  * block. A producer speaks gRPC to a simulated cluster, one message a request as the official
- * clients do. Counted is what the compute node does inside grpc_send_on_message(), without
+ * clients do. Counted is what the compute node does inside grpc_op_on_message(), without
  * access_authenticate(): protobuf, the gateway's checks and conversion, the way to the shard, and
  * its core. HTTP/2 comes before that; compression, storage and the answer come in later turns. */
 #include <stdio.h>

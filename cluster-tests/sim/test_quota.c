@@ -9,9 +9,9 @@
 #include "base/window.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "cluster-tests/sim/sim_threshold.h"
-#include "compute/consume.h"
+#include "compute/gateway/receive.h"
 #include "compute/ownership.h"
-#include "compute/produce.h"
+#include "compute/gateway/send.h"
 
 #define MS          UINT64_C(1000000)
 #define SHARD_COUNT 16u
@@ -25,7 +25,7 @@ struct send {
     struct rig *rig;
     struct compute_node *node;
     struct env_timer timer;
-    struct produce produce;
+    struct send_op produce;
     struct record_message message;
     char id[20];
     struct send *next;
@@ -35,7 +35,7 @@ struct consumer {
     struct rig *rig;
     struct compute_node *node;
     struct env_timer timer;
-    struct consume consume;
+    struct receive_op consume;
 };
 
 struct rig {
@@ -156,7 +156,7 @@ static void kill_for_good(struct sim_node *node)
 
 /* ---- clients --------------------------------------------------------------------------------- */
 
-static void send_on_done(struct produce *produce)
+static void send_on_done(struct send_op *produce)
 {
     struct rig *rig = ((struct send *)produce->context)->rig;
 
@@ -168,14 +168,14 @@ static void send_on_timer(struct env_timer *timer)
 {
     struct send *send = CONTAINER_OF(timer, struct send, timer);
 
-    send->produce = (struct produce){ .instance = send->rig->op.instance,
+    send->produce = (struct send_op){ .instance = send->rig->op.instance,
         .topic = { send->rig->op.topics[0].id },
         .messages = &send->message,
         .message_count = 1,
         .deadline_ns = env_now_ns(send->node->env) + PATIENCE_MS * MS,
         .done = send_on_done,
         .context = send };
-    produce_submit(send->node, &send->produce);
+    send_submit(send->node, &send->produce);
 }
 
 /* It begins in the node's next turn. */
@@ -210,7 +210,7 @@ static void offer(struct rig *rig, uint64_t tps, uint32_t units, uint64_t ms)
 static void consumer_on_timer(struct env_timer *timer);
 
 /* Nothing is acknowledged: a test is over before a message is visible again. */
-static void consumer_on_done(struct consume *consume)
+static void consumer_on_done(struct receive_op *consume)
 {
     struct consumer *consumer = (struct consumer *)consume->context;
 
@@ -225,7 +225,7 @@ static void consumer_on_timer(struct env_timer *timer)
     struct consumer *consumer = CONTAINER_OF(timer, struct consumer, timer);
     const struct sim_operator *op = &consumer->rig->op;
 
-    consumer->consume = (struct consume){ .instance = op->instance,
+    consumer->consume = (struct receive_op){ .instance = op->instance,
         .topic = { op->topics[0].id },
         .group = { op->groups[0].id },
         .message_max = 16,
@@ -233,7 +233,7 @@ static void consumer_on_timer(struct env_timer *timer)
         .poll_until_ns = env_now_ns(consumer->node->env) + 2000 * MS,
         .done = consumer_on_done,
         .context = consumer };
-    consume_submit(consumer->node, &consumer->consume);
+    receive_submit(consumer->node, &consumer->consume);
 }
 
 static void consume_everywhere(struct rig *rig)

@@ -6,6 +6,12 @@
 
 #include "base/status.h"
 
+/* Names of generated code, short enough to read; usable where a *.pb-c.h was included. */
+#define PB(name)            struct Apache__Rocketmq__V2__##name
+#define PB_ENUM(name)       APACHE__ROCKETMQ__V2__##name
+#define PB_INIT(name)       APACHE__ROCKETMQ__V2__##name##__INIT
+#define PB_DESCRIPTOR(name) (&apache__rocketmq__v2__##name##__descriptor)
+
 #define REFUSAL_TEXT_BYTES 448
 
 /* The protocol's codes that this gateway gives. */

@@ -11,39 +11,34 @@
 #define CHECK_INVISIBLE_MS_MIN    10000
 #define CHECK_INVISIBLE_MS_MAX    (12u * 3600 * 1000)
 
-struct Apache__Rocketmq__V2__Resource;
-struct Apache__Rocketmq__V2__Message;
-struct Apache__Rocketmq__V2__MessageQueue;
-struct Apache__Rocketmq__V2__SendMessageRequest;
-struct Apache__Rocketmq__V2__FilterExpression;
-struct Apache__Rocketmq__V2__Settings;
+PB(Resource);
+PB(Message);
+PB(MessageQueue);
+PB(SendMessageRequest);
+PB(FilterExpression);
+PB(Settings);
 struct Google__Protobuf__Duration;
 
 /* Resources may be absent (NULL). */
-MUST_USE bool grpc_check_topic(
-    const struct Apache__Rocketmq__V2__Resource *topic, struct refusal *out);
-MUST_USE bool grpc_check_send_topic(
-    const struct Apache__Rocketmq__V2__Resource *topic, struct refusal *out);
-MUST_USE bool grpc_check_group(
-    const struct Apache__Rocketmq__V2__Resource *group, struct refusal *out);
+MUST_USE bool grpc_check_topic(const PB(Resource) * topic, struct refusal *out);
+MUST_USE bool grpc_check_send_topic(const PB(Resource) * topic, struct refusal *out);
+MUST_USE bool grpc_check_group(const PB(Resource) * group, struct refusal *out);
 /* "<instance>-s<k>" names shard k; anything else names none: UINT32_MAX. */
-uint32_t grpc_check_shard_number(const struct Apache__Rocketmq__V2__MessageQueue *queue);
+uint32_t grpc_check_shard_number(const PB(MessageQueue) * queue);
 /* A whole SendMessage; the refusal is the first fault that was found. */
-MUST_USE bool grpc_check_message_send(
-    const struct Apache__Rocketmq__V2__SendMessageRequest *request, struct refusal *out);
+MUST_USE bool grpc_check_message_send(const PB(SendMessageRequest) * request, struct refusal *out);
 /* The type that a message's properties give it; a number of the protocol. */
-int grpc_check_message_type(const struct Apache__Rocketmq__V2__Message *message);
+int grpc_check_message_type(const PB(Message) * message);
 const char *grpc_check_message_type_name(int type);
 /* Tags that match; *count 0: all. The tags point into the expression. NULL filter: all. */
-MUST_USE bool grpc_check_filter(const struct Apache__Rocketmq__V2__FilterExpression *filter,
-    struct arena *arena, struct bytes **tags, uint32_t *count, struct refusal *out);
+MUST_USE bool grpc_check_filter(const PB(FilterExpression) * filter, struct arena *arena,
+    struct bytes **tags, uint32_t *count, struct refusal *out);
 /* At least `low_ms`, at most 12 h; NULL is refused. Fractions of a millisecond are rounded up. */
 MUST_USE bool grpc_check_invisible(const struct Google__Protobuf__Duration *duration,
     uint64_t low_ms, uint64_t *out_ms, struct refusal *out);
 /* 0 for NULL and for what is negative; saturates. */
 uint64_t grpc_check_duration_ms(const struct Google__Protobuf__Duration *duration);
 /* What a client says of itself on Telemetry: what it is, then all the rest. */
-MUST_USE bool grpc_check_client(
-    const struct Apache__Rocketmq__V2__Settings *settings, struct refusal *out);
-MUST_USE bool grpc_check_settings(const struct Apache__Rocketmq__V2__Settings *settings,
-    struct arena *arena, struct refusal *out);
+MUST_USE bool grpc_check_client(const PB(Settings) * settings, struct refusal *out);
+MUST_USE bool grpc_check_settings(
+    const PB(Settings) * settings, struct arena *arena, struct refusal *out);

@@ -7,38 +7,29 @@
 #include "net/proto/limits.h"
 
 #define SERVICE "/apache.rocketmq.v2.MessagingService/"
+#define METHOD(name, call_kind, rpc)                                                               \
+    .path = SERVICE name, .kind = (call_kind), .on_message = grpc_op_on_message, .data = &(rpc)
 
 static const struct grpc_method gateway_methods[] = {
-    { .path = SERVICE "SendMessage", .kind = GRPC_UNARY, .on_message = grpc_send_on_message },
-    { .path = SERVICE "ReceiveMessage",
-        .kind = GRPC_SERVER_STREAM,
-        .on_message = grpc_receive_on_message },
-    { .path = SERVICE "AckMessage", .kind = GRPC_UNARY, .on_message = grpc_ack_on_message },
-    { .path = SERVICE "ChangeInvisibleDuration",
-        .kind = GRPC_UNARY,
-        .on_message = grpc_ack_on_invisible },
-    { .path = SERVICE "ForwardMessageToDeadLetterQueue",
-        .kind = GRPC_UNARY,
-        .on_message = grpc_ack_on_dead },
-    { .path = SERVICE "QueryOffset", .kind = GRPC_UNARY, .on_message = grpc_offset_on_query },
-    { .path = SERVICE "GetOffset", .kind = GRPC_UNARY, .on_message = grpc_offset_on_get },
-    { .path = SERVICE "UpdateOffset", .kind = GRPC_UNARY, .on_message = grpc_offset_on_update },
-    { .path = SERVICE "PullMessage",
-        .kind = GRPC_SERVER_STREAM,
-        .on_message = grpc_pull_on_message },
-    { .path = SERVICE "Heartbeat", .kind = GRPC_UNARY, .on_message = grpc_session_on_heartbeat },
-    { .path = SERVICE "QueryRoute", .kind = GRPC_UNARY, .on_message = grpc_route_on_query },
-    { .path = SERVICE "QueryAssignment",
-        .kind = GRPC_UNARY,
-        .on_message = grpc_route_on_assignment },
-    { .path = SERVICE "NotifyClientTermination",
-        .kind = GRPC_UNARY,
-        .on_message = grpc_session_on_goodbye },
+    { METHOD("SendMessage", GRPC_UNARY, send_rpc) },
+    { METHOD("ReceiveMessage", GRPC_SERVER_STREAM, receive_rpc) },
+    { METHOD("AckMessage", GRPC_UNARY, grpc_ack_rpc) },
+    { METHOD("ChangeInvisibleDuration", GRPC_UNARY, grpc_ack_invisible_rpc) },
+    { METHOD("ForwardMessageToDeadLetterQueue", GRPC_UNARY, grpc_ack_dead_rpc) },
+    { METHOD("QueryOffset", GRPC_UNARY, grpc_queue_query_rpc) },
+    { METHOD("GetOffset", GRPC_UNARY, grpc_queue_get_rpc) },
+    { METHOD("UpdateOffset", GRPC_UNARY, grpc_queue_update_rpc) },
+    { METHOD("PullMessage", GRPC_SERVER_STREAM, grpc_queue_pull_rpc) },
+    { METHOD("Heartbeat", GRPC_UNARY, grpc_session_heartbeat_rpc) },
+    { METHOD("QueryRoute", GRPC_UNARY, grpc_route_rpc) },
+    { METHOD("QueryAssignment", GRPC_UNARY, grpc_route_assignment_rpc) },
+    { METHOD("NotifyClientTermination", GRPC_UNARY, grpc_session_goodbye_rpc) },
     { .path = SERVICE "Telemetry",
         .kind = GRPC_BIDI,
         .on_message = grpc_session_on_message,
-        .on_open = grpc_session_on_open,
-        .on_half_close = grpc_session_on_half_close },
+        .on_open = grpc_op_on_open,
+        .on_half_close = grpc_session_on_half_close,
+        .data = &grpc_session_telemetry_rpc },
 };
 
 struct grpc_gateway *grpc_gateway_create(struct compute_node *node)
@@ -57,13 +48,6 @@ struct grpc_gateway *grpc_gateway_create(struct compute_node *node)
     gateway->op_count_max = GATEWAY_OPS_MAX;
     gateway->server = grpc_server_create(&options);
     return gateway;
-}
-
-void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
-    void (*closed)(void *context), void *context)
-{
-    ASSERT(!gateway->is_stopping); /* the port takes no more before the gateway stops */
-    grpc_op_accept(gateway, conn, received, closed, context);
 }
 
 bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host)
@@ -101,9 +85,10 @@ void grpc_gateway_stop(
     gateway->is_stopping = true;
     gateway->done = done;
     gateway->done_context = context;
-    grpc_receive_stop(gateway);
-    grpc_pull_stop(gateway);
-    grpc_session_stop(gateway);
+    for (struct grpc_op *op = gateway->ops; op != NULL; op = op->next) {
+        if (op->rpc->stop != NULL)
+            op->rpc->stop(op);
+    }
     grpc_server_close(gateway->server, linger_ms, gateway_on_server_closed, gateway);
 }
 
@@ -146,6 +131,6 @@ void grpc_gateway_destroy(struct grpc_gateway *gateway)
     ASSERT(gateway->given_count == 0);
     ASSERT(gateway->tenants == NULL);
     grpc_op_drop_spares(gateway);
-    mem_free(gateway->env->mem, gateway->again);
+    mem_free(gateway->env->mem, gateway->repeats);
     mem_free(gateway->env->mem, gateway);
 }

@@ -6,18 +6,20 @@
  *   SENDING --call ends well--> ARRIVING --PING answered--> gone
  *      |                           |
  *      +--it does not, or messages are missing--> LOST --told to the owner--> gone
- *                                  +--no answer for a third of the invisible time, or the
- * connection ended--> LOST
+ *                                  +--no answer for a third of the invisible time,
+ *                                     or the connection ended--> LOST
  *
  * What a node had sent when it was killed is not known to anybody: owners renew only what is known
  * to have arrived (arrivals.h). */
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/consume.h"
+#include "compute/gateway/receive.h"
 #include "compute/gateway/grpc_private.h"
 
 #define GIVEN_AGAIN_MS  1000 /* the owner did not take it: it is asked again */
 #define GIVEN_TRIES_MAX 60
+#define HELD_MAX        2048 /* twice what a C# push consumer wants to have */
+#define HELD_MS         600000
 
 /* One message on its way back. */
 struct given_return {
@@ -133,7 +135,7 @@ static void given_uncount(struct grpc_given *given)
         given->gateway->node->sessions, given->instance, bytes_from_text(given->client_id));
 
     if (session != NULL && session->number == given->session_number)
-        grpc_receive_settled(session, given->count);
+        grpc_given_uncount(session, given->count);
 }
 
 static void given_try(struct grpc_given *given)
@@ -177,21 +179,21 @@ static void given_on_arrival(struct grpc_arrival *arrival, bool has_arrived)
         given_try(given);
 }
 
-struct grpc_given *grpc_given_create(struct grpc_op *op, struct consume *consume)
+struct grpc_given *grpc_given_create(struct grpc_op *op, struct receive_op *poll)
 {
     struct grpc_gateway *gateway = op->gateway;
     struct grpc_given *given = (struct grpc_given *)mem_alloc(
-        gateway->env->mem, sizeof(*given) + consume->message_count * sizeof(given->messages[0]));
+        gateway->env->mem, sizeof(*given) + poll->message_count * sizeof(given->messages[0]));
 
-    uint64_t due_ms = cluster_view_time_ms(op->node->view) + consume->invisible_ms;
+    uint64_t due_ms = cluster_view_time_ms(op->node->view) + poll->invisible_ms;
     given->gateway = gateway;
-    given->shard = consume->shard;
-    given->group = consume->group;
-    given->topic = consume->topic;
-    given->wait_ms = consume->invisible_ms / 3;
-    given->count = consume->message_count;
+    given->shard = poll->shard;
+    given->group = poll->group;
+    given->topic = poll->topic;
+    given->wait_ms = poll->invisible_ms / 3;
+    given->count = poll->message_count;
     for (uint32_t i = 0; i < given->count; i++) {
-        const struct record_message *message = &consume->messages[i];
+        const struct record_message *message = &poll->messages[i];
 
         given->messages[i] = (struct given_message){ .queue = message->queue,
             .attempt = message->attempt,
@@ -199,18 +201,21 @@ struct grpc_given *grpc_given_create(struct grpc_op *op, struct consume *consume
             /* Nobody failed on it: it does not wait as long as after a failure. */
             .visible_at_ms = u64_min(message->invisible_until_ms, due_ms) };
     }
-    arrivals_move(&gateway->node->arrivals, &consume->taken, &given->receive);
+    arrivals_move(&gateway->node->arrivals, &poll->taken, &given->receive);
     gateway->given_count++;
     return given;
 }
 
-void grpc_given_is_whole(struct grpc_given *given)
+void grpc_given_sent(struct grpc_op *op)
 {
-    given->is_whole = true;
-}
+    struct grpc_given *given = op->given;
+    struct session *session =
+        session_find(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
 
-void grpc_given_is_counted(struct grpc_given *given, const struct session *session)
-{
+    given->is_whole = true;
+    if (session == NULL)
+        return;
+    session->held_count += given->count;
     given->instance = session->instance;
     memcpy(given->client_id, session->client_id, sizeof(given->client_id));
     given->session_number = session->number;
@@ -226,4 +231,32 @@ void grpc_given_end(struct grpc_given *given, struct grpc_call *call, enum statu
     given->is_awaited = true;
     given->arrival.done = given_on_arrival;
     grpc_call_await_arrival(call, &given->arrival);
+}
+
+/* ---- how many messages a client has ---------------------------------------------------------- */
+
+/* A C# push consumer makes its queues anew every 5 s,
+ * and each counts only what came through itself: from a backlog it takes some 1,000 messages every
+ * time, however slow it is, and other consumers get none. So they are counted here. What never
+ * comes back here is forgotten, a half every ten minutes. Behind an access point acknowledgements
+ * may go to another node: nothing is counted. */
+uint64_t grpc_given_allowance(struct grpc_op *op, struct session *session)
+{
+    const struct view_instance *instance =
+        cluster_view_instance(op->node->view, op->grant.instance);
+    uint64_t now_ns = env_now_ns(op->gateway->env);
+
+    if (op->language != CLIENT_DOTNET || session->kind != SESSION_PUSH || instance == NULL ||
+        instance->route == META_ROUTE_ACCESS_POINT)
+        return RECEIVE_MESSAGES_MAX;
+    if (now_ns - session->held_ns >= HELD_MS * UINT64_C(1000000)) {
+        session->held_count /= 2;
+        session->held_ns = now_ns;
+    }
+    return u64_min(RECEIVE_MESSAGES_MAX, HELD_MAX - u64_min(HELD_MAX, session->held_count));
+}
+
+void grpc_given_uncount(struct session *session, uint32_t count)
+{
+    session->held_count -= (uint32_t)u64_min(session->held_count, count);
 }

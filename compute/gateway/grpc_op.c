@@ -74,19 +74,9 @@ static bool is_at_half(const struct grpc_op *op, uint64_t used, uint64_t limit)
     return used >= u64_max(limit / 2, 1) && cluster_view_instance_count(op->node->view) > 1;
 }
 
-/* Some clients never finish a start whose Telemetry was refused, and what is not acknowledged is
- * delivered again: such requests may go on to three quarters. */
 static bool is_refused(const struct grpc_op *op, uint64_t used, uint64_t limit)
 {
-    const struct ProtobufCMessageDescriptor *request = op->rpc->request;
-
-    if (!is_at_half(op, used, limit))
-        return false;
-    return used >= limit - limit / 4 ||
-           (request != NULL && request != PB_DESCRIPTOR(ack_message_request) &&
-               request != PB_DESCRIPTOR(change_invisible_duration_request) &&
-               request != PB_DESCRIPTOR(forward_message_to_dead_letter_queue_request) &&
-               request != PB_DESCRIPTOR(notify_client_termination_request));
+    return is_at_half(op, used, limit) && (used >= limit - limit / 4 || !op->rpc->is_preferred);
 }
 
 static void say_half(
@@ -119,7 +109,7 @@ static void refuse_at_half(struct grpc_op *op, const char *what, uint64_t limit)
     note_refusal(op, what);
     say_half(op, what, limit, text, sizeof(text));
     /* A push consumer of Go asks again after 20 ms, on a new connection, unless it hears this. */
-    if (op->language == CLIENT_GO && op->rpc->request == PB_DESCRIPTOR(receive_message_request))
+    if (op->language == CLIENT_GO && op->rpc == &receive_rpc)
         grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "%s", text);
     else
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, text);
@@ -152,12 +142,13 @@ static void connection_on_closed(void *context)
         closed(closed_context);
 }
 
-void grpc_op_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
+void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
     void (*closed)(void *context), void *context)
 {
     struct tenant_connection *connection =
         (struct tenant_connection *)mem_alloc(gateway->env->mem, sizeof(*connection));
 
+    ASSERT(!gateway->is_stopping); /* the port takes no more before the gateway stops */
     *connection =
         (struct tenant_connection){ .gateway = gateway, .closed = closed, .context = context };
     grpc_server_accept(gateway->server, conn, received, connection_on_closed, connection);
@@ -396,22 +387,9 @@ bool grpc_op_send_all(
     return true;
 }
 
-bool grpc_op_send(struct grpc_op *op, const struct ProtobufCMessage *message)
+static bool op_send(struct grpc_op *op, const struct ProtobufCMessage *message)
 {
     return grpc_op_send_all(op, &message, 1);
-}
-
-void grpc_op_send_time(struct grpc_op *op)
-{
-    PB(ReceiveMessageResponse) frame = PB_INIT(RECEIVE_MESSAGE_RESPONSE);
-    Google__Protobuf__Timestamp now = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
-    uint64_t now_ms = cluster_view_time_ms(op->node->view);
-
-    now.seconds = (int64_t)(now_ms / 1000);
-    now.nanos = (int32_t)(now_ms % 1000) * 1000000;
-    frame.content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_DELIVERY_TIMESTAMP);
-    frame.delivery_timestamp = &now;
-    (void)grpc_op_send(op, &frame.base);
 }
 
 void grpc_op_finish(struct grpc_op *op, enum grpc_code code, const char *text)
@@ -424,16 +402,33 @@ void grpc_op_finish(struct grpc_op *op, enum grpc_code code, const char *text)
 
 void grpc_op_answer(struct grpc_op *op, const struct ProtobufCMessage *message)
 {
-    if (op->is_answered)
+    if (op->call == NULL || op->is_answered)
         return;
-    if (grpc_op_send(op, message))
+    if (op_send(op, message))
         grpc_op_finish(op, GRPC_OK, NULL);
     else
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
 }
 
-/* Codes that end a Telemetry stream in order; the others are errors of the stream.
- */
+PB(Status) grpc_op_status(enum client_code code, const char *text)
+{
+    PB(Status) status = PB_INIT(STATUS);
+
+    status.code = (Apache__Rocketmq__V2__Code)code;
+    status.message = (char *)(uintptr_t)text;
+    return status;
+}
+
+void grpc_op_answer_ok(struct grpc_op *op)
+{
+    PB(HeartbeatResponse) answer = PB_INIT(HEARTBEAT_RESPONSE); /* all such answers are alike */
+    PB(Status) ok = grpc_op_status(CODE_OK, "OK");
+
+    answer.status = &ok;
+    grpc_op_answer(op, &answer.base);
+}
+
+/* Codes that end a Telemetry stream in order; the others are errors of the stream. */
 static bool is_orderly_end(enum client_code code)
 {
     return code == CODE_UNAUTHORIZED || code == CODE_CLIENT_ID_REQUIRED ||
@@ -456,7 +451,7 @@ static char *receipt_asked_about(struct grpc_op *op)
 
 void grpc_op_refuse(struct grpc_op *op, const struct refusal *refusal)
 {
-    PB(Status) status = PB_INIT(STATUS);
+    PB(Status) status = grpc_op_status(refusal->code, refusal->text);
     /* Field 1 of every answer, and of Telemetry's command, is the status. */
     PB(ChangeInvisibleDurationResponse) answer = PB_INIT(CHANGE_INVISIBLE_DURATION_RESPONSE);
 
@@ -469,13 +464,11 @@ void grpc_op_refuse(struct grpc_op *op, const struct refusal *refusal)
         later(op, refusal);
         return;
     }
-    status.code = (Apache__Rocketmq__V2__Code)refusal->code;
-    status.message = (char *)(uintptr_t)refusal->text;
     answer.status = &status;
     answer.receipt_handle = receipt_asked_about(op);
-    (void)grpc_op_send(op, &answer.base);
-    if (op->rpc->ends_with_time)
-        grpc_op_send_time(op);
+    (void)op_send(op, &answer.base);
+    if (op->rpc == &receive_rpc)
+        receive_send_time(op);
     if (op->call->method->kind != GRPC_BIDI || is_orderly_end(refusal->code))
         grpc_op_finish(op, GRPC_OK, NULL);
     else
@@ -519,18 +512,6 @@ void *grpc_op_alloc(struct grpc_op *op, size_t size_bytes)
     return space;
 }
 
-char *grpc_op_text(struct grpc_op *op, struct bytes text)
-{
-    static const char nothing[] = "";
-    struct bytes copy = BYTES_NONE;
-
-    if (text.size_bytes > 0) {
-        copy = arena_copy(&op->arena, text);
-        op->is_short = op->is_short || copy.base == NULL;
-    }
-    return (char *)(uintptr_t)(copy.base == NULL ? (const uint8_t *)nothing : copy.base);
-}
-
 /* ---- begin ----------------------------------------------------------------------------------- */
 
 static void op_run(struct grpc_op *op)
@@ -566,14 +547,6 @@ static uint32_t op_version(const struct grpc_op *op)
     return CLIENT_VERSION(parts[0], parts[1], parts[2]);
 }
 
-static void op_authenticate(struct grpc_op *op);
-
-/* A negative answer to `who is this` was confirmed at the leader, or could not be. */
-static void op_on_user_confirmed(struct grpc_op *op)
-{
-    op_authenticate(op);
-}
-
 static void op_on_confirm(struct cluster_view_confirm *confirm)
 {
     struct grpc_op *op = (struct grpc_op *)confirm->context;
@@ -584,8 +557,7 @@ static void op_on_confirm(struct cluster_view_confirm *confirm)
     if (confirm->status != STATUS_OK) {
         grpc_op_refuse_with(op, CODE_INTERNAL_SERVER_ERROR,
             "the metadata service does not answer, so what is not known here cannot be confirmed: "
-            "try "
-            "again");
+            "try again");
         return;
     }
     next(op);
@@ -600,25 +572,21 @@ static void op_confirm(struct grpc_op *op, grpc_op_next next)
     cluster_view_confirm_submit(op->node->view, &op->confirm);
 }
 
-/* Node.js calls itself HTTP here. */
 static enum client_language op_language(const struct grpc_op *op)
 {
+    static const struct {
+        const char *name;
+        enum client_language language;
+    } names[] = { { "JAVA", CLIENT_JAVA }, { "GO", CLIENT_GO }, { "CPP", CLIENT_CPP },
+        { "DOTNET", CLIENT_DOTNET }, { "PYTHON", CLIENT_PYTHON }, { "RUST", CLIENT_RUST },
+        { "NODE_JS", CLIENT_NODE_JS }, { "HTTP", CLIENT_NODE_JS } /* so it calls itself here */ };
     struct bytes name = grpc_call_metadata(op->call, "x-mq-language");
 
-    if (bytes_equal_text(name, "CPP"))
-        return CLIENT_CPP;
-    if (bytes_equal_text(name, "DOTNET"))
-        return CLIENT_DOTNET;
-    if (bytes_equal_text(name, "GO"))
-        return CLIENT_GO;
-    if (bytes_equal_text(name, "JAVA"))
-        return CLIENT_JAVA;
-    if (bytes_equal_text(name, "PYTHON"))
-        return CLIENT_PYTHON;
-    if (bytes_equal_text(name, "RUST"))
-        return CLIENT_RUST;
-    return bytes_equal_text(name, "HTTP") || bytes_equal_text(name, "NODE_JS") ? CLIENT_NODE_JS
-                                                                               : CLIENT_ANY;
+    for (unsigned i = 0; i < ARRAY_COUNT(names) && name.size_bytes > 0; i++) {
+        if (bytes_equal_text(name, names[i].name))
+            return names[i].language;
+    }
+    return CLIENT_ANY;
 }
 
 /* Guessing costs the connection. */
@@ -626,7 +594,7 @@ static void op_refuse_unknown(struct grpc_op *op, const char *text)
 {
     grpc_call_blame(op->call);
     op->language = op_language(op);
-    if (!grpc_receive_refuse_later(op, text))
+    if (!receive_refuse_later(op, text))
         grpc_op_refuse_with(op, CODE_UNAUTHORIZED, "%s", text);
 }
 
@@ -657,7 +625,7 @@ static void op_authenticate(struct grpc_op *op)
                 return;
             }
         }
-        op_confirm(op, op_on_user_confirmed);
+        op_confirm(op, op_authenticate);
         return;
     }
     op->is_confirmed = false; /* the next negative look-up is another one */
@@ -674,45 +642,31 @@ static void op_authenticate(struct grpc_op *op)
         op_run(op);
 }
 
-static struct grpc_op *op_make(
-    struct grpc_gateway *gateway, struct grpc_call *call, const struct grpc_op_rpc *rpc)
+void grpc_op_on_message(struct grpc_call *call, struct bytes message, void *context)
 {
+    struct grpc_gateway *gateway = (struct grpc_gateway *)context;
+
     if (gateway->op_count >= gateway->op_count_max) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many requests at once");
-        return NULL;
+        return;
     }
     struct grpc_op *op = op_take(gateway);
     uint64_t now_ns = env_turn_ns(gateway->env);
     uint64_t margin_ns = GATEWAY_MARGIN_SEND_MS * UINT64_C(1000000);
 
     op->call = call;
-    op->rpc = rpc;
+    op->rpc = (const struct grpc_op_rpc *)call->method->data;
+    op->message = message;
     op->begun_ns = now_ns;
     op->until_ns = call->deadline_ns > now_ns + margin_ns ? call->deadline_ns - margin_ns : now_ns;
     call->context = op;
     call->on_end = op_on_end;
-    return op;
-}
-
-void grpc_op_begin(struct grpc_gateway *gateway, struct grpc_call *call, struct bytes message,
-    const struct grpc_op_rpc *rpc)
-{
-    struct grpc_op *op = op_make(gateway, call, rpc);
-
-    if (op == NULL)
-        return;
-    op->message = message;
     op_authenticate(op);
 }
 
-struct grpc_op *grpc_op_open(
-    struct grpc_gateway *gateway, struct grpc_call *call, const struct grpc_op_rpc *rpc)
+void grpc_op_on_open(struct grpc_call *call, void *context)
 {
-    struct grpc_op *op = op_make(gateway, call, rpc);
-
-    if (op != NULL)
-        op_authenticate(op);
-    return op;
+    grpc_op_on_message(call, BYTES_NONE, context);
 }
 
 /* ---- topics and groups ----------------------------------------------------------------------- */
@@ -725,10 +679,16 @@ static const char *instance_name(struct grpc_op *op)
     return instance == NULL ? "?" : instance->name;
 }
 
-/* What tidectl is told beside a name; it takes `default` by itself. */
-static const char *instance_flag(struct grpc_op *op)
+static void refuse_missing(struct grpc_op *op, enum client_code code, const char *what)
 {
-    return strcmp(instance_name(op), "default") == 0 ? "" : " --instance ";
+    const char *instance = instance_name(op), *name = (const char *)op->name.base;
+    int name_bytes = (int)op->name.size_bytes;
+    bool is_default = strcmp(instance, "default") == 0; /* tidectl takes that one by itself */
+
+    grpc_op_refuse_with(op, code,
+        "%s \"%.*s\" does not exist in instance \"%s\"; to create it: tidectl %s create %.*s%s%s",
+        what, name_bytes, name, instance, what, name_bytes, name, is_default ? "" : " --instance ",
+        is_default ? "" : instance);
 }
 
 static void op_find_topic(struct grpc_op *op)
@@ -752,12 +712,7 @@ static void op_find_topic(struct grpc_op *op)
 
 void grpc_op_refuse_topic(struct grpc_op *op)
 {
-    grpc_op_refuse_with(op, CODE_TOPIC_NOT_FOUND,
-        "topic \"%.*s\" does not exist in instance \"%s\"; to create it: tidectl topic create "
-        "%.*s%s%s",
-        (int)op->name.size_bytes, (const char *)op->name.base, instance_name(op),
-        (int)op->name.size_bytes, (const char *)op->name.base, instance_flag(op),
-        instance_flag(op)[0] == 0 ? "" : instance_name(op));
+    refuse_missing(op, CODE_TOPIC_NOT_FOUND, "topic");
 }
 
 void grpc_op_topic(struct grpc_op *op, struct bytes name, grpc_op_topic_next next)
@@ -774,6 +729,15 @@ void grpc_op_topic_or_none(struct grpc_op *op, struct bytes name, grpc_op_topic_
     op->on_topic = next;
     op->can_be_none = true;
     op_find_topic(op);
+}
+
+bool grpc_op_may_read(struct grpc_op *op, const struct view_topic *topic)
+{
+    if (access_authorize(op->node->access, &op->grant, ACCESS_SUBSCRIBE, topic, NULL) == STATUS_OK)
+        return true;
+    grpc_op_refuse_with(
+        op, CODE_FORBIDDEN, "no readable queue: topic \"%s\" may not be read", topic->name);
+    return false;
 }
 
 static void op_find_group(struct grpc_op *op);
@@ -836,12 +800,7 @@ static void op_find_group(struct grpc_op *op)
     } else if (!op->is_confirmed && op->create == NULL) {
         op_confirm(op, op_find_group);
     } else {
-        grpc_op_refuse_with(op, CODE_CONSUMER_GROUP_NOT_FOUND,
-            "group \"%.*s\" does not exist in instance \"%s\"; to create it: tidectl group create "
-            "%.*s%s%s",
-            (int)op->name.size_bytes, (const char *)op->name.base, instance_name(op),
-            (int)op->name.size_bytes, (const char *)op->name.base, instance_flag(op),
-            instance_flag(op)[0] == 0 ? "" : instance_name(op));
+        refuse_missing(op, CODE_CONSUMER_GROUP_NOT_FOUND, "group");
     }
 }
 

@@ -358,13 +358,6 @@ static Apache__Rocketmq__V2__Permission route_permission(uint8_t permission)
     }
 }
 
-static void route_status_ok(PB(Status) * status)
-{
-    *status = (PB(Status))PB_INIT(STATUS);
-    status->code = PB_ENUM(CODE__OK);
-    status->message = (char *)(uintptr_t) "OK";
-}
-
 /* ---- QueryRoute ------------------------------------------------------------------------------ */
 
 /* Endpoints take turns, so that neighbours differ where they can: the k-th queues of all endpoints,
@@ -385,7 +378,7 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     const PB(QueryRouteRequest) *request = (const PB(QueryRouteRequest) *)op->request;
     PB(QueryRouteResponse) answer = PB_INIT(QUERY_ROUTE_RESPONSE);
-    PB(Status) ok;
+    PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     struct route route;
 
     if (access_authorize(op->node->access, &op->grant, ACCESS_ROUTE, topic, NULL) != STATUS_OK) {
@@ -421,7 +414,6 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
         queues[i].queue.accept_message_types = queues[i].accept; /* it was moved */
         list[i] = &queues[i].queue;
     }
-    route_status_ok(&ok);
     answer.status = &ok;
     answer.n_message_queues = topic->queue_count;
     answer.message_queues = list;
@@ -440,13 +432,8 @@ static void route_run(struct grpc_op *op)
     grpc_op_topic(op, bytes_from_text(request->topic->name), route_on_topic);
 }
 
-static const struct grpc_op_rpc route_rpc = { PB_DESCRIPTOR(query_route_request), route_run, NULL,
-    NULL, false };
-
-void grpc_route_on_query(struct grpc_call *call, struct bytes message, void *context)
-{
-    grpc_op_begin((struct grpc_gateway *)context, call, message, &route_rpc);
-}
+const struct grpc_op_rpc grpc_route_rpc = { .request = PB_DESCRIPTOR(query_route_request),
+    .run = route_run };
 
 /* ---- QueryAssignment ------------------------------------------------------------------------- */
 
@@ -470,14 +457,14 @@ static void assignment_broker(const struct grpc_op *op, const struct route *rout
 
 /* One entry for each node that owns a part of the topic, queue -1. There is always
  * one: without an owner it is this node. */
-static void assignment_answer(struct grpc_op *op, const struct view_topic *topic)
+static void assignment_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     const PB(QueryAssignmentRequest) *request = (const PB(QueryAssignmentRequest) *)op->request;
     PB(QueryAssignmentResponse) answer = PB_INIT(QUERY_ASSIGNMENT_RESPONSE);
-    PB(Status) ok;
+    PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     struct route route;
 
-    if (!route_make(op, topic, request->endpoints, true, &route))
+    if (!grpc_op_may_read(op, topic) || !route_make(op, topic, request->endpoints, true, &route))
         return;
     uint32_t count = op->language == CLIENT_CPP ? 1 : route.endpoint_count;
     struct route_broker *brokers =
@@ -500,22 +487,10 @@ static void assignment_answer(struct grpc_op *op, const struct view_topic *topic
         entries[i].message_queue = &queues[i];
         list[i] = &entries[i];
     }
-    route_status_ok(&ok);
     answer.status = &ok;
     answer.n_assignments = count;
     answer.assignments = list;
     grpc_op_answer(op, &answer.base);
-}
-
-static void assignment_on_topic(struct grpc_op *op, const struct view_topic *topic)
-{
-    if (access_authorize(op->node->access, &op->grant, ACCESS_SUBSCRIBE, topic, NULL) !=
-        STATUS_OK) {
-        grpc_op_refuse_with(
-            op, CODE_FORBIDDEN, "no readable queue: topic \"%s\" may not be read", topic->name);
-        return;
-    }
-    assignment_answer(op, topic);
 }
 
 static void assignment_on_group(struct grpc_op *op, const struct view_group *group)
@@ -542,10 +517,6 @@ static void assignment_run(struct grpc_op *op)
     grpc_op_group(op, bytes_from_text(request->group->name), assignment_on_group);
 }
 
-static const struct grpc_op_rpc assignment_rpc = { PB_DESCRIPTOR(query_assignment_request),
-    assignment_run, NULL, NULL, false };
-
-void grpc_route_on_assignment(struct grpc_call *call, struct bytes message, void *context)
-{
-    grpc_op_begin((struct grpc_gateway *)context, call, message, &assignment_rpc);
-}
+const struct grpc_op_rpc grpc_route_assignment_rpc = {
+    .request = PB_DESCRIPTOR(query_assignment_request), .run = assignment_run
+};

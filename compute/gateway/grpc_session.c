@@ -12,7 +12,6 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/assert.h"
-#include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
@@ -104,7 +103,7 @@ static void session_gone(struct session *session)
 
 static void session_end(struct session_table *table, struct session *session)
 {
-    grpc_receive_end_polls(session);
+    receive_end_polls(session);
     session_gone(session);
     session_remove(table, session);
 }
@@ -144,10 +143,8 @@ static void telemetry_answer(struct telemetry *telemetry)
     struct grpc_op *op = telemetry->op;
     struct mem *mem = op->gateway->env->mem;
     PB(TelemetryCommand) *command = telemetry->command;
-    PB(Status) ok = PB_INIT(STATUS);
+    PB(Status) ok = grpc_op_status(CODE_OK, "OK");
 
-    ok.code = PB_ENUM(CODE__OK);
-    ok.message = (char *)(uintptr_t) "OK";
     command->status = &ok;
     mem_free(mem, telemetry->answer);
     telemetry->answer_bytes = pb_packed_bytes(&command->base);
@@ -340,7 +337,7 @@ static void telemetry_release(struct grpc_op *op)
 
         telemetry_leave(telemetry);
         if (session != NULL && session->telemetry == NULL)
-            grpc_receive_end_polls(session);
+            receive_end_polls(session);
     }
     env_timer_stop(op->gateway->env, &telemetry->again);
     mem_free(mem, telemetry->waiting);
@@ -348,13 +345,14 @@ static void telemetry_release(struct grpc_op *op)
     mem_free(mem, telemetry);
 }
 
-static const struct grpc_op_rpc telemetry_rpc = { NULL, telemetry_run, NULL, telemetry_release,
-    false };
-
-void grpc_session_on_open(struct grpc_call *call, void *context)
+static void telemetry_stop(struct grpc_op *op)
 {
-    (void)grpc_op_open((struct grpc_gateway *)context, call, &telemetry_rpc);
+    grpc_op_finish(op, GRPC_OK, NULL);
 }
+
+const struct grpc_op_rpc grpc_session_telemetry_rpc = {
+    .run = telemetry_run, .stop = telemetry_stop, .release = telemetry_release, .is_preferred = true
+};
 
 static void telemetry_keep(struct grpc_op *op, struct bytes message)
 {
@@ -401,29 +399,7 @@ void grpc_session_on_half_close(struct grpc_call *call, void *context)
         grpc_op_finish(op, GRPC_OK, NULL);
 }
 
-void grpc_session_stop(struct grpc_gateway *gateway)
-{
-    struct grpc_op *op;
-
-    DL_FOREACH(gateway->ops, op)
-    {
-        if (op->rpc == &telemetry_rpc)
-            grpc_op_finish(op, GRPC_OK, NULL);
-    }
-}
-
 /* ---- Heartbeat, goodbye ---------------------------------------------------------------------- */
-
-static void session_answer_ok(struct grpc_op *op)
-{
-    PB(HeartbeatResponse) answer = PB_INIT(HEARTBEAT_RESPONSE); /* both have a status only */
-    PB(Status) ok = PB_INIT(STATUS);
-
-    ok.code = PB_ENUM(CODE__OK);
-    ok.message = (char *)(uintptr_t) "OK";
-    answer.status = &ok;
-    grpc_op_answer(op, &answer.base);
-}
 
 static enum session_kind heartbeat_kind(Apache__Rocketmq__V2__ClientType type)
 {
@@ -463,16 +439,11 @@ static void heartbeat_run(struct grpc_op *op)
     session->kind = kind;
     if (group != NULL)
         session->group = group->id;
-    session_answer_ok(op);
+    grpc_op_answer_ok(op);
 }
 
-static const struct grpc_op_rpc heartbeat_rpc = { PB_DESCRIPTOR(heartbeat_request), heartbeat_run,
-    NULL, NULL, false };
-
-void grpc_session_on_heartbeat(struct grpc_call *call, struct bytes message, void *context)
-{
-    grpc_op_begin((struct grpc_gateway *)context, call, message, &heartbeat_rpc);
-}
+const struct grpc_op_rpc grpc_session_heartbeat_rpc = { .request = PB_DESCRIPTOR(heartbeat_request),
+    .run = heartbeat_run };
 
 /* Deliveries of a consumer that this node does not know any more may be its all the same. */
 static void goodbye_run(struct grpc_op *op)
@@ -486,13 +457,10 @@ static void goodbye_run(struct grpc_op *op)
         renewal_goodbye(op->node->renewal, op->grant.instance, client_id);
     if (session != NULL)
         session_end(op->node->sessions, session);
-    session_answer_ok(op);
+    grpc_op_answer_ok(op);
 }
 
-static const struct grpc_op_rpc goodbye_rpc = { PB_DESCRIPTOR(notify_client_termination_request),
-    goodbye_run, NULL, NULL, false };
-
-void grpc_session_on_goodbye(struct grpc_call *call, struct bytes message, void *context)
-{
-    grpc_op_begin((struct grpc_gateway *)context, call, message, &goodbye_rpc);
-}
+const struct grpc_op_rpc grpc_session_goodbye_rpc = { .request = PB_DESCRIPTOR(
+                                                          notify_client_termination_request),
+    .run = goodbye_run,
+    .is_preferred = true };

@@ -4,17 +4,18 @@
 
 #include "base/arena.h"
 #include "compute/cluster_view.h"
+#include "compute/gateway/grpc_answer.h"
 #include "compute/session.h"
 
-struct Apache__Rocketmq__V2__Settings;
+PB(Settings);
 
 #define SETTINGS_POLL_MS 20000
 
 /* Changes `settings` in place (memory by `arena`); `group` is NULL for producers, and for consumers
  * of a group that is not known: they get the values of a new one. `has_quota`: the client's
  * instance has. False: no memory. */
-MUST_USE bool grpc_settings_merge(struct Apache__Rocketmq__V2__Settings *settings,
-    const struct view_group *group, bool has_quota, struct arena *arena);
+MUST_USE bool grpc_settings_merge(
+    PB(Settings) * settings, const struct view_group *group, bool has_quota, struct arena *arena);
 /* What kind of client these settings are of. */
-enum session_kind grpc_settings_kind(const struct Apache__Rocketmq__V2__Settings *settings);
-bool grpc_settings_is_node_js(const struct Apache__Rocketmq__V2__Settings *settings);
+enum session_kind grpc_settings_kind(const PB(Settings) * settings);
+bool grpc_settings_is_node_js(const PB(Settings) * settings);

@@ -83,7 +83,7 @@ static void forward_on_state(struct uuid node, bool is_up, void *context)
 
     if (!is_up && forward_has_left(forwarder, node))
         rpc_peers_forget(forwarder->peers, node);
-    compute_node_look_again(forwarder->node);
+    router_wake_soon(forwarder->node);
 }
 
 struct forwarder *forward_create(struct compute_node *node)

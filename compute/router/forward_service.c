@@ -1,6 +1,6 @@
 /* One request is one forward_op, in service->ops until it is answered:
  *
- *   WAITING (the shard is on its way here) <--> RUNNING --> answered, gone
+ *   held (the shard is on its way here) <--> at the shard --> answered, gone
  *
  * An operation that its shard has taken goes its way even if the caller is gone: then its answer is
  * dropped. Interests are taken back. */
@@ -13,7 +13,7 @@
 #include "compute/metering.h"
 #include "compute/ownership.h"
 #include "compute/renewal.h"
-#include "compute/router/entrance.h"
+#include "compute/router/router.h"
 #include "compute/router/forward_read_codec.h"
 #include "compute/router/router_kind.h"
 #include "compute/shard_reports.h"
@@ -23,20 +23,14 @@
 #define FORWARD_REQUESTS_MAX    65536
 #define FORWARD_INTERESTS_MAX   (FORWARD_REQUESTS_MAX / 4 * 3) /* parked polls of other nodes */
 #define FORWARD_OP_ARENA_BYTES  (64u << 20)
-#define FORWARD_OP_ATTEMPTS_MAX 64
 #define FORWARD_WAIT_MS_MAX     20000 /* for a request without a deadline */
-
-enum forward_op_state { OP_WAITING, OP_RUNNING };
 
 struct forward_op {
     uint64_t begun_ns;
     struct forward_service *service;
     struct rpc_request *request;
-    struct shard_id shard;
-    uint8_t state;
-    uint32_t attempt_count;
+    struct router_request route;
     uint32_t *interest_count; /* of its instance, where it is an interest that counts */
-    struct compute_wait wait;
     struct arena arena;
     union {
         union router_any_op any;
@@ -57,8 +51,6 @@ struct forward_service {
     void *context;
 };
 
-static void op_step(struct forward_op *op);
-
 /* ---- answers --------------------------------------------------------------------------------- */
 
 static void op_answer(struct forward_op *op, enum status status, struct bytes payload)
@@ -73,16 +65,6 @@ static void op_answer(struct forward_op *op, enum status status, struct bytes pa
     DL_DELETE(service->ops, op);
     arena_deinit(&op->arena);
     mem_free(service->env->mem, op);
-}
-
-/* An outcome that another attempt may change: the shard was given up before anything happened. */
-static bool op_again(struct forward_op *op, enum status status)
-{
-    if (status_class(status) != STATUS_CLASS_REROUTE || op->request->is_cancelled ||
-        ++op->attempt_count >= FORWARD_OP_ATTEMPTS_MAX)
-        return false;
-    op_step(op);
-    return true;
 }
 
 static void op_answer_with(struct forward_op *op, const struct router_answer *answer)
@@ -108,7 +90,7 @@ static void op_on_done(struct shard_op *head)
     const struct router_kind *kind = router_kind_of(head);
     const struct router_answer *answer = router_kind_answer(head, head->status);
 
-    if (op_again(op, head->status))
+    if (!op->request->is_cancelled && router_request_retry(&op->route, head->status))
         return;
     if (answer != NULL)
         op_answer_with(op, answer);
@@ -125,67 +107,60 @@ static void op_on_ready(struct shard_interest *interest)
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
-static void op_submit(struct forward_op *op, struct shard *shard)
+/* A shard that is on its way here is waited for. No other node is asked. */
+static enum status op_find(struct router_request *route, struct router_target *out)
 {
-    if (op->request->method == FORWARD_INTEREST)
-        shard_interest_add(shard, &op->interest);
-    else
-        entrance_submit(
-            op->service->node, shard, op->shard, &op->any.head, op->request->deadline_ns);
-}
-
-/* It is here, or on its way here. */
-static bool op_is_ours(const struct forward_op *op)
-{
-    const struct view_shard *row = cluster_view_shard(op->service->node->view, op->shard);
-
-    return row != NULL && uuid_equal(row->row.desired, op->service->node->uuid);
-}
-
-static void op_on_wait(struct compute_wait *wait)
-{
-    op_step((struct forward_op *)wait->context);
-}
-
-static void op_step(struct forward_op *op)
-{
+    struct forward_op *op = CONTAINER_OF(route, struct forward_op, route);
     struct compute_node *node = op->service->node;
-    struct shard *shard = ownership_serving(node->ownership, op->shard);
-    uint64_t now_ns = env_now_ns(node->env);
-    uint64_t until_ns = op->request->deadline_ns != 0
-                            ? op->request->deadline_ns
-                            : now_ns + (uint64_t)FORWARD_WAIT_MS_MAX * 1000000u;
 
+    out->shard = ownership_serving(node->ownership, route->shard);
+    if (out->shard != NULL) {
+        out->place = ROUTER_HERE;
+        return STATUS_OK;
+    }
+    route->until_ns = op->request->deadline_ns != 0
+                          ? op->request->deadline_ns
+                          : env_now_ns(node->env) + (uint64_t)FORWARD_WAIT_MS_MAX * 1000000u;
     /* It may have been sent here for balance alone, by a node that has a shard that serves. */
-    if (op->any.head.kind == SHARD_OP_SEND && op->request->method != FORWARD_INTEREST &&
-        cluster_view_is_elastic(node->view))
-        until_ns = u64_min(until_ns, op->begun_ns + SEND_HOLD_MS * UINT64_C(1000000));
-    op->state = OP_RUNNING;
-    if (shard != NULL) {
-        op_submit(op, shard);
-        return;
-    }
-    if (!op_is_ours(op) || op->service->is_closing || node->is_stopping || now_ns >= until_ns) {
-        op_answer(op, STATUS_NOT_OWNER, BYTES_NONE);
-        return;
-    }
-    op->state = OP_WAITING;
-    op->wait = (struct compute_wait){ .until_ns = until_ns, .done = op_on_wait, .context = op };
-    compute_node_wait(node, &op->wait);
+    if (op->request->method == FORWARD_SEND && cluster_view_is_elastic(node->view))
+        route->until_ns = u64_min(route->until_ns, op->begun_ns + SEND_HOLD_MS * UINT64_C(1000000));
+    const struct view_shard *row = cluster_view_shard(node->view, route->shard);
+    bool is_ours = row != NULL && uuid_equal(row->row.desired, node->uuid);
+    return is_ours && !op->service->is_closing ? STATUS_OK : STATUS_NOT_OWNER;
 }
+
+static void op_attempt(struct router_request *route)
+{
+    struct forward_op *op = CONTAINER_OF(route, struct forward_op, route);
+
+    if (op->request->method == FORWARD_INTEREST)
+        shard_interest_add(route->target.shard, &op->interest);
+    else
+        router_enter(op->service->node, route->target.shard, route->shard, &op->any.head,
+            op->request->deadline_ns);
+}
+
+static void op_give_up(struct router_request *route, enum status status)
+{
+    (void)status;
+    op_answer(CONTAINER_OF(route, struct forward_op, route), STATUS_NOT_OWNER, BYTES_NONE);
+}
+
+static const struct router_steps op_steps = {
+    .find = op_find, .attempt = op_attempt, .give_up = op_give_up
+};
 
 static void op_on_cancel(struct rpc_request *request)
 {
     struct forward_op *op = (struct forward_op *)request->context;
 
-    if (op->state == OP_WAITING) {
-        compute_node_wait_cancel(&op->wait);
+    if (router_request_cancel(&op->route)) {
         op_answer(op, STATUS_CANCELLED, BYTES_NONE);
     } else if (request->method == FORWARD_INTEREST) {
         shard_interest_remove(&op->interest);
         op_answer(op, STATUS_CANCELLED, BYTES_NONE);
     } else {
-        entrance_cancel(op->service->node, &op->any.head);
+        router_cancel_entered(op->service->node, &op->any.head);
     }
 }
 
@@ -199,11 +174,12 @@ static enum status op_decode(struct forward_op *op)
         op->interest.ready = op_on_ready;
         op->interest.context = op;
         return forward_codec_interest_decode(
-            request->payload, &op->arena, &op->shard, &op->interest);
+            request->payload, &op->arena, &op->route.shard, &op->interest);
     }
     op->any.head.done = op_on_done;
     op->any.head.context = op;
-    return router_kind_decode(request->method, request->payload, &op->arena, &op->shard, &op->any);
+    return router_kind_decode(
+        request->method, request->payload, &op->arena, &op->route.shard, &op->any);
 }
 
 /* What another gateway heard of clients. */
@@ -225,7 +201,7 @@ static void service_on_clients(struct rpc_request *request, void *context)
 static enum status op_count_interest(struct forward_op *op)
 {
     struct forward_service *service = op->service;
-    const struct view_shard *row = cluster_view_shard(service->node->view, op->shard);
+    const struct view_shard *row = cluster_view_shard(service->node->view, op->route.shard);
     uint32_t *count =
         &service
              ->tenant_interest_counts[row == NULL ? 0
@@ -254,7 +230,7 @@ static void service_on_request(struct rpc_request *request, void *context)
     op->service = service;
     op->request = request;
     op->begun_ns = env_turn_ns(service->env);
-    op->state = OP_RUNNING;
+    op->route.steps = &op_steps;
     arena_init(&op->arena, service->env->mem, FORWARD_OP_ARENA_BYTES);
     DL_APPEND(service->ops, op);
     request->context = op;
@@ -267,7 +243,7 @@ static void service_on_request(struct rpc_request *request, void *context)
     if (status != STATUS_OK)
         op_answer(op, status, BYTES_NONE);
     else
-        op_step(op);
+        router_request_start(service->node, &op->route, NULL);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -314,8 +290,7 @@ void forward_service_shard_gone(struct forward_service *service, const struct sh
 
     DL_FOREACH_SAFE(service->ops, op, next)
     {
-        if (op->state != OP_RUNNING || op->request->method != FORWARD_INTEREST ||
-            op->interest.shard != shard)
+        if (op->request->method != FORWARD_INTEREST || op->interest.shard != shard)
             continue;
         shard_interest_remove(&op->interest);
         op_answer(op, STATUS_NOT_OWNER, BYTES_NONE);

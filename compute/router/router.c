@@ -2,10 +2,16 @@
 #include "compute/router/router.h"
 
 #include "base/assert.h"
+#include "base/list.h"
+#include "compute/admission.h"
 #include "compute/compute_node.h"
 #include "compute/ownership.h"
-#include "compute/router/entrance.h"
 #include "compute/sleeping.h"
+
+#define ROUTER_ATTEMPTS_MAX 64
+#define ROUTER_AGAIN_MS     30 /* after an answer that the view did not foresee */
+
+/* ---- one attempt ----------------------------------------------------------------------------- */
 
 /* A node that can be asked, in the life that `incarnation` names (0: whichever). An owner that
  * metadata called lost, and which is there, serves until another one has fenced it: that word may
@@ -25,13 +31,13 @@ static bool can_ask(const struct compute_node *node, struct uuid uuid, uint64_t 
 struct router_target router_find(struct compute_node *node, struct shard_id id)
 {
     struct router_target target = { .place = ROUTER_NOWHERE, .id = id };
-    const struct view_shard *row = cluster_view_shard(node->view, id);
 
     target.shard = ownership_serving(node->ownership, id);
     if (target.shard != NULL) {
         target.place = ROUTER_HERE;
         return target;
     }
+    const struct view_shard *row = cluster_view_shard(node->view, id);
     if (row == NULL)
         return target;
     if (row->row.is_asleep) {
@@ -57,7 +63,7 @@ void router_submit(struct compute_node *node, const struct router_target *to,
         return;
     }
     call->op = NULL;
-    entrance_submit(node, to->shard, to->id, op, deadline_ns);
+    router_enter(node, to->shard, to->id, op, deadline_ns);
 }
 
 void router_cancel(struct compute_node *node, struct forward_call *call, struct shard_op *op)
@@ -65,5 +71,212 @@ void router_cancel(struct compute_node *node, struct forward_call *call, struct 
     if (call->op != NULL)
         forward_cancel(call);
     else
-        entrance_cancel(node, op);
+        router_cancel_entered(node, op);
+}
+
+/* ---- the entrance ---------------------------------------------------------------------------- */
+
+void router_enter(struct compute_node *node, struct shard *shard, struct shard_id id,
+    struct shard_op *op, uint64_t deadline_ns)
+{
+    switch (op->kind) {
+    case SHARD_OP_SEND:
+        if (admission_send(node->admission, id, (struct shard_send *)op, deadline_ns))
+            shard_send_submit(shard, (struct shard_send *)op);
+        return;
+    case SHARD_OP_RECEIVE:
+        admission_receive(node->admission, id, op);
+        shard_receive_submit(shard, (struct shard_receive *)op);
+        return;
+    case SHARD_OP_PULL:
+        admission_receive(node->admission, id, op);
+        shard_pull_submit(shard, (struct shard_pull *)op);
+        return;
+    case SHARD_OP_ACK:
+        shard_ack_submit(shard, (struct shard_ack *)op);
+        return;
+    case SHARD_OP_INVISIBLE:
+        shard_invisible_submit(shard, (struct shard_invisible *)op);
+        return;
+    case SHARD_OP_DEAD:
+        shard_dead_submit(shard, (struct shard_dead *)op);
+        return;
+    case SHARD_OP_QUERY:
+        shard_query_submit(shard, (struct shard_query *)op);
+        return;
+    case SHARD_OP_OFFSET_SET:
+        shard_offset_set_submit(shard, (struct shard_offset_set *)op);
+        return;
+    }
+    ASSERT(false && "an operation names its kind");
+}
+
+void router_cancel_entered(struct compute_node *node, struct shard_op *op)
+{
+    if (op->kind == SHARD_OP_SEND)
+        admission_cancel(node->admission, op);
+    else if (op->kind == SHARD_OP_RECEIVE)
+        shard_receive_cancel((struct shard_receive *)op);
+    else if (op->kind == SHARD_OP_PULL)
+        shard_pull_cancel((struct shard_pull *)op);
+}
+
+/* ---- waiting for shards ---------------------------------------------------------------------- */
+
+static void wait_finish(struct router_wait *wait, enum status status)
+{
+    DL_DELETE(wait->node->waits, wait);
+    env_timer_stop(wait->node->env, &wait->timer);
+    wait->status = status;
+    wait->done(wait);
+}
+
+static void wait_on_timer(struct env_timer *timer)
+{
+    wait_finish(CONTAINER_OF(timer, struct router_wait, timer), STATUS_TIMEOUT);
+}
+
+void router_wait_start(struct compute_node *node, struct router_wait *wait)
+{
+    wait->node = node;
+    memset(&wait->timer, 0, sizeof(wait->timer));
+    DL_APPEND(node->waits, wait);
+    env_timer_start(node->env, &wait->timer, wait->until_ns, wait_on_timer);
+}
+
+void router_wait_cancel(struct router_wait *wait)
+{
+    DL_DELETE(wait->node->waits, wait);
+    env_timer_stop(wait->node->env, &wait->timer);
+}
+
+/* Each of those that wait now, once: who waits again is behind them. */
+void router_wake(struct compute_node *node, enum status status)
+{
+    struct router_wait *wait;
+    uint32_t count = 0;
+
+    DL_FOREACH(node->waits, wait)
+    {
+        count++;
+    }
+    for (; count > 0 && node->waits != NULL; count--)
+        wait_finish(node->waits, status);
+}
+
+static void router_on_wake(struct env_req *req)
+{
+    struct compute_node *node = CONTAINER_OF(req, struct compute_node, wake);
+
+    node->is_waking = false;
+    router_wake(node, STATUS_OK);
+}
+
+void router_wake_soon(struct compute_node *node)
+{
+    if (node->is_waking || node->waits == NULL)
+        return;
+    node->is_waking = true;
+    env_defer(node->env, &node->wake, router_on_wake);
+}
+
+/* ---- a request: find the owner, wait, try again ---------------------------------------------- */
+
+static void request_step(struct router_request *request, const struct router_target *found);
+
+static void request_on_wait(struct router_wait *wait)
+{
+    struct router_request *request = CONTAINER_OF(wait, struct router_request, wait);
+
+    request->is_waiting = false;
+    request_step(request, NULL);
+}
+
+static void request_wait(struct router_request *request, uint64_t until_ns)
+{
+    request->is_waiting = true;
+    request->wait = (struct router_wait){ .until_ns = until_ns, .done = request_on_wait };
+    router_wait_start(request->node, &request->wait);
+}
+
+static void request_step(struct router_request *request, const struct router_target *found)
+{
+    const struct router_steps *steps = request->steps;
+    struct router_target target = { .place = ROUTER_NOWHERE };
+    enum status status = STATUS_OK;
+
+    request->attempt_count++;
+    if (found != NULL)
+        target = *found;
+    else if (steps->find != NULL)
+        status = steps->find(request, &target);
+    else
+        target = router_find(request->node, request->shard);
+    if (status != STATUS_OK) {
+        steps->give_up(request, status);
+    } else if (target.place != ROUTER_NOWHERE) {
+        request->target = target;
+        steps->attempt(request);
+    } else if (router_request_has_time(request)) {
+        request_wait(request, request->until_ns);
+    } else {
+        steps->give_up(request, STATUS_UNAVAILABLE);
+    }
+}
+
+void router_request_start(
+    struct compute_node *node, struct router_request *request, const struct router_target *found)
+{
+    request->node = node;
+    request_step(request, found);
+}
+
+void router_request_submit(
+    struct router_request *request, struct shard_op *op, uint64_t deadline_ns)
+{
+    router_submit(request->node, &request->target, &request->call, op, deadline_ns);
+}
+
+bool router_request_retry(struct router_request *request, enum status status)
+{
+    enum status_class kind = status_class(status);
+    bool is_repeated = kind == STATUS_CLASS_UNCERTAIN && request->steps->repeats_uncertain;
+    bool has_attempts = request->attempt_count < ROUTER_ATTEMPTS_MAX;
+
+    if (kind != STATUS_CLASS_REROUTE && !is_repeated)
+        return false;
+    if (kind == STATUS_CLASS_REROUTE && request->target.place == ROUTER_HERE) {
+        if (has_attempts)
+            request_step(request, NULL);
+        return has_attempts;
+    }
+    /* The shard changes hands, or one of the two nodes' views is a moment behind. */
+    if (!(has_attempts || request->steps->is_persistent) || !router_request_has_time(request))
+        return false;
+    request_wait(request,
+        u64_min(request->until_ns, env_now_ns(request->node->env) + ROUTER_AGAIN_MS * 1000000u));
+    return true;
+}
+
+void router_request_restart(struct router_request *request, uint64_t at_ns)
+{
+    request->attempt_count = 0;
+    request_wait(request, at_ns);
+}
+
+bool router_request_has_time(const struct router_request *request)
+{
+    return !request->is_cancelled && !request->node->is_stopping &&
+           env_now_ns(request->node->env) < request->until_ns;
+}
+
+bool router_request_cancel(struct router_request *request)
+{
+    bool was_waiting = request->is_waiting;
+
+    request->is_cancelled = true;
+    request->is_waiting = false;
+    if (was_waiting)
+        router_wait_cancel(&request->wait);
+    return was_waiting;
 }

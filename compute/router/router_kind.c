@@ -4,56 +4,6 @@
 #include "base/assert.h"
 #include "compute/router/forward_read_codec.h"
 
-static void send_submit(struct shard *shard, struct shard_op *op)
-{
-    shard_send_submit(shard, (struct shard_send *)op);
-}
-
-static void receive_submit(struct shard *shard, struct shard_op *op)
-{
-    shard_receive_submit(shard, (struct shard_receive *)op);
-}
-
-static void ack_submit(struct shard *shard, struct shard_op *op)
-{
-    shard_ack_submit(shard, (struct shard_ack *)op);
-}
-
-static void invisible_submit(struct shard *shard, struct shard_op *op)
-{
-    shard_invisible_submit(shard, (struct shard_invisible *)op);
-}
-
-static void dead_submit(struct shard *shard, struct shard_op *op)
-{
-    shard_dead_submit(shard, (struct shard_dead *)op);
-}
-
-static void query_submit(struct shard *shard, struct shard_op *op)
-{
-    shard_query_submit(shard, (struct shard_query *)op);
-}
-
-static void offset_set_submit(struct shard *shard, struct shard_op *op)
-{
-    shard_offset_set_submit(shard, (struct shard_offset_set *)op);
-}
-
-static void pull_submit(struct shard *shard, struct shard_op *op)
-{
-    shard_pull_submit(shard, (struct shard_pull *)op);
-}
-
-static void receive_cancel(struct shard_op *op)
-{
-    shard_receive_cancel((struct shard_receive *)op);
-}
-
-static void pull_cancel(struct shard_op *op)
-{
-    shard_pull_cancel((struct shard_pull *)op);
-}
-
 static enum status receive_cancel_status(const struct shard_op *op)
 {
     (void)op;
@@ -94,35 +44,27 @@ static const struct router_kind kinds[] = {
         .request = { forward_codec_send_bytes, forward_codec_send_encode,
             forward_codec_send_decode },
         .answer = &sent,
-        .failures = { { STATUS_THROTTLED, &throttled } },
-        .submit = send_submit },
+        .failures = { { STATUS_THROTTLED, &throttled } } },
     [SHARD_OP_RECEIVE] = { .method = FORWARD_RECEIVE,
         .request = { forward_codec_receive_bytes, forward_codec_receive_encode,
             forward_codec_receive_decode },
         .answer = &received,
         .failures = { { STATUS_THROTTLED, &throttled } },
-        .submit = receive_submit,
-        .cancel = receive_cancel,
         .cancel_status = receive_cancel_status },
     [SHARD_OP_ACK] = { .method = FORWARD_ACK,
-        .request = { NULL, forward_codec_ack_encode, forward_codec_ack_decode },
-        .submit = ack_submit },
+        .request = { NULL, forward_codec_ack_encode, forward_codec_ack_decode } },
     [SHARD_OP_INVISIBLE] = { .method = FORWARD_ACK,
         .request = { NULL, forward_codec_invisible_encode, forward_codec_invisible_decode },
         .answer = &changed,
-        .pads_failures = true,
-        .submit = invisible_submit },
+        .pads_failures = true },
     [SHARD_OP_DEAD] = { .method = FORWARD_DEAD,
-        .request = { NULL, forward_read_codec_dead, forward_read_codec_dead_decode },
-        .submit = dead_submit },
+        .request = { NULL, forward_read_codec_dead, forward_read_codec_dead_decode } },
     [SHARD_OP_QUERY] = { .method = FORWARD_QUERY,
         .request = { NULL, forward_read_codec_query, forward_read_codec_query_decode },
         .answer = &queried,
-        .pads_failures = true,
-        .submit = query_submit },
+        .pads_failures = true },
     [SHARD_OP_OFFSET_SET] = { .method = FORWARD_SET,
-        .request = { NULL, forward_read_codec_set, forward_read_codec_set_decode },
-        .submit = offset_set_submit },
+        .request = { NULL, forward_read_codec_set, forward_read_codec_set_decode } },
     [SHARD_OP_PULL] = { .method = FORWARD_PULL,
         .request = { forward_read_codec_pull_bytes, forward_read_codec_pull,
             forward_read_codec_pull_decode },
@@ -130,8 +72,6 @@ static const struct router_kind kinds[] = {
         .failures = { { STATUS_NOT_FOUND, &pulled }, { STATUS_INVALID, &pulled },
             { STATUS_THROTTLED, &throttled } },
         .pads_failures = true,
-        .submit = pull_submit,
-        .cancel = pull_cancel,
         .cancel_status = pull_cancel_status },
 };
 

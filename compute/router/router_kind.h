@@ -9,7 +9,7 @@
 #define ROUTER_KIND_FAILURES_MAX 4
 
 /* Here and below `bytes` is an upper bound; NULL: FORWARD_READ_BYTES are enough. */
-struct router_request {
+struct router_codec {
     size_t (*bytes)(const struct shard_op *op);
     void (*encode)(struct writer *out, struct shard_id shard, const struct shard_op *op);
     enum status (*decode)(
@@ -30,14 +30,10 @@ struct router_failure {
 
 struct router_kind {
     uint16_t method; /* enum forward_method */
-    struct router_request request;
+    struct router_codec request;
     const struct router_answer *answer;                       /* of OK; NULL: no payload */
     struct router_failure failures[ROUTER_KIND_FAILURES_MAX]; /* those that have a payload */
     bool pads_failures; /* all others carry `answer` on the wire, and nobody reads it */
-
-    /* For the entrance alone. */
-    void (*submit)(struct shard *shard, struct shard_op *op);
-    void (*cancel)(struct shard_op *op); /* NULL: it goes its way */
 
     /* What a cancel ends it with while it is at another node. OK or NULL: it goes its way. */
     enum status (*cancel_status)(const struct shard_op *op);

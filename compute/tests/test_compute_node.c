@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "compute/router/router.h"
 #include "compute/tests/compute_fixture.h"
 
 static struct compute_fixture r;
@@ -150,39 +151,39 @@ Test(compute_node, advertise)
 static unsigned woken;
 static bool is_inside;
 
-static void on_wait(struct compute_wait *wait)
+static void on_wait(struct router_wait *wait)
 {
     cr_assert(!is_inside);
     woken++;
     if (wait->context != NULL && wait->status == STATUS_OK) /* waits again, as a send would */
-        compute_node_wait(r.node, wait);
+        router_wait_start(r.node, wait);
 }
 
 Test(compute_node, waits)
 {
-    struct compute_wait waits[4];
+    struct router_wait waits[4];
 
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
     woken = 0;
     for (unsigned i = 0; i < 4; i++) {
-        waits[i] = (struct compute_wait){ .done = on_wait, .context = i == 3 ? &r : NULL };
+        waits[i] = (struct router_wait){ .done = on_wait, .context = i == 3 ? &r : NULL };
         waits[i].until_ns = env_now_ns(r.fixture.env) + (i + 1) * UINT64_C(100000000);
         is_inside = true;
-        compute_node_wait(r.node, &waits[i]);
+        router_wait_start(r.node, &waits[i]);
         is_inside = false;
     }
     compute_fixture_run_ms(&r, 150);
     cr_assert_eq(woken, 1);
     cr_assert_eq(waits[0].status, STATUS_TIMEOUT);
-    compute_node_wait_cancel(&waits[1]);
+    router_wait_cancel(&waits[1]);
     compute_node_shard_serving(r.node);
     cr_assert_eq(woken, 3);
     cr_assert_eq(waits[2].status, STATUS_OK);
     compute_fixture_run_ms(&r, 300); /* the one that waits again runs into its time */
     cr_assert_eq(woken, 4);
     waits[0].until_ns = env_now_ns(r.fixture.env) + UINT64_C(100000000000);
-    compute_node_wait(r.node, &waits[0]);
+    router_wait_start(r.node, &waits[0]);
     compute_node_stop(r.node);
     compute_fixture_run_ms(&r, 1);
     cr_assert_eq(woken, 5);

@@ -3,8 +3,8 @@
  * the leader, who loses the first words. */
 #include <criterion/criterion.h>
 
-#include "compute/consume.h"
-#include "compute/produce.h"
+#include "compute/gateway/receive.h"
+#include "compute/gateway/send.h"
 #include "compute/tests/compute_fixture.h"
 
 static struct compute_fixture r;
@@ -36,42 +36,42 @@ static void wake_late(void)
     cr_assert_eq(fake_meta.wake_count, count);
 }
 
-static void on_sent(struct produce *op)
+static void on_sent(struct send_op *op)
 {
     (void)op;
     is_done = true;
 }
 
-static void on_polled(struct consume *op)
+static void on_polled(struct receive_op *op)
 {
     (void)op;
     is_done = true;
 }
 
-static void submit_poll(struct consume *op)
+static void submit_poll(struct receive_op *op)
 {
-    *op = (struct consume){ .instance = { 1 },
+    *op = (struct receive_op){ .instance = { 1 },
         .topic = { 101 },
         .group = { 201 },
         .message_max = 1,
         .invisible_ms = 10000,
         .deadline_ns = env_now_ns(r.fixture.env) + 10000000000u,
         .done = on_polled };
-    consume_submit(r.node, op);
+    receive_submit(r.node, op);
 }
 
 Test(sleeping, a_send_is_held, .init = fall_asleep)
 {
     const struct record_message message = { .message_id = BYTES_LITERAL("1"),
         .body = BYTES_LITERAL("x") };
-    struct produce op = { .instance = { 1 },
+    struct send_op op = { .instance = { 1 },
         .topic = { 101 },
         .messages = &message,
         .message_count = 1,
         .deadline_ns = env_now_ns(r.fixture.env) + 3000000000u,
         .done = on_sent };
 
-    produce_submit(r.node, &op);
+    send_submit(r.node, &op);
     wake_late();
     cr_assert_eq(op.status, STATUS_OK);
     compute_fixture_close(&r);
@@ -79,7 +79,7 @@ Test(sleeping, a_send_is_held, .init = fall_asleep)
 
 Test(sleeping, a_poll_that_does_not_wait_is_held, .init = fall_asleep)
 {
-    struct consume op;
+    struct receive_op op;
 
     submit_poll(&op);
     wake_late();
@@ -88,12 +88,12 @@ Test(sleeping, a_poll_that_does_not_wait_is_held, .init = fall_asleep)
 
 Test(sleeping, the_node_stops_meanwhile, .init = fall_asleep)
 {
-    struct consume op;
+    struct receive_op op;
 
     fake_meta.is_silent = true;
     submit_poll(&op);
     compute_fixture_run_ms(&r, 300);
-    consume_cancel(&op);
+    receive_cancel(&op);
     compute_fixture_run_ms(&r, 500);
     cr_assert(is_done);
     cr_assert_eq(op.status, STATUS_CANCELLED);

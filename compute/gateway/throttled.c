@@ -1,8 +1,13 @@
-/* What a producer reads when a quota refuses its send: which quota, the rate, the limit, when to
- * try again, and what becomes of the threshold. And when its instance stores too much. */
+/* See throttled.h. */
+#include "compute/gateway/throttled.h"
+
 #include "base/config.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_private.h"
+
+#define BACKOFF_MS_MIN 4u
+#define BACKOFF_MS_MAX 50u
+#define SHARE_WAIT_MS  500u /* for a share that is on its way, however short the poll */
 
 static void outlook(const struct capacity *capacity, uint64_t now_ms, char *out, size_t out_bytes)
 {
@@ -25,7 +30,7 @@ static void outlook(const struct capacity *capacity, uint64_t now_ms, char *out,
             out, out_bytes, "its threshold of %u TPS rises after this second", capacity->threshold);
 }
 
-void grpc_throttled_refuse(
+void throttled_refuse(
     struct grpc_op *op, struct topic_id topic_id, const struct quota_refusal *refusal)
 {
     struct cluster_view *view = op->node->view;
@@ -52,8 +57,7 @@ void grpc_throttled_refuse(
         outlook(&instance->capacity, cluster_view_time_ms(view), more, sizeof(more));
     grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
         "throttled: %s \"%s\" takes %u units a second (of %u bytes) and was offered %u; nothing "
-        "was "
-        "stored, try again in %u ms; %s",
+        "was stored, try again in %u ms; %s",
         is_cap ? "the cap of topic" : "the send quota of instance",
         is_cap ? topic->name : instance->name, refusal->limit,
         capacity_unit_bytes(&instance->capacity), refusal->rate, u32_max(refusal->retry_ms, 1),
@@ -61,8 +65,8 @@ void grpc_throttled_refuse(
 }
 
 /* 42900 makes clients wait between their attempts, and tells an application to come back later. How
- * much half of the space is would tell of other instances. */
-void grpc_throttled_refuse_full(struct grpc_op *op)
+ * much half of the space is, would tell of other instances. */
+void throttled_refuse_full(struct grpc_op *op)
 {
     const struct view_instance *instance =
         cluster_view_instance(op->node->view, op->grant.instance);
@@ -79,4 +83,33 @@ void grpc_throttled_refuse_full(struct grpc_op *op)
         "again when retention has made space; `tidectl instance update --max-storage` changes the "
         "limit",
         instance->name, limit);
+}
+
+uint64_t throttled_backoff_begin(struct throttled_backoff *backoff, struct compute_node *node,
+    struct instance_id instance, const struct quota_refusal *refusal, uint64_t begun_ns,
+    uint64_t until_ns, uint64_t deadline_ns)
+{
+    uint32_t *count = &node->backoff_counts[instance.value % COMPUTE_TENANT_SLOTS];
+    uint64_t now_ns = env_now_ns(node->env);
+    uint64_t backoff_ms = u64_min(u64_max(refusal->retry_ms, BACKOFF_MS_MIN), BACKOFF_MS_MAX);
+    uint64_t spread_ms = *count;
+
+    if (refusal->retry_ms == 0) {
+        until_ns =
+            u64_max(until_ns, u64_min(begun_ns + SHARE_WAIT_MS * UINT64_C(1000000), deadline_ns));
+        spread_ms = u64_min(spread_ms, BACKOFF_MS_MAX);
+    }
+    if (node->is_stopping || now_ns >= until_ns)
+        return 0;
+    backoff->count = count;
+    ++*count;
+    backoff_ms += env_random(node->env) % (spread_ms + 1);
+    return u64_min(now_ns + backoff_ms * 1000000u, until_ns);
+}
+
+void throttled_backoff_end(struct throttled_backoff *backoff)
+{
+    if (backoff->count != NULL)
+        --*backoff->count;
+    backoff->count = NULL;
 }

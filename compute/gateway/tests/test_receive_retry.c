@@ -1,7 +1,7 @@
 /* Goal: a receive tells its shard what the group's settings say of failures, and whether its
  * delivery is renewed, for whom and how long. Method: receives of two groups, as simple and push
  * consumer. */
-#include "compute/retry_policy.h"
+#include "net/proto/group_defaults.h"
 
 #include <criterion/criterion.h>
 
@@ -17,7 +17,7 @@ static void open_fixture(void)
     compute_fixture_open(&r, 1);
 }
 
-Test(retry_policy, what_a_shard_is_told, .init = open_fixture)
+Test(receive_retry, what_a_shard_is_told, .init = open_fixture)
 {
     V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 1);
     const struct shard_receive *told = &fake_reads.last_receive;
@@ -41,7 +41,7 @@ Test(retry_policy, what_a_shard_is_told, .init = open_fixture)
 }
 
 /* Who acknowledges at any node keeps what it works on when the node that gave it is gone. */
-Test(retry_policy, for_whom_it_is_renewed, .init = open_fixture)
+Test(receive_retry, for_whom_it_is_renewed, .init = open_fixture)
 {
     static const struct {
         const char *language;
@@ -81,13 +81,13 @@ Test(retry_policy, for_whom_it_is_renewed, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
-Test(retry_policy, renewal_in_all)
+Test(receive_retry, renewal_in_all)
 {
     struct view_group group = { 0 };
 
-    cr_assert_eq(retry_policy_renew_ms(&group), 10800000);
+    cr_assert_eq(group_renew_ms(group.max_renew_ms), 10800000);
     group.max_renew_ms = 900000; /* what earlier versions wrote when nobody said anything */
-    cr_assert_eq(retry_policy_renew_ms(&group), 10800000);
+    cr_assert_eq(group_renew_ms(group.max_renew_ms), 10800000);
     group.max_renew_ms = 5;
-    cr_assert_eq(retry_policy_renew_ms(&group), 5);
+    cr_assert_eq(group_renew_ms(group.max_renew_ms), 5);
 }

@@ -1,11 +1,10 @@
 /* Goal: an operation of each kind reaches its shard through router and entrance and ends exactly
  * once, never inside submit or cancel, wherever the shard is. Method: the same calls to a shard of
  * this node and to one of another node. */
-#include "compute/router/entrance.h"
+#include "compute/router/router.h"
 
 #include <criterion/criterion.h>
 
-#include "compute/router/router.h"
 #include "compute/router/router_kind.h"
 #include "compute/tests/compute_fixture.h"
 
@@ -75,7 +74,7 @@ static const union router_any_op ops[] = {
     { .pull = { .head.kind = SHARD_OP_PULL, .topic = { 101 }, .message_max = 1 } },
 };
 
-Test(entrance, every_kind_here_and_there, .init = open_fixture)
+Test(router, every_kind_here_and_there, .init = open_fixture)
 {
     uint64_t served_count = r.second.node->metrics.forward_served_count;
 
@@ -90,7 +89,7 @@ Test(entrance, every_kind_here_and_there, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
-Test(entrance, a_cancel_ends_only_what_waits, .init = open_fixture)
+Test(router, a_cancel_ends_only_what_waits, .init = open_fixture)
 {
     const union router_any_op waiting = { .pull = { .head.kind = SHARD_OP_PULL,
                                               .topic = { 101 },

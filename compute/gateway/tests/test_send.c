@@ -1,5 +1,5 @@
 /* Sends without a protocol: where they go, when they wait, what is tried again. */
-#include "compute/produce.h"
+#include "compute/gateway/send.h"
 
 #include <criterion/criterion.h>
 
@@ -18,17 +18,17 @@ static void open_fixture(void)
     done_count = 0;
 }
 
-static void on_done(struct produce *op)
+static void on_done(struct send_op *op)
 {
     (void)op;
     cr_assert(!is_inside, "done inside submit");
     done_count++;
 }
 
-static void submit_as(struct produce *op, const struct record_message *messages, uint32_t count,
+static void submit_as(struct send_op *op, const struct record_message *messages, uint32_t count,
     uint64_t topic, uint64_t hold_ms, bool follows_routes)
 {
-    *op = (struct produce){ .instance = { 1 },
+    *op = (struct send_op){ .instance = { 1 },
         .topic = { topic },
         .messages = messages,
         .message_count = count,
@@ -36,11 +36,11 @@ static void submit_as(struct produce *op, const struct record_message *messages,
         .follows_routes = follows_routes,
         .done = on_done };
     is_inside = true;
-    produce_submit(r.node, op);
+    send_submit(r.node, op);
     is_inside = false;
 }
 
-static void submit(struct produce *op, const struct record_message *messages, uint32_t count,
+static void submit(struct send_op *op, const struct record_message *messages, uint32_t count,
     uint64_t topic, uint64_t hold_ms)
 {
     submit_as(op, messages, count, topic, hold_ms, true);
@@ -54,11 +54,11 @@ static struct record_message message_of(const char *group)
         .message_group = bytes_from_text(group) };
 }
 
-Test(produce, groups_keep_their_queue, .init = open_fixture)
+Test(send, groups_keep_their_queue, .init = open_fixture)
 {
     const struct record_message grouped = message_of("g1");
     struct record_message plain = message_of(NULL);
-    struct produce op;
+    struct send_op op;
     bool seen[8] = { false };
     uint32_t queue = 0;
     char id[16]; /* the op borrows it to its end */
@@ -93,7 +93,7 @@ static unsigned forwarded_of_100(bool follows_routes)
 {
     struct record_message plain = message_of(NULL);
     uint64_t before = r.node->metrics.forward_count;
-    struct produce op;
+    struct send_op op;
     char id[16];
 
     for (unsigned i = 0; i < 100; i++) {
@@ -108,7 +108,7 @@ static unsigned forwarded_of_100(bool follows_routes)
 
 /* Goal: a node that came by itself has its part of the sends at once, and is not sent twice as much
  * when clients know it. */
-Test(produce, new_nodes_get_work_before_clients_know_them, .init = open_fixture)
+Test(send, new_nodes_get_work_before_clients_know_them, .init = open_fixture)
 {
     compute_fixture_second(&r);
     compute_fixture_shard(&r, 11, CR_SECOND, CR_SECOND);
@@ -127,10 +127,10 @@ Test(produce, new_nodes_get_work_before_clients_know_them, .init = open_fixture)
 }
 
 /* Goal: a shard elsewhere that does not open costs time, and no send. */
-Test(produce, what_is_spread_comes_back_from_a_shard_that_does_not_open, .init = open_fixture)
+Test(send, what_is_spread_comes_back_from_a_shard_that_does_not_open, .init = open_fixture)
 {
     struct record_message plain = message_of(NULL);
-    struct produce op;
+    struct send_op op;
     char id[16];
 
     compute_fixture_second(&r);
@@ -150,10 +150,10 @@ Test(produce, what_is_spread_comes_back_from_a_shard_that_does_not_open, .init =
     compute_fixture_close(&r);
 }
 
-Test(produce, outcomes, .init = open_fixture)
+Test(send, outcomes, .init = open_fixture)
 {
     const struct record_message plain = message_of(NULL);
-    struct produce op;
+    struct send_op op;
 
     submit(&op, &plain, 1, 999, 1000); /* no such topic */
     compute_fixture_run_ms(&r, 5);
@@ -171,10 +171,10 @@ Test(produce, outcomes, .init = open_fixture)
 /* Goal: what may have been stored is sent again, to the same shard and no other, and a refusal of
  * the repetition is no word about the first. Without an id, or without time, the uncertainty is the
  * answer. */
-Test(produce, uncertain, .init = open_fixture)
+Test(send, uncertain, .init = open_fixture)
 {
     struct record_message plain = message_of(NULL);
-    struct produce op;
+    struct send_op op;
 
     fake_shard.next_send = STATUS_TIMEOUT;
     submit(&op, &plain, 1, 101, 1000);
@@ -215,7 +215,7 @@ Test(produce, uncertain, .init = open_fixture)
     fake_shard.next_send = STATUS_TIMEOUT;
     submit(&op, &plain, 1, 101, 1000);
     compute_fixture_run_ms(&r, 10);
-    produce_cancel(&op);
+    send_cancel(&op);
     compute_fixture_run_ms(&r, 10);
     cr_assert_eq(op.status, STATUS_TIMEOUT);
     plain.message_id = BYTES_NONE;
@@ -228,10 +228,10 @@ Test(produce, uncertain, .init = open_fixture)
 }
 
 /* Shards that do not serve: the others take it; none at all: held until the deadline. */
-Test(produce, unserved_shards, .init = open_fixture)
+Test(send, unserved_shards, .init = open_fixture)
 {
     const struct record_message plain = message_of(NULL);
-    struct produce op;
+    struct send_op op;
 
     fake_shard.is_held = true;
     for (uint64_t id = 11; id < 14; id++)
@@ -254,7 +254,7 @@ Test(produce, unserved_shards, .init = open_fixture)
     submit(&op, &plain, 1, 101, 5000);
     compute_fixture_run_ms(&r, 50);
     is_inside = true;
-    produce_cancel(&op);
+    send_cancel(&op);
     is_inside = false;
     compute_fixture_run_ms(&r, 5);
     cr_assert_eq(op.status, STATUS_CANCELLED);
@@ -264,7 +264,7 @@ Test(produce, unserved_shards, .init = open_fixture)
     fake_shard_serve();
     compute_fixture_run_ms(&r, 50);
     cr_assert_eq(op.status, STATUS_OK);
-    produce_cancel(&op); /* too late: nothing */
+    send_cancel(&op); /* too late: nothing */
     compute_fixture_run_ms(&r, 5);
     cr_assert_eq(done_count, 9);
     compute_fixture_close(&r);

@@ -1,18 +1,17 @@
-/* Neutral receive: one poll over all queues of a topic. Pops from the named shard, then from the
- * topic's other shards served here; when nothing is there it parks HERE with an interest at each of
- * the topic's shards, wherever they are, until a hint brings messages or the polling time is over.
- * No timer loop, but for a poll that a quota slows: it rests and asks again. */
+/* The steps of a receive that know no protocol; receive.c tells all of them. One poll over all
+ * queues of a topic, wherever their shards are. It ends with the first messages that it gets, or
+ * when its time is over. */
 #pragma once
 
 #include "base/sm.h"
-#include "compute/group_start.h"
 #include "compute/compute_node.h"
-#include "compute/rest.h"
+#include "compute/gateway/throttled.h"
+#include "compute/group_start.h"
 #include "compute/router/router.h"
 
-struct consume_interest;
+struct receive_interest;
 
-struct consume {
+struct receive_op {
     struct instance_id instance; /* in */
     struct topic_id topic;       /* in */
     struct group_id group;       /* in */
@@ -23,15 +22,15 @@ struct consume {
     uint64_t deadline_ns;        /* in: it may wait so long for its node's share of a quota */
     const struct bytes *tags;    /* in, borrowed until done */
     uint32_t tag_count;          /* in; 0: all */
-    /* in: messages came (OK: >= 1, valid until return), or NOT_FOUND (nothing in time), NOT_FOUND's
-     * peers as shard_receive, CANCELLED. Exactly once, never inside submit. */
-    void (*done)(struct consume *op);
-    void *context;                        /* in */
-    enum status status;                   /* out */
+    /* in: once, never inside submit. OK: at least one message, valid until it returns. NOT_FOUND:
+     * nothing in time. CANCELLED, or a failure of shard_receive. */
+    void (*done)(struct receive_op *poll);
+    void *context;                         /* in */
+    enum status status;                    /* out */
     const struct record_message *messages; /* out */
-    uint32_t message_count;               /* out */
-    struct shard_id shard;                /* out: where they came from, for the receipts */
-    uint64_t epoch;                       /* out */
+    uint32_t message_count;                /* out */
+    struct shard_id shard;                 /* out: where they came from, for the receipts */
+    uint64_t epoch;                        /* out */
     /* out, of a push consumer's with OK: whoever knows what became of the answer ends it */
     struct arrival taken;
 
@@ -39,11 +38,11 @@ struct consume {
 
     /* private */
     struct compute_node *node;
-    struct consume *prev, *next; /* in node->parked */
+    struct receive_op *prev, *next; /* in node->parked */
     struct sm sm;
-    struct shard_receive receive;
+    struct shard_receive attempt;
     struct forward_call call;
-    struct consume_interest *interests; /* one per shard of the instance, made at the first park */
+    struct receive_interest *interests; /* one per shard of the instance, made at the first park */
     uint32_t shard_count;
     uint32_t first; /* shard number that this round asks first */
     uint32_t tried; /* shards asked in this round */
@@ -52,18 +51,18 @@ struct consume {
     bool asks_all; /* shards of other nodes too, although none of them said that it has something */
     struct env_timer timer;
     struct env_req deferred;
-    struct group_start_wait begin;
-    struct compute_wait wait; /* for its instance to wake */
-    bool cancelled;
+    struct group_start_wait start;
+    struct router_wait wait; /* for its instance to wake */
+    bool is_cancelled;
     uint64_t begun_ns;
     struct quota_refusal throttled; /* of this round, the one that ends first; kind 0: none */
     bool is_throttled_here;
-    struct rest rest;
+    struct throttled_backoff backoff;
     enum status failure; /* of a shard in this round */
 };
-void consume_submit(struct compute_node *node, struct consume *op);
+void receive_submit(struct compute_node *node, struct receive_op *poll);
 /* The client went away: what was popped returns to visibility; done fires with CANCELLED. */
-void consume_cancel(struct consume *op);
+void receive_cancel(struct receive_op *poll);
 /* A shard began to serve here, or a topic got queues: parked polls look again, those of `topic` or,
  * if that is 0, all. */
-void consume_look_again(struct compute_node *node, struct topic_id topic);
+void receive_look_again(struct compute_node *node, struct topic_id topic);

@@ -1,12 +1,12 @@
 /* Polls without a protocol: gathered over shards, parked, woken, cancelled, and shards that come
  * and go under parked polls. */
-#include "compute/consume.h"
+#include "compute/gateway/receive.h"
 
 #include <criterion/criterion.h>
 
 #include "base/checksum.h"
 #include "base/prng.h"
-#include "compute/produce.h"
+#include "compute/gateway/send.h"
 #include "compute/tests/compute_fixture.h"
 
 #define POLLS_MAX 40
@@ -14,13 +14,13 @@
 static struct compute_fixture r;
 
 struct poll {
-    struct consume op;
+    struct receive_op op;
     unsigned done_count;
     uint32_t got;
 };
 
 static struct poll polls[POLLS_MAX];
-static struct produce sends[200];
+static struct send_op sends[200];
 static unsigned send_count;
 static bool is_inside;
 
@@ -32,7 +32,7 @@ static void open_fixture(void)
     send_count = 0;
 }
 
-static void on_done(struct consume *op)
+static void on_done(struct receive_op *op)
 {
     struct poll *poll = (struct poll *)op->context;
 
@@ -51,7 +51,7 @@ static void on_done(struct consume *op)
 
 static void submit_as(struct poll *poll, uint64_t wait_ms, uint64_t group)
 {
-    poll->op = (struct consume){ .instance = { 1 },
+    poll->op = (struct receive_op){ .instance = { 1 },
         .topic = { 101 },
         .group = { group },
         .message_max = 4,
@@ -60,7 +60,7 @@ static void submit_as(struct poll *poll, uint64_t wait_ms, uint64_t group)
         .done = on_done,
         .context = poll };
     is_inside = true;
-    consume_submit(r.node, &poll->op);
+    receive_submit(r.node, &poll->op);
     is_inside = false;
 }
 
@@ -69,7 +69,7 @@ static void submit(struct poll *poll, uint64_t wait_ms)
     submit_as(poll, wait_ms, 201);
 }
 
-static void on_sent(struct produce *op)
+static void on_sent(struct send_op *op)
 {
     (void)op;
 }
@@ -78,16 +78,16 @@ static void send(void)
 {
     static const struct record_message message = { .body = { (const uint8_t *)"x", 1 } };
 
-    sends[send_count] = (struct produce){ .instance = { 1 },
+    sends[send_count] = (struct send_op){ .instance = { 1 },
         .topic = { 101 },
         .messages = &message,
         .message_count = 1,
         .deadline_ns = env_now_ns(r.fixture.env) + UINT64_C(60000000000),
         .done = on_sent };
-    produce_submit(r.node, &sends[send_count++]);
+    send_submit(r.node, &sends[send_count++]);
 }
 
-Test(consume, gathers_and_ends_empty, .init = open_fixture)
+Test(receive, gathers_and_ends_empty, .init = open_fixture)
 {
     uint32_t total = 0;
 
@@ -107,7 +107,7 @@ Test(consume, gathers_and_ends_empty, .init = open_fixture)
 
 /* A shard that always has something does not starve the others, although another group polls, too.
  */
-Test(consume, fair, .init = open_fixture)
+Test(receive, fair, .init = open_fixture)
 {
     bool seen[CR_SHARDS] = { false };
 
@@ -127,7 +127,7 @@ Test(consume, fair, .init = open_fixture)
 }
 
 /* Two shards of four are here: each is asked first by half of the polls. */
-Test(consume, fair_with_shards_elsewhere, .init = open_fixture)
+Test(receive, fair_with_shards_elsewhere, .init = open_fixture)
 {
     unsigned seen[CR_SHARDS] = { 0 };
 
@@ -150,7 +150,7 @@ Test(consume, fair_with_shards_elsewhere, .init = open_fixture)
 
 /* The poll that was told of a message goes away before it took it: the next one hears of it at
  * once. */
-Test(consume, hint_is_passed_on, .init = open_fixture)
+Test(receive, hint_is_passed_on, .init = open_fixture)
 {
     submit(&polls[0], 60000);
     submit(&polls[1], 60000);
@@ -160,7 +160,7 @@ Test(consume, hint_is_passed_on, .init = open_fixture)
     send();
     compute_fixture_run_ms(&r, 15);
     cr_assert_eq(r.node->metrics.poll_parked, 1, "one was told");
-    consume_cancel(&polls[0].op);
+    receive_cancel(&polls[0].op);
     compute_fixture_run_ms(&r, 20);
     cr_assert_eq(polls[0].done_count, 1);
     cr_assert_eq(polls[0].op.status, STATUS_CANCELLED);
@@ -168,7 +168,7 @@ Test(consume, hint_is_passed_on, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
-Test(consume, failures, .init = open_fixture)
+Test(receive, failures, .init = open_fixture)
 {
     fake_shard.next_receive = STATUS_OVERLOAD;
     submit(&polls[0], 1000);
@@ -190,7 +190,7 @@ Test(consume, failures, .init = open_fixture)
 }
 
 /* Goal: a poll that waits gives nothing of a topic that was closed for reading meanwhile. */
-Test(consume, a_topic_is_closed_under_a_poll, .init = open_fixture)
+Test(receive, a_topic_is_closed_under_a_poll, .init = open_fixture)
 {
     submit(&polls[0], 1000);
     compute_fixture_run_ms(&r, 50);
@@ -208,7 +208,7 @@ Test(consume, a_topic_is_closed_under_a_poll, .init = open_fixture)
 }
 
 /* Goal: a poll that waits hears of a message in a queue that was added meanwhile. */
-Test(consume, queues_are_added_under_a_poll, .init = open_fixture)
+Test(receive, queues_are_added_under_a_poll, .init = open_fixture)
 {
     V2(Message) *message = make_message(&r, "one", "x");
     static struct asked sent;
@@ -232,7 +232,7 @@ Test(consume, queues_are_added_under_a_poll, .init = open_fixture)
 
 /* Goal: only polls of that topic ask again: there may be thousands of others, and topics by the
  * hundred that grow. */
-Test(consume, queues_are_added_to_another_topic, .init = open_fixture)
+Test(receive, queues_are_added_to_another_topic, .init = open_fixture)
 {
     submit(&polls[0], 20000);
     compute_fixture_run_ms(&r, 50);
@@ -240,13 +240,13 @@ Test(consume, queues_are_added_to_another_topic, .init = open_fixture)
     compute_fixture_topic("one", 107, META_TOPIC_NORMAL, META_PERM_READ_WRITE, 4);
     compute_fixture_run_ms(&r, 50);
     cr_expect_eq(fake_shard.receive_count, asked, "%u", fake_shard.receive_count - asked);
-    consume_cancel(&polls[0].op);
+    receive_cancel(&polls[0].op);
     compute_fixture_run_ms(&r, 50);
     compute_fixture_close(&r);
 }
 
 /* Everything at once, at drawn moments: every poll ends once, every message is delivered once. */
-Test(consume, storm, .timeout = 600)
+Test(receive, storm, .timeout = 600)
 {
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct prng prng;
@@ -261,9 +261,9 @@ Test(consume, storm, .timeout = 600)
             compute_fixture_run_ms(&r, prng_below(&prng, 30));
             unsigned other = (unsigned)prng_below(&prng, i + 1);
             if (prng_chance(&prng, 200) && polls[other].done_count == 0)
-                consume_cancel(&polls[other].op);
+                receive_cancel(&polls[other].op);
             if (prng_chance(&prng, 150)) /* its memory goes: only while nothing is in it */
-                consume_look_again(r.node, (struct topic_id){ prng_chance(&prng, 500) ? 101 : 0 });
+                receive_look_again(r.node, (struct topic_id){ prng_chance(&prng, 500) ? 101 : 0 });
         }
         compute_fixture_run_ms(&r, 4000);
         for (unsigned i = 0; i < POLLS_MAX; i++) {
@@ -285,7 +285,7 @@ Test(consume, storm, .timeout = 600)
 }
 
 /* A shard goes under parked polls: they forget it, and find it again when it serves. */
-Test(consume, shards_come_and_go, .init = open_fixture)
+Test(receive, shards_come_and_go, .init = open_fixture)
 {
     submit(&polls[0], 60000);
     compute_fixture_run_ms(&r, 50);
