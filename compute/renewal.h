@@ -7,7 +7,7 @@
 
 #include "base/checksum.h"
 #include "compute/compute_node.h"
-#include "compute/router/forward_read_codec.h"
+#include "compute/router/forward_codec.h"
 
 struct renewal;
 

@@ -25,49 +25,50 @@ static struct again begin(size_t size_bytes)
 
 static void send(struct bytes in, struct arena *arena)
 {
-    struct shard_send op = { .queue = 0 }, same = { .queue = 0 };
+    union forward_any_op op = { .send.queue = 0 }, same = op;
     struct shard_id shard;
 
-    if (forward_codec_send_decode(in, arena, &shard, &op.head) != STATUS_OK)
+    if (forward_codec_request_decode(FORWARD_SEND, in, arena, &shard, &op) != STATUS_OK)
         return;
-    ASSERT(op.message_count >= 1 && op.message_count <= SEND_MESSAGES_MAX);
-    struct again again = begin(forward_codec_send_bytes(&op.head));
-    forward_codec_send_encode(&again.out, shard, &op.head);
+    ASSERT(op.send.message_count >= 1 && op.send.message_count <= SEND_MESSAGES_MAX);
+    struct again again = begin(forward_codec_request_bytes(&op.head));
+    forward_codec_request_encode(&again.out, shard, &op.head);
     ASSERT(writer_done(&again.out) == STATUS_OK);
-    ASSERT(forward_codec_send_decode(writer_slice(&again.out), arena, &shard, &same.head) ==
-           STATUS_OK);
-    ASSERT(same.message_count == op.message_count);
-    ASSERT(bytes_equal(same.messages[0].body, op.messages[0].body));
+    ASSERT(forward_codec_request_decode(
+               FORWARD_SEND, writer_slice(&again.out), arena, &shard, &same) == STATUS_OK);
+    ASSERT(same.send.message_count == op.send.message_count);
+    ASSERT(bytes_equal(same.send.messages[0].body, op.send.messages[0].body));
     free(again.bytes);
 }
 
 static void receive(struct bytes in, struct arena *arena)
 {
-    struct shard_receive op = { .queue_count = 0 }, same = { .queue_count = 0 };
+    union forward_any_op op = { .send.queue = 0 }, same = op;
     struct shard_id shard;
 
-    if (forward_codec_receive_decode(in, arena, &shard, &op.head) != STATUS_OK)
+    if (forward_codec_request_decode(FORWARD_RECEIVE, in, arena, &shard, &op) != STATUS_OK)
         return;
-    ASSERT(op.message_max >= 1 && op.message_max <= RECEIVE_MESSAGES_MAX);
-    ASSERT(op.queue_step >= 1);
-    struct again again = begin(forward_codec_receive_bytes(&op.head));
-    forward_codec_receive_encode(&again.out, shard, &op.head);
+    ASSERT(op.receive.message_max >= 1 && op.receive.message_max <= RECEIVE_MESSAGES_MAX);
+    ASSERT(op.receive.queue_step >= 1);
+    struct again again = begin(forward_codec_request_bytes(&op.head));
+    forward_codec_request_encode(&again.out, shard, &op.head);
     ASSERT(writer_done(&again.out) == STATUS_OK);
-    ASSERT(forward_codec_receive_decode(writer_slice(&again.out), arena, &shard, &same.head) ==
-           STATUS_OK);
-    ASSERT(same.tag_count == op.tag_count);
+    ASSERT(forward_codec_request_decode(
+               FORWARD_RECEIVE, writer_slice(&again.out), arena, &shard, &same) == STATUS_OK);
+    ASSERT(same.receive.tag_count == op.receive.tag_count);
     free(again.bytes);
 }
 
 static void received(struct bytes in, struct arena *arena)
 {
-    struct shard_receive op = { .message_max = RECEIVE_MESSAGES_MAX };
+    struct shard_receive op = { .head.kind = SHARD_OP_RECEIVE,
+        .message_max = RECEIVE_MESSAGES_MAX };
 
-    if (forward_codec_receive_result_decode(in, arena, &op.head) != STATUS_OK)
+    if (forward_codec_answer_decode(in, arena, &op.head) != STATUS_OK)
         return;
     ASSERT(op.message_count >= 1 && op.message_count <= op.message_max);
-    struct again again = begin(forward_codec_receive_result_bytes(&op.head));
-    forward_codec_receive_result_encode(&again.out, &op.head);
+    struct again again = begin(forward_codec_answer_bytes(&op.head));
+    forward_codec_answer_encode(&again.out, &op.head);
     ASSERT(writer_done(&again.out) == STATUS_OK);
     free(again.bytes);
 }
@@ -89,14 +90,18 @@ static void interest(struct bytes in, struct arena *arena)
 
 static void receipt(struct bytes in)
 {
-    struct forward_receipt found;
-    uint8_t bytes[FORWARD_SMALL_BYTES];
+    union forward_any_op op = { .send.queue = 0 };
+    uint8_t bytes[FORWARD_HEAD_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
+    struct shard_id shard;
 
-    if (forward_codec_receipt_decode(in, &found) != STATUS_OK)
+    if (forward_codec_request_decode(FORWARD_ACK, in, NULL, &shard, &op) != STATUS_OK)
         return;
-    forward_codec_receipt_encode(&out, &found);
-    ASSERT(bytes_equal(writer_slice(&out), in));
+    forward_codec_request_encode(&out, shard, &op.head);
+    ASSERT(out.used_bytes == in.size_bytes);
+    /* An acknowledgement has no use for the time at its end. */
+    size_t same_bytes = in.size_bytes - (op.head.kind == SHARD_OP_ACK ? sizeof(uint64_t) : 0);
+    ASSERT(memcmp(bytes, in.base, same_bytes) == 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)

@@ -11,9 +11,8 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/compute_node.h"
-#include "compute/router/forward_read_codec.h"
+#include "compute/router/forward_codec.h"
 #include "compute/router/router.h"
-#include "compute/router/router_kind.h"
 #include "net/rpc_peers.h"
 
 #define FORWARD_STALE_MS     200
@@ -22,8 +21,7 @@
 #define FORWARD_INFLIGHT_MAX 65536
 #define FORWARD_ARENA_BYTES  (64u << 20)
 #define FORWARD_NODES_MAX    1024u /* as many as a cluster has */
-#define FORWARD_REFUSED_MS     5000  /* to twice as long */
-#define FORWARD_INTEREST_BYTES 4096
+#define FORWARD_REFUSED_MS   5000  /* to twice as long */
 
 enum interest_state { INTEREST_LOST, INTEREST_LOCAL, INTEREST_REMOTE, INTEREST_REFUSED };
 
@@ -173,11 +171,11 @@ static void call_on_answer(struct rpc_call *rpc)
     struct forward_call *call = CONTAINER_OF(rpc, struct forward_call, rpc);
     struct forwarder *forwarder = call->forwarder;
     enum status status = rpc->status;
-    const struct router_answer *answer = router_kind_answer(call->op, status);
     struct arena arena;
 
     arena_init(&arena, forwarder->env->mem, FORWARD_ARENA_BYTES);
-    if (answer != NULL && answer->decode(rpc->answer, &arena, call->op) != STATUS_OK) {
+    call->op->status = status;
+    if (forward_codec_answer_decode(rpc->answer, &arena, call->op) != STATUS_OK) {
         LOG_EVENT(forwarder->env, LOG_ERROR, "relay_answer.invalid", "method=%u bytes=%zu",
             rpc->method, rpc->answer.size_bytes);
         status = STATUS_DISCONNECTED; /* whatever it was, the outcome is not known */
@@ -213,41 +211,35 @@ static void call_end(struct forward_call *call, enum status status)
 void forward_submit(struct forwarder *forwarder, struct forward_call *call, struct uuid node,
     struct shard_id shard, struct shard_op *op, uint64_t deadline_ns)
 {
-    const struct router_kind *kind = router_kind_of(op);
-    uint8_t small[FORWARD_READ_BYTES];
-    size_t size_bytes = kind->request.bytes != NULL ? kind->request.bytes(op) : sizeof(small);
-    uint8_t *buffer = size_bytes <= sizeof(small)
-                          ? small
-                          : (uint8_t *)mem_realloc(forwarder->env->mem, NULL, size_bytes);
-    struct writer out = writer_make(buffer, size_bytes);
+    enum forward_method method = forward_codec_method(op);
+    struct forward_buffer buffer;
 
     ASSERT(!forwarder->is_stopping);
-    kind->request.encode(&out, shard, op);
-    ASSERT(!out.failed);
+    forward_buffer_init(&buffer, forwarder->env->mem, forward_codec_request_bytes(op));
+    forward_codec_request_encode(&buffer.out, shard, op);
     *call = (struct forward_call){ .op = op,
         .forwarder = forwarder,
         .node = node,
         .shard = shard,
-        .rpc = { .method = kind->method,
-            .payload = writer_slice(&out),
+        .rpc = { .method = (uint16_t)method,
+            .payload = writer_slice(&buffer.out),
             .deadline_ns = deadline_ns,
             .done = call_on_answer } };
     DL_APPEND(forwarder->calls, call);
     forwarder->node->metrics.forward_count++;
     rpc_peers_call(forwarder->peers, node, &call->rpc);
-    if (buffer != small)
-        mem_free(forwarder->env->mem, buffer);
+    forward_buffer_deinit(&buffer, forwarder->env->mem);
 }
 
+/* All else goes its way: also a pull that does not wait, whose answer may be a message. */
 void forward_cancel(struct forward_call *call)
 {
-    const struct router_kind *kind = router_kind_of(call->op);
-
-    if (call->forwarder == NULL || kind->cancel_status == NULL)
+    if (call->forwarder == NULL)
         return;
-    enum status status = kind->cancel_status(call->op);
-    if (status != STATUS_OK)
-        call_end(call, status);
+    if (call->op->kind == SHARD_OP_RECEIVE)
+        call_end(call, STATUS_CANCELLED);
+    else if (call->op->kind == SHARD_OP_PULL && ((const struct shard_pull *)call->op)->is_waiting)
+        call_end(call, STATUS_NOT_FOUND);
 }
 
 /* ---- words ----------------------------------------------------------------------------------- */
@@ -305,19 +297,16 @@ static void add_owner(const struct view_shard *row, void *context)
 void forward_tell_clients(struct forwarder *forwarder, const struct forward_clients *clients)
 {
     struct owners owners = { .node = forwarder->node };
-    struct mem *mem = forwarder->env->mem;
+    struct forward_buffer buffer;
 
     cluster_view_shards(owners.node->view, add_owner, &owners);
     if (owners.count == 0)
         return;
-    size_t size_bytes = forward_read_codec_clients_bytes(clients);
-    uint8_t *buffer = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
-    struct writer out = writer_make(buffer, size_bytes);
-    forward_read_codec_clients(&out, clients);
-    ASSERT(!out.failed);
+    forward_buffer_init(&buffer, forwarder->env->mem, forward_codec_clients_bytes(clients));
+    forward_codec_clients_encode(&buffer.out, clients);
     for (unsigned i = 0; i < owners.count; i++)
-        forward_tell(forwarder, owners.nodes[i], FORWARD_CLIENTS, writer_slice(&out));
-    mem_free(mem, buffer);
+        forward_tell(forwarder, owners.nodes[i], FORWARD_CLIENTS, writer_slice(&buffer.out));
+    forward_buffer_deinit(&buffer, forwarder->env->mem);
 }
 
 /* ---- interests ------------------------------------------------------------------------------- */
@@ -368,21 +357,15 @@ static void interest_on_answer(struct rpc_call *rpc)
 static void interest_ask(struct forward_interest *interest)
 {
     struct forwarder *forwarder = interest->forwarder;
-    size_t size_bytes = forward_codec_interest_bytes(&interest->at);
-    uint8_t small[FORWARD_INTEREST_BYTES];
-    uint8_t *buffer = size_bytes <= sizeof(small)
-                          ? small
-                          : (uint8_t *)mem_realloc(forwarder->env->mem, NULL, size_bytes);
-    struct writer out = writer_make(buffer, size_bytes);
+    struct forward_buffer buffer;
 
-    forward_codec_interest_encode(&out, interest->shard, &interest->at);
-    ASSERT(!out.failed);
+    forward_buffer_init(&buffer, forwarder->env->mem, forward_codec_interest_bytes(&interest->at));
+    forward_codec_interest_encode(&buffer.out, interest->shard, &interest->at);
     interest->rpc = (struct rpc_call){
-        .method = FORWARD_INTEREST, .payload = writer_slice(&out), .done = interest_on_answer
+        .method = FORWARD_INTEREST, .payload = writer_slice(&buffer.out), .done = interest_on_answer
     };
     rpc_peers_call(forwarder->peers, interest->node, &interest->rpc);
-    if (buffer != small)
-        mem_free(forwarder->env->mem, buffer);
+    forward_buffer_deinit(&buffer, forwarder->env->mem);
 }
 
 static void interest_place(struct forward_interest *interest)

@@ -1,9 +1,10 @@
 /* The hop from the node that a client spoke to, to the node that the router chose, over the
- * internal rpc. One hop: who gets a request that is not his answers NOT_OWNER, and nothing
- * happened.  Outcomes are those of compute/shard/shard.h, and of the way: NOT_OWNER (also: it never
- * left this node), DISCONNECTED and TIMEOUT (outcome unknown). What went to an owner that was
- * replaced since, and is not answered soon after, ends DISCONNECTED: a paused node keeps nobody
- * waiting. */
+ * internal rpc. One hop: a node that gets a request that is not for it answers NOT_OWNER, and
+ * nothing happened.
+ *
+ * Outcomes are those of compute/shard/shard.h, and of the way: NOT_OWNER (also: it never left this
+ * node), DISCONNECTED and TIMEOUT (both uncertain). What went to an owner that was replaced since,
+ * and is not answered soon after, ends DISCONNECTED: a paused node keeps nobody waiting. */
 #pragma once
 
 #include "compute/cluster_view.h"
@@ -31,8 +32,7 @@ struct forward_call {
     struct shard_op *op; /* NULL: the router kept it at this node */
 
     /* private */
-    struct forwarder
-        *forwarder; /* NULL: it has ended, and `ending` brings done unless that has come */
+    struct forwarder *forwarder; /* NULL: it has ended; `ending` brings done, unless that came */
     struct uuid node;
     struct shard_id shard;
     struct rpc_call rpc;

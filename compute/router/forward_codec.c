@@ -1,19 +1,51 @@
-/* See forward_codec.h. The sizes below fail to compile when an operation gets a field: it has to
- * travel too. */
+/* See forward_codec.h. A payload is its fields of fixed size, from a table, and then what is left,
+ * by functions. */
 #include "compute/router/forward_codec.h"
 
 #include "base/assert.h"
-#include "compute/router/forward_read_codec.h"
+#include "base/reader.h"
 
+#define FIELDS_MAX     11
+#define DELIVERY_BYTES 12 /* what the answer to a receive adds to a record */
+
+#define FIELD(type, name)                                                                          \
+    {                                                                                              \
+        offsetof(struct type, name), sizeof(((struct type *)0)->name)                              \
+    }
+#define FIELDS_BYTES(type) (sizeof(struct type) - sizeof(struct shard_op))
+
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "fields travel as they are in memory");
 static_assert(sizeof(struct shard_op) == 136, "a new field has to travel");
-static_assert(FORWARD_FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
-static_assert(FORWARD_FIELDS_BYTES(shard_receive) == 168, "a new field has to travel");
-static_assert(FORWARD_FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
-static_assert(FORWARD_FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_receive) == 168, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_dead) == 128, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_query) == 96, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_pull) == 128, "a new field has to travel");
 
-/* ---- tags ------------------------------------------------------------------------------------ */
+/* A request behind its shard, or an answer. */
+struct layout {
+    struct {
+        size_t at, size_bytes;
+    } fields[FIELDS_MAX + 1]; /* numbers and ids of the operation; the last has no size */
+    /* Of what follows them; each may be NULL. `bytes`: beyond FORWARD_HEAD_BYTES. `decode` also
+     * checks the fields. */
+    size_t (*bytes)(const struct shard_op *op);
+    void (*encode)(struct writer *out, const struct shard_op *op);
+    enum status (*decode)(struct reader *in, struct arena *arena, struct shard_op *op);
+    bool is_open; /* more may follow, and is not read */
+};
 
-size_t forward_codec_tags_bytes(const struct bytes *tags, uint32_t count)
+/* ---- parts ----------------------------------------------------------------------------------- */
+
+static enum status at_end(const struct reader *in)
+{
+    return reader_left(in) == 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static size_t tags_bytes(const struct bytes *tags, uint32_t count)
 {
     size_t size_bytes = 2;
 
@@ -22,7 +54,7 @@ size_t forward_codec_tags_bytes(const struct bytes *tags, uint32_t count)
     return size_bytes;
 }
 
-void forward_codec_tags(struct writer *out, const struct bytes *tags, uint32_t count)
+static void tags_encode(struct writer *out, const struct bytes *tags, uint32_t count)
 {
     ASSERT(count <= FORWARD_TAGS_MAX);
     writer_u16_le(out, (uint16_t)count);
@@ -33,7 +65,7 @@ void forward_codec_tags(struct writer *out, const struct bytes *tags, uint32_t c
     }
 }
 
-enum status forward_codec_tags_decode(
+static enum status tags_decode(
     struct reader *in, struct arena *arena, const struct bytes **tags, uint32_t *count)
 {
     struct bytes *list = NULL;
@@ -57,42 +89,102 @@ enum status forward_codec_tags_decode(
     return STATUS_OK;
 }
 
-static enum status at_end(const struct reader *in)
+static void retry_encode(struct writer *out, const struct shard_retry *retry)
 {
-    return reader_left(in) == 0 ? STATUS_OK : STATUS_INVALID;
+    ASSERT(retry->topic_name.size_bytes <= NAME_BYTES_MAX);
+    writer_u8(out, retry->kind);
+    writer_u64_le(out, retry->fixed_ms);
+    writer_u32_le(out, retry->attempt_max);
+    writer_u32_le(out, retry->dead_queue);
+    writer_u16_le(out, (uint16_t)retry->topic_name.size_bytes);
+    writer_bytes(out, retry->topic_name);
 }
 
-enum status forward_codec_message_decode(
-    struct reader *in, struct arena *arena, struct record_message *message)
+static enum status retry_decode(struct reader *in, struct shard_retry *retry)
 {
-    struct record_frame frame;
+    uint16_t size_bytes;
 
-    TRY(record_next(in, &frame));
-    if (frame.type != RECORD_MESSAGE)
+    TRY(reader_u8(in, &retry->kind));
+    TRY(reader_u64_le(in, &retry->fixed_ms));
+    TRY(reader_u32_le(in, &retry->attempt_max));
+    TRY(reader_u32_le(in, &retry->dead_queue));
+    TRY(reader_u16_le(in, &size_bytes));
+    if (size_bytes > NAME_BYTES_MAX || retry->dead_queue >= SHARDS_PER_INSTANCE_MAX)
         return STATUS_INVALID;
-    return record_message_decode(frame.body, arena, message);
+    return reader_bytes(in, size_bytes, &retry->topic_name);
 }
 
-/* ---- send ------------------------------------------------------------------------------------ */
-
-size_t forward_codec_send_bytes(const struct shard_op *head)
+static size_t messages_bytes(const struct record_message *messages, uint32_t count)
 {
-    const struct shard_send *op = (const struct shard_send *)head;
-    size_t size_bytes = FORWARD_SMALL_BYTES;
+    size_t size_bytes = 0;
 
-    for (uint32_t i = 0; i < op->message_count; i++)
-        size_bytes += record_message_bytes(&op->messages[i]);
+    for (uint32_t i = 0; i < count; i++)
+        size_bytes += DELIVERY_BYTES + record_message_bytes(&messages[i]);
     return size_bytes;
 }
 
-void forward_codec_send_encode(
-    struct writer *out, struct shard_id shard, const struct shard_op *head)
+/* A count of at most `count_max`, then MESSAGE records, each behind what its delivery adds. */
+static enum status messages_decode(struct reader *in, struct arena *arena, uint32_t count_max,
+    bool is_delivery, const struct record_message **out, uint32_t *out_count)
+{
+    uint8_t count;
+
+    TRY(reader_u8(in, &count));
+    if (count > count_max)
+        return STATUS_INVALID;
+    struct record_message *messages =
+        (struct record_message *)arena_alloc(arena, u32_max(count, 1) * sizeof(*messages));
+    if (messages == NULL)
+        return STATUS_OVERLOAD;
+    for (uint8_t i = 0; i < count; i++) {
+        struct record_frame frame;
+        uint64_t invisible_until_ms = 0;
+        uint32_t attempt = 0;
+
+        if (is_delivery) {
+            TRY(reader_u32_le(in, &attempt));
+            TRY(reader_u64_le(in, &invisible_until_ms));
+        }
+        TRY(record_next(in, &frame));
+        if (frame.type != RECORD_MESSAGE)
+            return STATUS_INVALID;
+        TRY(record_message_decode(frame.body, arena, &messages[i]));
+        messages[i].attempt = attempt;
+        messages[i].invisible_until_ms = invisible_until_ms;
+    }
+    *out = messages;
+    *out_count = count;
+    return STATUS_OK;
+}
+
+static void throttled_encode(struct writer *out, const struct shard_op *op)
+{
+    quota_refusal_encode(out, &op->refusal);
+}
+
+static enum status throttled_decode(struct reader *in, struct arena *arena, struct shard_op *op)
+{
+    (void)arena;
+    return quota_refusal_decode(in->rest, &op->refusal);
+}
+
+static const struct layout throttled_layout = {
+    .encode = throttled_encode, .decode = throttled_decode, .is_open = true
+};
+
+/* ---- send ------------------------------------------------------------------------------------ */
+
+static size_t send_bytes(const struct shard_op *head)
 {
     const struct shard_send *op = (const struct shard_send *)head;
 
-    writer_u64_le(out, shard.value);
-    writer_u64_le(out, op->topic.value);
-    writer_u32_le(out, op->queue);
+    return messages_bytes(op->messages, op->message_count);
+}
+
+static void send_encode(struct writer *out, const struct shard_op *head)
+{
+    const struct shard_send *op = (const struct shard_send *)head;
+
     writer_u8(out, (uint8_t)op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++) {
         struct record_message message = op->messages[i];
@@ -102,290 +194,399 @@ void forward_codec_send_encode(
     }
 }
 
-enum status forward_codec_send_decode(
-    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
+static enum status send_decode(struct reader *in, struct arena *arena, struct shard_op *head)
 {
     struct shard_send *op = (struct shard_send *)head;
-    struct reader in = { payload };
-    uint8_t count;
 
-    TRY(reader_u64_le(&in, &shard->value));
-    TRY(reader_u64_le(&in, &op->topic.value));
-    TRY(reader_u32_le(&in, &op->queue));
-    TRY(reader_u8(&in, &count));
-    if (count == 0 || count > SEND_MESSAGES_MAX)
-        return STATUS_INVALID;
-    struct record_message *messages =
-        (struct record_message *)arena_alloc(arena, count * sizeof(*messages));
-    if (messages == NULL)
-        return STATUS_OVERLOAD;
-    for (uint8_t i = 0; i < count; i++)
-        TRY(forward_codec_message_decode(&in, arena, &messages[i]));
-    op->messages = messages;
-    op->message_count = count;
-    return at_end(&in);
+    TRY(messages_decode(in, arena, SEND_MESSAGES_MAX, false, &op->messages, &op->message_count));
+    return op->message_count > 0 ? STATUS_OK : STATUS_INVALID;
 }
 
-void forward_codec_send_result_encode(struct writer *out, const struct shard_op *head)
+static const struct layout send_layout = { .fields = { FIELD(shard_send, topic),
+                                               FIELD(shard_send, queue) },
+    .bytes = send_bytes,
+    .encode = send_encode,
+    .decode = send_decode };
+
+static void sent_encode(struct writer *out, const struct shard_op *head)
 {
     const struct shard_send *op = (const struct shard_send *)head;
 
-    writer_u32_le(out, op->queue);
-    writer_u64_le(out, op->store_time_ms);
     for (uint32_t i = 0; i < op->message_count; i++)
         writer_u64_le(out, op->offsets[i]);
 }
 
-enum status forward_codec_send_result_decode(
-    struct bytes payload, struct arena *arena, struct shard_op *head)
+static enum status sent_decode(struct reader *in, struct arena *arena, struct shard_op *head)
 {
     struct shard_send *op = (struct shard_send *)head;
-    struct reader in = { payload };
 
     (void)arena;
-    TRY(reader_u32_le(&in, &op->queue));
-    TRY(reader_u64_le(&in, &op->store_time_ms));
     for (uint32_t i = 0; i < op->message_count; i++)
-        TRY(reader_u64_le(&in, &op->offsets[i]));
+        TRY(reader_u64_le(in, &op->offsets[i]));
     op->first_offset = op->offsets[0];
-    return at_end(&in);
+    return STATUS_OK;
 }
+
+static const struct layout sent_layout = { .fields = { FIELD(shard_send, queue),
+                                               FIELD(shard_send, store_time_ms) },
+    .encode = sent_encode,
+    .decode = sent_decode };
 
 /* ---- receive --------------------------------------------------------------------------------- */
 
-size_t forward_codec_receive_bytes(const struct shard_op *head)
+static size_t receive_bytes(const struct shard_op *head)
 {
     const struct shard_receive *op = (const struct shard_receive *)head;
 
-    return FORWARD_READ_BYTES + forward_codec_tags_bytes(op->tags, op->tag_count);
+    return tags_bytes(op->tags, op->tag_count);
 }
 
-void forward_codec_receive_encode(
-    struct writer *out, struct shard_id shard, const struct shard_op *head)
+static void receive_encode(struct writer *out, const struct shard_op *head)
 {
     const struct shard_receive *op = (const struct shard_receive *)head;
 
-    writer_u64_le(out, shard.value);
-    writer_u64_le(out, op->group.value);
-    writer_u64_le(out, op->topic.value);
-    writer_u32_le(out, op->queue_count);
-    writer_u32_le(out, op->queue_first);
-    writer_u32_le(out, op->queue_step);
-    writer_u32_le(out, op->message_max);
-    writer_u64_le(out, op->bytes_max);
-    writer_u64_le(out, op->invisible_ms);
-    writer_u64_le(out, op->group_created_ms);
-    writer_u64_le(out, op->client);
-    writer_u64_le(out, op->renew_ms_max);
-    forward_read_codec_retry(out, &op->retry);
-    forward_codec_tags(out, op->tags, op->tag_count);
+    retry_encode(out, &op->retry);
+    tags_encode(out, op->tags, op->tag_count);
     if (op->receive != 0) /* from format 4 on */
         writer_u64_le(out, op->receive);
 }
 
-enum status forward_codec_receive_decode(
-    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
+static enum status receive_decode(struct reader *in, struct arena *arena, struct shard_op *head)
 {
     struct shard_receive *op = (struct shard_receive *)head;
-    struct reader in = { payload };
 
-    TRY(reader_u64_le(&in, &shard->value));
-    TRY(reader_u64_le(&in, &op->group.value));
-    TRY(reader_u64_le(&in, &op->topic.value));
-    TRY(reader_u32_le(&in, &op->queue_count));
-    TRY(reader_u32_le(&in, &op->queue_first));
-    TRY(reader_u32_le(&in, &op->queue_step));
-    TRY(reader_u32_le(&in, &op->message_max));
-    TRY(reader_u64_le(&in, &op->bytes_max));
-    TRY(reader_u64_le(&in, &op->invisible_ms));
-    TRY(reader_u64_le(&in, &op->group_created_ms));
-    TRY(reader_u64_le(&in, &op->client));
-    TRY(reader_u64_le(&in, &op->renew_ms_max));
-    TRY(forward_read_codec_retry_decode(&in, &op->retry));
-    TRY(forward_codec_tags_decode(&in, arena, &op->tags, &op->tag_count));
-    if (reader_left(&in) > 0)
-        TRY(reader_u64_le(&in, &op->receive));
+    TRY(retry_decode(in, &op->retry));
+    TRY(tags_decode(in, arena, &op->tags, &op->tag_count));
+    if (reader_left(in) > 0)
+        TRY(reader_u64_le(in, &op->receive));
     if (op->message_max == 0 || op->message_max > RECEIVE_MESSAGES_MAX || op->queue_step == 0 ||
         op->queue_count > QUEUES_MAX || op->queue_step > SHARDS_PER_INSTANCE_MAX)
         return STATUS_INVALID;
-    return at_end(&in);
+    return STATUS_OK;
 }
 
-size_t forward_codec_receive_result_bytes(const struct shard_op *head)
+static const struct layout receive_layout = {
+    .fields = { FIELD(shard_receive, group), FIELD(shard_receive, topic),
+        FIELD(shard_receive, queue_count), FIELD(shard_receive, queue_first),
+        FIELD(shard_receive, queue_step), FIELD(shard_receive, message_max),
+        FIELD(shard_receive, bytes_max), FIELD(shard_receive, invisible_ms),
+        FIELD(shard_receive, group_created_ms), FIELD(shard_receive, client),
+        FIELD(shard_receive, renew_ms_max) },
+    .bytes = receive_bytes,
+    .encode = receive_encode,
+    .decode = receive_decode
+};
+
+static size_t received_bytes(const struct shard_op *head)
 {
     const struct shard_receive *op = (const struct shard_receive *)head;
-    size_t size_bytes = FORWARD_SMALL_BYTES;
 
-    for (uint32_t i = 0; i < op->message_count; i++)
-        size_bytes += FORWARD_RECORD_BYTES_MAX + record_message_bytes(&op->messages[i]);
-    return size_bytes;
+    return messages_bytes(op->messages, op->message_count);
 }
 
-void forward_codec_receive_result_encode(struct writer *out, const struct shard_op *head)
+static void received_encode(struct writer *out, const struct shard_op *head)
 {
     const struct shard_receive *op = (const struct shard_receive *)head;
 
     ASSERT(op->message_count <= RECEIVE_MESSAGES_MAX);
-    writer_u64_le(out, op->epoch);
     writer_u8(out, (uint8_t)op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++) {
-        const struct record_message *message = &op->messages[i];
-
-        writer_u32_le(out, message->attempt);
-        writer_u64_le(out, message->invisible_until_ms);
-        record_message_encode(out, message);
+        writer_u32_le(out, op->messages[i].attempt);
+        writer_u64_le(out, op->messages[i].invisible_until_ms);
+        record_message_encode(out, &op->messages[i]);
     }
 }
 
-enum status forward_codec_receive_result_decode(
-    struct bytes payload, struct arena *arena, struct shard_op *head)
+static enum status received_decode(struct reader *in, struct arena *arena, struct shard_op *head)
 {
     struct shard_receive *op = (struct shard_receive *)head;
-    struct reader in = { payload };
-    uint64_t epoch;
-    uint8_t count;
 
-    TRY(reader_u64_le(&in, &epoch));
-    TRY(reader_u8(&in, &count));
-    if (count == 0 || count > op->message_max)
-        return STATUS_INVALID;
-    struct record_message *messages =
-        (struct record_message *)arena_alloc(arena, count * sizeof(*messages));
-    if (messages == NULL)
-        return STATUS_OVERLOAD;
-    for (uint8_t i = 0; i < count; i++) {
-        uint64_t invisible_until_ms;
-        uint32_t attempt;
-
-        TRY(reader_u32_le(&in, &attempt));
-        TRY(reader_u64_le(&in, &invisible_until_ms));
-        TRY(forward_codec_message_decode(&in, arena, &messages[i]));
-        messages[i].attempt = attempt;
-        messages[i].invisible_until_ms = invisible_until_ms;
-    }
-    TRY(at_end(&in));
-    op->epoch = epoch;
-    op->messages = messages;
-    op->message_count = count;
-    return STATUS_OK;
+    TRY(messages_decode(in, arena, op->message_max, true, &op->messages, &op->message_count));
+    return op->message_count > 0 ? STATUS_OK : STATUS_INVALID;
 }
+
+static const struct layout received_layout = { .fields = { FIELD(shard_receive, epoch) },
+    .bytes = received_bytes,
+    .encode = received_encode,
+    .decode = received_decode };
 
 /* ---- receipts -------------------------------------------------------------------------------- */
 
-void forward_codec_receipt_encode(struct writer *out, const struct forward_receipt *receipt)
+/* An acknowledgement and a change of the invisible time share a method. */
+static void ack_encode(struct writer *out, const struct shard_op *op)
 {
-    writer_u64_le(out, receipt->shard.value);
-    writer_u64_le(out, receipt->group.value);
-    writer_u64_le(out, receipt->topic.value);
-    writer_u32_le(out, receipt->queue);
-    writer_u64_le(out, receipt->offset);
-    writer_u32_le(out, receipt->attempt);
-    writer_u8(out, receipt->is_invisible);
-    writer_u64_le(out, receipt->invisible_ms);
+    bool is_invisible = op->kind == SHARD_OP_INVISIBLE;
+
+    writer_u8(out, is_invisible);
+    writer_u64_le(out, is_invisible ? ((const struct shard_invisible *)op)->invisible_ms : 0);
 }
 
-enum status forward_codec_receipt_decode(struct bytes payload, struct forward_receipt *receipt)
+/* It is taken for an acknowledgement up to here: the two begin alike. */
+static enum status ack_decode(struct reader *in, struct arena *arena, struct shard_op *op)
 {
-    struct reader in = { payload };
     uint8_t is_invisible;
 
-    TRY(reader_u64_le(&in, &receipt->shard.value));
-    TRY(reader_u64_le(&in, &receipt->group.value));
-    TRY(reader_u64_le(&in, &receipt->topic.value));
-    TRY(reader_u32_le(&in, &receipt->queue));
-    TRY(reader_u64_le(&in, &receipt->offset));
-    TRY(reader_u32_le(&in, &receipt->attempt));
-    TRY(reader_u8(&in, &is_invisible));
-    TRY(reader_u64_le(&in, &receipt->invisible_ms));
-    if (is_invisible > 1)
+    static_assert(
+        offsetof(struct shard_ack, attempt) == offsetof(struct shard_invisible, attempt), "");
+    (void)arena;
+    TRY(reader_u8(in, &is_invisible));
+    TRY(reader_u64_le(in, &((union forward_any_op *)op)->invisible.invisible_ms));
+    op->kind = is_invisible == 1 ? SHARD_OP_INVISIBLE : SHARD_OP_ACK;
+    return is_invisible <= 1 ? STATUS_OK : STATUS_INVALID;
+}
+
+static const struct layout ack_layout = { .fields = { FIELD(shard_ack, group),
+                                              FIELD(shard_ack, topic), FIELD(shard_ack, queue),
+                                              FIELD(shard_ack, offset), FIELD(shard_ack, attempt) },
+    .encode = ack_encode,
+    .decode = ack_decode };
+
+static const struct layout changed_layout = {
+    .fields = { FIELD(shard_invisible, invisible_until_ms) }, .is_open = true
+};
+
+static void dead_encode(struct writer *out, const struct shard_op *op)
+{
+    retry_encode(out, &((const struct shard_dead *)op)->retry);
+}
+
+static enum status dead_decode(struct reader *in, struct arena *arena, struct shard_op *op)
+{
+    (void)arena;
+    return retry_decode(in, &((struct shard_dead *)op)->retry);
+}
+
+static const struct layout dead_layout = {
+    .fields = { FIELD(shard_dead, group), FIELD(shard_dead, topic), FIELD(shard_dead, queue),
+        FIELD(shard_dead, offset), FIELD(shard_dead, attempt) },
+    .encode = dead_encode,
+    .decode = dead_decode
+};
+
+/* ---- offsets and pulls ----------------------------------------------------------------------- */
+
+static enum status query_decode(struct reader *in, struct arena *arena, struct shard_op *op)
+{
+    (void)in;
+    (void)arena;
+    return ((struct shard_query *)op)->kind <= SHARD_OFFSET_GROUP ? STATUS_OK : STATUS_INVALID;
+}
+
+static const struct layout query_layout = {
+    .fields = { FIELD(shard_query, topic), FIELD(shard_query, queue), FIELD(shard_query, kind),
+        FIELD(shard_query, time_ms), FIELD(shard_query, group) },
+    .decode = query_decode
+};
+
+static const struct layout queried_layout = { .fields = { FIELD(shard_query, offset) },
+    .is_open = true };
+
+static enum status set_decode(struct reader *in, struct arena *arena, struct shard_op *op)
+{
+    (void)in;
+    (void)arena;
+    return ((struct shard_offset_set *)op)->group.value != 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static const struct layout set_layout = {
+    .fields = { FIELD(shard_offset_set, group), FIELD(shard_offset_set, topic),
+        FIELD(shard_offset_set, queue), FIELD(shard_offset_set, offset) },
+    .decode = set_decode
+};
+
+static size_t pull_bytes(const struct shard_op *head)
+{
+    const struct shard_pull *op = (const struct shard_pull *)head;
+
+    return tags_bytes(op->tags, op->tag_count);
+}
+
+static void pull_encode(struct writer *out, const struct shard_op *head)
+{
+    const struct shard_pull *op = (const struct shard_pull *)head;
+
+    writer_u8(out, op->is_waiting);
+    tags_encode(out, op->tags, op->tag_count);
+}
+
+static enum status pull_decode(struct reader *in, struct arena *arena, struct shard_op *head)
+{
+    struct shard_pull *op = (struct shard_pull *)head;
+    uint8_t is_waiting;
+
+    TRY(reader_u8(in, &is_waiting));
+    if (op->message_max == 0 || op->message_max > RECEIVE_MESSAGES_MAX || is_waiting > 1)
         return STATUS_INVALID;
-    receipt->is_invisible = is_invisible == 1;
-    return at_end(&in);
+    op->is_waiting = is_waiting == 1;
+    return tags_decode(in, arena, &op->tags, &op->tag_count);
 }
 
-bool forward_codec_receipt_is_invisible(struct bytes payload)
+static const struct layout pull_layout = { .fields = { FIELD(shard_pull, topic),
+                                               FIELD(shard_pull, queue), FIELD(shard_pull, offset),
+                                               FIELD(shard_pull, message_max) },
+    .bytes = pull_bytes,
+    .encode = pull_encode,
+    .decode = pull_decode };
+
+static size_t pulled_bytes(const struct shard_op *head)
 {
-    struct forward_receipt receipt;
+    const struct shard_pull *op = (const struct shard_pull *)head;
 
-    return forward_codec_receipt_decode(payload, &receipt) == STATUS_OK && receipt.is_invisible;
+    return messages_bytes(op->messages, op->message_count);
 }
 
-/* What names a delivery: a receipt, an ack and a change of the invisible time have it alike. */
-#define COPY_DELIVERY(to, from)                                                                    \
-    do {                                                                                           \
-        (to)->group = (from)->group;                                                               \
-        (to)->topic = (from)->topic;                                                               \
-        (to)->queue = (from)->queue;                                                               \
-        (to)->offset = (from)->offset;                                                             \
-        (to)->attempt = (from)->attempt;                                                           \
-    } while (0)
-
-void forward_codec_ack_encode(
-    struct writer *out, struct shard_id shard, const struct shard_op *head)
+static void pulled_encode(struct writer *out, const struct shard_op *head)
 {
-    struct forward_receipt receipt = { .shard = shard };
+    const struct shard_pull *op = (const struct shard_pull *)head;
 
-    COPY_DELIVERY(&receipt, (const struct shard_ack *)head);
-    forward_codec_receipt_encode(out, &receipt);
+    writer_u8(out, (uint8_t)op->message_count);
+    for (uint32_t i = 0; i < op->message_count; i++)
+        record_message_encode(out, &op->messages[i]);
 }
 
-enum status forward_codec_ack_decode(
-    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
+static enum status pulled_decode(struct reader *in, struct arena *arena, struct shard_op *head)
 {
-    struct forward_receipt receipt;
+    struct shard_pull *op = (struct shard_pull *)head;
 
-    (void)arena;
-    TRY(forward_codec_receipt_decode(payload, &receipt));
-    *shard = receipt.shard;
-    COPY_DELIVERY((struct shard_ack *)head, &receipt);
-    return STATUS_OK;
+    return messages_decode(in, arena, op->message_max, false, &op->messages, &op->message_count);
 }
 
-void forward_codec_invisible_encode(
-    struct writer *out, struct shard_id shard, const struct shard_op *head)
+static const struct layout pulled_layout = { .fields = { FIELD(shard_pull, next_offset) },
+    .bytes = pulled_bytes,
+    .encode = pulled_encode,
+    .decode = pulled_decode };
+
+/* ---- operations of all kinds ----------------------------------------------------------------- */
+
+static const struct {
+    enum forward_method method;
+    const struct layout *request;
+    const struct layout *answer; /* of OK; NULL: there is no payload */
+    bool is_throttled;           /* it can end so */
+    bool pads_failures;          /* they carry `answer` on the wire, also where nobody reads it */
+} kinds[] = {
+    [SHARD_OP_SEND] = { FORWARD_SEND, &send_layout, &sent_layout, true, false },
+    [SHARD_OP_RECEIVE] = { FORWARD_RECEIVE, &receive_layout, &received_layout, true, false },
+    [SHARD_OP_ACK] = { FORWARD_ACK, &ack_layout, NULL, false, false },
+    [SHARD_OP_INVISIBLE] = { FORWARD_ACK, &ack_layout, &changed_layout, false, true },
+    [SHARD_OP_DEAD] = { FORWARD_DEAD, &dead_layout, NULL, false, false },
+    [SHARD_OP_QUERY] = { FORWARD_QUERY, &query_layout, &queried_layout, false, true },
+    [SHARD_OP_OFFSET_SET] = { FORWARD_SET, &set_layout, NULL, false, false },
+    [SHARD_OP_PULL] = { FORWARD_PULL, &pull_layout, &pulled_layout, true, true },
+};
+
+static size_t layout_bytes(const struct layout *layout, const struct shard_op *op)
 {
-    const struct shard_invisible *op = (const struct shard_invisible *)head;
-    struct forward_receipt receipt = {
-        .shard = shard, .is_invisible = true, .invisible_ms = op->invisible_ms
-    };
-
-    COPY_DELIVERY(&receipt, op);
-    forward_codec_receipt_encode(out, &receipt);
+    return FORWARD_HEAD_BYTES + (layout != NULL && layout->bytes != NULL ? layout->bytes(op) : 0);
 }
 
-enum status forward_codec_invisible_decode(
-    struct bytes payload, struct arena *arena, struct shard_id *shard, struct shard_op *head)
+static void layout_encode(
+    const struct layout *layout, struct writer *out, const struct shard_op *op)
 {
-    struct shard_invisible *op = (struct shard_invisible *)head;
-    struct forward_receipt receipt;
-
-    (void)arena;
-    TRY(forward_codec_receipt_decode(payload, &receipt));
-    *shard = receipt.shard;
-    COPY_DELIVERY(op, &receipt);
-    op->invisible_ms = receipt.invisible_ms;
-    return STATUS_OK;
+    for (unsigned i = 0; layout->fields[i].size_bytes != 0; i++)
+        writer_copy(out, (const char *)op + layout->fields[i].at, layout->fields[i].size_bytes);
+    if (layout->encode != NULL)
+        layout->encode(out, op);
 }
 
-void forward_codec_invisible_result_encode(struct writer *out, const struct shard_op *head)
+static enum status layout_decode(
+    const struct layout *layout, struct reader in, struct arena *arena, struct shard_op *op)
 {
-    writer_u64_le(out, ((const struct shard_invisible *)head)->invisible_until_ms);
+    for (unsigned i = 0; layout->fields[i].size_bytes != 0; i++)
+        TRY(reader_copy(&in, (char *)op + layout->fields[i].at, layout->fields[i].size_bytes));
+    if (layout->decode != NULL)
+        TRY(layout->decode(&in, arena, op));
+    return layout->is_open ? STATUS_OK : at_end(&in);
 }
 
-enum status forward_codec_invisible_result_decode(
-    struct bytes payload, struct arena *arena, struct shard_op *head)
+enum forward_method forward_codec_method(const struct shard_op *op)
+{
+    ASSERT(op->kind >= SHARD_OP_SEND);
+    ASSERT(op->kind < ARRAY_COUNT(kinds));
+    return kinds[op->kind].method;
+}
+
+size_t forward_codec_request_bytes(const struct shard_op *op)
+{
+    return layout_bytes(kinds[op->kind].request, op);
+}
+
+void forward_codec_request_encode(
+    struct writer *out, struct shard_id shard, const struct shard_op *op)
+{
+    writer_u64_le(out, shard.value);
+    layout_encode(kinds[op->kind].request, out, op);
+}
+
+enum status forward_codec_request_decode(uint16_t method, struct bytes payload, struct arena *arena,
+    struct shard_id *shard, union forward_any_op *op)
 {
     struct reader in = { payload };
+    unsigned kind = SHARD_OP_SEND;
 
-    (void)arena;
-    return reader_u64_le(&in, &((struct shard_invisible *)head)->invisible_until_ms);
+    while (kind < ARRAY_COUNT(kinds) && kinds[kind].method != method)
+        kind++;
+    if (kind == ARRAY_COUNT(kinds))
+        return STATUS_UNSUPPORTED;
+    op->head.kind = (enum shard_op_kind)kind;
+    TRY(reader_u64_le(&in, &shard->value));
+    return layout_decode(kinds[kind].request, in, arena, &op->head);
+}
+
+/* NULL: this status has no payload. */
+static const struct layout *answer_layout(const struct shard_op *op, bool with_padding)
+{
+    bool is_read = op->status == STATUS_OK ||
+                   (op->kind == SHARD_OP_PULL &&
+                       (op->status == STATUS_NOT_FOUND || op->status == STATUS_INVALID));
+
+    if (op->status == STATUS_THROTTLED && kinds[op->kind].is_throttled)
+        return &throttled_layout;
+    return is_read || (with_padding && kinds[op->kind].pads_failures) ? kinds[op->kind].answer
+                                                                      : NULL;
+}
+
+size_t forward_codec_answer_bytes(const struct shard_op *op)
+{
+    return layout_bytes(answer_layout(op, true), op);
+}
+
+void forward_codec_answer_encode(struct writer *out, const struct shard_op *op)
+{
+    const struct layout *layout = answer_layout(op, true);
+
+    if (layout != NULL)
+        layout_encode(layout, out, op);
+}
+
+enum status forward_codec_answer_decode(
+    struct bytes payload, struct arena *arena, struct shard_op *op)
+{
+    const struct layout *layout = answer_layout(op, false);
+
+    return layout == NULL ? STATUS_OK
+                          : layout_decode(layout, (struct reader){ payload }, arena, op);
+}
+
+void forward_buffer_init(struct forward_buffer *buffer, struct mem *mem, size_t size_bytes)
+{
+    buffer->out = writer_make(
+        size_bytes <= sizeof(buffer->small) ? buffer->small : mem_realloc(mem, NULL, size_bytes),
+        size_bytes);
+}
+
+void forward_buffer_deinit(struct forward_buffer *buffer, struct mem *mem)
+{
+    ASSERT(!buffer->out.failed);
+    if (buffer->out.base != buffer->small)
+        mem_free(mem, buffer->out.base);
 }
 
 /* ---- interest -------------------------------------------------------------------------------- */
 
 size_t forward_codec_interest_bytes(const struct shard_interest *interest)
 {
-    return FORWARD_SMALL_BYTES + forward_codec_tags_bytes(interest->tags, interest->tag_count);
+    return FORWARD_HEAD_BYTES + tags_bytes(interest->tags, interest->tag_count);
 }
 
 void forward_codec_interest_encode(
@@ -394,7 +595,7 @@ void forward_codec_interest_encode(
     writer_u64_le(out, shard.value);
     writer_u64_le(out, interest->group.value);
     writer_u64_le(out, interest->topic.value);
-    forward_codec_tags(out, interest->tags, interest->tag_count);
+    tags_encode(out, interest->tags, interest->tag_count);
 }
 
 enum status forward_codec_interest_decode(struct bytes payload, struct arena *arena,
@@ -405,6 +606,127 @@ enum status forward_codec_interest_decode(struct bytes payload, struct arena *ar
     TRY(reader_u64_le(&in, &shard->value));
     TRY(reader_u64_le(&in, &interest->group.value));
     TRY(reader_u64_le(&in, &interest->topic.value));
-    TRY(forward_codec_tags_decode(&in, arena, &interest->tags, &interest->tag_count));
+    TRY(tags_decode(&in, arena, &interest->tags, &interest->tag_count));
     return at_end(&in);
+}
+
+/* ---- clients --------------------------------------------------------------------------------- */
+
+enum clients_kind { CLIENTS_LIVE, CLIENTS_GONE, CLIENTS_AND_RECEIVES };
+
+#define CLIENTS_AND_INSTANCES 0x80u /* in the kind */
+#define INSTANCE_BYTES        (8u + 2u)
+
+size_t forward_codec_clients_bytes(const struct forward_clients *clients)
+{
+    return FORWARD_HEAD_BYTES + clients->instance_count * INSTANCE_BYTES +
+           (clients->told.count + clients->told.lost_count) * sizeof(clients->told.ids[0]);
+}
+
+static void write_numbers(struct writer *out, const uint64_t *numbers, uint32_t count)
+{
+    writer_u16_le(out, (uint16_t)count);
+    for (uint32_t i = 0; i < count; i++)
+        writer_u64_le(out, numbers[i]);
+}
+
+void forward_codec_clients_encode(struct writer *out, const struct forward_clients *clients)
+{
+    const struct shard_clients *told = &clients->told;
+
+    ASSERT(told->count <= FORWARD_CLIENTS_MAX);
+    ASSERT(told->lost_count <= FORWARD_CLIENTS_MAX);
+    uint8_t kind = clients->is_gone        ? CLIENTS_GONE
+                   : clients->has_receives ? CLIENTS_AND_RECEIVES
+                                           : CLIENTS_LIVE;
+    writer_u8(out, (uint8_t)(kind | (clients->has_instances ? CLIENTS_AND_INSTANCES : 0)));
+    writer_u64_le(out, told->period_ms);
+    write_numbers(out, told->ids, told->count);
+    if (kind == CLIENTS_AND_RECEIVES) {
+        writer_u64_le(out, told->first);
+        writer_u64_le(out, told->next);
+        write_numbers(out, told->lost, told->lost_count);
+    }
+    if (!clients->has_instances)
+        return;
+    ASSERT(clients->instance_count <= told->count);
+    writer_u16_le(out, (uint16_t)clients->instance_count);
+    for (uint32_t i = 0; i < clients->instance_count; i++) {
+        writer_u64_le(out, clients->instances[i].instance.value);
+        writer_u16_le(out, (uint16_t)clients->instances[i].count);
+    }
+}
+
+static enum status read_numbers(
+    struct reader *in, struct arena *arena, const uint64_t **numbers, uint32_t *count)
+{
+    uint16_t found;
+
+    TRY(reader_u16_le(in, &found));
+    if (reader_left(in) < found * sizeof(uint64_t))
+        return STATUS_INVALID;
+    uint64_t *list = (uint64_t *)arena_alloc(arena, (found + 1u) * sizeof(*list));
+    if (list == NULL)
+        return STATUS_OVERLOAD;
+    for (uint16_t i = 0; i < found; i++)
+        TRY(reader_u64_le(in, &list[i]));
+    *numbers = list;
+    *count = found;
+    return STATUS_OK;
+}
+
+/* Ids rise, each has a client, and together they have all. */
+static enum status read_instances(
+    struct reader *in, struct arena *arena, struct forward_clients *clients)
+{
+    uint64_t before = 0, sum = 0;
+    uint16_t found, count;
+
+    TRY(reader_u16_le(in, &found));
+    if (reader_left(in) < found * INSTANCE_BYTES)
+        return STATUS_INVALID;
+    struct forward_clients_of *list =
+        (struct forward_clients_of *)arena_alloc(arena, (found + 1u) * sizeof(*list));
+    if (list == NULL)
+        return STATUS_OVERLOAD;
+    for (uint16_t i = 0; i < found; i++) {
+        TRY(reader_u64_le(in, &list[i].instance.value));
+        TRY(reader_u16_le(in, &count));
+        if (list[i].instance.value <= before || count == 0)
+            return STATUS_INVALID;
+        before = list[i].instance.value;
+        list[i].count = count;
+        sum += count;
+    }
+    clients->instances = list;
+    clients->instance_count = found;
+    return sum == clients->told.count ? STATUS_OK : STATUS_INVALID;
+}
+
+enum status forward_codec_clients_decode(
+    struct bytes payload, struct arena *arena, struct forward_clients *clients)
+{
+    struct forward_clients found = { 0 };
+    struct reader in = { payload };
+    uint8_t kind;
+
+    TRY(reader_u8(&in, &kind));
+    found.has_instances = (kind & CLIENTS_AND_INSTANCES) != 0;
+    kind &= (uint8_t)~CLIENTS_AND_INSTANCES;
+    if (kind > CLIENTS_AND_RECEIVES)
+        return STATUS_INVALID;
+    found.is_gone = kind == CLIENTS_GONE;
+    found.has_receives = kind == CLIENTS_AND_RECEIVES;
+    TRY(reader_u64_le(&in, &found.told.period_ms));
+    TRY(read_numbers(&in, arena, &found.told.ids, &found.told.count));
+    if (found.has_receives) {
+        TRY(reader_u64_le(&in, &found.told.first));
+        TRY(reader_u64_le(&in, &found.told.next));
+        TRY(read_numbers(&in, arena, &found.told.lost, &found.told.lost_count));
+    }
+    if (found.has_instances)
+        TRY(read_instances(&in, arena, &found));
+    TRY(at_end(&in));
+    *clients = found;
+    return STATUS_OK;
 }

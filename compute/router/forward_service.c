@@ -14,8 +14,7 @@
 #include "compute/ownership.h"
 #include "compute/renewal.h"
 #include "compute/router/router.h"
-#include "compute/router/forward_read_codec.h"
-#include "compute/router/router_kind.h"
+#include "compute/router/forward_codec.h"
 #include "compute/shard_reports.h"
 #include "net/rpc_server.h"
 
@@ -33,7 +32,7 @@ struct forward_op {
     uint32_t *interest_count; /* of its instance, where it is an interest that counts */
     struct arena arena;
     union {
-        union router_any_op any;
+        union forward_any_op any;
         struct shard_interest interest; /* of FORWARD_INTEREST */
     };
     struct forward_op *prev, *next;
@@ -67,37 +66,18 @@ static void op_answer(struct forward_op *op, enum status status, struct bytes pa
     mem_free(service->env->mem, op);
 }
 
-static void op_answer_with(struct forward_op *op, const struct router_answer *answer)
-{
-    const struct shard_op *head = &op->any.head;
-    struct mem *mem = op->service->env->mem;
-    uint8_t small[FORWARD_READ_BYTES];
-    size_t size_bytes = answer->bytes != NULL ? answer->bytes(head) : sizeof(small);
-    uint8_t *buffer =
-        size_bytes <= sizeof(small) ? small : (uint8_t *)mem_realloc(mem, NULL, size_bytes);
-    struct writer out = writer_make(buffer, size_bytes);
-
-    answer->encode(&out, head);
-    ASSERT(!out.failed);
-    op_answer(op, head->status, writer_slice(&out));
-    if (buffer != small)
-        mem_free(mem, buffer);
-}
-
 static void op_on_done(struct shard_op *head)
 {
     struct forward_op *op = (struct forward_op *)head->context;
-    const struct router_kind *kind = router_kind_of(head);
-    const struct router_answer *answer = router_kind_answer(head, head->status);
+    struct mem *mem = op->service->env->mem;
+    struct forward_buffer buffer;
 
     if (!op->request->is_cancelled && router_request_retry(&op->route, head->status))
         return;
-    if (answer != NULL)
-        op_answer_with(op, answer);
-    else if (kind->pads_failures)
-        op_answer_with(op, kind->answer);
-    else
-        op_answer(op, head->status, BYTES_NONE);
+    forward_buffer_init(&buffer, mem, forward_codec_answer_bytes(head));
+    forward_codec_answer_encode(&buffer.out, head);
+    op_answer(op, head->status, writer_slice(&buffer.out));
+    forward_buffer_deinit(&buffer, mem);
 }
 
 static void op_on_ready(struct shard_interest *interest)
@@ -178,7 +158,7 @@ static enum status op_decode(struct forward_op *op)
     }
     op->any.head.done = op_on_done;
     op->any.head.context = op;
-    return router_kind_decode(
+    return forward_codec_request_decode(
         request->method, request->payload, &op->arena, &op->route.shard, &op->any);
 }
 
@@ -190,7 +170,7 @@ static void service_on_clients(struct rpc_request *request, void *context)
     struct arena arena;
 
     arena_init(&arena, service->env->mem, FORWARD_OP_ARENA_BYTES);
-    enum status status = forward_read_codec_clients_decode(request->payload, &arena, &clients);
+    enum status status = forward_codec_clients_decode(request->payload, &arena, &clients);
     if (status == STATUS_OK)
         renewal_take(service->node, &clients);
     arena_deinit(&arena);
@@ -266,13 +246,9 @@ enum status forward_service_open(struct compute_node *node, const struct env_add
         mem_free(node->env->mem, service);
         return status;
     }
-    for (uint16_t method = 0; (method = router_kind_next_method(method)) != 0;)
-        rpc_server_handle(
-            service->server, method, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
-    rpc_server_handle(
-        service->server, FORWARD_INTEREST, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
-    rpc_server_handle(
-        service->server, FORWARD_CLIENTS, 1u << TLS_ROLE_COMPUTE, service_on_clients, service);
+    for (uint16_t method = FORWARD_SEND; method <= FORWARD_CLIENTS; method++)
+        rpc_server_handle(service->server, method, 1u << TLS_ROLE_COMPUTE,
+            method == FORWARD_CLIENTS ? service_on_clients : service_on_request, service);
     shard_reports_serve(service->server, node);
     metering_serve(node->metering, service->server);
     *out = service;

@@ -376,43 +376,43 @@ static void check_message(const struct record_message *message)
 
 struct decoded {
     struct shard_id shard;
-    struct shard_send send;
-    struct shard_receive receive, result;
-    struct forward_receipt receipt;
+    union {
+        union forward_any_op any;
+        struct shard_send send;
+        struct shard_receive receive, result;
+        struct shard_invisible receipt;
+    };
     struct shard_interest interest;
 };
 
 static enum status decode(unsigned kind, struct bytes in, struct arena *arena, struct decoded *out)
 {
+    static const uint16_t methods[] = { FORWARD_SEND, FORWARD_RECEIVE, FORWARD_ACK };
+
     memset(out, 0, sizeof(*out));
-    out->result.message_max = 2;
-    switch (kind) {
-    case 0:
-        return forward_codec_send_decode(in, arena, &out->shard, &out->send.head);
-    case 1:
-        return forward_codec_receive_decode(in, arena, &out->shard, &out->receive.head);
-    case 2:
-        return forward_codec_receipt_decode(in, &out->receipt);
-    case 3:
+    if (kind < 3)
+        return forward_codec_request_decode(methods[kind], in, arena, &out->shard, &out->any);
+    if (kind == 3)
         return forward_codec_interest_decode(in, arena, &out->shard, &out->interest);
-    case 4:
-        return forward_codec_receive_result_decode(in, arena, &out->result.head);
-    default:
-        out->send.message_count = 2;
-        return forward_codec_send_result_decode(in, arena, &out->send.head);
-    }
+    if (kind == 4)
+        out->result = (struct shard_receive){ .head.kind = SHARD_OP_RECEIVE, .message_max = 2 };
+    else
+        out->send = (struct shard_send){ .head.kind = SHARD_OP_SEND, .message_count = 2 };
+    return forward_codec_answer_decode(in, arena, &out->any.head);
 }
 
 static size_t encode(unsigned kind)
 {
     const struct record_message both[] = { full, full };
-    const struct shard_send send = { .topic = { 3 },
+    const struct shard_send send = { .head.kind = SHARD_OP_SEND,
+        .topic = { 3 },
         .queue = 4,
         .messages = both,
         .message_count = 2,
         .offsets = { 5, 9 },
         .store_time_ms = 6 };
-    const struct shard_receive receive = { .group = { 2 },
+    const struct shard_receive receive = { .head.kind = SHARD_OP_RECEIVE,
+        .group = { 2 },
         .topic = { 3 },
         .queue_count = 8,
         .queue_first = 1,
@@ -429,31 +429,32 @@ static size_t encode(unsigned kind)
         .messages = both,
         .message_count = 2,
         .epoch = 21 };
-    const struct forward_receipt receipt = { { 1 }, { 2 }, { 3 }, 4, 5, 6, true, 7 };
+    const struct shard_invisible receipt = { { .kind = SHARD_OP_INVISIBLE }, { 2 }, { 3 }, 4, 5, 6,
+        7, 0 };
     const struct shard_interest interest = {
         .group = { 2 }, .topic = { 3 }, .tags = keys, .tag_count = 2
     };
     struct writer out = writer_make(wire, sizeof(wire));
 
     if (kind == 0)
-        forward_codec_send_encode(&out, (struct shard_id){ 1 }, &send.head);
+        forward_codec_request_encode(&out, (struct shard_id){ 1 }, &send.head);
     else if (kind == 1)
-        forward_codec_receive_encode(&out, (struct shard_id){ 1 }, &receive.head);
+        forward_codec_request_encode(&out, (struct shard_id){ 1 }, &receive.head);
     else if (kind == 2)
-        forward_codec_receipt_encode(&out, &receipt);
+        forward_codec_request_encode(&out, (struct shard_id){ 1 }, &receipt.head);
     else if (kind == 3)
         forward_codec_interest_encode(&out, (struct shard_id){ 1 }, &interest);
     else if (kind == 4)
-        forward_codec_receive_result_encode(&out, &receive.head);
+        forward_codec_answer_encode(&out, &receive.head);
     else
-        forward_codec_send_result_encode(&out, &send.head);
+        forward_codec_answer_encode(&out, &send.head);
     cr_assert_eq(writer_done(&out), STATUS_OK);
     if (kind == 0)
-        cr_assert_leq(out.used_bytes, forward_codec_send_bytes(&send.head));
+        cr_assert_leq(out.used_bytes, forward_codec_request_bytes(&send.head));
     if (kind == 1)
-        cr_assert_leq(out.used_bytes, forward_codec_receive_bytes(&receive.head));
+        cr_assert_leq(out.used_bytes, forward_codec_request_bytes(&receive.head));
     if (kind == 4)
-        cr_assert_leq(out.used_bytes, forward_codec_receive_result_bytes(&receive.head));
+        cr_assert_leq(out.used_bytes, forward_codec_answer_bytes(&receive.head));
     return out.used_bytes;
 }
 
@@ -487,7 +488,7 @@ Test(forward_codec, round_trips_and_cuts)
             cr_assert(bytes_equal_text(out.receive.retry.topic_name, "orders"));
             cr_assert(bytes_equal(out.receive.tags[1], keys[1]));
         } else if (kind == 2) {
-            cr_assert(out.receipt.is_invisible);
+            cr_assert_eq(out.receipt.head.kind, SHARD_OP_INVISIBLE);
             cr_assert_eq(out.receipt.offset, 5);
             cr_assert_eq(out.receipt.invisible_ms, 7);
         } else if (kind == 3) {

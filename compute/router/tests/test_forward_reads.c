@@ -1,7 +1,7 @@
 /* Goal: reads and dead letters reach the owner through another node, and their answers come back,
  * also those that are refusals with an offset. What travels comes back whole, what is cut or bent
  * is refused. */
-#include "compute/router/forward_read_codec.h"
+#include "compute/router/forward_codec.h"
 
 #include <criterion/criterion.h>
 
@@ -94,31 +94,27 @@ Test(forward_reads, a_waiting_pull_ends, .init = open_fixture)
 
 struct decoded {
     struct shard_id shard;
-    struct shard_dead dead;
-    struct shard_query query;
-    struct shard_offset_set set;
-    struct shard_pull pull, pulled;
+    union {
+        union forward_any_op any;
+        struct shard_dead dead;
+        struct shard_query query;
+        struct shard_offset_set set;
+        struct shard_pull pull, pulled;
+    };
     struct forward_clients clients;
 };
 
 static enum status decode(unsigned kind, struct bytes in, struct arena *arena, struct decoded *out)
 {
+    static const uint16_t methods[] = { FORWARD_DEAD, FORWARD_QUERY, FORWARD_SET, FORWARD_PULL };
+
     memset(out, 0, sizeof(*out));
-    out->pulled.message_max = 2;
-    switch (kind) {
-    case 0:
-        return forward_read_codec_dead_decode(in, arena, &out->shard, &out->dead.head);
-    case 1:
-        return forward_read_codec_query_decode(in, arena, &out->shard, &out->query.head);
-    case 2:
-        return forward_read_codec_set_decode(in, arena, &out->shard, &out->set.head);
-    case 3:
-        return forward_read_codec_pull_decode(in, arena, &out->shard, &out->pull.head);
-    case 4:
-        return forward_read_codec_pulled_decode(in, arena, &out->pulled.head);
-    default:
-        return forward_read_codec_clients_decode(in, arena, &out->clients);
-    }
+    if (kind < 4)
+        return forward_codec_request_decode(methods[kind], in, arena, &out->shard, &out->any);
+    if (kind > 4)
+        return forward_codec_clients_decode(in, arena, &out->clients);
+    out->pulled = (struct shard_pull){ .head.kind = SHARD_OP_PULL, .message_max = 2 };
+    return forward_codec_answer_decode(in, arena, &out->any.head);
 }
 
 static size_t encode(unsigned kind)
@@ -129,14 +125,24 @@ static size_t encode(unsigned kind)
         .message_id = { (const uint8_t *)"id", 2 }, .body = { (const uint8_t *)"b", 1 }, .offset = 4
     };
     const struct shard_retry retry = { 2, 5000, 16, 3, { (const uint8_t *)"orders", 6 } };
-    const struct shard_dead dead = {
-        .group = { 2 }, .topic = { 3 }, .queue = 4, .offset = 5, .attempt = 6, .retry = retry
+    const struct shard_dead dead = { .head.kind = SHARD_OP_DEAD,
+        .group = { 2 },
+        .topic = { 3 },
+        .queue = 4,
+        .offset = 5,
+        .attempt = 6,
+        .retry = retry };
+    const struct shard_query query = { .head.kind = SHARD_OP_QUERY,
+        .topic = { 3 },
+        .queue = 4,
+        .kind = SHARD_OFFSET_GROUP,
+        .time_ms = 7,
+        .group = { 2 } };
+    const struct shard_offset_set set = {
+        .head.kind = SHARD_OP_OFFSET_SET, .group = { 2 }, .topic = { 3 }, .queue = 4, .offset = 9
     };
-    const struct shard_query query = {
-        .topic = { 3 }, .queue = 4, .kind = SHARD_OFFSET_GROUP, .time_ms = 7, .group = { 2 }
-    };
-    const struct shard_offset_set set = { .group = { 2 }, .topic = { 3 }, .queue = 4, .offset = 9 };
-    const struct shard_pull pull = { .topic = { 3 },
+    const struct shard_pull pull = { .head.kind = SHARD_OP_PULL,
+        .topic = { 3 },
         .queue = 4,
         .offset = 5,
         .message_max = 2,
@@ -161,19 +167,19 @@ static size_t encode(unsigned kind)
     struct writer out = writer_make(wire, sizeof(wire));
 
     if (kind == 0)
-        forward_read_codec_dead(&out, (struct shard_id){ 1 }, &dead.head);
+        forward_codec_request_encode(&out, (struct shard_id){ 1 }, &dead.head);
     else if (kind == 1)
-        forward_read_codec_query(&out, (struct shard_id){ 1 }, &query.head);
+        forward_codec_request_encode(&out, (struct shard_id){ 1 }, &query.head);
     else if (kind == 2)
-        forward_read_codec_set(&out, (struct shard_id){ 1 }, &set.head);
+        forward_codec_request_encode(&out, (struct shard_id){ 1 }, &set.head);
     else if (kind == 3)
-        forward_read_codec_pull(&out, (struct shard_id){ 1 }, &pull.head);
+        forward_codec_request_encode(&out, (struct shard_id){ 1 }, &pull.head);
     else if (kind == 4)
-        forward_read_codec_pulled(&out, &pull.head);
+        forward_codec_answer_encode(&out, &pull.head);
     else
-        forward_read_codec_clients(&out, &clients);
+        forward_codec_clients_encode(&out, &clients);
     cr_assert_eq(writer_done(&out), STATUS_OK);
-    cr_assert_leq(out.used_bytes, FORWARD_READ_BYTES);
+    cr_assert_leq(out.used_bytes, FORWARD_HEAD_BYTES);
     return out.used_bytes;
 }
 
@@ -214,7 +220,7 @@ static void check(unsigned kind, const struct decoded *out)
     }
 }
 
-Test(forward_read_codec, round_trips_and_cuts)
+Test(forward_codec_reads, round_trips_and_cuts)
 {
     struct decoded out;
     struct arena arena;
@@ -237,7 +243,7 @@ Test(forward_read_codec, round_trips_and_cuts)
     mem_deinit(&mem);
 }
 
-Test(forward_read_codec, impossible_numbers)
+Test(forward_codec_reads, impossible_numbers)
 {
     static const struct {
         unsigned kind;

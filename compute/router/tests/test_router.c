@@ -5,7 +5,7 @@
 
 #include <criterion/criterion.h>
 
-#include "compute/router/router_kind.h"
+#include "compute/router/forward_codec.h"
 #include "compute/tests/compute_fixture.h"
 
 #define SHARD_HERE  11
@@ -29,10 +29,10 @@ static void on_done(struct shard_op *op)
     done_count++;
 }
 
-static enum status run(uint64_t shard, const union router_any_op *wanted, bool is_cancelled)
+static enum status run(uint64_t shard, const union forward_any_op *wanted, bool is_cancelled)
 {
     struct router_target target = router_find(r.node, (struct shard_id){ shard });
-    union router_any_op op = *wanted;
+    union forward_any_op op = *wanted;
     struct forward_call call;
 
     cr_assert_eq(target.place, shard == SHARD_HERE ? ROUTER_HERE : ROUTER_THERE);
@@ -50,7 +50,7 @@ static enum status run(uint64_t shard, const union router_any_op *wanted, bool i
 static const struct record_message message = { .body = { (const uint8_t *)"b", 1 } };
 
 /* In this order, each of them succeeds. */
-static const union router_any_op ops[] = {
+static const union forward_any_op ops[] = {
     { .send = { .head.kind = SHARD_OP_SEND,
           .topic = { 101 },
           .messages = &message,
@@ -91,11 +91,11 @@ Test(router, every_kind_here_and_there, .init = open_fixture)
 
 Test(router, a_cancel_ends_only_what_waits, .init = open_fixture)
 {
-    const union router_any_op waiting = { .pull = { .head.kind = SHARD_OP_PULL,
-                                              .topic = { 101 },
-                                              .offset = 1,
-                                              .message_max = 1,
-                                              .is_waiting = true } };
+    const union forward_any_op waiting = { .pull = { .head.kind = SHARD_OP_PULL,
+                                               .topic = { 101 },
+                                               .offset = 1,
+                                               .message_max = 1,
+                                               .is_waiting = true } };
 
     for (uint64_t shard = SHARD_HERE; shard <= SHARD_THERE; shard++) {
         cr_assert_eq(run(shard, &ops[0], true), STATUS_OK, "a send goes its way");
