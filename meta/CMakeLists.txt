@@ -21,10 +21,12 @@ set(page "${CMAKE_SOURCE_DIR}/tools/console")
 set_source_files_properties(console/console_files.c PROPERTIES
     COMPILE_DEFINITIONS "PAGE_DIR=\"${page}\";CHART_JS=\"${TIDE_CHART_JS}\""
     OBJECT_DEPENDS "${TIDE_CHART_JS};${page}/index.html;${page}/console.css;${page}/console.js;${page}/charts.js;${page}/icon.svg;${page}/openapi.json")
+tide_library(tide_api_json SOURCES console/api_json.c USES tide_billing tide_json) # tidectl prints it, too
 tide_library(tide_console
     SOURCES console/*.c
-    USES tide_meta tide_http_admin tide_json)
-tide_test(console_tests SOURCES console/tests/test_console_access.c console/tests/test_console_route.c USES tide_console)
+    EXCEPT console/api_json.c
+    USES tide_meta tide_http_admin tide_api_json)
+tide_test(console_tests SOURCES console/tests/*.c USES tide_console)
 
 tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_http_admin tide_env_uv)
 

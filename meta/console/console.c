@@ -9,6 +9,8 @@
 
 #define LOOP_PARTS  20u /* one address may use this part of the loop, in the long run */
 #define ARENA_BYTES (4u << 20)
+#define WAITING_MAX 64u /* requests that wait for other nodes */
+#define CALL_NS     UINT64_C(2000000000)
 #define OPERATOR    "@operator" /* no access key has an @ */
 
 /* Trusted Types make the browser refuse every way in which a script turns text into markup. */
@@ -114,70 +116,61 @@ static bool log_in(
 
 /* ---- what for -------------------------------------------------------------------------------- */
 
-static void answer_rows(struct console *console, struct http_admin_request *request,
-    enum status status, struct json_value *value)
+/* NOT_FOUND also for another tenant's. */
+static MUST_USE enum status instance_find(
+    struct console *console, struct bytes name, struct instance_id user, struct meta_row *out)
 {
+    TRY(store_find(console->store, &console->arena, META_TABLE_INSTANCE, 0, name, out));
+    return user.value == 0 || user.value == out->instance.id.value ? STATUS_OK : STATUS_NOT_FOUND;
+}
+
+static void serve(struct console *console, struct http_admin_request *request,
+    const struct console_route *route, struct instance_id user)
+{
+    struct json_value *value = NULL;
+    struct meta_row row;
+    enum status status = route->noun < CONSOLE_CAPACITY
+                             ? STATUS_OK
+                             : instance_find(console, route->instance, user, &row);
+
+    if (status == STATUS_NOT_FOUND) {
+        console_refuse(console, request, CONSOLE_NOT_FOUND, "there is no such instance");
+        return;
+    }
+    if (status != STATUS_OK) {
+        console_refuse_unreadable(console, request);
+        return;
+    }
+    switch (route->noun) {
+    case CONSOLE_CLUSTER:
+        status = console_rows_cluster(console, user, &value);
+        break;
+    case CONSOLE_COMPUTE:
+        if (user.value != 0) { /* the pool follows the load of all tenants */
+            console_refuse(console, request, CONSOLE_FORBIDDEN, "only an operator sees the nodes");
+            return;
+        }
+        status = console_rows_compute(console, &value);
+        break;
+    case CONSOLE_INSTANCES:
+        status = console_rows_instances(console, user, &value);
+        break;
+    case CONSOLE_CAPACITY:
+        status = console_rows_capacity(console, &row.instance, &value);
+        break;
+    case CONSOLE_USAGE:
+        console_usage(console, request, &row.instance);
+        return;
+    case CONSOLE_BILL:
+        console_bill(console, request, &row.instance);
+        return;
+    }
     if (status == STATUS_OK) {
         console_answer(console, request, value);
         return;
     }
     json_release(value);
     console_refuse_unreadable(console, request);
-}
-
-static void serve_instance(struct console *console, struct http_admin_request *request,
-    const struct console_route *route, struct instance_id user)
-{
-    struct meta_row row;
-    enum status status =
-        store_find(console->store, &console->arena, META_TABLE_INSTANCE, 0, route->instance, &row);
-
-    if (status == STATUS_OK && user.value != 0 && user.value != row.instance.id.value)
-        status = STATUS_NOT_FOUND; /* another tenant's is not there */
-    if (status == STATUS_NOT_FOUND) {
-        console_refuse(console, request, CONSOLE_NOT_FOUND, "there is no such instance");
-    } else if (status != STATUS_OK) {
-        console_refuse_unreadable(console, request);
-    } else if (route->noun == CONSOLE_USAGE) {
-        console_usage(console, request, &row.instance);
-    } else if (route->noun == CONSOLE_BILL) {
-        console_bill(console, request, &row.instance);
-    } else {
-        struct json_value *object = json_make_object();
-
-        answer_rows(
-            console, request, console_rows_capacity(console, &row.instance, object), object);
-    }
-}
-
-static void serve(struct console *console, struct http_admin_request *request,
-    const struct console_route *route, struct instance_id user)
-{
-    struct json_value *value;
-
-    switch (route->noun) {
-    case CONSOLE_CLUSTER:
-        value = json_make_object();
-        answer_rows(console, request, console_rows_cluster(console, user, value), value);
-        return;
-    case CONSOLE_COMPUTE:
-        if (user.value != 0) { /* the pool follows the load of all tenants */
-            console_refuse(console, request, CONSOLE_FORBIDDEN, "only an operator sees the nodes");
-            return;
-        }
-        value = json_make_object();
-        answer_rows(console, request, console_rows_compute(console, value), value);
-        return;
-    case CONSOLE_INSTANCES:
-        value = json_make_array();
-        answer_rows(console, request, console_rows_instances(console, user, value), value);
-        return;
-    case CONSOLE_CAPACITY:
-    case CONSOLE_USAGE:
-    case CONSOLE_BILL:
-        serve_instance(console, request, route, user);
-        return;
-    }
 }
 
 /* In a large cluster an answer reads many rows, on the loop that Raft needs. */
@@ -223,17 +216,61 @@ void console_on_request(struct console *console, struct http_admin_request *requ
     arena_reset(&console->arena);
 }
 
+/* ---- requests that wait for other nodes ------------------------------------------------------ */
+
+bool console_call_admit(struct console *console, struct http_admin_request *request)
+{
+    if (console->waiting_count < WAITING_MAX)
+        return true;
+    console_refuse(console, request, CONSOLE_UNAVAILABLE, "too many requests wait for other nodes");
+    return false;
+}
+
+static void wait_on_cancel(struct http_admin_request *request)
+{
+    ((struct console_wait *)request->context)->request = NULL;
+}
+
+void console_call_wait(
+    struct console *console, struct http_admin_request *request, struct console_wait *wait)
+{
+    *wait = (struct console_wait){ console, request };
+    request->context = wait;
+    request->on_cancel = wait_on_cancel;
+    console->waiting_count++;
+}
+
+struct http_admin_request *console_call_end(struct console_wait *wait)
+{
+    ASSERT(wait->console->waiting_count > 0);
+    wait->console->waiting_count--;
+    return wait->request;
+}
+
+void console_call(struct console *console, const struct meta_node *node, struct rpc_call *call)
+{
+    struct rpc_peers *peers = node->role == META_ROLE_META ? console->voters : console->owners;
+    struct env_address address = { 0 };
+
+    /* Without an address the call ends UNAVAILABLE. */
+    if (text_parse_address(node->rpc, address.host, sizeof(address.host), &address.port) ==
+        STATUS_OK)
+        rpc_peers_node(peers, node->uuid, &address);
+    call->deadline_ns = env_now_ns(console->env) + CALL_NS;
+    rpc_peers_call(peers, node->uuid, call);
+}
+
 /* ---- life ------------------------------------------------------------------------------------ */
 
 /* Nodes come and go: one that is not there is tried again when a request needs it. */
 static void peers_on_state(struct uuid node, bool is_up, void *context)
 {
     if (!is_up)
-        rpc_peers_forget(((struct console_peers *)context)->client, node);
+        rpc_peers_forget(*(struct rpc_peers **)context, node);
 }
 
 static void peers_init(
-    struct console_peers *peers, const struct metadata_node_options *voter, enum tls_role role)
+    struct rpc_peers **peers, const struct metadata_node_options *voter, enum tls_role role)
 {
     const struct rpc_peers_options options = { .env = voter->env,
         .tls = voter->tls,
@@ -242,7 +279,7 @@ static void peers_init(
         .on_state = peers_on_state,
         .context = peers };
 
-    peers->client = rpc_peers_create(&options);
+    *peers = rpc_peers_create(&options);
 }
 
 struct console *console_create(
@@ -282,12 +319,12 @@ static void on_voters_closed(void *context)
 {
     struct console *console = (struct console *)context;
 
-    rpc_peers_close(console->owners.client, on_owners_closed, console);
+    rpc_peers_close(console->owners, on_owners_closed, console);
 }
 
 void console_close(struct console *console, void (*closed)(void *context), void *context)
 {
     console->closed = closed;
     console->closed_context = context;
-    rpc_peers_close(console->voters.client, on_voters_closed, console);
+    rpc_peers_close(console->voters, on_voters_closed, console);
 }

@@ -1,8 +1,6 @@
 /* The running hour's bill. It is settled on a copy of the ledger's rows, with what the shards'
  * owners say now; hours before it that are not closed yet take their part first. All that is
  * needed of the state is copied at the start, so the sum is of one moment of the ledger. */
-#include "base/text.h"
-#include "meta/billing/core/ledger.h"
 #include "meta/billing/core/tallies.h"
 #include "meta/console/console_private.h"
 #include "meta/state/store_ledger.h"
@@ -43,44 +41,6 @@ static void draft_free(struct draft *draft)
     tallies_clear(&draft->seconds);
     arena_deinit(&draft->arena);
     mem_free(mem, draft);
-}
-
-static struct json_value *draft_json(const struct draft *draft)
-{
-    struct json_value *object = json_make_object(), *lines = json_make_array();
-    struct json_value *usage = json_make_object();
-    char start[TEXT_TIME_BYTES], end[TEXT_TIME_BYTES], currency[4];
-
-    text_time(draft->hour.head.start_ms, start);
-    text_time(draft->hour.head.end_ms, end);
-    rate_currency(&draft->hour.prices, currency);
-    for (uint32_t i = 0; i < draft->bill.line_count; i++) {
-        const struct rate_line *line = &draft->bill.lines[i];
-        struct json_value *entry = json_make_object();
-
-        json_put_text(entry, "item", rate_kind(line->item)->name);
-        json_put_u64(entry, "quantity", line->quantity);
-        json_put_text(entry, "unit", rate_kind(line->item)->unit);
-        json_put_u64(entry, "unitPrice", line->price);
-        json_put_u64(entry, "per", rate_kind(line->item)->per);
-        json_put_u64(entry, "amount", line->amount);
-        json_put_text(entry, "from", start);
-        json_put_text(entry, "to", end);
-        json_append(lines, entry);
-    }
-    json_put_u64(usage, "sent", draft->bill.usage.sent);
-    json_put_u64(usage, "received", draft->bill.usage.delivered);
-    json_put_u64(usage, "peakTps", draft->bill.usage.peak);
-    json_put_bytes(object, "instance", draft->account.name);
-    json_put_text(object, "hour", start);
-    json_put(object, "lines", lines);
-    json_put_u64(object, "total", rate_total(&draft->bill));
-    json_put_text(object, "currency", currency);
-    json_put_bool(object, "closed", false);
-    json_put_bool(object, "examplePrices", draft->hour.prices.head.is_example != 0);
-    json_put_u64(object, "silentShards", draft->silent_count);
-    json_put(object, "usage", usage);
-    return object;
 }
 
 /* ---- asking the owners ----------------------------------------------------------------------- */
@@ -153,7 +113,8 @@ static void draft_step(struct draft *draft)
     }
     struct http_admin_request *request = console_call_end(&draft->wait);
     if (request != NULL && status == STATUS_OK)
-        console_answer(console, request, draft_json(draft));
+        console_answer(console, request,
+            api_json_bill(&draft->account, &draft->hour, &draft->bill, false, draft->silent_count));
     else if (request != NULL)
         console_refuse_unreadable(console, request);
     draft_free(draft);
@@ -206,7 +167,7 @@ void console_bill(struct console *console, struct http_admin_request *request,
 {
     struct mem *mem = console->env->mem;
 
-    if (!console_call_has_space(console, request))
+    if (!console_call_admit(console, request))
         return;
     struct draft *draft = (struct draft *)mem_alloc(mem, sizeof(*draft));
     draft->instance = instance->id;

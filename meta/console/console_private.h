@@ -1,10 +1,10 @@
 /* What the files of the console share. */
 #pragma once
 
+#include "meta/console/api_json.h"
 #include "meta/console/console.h"
 #include "meta/console/console_access.h"
 #include "meta/state/store.h"
-#include "net/json.h"
 #include "net/rpc_peers.h"
 
 enum console_code {
@@ -17,17 +17,13 @@ enum console_code {
     CONSOLE_UNAVAILABLE = 503,
 };
 
-struct console_peers {
-    struct rpc_peers *client;
-};
-
 struct console {
     struct env *env; /* borrowed, as the next two */
     struct metadata_node *voter;
     const struct meta_config *config;
     struct store *store; /* borrowed anew by each request */
     struct arena arena;  /* rows that a request has read, until its handler returns */
-    struct console_peers voters, owners;
+    struct rpc_peers *voters, *owners;
     struct console_debts debts;
     uint64_t failed_login_count;
     uint32_t waiting_count; /* requests that wait for other nodes */
@@ -43,27 +39,27 @@ void console_refuse(struct console *console, struct http_admin_request *request,
     enum console_code code, const char *why);
 void console_refuse_unreadable(struct console *console, struct http_admin_request *request);
 
-/* console_rows.c: answers from rows alone. `user` is the instance of who asks; 0: an operator. */
+/* console_rows.c: answers from rows alone. `user` is the instance of who asks; 0: an operator.
+ * *out is the caller's to release, also after a failure. */
 MUST_USE enum status console_rows_each(
     struct console *console, enum meta_table table, store_visit visit, void *context);
 /* NOT_FOUND: nobody is known to lead. */
 MUST_USE enum status console_rows_leader(struct console *console, struct meta_row *out);
-void console_rows_put_wanted(struct json_value *object, const struct capacity *capacity);
 MUST_USE enum status console_rows_cluster(
-    struct console *console, struct instance_id user, struct json_value *object);
-MUST_USE enum status console_rows_compute(struct console *console, struct json_value *object);
+    struct console *console, struct instance_id user, struct json_value **out);
+MUST_USE enum status console_rows_compute(struct console *console, struct json_value **out);
 MUST_USE enum status console_rows_instances(
-    struct console *console, struct instance_id user, struct json_value *array);
+    struct console *console, struct instance_id user, struct json_value **out);
 MUST_USE enum status console_rows_capacity(
-    struct console *console, const struct meta_instance *instance, struct json_value *object);
+    struct console *console, const struct meta_instance *instance, struct json_value **out);
 
-/* console_call.c: requests that wait for other nodes. */
+/* A request that waits for other nodes. */
 struct console_wait {
     struct console *console;
     struct http_admin_request *request; /* NULL: its port has closed */
 };
 /* False: too many wait, and the request was refused. */
-bool console_call_has_space(struct console *console, struct http_admin_request *request);
+bool console_call_admit(struct console *console, struct http_admin_request *request);
 void console_call_wait(
     struct console *console, struct http_admin_request *request, struct console_wait *wait);
 /* The request, which the caller answers now; NULL: nobody waits any more. */

@@ -1,8 +1,6 @@
 /* An instance's last seconds, from the leader's memory. The leader calls itself, as others do. */
-#include "base/text.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
-#include "net/proto/quota.h"
 
 #define ARENA_BYTES (1u << 20)
 
@@ -12,41 +10,6 @@ struct usage_request {
     uint32_t second_count; /* asked for */
     struct json_value *object;
 };
-
-static void second_add(struct json_value *array, const struct quota_second *second)
-{
-    struct json_value *object = json_make_object();
-    char at[TEXT_TIME_BYTES];
-
-    text_time(second->second * 1000, at);
-    json_put_text(object, "at", at);
-    json_put_u64(object, "sent", second->sent);
-    json_put_u64(object, "received", second->received);
-    json_put_u64(object, "throttledSent", second->throttled_sent);
-    json_put_u64(object, "throttledReceived", second->throttled_received);
-    json_put_u64(object, "overSent", second->over_sent);
-    json_put_u64(object, "overReceived", second->over_received);
-    json_append(array, object);
-}
-
-/* Seconds without traffic are zeroes; those that the leader does not know are left out. */
-static struct json_value *seconds_json(const struct quota_usage *usage, uint64_t wanted_count)
-{
-    uint64_t known = usage->end_second - u64_min(usage->first_second, usage->end_second);
-    struct json_value *array = json_make_array();
-    uint32_t next = 0;
-
-    for (uint64_t second = usage->end_second - u64_min(known, wanted_count);
-         second < usage->end_second; second++) {
-        const struct quota_second idle = { .second = second };
-
-        while (next < usage->second_count && usage->seconds[next].second < second)
-            next++;
-        bool has_traffic = next < usage->second_count && usage->seconds[next].second == second;
-        second_add(array, has_traffic ? &usage->seconds[next] : &idle);
-    }
-    return array;
-}
 
 static void on_answer(struct rpc_call *call)
 {
@@ -59,7 +22,7 @@ static void on_answer(struct rpc_call *call)
     arena_init(&arena, console->env->mem, ARENA_BYTES);
     if (request != NULL && call->status == STATUS_OK &&
         quota_usage_decode(call->answer, &arena, &usage) == STATUS_OK) {
-        json_put(op->object, "seconds", seconds_json(&usage, op->second_count));
+        json_put(op->object, "seconds", api_json_seconds(&usage, op->second_count));
         console_answer(console, request, op->object);
         op->object = NULL;
     } else if (request != NULL) {
@@ -90,15 +53,12 @@ void console_usage(struct console *console, struct http_admin_request *request,
             "no metadata node leads, and only a leader counts the traffic");
         return;
     }
-    if (!console_call_has_space(console, request))
+    if (!console_call_admit(console, request))
         return;
     struct usage_request *op = (struct usage_request *)mem_alloc(console->env->mem, sizeof(*op));
     console_call_wait(console, request, &op->wait);
     op->second_count = second_count;
-    op->object = json_make_object();
-    json_put_bytes(op->object, "instance", instance->name);
-    console_rows_put_wanted(op->object, &instance->capacity);
-    json_put_u64(op->object, "unitBytes", capacity_unit_bytes(&instance->capacity));
+    op->object = api_json_usage(instance);
     writer_u64_le(&out, instance->id.value);
     writer_u64_le(&out, 0); /* all of them: only the leader knows which second it is */
     op->call =

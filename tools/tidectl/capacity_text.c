@@ -2,14 +2,12 @@
 #include "tools/tidectl/capacity_text.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "net/json.h"
 
-#define REASON_BYTES 128
-
-uint8_t capacity_text_mode(const char *name)
+static uint8_t mode_of(const char *name)
 {
     for (unsigned mode = CAPACITY_UNLIMITED; mode <= CAPACITY_DEDICATED; mode++) {
         if (strcmp(name, capacity_mode_name((enum capacity_mode)mode)) == 0)
@@ -18,7 +16,7 @@ uint8_t capacity_text_mode(const char *name)
     return 0;
 }
 
-uint8_t capacity_text_policy(const char *name)
+static uint8_t policy_of(const char *name)
 {
     for (unsigned policy = CAPACITY_INSTANT; policy <= CAPACITY_STANDARD; policy++) {
         if (strcmp(name, capacity_policy_name((enum capacity_policy)policy)) == 0)
@@ -43,11 +41,6 @@ enum status capacity_text_parse_ratio(const char *text, uint32_t *out)
         return STATUS_INVALID;
     *out = thousandths;
     return STATUS_OK;
-}
-
-void capacity_text_ratio(uint32_t thousandths, char *out)
-{
-    (void)text_format(out, CAPACITY_TEXT_RATIO_BYTES, "%g", thousandths / 1000.0);
 }
 
 /* ---- flags ----------------------------------------------------------------------------------- */
@@ -80,8 +73,7 @@ int capacity_text_wanted(const struct tool_args *args, uint32_t no_bound, struct
     const char *mode = tool_args_text(args, "mode", "");
     const char *policy = tool_args_text(args, "policy", "");
     const char *ratio = tool_args_text(args, "ratio", NULL);
-    struct capacity wanted = { .mode = capacity_text_mode(mode),
-        .policy = capacity_text_policy(policy) };
+    struct capacity wanted = { .mode = mode_of(mode), .policy = policy_of(policy) };
 
     if (tool_args_has(args, "mode") && wanted.mode == 0)
         return tool_fail(TOOL_USAGE, "--mode", "unlimited, cumulative, reserved or dedicated",
@@ -105,15 +97,6 @@ int capacity_text_wanted(const struct tool_args *args, uint32_t no_bound, struct
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
-void capacity_text_put(struct json_value *object, const struct capacity *capacity)
-{
-    json_put_text(object, "mode", capacity_mode_name(capacity_mode(capacity)));
-    json_put_text(object, "policy", capacity_policy_name(capacity_policy(capacity)));
-    json_put_u64(object, "reserved", capacity->reserved);
-    json_put_real(object, "ratio", capacity_ratio(capacity) / 1000.0);
-    json_put_u64(object, "maxTps", capacity->max_tps);
-}
-
 /* 0: it is none. The reader knows integers only, so this goes by the value's text. */
 static uint32_t ratio_of(struct mem *mem, const struct json_value *value)
 {
@@ -130,8 +113,8 @@ enum status capacity_text_get(
     struct mem *mem, const struct json_value *object, struct capacity *out, const char **bad)
 {
     const struct json_value *ratio = json_get(object, "ratio");
-    const struct capacity found = { .mode = capacity_text_mode(json_get_text(object, "mode", "")),
-        .policy = capacity_text_policy(json_get_text(object, "policy", "")),
+    const struct capacity found = { .mode = mode_of(json_get_text(object, "mode", "")),
+        .policy = policy_of(json_get_text(object, "policy", "")),
         .ratio = ratio == NULL ? 0 : ratio_of(mem, ratio),
         .reserved = (uint32_t)json_get_u64(object, "reserved", 0),
         .max_tps = (uint32_t)json_get_u64(object, "maxTps", 0) };
@@ -156,29 +139,20 @@ enum status capacity_text_get(
     return STATUS_OK;
 }
 
-void capacity_text_entry(uint64_t at_ms, uint32_t from, uint32_t to, const char *reason,
-    struct json_value *array, struct tool_table *table)
+static const struct tool_column history_columns[] = {
+    { "AT", "at", NULL },
+    { "FROM", "from", NULL },
+    { "TO", "to", NULL },
+    { "REASON", "reason", NULL },
+    { 0 },
+};
+
+int capacity_text_print(
+    struct tool *tool, const struct tool_column *columns, struct json_value *object)
 {
-    struct json_value *object = json_make_object();
-    char at[TEXT_TIME_BYTES];
-
-    text_time(at_ms, at);
-    json_put_text(object, "at", at);
-    json_put_u64(object, "from", from);
-    json_put_u64(object, "to", to);
-    json_put_text(object, "reason", reason);
-    json_append(array, object);
-    tool_table_cell(table, "%s", at);
-    tool_table_cell(table, "%u", from);
-    tool_table_cell(table, "%u", to);
-    tool_table_cell(table, "%s", reason);
-}
-
-void capacity_text_change(
-    const struct capacity_change *change, struct json_value *array, struct tool_table *table)
-{
-    char reason[REASON_BYTES];
-
-    capacity_change_text(change, reason, sizeof(reason));
-    capacity_text_entry(change->at_ms, change->from, change->to, reason, array, table);
+    if (tool->output == TOOL_JSON || json_count(json_get(object, "history")) == 0)
+        return tool_print(tool, columns, object, NULL);
+    tool_print_table(tool, columns, object);
+    printf("\n");
+    return tool_print(tool, history_columns, object, "history");
 }

@@ -2,9 +2,7 @@
 #pragma once
 
 #include "net/proto/capacity.h"
-#include "tools/tidectl/tool.h"
-
-#define CAPACITY_TEXT_RATIO_BYTES 8
+#include "tools/tidectl/tool_print.h"
 
 #define CAPACITY_TEXT_FLAGS                                                                        \
     { "mode", 0, TOOL_FLAG_TEXT, "MODE", "unlimited, cumulative, reserved or dedicated" },         \
@@ -24,21 +22,13 @@ bool capacity_text_is_asked(const struct tool_args *args);
 int capacity_text_cap(
     const struct tool_args *args, const char *flag, uint32_t no_cap, uint32_t *out);
 
-/* 0: there is none of that name. */
-uint8_t capacity_text_mode(const char *name);
-uint8_t capacity_text_policy(const char *name);
 /* "0.8", ".8" or "0,8" in thousandths. INVALID also out of range, and for a finer one. */
 MUST_USE enum status capacity_text_parse_ratio(const char *text, uint32_t *out);
-void capacity_text_ratio(uint32_t thousandths, char *out); /* CAPACITY_TEXT_RATIO_BYTES */
 
-/* Puts mode, policy, reserved, ratio and maxTps into `object`. */
-void capacity_text_put(struct json_value *object, const struct capacity *capacity);
-/* The reverse; what is missing is 0. INVALID: *bad names a member that is none of its kind. */
+/* The reverse of api_json_put_wanted(); what is missing is 0. INVALID: *bad names a
+ * member that is none of its kind. */
 MUST_USE enum status capacity_text_get(
     struct mem *mem, const struct json_value *object, struct capacity *out, const char **bad);
-/* An entry of a history: an object in `array`, and four cells in `table`. */
-void capacity_text_entry(uint64_t at_ms, uint32_t from, uint32_t to, const char *reason,
-    struct json_value *array, struct tool_table *table);
-/* The same of a change of the threshold. */
-void capacity_text_change(
-    const struct capacity_change *change, struct json_value *array, struct tool_table *table);
+/* As tool_print() of one object, with its "history" as a second table. */
+int capacity_text_print(
+    struct tool *tool, const struct tool_column *columns, struct json_value *object);

@@ -5,9 +5,9 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "net/json.h"
 #include "tools/tidectl/cmd_shard.h"
 #include "tools/tidectl/message_from.h"
+#include "tools/tidectl/tool_kind.h"
 
 /* ---- which hour ------------------------------------------------------------------------------ */
 
@@ -100,61 +100,22 @@ static struct json_value *ranges_json(const struct cmd_bill *bill, const struct 
     return array;
 }
 
-static struct json_value *usage_json(const struct cmd_bill *bill, const struct rate_usage *usage)
-{
-    const struct rate_samples *samples = &bill->hour.head.samples;
-    struct json_value *object = json_make_object();
-
-    json_put_u64(object, "sent", usage->sent);
-    json_put_u64(object, "received", usage->delivered);
-    json_put_u64(object, "peakTps", usage->peak);
-    json_put_u64(object, "reserved", samples->reserved);
-    json_put_u64(object, "topicsAndGroups", samples->resources);
-    json_put_u64(object, "clients", samples->clients);
-    json_put_u64(object, "outboundBytes", samples->outbound_bytes);
-    json_put_u64(object, "storedBytes", samples->stored_bytes);
-    return object;
-}
-
-struct json_value *cmd_bill_line_json(const struct rate_line *line)
-{
-    struct json_value *entry = json_make_object();
-
-    json_put_text(entry, "item", rate_kind(line->item)->name);
-    json_put_u64(entry, "quantity", line->quantity);
-    json_put_text(entry, "unit", rate_kind(line->item)->unit);
-    json_put_u64(entry, "unitPrice", line->price);
-    json_put_u64(entry, "per", rate_kind(line->item)->per);
-    json_put_u64(entry, "amount", line->amount);
-    return entry;
-}
-
+/* What the console shows, and what it was counted from. */
 static struct json_value *bill_json(const struct cmd_bill *bill, const struct rate_bill *lines)
 {
-    struct json_value *object = json_make_object(), *array = json_make_array();
-    char start[TEXT_TIME_BYTES], end[TEXT_TIME_BYTES], currency[4];
+    const struct rate_samples *samples = &bill->hour.head.samples;
+    struct json_value *object =
+        api_json_bill(&bill->account, &bill->hour, lines, bill->is_closed, bill->silent_count);
+    struct json_value *usage = json_get(object, "usage");
 
-    text_time(bill->hour.head.start_ms, start);
-    text_time(bill->hour.head.end_ms, end);
-    rate_currency(&bill->hour.prices, currency);
-    json_put_bytes(object, "instance", bill->account.name);
-    json_put_text(object, "hour", start);
-    for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
-         line++) {
-        struct json_value *entry = cmd_bill_line_json(line);
-
-        json_put_text(entry, "from", start);
-        json_put_text(entry, "to", end);
-        json_put(entry, "ranges", ranges_json(bill, line));
-        json_append(array, entry);
-    }
-    json_put(object, "lines", array);
-    json_put_u64(object, "total", rate_total(lines));
-    json_put_text(object, "currency", currency);
-    json_put_bool(object, "closed", bill->is_closed);
-    json_put_bool(object, "examplePrices", bill->hour.prices.head.is_example != 0);
-    json_put_u64(object, "silentShards", bill->silent_count);
-    json_put(object, "usage", usage_json(bill, &lines->usage));
+    for (uint32_t i = 0; i < lines->line_count; i++)
+        json_put(
+            json_at(json_get(object, "lines"), i), "ranges", ranges_json(bill, &lines->lines[i]));
+    json_put_u64(usage, "reserved", samples->reserved);
+    json_put_u64(usage, "topicsAndGroups", samples->resources);
+    json_put_u64(usage, "clients", samples->clients);
+    json_put_u64(usage, "outboundBytes", samples->outbound_bytes);
+    json_put_u64(usage, "storedBytes", samples->stored_bytes);
     return object;
 }
 
@@ -183,41 +144,46 @@ static void ranges_print(struct cmd_bill *bill, const struct rate_bill *lines)
     tool_table_print(&table);
 }
 
-static void bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool with_ranges)
+void cmd_bill_money_cell(struct tool_table *table, const struct json_value *row, const char *key)
 {
-    char start[TEXT_TIME_BYTES], currency[4], money[BILL_MONEY_BYTES];
+    char money[BILL_MONEY_BYTES];
+
+    tool_table_cell(table, "%s", cmd_bill_money(json_get_u64(row, key, 0), money));
+}
+
+static const struct tool_column columns[] = {
+    { "ITEM", "item", NULL },
+    { "QUANTITY", "quantity", NULL },
+    { "UNIT", "unit", NULL },
+    { "PRICE", "unitPrice", cmd_bill_money_cell },
+    { "PER", "per", NULL },
+    { "AMOUNT", "amount", cmd_bill_money_cell },
+    { 0 },
+};
+
+static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool with_ranges)
+{
+    struct json_value *object = bill_json(bill, lines);
     struct tool *tool = bill->meta.tool;
-    struct tool_table table;
+    char money[BILL_MONEY_BYTES];
 
     if (bill->silent_count > 0)
         tool_say("%u shards do not answer now: their usage is missing here, and is billed later",
             bill->silent_count);
-    if (tool->output == TOOL_JSON) {
-        tool_print_json(tool, bill_json(bill, lines));
-        return;
-    }
-    text_time(bill->hour.head.start_ms, start);
-    rate_currency(&bill->hour.prices, currency);
-    printf("instance %.*s, hour from %s, %s\n", (int)bill->account.name.size_bytes,
-        (const char *)bill->account.name.base, start,
-        bill->is_closed ? "closed" : "not closed yet");
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    printf("instance %s, hour from %s, %s\n", json_get_text(object, "instance", ""),
+        json_get_text(object, "hour", ""), bill->is_closed ? "closed" : "not closed yet");
     printf("%" PRIu64 " units sent, %" PRIu64 " received, highest second %" PRIu64 " TPS\n\n",
         lines->usage.sent, lines->usage.delivered, lines->usage.peak);
-    tool_table_init(&table, tool, 6, "ITEM", "QUANTITY", "UNIT", "PRICE", "PER", "AMOUNT");
-    for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
-         line++) {
-        tool_table_cell(&table, "%s", rate_kind(line->item)->name);
-        tool_table_cell(&table, "%" PRIu64, line->quantity);
-        tool_table_cell(&table, "%s", rate_kind(line->item)->unit);
-        tool_table_cell(&table, "%s", cmd_bill_money(line->price, money));
-        tool_table_cell(&table, "%" PRIu64, rate_kind(line->item)->per);
-        tool_table_cell(&table, "%s", cmd_bill_money(line->amount, money));
-    }
-    tool_table_print(&table);
-    printf("\ntotal %s %s%s\n", cmd_bill_money(rate_total(lines), money), currency,
+    tool_print_table(tool, columns, json_get(object, "lines"));
+    printf("\ntotal %s %s%s\n", cmd_bill_money(rate_total(lines), money),
+        json_get_text(object, "currency", ""),
         bill->hour.prices.head.is_example != 0 ? ", by example prices (tidectl bill prices)" : "");
     if (with_ranges)
         ranges_print(bill, lines);
+    json_release(object);
+    return TOOL_DONE;
 }
 
 /* ---- verbs ----------------------------------------------------------------------------------- */
@@ -242,9 +208,8 @@ static int show(struct tool *tool, const struct tool_args *args)
         code = cmd_bill_is_retained(bill) ? cmd_bill_replay(bill, &lines) : not_retained();
     else if (code == TOOL_DONE)
         code = cmd_bill_booked(bill, &lines);
-    if (code == TOOL_DONE)
-        bill_print(bill, &lines, strcmp(tool->command->verb, "lines") == 0);
-    return code;
+    return code != TOOL_DONE ? code
+                             : bill_print(bill, &lines, strcmp(tool->command->verb, "lines") == 0);
 }
 
 /* Adds the hour to `differences` if the logs give something else. */
@@ -296,7 +261,7 @@ static int verify(struct tool *tool, const struct tool_args *args)
     json_put_u64(object, "compared", compared_count);
     json_put_u64(object, "beyondRetention", gone_count);
     if (code == TOOL_DONE && tool->output == TOOL_JSON)
-        tool_print_json(tool, object);
+        code = tool_print_json(tool, object);
     else if (code == TOOL_DONE && different_count == 0)
         printf("ledger and logs agree: hours compared %u, beyond retention %u\n", compared_count,
             gone_count);

@@ -2,36 +2,23 @@
  * have said what is wrong. */
 #pragma once
 
-#include "meta/billing/core/ledger.h"
 #include "tools/tidectl/tool_meta.h"
 
-#define BILL_PEERS_MAX 256u
-
 struct compress;
-struct json_value;
 
 /* One instance's books. */
 struct cmd_bill {
     struct tool_meta meta;
     uint64_t instance;
     struct ledger_account account;
-    struct bytes
-        hours[LEDGER_HOURS_MAX * 2]; /* rows, the oldest first; the newest if there are more */
+    struct bytes hours[LEDGER_HOURS_MAX * 2]; /* rows, oldest first; the newest if there are more */
     uint32_t hour_count;
 
     struct ledger_hour hour; /* the one that is looked at */
     bool is_closed;
     uint32_t silent_count;  /* of one that is not: shards whose owners said nothing */
     struct rate_bill draft; /* ... and what it would cost if it closed now */
-
-    /* private */
-    struct {
-        struct uuid node;
-        struct rpc_client *client;
-    } peers[BILL_PEERS_MAX];
-    uint32_t peer_count;
-    struct bill_buffer answer;
-    struct compress *compress;
+    struct compress *compress; /* of a replay */
 };
 
 /* Visits the rows of the ledger; they live as long as `meta`. */
@@ -43,9 +30,6 @@ int cmd_bill_open(struct tool *tool, const struct tool_args *args, struct cmd_bi
 int cmd_bill_look(struct cmd_bill *bill, uint32_t index);
 /* Its lines as the ledger has them, or its draft. */
 int cmd_bill_booked(struct cmd_bill *bill, struct rate_bill *out);
-/* One call to a node of the view; *answer lives until the next. */
-MUST_USE enum status cmd_bill_call(struct cmd_bill *bill, struct uuid node, uint16_t method,
-    struct bytes payload, struct bytes *answer);
 int cmd_bill_unreadable(enum status status);
 
 /* Are all blocks of its ranges still in the logs? */
@@ -55,8 +39,7 @@ int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out);
 
 int cmd_bill_prices(struct tool *tool, const struct tool_args *args);
 int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices *out);
-/* A line's item, quantity, unit, unitPrice, per and amount. */
-struct json_value *cmd_bill_line_json(const struct rate_line *line);
 /* "0.00033"; `out` has BILL_MONEY_BYTES. */
 #define BILL_MONEY_BYTES 32
 const char *cmd_bill_money(uint64_t billionths, char *out);
+void cmd_bill_money_cell(struct tool_table *table, const struct json_value *row, const char *key);

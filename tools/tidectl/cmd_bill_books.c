@@ -1,21 +1,20 @@
 /* Reads an instance's books from the metadata leader. An hour that is not closed is settled here,
- * on a copy, with what the shards' owners say now. */
-#include "base/text.h"
+ * on a copy, with what the shards' owners say now. A replay counts an hour once more, from the
+ * blocks that storage nodes hold. */
+#include <inttypes.h>
+
+#include "base/compress.h"
+#include "meta/billing/core/recount.h"
 #include "meta/billing/core/tallies.h"
 #include "net/proto/sleep.h"
-#include "net/tls_context.h"
+#include "net/proto/storage_rpc.h"
 #include "tools/tidectl/cmd_bill.h"
 #include "tools/tidectl/cmd_instance.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 200u
-
-struct waiting {
-    struct tool_meta *meta;
-    struct bill_buffer *copy;
-    struct bytes answer;
-    bool is_over;
-};
+#define READ_BYTES (1u << 20)
+#define TRIES_MAX  3u /* rounds over all replicas, with a newer view each */
 
 int cmd_bill_unreadable(enum status status)
 {
@@ -27,19 +26,6 @@ int cmd_bill_unreadable(enum status status)
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */
-
-static void on_rows(struct meta_client_call *call)
-{
-    struct waiting *waiting = (struct waiting *)call->context;
-
-    if (call->status == STATUS_OK && call->result.size_bytes > 0) {
-        waiting->answer = arena_copy(&waiting->meta->arena, call->result);
-        if (waiting->answer.base == NULL)
-            call->status = STATUS_NO_MEMORY;
-    }
-    waiting->is_over = true;
-    tool_wake(waiting->meta->tool);
-}
 
 int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
     void (*visit)(void *context, uint64_t key, struct bytes row), void *context)
@@ -53,23 +39,17 @@ int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
             cluster->cluster.format);
     while (keys.first < keys.end) {
         struct bill_buffer request = { .mem = meta->tool->mem };
-        struct waiting waiting = { .meta = meta };
+        struct tool_answer answer;
         struct bill_keys found;
         struct bytes row;
 
         BILL_PUT(&request, BILL_KEYS, keys);
-        struct meta_client_call call = { .method = META_LEDGER,
-            .payload = bill_buffer_bytes(&request),
-            .deadline_ns = tool_deadline_ns(meta->tool),
-            .done = on_rows,
-            .context = &waiting };
-        meta_client_call(meta->client, &call);
-        while (!waiting.is_over)
-            (void)tool_wait(meta->tool, 0); /* the call has a deadline of its own */
+        tool_meta_call(
+            meta, META_LEDGER, bill_buffer_bytes(&request), tool_deadline_ns(meta->tool), &answer);
         bill_buffer_free(&request);
-        if (call.status != STATUS_OK || waiting.answer.size_bytes == 0)
-            return tool_meta_report(call.status, "bill", "");
-        for (struct reader in = { waiting.answer }; reader_left(&in) > 0;
+        if (answer.status != STATUS_OK || answer.result.size_bytes == 0)
+            return tool_meta_report(answer.status, "bill", "");
+        for (struct reader in = { answer.result }; reader_left(&in) > 0;
              keys.first = found.first + 1) {
             if (BILL_TAKE(&in, BILL_KEYS, found) != STATUS_OK || found.first < keys.first ||
                 found.first >= keys.end ||
@@ -81,61 +61,15 @@ int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
     return TOOL_DONE;
 }
 
-/* One connection to each node, which ends with the run. NULL: there is no such node. */
-static struct rpc_client *client_of(struct cmd_bill *bill, struct uuid uuid)
-{
-    const struct tool_view *view = &bill->meta.view;
-    const struct meta_row *cluster = tool_view_next(view, META_TABLE_CLUSTER, NULL), *row = NULL;
-    struct rpc_client_options options = { .env = bill->meta.tool->env, .tls = bill->meta.tls };
-
-    for (uint32_t i = 0; i < bill->peer_count; i++) {
-        if (uuid_equal(bill->peers[i].node, uuid))
-            return bill->peers[i].client;
-    }
-    do
-        row = tool_view_next(view, META_TABLE_NODE, row);
-    while (row != NULL && !uuid_equal(row->node.uuid, uuid));
-    if (row == NULL || cluster == NULL || row->node.state >= META_NODE_LOST ||
-        text_parse_address(row->node.rpc, options.address.host, sizeof(options.address.host),
-            &options.address.port) != STATUS_OK)
-        return NULL;
-    options.expected_role =
-        row->node.role == META_ROLE_STORAGE ? TLS_ROLE_STORAGE : TLS_ROLE_COMPUTE;
-    memcpy(options.expected_node, uuid.bytes, sizeof(options.expected_node));
-    memcpy(options.cluster_uuid, cluster->cluster.uuid.bytes, sizeof(options.cluster_uuid));
-    bill->peer_count %= BILL_PEERS_MAX;
-    bill->peers[bill->peer_count].node = uuid;
-    return bill->peers[bill->peer_count++].client = rpc_client_create(&options);
-}
-
-static void on_answer(struct rpc_call *call)
-{
-    struct waiting *waiting = (struct waiting *)call->context;
-
-    waiting->copy->used_bytes = 0;
-    bill_put_text(waiting->copy, call->status == STATUS_OK ? call->answer : BYTES_NONE);
-    waiting->is_over = true;
-    tool_wake(waiting->meta->tool);
-}
-
-enum status cmd_bill_call(struct cmd_bill *bill, struct uuid node, uint16_t method,
+/* Nobody waits for a node that is known to be gone. */
+static MUST_USE enum status node_call(struct cmd_bill *bill, struct uuid uuid, uint16_t method,
     struct bytes payload, struct bytes *answer)
 {
-    struct rpc_client *client = client_of(bill, node);
-    struct waiting waiting = { .meta = &bill->meta, .copy = &bill->answer };
-    struct rpc_call call = { .method = method,
-        .payload = payload,
-        .deadline_ns = env_now_ns(bill->meta.tool->env) + CALL_MS * UINT64_C(1000000),
-        .done = on_answer,
-        .context = &waiting };
+    const struct meta_node *node = tool_view_node(&bill->meta.view, uuid);
 
-    if (client == NULL)
+    if (node == NULL || node->state >= META_NODE_LOST)
         return STATUS_UNAVAILABLE;
-    rpc_client_call(client, &call);
-    while (!waiting.is_over)
-        (void)tool_wait(bill->meta.tool, 0);
-    TRY(call.status);
-    return bill_take_text(&(struct reader){ bill_buffer_bytes(&bill->answer) }, SIZE_MAX, answer);
+    return tool_meta_call_node(&bill->meta, node, method, payload, CALL_MS, answer);
 }
 
 /* ---- the books ------------------------------------------------------------------------------- */
@@ -184,20 +118,17 @@ static int account_find(struct cmd_bill *bill, const char *name)
             live->instance.id.value + 1 };
     for (;;) {
         int code = cmd_bill_rows(&bill->meta, keys, account_visit, &search);
-        uint64_t again_ns = env_now_ns(tool->env) + AGAIN_MS * UINT64_C(1000000);
 
         if (code != TOOL_DONE)
             return code;
         if (search.row.size_bytes > 0)
             break;
         if (!is_live)
-            return tool_fail(TOOL_NOT_FOUND, "instance", "tidectl instance list shows all",
-                "there is no instance %s", name);
-        if (again_ns >= until_ns)
+            return tool_meta_unknown("instance", name);
+        if (!tool_pause(tool, AGAIN_MS, until_ns))
             return tool_fail(TOOL_NOT_FOUND, "bill",
                 "it begins when a compute node runs: tidectl cluster status",
                 "the bill of instance %s has not begun", name);
-        (void)tool_wait(tool, again_ns);
     }
     enum status status = ledger_account_decode(search.row, &bill->account);
     return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
@@ -207,12 +138,9 @@ int cmd_bill_open(struct tool *tool, const struct tool_args *args, struct cmd_bi
 {
     struct cmd_bill *bill = (struct cmd_bill *)mem_alloc(tool->mem, sizeof(*bill));
     const struct ledger_head *head = &bill->account.head;
-    int code = tool_meta_open(tool, &bill->meta);
+    int code = tool_meta_begin(tool, &bill->meta);
 
-    bill->answer.mem = tool->mem;
     *out = bill;
-    if (code == TOOL_DONE)
-        code = tool_meta_look(&bill->meta, "bill");
     if (code == TOOL_DONE)
         code = account_find(bill, tool_args_text(args, "instance", "default"));
     if (code != TOOL_DONE)
@@ -234,8 +162,8 @@ static enum status ask_owner(struct cmd_bill *bill, const struct meta_shard *sha
     struct reader in;
 
     BILL_PUT(&request, BILL_ASK, ask);
-    enum status status = cmd_bill_call(
-        bill, shard->owner.node, BILL_OWNER_CUT, bill_buffer_bytes(&request), &in.rest);
+    enum status status =
+        node_call(bill, shard->owner.node, BILL_OWNER_CUT, bill_buffer_bytes(&request), &in.rest);
     bill_buffer_free(&request);
     TRY(status);
     TRY(BILL_TAKE(&in, BILL_CUT, account->cuts[account->cut_count]));
@@ -325,4 +253,124 @@ int cmd_bill_booked(struct cmd_bill *bill, struct rate_bill *out)
         return code;
     enum status status = ledger_bill_decode(row, out);
     return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
+}
+
+/* ---- replay ---------------------------------------------------------------------------------- */
+
+bool cmd_bill_is_retained(const struct cmd_bill *bill)
+{
+    for (uint32_t i = 0; i < bill->hour.range_count; i++) {
+        const struct ledger_range *range = &bill->hour.ranges[i];
+        const struct meta_row *row = NULL;
+
+        do
+            row = tool_view_next(&bill->meta.view, META_TABLE_SHARD, row);
+        while (row != NULL && row->shard.id.value != range->shard);
+        if (row == NULL || row->shard.trim > range->from)
+            return false;
+    }
+    return true;
+}
+
+static bool segment_at(
+    const struct tool_view *view, uint64_t shard, uint64_t position, struct meta_segment *out)
+{
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+        *out = row->segment;
+        if (out->id.shard.value == shard && position >= out->base &&
+            (out->state == META_SEGMENT_OPEN || position - out->base < out->length))
+            return true;
+    }
+    return false;
+}
+
+static enum status count_block(struct cmd_bill *bill, const struct block_header *header,
+    struct bytes block, struct recount_block *out)
+{
+    struct mem *mem = bill->meta.tool->mem;
+    struct bytes payload = bytes_make(block.base + BLOCK_HEADER_BYTES, header->payload_bytes);
+
+    if (header->codec == BLOCK_CODEC_NONE)
+        return recount_block(payload, out);
+    if (bill->compress == NULL)
+        bill->compress = compress_create(mem);
+    uint8_t *raw = (uint8_t *)mem_alloc(mem, header->raw_bytes + 1);
+    enum status status = compress_decode(bill->compress, payload, raw, header->raw_bytes);
+    if (status == STATUS_OK)
+        status = recount_block(bytes_make(raw, header->raw_bytes), out);
+    mem_free(mem, raw);
+    return status;
+}
+
+/* One answer of a replica; *position moves over what was counted. */
+static enum status read_some(struct cmd_bill *bill, struct recount *recount,
+    const struct ledger_range *range, const struct meta_segment *segment, uint8_t replica,
+    uint64_t *position)
+{
+    struct storage_read_request request = { segment->id, *position - segment->base, READ_BYTES };
+    uint64_t end = segment->state == META_SEGMENT_OPEN
+                       ? range->to
+                       : u64_min(range->to, segment->base + segment->length);
+    uint8_t payload[64];
+    struct writer out = writer_make(payload, sizeof(payload));
+    struct storage_read_result result;
+    struct reader in;
+
+    storage_read_encode(&out, &request);
+    TRY(node_call(bill, segment->replicas[replica], STORAGE_READ, writer_slice(&out), &in.rest));
+    TRY(storage_read_result_decode(&in, &result));
+    for (uint32_t i = 0; i < result.count && *position < end; i++) {
+        struct block_header header;
+        struct recount_block block;
+        size_t block_bytes;
+
+        TRY(block_verify(result.blocks, &header, &block_bytes));
+        if (!segment_equal(header.segment, segment->id) || header.base + header.index != *position)
+            return STATUS_CORRUPT;
+        TRY(count_block(bill, &header, result.blocks, &block));
+        recount_add(recount, range, (*position)++, &block);
+        result.blocks =
+            bytes_make(result.blocks.base + block_bytes, result.blocks.size_bytes - block_bytes);
+    }
+    return result.count > 0 ? STATUS_OK : STATUS_CORRUPT;
+}
+
+static int replay_range(
+    struct cmd_bill *bill, struct recount *recount, const struct ledger_range *range)
+{
+    uint64_t position = range->from;
+    uint32_t try_count = 0;
+
+    while (position < range->to) {
+        enum status status = STATUS_NOT_FOUND;
+        struct meta_segment segment;
+        bool has_segment = segment_at(&bill->meta.view, range->shard, position, &segment);
+
+        for (uint8_t i = 0; has_segment && i < segment.replica_count && status != STATUS_OK; i++)
+            status = read_some(bill, recount, range, &segment, i, &position);
+        try_count = status == STATUS_OK ? 0 : try_count + 1;
+        if (try_count == TRIES_MAX)
+            return tool_fail(TOOL_UNREACHABLE, "bill", "tidectl cluster status shows who is there",
+                "no storage node gives block %" PRIu64 " of shard %" PRIu64 ": %s", position,
+                range->shard, status_text(status));
+        int code = status == STATUS_OK ? TOOL_DONE : tool_meta_look(&bill->meta, "bill");
+        if (code != TOOL_DONE)
+            return code;
+    }
+    return TOOL_DONE;
+}
+
+int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out)
+{
+    struct recount recount;
+    /* A view that is newer than the ranges: an open segment may hold blocks behind its seal. */
+    int code = bill->hour.range_count == 0 ? TOOL_DONE : tool_meta_look(&bill->meta, "bill");
+
+    recount_begin(&recount, bill->meta.tool->mem, &bill->hour);
+    for (uint32_t i = 0; i < bill->hour.range_count && code == TOOL_DONE; i++)
+        code = replay_range(bill, &recount, &bill->hour.ranges[i]);
+    recount_end(&recount, out);
+    return code;
 }

@@ -4,7 +4,6 @@
 
 #include "base/text.h"
 #include "meta/billing/price_file.h"
-#include "net/json.h"
 #include "tools/tidectl/cmd_bill.h"
 
 const char *cmd_bill_money(uint64_t billionths, char *out)
@@ -89,7 +88,6 @@ static int set(struct tool *tool, const char *path, struct tool_meta *meta)
 {
     struct bill_buffer groups = { .mem = tool->mem };
     struct rate_prices prices = { 0 };
-    struct tool_answer answer;
     int code = cmd_bill_prices_read(tool, path, &prices);
 
     if (code == TOOL_DONE && !tool->is_dry_run)
@@ -98,16 +96,13 @@ static int set(struct tool *tool, const char *path, struct tool_meta *meta)
         rate_prices_encode(&groups, &prices);
         struct meta_command command = { .type = META_BILL_PRICES,
             .bill = bill_buffer_bytes(&groups) };
-        tool_meta_command(meta, &command, tool_deadline_ns(tool), &answer);
+        code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), "prices");
         bill_buffer_free(&groups);
-        code = tool_meta_report(answer.status, "prices", answer.text);
     }
     if (code != TOOL_DONE)
         return code;
-    if (tool->output == TOOL_JSON) {
-        tool_print_json(tool, prices_json(&prices));
-        return TOOL_DONE;
-    }
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, prices_json(&prices));
     printf("# %svalid from the next hour\n", tool->is_dry_run ? "would be: " : "");
     prices_print(&prices);
     return TOOL_DONE;
@@ -150,8 +145,7 @@ int cmd_bill_prices(struct tool *tool, const struct tool_args *args)
 
         if (next->tier_count > 0)
             json_put(object, "next", prices_json(next));
-        tool_print_json(tool, object);
-        return TOOL_DONE;
+        return tool_print_json(tool, object);
     }
     if (now->head.is_example != 0)
         printf("# an example, nobody's real prices: set yours with --set FILE.csv\n");

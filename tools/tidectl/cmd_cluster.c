@@ -1,113 +1,70 @@
-/* tidectl cluster status: nodes, who leads, which shards are served. */
+/* tidectl cluster: its nodes and who leads, its time, its region. */
+#include "tools/tidectl/cmd_cluster.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/text.h"
-#include "net/json.h"
-#include "tools/tidectl/cmd_cluster.h"
+#include "tools/tidectl/tool_kind.h"
 
 #define VOTER_MS 700 /* for one that does not answer */
+#define STEP_MS  60000 /* clocks that are nearer are followed by themselves */
+#define AGAIN_MS 300
 
-static const char *role_name(uint8_t role)
-{
-    switch ((enum meta_role)role) {
-    case META_ROLE_META:
-        return "meta";
-    case META_ROLE_STORAGE:
-        return "storage";
-    case META_ROLE_COMPUTE:
-        return "compute";
-    }
-    return "unknown";
-}
-
-static const char *state_name(const struct meta_node *node)
-{
-    bool is_surplus = node->surplus != META_SURPLUS_NONE;
-
-    switch ((enum meta_node_state)node->state) {
-    case META_NODE_JOINING:
-        return "joining";
-    case META_NODE_ACTIVE:
-        return "serving";
-    case META_NODE_DRAINING:
-        return is_surplus ? "relaying" : "draining";
-    case META_NODE_LOST:
-        return is_surplus ? "stopped" : "lost";
-    case META_NODE_REMOVED:
-        return "removed";
-    }
-    return "unknown";
-}
-
-static unsigned shards_of(const struct tool_view *view, const struct meta_row *node)
+/* NULL: no metadata node has that id. */
+static const struct meta_node *voter_find(const struct tool_view *view, uint32_t id)
 {
     const struct meta_row *row = NULL;
-    unsigned count = 0;
 
-    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL)
-        count += uuid_equal(row->shard.owner.node, node->node.uuid);
-    return count;
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        if (row->node.id == id && row->node.role == META_ROLE_META)
+            return &row->node;
+    }
+    return NULL;
 }
 
-static struct bytes address_of(const struct meta_row *node)
-{
-    return node->node.role == META_ROLE_COMPUTE ? node->node.advertise : node->node.rpc;
-}
+/* ---- status ---------------------------------------------------------------------------------- */
 
-/* What a metadata node says of itself; false: it does not answer. */
-static bool voter_ask(
-    struct tool_meta *meta, const struct meta_row *row, struct meta_status_result *out)
+/* What a metadata node says of itself. */
+static struct json_value *voter_json(struct tool_meta *meta, struct meta_node node)
 {
+    struct json_value *object = json_make_object();
     struct tool_answer answer;
     uint64_t deadline_ns =
         u64_min(tool_deadline_ns(meta->tool), env_now_ns(meta->tool->env) + VOTER_MS * 1000000ull);
 
-    tool_meta_status_of(meta, row->node.rpc, deadline_ns, &answer);
-    *out = answer.meta;
-    return answer.status == STATUS_OK;
-}
-
-static bool voter_leads(const struct meta_row *row, const struct meta_status_result *status)
-{
-    return status->leader_id == row->node.id && status->node_id == row->node.id;
-}
-
-static struct json_value *voter_json(struct tool_meta *meta, const struct meta_row *row)
-{
-    struct json_value *object = json_make_object();
-    struct meta_status_result status;
-    bool is_there = voter_ask(meta, row, &status);
-
-    json_put_bool(object, "reachable", is_there);
-    if (!is_there)
+    tool_meta_status_of(meta, node.rpc, deadline_ns, &answer);
+    json_put_bool(object, "reachable", answer.status == STATUS_OK);
+    if (answer.status != STATUS_OK)
         return object;
-    json_put_bool(object, "leader", voter_leads(row, &status));
-    json_put_u64(object, "term", status.term);
-    json_put_u64(object, "commit", status.commit_index);
-    json_put_u64(object, "index", status.applied_index);
+    json_put_bool(
+        object, "leader", answer.meta.leader_id == node.id && answer.meta.node_id == node.id);
+    json_put_u64(object, "term", answer.meta.term);
+    json_put_u64(object, "commit", answer.meta.commit_index);
+    json_put_u64(object, "index", answer.meta.applied_index);
     return object;
 }
 
-static struct json_value *node_json(
-    struct tool_meta *meta, const struct tool_view *view, const struct meta_row *row)
+static struct json_value *node_json(struct tool_meta *meta, const struct meta_node *node)
 {
     struct json_value *object = json_make_object();
-    char id[16];
+    const struct meta_row *row = NULL;
+    unsigned shard_count = 0;
 
-    (void)text_format(id, sizeof(id), "%u", row->node.id);
-    json_put_bytes(object, "name", row->node.name);
-    json_put_text(object, "role", role_name(row->node.role));
-    json_put_text(object, "id", id);
-    json_put_text(object, "state", state_name(&row->node));
-    json_put_bool(object, "forwarding", strcmp(state_name(&row->node), "relaying") == 0);
-    json_put_bytes(object, "address", address_of(row));
-    json_put_bytes(object, "http", row->node.http);
-    json_put_bytes(object, "version", row->node.version);
-    json_put_u64(object, "incarnation", row->node.incarnation);
-    json_put_u64(object, "shards", shards_of(view, row));
-    if (row->node.role == META_ROLE_META)
-        json_put(object, "raft", voter_json(meta, row));
+    while ((row = tool_view_next(&meta->view, META_TABLE_SHARD, row)) != NULL)
+        shard_count += uuid_equal(row->shard.owner.node, node->uuid);
+    json_put_bytes(object, "name", node->name);
+    json_put_text(object, "role", api_json_role(node));
+    api_json_put_id(object, "id", node->id);
+    api_json_put_state(object, node, NULL);
+    json_put_bytes(
+        object, "address", node->role == META_ROLE_COMPUTE ? node->advertise : node->rpc);
+    json_put_bytes(object, "http", node->http);
+    json_put_bytes(object, "version", node->version);
+    json_put_u64(object, "incarnation", node->incarnation);
+    json_put_u64(object, "shards", shard_count);
+    if (node->role == META_ROLE_META)
+        json_put(object, "raft", voter_json(meta, *node));
     return object;
 }
 
@@ -136,106 +93,210 @@ static void copied_put(struct json_value *object, const struct tool_view *view)
     json_put_u64(object, "recoveryBytesCopied", recovered_bytes);
 }
 
-const struct meta_row *cmd_cluster_voter(const struct tool_view *view, uint32_t id)
+static struct json_value *status_json(
+    struct tool_meta *meta, const struct meta_status_result *status)
 {
-    const struct meta_row *row = NULL;
+    const struct tool_view *view = &meta->view;
+    const struct meta_node *leader = voter_find(view, status->leader_id);
+    const struct meta_row *row = NULL, *cluster = tool_view_next(view, META_TABLE_CLUSTER, NULL);
+    struct json_value *object = json_make_object(), *nodes = json_make_array();
+    char id[TEXT_UUID_BYTES];
 
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
-        if (row->node.id == id && row->node.role == META_ROLE_META)
-            return row;
-    }
-    return NULL;
-}
-
-static void print_json(
-    struct tool_meta *asked, const struct meta_status_result *meta, const char *cluster)
-{
-    const struct tool_view *view = &asked->view;
-    const struct meta_row *leader = cmd_cluster_voter(view, meta->leader_id);
-    const struct meta_row *row = NULL;
-    struct json_value *object = json_make_object();
-    struct json_value *nodes = json_make_array();
-
-    json_put_text(object, "clusterId", cluster);
+    text_hex(status->cluster.bytes, sizeof(status->cluster.bytes), false, id);
+    json_put_text(object, "clusterId", id);
     json_put_text(object, "version", TIDE_VERSION);
     if (leader != NULL)
-        json_put_bytes(object, "leader", leader->node.name);
+        json_put_bytes(object, "leader", leader->name);
     else
         json_put_text(object, "leader", NULL);
-    const struct meta_row *cluster_row = tool_view_next(view, META_TABLE_CLUSTER, NULL);
-    if (cluster_row != NULL)
-        json_put_u64(object, "format", cluster_row->cluster.format);
-    json_put_u64(object, "term", meta->term);
-    json_put_u64(object, "index", meta->applied_index);
+    if (cluster != NULL)
+        json_put_u64(object, "format", cluster->cluster.format);
+    json_put_u64(object, "term", status->term);
+    json_put_u64(object, "index", status->applied_index);
     while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
-        json_append(nodes, node_json(asked, view, row));
+        json_append(nodes, node_json(meta, &row->node));
     json_put(object, "nodes", nodes);
     json_put_u64(object, "moving", moving_count(view));
     json_put_u64(object, "repairing", 0);
     copied_put(object, view);
-    json_put_bytes(object, "region", cmd_cluster_region_of(view));
-    tool_print_json(asked->tool, object);
+    json_put_bytes(object, "region", tool_view_region(view));
+    return object;
 }
 
-/* "leader, term 3, index 57": where a voter is in the log. */
-static void voter_cell(struct tool_table *table, struct tool_meta *meta, const struct meta_row *row)
+/* "leads, term 3, index 57": where a voter is in the log. */
+static void voter_cell(struct tool_table *table, const struct json_value *row, const char *key)
 {
-    struct meta_status_result status;
+    const struct json_value *raft = json_get(row, key);
 
-    if (row->node.role != META_ROLE_META)
-        tool_table_cell(table, "-");
-    else if (!voter_ask(meta, row, &status))
-        tool_table_cell(table, "no answer");
+    if (!json_get_bool(raft, "reachable", false))
+        tool_table_cell(table, raft == NULL ? "-" : "no answer");
     else
         tool_table_cell(table, "%s, term %" PRIu64 ", index %" PRIu64,
-            voter_leads(row, &status) ? "leads" : "follows", status.term, status.applied_index);
+            json_get_bool(raft, "leader", false) ? "leads" : "follows",
+            json_get_u64(raft, "term", 0), json_get_u64(raft, "index", 0));
 }
+
+static const struct tool_column columns[] = {
+    { "NODE", "name", NULL },
+    { "ROLE", "role", NULL },
+    { "STATE", "state", NULL },
+    { "ADDRESS", "address", NULL },
+    { "SHARDS", "shards", NULL },
+    { "VERSION", "version", NULL },
+    { "LOG", "raft", voter_cell },
+    { 0 },
+};
 
 static int status(struct tool *tool, const struct tool_args *args)
 {
     struct tool_meta meta;
-    struct tool_table table;
     struct tool_answer answer;
-    const struct meta_row *row = NULL;
-    char cluster[TEXT_UUID_BYTES];
-    int code = tool_meta_open(tool, &meta);
+    int code = tool_meta_begin(tool, &meta);
 
     (void)args;
-    if (code != TOOL_DONE)
-        return code;
-    code = tool_meta_look(&meta, "cluster");
     if (code != TOOL_DONE)
         return code;
     tool_meta_status(&meta, tool_deadline_ns(tool), &answer);
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, "cluster", answer.text);
-    text_hex(answer.meta.cluster.bytes, sizeof(answer.meta.cluster.bytes), false, cluster);
+    struct json_value *object = status_json(&meta, &answer.meta);
+    if (tool->output != TOOL_JSON)
+        printf("cluster %s  leader %s  term %" PRIu64 "  index %" PRIu64 "  region %s\n",
+            json_get_text(object, "clusterId", ""), json_get_text(object, "leader", "-"),
+            answer.meta.term, answer.meta.applied_index, json_get_text(object, "region", ""));
+    return tool_print(tool, columns, object, "nodes");
+}
+
+/* ---- time ------------------------------------------------------------------------------------ */
+
+/* Only the leader knows it, and a new one not at once. */
+static int time_ask(struct tool_meta *meta, struct meta_status_result *out)
+{
+    uint64_t deadline_ns = tool_deadline_ns(meta->tool);
+    struct tool_answer answer;
+
+    do {
+        tool_meta_status(meta, deadline_ns, &answer);
+        const struct meta_node *leader =
+            answer.status == STATUS_OK ? voter_find(&meta->view, answer.meta.leader_id) : NULL;
+        if (leader != NULL)
+            tool_meta_status_of(meta, leader->rpc, deadline_ns, &answer);
+        *out = answer.meta;
+        if (answer.status == STATUS_OK && answer.meta.time_ms != 0)
+            return TOOL_DONE;
+    } while (tool_pause(meta->tool, AGAIN_MS, deadline_ns));
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, "cluster", answer.text);
+    return tool_fail(TOOL_UNREACHABLE, "cluster", "`tidectl cluster status` shows who is there",
+        "the metadata leader has not heard the clocks of enough nodes yet");
+}
+
+static bool waits(const struct meta_status_result *status)
+{
+    return status->apart_ms > STEP_MS || status->apart_ms < -STEP_MS;
+}
+
+static void time_print(struct tool *tool, const struct meta_status_result *status)
+{
+    uint64_t apart_ms =
+        status->apart_ms < 0 ? 0 - (uint64_t)status->apart_ms : (uint64_t)status->apart_ms;
+    char text[32];
+
+    text_time(status->time_ms, text);
     if (tool->output == TOOL_JSON) {
-        print_json(&meta, &answer.meta, cluster);
+        struct json_value *object = json_make_object();
+
+        json_put_text(object, "time", text);
+        json_put_i64(object, "clocksAheadMs", status->apart_ms);
+        json_put_bool(object, "waits", waits(status));
+        (void)tool_print_json(tool, object);
+        return;
+    }
+    printf("cluster time %s\n", text);
+    if (waits(status))
+        printf("the nodes' clocks are %" PRIu64 " s %s: if they are right, `tidectl cluster time"
+               " accept`\n",
+            apart_ms / 1000, status->apart_ms < 0 ? "behind" : "ahead");
+    else
+        printf("the nodes' clocks agree within %" PRIu64 " ms\n", apart_ms);
+}
+
+/* A step of all clocks together is not followed (meta/cluster_time.h): this says that the clocks
+ * are right. */
+static int time_accept(struct tool_meta *meta, struct meta_status_result *status)
+{
+    const struct meta_command command = { .type = META_CLUSTER_TIME };
+
+    if (meta->tool->is_dry_run) {
+        printf("would be: cluster time set by %" PRId64 " s\n", status->apart_ms / 1000);
         return TOOL_DONE;
     }
-    const struct meta_row *leader = cmd_cluster_voter(&meta.view, answer.meta.leader_id);
-    struct bytes region = cmd_cluster_region_of(&meta.view);
-    printf("cluster %s  leader %.*s  term %" PRIu64 "  index %" PRIu64 "  region %.*s\n", cluster,
-        leader == NULL ? 1 : (int)leader->node.name.size_bytes,
-        leader == NULL ? "-" : (const char *)leader->node.name.base, answer.meta.term,
-        answer.meta.applied_index, (int)region.size_bytes, (const char *)region.base);
-    tool_table_init(
-        &table, tool, 7, "NODE", "ROLE", "STATE", "ADDRESS", "SHARDS", "VERSION", "LOG");
-    while ((row = tool_view_next(&meta.view, META_TABLE_NODE, row)) != NULL) {
-        struct bytes address = address_of(row);
+    int code = tool_meta_submit(meta, &command, tool_deadline_ns(meta->tool), "cluster");
+    if (code != TOOL_DONE)
+        return code;
+    (void)tool_pause(meta->tool, AGAIN_MS, UINT64_MAX); /* nodes hear it with their next renewal */
+    return time_ask(meta, status);
+}
 
-        tool_table_cell(
-            &table, "%.*s", (int)row->node.name.size_bytes, (const char *)row->node.name.base);
-        tool_table_cell(&table, "%s", role_name(row->node.role));
-        tool_table_cell(&table, "%s", state_name(&row->node));
-        tool_table_cell(&table, "%.*s", (int)address.size_bytes, (const char *)address.base);
-        tool_table_cell(&table, "%u", shards_of(&meta.view, row));
-        tool_table_cell(&table, "%.*s", (int)row->node.version.size_bytes,
-            (const char *)row->node.version.base);
-        voter_cell(&table, &meta, row);
-    }
-    tool_table_print(&table);
+static int time_show(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_status_result status;
+    struct tool_meta meta;
+    bool is_accept = args->word_count > 0;
+
+    if (is_accept && strcmp(args->words[0], "accept") != 0)
+        return tool_fail(TOOL_USAGE, "cluster time", "tidectl cluster time [accept]",
+            "%s is not a word here", args->words[0]);
+    int code = tool_meta_begin(tool, &meta);
+    if (code == TOOL_DONE)
+        code = time_ask(&meta, &status);
+    if (code == TOOL_DONE && is_accept && waits(&status))
+        code = time_accept(&meta, &status);
+    if (code == TOOL_DONE && !(is_accept && tool->is_dry_run))
+        time_print(tool, &status);
+    return code;
+}
+
+/* ---- region ---------------------------------------------------------------------------------- */
+
+int cmd_cluster_region_command(const char *name, struct meta_command *out)
+{
+    if (name[0] == 0 || strlen(name) > NAME_BYTES_MAX)
+        return tool_fail(TOOL_USAGE, "region", "such as local or cn-hangzhou",
+            "a region's name has 1 to %d characters", NAME_BYTES_MAX);
+    *out = (struct meta_command){ .type = META_CLUSTER_REGION,
+        .row = { .table = META_TABLE_CLUSTER, .cluster = { .region = bytes_from_text(name) } } };
+    return TOOL_DONE;
+}
+
+static struct json_value *region_json(const struct tool_view *view, const struct meta_row *row)
+{
+    struct json_value *object = json_make_object();
+
+    json_put_bytes(object, "region",
+        row == NULL ? tool_view_region(view) : meta_cluster_region(&row->cluster));
+    return object;
+}
+
+static const struct tool_kind regions = { "region", META_TABLE_CLUSTER, false, region_json, NULL };
+
+static int region(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command;
+    struct tool_meta meta;
+    int code = tool_meta_open(tool, &meta);
+
+    if (code == TOOL_DONE)
+        code = args->word_count > 0 ? cmd_cluster_region_command(args->words[0], &command)
+                                    : tool_meta_look(&meta, "cluster");
+    if (code != TOOL_DONE)
+        return code;
+    if (args->word_count > 0)
+        return tool_kind_change(&meta, &regions, &command, args->words[0], "set");
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, region_json(&meta.view, NULL));
+    struct bytes name = tool_view_region(&meta.view);
+    printf("%.*s\n", (int)name.size_bytes, (const char *)name.base);
     return TOOL_DONE;
 }
 
@@ -244,8 +305,8 @@ const struct tool_command tool_cmd_cluster[] = {
         "tidectl cluster status -o json", NULL, 0, 0, false, status },
     { "cluster", "time", "[accept]",
         "Shows cluster time; `accept`: the nodes' clocks are right where it is not",
-        "tidectl cluster time accept", NULL, 0, 1, false, cmd_cluster_time },
+        "tidectl cluster time accept", NULL, 0, 1, false, time_show },
     { "cluster", "region", "[NAME]", "Shows the cluster's region, or names it",
-        "tidectl cluster region cn-hangzhou", NULL, 0, 1, false, cmd_cluster_region },
+        "tidectl cluster region cn-hangzhou", NULL, 0, 1, false, region },
     { 0 },
 };

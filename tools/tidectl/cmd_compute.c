@@ -3,9 +3,8 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "net/json.h"
 #include "tools/tidectl/capacity_text.h"
-#include "tools/tidectl/tool_meta.h"
+#include "tools/tidectl/tool_kind.h"
 
 #define LOOK_MS 5u /* between two looks at a node that drains */
 
@@ -36,7 +35,7 @@ static const char *state_name(const struct meta_node *node, struct holding holdi
     case META_NODE_ACTIVE:
         return node->mark == META_MARK_NONE ? "serving" : "cordoned";
     case META_NODE_DRAINING:
-        return holding.held_count > 0 ? "draining" : "relaying";
+        return holding.held_count > 0 ? "draining" : API_JSON_FORWARDING;
     case META_NODE_LOST:
         if (node->surplus != META_SURPLUS_NONE)
             return "stopped";
@@ -60,17 +59,17 @@ static struct bytes dedicated_to(const struct tool_view *view, const struct meta
     return BYTES_LITERAL("");
 }
 
-static struct json_value *node_json(const struct tool_view *view, const struct meta_node *node)
+static struct json_value *node_json(const struct tool_view *view, const struct meta_row *row)
 {
+    const struct meta_node *node = &row->node;
+
+    if (node->role != META_ROLE_COMPUTE)
+        return NULL;
     struct json_value *object = json_make_object();
     struct holding holding = holding_of(view, node->uuid);
-    char id[16];
-
-    (void)text_format(id, sizeof(id), "%u", node->id);
     json_put_bytes(object, "name", node->name);
-    json_put_text(object, "id", id);
-    json_put_text(object, "state", state_name(node, holding));
-    json_put_bool(object, "forwarding", strcmp(state_name(node, holding), "relaying") == 0);
+    api_json_put_id(object, "id", node->id);
+    api_json_put_state(object, node, state_name(node, holding));
     json_put_bool(object, "cordoned", node->mark != META_MARK_NONE);
     json_put_bytes(object, "address", node->advertise);
     json_put_bytes(object, "version", node->version);
@@ -82,133 +81,59 @@ static struct json_value *node_json(const struct tool_view *view, const struct m
     return object;
 }
 
-static const struct meta_row *next_compute(const struct tool_view *view, const struct meta_row *row)
-{
-    do
-        row = tool_view_next(view, META_TABLE_NODE, row);
-    while (row != NULL && row->node.role != META_ROLE_COMPUTE);
-    return row;
-}
+static const struct tool_column columns[] = {
+    { "NODE", "name", NULL },
+    { "STATE", "state", NULL },
+    { "ADDRESS", "address", NULL },
+    { "SHARDS", "shards", NULL },
+    { "VERSION", "version", NULL },
+    { "DEDICATED TO", "dedicatedTo", NULL },
+    { 0 },
+};
 
-static int begin(struct tool *tool, struct tool_meta *meta)
-{
-    int code = tool_meta_open(tool, meta);
-
-    return code != TOOL_DONE ? code : tool_meta_look(meta, "compute");
-}
+static const struct tool_kind nodes = { "node", META_TABLE_NODE, false, node_json, columns };
 
 static int list(struct tool *tool, const struct tool_args *args)
 {
-    const struct meta_row *row = NULL;
-    struct tool_meta meta;
-    struct tool_table table;
-    int code = begin(tool, &meta);
-
-    (void)args;
-    if (code != TOOL_DONE)
-        return code;
-    if (tool->output == TOOL_JSON) {
-        struct json_value *nodes = json_make_array();
-
-        while ((row = next_compute(&meta.view, row)) != NULL)
-            json_append(nodes, node_json(&meta.view, &row->node));
-        tool_print_json(tool, nodes);
-        json_release(nodes);
-        return TOOL_DONE;
-    }
-    tool_table_init(
-        &table, tool, 6, "NODE", "STATE", "ADDRESS", "SHARDS", "VERSION", "DEDICATED TO");
-    while ((row = next_compute(&meta.view, row)) != NULL) {
-        const struct meta_node *node = &row->node;
-        struct holding holding = holding_of(&meta.view, node->uuid);
-
-        tool_table_cell(&table, "%.*s", (int)node->name.size_bytes, (const char *)node->name.base);
-        tool_table_cell(&table, "%s", state_name(node, holding));
-        tool_table_cell(
-            &table, "%.*s", (int)node->advertise.size_bytes, (const char *)node->advertise.base);
-        tool_table_cell(&table, "%u", holding.owned_count);
-        tool_table_cell(
-            &table, "%.*s", (int)node->version.size_bytes, (const char *)node->version.base);
-        struct bytes instance = dedicated_to(&meta.view, node);
-        tool_table_cell(&table, "%.*s", (int)instance.size_bytes, (const char *)instance.base);
-    }
-    tool_table_print(&table);
-    return TOOL_DONE;
+    return tool_kind_list(tool, args, &nodes);
 }
 
 /* ---- capacity -------------------------------------------------------------------------------- */
 
-static struct json_value *history_of(const struct meta_cluster *cluster, struct tool_table *table)
-{
-    struct json_value *history = json_make_array();
-    struct reader in = { cluster->node_history };
-    struct pool_change change;
-    char reason[128];
-
-    while (pool_change_decode(&in, &change) == STATUS_OK) {
-        pool_change_text(&change, reason, sizeof(reason));
-        capacity_text_entry(change.at_ms, change.from, change.to, reason, history, table);
-    }
-    return history;
-}
-
-static void capacity_print_json(struct tool *tool, const struct meta_cluster *cluster,
-    unsigned serving_count, struct json_value *history)
-{
-    struct json_value *object = json_make_object(), *desired = json_make_array();
-    char name[POOL_NAME_BYTES];
-
-    for (uint32_t ordinal = 1; ordinal <= POOL_NODES_MAX; ordinal++) {
-        pool_name(ordinal, name);
-        if (pool_names_has(&cluster->nodes_desired, ordinal))
-            json_append_bytes(desired, bytes_from_text(name));
-    }
-    json_put_text(
-        object, "provisioner", pool_provisioner_name((enum pool_provisioner)cluster->provisioner));
-    json_put_u64(object, "nodes", serving_count);
-    json_put_u64(object, "wanted", meta_cluster_nodes_wanted(cluster));
-    json_put_u64(object, "maxNodes", meta_cluster_nodes_max(cluster));
-    json_put(object, "desired", desired);
-    json_put(object, "history", history);
-    tool_print_json(tool, object);
-    json_release(object);
-}
+static const struct tool_column pool_columns[] = {
+    { "PROVISIONER", "provisioner", NULL },
+    { "NODES", "nodes", NULL },
+    { "WANTED", "wanted", NULL },
+    { "MAXIMUM", "maxNodes", NULL },
+    { 0 },
+};
 
 static int capacity(struct tool *tool, const struct tool_args *args)
 {
     const struct meta_row *row = NULL;
-    struct tool_table now, past;
     struct tool_meta meta;
-    unsigned serving_count = 0;
-    int code = begin(tool, &meta);
+    char name[POOL_NAME_BYTES];
+    uint32_t serving_count = 0;
+    int code = tool_meta_begin(tool, &meta);
 
     (void)args;
     if (code != TOOL_DONE)
         return code;
-    while ((row = next_compute(&meta.view, row)) != NULL)
-        serving_count += row->node.state == META_NODE_ACTIVE && row->node.mark == META_MARK_NONE;
+    while ((row = tool_view_next(&meta.view, META_TABLE_NODE, row)) != NULL)
+        serving_count += api_json_is_serving(&row->node);
     row = tool_view_next(&meta.view, META_TABLE_CLUSTER, NULL);
     if (row == NULL)
         return tool_fail(TOOL_NOT_FOUND, "compute", NULL, "there is no cluster yet");
-    const struct meta_cluster *cluster = &row->cluster;
-    tool_table_init(&past, tool, 4, "AT", "FROM", "TO", "REASON");
-    struct json_value *history = history_of(cluster, &past);
-    if (tool->output == TOOL_JSON) {
-        capacity_print_json(tool, cluster, serving_count, history);
-        return TOOL_DONE;
+    struct json_value *object = api_json_pool(&row->cluster, serving_count);
+    struct json_value *desired = json_make_array();
+    for (uint32_t ordinal = 1; ordinal <= POOL_NODES_MAX; ordinal++) {
+        pool_name(ordinal, name);
+        if (pool_names_has(&row->cluster.nodes_desired, ordinal))
+            json_append_bytes(desired, bytes_from_text(name));
     }
-    tool_table_init(&now, tool, 4, "PROVISIONER", "NODES", "WANTED", "MAXIMUM");
-    tool_table_cell(&now, "%s", pool_provisioner_name((enum pool_provisioner)cluster->provisioner));
-    tool_table_cell(&now, "%u", serving_count);
-    tool_table_cell(&now, "%u", meta_cluster_nodes_wanted(cluster));
-    tool_table_cell(&now, "%u", meta_cluster_nodes_max(cluster));
-    tool_table_print(&now);
-    if (json_count(history) > 0) {
-        printf("\n");
-        tool_table_print(&past);
-    }
-    json_release(history);
-    return TOOL_DONE;
+    json_put(object, "desired", desired);
+    json_put(object, "history", api_json_pool_history(&row->cluster));
+    return capacity_text_print(tool, pool_columns, object);
 }
 
 /* ---- marks ----------------------------------------------------------------------------------- */
@@ -219,8 +144,8 @@ static int find(const struct tool_view *view, const char *name, struct meta_node
     const struct meta_row *row = NULL, *found = NULL;
     unsigned live_count = 0;
 
-    while ((row = next_compute(view, row)) != NULL) {
-        if (!bytes_equal_text(row->node.name, name))
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        if (row->node.role != META_ROLE_COMPUTE || !bytes_equal_text(row->node.name, name))
             continue;
         bool is_live = row->node.state != META_NODE_LOST;
         if (is_live || live_count == 0)
@@ -267,7 +192,7 @@ static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mar
     struct tool_answer answer;
     char what[NAME_BYTES_MAX + 16];
     uint64_t deadline_ns = tool_deadline_ns(tool);
-    int code = begin(tool, &meta);
+    int code = tool_meta_begin(tool, &meta);
 
     if (code == TOOL_DONE)
         code = find(&meta.view, name, &node);
@@ -295,22 +220,21 @@ static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mar
     uint64_t took_ms = env_now_ms(tool->env) - asked_ms;
     const char *outcome = answer.text[0] != 0 ? answer.text : done;
     if (tool->output == TOOL_JSON) {
-        struct json_value *object = node_json(&meta.view, &node);
+        struct json_value *object = node_json(&meta.view, &(struct meta_row){ .node = node });
 
         if (mark == META_MARK_DRAIN) {
             json_put_u64(object, "shardsMoved", before_count);
             json_put_u64(object, "handOverMs", took_ms);
         }
         json_put_text(object, "outcome", outcome);
-        tool_print_json(tool, object);
-        json_release(object);
-    } else if (mark == META_MARK_DRAIN && node.state == META_NODE_DRAINING && answer.text[0] == 0) {
+        return tool_print_json(tool, object);
+    }
+    if (mark == META_MARK_DRAIN && node.state == META_NODE_DRAINING && answer.text[0] == 0)
         printf("%s drained: %u shards moved in %" PRIu64
                " ms; it forwards for its clients, then stops\n",
             what, before_count, took_ms);
-    } else {
+    else
         printf("%s %s\n", what, outcome);
-    }
     return TOOL_DONE;
 }
 

@@ -1,57 +1,95 @@
-/* tidectl instance: create, update, list, show. */
+/* tidectl instance: a tenant's life, its capacity and usage, and where its clients reach it. */
+#include "tools/tidectl/cmd_instance.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/config.h"
 #include "base/text.h"
-#include "net/json.h"
 #include "net/proto/space.h"
 #include "tools/tidectl/capacity_text.h"
-#include "tools/tidectl/cmd_instance.h"
-#include "tools/tidectl/tool_meta.h"
+#include "tools/tidectl/tool_kind.h"
 
 #define INSTANCE_SHARDS       4
 #define STORED_NS             1500000000u /* storage nodes report each second */
 #define INSTANCE_RETENTION_MS (72ull * 3600 * 1000)
+#define SINCE_MS              (3600ull * 1000)
+#define WAKE_AGAIN_MS         20u
 
-static const char *state_name(const struct meta_row *row)
+/* Null unless `is_there`. */
+static void put_if(struct json_value *object, const char *key, uint64_t number, bool is_there)
 {
-    return row->instance.is_asleep ? "asleep" : "awake";
+    if (is_there)
+        json_put_u64(object, key, number);
+    else
+        json_put_text(object, key, NULL);
 }
 
-static struct json_value *instance_json(const struct meta_row *row)
+static struct json_value *instance_json(const struct tool_view *view, const struct meta_row *row)
 {
     struct json_value *object = json_make_object();
-    char created[TEXT_TIME_BYTES], id[24];
+    const struct meta_instance *instance = &row->instance;
 
-    text_time(row->instance.created_ms, created);
-    (void)text_format(id, sizeof(id), "%" PRIu64, row->instance.id.value);
-    json_put_bytes(object, "instance", row->instance.name);
-    json_put_text(object, "id", id);
-    json_put_u64(object, "shards", row->instance.shard_count);
-    json_put_u64(object, "replicas", row->instance.replicas);
-    json_put_u64(object, "ackQuorum", row->instance.ack_quorum);
+    (void)view;
+    json_put_bytes(object, "instance", instance->name);
+    api_json_put_id(object, "id", instance->id.value);
+    json_put_u64(object, "shards", instance->shard_count);
+    json_put_u64(object, "replicas", instance->replicas);
+    json_put_u64(object, "ackQuorum", instance->ack_quorum);
     json_put_text(
-        object, "route", row->instance.route == META_ROUTE_DIRECT ? "direct" : "access-point");
-    json_put_u64(object, "retentionMs", row->instance.retention_ms);
-    json_put_text(object, "created", created);
-    json_put_text(object, "state", state_name(row));
-    capacity_text_put(object, &row->instance.capacity);
-    if (row->instance.max_storage_bytes != 0)
-        json_put_u64(object, "maxStorageBytes", row->instance.max_storage_bytes);
-    else
-        json_put_text(object, "maxStorageBytes", NULL);
-    json_put_bool(object, "storageFull", row->instance.is_full);
+        object, "route", instance->route == META_ROUTE_DIRECT ? "direct" : "access-point");
+    json_put_u64(object, "retentionMs", instance->retention_ms);
+    api_json_put_time(object, "created", instance->created_ms);
+    json_put_text(object, "state", instance->is_asleep ? "asleep" : "awake");
+    api_json_put_wanted(object, &instance->capacity);
+    put_if(
+        object, "maxStorageBytes", instance->max_storage_bytes, instance->max_storage_bytes != 0);
+    json_put_bool(object, "storageFull", instance->is_full);
     return object;
 }
 
-static int begin(struct tool *tool, struct tool_meta *meta)
+static void replicas_cell(struct tool_table *table, const struct json_value *row, const char *key)
 {
-    int code = tool_meta_open(tool, meta);
+    tool_table_cell(table, "%" PRIu64 " (quorum %" PRIu64 ")", json_get_u64(row, key, 0),
+        json_get_u64(row, "ackQuorum", 0));
+}
 
-    if (code != TOOL_DONE)
-        return code;
-    return tool_meta_look(meta, "instance");
+static void duration_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    char text[CONFIG_NUMBER_BYTES];
+
+    config_format_duration_ms(json_get_u64(row, key, 0), text);
+    tool_table_cell(table, "%s", text);
+}
+
+static const struct tool_column columns[] = {
+    { "INSTANCE", "instance", NULL },
+    { "SHARDS", "shards", NULL },
+    { "REPLICAS", "replicas", replicas_cell },
+    { "ROUTE", "route", NULL },
+    { "RETENTION", "retentionMs", duration_cell },
+    { "MODE", "mode", NULL },
+    { "POLICY", "policy", NULL },
+    { "RESERVED", "reserved", tool_cell_limit },
+    { "RATIO", "ratio", NULL },
+    { "MAX-TPS", "maxTps", tool_cell_limit },
+    { "STATE", "state", NULL },
+    { 0 },
+};
+
+static const struct tool_kind instances = { "instance", META_TABLE_INSTANCE, false, instance_json,
+    columns };
+
+/* ---- create, update, list, show -------------------------------------------------------------- */
+
+static int change(
+    struct tool *tool, const char *name, struct meta_command *command, const char *done)
+{
+    struct tool_meta meta;
+    int code = tool_meta_open(tool, &meta);
+
+    command->row.instance.name = bytes_from_text(name);
+    return code != TOOL_DONE ? code : tool_kind_change(&meta, &instances, command, name, done);
 }
 
 static int create(struct tool *tool, const struct tool_args *args)
@@ -59,8 +97,6 @@ static int create(struct tool *tool, const struct tool_args *args)
     struct meta_command command = { .type = META_INSTANCE_CREATE };
     struct meta_instance *instance = &command.row.instance;
     const char *route = tool_args_text(args, "route", "direct");
-    struct tool_meta meta;
-    char what[NAME_BYTES_MAX + 16];
 
     if (strcmp(route, "direct") != 0 && strcmp(route, "access-point") != 0)
         return tool_fail(TOOL_USAGE, "--route", "direct or access-point", "%s is none", route);
@@ -73,29 +109,19 @@ static int create(struct tool *tool, const struct tool_args *args)
     /* 0: the leader chooses as many as the quota's maximum needs. */
     uint64_t shards =
         capacity_mode(&instance->capacity) == CAPACITY_UNLIMITED ? INSTANCE_SHARDS : 0;
-    command.row.table = META_TABLE_INSTANCE;
-    instance->name = bytes_from_text(args->words[0]);
     instance->shard_count = (uint32_t)u64_min(tool_args_number(args, "shards", shards), UINT32_MAX);
     instance->replicas = (uint8_t)replicas;
     instance->ack_quorum = (uint8_t)(replicas / 2 + 1);
     instance->route = strcmp(route, "direct") == 0 ? META_ROUTE_DIRECT : META_ROUTE_ACCESS_POINT;
     instance->retention_ms = tool_args_number(args, "retention", INSTANCE_RETENTION_MS);
     instance->max_storage_bytes = tool_args_number(args, "max-storage", 0);
-    code = tool_meta_open(tool, &meta);
-    if (code != TOOL_DONE)
-        return code;
-    (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
-    return tool_meta_change(&meta, &command, what, "created", instance_json);
+    return change(tool, args->words[0], &command, "created");
 }
 
 static int update(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_UPDATE };
-    struct tool_meta meta;
-    char what[NAME_BYTES_MAX + 16];
 
-    command.row.table = META_TABLE_INSTANCE;
-    command.row.instance.name = bytes_from_text(args->words[0]);
     command.row.instance.retention_ms = tool_args_number(args, "retention", 0);
     command.row.instance.max_storage_bytes = tool_args_number(args, "max-storage", 0);
     if (tool_args_number(args, "max-storage", 1) == 0)
@@ -107,103 +133,52 @@ static int update(struct tool *tool, const struct tool_args *args)
     if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
         return tool_fail(TOOL_USAGE, "--retention", NULL, "a retention is one minute or more");
     int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
-    if (code == TOOL_DONE)
-        code = tool_meta_open(tool, &meta);
-    if (code != TOOL_DONE)
-        return code;
-    (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
-    return tool_meta_change(&meta, &command, what, "updated", instance_json);
-}
-
-static void heads(struct tool_table *table, struct tool *tool)
-{
-    tool_table_init(table, tool, 11, "INSTANCE", "SHARDS", "REPLICAS", "ROUTE", "RETENTION", "MODE",
-        "POLICY", "RESERVED", "RATIO", "MAX-TPS", "STATE");
-}
-
-static void cells(struct tool_table *table, const struct meta_row *row)
-{
-    const struct capacity *capacity = &row->instance.capacity;
-    char retention[CONFIG_NUMBER_BYTES], ratio[CAPACITY_TEXT_RATIO_BYTES];
-
-    capacity_text_ratio(capacity_ratio(capacity), ratio);
-    config_format_duration_ms(row->instance.retention_ms, retention);
-    tool_table_cell(
-        table, "%.*s", (int)row->instance.name.size_bytes, (const char *)row->instance.name.base);
-    tool_table_cell(table, "%u", row->instance.shard_count);
-    tool_table_cell(table, "%u (quorum %u)", row->instance.replicas, row->instance.ack_quorum);
-    tool_table_cell(
-        table, "%s", row->instance.route == META_ROUTE_DIRECT ? "direct" : "access-point");
-    tool_table_cell(table, "%s", retention);
-    tool_table_cell(table, "%s", capacity_mode_name(capacity_mode(capacity)));
-    tool_table_cell(table, "%s", capacity_policy_name(capacity_policy(capacity)));
-    tool_table_cell(table, "%.0u", capacity->reserved); /* 0 is none, and an empty cell a dash */
-    tool_table_cell(table, "%s", ratio);
-    tool_table_cell(table, "%.0u", capacity->max_tps);
-    tool_table_cell(table, "%s", state_name(row));
+    return code != TOOL_DONE ? code : change(tool, args->words[0], &command, "updated");
 }
 
 static int list(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
-    struct tool_table table;
-    struct json_value *array = json_make_array();
-    const struct meta_row *row = NULL;
-    int code = begin(tool, &meta);
-
-    (void)args;
-    if (code != TOOL_DONE)
-        return code;
-    heads(&table, tool);
-    while ((row = tool_view_next(&meta.view, META_TABLE_INSTANCE, row)) != NULL) {
-        cells(&table, row);
-        json_append(array, instance_json(row));
-    }
-    if (tool->output == TOOL_JSON)
-        tool_print_json(tool, array);
-    else
-        tool_table_print(&table);
-    return TOOL_DONE;
+    return tool_kind_list(tool, args, &instances);
 }
 
-/* False: not known, as just after a change of the leader. The rest is worth showing without it. */
-static bool stored_ask(
-    struct tool_meta *meta, struct instance_id instance, struct tool_answer *answer)
+struct stored {
+    bool is_known; /* not just after a change of the leader; the rest is worth showing without it */
+    uint64_t bytes, limit_bytes; /* limit 0: none */
+};
+
+static struct stored stored_ask(struct tool_meta *meta, struct instance_id instance)
 {
     const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     uint64_t until_ns =
         u64_min(tool_deadline_ns(meta->tool), env_now_ns(meta->tool->env) + STORED_NS);
+    struct stored stored = { 0 };
+    struct tool_answer answer;
 
     if (cluster == NULL || cluster->cluster.format < SPACE_FORMAT)
-        return false;
-    tool_meta_stored(meta, instance, until_ns, answer);
-    return answer->status == STATUS_OK;
+        return stored;
+    tool_meta_call_id(meta, META_STORED, instance.value, until_ns, &answer);
+    struct reader in = { answer.result };
+    stored.is_known = reader_u64_le(&in, &stored.bytes) == STATUS_OK &&
+                      reader_u64_le(&in, &stored.limit_bytes) == STATUS_OK;
+    return stored;
 }
 
-static void stored_put(struct json_value *object, const char *name, uint64_t value, bool is_known)
-{
-    if (is_known)
-        json_put_u64(object, name, value);
-    else
-        json_put_text(object, name, NULL);
-}
-
-static void stored_print(const struct meta_instance *instance, const struct tool_answer *answer)
+static void stored_print(const struct meta_instance *instance, struct stored stored)
 {
     char limit[CONFIG_NUMBER_BYTES];
 
     config_format_size(instance->max_storage_bytes, limit);
-    if (answer != NULL)
-        printf("storage: %.1f MiB", (double)answer->stored_bytes / (double)MIB(1));
+    if (stored.is_known)
+        printf("storage: %.1f MiB", (double)stored.bytes / (double)MIB(1));
     else
         printf("storage: an unknown amount");
     if (instance->max_storage_bytes != 0)
         printf(" of %s", limit);
-    else if (answer != NULL && answer->limit_bytes != 0)
-        printf(" of %.1f MiB, half of the space", (double)answer->limit_bytes / (double)MIB(1));
+    else if (stored.is_known && stored.limit_bytes != 0)
+        printf(" of %.1f MiB, half of the space", (double)stored.limit_bytes / (double)MIB(1));
     else if (!instance->has_default_limit)
         printf(", without a limit");
-    else if (answer != NULL)
+    else if (stored.is_known)
         printf(", without a limit while no other instance stores anything");
     printf("%s\n", instance->is_full ? "; full: sends are refused until there is space" : "");
 }
@@ -211,33 +186,309 @@ static void stored_print(const struct meta_instance *instance, const struct tool
 static int show(struct tool *tool, const struct tool_args *args)
 {
     struct tool_meta meta;
-    struct tool_table table;
-    int code = begin(tool, &meta);
+    struct meta_row row;
+    int code = tool_kind_find(tool, args, &instances, &meta, &row);
 
     if (code != TOOL_DONE)
         return code;
-    const struct meta_row *row =
-        tool_view_find(&meta.view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, args->words[0]);
-    if (row == NULL)
-        return tool_fail(TOOL_NOT_FOUND, "instance", "tidectl instance list shows all",
-            "there is no instance %s", args->words[0]);
-    const struct meta_row shown = *row; /* the view may change in the next call */
-    struct tool_answer answer = { .status = STATUS_OK };
-    bool is_known = stored_ask(&meta, shown.instance.id, &answer);
-    if (tool->output == TOOL_JSON) {
-        struct json_value *object = instance_json(&shown);
+    struct stored stored = stored_ask(&meta, row.instance.id);
+    struct json_value *object = instance_json(&meta.view, &row);
+    put_if(object, "storedBytes", stored.bytes, stored.is_known);
+    put_if(object, "storageLimitBytes", stored.limit_bytes, stored.limit_bytes != 0);
+    code = tool_print(tool, columns, object, NULL);
+    if (tool->output != TOOL_JSON)
+        stored_print(&row.instance, stored);
+    return code;
+}
 
-        stored_put(object, "storedBytes", answer.stored_bytes, is_known);
-        stored_put(object, "storageLimitBytes", answer.limit_bytes, answer.limit_bytes != 0);
-        tool_print_json(tool, object);
+/* ---- capacity and usage ---------------------------------------------------------------------- */
+
+static bool owns_a_shard(const struct tool_meta *meta, struct uuid node)
+{
+    const struct meta_row *row = NULL;
+
+    do
+        row = tool_view_next_of(&meta->view, META_TABLE_SHARD, meta->instance.id, row);
+    while (row != NULL && !uuid_equal(row->shard.owner.node, node));
+    return row != NULL;
+}
+
+static void nodes_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "%" PRIu64 " of %" PRIu64, json_get_u64(row, key, 0),
+        json_get_u64(row, "maxNodes", 0));
+}
+
+static void scaling_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const char *state = json_get_text(row, key, ""), *ready = json_get_text(row, "readyAt", NULL);
+    const char *stopped_by = json_get_text(row, "stoppedBy", NULL);
+    uint64_t target = json_get_u64(row, "target", 0);
+
+    if (ready == NULL)
+        tool_table_cell(table, "%s", state);
+    else if (stopped_by != NULL)
+        tool_table_cell(table, "%s to %" PRIu64 ", stopped by %s", state, target, stopped_by);
+    else
+        tool_table_cell(table, "%s to %" PRIu64 " at %s", state, target, ready);
+}
+
+static const struct tool_column capacity_columns[] = {
+    { "MODE", "mode", NULL },
+    { "POLICY", "policy", NULL },
+    { "RESERVED", "reserved", tool_cell_limit },
+    { "LOSSLESS", "lossless", tool_cell_limit },
+    { "MAXIMUM", "maximum", tool_cell_limit },
+    { "CURRENT", "current", tool_cell_limit },
+    { "SEND", "sendTps", tool_cell_limit },
+    { "RECEIVE", "receiveTps", tool_cell_limit },
+    { "NODES", "nodes", nodes_cell },
+    { "STATE", "state", scaling_cell },
+    { 0 },
+};
+
+static int capacity(struct tool *tool, const struct tool_args *args)
+{
+    const struct meta_row *row = NULL;
+    struct tool_meta meta;
+    uint32_t node_count = 0;
+    int code = tool_meta_begin_in(tool, args->words[0], &meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    while ((row = tool_view_next(&meta.view, META_TABLE_NODE, row)) != NULL)
+        node_count += owns_a_shard(&meta, row->node.uuid);
+    return capacity_text_print(
+        tool, capacity_columns, api_json_capacity(&meta.instance, node_count));
+}
+
+static const struct tool_column usage_columns[] = {
+    { "AT", "at", NULL },
+    { "SENT", "sent", NULL },
+    { "RECEIVED", "received", NULL },
+    { "THROTTLED-SENT", "throttledSent", NULL },
+    { "THROTTLED-RECEIVED", "throttledReceived", NULL },
+    { 0 },
+};
+
+static int usage(struct tool *tool, const struct tool_args *args)
+{
+    uint64_t wanted = tool_args_number(args, "since", SINCE_MS) / 1000;
+    uint8_t request[2 * sizeof(uint64_t)];
+    struct writer out = writer_make(request, sizeof(request));
+    struct tool_meta meta;
+    struct tool_answer answer;
+    struct quota_usage usage = { 0 };
+
+    if (wanted == 0)
+        return tool_fail(TOOL_USAGE, "--since", "--since 5m", "usage is counted in whole seconds");
+    int code = tool_meta_begin_in(tool, args->words[0], &meta);
+    if (code != TOOL_DONE)
+        return code;
+    writer_u64_le(&out, meta.instance.id.value);
+    writer_u64_le(&out, 0); /* the first second: our clock is not the cluster's */
+    tool_meta_call(&meta, META_USAGE, writer_slice(&out), tool_deadline_ns(tool), &answer);
+    if (answer.status == STATUS_OK &&
+        quota_usage_decode(answer.result, &meta.arena, &usage) != STATUS_OK)
+        answer.status = STATUS_VERSION;
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, "instance usage", answer.text);
+    struct json_value *object = api_json_usage(&meta.instance);
+    struct json_value *seconds = api_json_seconds(&usage, u64_min(wanted, QUOTA_SECONDS_MAX));
+    if (json_count(seconds) < wanted)
+        tool_say("note: only the last %zu s are known: the metadata leader keeps usage in "
+                 "its memory, for an hour at most and since it began to lead",
+            json_count(seconds));
+    json_put(object, "seconds", seconds);
+    return tool_print(tool, usage_columns, object, "seconds");
+}
+
+/* ---- wake ------------------------------------------------------------------------------------ */
+
+static bool has_open_segment(const struct tool_view *view, const struct meta_shard *shard)
+{
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+        if (row->segment.id.shard.value == shard->id.value &&
+            row->segment.id.epoch == shard->epoch && row->segment.state == META_SEGMENT_OPEN)
+            return true;
+    }
+    return false;
+}
+
+static const struct meta_shard *first_unserved(
+    const struct tool_view *view, struct instance_id instance)
+{
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next_of(view, META_TABLE_SHARD, instance, row)) != NULL) {
+        if (row->shard.is_asleep || !has_open_segment(view, &row->shard))
+            return &row->shard;
+    }
+    return NULL;
+}
+
+enum status cmd_instance_wake_up(
+    struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns)
+{
+    const struct meta_shard *shard;
+
+    while ((shard = first_unserved(&meta->view, instance)) != NULL) {
+        uint64_t again_ns = env_now_ns(meta->tool->env) + WAKE_AGAIN_MS * 1000000u;
+        struct tool_answer answer = { .status = STATUS_OK };
+
+        if (again_ns >= deadline_ns)
+            return STATUS_UNAVAILABLE;
+        if (shard->is_asleep)
+            tool_meta_call_id(meta, META_WAKE, shard->id.value, deadline_ns, &answer);
+        TRY(answer.status);
+        (void)tool_wait(meta->tool, again_ns);
+        TRY(tool_meta_view(meta, deadline_ns));
+    }
+    return STATUS_OK;
+}
+
+static int wake(struct tool *tool, const struct tool_args *args)
+{
+    struct tool_meta meta;
+    int code = tool_meta_begin_in(tool, args->words[0], &meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    const char *outcome = !meta.instance.is_asleep ? "unchanged"
+                          : tool->is_dry_run       ? "would be woken"
+                                                   : "woken";
+    enum status status = meta.instance.is_asleep && !tool->is_dry_run
+                             ? cmd_instance_wake_up(&meta, meta.instance.id, tool_deadline_ns(tool))
+                             : STATUS_OK;
+    if (status == STATUS_UNAVAILABLE)
+        return tool_fail(TOOL_UNREACHABLE, "instance", "`tidectl shard list` shows which are not",
+            "not all shards of %s are served yet", args->words[0]);
+    if (status != STATUS_OK)
+        return tool_meta_report(status, "instance", "");
+    if (tool->output != TOOL_JSON) {
+        (void)printf("instance %s %s\n", args->words[0], outcome);
         return TOOL_DONE;
     }
-    heads(&table, tool);
-    cells(&table, &shown);
-    tool_table_print(&table);
-    stored_print(&shown.instance, is_known ? &answer : NULL);
-    return TOOL_DONE;
+    struct json_value *object = json_make_object();
+    json_put_text(object, "instance", args->words[0]);
+    json_put_text(object, "outcome", outcome);
+    return tool_print_json(tool, object);
 }
+
+/* ---- delete ---------------------------------------------------------------------------------- */
+
+/* Puts the number of the instance's rows of a table into `object`, and gives it. */
+static unsigned count_put(
+    const struct tool_meta *meta, enum meta_table table, struct json_value *object, const char *key)
+{
+    const struct meta_row *row = NULL;
+    unsigned count = 0;
+
+    while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
+        count++;
+    json_put_u64(object, key, count);
+    return count;
+}
+
+/* Says what would go, asks, and deletes the instance that it has shown: the command has its id. */
+static int remove_one(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_INSTANCE_DELETE,
+        .row = { .table = META_TABLE_INSTANCE } };
+    struct tool_meta meta;
+    char what[NAME_BYTES_MAX + 16], contents[128], question[sizeof(what) + sizeof(contents) + 48];
+    int code = tool_meta_begin_in(tool, args->words[0], &meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *object = json_make_object();
+    json_put_bytes(object, "instance", meta.instance.name);
+    api_json_put_id(object, "id", meta.instance.id.value);
+    unsigned users = count_put(&meta, META_TABLE_USER, object, "users");
+    unsigned topics = count_put(&meta, META_TABLE_TOPIC, object, "topics");
+    unsigned groups = count_put(&meta, META_TABLE_GROUP, object, "groups");
+    unsigned shards = count_put(&meta, META_TABLE_SHARD, object, "shards");
+    json_put_text(object, "outcome", tool->is_dry_run ? "would be deleted" : "deleted");
+    (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
+    (void)text_format(contents, sizeof(contents), "users: %u, topics: %u, groups: %u, shards: %u",
+        users, topics, groups, shards);
+    (void)text_format(
+        question, sizeof(question), "delete %s with all its messages (%s)", what, contents);
+    command.row.instance =
+        (struct meta_instance){ .id = meta.instance.id, .name = meta.instance.name };
+    if (!tool->is_dry_run)
+        code = tool_confirm(
+            args, what, "--dry-run shows what goes", "its messages are deleted", question);
+    if (!tool->is_dry_run && code == TOOL_DONE)
+        code = tool_meta_submit(&meta, &command, tool_deadline_ns(tool), what);
+    if (code == TOOL_DONE && tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    if (code == TOOL_DONE)
+        printf("%s%s deleted (%s)\n", tool->is_dry_run ? "would be: " : "", what, contents);
+    json_release(object);
+    return code;
+}
+
+/* ---- endpoints ------------------------------------------------------------------------------- */
+
+/* Any compute node takes any instance's requests, so these are the addresses of all that serve.
+ * Nodes behind one access point advertise the same one. */
+static struct json_value *endpoints_json(const struct tool_view *view)
+{
+    struct json_value *array = json_make_array();
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        bool is_new = row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE;
+
+        for (size_t i = 0; i < json_count(array) && is_new; i++)
+            is_new = !bytes_equal_text(row->node.advertise, json_at_text(array, i, ""));
+        if (is_new)
+            json_append_bytes(array, row->node.advertise);
+    }
+    return array;
+}
+
+/* What a client needs beside its credential. */
+static int endpoints(struct tool *tool, const struct tool_args *args)
+{
+    struct tool_meta meta;
+    char ca_path[TOOL_PATH_BYTES + 16], *ca;
+    size_t ca_bytes;
+    int code = tool_meta_begin_in(tool, args->words[0], &meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *object = json_make_object(), *array = endpoints_json(&meta.view);
+    json_put_text(object, "instance", args->words[0]);
+    json_put_bytes(object, "region", tool_view_region(&meta.view));
+    json_put(object, "endpoints", array);
+    if (json_count(array) == 0)
+        tool_say("note: no compute node serves now");
+    (void)text_format(ca_path, sizeof(ca_path), "%s/ca.pem", meta.context.tls);
+    if (tool->output != TOOL_JSON) {
+        printf("instance  %s\nregion    %s\n", args->words[0], json_get_text(object, "region", ""));
+        for (size_t i = 0; i < json_count(array); i++)
+            printf("endpoint  %s\n", json_at_text(array, i, ""));
+        printf("ca        %s\n", ca_path);
+        return TOOL_DONE;
+    }
+    enum status status = tool_file_load(tool, ca_path, &ca, &ca_bytes);
+    if (status != STATUS_OK)
+        return tool_fail(TOOL_FAILED, ca_path, NULL, "%s", status_text(status));
+    json_put_bytes(object, "ca", bytes_make(ca, ca_bytes));
+    mem_free(tool->mem, ca);
+    return tool_print_json(tool, object);
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+static const struct tool_flag usage_flags[] = {
+    { "since", 0, TOOL_FLAG_DURATION, "TIME", "how far back (1h, which is all that is kept)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
 
 static const struct tool_flag flags[] = {
     { "shards", 0, TOOL_FLAG_NUMBER, "N",
@@ -267,20 +518,19 @@ const struct tool_command tool_cmd_instance[] = {
         "Changes its capacity, its storage, or how long messages are kept",
         "tidectl instance update shop --retention 24h", update_flags, 1, 1, false, update },
     { "instance", "capacity", "NAME", "Shows its thresholds, and why they changed",
-        "tidectl instance capacity shop", NULL, 1, 1, false, cmd_instance_capacity },
+        "tidectl instance capacity shop", NULL, 1, 1, false, capacity },
     { "instance", "usage", "NAME [--since TIME]", "Shows its traffic in units, second by second",
-        "tidectl instance usage shop --since 5m", cmd_instance_usage_flags, 1, 1, false,
-        cmd_instance_usage },
+        "tidectl instance usage shop --since 5m", usage_flags, 1, 1, false, usage },
     { "instance", "list", "", "Lists the instances", "tidectl instance list", NULL, 0, 0, false,
         list },
     { "instance", "show", "NAME", "Shows one instance", "tidectl instance show default -o json",
         NULL, 1, 1, false, show },
     { "instance", "wake", "NAME", "Wakes one that sleeps, as its first request would",
-        "tidectl instance wake shop", NULL, 1, 1, false, cmd_instance_wake },
+        "tidectl instance wake shop", NULL, 1, 1, false, wake },
     { "instance", "delete", "NAME [--dry-run] [--yes]",
         "Deletes a tenant with its users, topics, groups and messages",
-        "tidectl instance delete shop --dry-run", NULL, 1, 1, false, cmd_instance_delete },
+        "tidectl instance delete shop --dry-run", NULL, 1, 1, false, remove_one },
     { "instance", "endpoints", "NAME", "Shows where clients reach an instance, and the CA to trust",
-        "tidectl instance endpoints default -o json", NULL, 1, 1, false, cmd_instance_endpoints },
+        "tidectl instance endpoints default -o json", NULL, 1, 1, false, endpoints },
     { 0 },
 };

@@ -1,4 +1,4 @@
-/* tidectl message: by the public gRPC port, as any client. Here: send, and what both verbs need. */
+/* tidectl message: by the public gRPC port, as any client. Here: send, and what all verbs need. */
 #include "tools/tidectl/cmd_message.h"
 
 #include <apache/rocketmq/v2/service.pb-c.h>
@@ -7,8 +7,6 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "net/json.h"
-#include "net/pb.h"
 #include "net/proto/limits.h"
 
 #define SEND_TIMEOUT_MS 10000u
@@ -16,7 +14,6 @@
 #define SEND_COUNT_MAX  10000000u
 #define RECEIPTS_SHOWN  1000
 #define PROPERTIES_MAX  TOOL_REPEAT_MAX
-#define CODE_OK         20000
 #define SENTENCE_BYTES  512 /* a refusal by a quota ends with when to try again */
 
 typedef Apache__Rocketmq__V2__Message pb_message;
@@ -68,8 +65,7 @@ enum tool_exit cmd_message_exit(int code)
     return TOOL_FAILED;
 }
 
-/* ---- route --------------------------------------------------------------------------------------
- */
+/* ---- route ----------------------------------------------------------------------------------- */
 
 struct routing {
     int code;
@@ -77,16 +73,12 @@ struct routing {
     char *text;
 };
 
-static void on_route(struct tool_client_call *call, struct bytes message)
+static void on_route(void *context, const void *message)
 {
-    struct routing *routing = (struct routing *)call->context;
-    ProtobufCMessage *decoded;
-
-    if (pb_unpack(&apache__rocketmq__v2__query_route_response__descriptor,
-            tool_client_arena(call->client), message, &decoded) != STATUS_OK)
-        return;
+    struct routing *routing = (struct routing *)context;
     const Apache__Rocketmq__V2__QueryRouteResponse *answer =
-        (const Apache__Rocketmq__V2__QueryRouteResponse *)decoded;
+        (const Apache__Rocketmq__V2__QueryRouteResponse *)message;
+
     if (answer->status == NULL)
         return;
     routing->code = (int)answer->status->code;
@@ -108,6 +100,7 @@ enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, 
     struct tool_client_call call = { .method = "QueryRoute",
         .request = &request.base,
         .timeout_ms = timeout_ms,
+        .answer = &apache__rocketmq__v2__query_route_response__descriptor,
         .on_message = on_route,
         .context = &routing };
     char host[] = "127.0.0.1";
@@ -121,7 +114,6 @@ enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, 
     request.topic = &resource;
     request.endpoints = &endpoints;
     text[0] = 0;
-    arena_reset(tool_client_arena(client));
     tool_client_run(client, &call);
     if (call.status != STATUS_OK || routing.code == 0) {
         (void)text_format(text, 256, "%s", call.text[0] != 0 ? call.text : "no answer");
@@ -130,23 +122,16 @@ enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, 
     return cmd_message_exit(routing.code);
 }
 
-/* ---- send ---------------------------------------------------------------------------------------
- */
+/* ---- send ------------------------------------------------------------------------------------ */
 
 static void send_more(struct sending *sending);
 
-static void on_send_answer(struct tool_client_call *call, struct bytes message)
+static void on_send_answer(void *context, const void *message)
 {
-    struct slot *slot = (struct slot *)call->context;
-    struct arena *arena = tool_client_arena(call->client);
-    ProtobufCMessage *decoded;
-
-    arena_reset(arena);
-    if (pb_unpack(&apache__rocketmq__v2__send_message_response__descriptor, arena, message,
-            &decoded) != STATUS_OK)
-        return;
+    struct slot *slot = (struct slot *)context;
     const Apache__Rocketmq__V2__SendMessageResponse *answer =
-        (const Apache__Rocketmq__V2__SendMessageResponse *)decoded;
+        (const Apache__Rocketmq__V2__SendMessageResponse *)message;
+
     if (answer->status == NULL)
         return;
     slot->code = (int)answer->status->code;
@@ -257,6 +242,7 @@ static void send_one(struct sending *sending, struct slot *slot)
     slot->call = (struct tool_client_call){ .method = "SendMessage",
         .request = &request.base,
         .timeout_ms = SEND_TIMEOUT_MS,
+        .answer = &apache__rocketmq__v2__send_message_response__descriptor,
         .on_message = on_send_answer,
         .on_end = on_send_end,
         .context = slot };
@@ -343,7 +329,7 @@ static int send_report(struct sending *sending, uint64_t took_ns)
         json_put_real(object, "p50Ms", latency_ms(sending, 50));
         json_put_real(object, "p99Ms", latency_ms(sending, 99));
         json_put(object, "receipts", sending->receipts);
-        tool_print_json(sending->tool, object);
+        (void)tool_print_json(sending->tool, object);
     } else {
         if (sending->count == 1 && sending->sent == 1)
             printf("%s\n", json_get_text(json_at(sending->receipts, 0), "messageId", ""));
@@ -392,7 +378,7 @@ static int properties_check(const struct tool_args *args)
     return TOOL_DONE;
 }
 
-int cmd_message_send(struct tool *tool, const struct tool_args *args)
+static int send(struct tool *tool, const struct tool_args *args)
 {
     struct sending *sending = (struct sending *)mem_alloc(tool->mem, sizeof(*sending));
     struct tool_client_config config;
@@ -424,8 +410,7 @@ int cmd_message_send(struct tool *tool, const struct tool_args *args)
     return send_report(sending, env_now_ns(tool->env) - sending->begun_ns);
 }
 
-/* ---- commands -----------------------------------------------------------------------------------
- */
+/* ---- commands -------------------------------------------------------------------------------- */
 
 #define CLIENT_FLAG                                                                                \
     {                                                                                              \
@@ -466,7 +451,7 @@ const struct tool_command tool_cmd_message[] = {
     { "message", "send", "TOPIC [BODY] [--count N --size N --rate N]",
         "Sends messages through the public gRPC port",
         "tidectl message send demo hello --tag greeting --property lang=en", send_flags, 1, 2,
-        false, cmd_message_send },
+        false, send },
     { "message", "receive", "TOPIC --group G [--count N] [--ack]",
         "Receives messages through the public gRPC port",
         "tidectl message receive demo --group demo-group --count 10 --ack", receive_flags, 1, 1,

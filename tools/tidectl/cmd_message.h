@@ -2,8 +2,11 @@
 #pragma once
 
 #include "tools/tidectl/tool_client.h"
+#include "tools/tidectl/tool_print.h"
 
-int cmd_message_send(struct tool *tool, const struct tool_args *args);
+#define CODE_OK      20000 /* of RocketMQ's table */
+#define CODE_NOTHING 40401
+
 int cmd_message_receive(struct tool *tool, const struct tool_args *args);
 int cmd_message_tail(struct tool *tool, const struct tool_args *args);
 /* A code of RocketMQ's table (20000 is OK) as an exit code; 30000 and above 20000 are refusals. */

@@ -5,14 +5,10 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "net/json.h"
-#include "net/pb.h"
 #include "net/proto/limits.h"
 #include "tools/tidectl/cmd_message.h"
 #include "tools/tidectl/message_text.h"
 
-#define CODE_OK        20000
-#define CODE_NOTHING   40401
 #define POLL_MS_MAX    20000u
 #define GRACE_MS       3000u /* a poll's deadline behind its await time, as the SDKs have it */
 #define ACK_TIMEOUT_MS 5000u
@@ -56,18 +52,12 @@ static void keep(struct receiving *receiving, const Apache__Rocketmq__V2__Messag
         receiving->batch++;
 }
 
-static void on_poll_message(struct tool_client_call *call, struct bytes bytes)
+static void on_poll_message(void *context, const void *message)
 {
-    struct receiving *receiving = (struct receiving *)call->context;
-    struct arena *arena = tool_client_arena(call->client);
-    ProtobufCMessage *decoded;
-
-    arena_reset(arena);
-    if (pb_unpack(&apache__rocketmq__v2__receive_message_response__descriptor, arena, bytes,
-            &decoded) != STATUS_OK)
-        return;
+    struct receiving *receiving = (struct receiving *)context;
     const Apache__Rocketmq__V2__ReceiveMessageResponse *answer =
-        (const Apache__Rocketmq__V2__ReceiveMessageResponse *)decoded;
+        (const Apache__Rocketmq__V2__ReceiveMessageResponse *)message;
+
     if (answer->content_case == APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_RESPONSE__CONTENT_STATUS) {
         receiving->code = (int)answer->status->code;
         (void)text_copy(
@@ -99,6 +89,7 @@ static enum tool_exit poll_once(struct receiving *receiving, uint64_t wait_ms)
     struct tool_client_call call = { .method = "ReceiveMessage",
         .request = &request.base,
         .timeout_ms = wait_ms + GRACE_MS,
+        .answer = &apache__rocketmq__v2__receive_message_response__descriptor,
         .on_message = on_poll_message,
         .context = receiving };
 
@@ -129,18 +120,12 @@ static enum tool_exit poll_once(struct receiving *receiving, uint64_t wait_ms)
                : cmd_message_exit(receiving->code);
 }
 
-static void on_ack_message(struct tool_client_call *call, struct bytes bytes)
+static void on_ack_message(void *context, const void *message)
 {
-    struct receiving *receiving = (struct receiving *)call->context;
-    struct arena *arena = tool_client_arena(call->client);
-    ProtobufCMessage *decoded;
-
-    arena_reset(arena);
-    if (pb_unpack(&apache__rocketmq__v2__ack_message_response__descriptor, arena, bytes,
-            &decoded) != STATUS_OK)
-        return;
+    struct receiving *receiving = (struct receiving *)context;
     const Apache__Rocketmq__V2__AckMessageResponse *answer =
-        (const Apache__Rocketmq__V2__AckMessageResponse *)decoded;
+        (const Apache__Rocketmq__V2__AckMessageResponse *)message;
+
     if (answer->status != NULL && (int)answer->status->code != CODE_OK)
         (void)text_copy(
             receiving->text, sizeof(receiving->text), bytes_from_text(answer->status->message));
@@ -160,6 +145,7 @@ static void ack_batch(struct receiving *receiving)
     struct tool_client_call call = { .method = "AckMessage",
         .request = &request.base,
         .timeout_ms = ACK_TIMEOUT_MS,
+        .answer = &apache__rocketmq__v2__ack_message_response__descriptor,
         .on_message = on_ack_message,
         .context = receiving };
 
@@ -188,7 +174,7 @@ static int report(struct receiving *receiving, enum tool_exit code)
         json_put_u64(object, "received", receiving->received);
         json_put_u64(object, "acked", receiving->acked);
         json_put(object, "messages", receiving->messages);
-        tool_print_json(receiving->tool, object);
+        (void)tool_print_json(receiving->tool, object);
     } else {
         tool_table_print(&receiving->table);
         printf("received %" PRIu64 ", acknowledged %" PRIu64 "\n", receiving->received,

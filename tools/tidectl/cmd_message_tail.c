@@ -10,16 +10,12 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "net/json.h"
-#include "net/pb.h"
 #include "net/proto/limits.h"
 #include "tools/tidectl/cmd_message.h"
 #include "tools/tidectl/message_from.h"
 #include "tools/tidectl/message_text.h"
 
-#define CODE_OK             20000
 #define CODE_ILLEGAL_OFFSET 40019
-#define CODE_NOTHING        40401
 #define CODE_UNSUPPORTED    50500
 #define PULLS_MAX           128u  /* in flight; above, queues take turns */
 #define PULL_MS             5000u /* a node that hangs is left after it */
@@ -87,8 +83,7 @@ static bool is_final(int code)
            code == CODE_UNSUPPORTED;
 }
 
-/* ---- printing ----------------------------------------------------------------------------------
- */
+/* ---- printing -------------------------------------------------------------------------------- */
 
 static void print_line(const Apache__Rocketmq__V2__Message *message)
 {
@@ -128,8 +123,7 @@ static void print_message(struct tail_queue *queue, const Apache__Rocketmq__V2__
         tail_end(tail, TOOL_DONE);
 }
 
-/* ---- one queue ---------------------------------------------------------------------------------
- */
+/* ---- one queue ------------------------------------------------------------------------------- */
 
 /* What both requests name. */
 struct queue_name {
@@ -181,19 +175,13 @@ static void queue_status(struct tail_queue *queue, const Apache__Rocketmq__V2__S
         keep_text(queue->tail, status->message);
 }
 
-static void on_place(struct tool_client_call *call, struct bytes message)
+static void on_place(void *context, const void *message)
 {
-    struct tail_queue *queue = (struct tail_queue *)call->context;
+    struct tail_queue *queue = (struct tail_queue *)context;
     const struct message_from *from = &queue->tail->from;
-    struct arena *arena = tool_client_arena(call->client);
-    ProtobufCMessage *decoded;
-
-    arena_reset(arena);
-    if (pb_unpack(&apache__rocketmq__v2__query_offset_response__descriptor, arena, message,
-            &decoded) != STATUS_OK)
-        return;
     const Apache__Rocketmq__V2__QueryOffsetResponse *answer =
-        (const Apache__Rocketmq__V2__QueryOffsetResponse *)decoded;
+        (const Apache__Rocketmq__V2__QueryOffsetResponse *)message;
+
     queue_status(queue, answer->status);
     if (queue->code != CODE_OK || answer->offset < 0)
         return;
@@ -224,24 +212,19 @@ static void queue_place(struct tail_queue *queue)
     queue->call = (struct tool_client_call){ .method = "QueryOffset",
         .request = &request.base,
         .timeout_ms = GRACE_MS,
+        .answer = &apache__rocketmq__v2__query_offset_response__descriptor,
         .on_message = on_place,
         .on_end = queue_end,
         .context = queue };
     queue->is_busy = tool_client_start(queue->tail->client, &queue->call);
 }
 
-static void on_pull(struct tool_client_call *call, struct bytes message)
+static void on_pull(void *context, const void *message)
 {
-    struct tail_queue *queue = (struct tail_queue *)call->context;
-    struct arena *arena = tool_client_arena(call->client);
-    ProtobufCMessage *decoded;
-
-    arena_reset(arena);
-    if (pb_unpack(&apache__rocketmq__v2__pull_message_response__descriptor, arena, message,
-            &decoded) != STATUS_OK)
-        return;
+    struct tail_queue *queue = (struct tail_queue *)context;
     const Apache__Rocketmq__V2__PullMessageResponse *answer =
-        (const Apache__Rocketmq__V2__PullMessageResponse *)decoded;
+        (const Apache__Rocketmq__V2__PullMessageResponse *)message;
+
     if (answer->content_case == APACHE__ROCKETMQ__V2__PULL_MESSAGE_RESPONSE__CONTENT_STATUS)
         queue_status(queue, answer->status);
     else if (answer->content_case == APACHE__ROCKETMQ__V2__PULL_MESSAGE_RESPONSE__CONTENT_MESSAGE &&
@@ -279,14 +262,14 @@ static void queue_pull(struct tail_queue *queue)
     queue->call = (struct tool_client_call){ .method = "PullMessage",
         .request = &request.base,
         .timeout_ms = wait_ms + GRACE_MS,
+        .answer = &apache__rocketmq__v2__pull_message_response__descriptor,
         .on_message = on_pull,
         .on_end = queue_end,
         .context = queue };
     queue->is_busy = tool_client_start(tail->client, &queue->call);
 }
 
-/* ---- the topic ---------------------------------------------------------------------------------
- */
+/* ---- the topic ------------------------------------------------------------------------------- */
 
 static void endpoint_add(struct tail *tail, const char *text)
 {

@@ -5,12 +5,10 @@
 
 #define SHARD_NAME_BYTES (NAME_BYTES_MAX + 16)
 
-struct bytes cmd_shard_node(const struct tool_view *view, struct uuid uuid); /* its name, or "-" */
 /* "<instance>-s<k>", as clients see it. */
 void cmd_shard_name(
     const struct tool_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES]);
-/* By name or id; NULL: none, and cmd_shard_unknown() says so. */
+/* By name or id; NULL: none. */
 const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *wanted);
-int cmd_shard_unknown(const char *wanted);
 
 int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args);

@@ -3,18 +3,14 @@
  * next opening, and a larger loss is not covered by it. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/text.h"
-#include "net/json.h"
 #include "net/proto/shard_report.h"
 #include "tools/tidectl/cmd_shard.h"
-#include "tools/tidectl/tool_call.h"
 
 #define AGAIN_MS   300u
 #define LOOK_MS    2000u /* an owner that has just begun has not heard all replicas yet */
 #define CALL_MS    2000u
-#define TIME_BYTES 32
 
 struct look {
     struct tool *tool;
@@ -35,16 +31,6 @@ static const char *const state_names[] = { [SHARD_REPORT_SERVES] = "serves",
 
 /* ---- looking ------------------------------------------------------------------------- */
 
-static const struct meta_row *node_row(const struct tool_view *view, struct uuid uuid)
-{
-    const struct meta_row *row = NULL;
-
-    do
-        row = tool_view_next(view, META_TABLE_NODE, row);
-    while (row != NULL && !uuid_equal(row->node.uuid, uuid));
-    return row;
-}
-
 /* One question to the owner as metadata names it now. */
 static enum status ask(struct look *look)
 {
@@ -57,17 +43,17 @@ static enum status ask(struct look *look)
     if (shard == NULL)
         return STATUS_NOT_FOUND;
     cmd_shard_name(&look->meta->view, shard, look->name);
-    const struct meta_row *owner = node_row(&look->meta->view, shard->shard.desired);
+    const struct meta_node *owner = tool_view_node(&look->meta->view, shard->shard.desired);
     if (shard->shard.is_asleep) { /* only an owner finds out what is lost */
         struct tool_answer woken;
 
-        tool_meta_wake(look->meta, shard->shard.id, tool_deadline_ns(look->tool), &woken);
+        tool_meta_call_id(
+            look->meta, META_WAKE, shard->shard.id.value, tool_deadline_ns(look->tool), &woken);
     }
     if (owner == NULL)
         return STATUS_NOT_OWNER;
     writer_u64_le(&out, shard->shard.id.value);
-    TRY(tool_call_node(
-        look->meta, &owner->node, SHARD_REPORT, writer_slice(&out), CALL_MS, &answer));
+    TRY(tool_meta_call_node(look->meta, owner, SHARD_REPORT, writer_slice(&out), CALL_MS, &answer));
     return shard_report_decode(answer, &look->report);
 }
 
@@ -83,15 +69,14 @@ static int look_at(struct look *look)
         uint8_t state = look->report.state;
 
         if (status == STATUS_NOT_FOUND)
-            return cmd_shard_unknown(look->wanted);
+            return tool_meta_unknown("shard", look->wanted);
         if (status == STATUS_OK &&
             (now_ns >= sure_ns || (state != SHARD_REPORT_OPENS && state != SHARD_REPORT_WAITS)))
             return TOOL_DONE;
-        if (now_ns + AGAIN_MS * 1000000u >= deadline_ns)
+        if (!tool_pause(look->tool, AGAIN_MS, deadline_ns))
             return tool_fail(TOOL_UNREACHABLE, "shard",
                 "`tidectl cluster status` shows who is there",
                 "the compute node that should own %s does not answer", look->wanted);
-        (void)tool_wait(look->tool, now_ns + AGAIN_MS * 1000000u);
     }
 }
 
@@ -106,7 +91,7 @@ static bool read_header(struct look *look, const struct shard_report_loss *loss,
     bool is_read = false;
 
     for (uint8_t i = 0; i < loss->replica_count && !is_read; i++) {
-        const struct meta_row *node = node_row(&look->meta->view, loss->replicas[i].node);
+        const struct meta_node *node = tool_view_node(&look->meta->view, loss->replicas[i].node);
         struct writer out = writer_make(bytes, sizeof(bytes));
         struct storage_read_result result;
         struct bytes answer;
@@ -114,8 +99,8 @@ static bool read_header(struct look *look, const struct shard_report_loss *loss,
         if (node == NULL || !loss->replicas[i].is_there)
             continue;
         storage_read_encode(&out, &request);
-        if (tool_call_node(look->meta, &node->node, STORAGE_READ, writer_slice(&out), CALL_MS,
-                &answer) != STATUS_OK)
+        if (tool_meta_call_node(
+                look->meta, node, STORAGE_READ, writer_slice(&out), CALL_MS, &answer) != STATUS_OK)
             continue;
         struct reader in = { answer };
         is_read = storage_read_result_decode(&in, &result) == STATUS_OK &&
@@ -142,7 +127,7 @@ static void look_at_times(struct look *look)
 
 static void put_time(struct json_value *object, const char *key, uint64_t time_ms)
 {
-    char text[TIME_BYTES];
+    char text[TEXT_TIME_BYTES];
 
     text_time(time_ms, text);
     json_put_text(object, key, time_ms == 0 ? NULL : text);
@@ -175,7 +160,7 @@ static struct json_value *loss_json(const struct look *look, uint8_t number)
         const struct shard_report_replica *replica = &loss->replicas[i];
         struct json_value *one = json_make_object();
 
-        json_put_bytes(one, "node", cmd_shard_node(&look->meta->view, replica->node));
+        json_put_bytes(one, "node", tool_view_node_name(&look->meta->view, replica->node));
         json_put_text(one, "state", replica_state(loss, replica));
         json_put_u64(one, "entries", replica->length);
         json_append(replicas, one);
@@ -184,7 +169,7 @@ static struct json_value *loss_json(const struct look *look, uint8_t number)
     return object;
 }
 
-static void print_json(const struct look *look, const char *outcome)
+static int print_json(const struct look *look, const char *outcome)
 {
     struct json_value *object = json_make_object();
     struct json_value *losses = json_make_array();
@@ -195,8 +180,7 @@ static void print_json(const struct look *look, const char *outcome)
         json_append(losses, loss_json(look, i));
     json_put(object, "losses", losses);
     json_put_text(object, "outcome", outcome);
-    tool_print_json(look->tool, object);
-    json_release(object);
+    return tool_print_json(look->tool, object);
 }
 
 static void print_loss(const struct look *look, uint8_t number)
@@ -204,7 +188,7 @@ static void print_loss(const struct look *look, uint8_t number)
     const struct shard_report_loss *loss = &look->report.losses[number];
     struct tool_table table;
     uint64_t from = loss->base + loss->first, count = loss->end - loss->first;
-    char after[TIME_BYTES], before[TIME_BYTES];
+    char after[TEXT_TIME_BYTES], before[TEXT_TIME_BYTES];
 
     printf("segment %u, from entry %" PRIu64 " on: ", loss->segment.seq, from);
     if (!loss->is_open)
@@ -222,7 +206,7 @@ static void print_loss(const struct look *look, uint8_t number)
     tool_table_init(&table, look->tool, 3, "REPLICA", "STATE", "ENTRIES");
     for (uint8_t i = 0; i < loss->replica_count; i++) {
         const struct shard_report_replica *replica = &loss->replicas[i];
-        struct bytes name = cmd_shard_node(&look->meta->view, replica->node);
+        struct bytes name = tool_view_node_name(&look->meta->view, replica->node);
 
         tool_table_cell(&table, "%.*s", (int)name.size_bytes, (const char *)name.base);
         tool_table_cell(&table, "%s", replica_state(loss, replica));
@@ -267,7 +251,7 @@ static void away_text(const struct look *look, char *out, size_t out_bytes)
 
     out[0] = 0;
     for (uint8_t i = 0; i < loss->replica_count; i++) {
-        struct bytes name = cmd_shard_node(&look->meta->view, loss->replicas[i].node);
+        struct bytes name = tool_view_node_name(&look->meta->view, loss->replicas[i].node);
 
         if (loss->replicas[i].is_there || loss->replicas[i].is_removed)
             continue;
@@ -308,27 +292,11 @@ static int refuse(const struct look *look)
 
 /* ---- deciding ------------------------------------------------------------------------ */
 
-static int confirm(const struct look *look, const struct tool_args *args)
-{
-    char answer[8] = "";
-
-    if (tool_args_has(args, "yes"))
-        return TOOL_DONE;
-    if (!isatty(STDIN_FILENO))
-        return tool_fail(TOOL_USAGE, look->name, "--dry-run shows what is lost",
-            "records are given up for ever: say --yes");
-    fprintf(stderr, "go on without what is missing, for ever? [y/N] ");
-    if (fgets(answer, sizeof(answer), stdin) == NULL || (answer[0] != 'y' && answer[0] != 'Y'))
-        return tool_fail(TOOL_FAILED, look->name, NULL, "nothing was changed");
-    return TOOL_DONE;
-}
-
 static int accept_each(struct look *look)
 {
     for (uint8_t i = 0; i < look->report.loss_count; i++) {
         const struct shard_report_loss *loss = &look->report.losses[i];
         struct meta_command command = { .type = META_SHARD_ACCEPT_LOSS };
-        struct tool_answer answer;
 
         command.row.table = META_TABLE_SEGMENT;
         command.row.segment = (struct meta_segment){ .id = loss->segment,
@@ -338,9 +306,9 @@ static int accept_each(struct look *look)
             if (!loss->replicas[k].is_there && !loss->replicas[k].is_removed)
                 command.row.segment.lost_without |= (uint8_t)(1u << k);
         }
-        tool_meta_command(look->meta, &command, tool_deadline_ns(look->tool), &answer);
-        if (answer.status != STATUS_OK)
-            return tool_meta_report(answer.status, look->name, answer.text);
+        int code = tool_meta_submit(look->meta, &command, tool_deadline_ns(look->tool), look->name);
+        if (code != TOOL_DONE)
+            return code;
     }
     return TOOL_DONE;
 }
@@ -360,8 +328,7 @@ static const char *wait_until_served(struct look *look)
     uint64_t deadline_ns = tool_deadline_ns(look->tool);
     struct shard_report accepted = look->report;
 
-    while (env_now_ns(look->tool->env) + AGAIN_MS * 1000000u < deadline_ns) {
-        (void)tool_wait(look->tool, env_now_ns(look->tool->env) + AGAIN_MS * 1000000u);
+    while (tool_pause(look->tool, AGAIN_MS, deadline_ns)) {
         if (ask(look) != STATUS_OK)
             continue;
         if (look->report.state == SHARD_REPORT_SERVES)
@@ -379,10 +346,8 @@ int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
         .meta = &meta,
         .wanted = args->words[0],
         .is_forced = tool_args_has(args, "force") };
-    int code = tool_meta_open(tool, &meta);
+    int code = tool_meta_begin(tool, &meta);
 
-    if (code == TOOL_DONE)
-        code = tool_meta_look(&meta, "shard");
     if (code == TOOL_DONE)
         code = look_at(&look);
     if (code != TOOL_DONE)
@@ -395,8 +360,8 @@ int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
                         (look.report.state == SHARD_REPORT_WAITS && look.is_forced);
 
         if (tool->output == TOOL_JSON)
-            print_json(&look, has_loss ? "would be accepted" : "nothing to accept");
-        else if (has_loss)
+            return print_json(&look, has_loss ? "would be accepted" : "nothing to accept");
+        if (has_loss)
             printf("would be: shard %s opened without what is missing\n", look.name);
         else
             (void)refuse(&look);
@@ -404,7 +369,8 @@ int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
     }
     code = refuse(&look);
     if (code == TOOL_DONE)
-        code = confirm(&look, args);
+        code = tool_confirm(args, look.name, "--dry-run shows what is lost", "records are given up",
+            "go on without what is missing");
     if (code == TOOL_DONE)
         code = accept_each(&look);
     if (code != TOOL_DONE)
@@ -413,8 +379,7 @@ int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
     const char *outcome = wait_until_served(&look);
     look.report = shown;
     if (tool->output == TOOL_JSON)
-        print_json(&look, outcome);
-    else
-        printf("shard %s: %s\n", look.name, outcome);
+        return print_json(&look, outcome);
+    printf("shard %s: %s\n", look.name, outcome);
     return TOOL_DONE;
 }

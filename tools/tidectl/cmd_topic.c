@@ -3,9 +3,8 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "net/json.h"
 #include "tools/tidectl/capacity_text.h"
-#include "tools/tidectl/tool_meta.h"
+#include "tools/tidectl/tool_kind.h"
 
 static const char *const type_names[] = { [META_TOPIC_NORMAL] = "normal",
     [META_TOPIC_FIFO] = "fifo",
@@ -32,23 +31,31 @@ static uint8_t value_of(const char *const *names, unsigned count, const char *wo
     return 0;
 }
 
-static struct json_value *topic_json(const struct meta_row *row)
+static struct json_value *topic_json(const struct tool_view *view, const struct meta_row *row)
 {
     struct json_value *object = json_make_object();
-    char created[TEXT_TIME_BYTES], id[24];
 
-    text_time(row->topic.created_ms, created);
-    (void)text_format(id, sizeof(id), "%" PRIu64, row->topic.id.value);
+    (void)view;
     json_put_bytes(object, "topic", row->topic.name);
-    json_put_text(object, "id", id);
+    api_json_put_id(object, "id", row->topic.id.value);
     json_put_text(object, "type", name_of(type_names, ARRAY_COUNT(type_names), row->topic.type));
     json_put_u64(object, "queues", row->topic.queue_count);
     json_put_text(object, "permission",
         name_of(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
-    json_put_text(object, "created", created);
+    api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
     return object;
 }
+
+static const struct tool_column columns[] = {
+    { "TOPIC", "topic", NULL },
+    { "TYPE", "type", NULL },
+    { "QUEUES", "queues", NULL },
+    { "PERMISSION", "permission", NULL },
+    { 0 },
+};
+
+static const struct tool_kind topics = { "topic", META_TABLE_TOPIC, true, topic_json, columns };
 
 /* `no_cap` stands for --max-send-tps 0. */
 static int wanted_settings(const struct tool_args *args, uint32_t no_cap, struct meta_topic *topic)
@@ -71,17 +78,13 @@ static int change(
     struct tool *tool, const struct tool_args *args, struct meta_command *command, const char *done)
 {
     struct tool_meta meta;
-    const struct meta_row *instance;
-    char what[NAME_BYTES_MAX + 16];
+    int code = tool_kind_begin(tool, args, &topics, &meta);
 
-    command->row.table = META_TABLE_TOPIC;
-    command->row.topic.name = bytes_from_text(args->words[0]);
-    int code = tool_meta_begin(tool, args, &meta, &instance);
     if (code != TOOL_DONE)
         return code;
-    command->row.topic.instance = instance->instance.id;
-    (void)text_format(what, sizeof(what), "topic %s", args->words[0]);
-    return tool_meta_change(&meta, command, what, done, topic_json);
+    command->row.topic.name = bytes_from_text(args->words[0]);
+    command->row.topic.instance = meta.instance.id;
+    return tool_kind_change(&meta, &topics, command, args->words[0], done);
 }
 
 static int create(struct tool *tool, const struct tool_args *args)
@@ -120,100 +123,64 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 
 static int list(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
-    struct tool_table table;
-    const struct meta_row *instance, *row = NULL;
-    struct json_value *array = json_make_array();
-    int code = tool_meta_begin(tool, args, &meta, &instance);
-
-    if (code != TOOL_DONE)
-        return code;
-    tool_table_init(&table, tool, 4, "TOPIC", "TYPE", "QUEUES", "PERMISSION");
-    while ((row = tool_view_next(&meta.view, META_TABLE_TOPIC, row)) != NULL) {
-        if (row->topic.instance.value != instance->instance.id.value)
-            continue;
-        tool_table_cell(
-            &table, "%.*s", (int)row->topic.name.size_bytes, (const char *)row->topic.name.base);
-        tool_table_cell(
-            &table, "%s", name_of(type_names, ARRAY_COUNT(type_names), row->topic.type));
-        tool_table_cell(&table, "%u", row->topic.queue_count);
-        tool_table_cell(&table, "%s",
-            name_of(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
-        json_append(array, topic_json(row));
-    }
-    if (tool->output == TOOL_JSON)
-        tool_print_json(tool, array);
-    else
-        tool_table_print(&table);
-    return TOOL_DONE;
+    return tool_kind_list(tool, args, &topics);
 }
 
-/* Name of the node that owns shard `number` of the instance now; "-" for none. */
-static struct bytes owner_name(
-    const struct tool_view *view, const struct meta_row *instance, uint32_t number)
+static struct json_value *queue_json(
+    const struct tool_meta *meta, const struct meta_topic *topic, uint32_t queue)
 {
-    const struct meta_row *row = NULL, *node = NULL;
+    const struct meta_instance *instance = &meta->instance;
+    uint32_t number = (topic->shard_base + queue) % instance->shard_count;
+    struct json_value *object = json_make_object();
+    const struct meta_row *row = NULL;
+    char broker[NAME_BYTES_MAX + 24];
 
-    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL) {
-        if (row->shard.instance.value != instance->instance.id.value || row->shard.number != number)
-            continue;
-        while ((node = tool_view_next(view, META_TABLE_NODE, node)) != NULL) {
-            if (uuid_equal(node->node.uuid, row->shard.owner.node))
-                return node->node.name;
-        }
-    }
-    return BYTES_LITERAL("-");
+    do
+        row = tool_view_next_of(&meta->view, META_TABLE_SHARD, instance->id, row);
+    while (row != NULL && row->shard.number != number);
+    (void)text_format(broker, sizeof(broker), "%.*s-s%u", (int)instance->name.size_bytes,
+        (const char *)instance->name.base, number);
+    json_put_u64(object, "queue", queue);
+    json_put_text(object, "broker", broker);
+    json_put_u64(object, "brokerQueue", queue / instance->shard_count);
+    json_put_bytes(object, "owner",
+        row == NULL ? BYTES_LITERAL("-") : tool_view_node_name(&meta->view, row->shard.owner.node));
+    return object;
 }
+
+static void broker_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(
+        table, "%s/%" PRIu64, json_get_text(row, key, ""), json_get_u64(row, "brokerQueue", 0));
+}
+
+static const struct tool_column queue_columns[] = {
+    { "QUEUE", "queue", NULL },
+    { "BROKER", "broker", broker_cell },
+    { "OWNER", "owner", NULL },
+    { 0 },
+};
 
 static int show(struct tool *tool, const struct tool_args *args)
 {
     struct tool_meta meta;
-    struct tool_table table;
-    const struct meta_row *instance;
-    int code = tool_meta_begin(tool, args, &meta, &instance);
+    struct meta_row row;
+    int code = tool_kind_find(tool, args, &topics, &meta, &row);
 
     if (code != TOOL_DONE)
         return code;
-    const struct meta_row *row =
-        tool_view_find(&meta.view, META_TABLE_TOPIC, instance->instance.id, args->words[0]);
-    if (row == NULL)
-        return tool_fail(TOOL_NOT_FOUND, "topic", "tidectl topic list shows all",
-            "there is no topic %s", args->words[0]);
-    struct json_value *object = topic_json(row);
-    struct json_value *queues = json_make_array();
-    tool_table_init(&table, tool, 3, "QUEUE", "BROKER", "OWNER");
-    for (uint32_t i = 0; i < row->topic.queue_count; i++) {
-        uint32_t shards = instance->instance.shard_count;
-        uint32_t shard = (row->topic.shard_base + i) % shards;
-        struct bytes owner = owner_name(&meta.view, instance, shard);
-        struct json_value *queue = json_make_object();
-        char broker[NAME_BYTES_MAX + 24];
-
-        (void)text_format(broker, sizeof(broker), "%.*s-s%u",
-            (int)instance->instance.name.size_bytes, (const char *)instance->instance.name.base,
-            shard);
-        tool_table_cell(&table, "%u", i);
-        tool_table_cell(&table, "%s/%u", broker, i / shards);
-        tool_table_cell(&table, "%.*s", (int)owner.size_bytes, (const char *)owner.base);
-        json_put_u64(queue, "queue", i);
-        json_put_text(queue, "broker", broker);
-        json_put_u64(queue, "brokerQueue", i / shards);
-        json_put_bytes(queue, "owner", owner);
-        json_append(queues, queue);
-    }
+    struct json_value *object = topic_json(&meta.view, &row), *queues = json_make_array();
+    for (uint32_t i = 0; i < row.topic.queue_count; i++)
+        json_append(queues, queue_json(&meta, &row.topic, i));
     json_put(object, "owners", queues);
-    if (tool->output == TOOL_JSON) {
-        tool_print_json(tool, object);
-        return TOOL_DONE;
+    if (tool->output != TOOL_JSON) {
+        printf("topic %s: %s, %u queues, %s", args->words[0], json_get_text(object, "type", ""),
+            row.topic.queue_count, json_get_text(object, "permission", ""));
+        if (row.topic.max_send_tps != 0)
+            printf(", sends capped at %u TPS", row.topic.max_send_tps);
+        printf("\n");
     }
-    printf("topic %s: %s, %u queues, %s", args->words[0],
-        name_of(type_names, ARRAY_COUNT(type_names), row->topic.type), row->topic.queue_count,
-        name_of(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
-    if (row->topic.max_send_tps != 0)
-        printf(", sends capped at %u TPS", row->topic.max_send_tps);
-    printf("\n");
-    tool_table_print(&table);
-    return TOOL_DONE;
+    return tool_print(tool, queue_columns, object, "owners");
 }
 
 static const struct tool_flag create_flags[] = {
@@ -232,23 +199,19 @@ static const struct tool_flag update_flags[] = {
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
-static const struct tool_flag only_instance[] = {
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
-};
 
 const struct tool_command tool_cmd_topic[] = {
     { "topic", "create", "NAME [--type T] [--queues N]",
         "Makes a topic; an equal one is left alone", "tidectl topic create orders --queues 16",
         create_flags, 1, 1, false, create },
     { "topic", "list", "", "Lists the topics of an instance", "tidectl topic list -o json",
-        only_instance, 0, 0, false, list },
+        tool_kind_flags, 0, 0, false, list },
     { "topic", "show", "NAME", "Shows a topic's queues and who owns them",
-        "tidectl topic show orders", only_instance, 1, 1, false, show },
+        "tidectl topic show orders", tool_kind_flags, 1, 1, false, show },
     { "topic", "update", "NAME [--queues N] [--permission P]",
         "Adds queues, opens or closes a topic", "tidectl topic update orders --permission read",
         update_flags, 1, 1, false, update },
     { "topic", "delete", "NAME", "Deletes a topic with its messages", "tidectl topic delete orders",
-        only_instance, 1, 1, false, remove_one },
+        tool_kind_flags, 1, 1, false, remove_one },
     { 0 },
 };

@@ -2,12 +2,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/text.h"
-#include "net/json.h"
 #include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/cmd_bill.h"
 #include "tools/tidectl/whatif.h"
-#include "tools/tidectl/whatif_bill.h"
 
 #define FILE_BYTES_MAX (64u << 20)
 #define FILE_HINT      "tidectl instance usage NAME -o json >usage.json"
@@ -18,22 +15,19 @@ struct outcome {
     uint32_t highest;
     struct json_value *seconds, *history, *bill_json;
     struct whatif_bill bill;
-    struct tool_table changes;
 };
 
 static void outcome_add(
     struct outcome *outcome, const struct quota_second *second, uint32_t threshold)
 {
     struct json_value *object = json_make_object();
-    char at[TEXT_TIME_BYTES];
 
     outcome->sent += second->sent;
     outcome->received += second->received;
     outcome->throttled_sent += second->throttled_sent;
     outcome->throttled_received += second->throttled_received;
     outcome->throttled_count += second->throttled_sent > 0 || second->throttled_received > 0;
-    text_time(second->second * 1000, at);
-    json_put_text(object, "at", at);
+    api_json_put_time(object, "at", second->second * 1000);
     json_put_u64(object, "threshold", threshold);
     json_put_u64(object, "sent", second->sent);
     json_put_u64(object, "received", second->received);
@@ -60,19 +54,19 @@ static void replay(const struct whatif_load *load, struct capacity *capacity, st
             outcome_add(out, &second, threshold);
         whatif_bill_add(&out->bill, capacity, &second);
         if (change.reason != 0)
-            capacity_text_change(&change, out->history, &out->changes);
+            json_append(out->history, api_json_change(&change));
         out->highest = u32_max(out->highest, capacity->threshold);
         out->second_count++;
     }
     out->bill_json = whatif_bill_end(&out->bill);
 }
 
-static void print_json(
-    struct tool *tool, const struct capacity *capacity, const struct outcome *outcome)
+static struct json_value *outcome_json(
+    const struct capacity *capacity, const struct outcome *outcome)
 {
     struct json_value *object = json_make_object();
 
-    capacity_text_put(object, capacity);
+    api_json_put_wanted(object, capacity);
     json_put_u64(object, "lossless", capacity->lossless);
     json_put_u64(object, "maximum", capacity->maximum);
     json_put_u64(object, "highest", outcome->highest);
@@ -85,56 +79,50 @@ static void print_json(
     json_put(object, "bill", outcome->bill_json);
     json_put(object, "history", outcome->history);
     json_put(object, "seconds", outcome->seconds);
-    tool_print_json(tool, object);
+    return object;
 }
 
-static void print_bill(struct tool *tool, const struct whatif_bill *bill)
+static const struct tool_column columns[] = {
+    { "MODE", "mode", NULL },
+    { "POLICY", "policy", NULL },
+    { "RESERVED", "reserved", tool_cell_limit },
+    { "LOSSLESS", "lossless", tool_cell_limit },
+    { "MAXIMUM", "maximum", tool_cell_limit },
+    { "HIGHEST", "highest", tool_cell_limit },
+    { "LAST", "last", tool_cell_limit },
+    { 0 },
+};
+
+static const struct tool_column sum_columns[] = {
+    { "ITEM", "item", NULL },
+    { "QUANTITY", "quantity", NULL },
+    { "UNIT", "unit", NULL },
+    { "AMOUNT", "amount", cmd_bill_money_cell },
+    { 0 },
+};
+
+/* What follows the tables of the threshold. */
+static void print_sums(struct tool *tool, const struct outcome *outcome)
 {
+    const struct whatif_bill *bill = &outcome->bill;
+    struct json_value *sums = json_make_array();
     char money[BILL_MONEY_BYTES], currency[4];
-    struct tool_table table;
 
-    printf("\n");
-    tool_table_init(&table, tool, 4, "ITEM", "QUANTITY", "UNIT", "AMOUNT");
-    for (uint64_t item = 0; item < RATE_ITEM_COUNT; item++) {
-        if (!bill->has_item[item])
-            continue;
-        tool_table_cell(&table, "%s", rate_kind(item)->name);
-        tool_table_cell(&table, "%" PRIu64, bill->sums[item].quantity);
-        tool_table_cell(&table, "%s", rate_kind(item)->unit);
-        tool_table_cell(&table, "%s", cmd_bill_money(bill->sums[item].amount, money));
-    }
-    tool_table_print(&table);
-    rate_currency(&bill->prices, currency);
-    printf("\nbill of the traffic: %s %s for %" PRIu64 " h%s\n", cmd_bill_money(bill->total, money),
-        currency, bill->hour_count,
-        bill->prices.head.is_example != 0 ? ", by example prices (--prices FILE.csv)" : "");
-}
-
-static void print_tables(
-    struct tool *tool, const struct capacity *capacity, struct outcome *outcome)
-{
-    const uint32_t numbers[] = { capacity->reserved, capacity->lossless, capacity->maximum,
-        outcome->highest, capacity->threshold };
-    struct tool_table table;
-
-    tool_table_init(
-        &table, tool, 7, "MODE", "POLICY", "RESERVED", "LOSSLESS", "MAXIMUM", "HIGHEST", "LAST");
-    tool_table_cell(&table, "%s", capacity_mode_name(capacity_mode(capacity)));
-    tool_table_cell(&table, "%s", capacity_policy_name(capacity_policy(capacity)));
-    for (size_t i = 0; i < ARRAY_COUNT(numbers); i++)
-        tool_table_cell(&table, "%.0u", numbers[i]); /* 0 is none, and an empty cell a dash */
-    tool_table_print(&table);
-    if (json_count(outcome->history) > 0) {
-        printf("\n");
-        tool_table_print(&outcome->changes);
-    }
     printf("\nsends: %" PRIu64 " units admitted, %" PRIu64 " throttled\n", outcome->sent,
         outcome->throttled_sent);
     printf("receives: %" PRIu64 " units admitted, %" PRIu64 " throttled\n", outcome->received,
         outcome->throttled_received);
-    printf("throttled in %" PRIu64 " of %" PRIu64 " seconds\n", outcome->throttled_count,
+    printf("throttled in %" PRIu64 " of %" PRIu64 " seconds\n\n", outcome->throttled_count,
         outcome->second_count);
-    print_bill(tool, &outcome->bill);
+    for (uint64_t item = 0; item < RATE_ITEM_COUNT; item++) {
+        if (bill->has_item[item])
+            json_append(sums, api_json_line(&bill->sums[item]));
+    }
+    (void)tool_print(tool, sum_columns, sums, NULL);
+    rate_currency(&bill->prices, currency);
+    printf("\nbill of the traffic: %s %s for %" PRIu64 " h%s\n", cmd_bill_money(bill->total, money),
+        currency, bill->hour_count,
+        bill->prices.head.is_example != 0 ? ", by example prices (--prices FILE.csv)" : "");
 }
 
 static int load_file(struct tool *tool, const char *path, struct whatif_load *out)
@@ -182,13 +170,11 @@ static int run(struct tool *tool, const struct tool_args *args)
     struct outcome outcome = {
         .seconds = json_make_array(), .history = json_make_array(), .bill.prices = prices
     };
-    tool_table_init(&outcome.changes, tool, 4, "AT", "FROM", "TO", "REASON");
     replay(&load, &capacity, &outcome);
-    if (tool->output == TOOL_JSON)
-        print_json(tool, &capacity, &outcome);
-    else
-        print_tables(tool, &capacity, &outcome);
-    return TOOL_DONE;
+    code = capacity_text_print(tool, columns, outcome_json(&capacity, &outcome));
+    if (tool->output != TOOL_JSON)
+        print_sums(tool, &outcome);
+    return code;
 }
 
 static const struct tool_flag flags[] = {

@@ -9,7 +9,6 @@
 #include "base/text.h"
 #include "net/tls_context.h"
 #include "tools/tidectl/tool.h"
-#include "tools/tidectl/tool_help.h"
 
 #define TOOL_TIMEOUT_MS 10000u
 
@@ -33,25 +32,120 @@ static const struct tool_command *const nouns[] = { tool_cmd_dev, tool_cmd_clust
     tool_cmd_instance, tool_cmd_shard, tool_cmd_compute, tool_cmd_storage, tool_cmd_topic,
     tool_cmd_group, tool_cmd_user, tool_cmd_message, tool_cmd_bill, tool_cmd_whatif };
 
-static const struct tool_command *find(const char *noun, const char *verb)
+/* Its commands, or NULL. */
+static const struct tool_command *noun_find(const char *noun)
 {
     for (unsigned i = 0; i < ARRAY_COUNT(nouns); i++) {
-        for (const struct tool_command *command = nouns[i]; command->noun != NULL; command++) {
-            if (strcmp(command->noun, noun) == 0 && verb != NULL &&
-                strcmp(command->verb, verb) == 0)
-                return command;
-        }
+        if (strcmp(nouns[i]->noun, noun) == 0)
+            return nouns[i];
     }
     return NULL;
 }
 
-static bool has_noun(const char *noun)
+/* ---- help, made from the tables -------------------------------------------------------------- */
+
+static const char *const mqadmin[][2] = {
+    { "updateTopic -t T -r 8 -w 8", "tidectl topic create T --queues 8" },
+    { "updateTopic -a +message.type=FIFO", "tidectl topic create T --type fifo" },
+    { "topicList", "tidectl topic list" },
+    { "topicRoute, topicStatus -t T", "tidectl topic show T" },
+    { "updateTopicPerm -t T -p 4", "tidectl topic update T --permission read" },
+    { "deleteTopic -t T", "tidectl topic delete T" },
+    { "updateSubGroup -g G", "tidectl group create G" },
+    { "deleteSubGroup -g G", "tidectl group delete G" },
+    { "consumerProgress", "tidectl group list" },
+    { "clusterList", "tidectl cluster status" },
+    { "createUser -u U", "tidectl user create U" },
+    { "listUser", "tidectl user list" },
+    { "updateUser -u U -p P", "tidectl user rotate U" },
+    { "deleteUser -u U", "tidectl user delete U" },
+    { "sendMessage -t T -p BODY", "tidectl message send T BODY" },
+    { "printMsg -t T", "tidectl message tail T --from earliest" },
+    { "consumeMessage -t T -g G", "tidectl message receive T --group G --ack" },
+    { "clusterRT", "tidectl message send T --count 1000 --size 1KiB" },
+};
+
+static void noun_print(const struct tool_command *commands)
 {
-    for (unsigned i = 0; i < ARRAY_COUNT(nouns); i++) {
-        if (strcmp(nouns[i]->noun, noun) == 0)
-            return true;
+    for (; commands->noun != NULL; commands++) {
+        if (!commands->is_hidden)
+            printf("  %s %-12s %s\n", commands->noun, commands->verb, commands->about);
     }
-    return false;
+}
+
+static int help_noun(const char *noun)
+{
+    if (noun_find(noun) == NULL)
+        return tool_fail(TOOL_USAGE, noun, "tidectl help lists the commands", "no such command");
+    printf("usage: tidectl %s VERB [args] [flags]; -h behind a verb explains it\n\n", noun);
+    noun_print(noun_find(noun));
+    return TOOL_DONE;
+}
+
+static int help_all(const char *topic)
+{
+    if (topic != NULL && strcmp(topic, "mqadmin") == 0) {
+        printf("What mqadmin does, and the command that does it here:\n\n");
+        for (unsigned i = 0; i < ARRAY_COUNT(mqadmin); i++)
+            printf("  %-36s %s\n", mqadmin[i][0], mqadmin[i][1]);
+        return TOOL_DONE;
+    }
+    if (topic != NULL)
+        return help_noun(topic);
+    printf("tidectl operates TideMQ: a RocketMQ 5 service, elastic, stored once.\n\n"
+           "usage: tidectl NOUN VERB [args] [flags]\n\n");
+    for (unsigned i = 0; i < ARRAY_COUNT(nouns); i++) {
+        noun_print(nouns[i]);
+        printf("\n");
+    }
+    printf("  status             what `cluster status` says\n"
+           "  help mqadmin       mqadmin's commands and their equivalents\n"
+           "  version            this program and its libraries\n\n"
+           "example: tidectl dev up --detach && tidectl message send demo hello\n");
+    return TOOL_DONE;
+}
+
+static void flags_print(const struct tool_flag *flags)
+{
+    for (; flags != NULL && flags->kind != TOOL_FLAG_END; flags++) {
+        char head[48];
+
+        (void)snprintf(head, sizeof(head), "%s--%s %s",
+            flags->letter != 0 ? (const char[]){ '-', flags->letter, ' ', 0 } : "", flags->name,
+            flags->value);
+        printf("  %-28s %s\n", head, flags->help);
+    }
+}
+
+static void help_command(const struct tool_command *command)
+{
+    printf("usage: tidectl %s %s %s\n\n%s.\n\nexample: %s\n", command->noun, command->verb,
+        command->synopsis, command->about, command->example);
+    if (command->flags != NULL) {
+        printf("\nflags:\n");
+        flags_print(command->flags);
+    }
+    printf("\nflags of every command:\n");
+    flags_print(global_flags);
+    printf("\nexit: 0 done, 1 failed, 2 usage, 3 unreachable, 4 not found, 5 conflict, 6 not "
+           "allowed,\n"
+           "      7 refused by a limit, 8 outcome unknown, 9 check failed\n");
+}
+
+static void help_version(void)
+{
+    printf("tidectl %s\ncommit  %s\n%s", TIDE_VERSION, TIDE_COMMIT, TIDE_LIBRARIES);
+}
+
+/* ---- which command --------------------------------------------------------------------------- */
+
+static const struct tool_command *find(const char *noun, const char *verb)
+{
+    const struct tool_command *command = noun_find(noun);
+
+    while (command->noun != NULL && strcmp(command->verb, verb) != 0)
+        command++;
+    return command->noun != NULL ? command : NULL;
 }
 
 static bool is_help(const char *word)
@@ -63,11 +157,11 @@ static bool is_help(const char *word)
 static int without_noun(const char *stopped)
 {
     if (stopped == NULL || is_help(stopped))
-        return tool_help_all(nouns, ARRAY_COUNT(nouns), NULL);
+        return help_all(NULL);
     if (strcmp(stopped, "--version") != 0)
         return tool_fail(TOOL_USAGE, stopped, "flags of a command go behind it: tidectl NOUN VERB",
             "it is not known here");
-    tool_help_version();
+    help_version();
     return TOOL_DONE;
 }
 
@@ -87,20 +181,15 @@ static const struct tool_command *choose(int *argc, char **argv, int *code)
         return find("cluster", "status");
     const char *verb = tool_args_take_word(global_flags, argc, argv, &stopped);
     if (strcmp(noun, "help") == 0) {
-        *code = tool_help_all(nouns, ARRAY_COUNT(nouns), verb);
+        *code = help_all(verb);
         return NULL;
     }
     if (strcmp(noun, "version") == 0) {
-        tool_help_version();
+        help_version();
         return NULL;
     }
-    if (!has_noun(noun)) {
-        *code = tool_fail(TOOL_USAGE, noun, "tidectl help lists the commands", "no such command");
-        return NULL;
-    }
-    if (verb == NULL) {
-        (void)tool_help_noun(nouns, ARRAY_COUNT(nouns), noun);
-        *code = is_help(stopped) ? TOOL_DONE : TOOL_USAGE;
+    if (verb == NULL || noun_find(noun) == NULL) {
+        *code = help_noun(noun) == TOOL_DONE && is_help(stopped) ? TOOL_DONE : TOOL_USAGE;
         return NULL;
     }
     const struct tool_command *command = find(noun, verb);
@@ -177,7 +266,7 @@ int main(int argc, char **argv)
     if (tool_args_parse(&args, tool.command->flags, global_flags, argc, argv, error) != STATUS_OK)
         return tool_fail(TOOL_USAGE, name, "-h shows what it takes", "%s", error);
     if (args.wants_help) {
-        tool_help_command(tool.command, global_flags);
+        help_command(tool.command);
         return TOOL_DONE;
     }
     if (args.word_count < tool.command->word_count_min ||

@@ -4,7 +4,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"
-#include "net/json.h"
+#include "meta/console/api_json.h"
 
 void message_text_body(const Apache__Rocketmq__V2__Message *message, char *out, size_t out_bytes)
 {
@@ -57,14 +57,10 @@ struct json_value *message_text_json(struct mem *mem, const Apache__Rocketmq__V2
     json_put_i64(object, "offset", system->has_queue_offset_case == 0 ? -1 : system->queue_offset);
     json_put_i64(
         object, "attempt", system->has_delivery_attempt_case == 0 ? 1 : system->delivery_attempt);
-    if (system->store_timestamp != NULL) {
-        char stored[TEXT_TIME_BYTES];
-
-        text_time((uint64_t)system->store_timestamp->seconds * 1000u +
-                      (uint64_t)system->store_timestamp->nanos / 1000000u,
-            stored);
-        json_put_text(object, "stored", stored);
-    }
+    if (system->store_timestamp != NULL)
+        api_json_put_time(object, "stored",
+            (uint64_t)system->store_timestamp->seconds * 1000u +
+                (uint64_t)system->store_timestamp->nanos / 1000000u);
     json_put_text(object, "tag", has_tag ? system->tag : NULL);
     json_put(object, "keys", keys);
     json_put(object, "properties", properties);

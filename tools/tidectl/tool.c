@@ -15,7 +15,6 @@
 #include "net/json.h"
 
 #define TOOL_FILE_BYTES_MAX (1u << 20)
-#define TOOL_CELL_BYTES     512
 
 int tool_fail(enum tool_exit code, const char *what, const char *hint, const char *why, ...)
 {
@@ -118,94 +117,70 @@ uint64_t tool_deadline_ns(struct tool *tool)
     return env_now_ns(tool->env) + tool->timeout_ms * 1000000u;
 }
 
-void tool_print_json(struct tool *tool, const struct json_value *value)
+bool tool_pause(struct tool *tool, uint64_t pause_ms, uint64_t deadline_ns)
 {
-    char *text = json_print(tool->mem, value, JSON_STYLE_PAGE);
+    uint64_t until_ns = env_now_ns(tool->env) + pause_ms * 1000000u;
 
-    printf("%s\n", text);
-    mem_free(tool->mem, text);
+    if (until_ns >= deadline_ns)
+        return false;
+    (void)tool_wait(tool, until_ns);
+    return true;
 }
 
-/* ---- tables ------------------------------------------------------------------------------------
- */
-
-static void cell_add(struct tool_table *table, const char *text)
+int tool_confirm(const struct tool_args *args, const char *what, const char *hint, const char *loss,
+    const char *question)
 {
-    struct mem *mem = table->tool->mem;
+    char answer[8] = "";
 
-    if (table->cell_count == table->cell_limit) {
-        table->cell_limit = table->cell_limit == 0 ? 64 : table->cell_limit * 2;
-        table->cells =
-            (char **)mem_realloc(mem, (void *)table->cells, table->cell_limit * sizeof(char *));
+    if (tool_args_has(args, "yes"))
+        return TOOL_DONE;
+    if (!isatty(STDIN_FILENO))
+        return tool_fail(TOOL_USAGE, what, hint, "%s for ever: say --yes", loss);
+    (void)fprintf(stderr, "%s, for ever? [y/N] ", question);
+    if (fgets(answer, sizeof(answer), stdin) == NULL || (answer[0] != 'y' && answer[0] != 'Y'))
+        return tool_fail(TOOL_FAILED, what, NULL, "nothing was changed");
+    return TOOL_DONE;
+}
+
+void tool_secret_draw(struct tool *tool, char *out)
+{
+    static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+
+    for (unsigned i = 0; i + 1 < TOOL_SECRET_BYTES;) {
+        uint8_t byte;
+
+        env_secret(tool->env, &byte, sizeof(byte));
+        if (byte < 248) /* 4 x 62: each letter equally often */
+            out[i++] = letters[byte % 62];
     }
-    table->cells[table->cell_count++] = mem_copy_text(mem, text);
+    out[TOOL_SECRET_BYTES - 1] = 0;
 }
 
-void tool_table_init(struct tool_table *table, struct tool *tool, unsigned column_count, ...)
+struct uuid tool_secret_uuid(struct tool *tool)
 {
-    va_list heads;
+    struct uuid out;
 
-    ASSERT(column_count <= TOOL_COLUMNS_MAX);
-    memset(table, 0, sizeof(*table));
-    table->tool = tool;
-    table->column_count = column_count;
-    va_start(heads, column_count);
-    for (unsigned i = 0; i < column_count; i++)
-        cell_add(table, va_arg(heads, const char *));
-    va_end(heads);
+    env_secret(tool->env, out.bytes, sizeof(out.bytes));
+    return out;
 }
 
-void tool_table_cell(struct tool_table *table, const char *format, ...)
-{
-    char text[TOOL_CELL_BYTES];
-    va_list values;
-
-    va_start(values, format);
-    (void)vsnprintf(text, sizeof(text), format, values);
-    va_end(values);
-    cell_add(table, text[0] == 0 ? "-" : text);
-}
-
-/* Characters, as a terminal counts most of them: continuation bytes of UTF-8 take no space. */
-static unsigned text_width(const char *text)
-{
-    unsigned width = 0;
-
-    for (; *text != 0; text++)
-        width += ((unsigned char)*text & 0xC0) != 0x80;
-    return width;
-}
-
-void tool_table_print(struct tool_table *table)
-{
-    unsigned widths[TOOL_COLUMNS_MAX] = { 0 };
-    struct mem *mem = table->tool->mem;
-
-    ASSERT(table->cell_count % table->column_count == 0);
-    for (unsigned i = 0; i < table->cell_count; i++) {
-        unsigned column = i % table->column_count;
-
-        widths[column] = (unsigned)u64_max(widths[column], text_width(table->cells[i]));
-    }
-    for (unsigned i = 0; i < table->cell_count; i++) {
-        unsigned column = i % table->column_count;
-        bool is_last = column + 1 == table->column_count;
-
-        printf("%s%*s", table->cells[i],
-            is_last ? 0 : (int)(widths[column] - text_width(table->cells[i]) + 2), "");
-        if (is_last)
-            printf("\n");
-        mem_free(mem, table->cells[i]);
-    }
-    mem_free(mem, (void *)table->cells);
-}
-
-/* ---- files -------------------------------------------------------------------------------------
- */
+/* ---- files ----------------------------------------------------------------------------------- */
 
 enum status tool_file_load(struct tool *tool, const char *path, char **out, size_t *out_bytes)
 {
     return env_uv_load_file(tool->env, path, TOOL_FILE_BYTES_MAX, out, out_bytes);
+}
+
+enum status tool_file_json(
+    struct tool *tool, const char *path, struct json_value **out, char *error)
+{
+    char *text;
+    size_t text_bytes;
+
+    TRY(tool_file_load(tool, path, &text, &text_bytes));
+    enum status status = json_parse(bytes_make(text, text_bytes), out, error);
+    mem_free(tool->mem, text);
+    return status;
 }
 
 static enum status status_of_errno(int code)

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/env_uv/env_uv.h"
+#include "net/proto/ids.h"
 #include "tools/tidectl/tool_args.h"
 
 #define TOOL_PATH_BYTES 1024
@@ -73,31 +74,27 @@ enum tool_exit tool_exit_of(enum status status);
 bool tool_wait(struct tool *tool, uint64_t until_ns);
 void tool_wake(struct tool *tool);
 uint64_t tool_deadline_ns(struct tool *tool); /* of this command, from now */
+/* Runs the loop for `pause_ms` before another try. False at once if that would end at or behind
+ * `deadline_ns`. */
+bool tool_pause(struct tool *tool, uint64_t pause_ms, uint64_t deadline_ns);
 
-void tool_print_json(struct tool *tool, const struct json_value *value);
+/* Before what cannot be undone: --yes, or a person's answer to `question`. Without a terminal the
+ * command is refused with `hint` and `loss`. An enum tool_exit. */
+int tool_confirm(const struct tool_args *args, const char *what, const char *hint, const char *loss,
+    const char *question);
 
-/* ---- tables for people -------------------------------------------------------------------------
- */
+#define TOOL_SECRET_BYTES 33 /* 32 characters of a-z, A-Z, 0-9, from the kernel's randomness */
+void tool_secret_draw(struct tool *tool, char *out /* TOOL_SECRET_BYTES */);
+struct uuid tool_secret_uuid(struct tool *tool);
 
-#define TOOL_COLUMNS_MAX 12
-
-struct tool_table {
-    struct tool *tool;
-    unsigned column_count;
-    char **cells; /* row by row; the heads first */
-    unsigned cell_count, cell_limit;
-};
-void tool_table_init(struct tool_table *table, struct tool *tool, unsigned column_count, ...);
-/* One cell after the other, a row when column_count are there. */
-void tool_table_cell(struct tool_table *table, const char *format, ...) PRINTF_LIKE(2, 3);
-void tool_table_print(struct tool_table *table); /* and frees */
-
-/* ---- files -------------------------------------------------------------------------------------
- */
+/* ---- files ----------------------------------------------------------------------------------- */
 
 /* NUL-terminated, from tool->mem. NOT_FOUND, DENIED, TOO_LARGE, IO. */
 MUST_USE enum status tool_file_load(
     struct tool *tool, const char *path, char **out, size_t *out_bytes);
+/* The same as JSON. INVALID: it is none, and `error` (JSON_ERROR_BYTES) says why. */
+MUST_USE enum status tool_file_json(
+    struct tool *tool, const char *path, struct json_value **out, char *error);
 /* Written beside, synced, renamed: the old text or the new one, never half. `mode` as chmod. */
 MUST_USE enum status tool_file_replace(
     struct tool *tool, const char *path, struct bytes text, unsigned mode);

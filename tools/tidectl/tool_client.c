@@ -30,15 +30,13 @@ struct tool_client {
     uint32_t sequence;
 };
 
-/* ---- configuration ------------------------------------------------------------------------------
- */
+/* ---- configuration --------------------------------------------------------------------------- */
 
-static int config_read(struct tool *tool, const char *path, struct tool_client_config *out)
+static int config_read(const char *path, struct tool_client_config *out)
 {
     const char *ca = json_get_text(out->file, "ca", "");
     const char *slash = strrchr(path, '/');
 
-    (void)tool;
     out->endpoint = json_get_text(out->file, "endpoint", "");
     out->access_key = json_get_text(out->file, "accessKey", "");
     out->secret_key = json_get_text(out->file, "secretKey", "");
@@ -60,9 +58,7 @@ static int config_read(struct tool *tool, const char *path, struct tool_client_c
 int tool_client_load(struct tool *tool, const char *path, struct tool_client_config *out)
 {
     struct tool_context context;
-    char error[JSON_ERROR_BYTES];
-    char *text;
-    size_t text_bytes;
+    char error[JSON_ERROR_BYTES] = "";
 
     memset(out, 0, sizeof(*out));
     if (path == NULL) {
@@ -76,19 +72,16 @@ int tool_client_load(struct tool *tool, const char *path, struct tool_client_con
         return tool_fail(TOOL_USAGE, "message",
             "start a cluster here with `tidectl dev up --detach`, or say --client FILE",
             "which cluster? There is no %s/client.json", tool_dir(tool));
-    enum status status = tool_file_load(tool, path, &text, &text_bytes);
+    enum status status = tool_file_json(tool, path, &out->file, error);
+    if (error[0] != 0)
+        return tool_fail(TOOL_FAILED, path, NULL, "%s", error);
     if (status != STATUS_OK)
         return tool_fail(tool_exit_of(status), path, "is a cluster set up here? `tidectl dev up`",
             "%s", status_text(status));
-    status = json_parse(bytes_make(text, text_bytes), &out->file, error);
-    mem_free(tool->mem, text);
-    if (status != STATUS_OK)
-        return tool_fail(TOOL_FAILED, path, NULL, "%s", error);
-    return config_read(tool, path, out);
+    return config_read(path, out);
 }
 
-/* ---- connection ---------------------------------------------------------------------------------
- */
+/* ---- connection ------------------------------------------------------------------------------ */
 
 static void on_open(struct grpc_client *grpc, void *context)
 {
@@ -192,13 +185,7 @@ void tool_client_close(struct tool_client *client)
     client_free(client);
 }
 
-struct arena *tool_client_arena(struct tool_client *client)
-{
-    return &client->arena;
-}
-
-/* ---- ids and signatures -------------------------------------------------------------------------
- */
+/* ---- ids and signatures ---------------------------------------------------------------------- */
 
 void tool_client_sign(struct mem *mem, const char *access_key, const char *secret_key,
     const char *date, char *out, size_t out_bytes)
@@ -233,15 +220,17 @@ void tool_client_message_id(struct tool_client *client, char *out)
         client->machine, (uint16_t)getpid(), (uint32_t)seconds, client->sequence++, out);
 }
 
-/* ---- calls --------------------------------------------------------------------------------------
- */
+/* ---- calls ----------------------------------------------------------------------------------- */
 
 static void call_on_message(struct grpc_client_call *grpc, struct bytes message, void *context)
 {
     struct tool_client_call *call = (struct tool_client_call *)context;
+    struct ProtobufCMessage *decoded;
 
     (void)grpc;
-    call->on_message(call, message);
+    arena_reset(&call->client->arena);
+    if (pb_unpack(call->answer, &call->client->arena, message, &decoded) == STATUS_OK)
+        call->on_message(call->context, decoded);
 }
 
 static enum status status_of_grpc(int code)
@@ -261,7 +250,6 @@ static void call_on_end(struct grpc_client_call *grpc, int code, struct bytes te
     struct tool_client *client = call->client;
 
     (void)grpc;
-    call->grpc_code = code;
     call->status = status_of_grpc(code);
     (void)text_copy(call->text, sizeof(call->text), text);
     call->is_over = true;

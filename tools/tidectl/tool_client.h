@@ -2,7 +2,6 @@
  * calls. Calls end in callbacks (a load keeps many in flight); tool_client_call() waits for one. */
 #pragma once
 
-#include "base/arena.h"
 #include "net/grpc_client.h"
 #include "tools/tidectl/tool.h"
 
@@ -23,13 +22,13 @@ struct tool_client_config {
 struct tool_client_call {
     const char *method;                     /* in: "SendMessage" */
     const struct ProtobufCMessage *request; /* in, borrowed until the call started */
+    const struct ProtobufCMessageDescriptor *answer; /* in: the type of what comes back */
     uint64_t timeout_ms;                    /* in */
-    /* Each message of the answer, borrowed until return. */
-    void (*on_message)(struct tool_client_call *call, struct bytes message);
+    /* Each message of the answer that can be read, of that type; borrowed until return. */
+    void (*on_message)(void *context, const void *message);
     void (*on_end)(struct tool_client_call *call); /* last touch */
     void *context;                                 /* in: caller's */
     enum status status;                            /* out: OK if an answer came, else why not */
-    int grpc_code;                                 /* out */
     char text[256];                                /* out: gRPC's sentence */
 
     /* private */
@@ -50,10 +49,8 @@ MUST_USE bool tool_client_start(struct tool_client *client, struct tool_client_c
 void tool_client_run(struct tool_client *client, struct tool_client_call *call);
 /* The next message id (34 characters, form V1). */
 void tool_client_message_id(struct tool_client *client, char *out);
-struct arena *tool_client_arena(struct tool_client *client); /* for answers; the caller resets it */
 
-/* ---- for tests ----------------------------------------------------------------------------------
- */
+/* ---- for tests ------------------------------------------------------------------------------- */
 
 /* `authorization` of a date: MQv2-HMAC-SHA1 ... */
 void tool_client_sign(struct mem *mem, const char *access_key, const char *secret_key,

@@ -189,15 +189,10 @@ static MUST_USE enum status context_of_dir(struct tool *tool, struct tool_contex
 {
     char path[TOOL_PATH_BYTES];
     struct json_value *cluster = NULL;
-    char *text = NULL;
-    size_t text_bytes;
 
     if (!text_format(path, sizeof(path), "%s/cluster.json", tool_dir(tool)))
         return STATUS_TOO_LARGE;
-    TRY(tool_file_load(tool, path, &text, &text_bytes));
-    enum status status = json_parse(bytes_make(text, text_bytes), &cluster, error);
-    mem_free(tool->mem, text);
-    TRY(status);
+    TRY(tool_file_json(tool, path, &cluster, error));
     meta_addresses(cluster, out->meta, sizeof(out->meta));
     json_release(cluster);
     (void)text_format(out->tls, sizeof(out->tls), "%.900s/operator", tool_dir(tool));

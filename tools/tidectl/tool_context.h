@@ -28,8 +28,7 @@ int tool_context_client(struct tool *tool, struct tool_context *out);
  * happens. Best effort: a cluster that runs is worth more than a line in a file. */
 void tool_context_write(struct tool *tool, const char *name, const struct tool_context *context);
 
-/* ---- for tests ----------------------------------------------------------------------------------
- */
+/* ---- for tests ------------------------------------------------------------------------------- */
 
 /* `text`, which may be empty, with the context in it. From tool->mem. */
 char *tool_context_edit(

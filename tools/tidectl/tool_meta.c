@@ -1,17 +1,13 @@
 /* The metadata service; see tool_meta.h. */
 #include "tools/tidectl/tool_meta.h"
 
-#include <stdio.h>
-
 #include "base/text.h"
-#include "net/json.h"
-#include "net/meta_client.h"
+#include "net/rpc_client.h"
 #include "net/tls_context.h"
 
 #define TOOL_META_ARENA_BYTES (256u << 20)
 
-/* ---- opening -----------------------------------------------------------------------------------
- */
+/* ---- opening --------------------------------------------------------------------------------- */
 
 static int load_pem(struct tool_meta *meta, const char *name, struct bytes *out)
 {
@@ -87,8 +83,7 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
     return TOOL_DONE;
 }
 
-/* ---- rows --------------------------------------------------------------------------------------
- */
+/* ---- rows ------------------------------------------------------------------------------------ */
 
 /* Slices of a decoded row live as long as their payload: one of our own is made for it. */
 static MUST_USE enum status row_copy(
@@ -105,7 +100,7 @@ static MUST_USE enum status row_copy(
     return meta_row_decode(&in, out);
 }
 
-struct bytes tool_row_name(const struct meta_row *row)
+static struct bytes row_name(const struct meta_row *row)
 {
     switch (row->table) {
     case META_TABLE_NODE:
@@ -146,15 +141,24 @@ static struct instance_id row_instance(const struct meta_row *row)
     return (struct instance_id){ 0 };
 }
 
-const struct meta_row *tool_view_next(
-    const struct tool_view *view, enum meta_table table, const struct meta_row *after)
+const struct meta_row *tool_view_next_of(const struct tool_view *view, enum meta_table table,
+    struct instance_id instance, const struct meta_row *after)
 {
     for (unsigned i = after == NULL ? 0 : (unsigned)(after - view->rows) + 1; i < view->count;
          i++) {
-        if (view->rows[i].table == table)
-            return &view->rows[i];
+        const struct meta_row *row = &view->rows[i];
+
+        if (row->table == table &&
+            (instance.value == 0 || row_instance(row).value == instance.value))
+            return row;
     }
     return NULL;
+}
+
+const struct meta_row *tool_view_next(
+    const struct tool_view *view, enum meta_table table, const struct meta_row *after)
+{
+    return tool_view_next_of(view, table, (struct instance_id){ 0 }, after);
 }
 
 const struct meta_row *tool_view_find(const struct tool_view *view, enum meta_table table,
@@ -162,16 +166,37 @@ const struct meta_row *tool_view_find(const struct tool_view *view, enum meta_ta
 {
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next(view, table, row)) != NULL) {
-        if (bytes_equal_text(tool_row_name(row), name) &&
-            (instance.value == 0 || row_instance(row).value == instance.value))
-            return row;
-    }
-    return NULL;
+    do
+        row = tool_view_next_of(view, table, instance, row);
+    while (row != NULL && !bytes_equal_text(row_name(row), name));
+    return row;
 }
 
-/* ---- calls -------------------------------------------------------------------------------------
- */
+const struct meta_node *tool_view_node(const struct tool_view *view, struct uuid uuid)
+{
+    const struct meta_row *row = NULL;
+
+    do
+        row = tool_view_next(view, META_TABLE_NODE, row);
+    while (row != NULL && !uuid_equal(row->node.uuid, uuid));
+    return row == NULL ? NULL : &row->node;
+}
+
+struct bytes tool_view_node_name(const struct tool_view *view, struct uuid uuid)
+{
+    const struct meta_node *node = tool_view_node(view, uuid);
+
+    return node == NULL ? BYTES_LITERAL("-") : node->name;
+}
+
+struct bytes tool_view_region(const struct tool_view *view)
+{
+    const struct meta_row *row = tool_view_next(view, META_TABLE_CLUSTER, NULL);
+
+    return row == NULL ? BYTES_LITERAL(META_REGION_DEFAULT) : meta_cluster_region(&row->cluster);
+}
+
+/* ---- calls ----------------------------------------------------------------------------------- */
 
 struct waiting {
     struct tool_meta *meta;
@@ -196,14 +221,6 @@ static void answer_keep(struct waiting *waiting)
     }
 }
 
-static MUST_USE enum status stored_decode(struct bytes result, struct tool_answer *out)
-{
-    struct reader in = { result };
-
-    TRY(reader_u64_le(&in, &out->stored_bytes));
-    return reader_u64_le(&in, &out->limit_bytes);
-}
-
 static void on_done(struct meta_client_call *call)
 {
     struct waiting *waiting = (struct waiting *)call->context;
@@ -213,12 +230,11 @@ static void on_done(struct meta_client_call *call)
         answer_keep(waiting);
     else if (call->method == META_STATUS)
         waiting->out->meta = call->status_result;
-    else if (call->method == META_STORED && call->status == STATUS_OK)
-        waiting->out->status = stored_decode(call->result, waiting->out);
-    else if (call->method == META_USAGE && call->status == STATUS_OK &&
-             quota_usage_decode(call->result, &waiting->meta->arena, &waiting->out->usage) !=
-                 STATUS_OK)
-        waiting->out->status = STATUS_VERSION;
+    else if (call->status == STATUS_OK && call->result.size_bytes > 0) {
+        waiting->out->result = arena_copy(&waiting->meta->arena, call->result);
+        if (waiting->out->result.base == NULL)
+            waiting->out->status = STATUS_NO_MEMORY;
+    }
     waiting->is_over = true;
     tool_wake(waiting->meta->tool);
 }
@@ -249,6 +265,15 @@ void tool_meta_command(struct tool_meta *meta, const struct meta_command *comman
     call_run(meta, meta->client, &waiting, out);
 }
 
+int tool_meta_submit(struct tool_meta *meta, const struct meta_command *command,
+    uint64_t deadline_ns, const char *what)
+{
+    struct tool_answer answer;
+
+    tool_meta_command(meta, command, deadline_ns, &answer);
+    return tool_meta_report(answer.status, what, answer.text);
+}
+
 void tool_meta_status(struct tool_meta *meta, uint64_t deadline_ns, struct tool_answer *out)
 {
     struct waiting waiting = { .call = { .method = META_STATUS, .deadline_ns = deadline_ns } };
@@ -274,45 +299,97 @@ void tool_meta_status_of(
     out->meta.leader_rpc = BYTES_NONE;
 }
 
-void tool_meta_usage(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
+void tool_meta_call(struct tool_meta *meta, uint16_t method, struct bytes payload,
+    uint64_t deadline_ns, struct tool_answer *out)
+{
+    struct waiting waiting = {
+        .call = { .method = method, .payload = payload, .deadline_ns = deadline_ns }
+    };
+
+    call_run(meta, meta->client, &waiting, out);
+}
+
+void tool_meta_call_id(struct tool_meta *meta, uint16_t method, uint64_t id, uint64_t deadline_ns,
     struct tool_answer *out)
 {
-    struct waiting waiting = { .call = { .method = META_USAGE, .deadline_ns = deadline_ns } };
-    uint8_t request[2 * sizeof(uint64_t)];
+    uint8_t request[sizeof(id)];
     struct writer writer = writer_make(request, sizeof(request));
 
-    writer_u64_le(&writer, instance.value);
-    writer_u64_le(&writer, 0); /* the first second: our clock is not the cluster's */
-    waiting.call.payload = writer_slice(&writer);
-    call_run(meta, meta->client, &waiting, out);
+    writer_u64_le(&writer, id);
+    tool_meta_call(meta, method, writer_slice(&writer), deadline_ns, out);
 }
 
-void tool_meta_stored(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
-    struct tool_answer *out)
+/* ---- calls to other nodes -------------------------------------------------------------------- */
+
+struct node_call {
+    struct tool_meta *meta;
+    struct rpc_call call;
+    size_t answer_bytes;
+    bool is_over;
+};
+
+/* One connection to each node, which ends with the run. */
+static MUST_USE enum status peer_of(
+    struct tool_meta *meta, const struct meta_node *node, struct rpc_client **out)
 {
-    struct waiting waiting = { .call = { .method = META_STORED, .deadline_ns = deadline_ns } };
-    uint8_t request[sizeof(uint64_t)];
-    struct writer writer = writer_make(request, sizeof(request));
+    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    struct rpc_client_options options = { .env = meta->tool->env,
+        .tls = meta->tls,
+        .expected_role = node->role == META_ROLE_STORAGE ? TLS_ROLE_STORAGE : TLS_ROLE_COMPUTE };
 
-    writer_u64_le(&writer, instance.value);
-    waiting.call.payload = writer_slice(&writer);
-    call_run(meta, meta->client, &waiting, out);
+    for (const struct tool_peer *peer = meta->peers; peer < meta->peers + meta->peer_count;
+         peer++) {
+        if (uuid_equal(peer->node, node->uuid) && bytes_equal(peer->address, node->rpc)) {
+            *out = peer->client;
+            return STATUS_OK;
+        }
+    }
+    TRY(text_parse_address(
+        node->rpc, options.address.host, sizeof(options.address.host), &options.address.port));
+    memcpy(options.expected_node, node->uuid.bytes, sizeof(options.expected_node));
+    if (cluster != NULL)
+        memcpy(options.cluster_uuid, cluster->cluster.uuid.bytes, sizeof(options.cluster_uuid));
+    *out = rpc_client_create(&options);
+    meta->peer_count %= TOOL_META_PEERS_MAX;
+    meta->peers[meta->peer_count++] = (struct tool_peer){ node->uuid, node->rpc, *out };
+    return STATUS_OK;
 }
 
-void tool_meta_wake(
-    struct tool_meta *meta, struct shard_id shard, uint64_t deadline_ns, struct tool_answer *out)
+/* Not into the arena: a replay reads whole logs. */
+static void on_node_done(struct rpc_call *call)
 {
-    struct waiting waiting = { .call = { .method = META_WAKE, .deadline_ns = deadline_ns } };
-    uint8_t request[sizeof(uint64_t)];
-    struct writer writer = writer_make(request, sizeof(request));
+    struct node_call *waiting = CONTAINER_OF(call, struct node_call, call);
+    struct tool_meta *meta = waiting->meta;
 
-    writer_u64_le(&writer, shard.value);
-    waiting.call.payload = writer_slice(&writer);
-    call_run(meta, meta->client, &waiting, out);
+    if (call->status == STATUS_OK && call->answer.size_bytes > 0) {
+        waiting->answer_bytes = call->answer.size_bytes;
+        meta->peer_answer =
+            (uint8_t *)mem_realloc(meta->tool->mem, meta->peer_answer, waiting->answer_bytes);
+        memcpy(meta->peer_answer, call->answer.base, waiting->answer_bytes);
+    }
+    waiting->is_over = true;
+    tool_wake(meta->tool);
 }
 
-/* ---- the view ----------------------------------------------------------------------------------
- */
+enum status tool_meta_call_node(struct tool_meta *meta, const struct meta_node *node,
+    uint16_t method, struct bytes payload, uint64_t timeout_ms, struct bytes *answer)
+{
+    struct node_call waiting = { .meta = meta,
+        .call = { .method = method,
+            .payload = payload,
+            .deadline_ns = env_now_ns(meta->tool->env) + timeout_ms * 1000000u,
+            .done = on_node_done } };
+    struct rpc_client *client;
+
+    TRY(peer_of(meta, node, &client));
+    rpc_client_call(client, &waiting.call);
+    while (!waiting.is_over)
+        (void)tool_wait(meta->tool, 0); /* the call has a deadline of its own */
+    *answer = bytes_make(meta->peer_answer, waiting.answer_bytes);
+    return waiting.call.status;
+}
+
+/* ---- the view -------------------------------------------------------------------------------- */
 
 static void on_snapshot_begin(void *context)
 {
@@ -441,8 +518,7 @@ enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns)
     return meta->view_status;
 }
 
-/* ---- words -------------------------------------------------------------------------------------
- */
+/* ---- words ----------------------------------------------------------------------------------- */
 
 int tool_meta_report(enum status status, const char *what, const char *sentence)
 {
@@ -475,44 +551,31 @@ int tool_meta_look(struct tool_meta *meta, const char *what)
     return tool_meta_report(status, what, tls_context_refusal(meta->tls));
 }
 
-int tool_meta_begin(struct tool *tool, const struct tool_args *args, struct tool_meta *meta,
-    const struct meta_row **instance)
+int tool_meta_unknown(const char *kind, const char *name)
 {
-    const char *name = tool_args_text(args, "instance", "default");
-    int code = tool_meta_open(tool, meta);
+    char hint[64];
 
-    if (code != TOOL_DONE)
-        return code;
-    code = tool_meta_look(meta, tool->command->noun);
-    if (code != TOOL_DONE)
-        return code;
-    *instance = tool_view_find(&meta->view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, name);
-    if (*instance == NULL)
-        return tool_fail(TOOL_NOT_FOUND, "instance", "tidectl instance list shows all",
-            "there is no instance %s", name);
-    return TOOL_DONE;
+    (void)text_format(hint, sizeof(hint), "tidectl %s list shows all", kind);
+    return tool_fail(TOOL_NOT_FOUND, kind, hint, "there is no %s %s", kind, name);
 }
 
-int tool_meta_change(struct tool_meta *meta, const struct meta_command *command, const char *what,
-    const char *done, struct json_value *(*json)(const struct meta_row *row))
+int tool_meta_begin(struct tool *tool, struct tool_meta *meta)
 {
-    struct tool *tool = meta->tool;
-    struct tool_answer answer;
+    int code = tool_meta_open(tool, meta);
 
-    if (tool->is_dry_run) {
-        printf("would be: %s %s\n", what, done);
-        return TOOL_DONE;
-    }
-    tool_meta_command(meta, command, tool_deadline_ns(tool), &answer);
-    if (answer.status != STATUS_OK)
-        return tool_meta_report(answer.status, what, answer.text);
-    if (tool->output != TOOL_JSON) {
-        printf("%s %s\n", what, answer.text[0] != 0 ? answer.text : done);
-        return TOOL_DONE;
-    }
-    struct json_value *object = answer.row_count > 0 ? json(&answer.rows[0]) : json_make_object();
-    json_put_text(object, "outcome", answer.text[0] != 0 ? answer.text : done);
-    tool_print_json(tool, object);
-    json_release(object);
+    return code != TOOL_DONE ? code : tool_meta_look(meta, tool->command->noun);
+}
+
+int tool_meta_begin_in(struct tool *tool, const char *instance, struct tool_meta *meta)
+{
+    int code = tool_meta_begin(tool, meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    const struct meta_row *row =
+        tool_view_find(&meta->view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, instance);
+    if (row == NULL)
+        return tool_meta_unknown("instance", instance);
+    meta->instance = row->instance;
     return TOOL_DONE;
 }

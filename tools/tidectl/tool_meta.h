@@ -3,14 +3,13 @@
 #pragma once
 
 #include "base/arena.h"
-#include "net/proto/quota.h"
 #include "net/meta_client.h"
-#include "tools/tidectl/tool.h"
 #include "tools/tidectl/tool_context.h"
+#include "tools/tidectl/tool_print.h"
 
 #define TOOL_META_ROWS_MAX 16
+#define TOOL_META_PEERS_MAX 256u
 
-struct json_value;
 struct tls_context;
 
 struct tool_view {
@@ -21,6 +20,12 @@ struct tool_view {
     uint64_t highest[META_TABLE_LAST + 1]; /* private: of the keys that came */
 };
 
+struct tool_peer {
+    struct uuid node;
+    struct bytes address;
+    struct rpc_client *client;
+};
+
 struct tool_meta {
     struct tool *tool;
     struct tool_context context;
@@ -28,12 +33,16 @@ struct tool_meta {
     struct meta_client *client;
     struct arena arena; /* of everything that was answered */
     struct tool_view view;
+    struct meta_instance instance; /* of tool_meta_begin_in(); else its id is 0 */
 
     /* private */
     struct meta_client_watch_handlers handlers;
     bool is_watching, is_waiting;
     enum status view_status;
     uint64_t barrier; /* the view is to be at least this new */
+    struct tool_peer peers[TOOL_META_PEERS_MAX];
+    uint32_t peer_count;
+    uint8_t *peer_answer;
 };
 
 struct tool_answer {
@@ -41,9 +50,8 @@ struct tool_answer {
     char text[META_TEXT_BYTES_MAX + 1]; /* the service's sentence, or empty */
     struct meta_row rows[TOOL_META_ROWS_MAX];
     unsigned row_count;
-    struct meta_status_result meta;     /* of tool_meta_status() */
-    struct quota_usage usage;           /* of tool_meta_usage() */
-    uint64_t stored_bytes, limit_bytes; /* of tool_meta_stored(); limit 0: none */
+    struct meta_status_result meta; /* of tool_meta_status() */
+    struct bytes result;            /* of tool_meta_call() */
 };
 
 /* An enum tool_exit; what is wrong was said. Nothing is sent yet. */
@@ -51,44 +59,49 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta);
 /* Asks until `deadline_ns`. */
 void tool_meta_command(struct tool_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, struct tool_answer *out);
+/* The same where only the outcome counts. An enum tool_exit, said as by tool_meta_report(). */
+int tool_meta_submit(struct tool_meta *meta, const struct meta_command *command,
+    uint64_t deadline_ns, const char *what);
 void tool_meta_status(struct tool_meta *meta, uint64_t deadline_ns, struct tool_answer *out);
 /* The same of one node at "host:port". */
 void tool_meta_status_of(
     struct tool_meta *meta, struct bytes address, uint64_t deadline_ns, struct tool_answer *out);
-/* All seconds of an instance that the leader knows. */
-void tool_meta_usage(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
+/* Any other method; out->result is its answer. */
+void tool_meta_call(struct tool_meta *meta, uint16_t method, struct bytes payload,
+    uint64_t deadline_ns, struct tool_answer *out);
+/* The same of one that takes an id alone: META_STORED an instance's, META_WAKE a shard's. */
+void tool_meta_call_id(struct tool_meta *meta, uint16_t method, uint64_t id, uint64_t deadline_ns,
     struct tool_answer *out);
-void tool_meta_stored(struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns,
-    struct tool_answer *out);
-/* Asks that the shard's instance be woken; the view tells when it is. */
-void tool_meta_wake(
-    struct tool_meta *meta, struct shard_id shard, uint64_t deadline_ns, struct tool_answer *out);
+/* One call to a storage or compute node of the view; *answer lives until the next. UNAVAILABLE,
+ * TIMEOUT: it is not there. */
+MUST_USE enum status tool_meta_call_node(struct tool_meta *meta, const struct meta_node *node,
+    uint16_t method, struct bytes payload, uint64_t timeout_ms, struct bytes *answer);
 /* meta->view is what is at the moment of the call or later. It changes only in calls from here. */
 MUST_USE enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns);
 /* Says why (nothing for OK) and gives the exit code. `what`: "topic orders". */
 int tool_meta_report(enum status status, const char *what, const char *sentence);
 /* A view until the run's deadline, or why there is none. An enum tool_exit. */
 int tool_meta_look(struct tool_meta *meta, const char *what);
+/* What most commands begin with: opens, and looks. */
+int tool_meta_begin(struct tool *tool, struct tool_meta *meta);
+/* The same, and finds meta->instance by its name. */
+int tool_meta_begin_in(struct tool *tool, const char *instance, struct tool_meta *meta);
+/* Says that there is no `kind` ("topic") of that name, and gives the exit code. */
+int tool_meta_unknown(const char *kind, const char *name);
+
+/* ---- the view -------------------------------------------------------------------------------- */
 
 /* The next row of a table after `after` (NULL: the first), or NULL. Not in any order but the
  * service's. */
 const struct meta_row *tool_view_next(
     const struct tool_view *view, enum meta_table table, const struct meta_row *after);
+/* The same among the rows of one instance (value 0: of any). */
+const struct meta_row *tool_view_next_of(const struct tool_view *view, enum meta_table table,
+    struct instance_id instance, const struct meta_row *after);
 /* By name, of one instance (value 0: any). NULL: there is none. */
 const struct meta_row *tool_view_find(const struct tool_view *view, enum meta_table table,
     struct instance_id instance, const char *name);
-/* Name of a row, where its table has one. */
-struct bytes tool_row_name(const struct meta_row *row);
-
-/* What every command about an instance's things begins with: opens, takes a view, finds the
- * instance that --instance names. */
-int tool_meta_begin(struct tool *tool, const struct tool_args *args, struct tool_meta *meta,
-    const struct meta_row **instance);
-/* A command that changes something, its report and its sentence: `done` ("topic orders created")
- * for people, the row by `json` for -o json. With --dry-run nothing is sent. */
-int tool_meta_change(struct tool_meta *meta, const struct meta_command *command, const char *what,
-    const char *done, struct json_value *(*json)(const struct meta_row *row));
-#define TOOL_FLAG_INSTANCE                                                                         \
-    {                                                                                              \
-        "instance", 0, TOOL_FLAG_TEXT, "NAME", "instance (default: default)"                       \
-    }
+const struct meta_node *tool_view_node(
+    const struct tool_view *view, struct uuid uuid);                              /* or NULL */
+struct bytes tool_view_node_name(const struct tool_view *view, struct uuid uuid); /* or "-" */
+struct bytes tool_view_region(const struct tool_view *view);

@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "net/json.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_cluster.h"
 #include "tools/tidectl/dev/dev_control.h"
@@ -16,6 +15,7 @@
 #include "tools/tidectl/dev/dev_probe.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
 #include "tools/tidectl/dev/dev_up.h"
+#include "tools/tidectl/tool_print.h"
 
 #define DOWN_TIMEOUT_MS 60000u /* three roles, 10 s each, and some */
 #define KILL_TIMEOUT_MS 15000u
@@ -61,8 +61,7 @@ static int find_node(
     return TOOL_DONE;
 }
 
-/* ---- down, status, env --------------------------------------------------------------------------
- */
+/* ---- down, status, env ----------------------------------------------------------------------- */
 
 /* Without a supervisor: what a killed one left, if nobody is about to start it again. */
 static int end_left(struct tool *tool, struct dev_cluster *cluster)
@@ -150,10 +149,9 @@ static void status_print(
     }
     json_put(object, "nodes", list);
     if (tool->output == TOOL_JSON)
-        tool_print_json(tool, object);
+        (void)tool_print_json(tool, object);
     else
         tool_table_print(&table);
-    json_release(object);
 }
 
 static int status(struct tool *tool, const struct tool_args *args)
@@ -201,8 +199,7 @@ static int print_environment(struct tool *tool, const struct tool_args *args)
     return TOOL_DONE;
 }
 
-/* ---- faults -------------------------------------------------------------------------------------
- */
+/* ---- faults ---------------------------------------------------------------------------------- */
 
 static int kill_node(struct tool *tool, const struct tool_args *args)
 {
@@ -337,8 +334,7 @@ static int logs(struct tool *tool, const struct tool_args *args)
     return TOOL_DONE;
 }
 
-/* ---- commands -----------------------------------------------------------------------------------
- */
+/* ---- commands -------------------------------------------------------------------------------- */
 
 static const struct tool_flag up_flags[] = {
     { "port-base", 0, TOOL_FLAG_NUMBER, "P",

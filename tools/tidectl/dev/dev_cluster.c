@@ -12,7 +12,6 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/json.h"
-#include "tools/tidectl/tool_secret.h"
 
 #define NODE_STRIDE 100 /* ports between node k and node k + 1 of a role */
 
@@ -73,8 +72,7 @@ bool dev_node_is_elastic(const struct dev_cluster *cluster, const struct dev_nod
            pool_ordinal(bytes_from_text(node->name)) > cluster->elastic.min_compute;
 }
 
-/* ---- ports --------------------------------------------------------------------------------------
- */
+/* ---- ports ----------------------------------------------------------------------------------- */
 
 static void place(char *out, uint64_t port)
 {
@@ -166,8 +164,7 @@ void dev_cluster_place(struct dev_cluster *cluster)
     }
 }
 
-/* ---- cluster.json -------------------------------------------------------------------------------
- */
+/* ---- cluster.json ---------------------------------------------------------------------------- */
 
 static struct json_value *node_json(const struct dev_node *node)
 {
@@ -319,8 +316,7 @@ int dev_cluster_open(struct tool *tool, struct dev_cluster *out)
         "cluster.json cannot be used: %s", error[0] != 0 ? error : status_text(status));
 }
 
-/* ---- client.json --------------------------------------------------------------------------------
- */
+/* ---- client.json ----------------------------------------------------------------------------- */
 
 enum status dev_client_load(
     struct tool *tool, const struct dev_cluster *cluster, struct dev_client *out)

@@ -11,7 +11,6 @@
 #include "tools/tidectl/dev/dev_count.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
 #include "tools/tidectl/tool_meta.h"
-#include "tools/tidectl/tool_secret.h"
 
 #define DEV_SHARDS       4
 #define DEV_RETENTION_MS (72ull * 3600 * 1000)
@@ -155,7 +154,7 @@ int dev_first_region(struct tool *tool, const struct tool_args *args,
         code = tool_meta_report(tool_meta_view(meta, deadline_ns), "--region", NULL);
     if (code != TOOL_DONE)
         return code;
-    struct bytes region = cmd_cluster_region_of(&meta->view);
+    struct bytes region = tool_view_region(&meta->view);
     if (bytes_equal_text(region, name))
         return TOOL_DONE;
     if (is_running)

@@ -47,8 +47,7 @@ static bool place_parse(const char *address, struct place *out)
                &out->address.v4.sin_addr) == 1;
 }
 
-/* ---- who has a port -----------------------------------------------------------------------------
- */
+/* ---- who has a port -------------------------------------------------------------------------- */
 
 /* Inode of the socket that listens on `port` by one of the kernel's tables; 0: none. */
 static unsigned long inode_of(const char *table, uint16_t port)
@@ -131,8 +130,7 @@ bool dev_probe_port_is_free(const char *address, int *pid)
     return is_free;
 }
 
-/* ---- ready --------------------------------------------------------------------------------------
- */
+/* ---- ready ----------------------------------------------------------------------------------- */
 
 static bool wait_for(int descriptor, short events, uint64_t timeout_ms)
 {

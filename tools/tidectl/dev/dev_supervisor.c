@@ -85,8 +85,7 @@ static void save(struct supervisor *supervisor)
         note(supervisor, "cluster_json.failed", NULL, status_text(status));
 }
 
-/* ---- processes ----------------------------------------------------------------------------------
- */
+/* ---- processes ------------------------------------------------------------------------------- */
 
 static void node_start(struct supervisor *supervisor, struct kept *kept)
 {
@@ -198,8 +197,7 @@ static void provisioner_keep(struct supervisor *supervisor)
     supervisor->provisioner = dev_elastic_spawn(supervisor->tool, &supervisor->cluster);
 }
 
-/* ---- certificates -------------------------------------------------------------------------------
- */
+/* ---- certificates ---------------------------------------------------------------------------- */
 
 /* Their age is the wall clock's: after a step of it they may have ended, or not have begun. */
 static bool clock_was_set(const struct supervisor *supervisor)
@@ -229,8 +227,7 @@ static void certificates_look(struct supervisor *supervisor)
         (void)kill(supervisor->provisioner, SIGKILL);
 }
 
-/* ---- going down ---------------------------------------------------------------------------------
- */
+/* ---- going down ------------------------------------------------------------------------------ */
 
 static bool role_runs(const struct supervisor *supervisor, enum meta_role role)
 {
@@ -282,8 +279,7 @@ static bool down_step(struct supervisor *supervisor)
     return false;
 }
 
-/* ---- orders -------------------------------------------------------------------------------------
- */
+/* ---- orders ---------------------------------------------------------------------------------- */
 
 static struct kept *kept_find(struct supervisor *supervisor, const char *name)
 {
@@ -487,8 +483,7 @@ static void order_take(struct supervisor *supervisor, int connection, char *line
         dev_control_answer(connection, "{\"ok\":false,\"error\":\"no such order\"}");
 }
 
-/* ---- loop ---------------------------------------------------------------------------------------
- */
+/* ---- loop ------------------------------------------------------------------------------------ */
 
 static int wait_ms(const struct supervisor *supervisor)
 {

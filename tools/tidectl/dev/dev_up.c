@@ -28,7 +28,6 @@
 #include "tools/tidectl/dev/dev_spawn.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
 #include "tools/tidectl/tool_context.h"
-#include "tools/tidectl/tool_secret.h"
 
 #define UP_TIMEOUT_MS   30000u
 #define STOP_TIMEOUT_MS 60000u
@@ -54,8 +53,7 @@ static uint64_t ms_since(const struct up *up, uint64_t from_ns)
     return (env_now_ns(up->tool->env) - from_ns) / 1000000u;
 }
 
-/* ---- directory ----------------------------------------------------------------------------------
- */
+/* ---- directory ------------------------------------------------------------------------------- */
 
 static int wipe_visit(const char *path, const struct stat *found, int kind, struct FTW *at)
 {
@@ -177,8 +175,7 @@ static int check_programs(const struct up *up)
     return TOOL_DONE;
 }
 
-/* ---- settings -----------------------------------------------------------------------------------
- */
+/* ---- settings -------------------------------------------------------------------------------- */
 
 /* What the flags say now goes before what the directory remembers. */
 static int apply_flags(struct up *up)
@@ -296,8 +293,7 @@ static int prepare(struct up *up)
     return TOOL_DONE;
 }
 
-/* ---- supervisor ---------------------------------------------------------------------------------
- */
+/* ---- supervisor ------------------------------------------------------------------------------ */
 
 NO_RETURN static void supervisor_run(struct up *up)
 {
@@ -338,8 +334,7 @@ int dev_up_supervise(struct tool *tool, const struct tool_args *args)
         tool_args_has(args, "with-parent"));
 }
 
-/* ---- waiting ------------------------------------------------------------------------------------
- */
+/* ---- waiting --------------------------------------------------------------------------------- */
 
 /* The last line of a node's log that is not an event below ERROR: what it said when it gave up. */
 static void last_words(const struct up *up, const char *node, char *out, size_t out_bytes)
@@ -466,8 +461,7 @@ static int wait_all(struct up *up)
     return code;
 }
 
-/* ---- the end of it ------------------------------------------------------------------------------
- */
+/* ---- the end of it --------------------------------------------------------------------------- */
 
 static void remember_context(struct up *up)
 {

@@ -73,12 +73,20 @@ Test(capacity_text, flags_are_refused, .init = cr_redirect_stderr)
 
 Test(capacity_text, each_ratio_is_read_as_it_is_shown)
 {
+    const struct env_uv_options options = { .log_level = LOG_ERROR };
+    struct env *env;
+
+    cr_assert_eq(env_uv_create(&options, &env), STATUS_OK);
     for (uint32_t ratio = CAPACITY_RATIO_MIN; ratio <= CAPACITY_RATIO_MAX; ratio++) {
-        char text[CAPACITY_TEXT_RATIO_BYTES];
+        struct json_value *object = json_make_object();
         uint32_t again = 0;
 
-        capacity_text_ratio(ratio, text);
+        api_json_put_wanted(object, &(struct capacity){ .ratio = ratio });
+        char *text = json_print(env->mem, json_get(object, "ratio"), JSON_STYLE_WIRE);
         cr_assert_eq(capacity_text_parse_ratio(text, &again), STATUS_OK, "%s", text);
         cr_assert_eq(again, ratio);
+        mem_free(env->mem, text);
+        json_release(object);
     }
+    env_uv_destroy(env);
 }

@@ -80,8 +80,7 @@ Test(tool_context, typed_by_hand)
     mem_deinit(&mem);
 }
 
-/* ---- which cluster ------------------------------------------------------------------------------
- */
+/* ---- which cluster --------------------------------------------------------------------------- */
 
 static char root[] = "/tmp/tidectl-XXXXXX";
 static struct tool tool;

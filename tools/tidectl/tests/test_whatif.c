@@ -6,7 +6,6 @@
 #include "net/json.h"
 #include "tools/tidectl/capacity_text.h"
 #include "tools/tidectl/whatif.h"
-#include "tools/tidectl/whatif_bill.h"
 
 #define AT(time)     "{\"at\":\"1970-01-" time "Z\","
 #define IDLE(time)   AT(time) "\"sent\":0,\"received\":0}"
@@ -62,7 +61,7 @@ Test(whatif, each_specification_is_read_as_it_was_written)
         struct capacity read;
         const char *bad;
 
-        capacity_text_put(object, &written);
+        api_json_put_wanted(object, &written);
         cr_assert_eq(capacity_text_get(env->mem, object, &read, &bad), STATUS_OK);
         cr_assert(elastic_is_same(&read, &written), "ratio %u", ratio);
         json_release(object);

@@ -1,0 +1,79 @@
+/* See tool_kind.h. */
+#include "tools/tidectl/tool_kind.h"
+
+#include <stdio.h>
+
+#include "base/text.h"
+
+const struct tool_flag tool_kind_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+int tool_kind_begin(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind,
+    struct tool_meta *meta)
+{
+    if (!kind->is_of_instance)
+        return tool_meta_begin(tool, meta);
+    return tool_meta_begin_in(tool, tool_args_text(args, "instance", "default"), meta);
+}
+
+int tool_kind_find(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind,
+    struct tool_meta *meta, struct meta_row *out)
+{
+    int code = tool_kind_begin(tool, args, kind, meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    const struct meta_row *row =
+        tool_view_find(&meta->view, kind->table, meta->instance.id, args->words[0]);
+    if (row == NULL)
+        return tool_meta_unknown(kind->name, args->words[0]);
+    *out = *row;
+    return TOOL_DONE;
+}
+
+int tool_kind_list(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind)
+{
+    const struct meta_row *row = NULL;
+    struct tool_meta meta;
+    int code = tool_kind_begin(tool, args, kind, &meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *array = json_make_array();
+    while ((row = tool_view_next_of(&meta.view, kind->table, meta.instance.id, row)) != NULL) {
+        struct json_value *object = kind->json(&meta.view, row);
+
+        if (object != NULL)
+            json_append(array, object);
+    }
+    return tool_print(tool, kind->columns, array, NULL);
+}
+
+int tool_kind_change(struct tool_meta *meta, const struct tool_kind *kind,
+    struct meta_command *command, const char *name, const char *done)
+{
+    struct tool *tool = meta->tool;
+    struct tool_answer answer;
+    char what[NAME_BYTES_MAX + 16];
+
+    (void)text_format(what, sizeof(what), "%s %s", kind->name, name);
+    if (tool->is_dry_run) {
+        printf("would be: %s %s\n", what, done);
+        return TOOL_DONE;
+    }
+    command->row.table = kind->table;
+    tool_meta_command(meta, command, tool_deadline_ns(tool), &answer);
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, what, answer.text);
+    const char *outcome = answer.text[0] != 0 ? answer.text : done;
+    if (tool->output != TOOL_JSON) {
+        printf("%s %s\n", what, outcome);
+        return TOOL_DONE;
+    }
+    struct json_value *object =
+        answer.row_count > 0 ? kind->json(&meta->view, &answer.rows[0]) : json_make_object();
+    json_put_text(object, "outcome", outcome);
+    return tool_print_json(tool, object);
+}

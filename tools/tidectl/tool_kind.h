@@ -1,0 +1,33 @@
+/* A kind of row (topics, users, nodes) says once how it looks; listing, finding and changing are
+ * the same for all. Each function gives an enum tool_exit, and has said what is wrong. */
+#pragma once
+
+#include "tools/tidectl/tool_meta.h"
+
+struct tool_kind {
+    const char *name; /* in sentences: "topic" */
+    enum meta_table table;
+    bool is_of_instance; /* its commands have TOOL_FLAG_INSTANCE */
+    /* NULL: the row is left out of a list. */
+    struct json_value *(*json)(const struct tool_view *view, const struct meta_row *row);
+    const struct tool_column *columns;
+};
+
+#define TOOL_FLAG_INSTANCE                                                                         \
+    {                                                                                              \
+        "instance", 0, TOOL_FLAG_TEXT, "NAME", "instance (default: default)"                       \
+    }
+extern const struct tool_flag tool_kind_flags[]; /* that one alone */
+
+/* Takes a view, and finds meta->instance if the kind is of one. */
+int tool_kind_begin(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind,
+    struct tool_meta *meta);
+/* The same, and finds the row that the command's first word names. */
+int tool_kind_find(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind,
+    struct tool_meta *meta, struct meta_row *out);
+/* All of `NOUN list`. */
+int tool_kind_list(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind);
+/* Sends a command about the row called `name`, and prints "topic orders created" by `done`, or the
+ * answer's row as JSON. With --dry-run nothing is sent. */
+int tool_kind_change(struct tool_meta *meta, const struct tool_kind *kind,
+    struct meta_command *command, const char *name, const char *done);

@@ -1,0 +1,142 @@
+/* See tool_print.h. */
+#include "tools/tidectl/tool_print.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/assert.h"
+
+#define CELL_BYTES 512
+
+int tool_print_json(struct tool *tool, struct json_value *value)
+{
+    char *text = json_print(tool->mem, value, JSON_STYLE_PAGE);
+
+    printf("%s\n", text);
+    mem_free(tool->mem, text);
+    json_release(value);
+    return TOOL_DONE;
+}
+
+/* ---- tables ---------------------------------------------------------------------------------- */
+
+static void cell_add(struct tool_table *table, const char *text)
+{
+    struct mem *mem = table->tool->mem;
+
+    if (table->cell_count == table->cell_limit) {
+        table->cell_limit = table->cell_limit == 0 ? 64 : table->cell_limit * 2;
+        table->cells =
+            (char **)mem_realloc(mem, (void *)table->cells, table->cell_limit * sizeof(char *));
+    }
+    table->cells[table->cell_count++] = mem_copy_text(mem, text);
+}
+
+void tool_table_init(struct tool_table *table, struct tool *tool, unsigned column_count, ...)
+{
+    va_list heads;
+
+    memset(table, 0, sizeof(*table));
+    table->tool = tool;
+    table->column_count = column_count;
+    va_start(heads, column_count);
+    for (unsigned i = 0; i < column_count; i++)
+        cell_add(table, va_arg(heads, const char *));
+    va_end(heads);
+}
+
+void tool_table_cell(struct tool_table *table, const char *format, ...)
+{
+    char text[CELL_BYTES];
+    va_list values;
+
+    va_start(values, format);
+    (void)vsnprintf(text, sizeof(text), format, values);
+    va_end(values);
+    cell_add(table, text[0] == 0 ? "-" : text);
+}
+
+/* Characters, as a terminal counts most of them: continuation bytes of UTF-8 take no space. */
+static unsigned text_width(const char *text)
+{
+    unsigned width = 0;
+
+    for (; *text != 0; text++)
+        width += ((unsigned char)*text & 0xC0) != 0x80;
+    return width;
+}
+
+void tool_table_print(struct tool_table *table)
+{
+    unsigned widths[TOOL_COLUMNS_MAX] = { 0 };
+    struct mem *mem = table->tool->mem;
+
+    ASSERT(table->column_count > 0);
+    ASSERT(table->column_count <= TOOL_COLUMNS_MAX);
+    ASSERT(table->cell_count % table->column_count == 0);
+    for (unsigned i = 0; i < table->cell_count; i++) {
+        unsigned column = i % table->column_count;
+
+        widths[column] = (unsigned)u64_max(widths[column], text_width(table->cells[i]));
+    }
+    for (unsigned i = 0; i < table->cell_count; i++) {
+        unsigned column = i % table->column_count;
+        bool is_last = column + 1 == table->column_count;
+
+        printf("%s%*s", table->cells[i],
+            is_last ? 0 : (int)(widths[column] - text_width(table->cells[i]) + 2), "");
+        if (is_last)
+            printf("\n");
+        mem_free(mem, table->cells[i]);
+    }
+    mem_free(mem, (void *)table->cells);
+}
+
+/* ---- tables of JSON -------------------------------------------------------------------------- */
+
+void tool_cell_limit(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "%.0" PRIu64, json_get_u64(row, key, 0));
+}
+
+static void cell_plain(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *value = json_get(row, key);
+    char *printed = json_print(table->tool->mem, value, JSON_STYLE_WIRE);
+
+    tool_table_cell(
+        table, "%s", json_get_text(row, key, strcmp(printed, "null") == 0 ? "" : printed));
+    mem_free(table->tool->mem, printed);
+}
+
+static void row_add(
+    struct tool_table *table, const struct tool_column *columns, const struct json_value *row)
+{
+    for (; columns->head != NULL; columns++)
+        (columns->cell != NULL ? columns->cell : cell_plain)(table, row, columns->key);
+}
+
+void tool_print_table(
+    struct tool *tool, const struct tool_column *columns, const struct json_value *rows)
+{
+    struct tool_table table = { .tool = tool };
+
+    for (; columns[table.column_count].head != NULL; table.column_count++)
+        cell_add(&table, columns[table.column_count].head);
+    if (json_get(rows, columns->key) != NULL)
+        row_add(&table, columns, rows);
+    for (size_t i = 0; i < json_count(rows); i++)
+        row_add(&table, columns, json_at(rows, i));
+    tool_table_print(&table);
+}
+
+int tool_print(struct tool *tool, const struct tool_column *columns, struct json_value *value,
+    const char *rows_key)
+{
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, value);
+    tool_print_table(tool, columns, rows_key == NULL ? value : json_get(value, rows_key));
+    json_release(value);
+    return TOOL_DONE;
+}
