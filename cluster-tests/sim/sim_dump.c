@@ -142,12 +142,12 @@ static void dump_records(struct dump *dump, const struct block_header *header, s
     if (dump->bill != NULL)
         sim_bill_block(dump->bill, header, raw);
     while (record_next(&in, &frame) == STATUS_OK) {
-        struct record_consume consume;
+        struct record record;
 
-        if (frame.type == RECORD_DELIVERY && record_consume_decode(&frame, &consume) == STATUS_OK)
-            store_delivery(dump, header, &consume);
+        if (frame.type == RECORD_DELIVERY && record_decode(&frame, &record) == STATUS_OK)
+            store_delivery(dump, header, &record.consume);
         struct bytes body;
-        if (record_move_message(&frame, &body) != STATUS_OK)
+        if (record_message_body(&frame, &body) != STATUS_OK)
             continue;
         arena_reset(&dump->arena);
         if (record_message_decode(body, &dump->arena, &message) == STATUS_OK)

@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/shard/core/core_ack.h"
 #include "compute/shard/core/core_send.h"
 
 #define HINT_ROUNDS_MAX 6u /* a poll that was told asks other shards first, perhaps */

@@ -2,7 +2,6 @@
  * reads of offsets, pulls, a message that is given up; and what gateways tell of clients. */
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/shard/core/core_dead.h"
 #include "compute/shard/core/core_read.h"
 #include "compute/shard/core/core_renew.h"
 #include "compute/shard/shard_private.h"

@@ -1,5 +1,5 @@
 # The vocabulary that peers share: what is on the wire and on disk at once.
-tide_library(tide_proto SOURCES block.c storage.c meta.c meta_row.c record.c record_message.c record_move.c
+tide_library(tide_proto SOURCES block.c storage.c meta.c meta_row.c record.c
         bill.c capacity.c pool.c quota.c shard_report.c space.c
     USES tide_base)
 

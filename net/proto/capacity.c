@@ -10,6 +10,9 @@
 
 #define RULE_COUNT (sizeof(struct capacity_rules) / sizeof(uint32_t))
 
+static_assert(META_TOPIC_FIFO == CAPACITY_ADVANCED_FIRST, "the types that weigh more");
+static_assert(META_TOPIC_TRANSACTION == CAPACITY_ADVANCED_LAST, "the types that weigh more");
+
 void capacity_rules_encode(struct writer *out, const struct capacity_rules *rules)
 {
     uint32_t fields[RULE_COUNT];
@@ -70,11 +73,6 @@ uint32_t capacity_ratio(const struct capacity *capacity)
     return is_set ? capacity->ratio : CAPACITY_RATIO;
 }
 
-uint32_t capacity_unit_bytes(const struct capacity *capacity)
-{
-    return capacity->unit_bytes == 0 ? CAPACITY_UNIT_BYTES : capacity->unit_bytes;
-}
-
 /* A part is 1 at least: 0 would mean no quota. */
 static uint32_t part_tps(uint32_t threshold, uint32_t thousandths)
 {
@@ -89,13 +87,6 @@ uint32_t capacity_send_tps(const struct capacity *capacity)
 uint32_t capacity_receive_tps(const struct capacity *capacity)
 {
     return part_tps(capacity->threshold, 1000 - capacity_ratio(capacity));
-}
-
-uint32_t capacity_weight(const struct capacity *capacity, uint8_t type)
-{
-    if (type != META_TOPIC_FIFO && type != META_TOPIC_DELAY && type != META_TOPIC_TRANSACTION)
-        return 1;
-    return capacity->advanced_weight == 0 ? CAPACITY_ADVANCED_WEIGHT : capacity->advanced_weight;
 }
 
 /* ---- history --------------------------------------------------------------------------------- */

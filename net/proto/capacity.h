@@ -8,6 +8,8 @@
 
 #define CAPACITY_UNIT_BYTES      4096u
 #define CAPACITY_ADVANCED_WEIGHT 5u
+#define CAPACITY_ADVANCED_FIRST  2u /* types of messages: FIFO, DELAY, TRANSACTION */
+#define CAPACITY_ADVANCED_LAST   4u
 #define CAPACITY_RATIO           500u /* thousandths of the threshold that are for sends */
 #define CAPACITY_RATIO_MIN       50u
 #define CAPACITY_RATIO_MAX       950u
@@ -68,7 +70,10 @@ enum capacity_policy capacity_policy(const struct capacity *capacity);
 const char *capacity_mode_name(enum capacity_mode mode);
 const char *capacity_policy_name(enum capacity_policy policy);
 uint32_t capacity_ratio(const struct capacity *capacity);
-uint32_t capacity_unit_bytes(const struct capacity *capacity);
+static inline uint32_t capacity_unit_bytes(const struct capacity *capacity)
+{
+    return capacity->unit_bytes == 0 ? CAPACITY_UNIT_BYTES : capacity->unit_bytes;
+}
 /* The threshold's two parts, neither of which is lent to the other; 0: no quota. */
 uint32_t capacity_send_tps(const struct capacity *capacity);
 uint32_t capacity_receive_tps(const struct capacity *capacity);
@@ -79,7 +84,12 @@ static inline uint32_t capacity_units(uint32_t unit_bytes, size_t body_bytes)
     return body_bytes <= unit_bytes ? 1 : (uint32_t)((body_bytes - 1) / unit_bytes + 1);
 }
 /* What its units are multiplied with in TPS; `type`: enum meta_topic_type. */
-uint32_t capacity_weight(const struct capacity *capacity, uint8_t type);
+static inline uint32_t capacity_weight(const struct capacity *capacity, uint8_t type)
+{
+    if (type < CAPACITY_ADVANCED_FIRST || type > CAPACITY_ADVANCED_LAST)
+        return 1;
+    return capacity->advanced_weight == 0 ? CAPACITY_ADVANCED_WEIGHT : capacity->advanced_weight;
+}
 
 /* ---- history: the last changes of the threshold, oldest first, as bytes in the row ----------- */
 

@@ -1,43 +1,495 @@
-/* Framing of records, and all bodies but MESSAGE's. */
+/* The bytes of records, whose layouts are in record.h: first a message, then a codec for each type,
+ * then what all have in common, by the table in record.def. */
 #include "net/proto/record.h"
 
 #include "base/assert.h"
 
+#define VERSIONS_MAX      4
+#define FIELDS_MAX        7
+#define VARINT_BYTES_MAX  10
+#define BLOB_LENGTH_BYTES 5 /* at most */
+
+#define FLAG_TAG    (1u << 0)
+#define FLAG_TRACE  (1u << 1)
+#define FLAG_GROUP  (1u << 2)
+#define FLAG_ORIGIN (1u << 3)
+#define FLAG_CLIENT (1u << 4)
+#define FLAGS_ALL   (FLAG_TAG | FLAG_TRACE | FLAG_GROUP | FLAG_ORIGIN | FLAG_CLIENT)
+
 static_assert(RECORD_SMALL_BYTES_MAX < 4096, "small records fit a buffer on the stack");
 static_assert(RECEIVE_MESSAGES_MAX <= RECORD_ENTRIES_MAX, "a receive of one queue is one record");
+static_assert(sizeof(struct record_property) == 2 * sizeof(struct bytes), "read as two slices");
 
-static uint8_t version_last(uint8_t type)
+static enum status read_u32(struct reader *in, uint32_t *out)
 {
-    if (type == RECORD_DELIVERY)
-        return 4;
-    if (type == RECORD_CHECKPOINT)
-        return 3;
-    return type == RECORD_OFFSET ? 2 : RECORD_VERSION;
+    uint64_t value;
+
+    TRY(reader_varint(in, &value));
+    if (value > UINT32_MAX)
+        return STATUS_INVALID;
+    *out = (uint32_t)value;
+    return STATUS_OK;
 }
 
-static bool type_is_known(uint8_t type)
+/* ---- a message ------------------------------------------------------------------------------- */
+
+/* *text_bits: the sizes of all its texts, OR-ed. */
+static size_t message_measure(const struct record_message *message, size_t *text_bits)
 {
-#ifdef TIDE_BUGS
-    if (type == RECORD_MARK)
-        return true;
-#endif
-    return type >= RECORD_MESSAGE && type <= RECORD_TYPE_LAST;
+    const size_t sizes[] = { message->message_id.size_bytes, message->tag.size_bytes,
+        message->born_host.size_bytes, message->trace_context.size_bytes,
+        message->message_group.size_bytes, message->origin_topic.size_bytes };
+    size_t blob_count =
+        ARRAY_COUNT(sizes) + 1 + message->key_count + 2 * (size_t)message->property_count;
+    size_t size_bytes = RECORD_HEADER_BYTES + 7 * VARINT_BYTES_MAX + 3 + sizeof(uint64_t);
+    size_t bits = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
+        size_bytes += sizes[i];
+        bits |= sizes[i];
+    }
+    for (uint32_t i = 0; i < message->key_count; i++) {
+        size_bytes += message->keys[i].size_bytes;
+        bits |= message->keys[i].size_bytes;
+    }
+    for (uint32_t i = 0; i < message->property_count; i++) {
+        const struct record_property *property = &message->properties[i];
+
+        size_bytes += property->key.size_bytes + property->value.size_bytes;
+        bits |= property->key.size_bytes | property->value.size_bytes;
+    }
+    *text_bits = bits;
+    return size_bytes + message->body.size_bytes + blob_count * BLOB_LENGTH_BYTES;
 }
+
+size_t record_message_bytes(const struct record_message *message)
+{
+    size_t text_bits;
+
+    return message_measure(message, &text_bits);
+}
+
+size_t record_message_check(const struct record_message *message)
+{
+    size_t text_bits;
+
+    if (message->key_count > RECORD_KEYS_MAX || message->property_count > RECORD_PROPERTIES_MAX)
+        return 0;
+    size_t size_bytes = message_measure(message, &text_bits);
+    bool fits = text_bits < RECORD_TEXT_BYTES_MAX && message->body.size_bytes <= BODY_BYTES_MAX &&
+                size_bytes + RECORD_MOVE_BYTES_MAX <= BLOCK_RAW_BYTES_MAX;
+    return fits ? size_bytes : 0;
+}
+
+static uint8_t message_flags(const struct record_message *message)
+{
+    unsigned flags = 0;
+
+    flags |= message->has_tag ? FLAG_TAG : 0;
+    flags |= message->has_trace_context ? FLAG_TRACE : 0;
+    flags |= message->has_message_group ? FLAG_GROUP : 0;
+    flags |= message->has_origin_topic ? FLAG_ORIGIN : 0;
+    flags |= message->client != 0 ? FLAG_CLIENT : 0;
+    return (uint8_t)flags;
+}
+
+static void message_write(struct writer *out, const struct record_message *message)
+{
+    ASSERT(message->key_count <= RECORD_KEYS_MAX);
+    ASSERT(message->property_count <= RECORD_PROPERTIES_MAX);
+    writer_varint(out, message->topic.value);
+    writer_varint(out, message->queue);
+    writer_varint(out, message->offset);
+    writer_varint(out, message->store_time_ms);
+    writer_varint(out, message->born_time_ms);
+    writer_u8(out, message_flags(message));
+    writer_u8(out, message->message_type);
+    writer_u8(out, message->body_encoding);
+    writer_blob(out, message->message_id);
+    if (message->has_tag)
+        writer_blob(out, message->tag);
+    if (message->client != 0)
+        writer_u64_le(out, message->client);
+    writer_varint(out, message->key_count);
+    for (uint32_t i = 0; i < message->key_count; i++)
+        writer_blob(out, message->keys[i]);
+    writer_varint(out, message->property_count);
+    for (uint32_t i = 0; i < message->property_count; i++) {
+        writer_blob(out, message->properties[i].key);
+        writer_blob(out, message->properties[i].value);
+    }
+    writer_blob(out, message->born_host);
+    if (message->has_trace_context)
+        writer_blob(out, message->trace_context);
+    if (message->has_message_group)
+        writer_blob(out, message->message_group);
+    if (message->has_origin_topic)
+        writer_blob(out, message->origin_topic);
+    writer_blob(out, message->body);
+}
+
+/* `count` slices; into an array of the arena, or only checked when there is none. */
+static enum status read_slices(
+    struct reader *in, uint32_t count, struct arena *arena, const struct bytes **out)
+{
+    struct bytes *slices = NULL;
+
+    if (arena != NULL && count > 0) {
+        slices = (struct bytes *)arena_alloc(arena, count * sizeof(struct bytes));
+        if (slices == NULL)
+            return STATUS_OVERLOAD;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct bytes slice;
+
+        TRY(reader_blob(in, RECORD_TEXT_BYTES_MAX, &slice));
+        if (slices != NULL)
+            slices[i] = slice;
+    }
+    *out = slices;
+    return STATUS_OK;
+}
+
+static enum status read_count(struct reader *in, uint32_t limit, uint32_t *out)
+{
+    uint64_t count;
+
+    TRY(reader_varint(in, &count));
+    if (count > limit || count > reader_left(in)) /* each needs a byte at least */
+        return STATUS_INVALID;
+    *out = (uint32_t)count;
+    return STATUS_OK;
+}
+
+static enum status read_head(struct reader *in, struct record_message *out)
+{
+    uint8_t flags;
+
+    TRY(reader_varint(in, &out->topic.value));
+    TRY(read_u32(in, &out->queue));
+    TRY(reader_varint(in, &out->offset));
+    TRY(reader_varint(in, &out->store_time_ms));
+    TRY(reader_varint(in, &out->born_time_ms));
+    TRY(reader_u8(in, &flags));
+    TRY(reader_u8(in, &out->message_type));
+    TRY(reader_u8(in, &out->body_encoding));
+    if ((flags & ~FLAGS_ALL) != 0)
+        return STATUS_VERSION;
+    out->has_tag = (flags & FLAG_TAG) != 0;
+    out->has_trace_context = (flags & FLAG_TRACE) != 0;
+    out->has_message_group = (flags & FLAG_GROUP) != 0;
+    out->has_origin_topic = (flags & FLAG_ORIGIN) != 0;
+    TRY(reader_blob(in, RECORD_TEXT_BYTES_MAX, &out->message_id));
+    if (out->has_tag)
+        TRY(reader_blob(in, RECORD_TEXT_BYTES_MAX, &out->tag));
+    if ((flags & FLAG_CLIENT) == 0)
+        return STATUS_OK;
+    TRY(reader_u64_le(in, &out->client));
+    return out->client == 0 ? STATUS_INVALID : STATUS_OK;
+}
+
+enum status record_message_decode(
+    struct bytes body, struct arena *arena, struct record_message *out)
+{
+    struct reader in = { body };
+    struct record_message message = { 0 };
+    const struct bytes *pairs;
+
+    TRY(read_head(&in, &message));
+    TRY(read_count(&in, RECORD_KEYS_MAX, &message.key_count));
+    TRY(read_slices(&in, message.key_count, arena, &message.keys));
+    TRY(read_count(&in, RECORD_PROPERTIES_MAX, &message.property_count));
+    TRY(read_slices(&in, 2 * message.property_count, arena, &pairs));
+    message.properties = (const struct record_property *)(const void *)pairs;
+    TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.born_host));
+    if (message.has_trace_context)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.trace_context));
+    if (message.has_message_group)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.message_group));
+    if (message.has_origin_topic)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.origin_topic));
+    TRY(reader_blob(&in, RECORD_BODY_BYTES_MAX, &message.body));
+    if (reader_left(&in) != 0)
+        return STATUS_INVALID;
+    *out = message;
+    return STATUS_OK;
+}
+
+enum status record_message_peek(struct bytes body, struct record_message *out)
+{
+    return record_message_decode(body, NULL, out);
+}
+
+bool record_message_matches(
+    const struct record_message *message, const struct bytes *tags, uint32_t tag_count)
+{
+    for (uint32_t i = 0; i < tag_count && message->has_tag; i++) {
+        if (bytes_equal(tags[i], message->tag))
+            return true;
+    }
+    return tag_count == 0;
+}
+
+enum status record_rules_decode(struct reader *in, struct record_rules *out)
+{
+    TRY(read_u32(in, &out->unit_bytes));
+    TRY(read_u32(in, &out->advanced_weight));
+    return out->unit_bytes == 0 || out->advanced_weight == 0 ? STATUS_INVALID : STATUS_OK;
+}
+
+/* ---- codecs ---------------------------------------------------------------------------------- */
+
+/* A member of struct record that is a varint in a body: a uint64_t or a uint32_t. */
+struct field {
+    uint16_t at;
+    uint8_t size_bytes; /* 0: the list has ended */
+};
+#define FIELD(member)                                                                              \
+    {                                                                                              \
+        offsetof(struct record, member), sizeof(((struct record *)NULL)->member)                   \
+    }
+
+/* A body is its fields, then what the two functions add, then its message. Each may be missing. */
+struct codec {
+    struct field fields[FIELDS_MAX + 1];
+    uint8_t (*write)(struct writer *out, const struct record *record); /* returns the version */
+    enum status (*read)(struct reader *in, uint8_t version, struct record *out);
+    bool (*is_valid)(const struct record *record); /* of what was read */
+};
+
+static void fields_write(struct writer *out, const struct field *field, const struct record *record)
+{
+    for (; field->size_bytes != 0; field++) {
+        const void *member = (const uint8_t *)record + field->at;
+
+        writer_varint(out, field->size_bytes == sizeof(uint64_t) ? *(const uint64_t *)member
+                                                                 : *(const uint32_t *)member);
+    }
+}
+
+static enum status fields_read(struct reader *in, const struct field *field, struct record *out)
+{
+    for (; field->size_bytes != 0; field++) {
+        void *member = (uint8_t *)out + field->at;
+
+        TRY(field->size_bytes == sizeof(uint64_t) ? reader_varint(in, (uint64_t *)member)
+                                                  : read_u32(in, (uint32_t *)member));
+    }
+    return STATUS_OK;
+}
+
+static const struct codec message_codec = { .fields = { { 0 } } };
+static const struct codec barrier_codec = { .fields = { FIELD(time_ms) } };
+static const struct codec trim_codec = { .fields = { FIELD(time_ms), FIELD(trim_position) } };
+static const struct codec time_codec = { .fields = { FIELD(time_ms), FIELD(back_ms) } };
+
+static bool age_is_valid(const struct record *record)
+{
+    return record->kept_ms <= record->time_ms;
+}
+
+static const struct codec age_codec = { .fields = { FIELD(time_ms), FIELD(kept_ms) },
+    .is_valid = age_is_valid };
+
+static bool forget_is_valid(const struct record *record)
+{
+    return (record->forget.topic.value == 0) != (record->forget.group.value == 0);
+}
+
+static const struct codec forget_codec = { .fields = { FIELD(time_ms), FIELD(forget.topic),
+                                               FIELD(forget.group) },
+    .is_valid = forget_is_valid };
+
+static bool move_is_valid(const struct record *record)
+{
+    return record->move.attempt != 0;
+}
+
+static const struct codec move_codec = { .fields = { FIELD(move.group), FIELD(move.topic),
+                                             FIELD(move.queue), FIELD(move.offset),
+                                             FIELD(move.attempt) },
+    .is_valid = move_is_valid };
+
+static bool meter_is_valid(const struct record *record)
+{
+    return record->meter.rules.unit_bytes != 0 && record->meter.rules.advanced_weight != 0;
+}
+
+static const struct codec meter_codec = { .fields = { FIELD(time_ms), FIELD(meter.rules.unit_bytes),
+                                              FIELD(meter.rules.advanced_weight), FIELD(meter.sent),
+                                              FIELD(meter.delivered), FIELD(meter.pulled.plain),
+                                              FIELD(meter.pulled.weighted) },
+    .is_valid = meter_is_valid };
+
+static uint8_t offset_write(UNUSED struct writer *out, const struct record *record)
+{
+    return record->offset.is_reset ? 2 : 1;
+}
+
+static enum status offset_read(UNUSED struct reader *in, uint8_t version, struct record *out)
+{
+    out->offset.is_reset = version == 2;
+    return STATUS_OK;
+}
+
+static const struct codec offset_codec = { .fields = { FIELD(time_ms), FIELD(offset.group),
+                                               FIELD(offset.topic), FIELD(offset.queue),
+                                               FIELD(offset.offset) },
+    .write = offset_write,
+    .read = offset_read };
+
+static uint8_t consume_write(struct writer *out, const struct record *record)
+{
+    const struct record_consume *consume = &record->consume;
+    bool is_delivery = record->type == RECORD_DELIVERY;
+    bool has_client = is_delivery && consume->client != 0;
+    bool has_units = is_delivery && consume->units.plain != 0;
+    bool has_receive = has_client && (consume->receive != 0 || has_units);
+
+    ASSERT(consume->count <= RECORD_ENTRIES_MAX);
+    if (is_delivery)
+        writer_varint(out, consume->next);
+    if (record->type != RECORD_ACK)
+        writer_varint(out, consume->visible_at_ms);
+    if (has_units) {
+        writer_varint(out, consume->units.plain);
+        writer_varint(out, consume->units.weighted);
+    }
+    if (has_client || has_units)
+        writer_u64_le(out, consume->client);
+    if (has_client)
+        writer_varint(out, consume->renew_until_ms);
+    if (has_receive)
+        writer_u64_le(out, consume->receive);
+    writer_varint(out, consume->count);
+    for (uint32_t i = 0; i < consume->count; i++) {
+        writer_varint(out, consume->entries[i].offset);
+        writer_varint(out, consume->entries[i].attempt);
+    }
+    return has_units ? 4 : has_receive ? 3 : has_client ? 2 : 1;
+}
+
+/* What a DELIVERY has more from version 2 on. Each version is written only where it is needed. */
+static enum status delivery_read(struct reader *in, uint8_t version, struct record_consume *out)
+{
+    if (version == 4) {
+        TRY(reader_varint(in, &out->units.plain));
+        TRY(reader_varint(in, &out->units.weighted));
+    }
+    TRY(reader_u64_le(in, &out->client));
+    if (out->client != 0)
+        TRY(reader_varint(in, &out->renew_until_ms));
+    if (out->client != 0 && version >= 3)
+        TRY(reader_u64_le(in, &out->receive));
+    uint64_t brought = version == 4 ? out->units.plain : version == 3 ? out->receive : out->client;
+    return brought != 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static enum status consume_read(struct reader *in, uint8_t version, struct record *record)
+{
+    struct record_consume *out = &record->consume;
+
+    out->next = out->visible_at_ms = out->client = out->renew_until_ms = out->receive = 0;
+    out->units = (struct record_units){ 0 };
+    if (record->type == RECORD_DELIVERY)
+        TRY(reader_varint(in, &out->next));
+    if (record->type != RECORD_ACK)
+        TRY(reader_varint(in, &out->visible_at_ms));
+    if (version > 1)
+        TRY(delivery_read(in, version, out));
+    TRY(read_count(in, RECORD_ENTRIES_MAX, &out->count));
+    for (uint32_t i = 0; i < out->count; i++) {
+        TRY(reader_varint(in, &out->entries[i].offset));
+        TRY(read_u32(in, &out->entries[i].attempt));
+        if (out->entries[i].attempt == 0)
+            return STATUS_INVALID;
+    }
+    return STATUS_OK;
+}
+
+static const struct codec consume_codec = { .fields = { FIELD(time_ms), FIELD(consume.group),
+                                                FIELD(consume.topic), FIELD(consume.queue) },
+    .write = consume_write,
+    .read = consume_read };
+
+static const struct field checkpoint_fields[][FIELDS_MAX + 1] = {
+    [RECORD_CHECKPOINT_BEGIN] = { FIELD(checkpoint.time_ms), FIELD(checkpoint.raw_bytes),
+        FIELD(checkpoint.trim), FIELD(checkpoint.message_count), FIELD(checkpoint.delivery_count) },
+    [RECORD_CHECKPOINT_PART] = { FIELD(checkpoint.topic), FIELD(checkpoint.queue),
+        FIELD(checkpoint.group) },
+    [RECORD_CHECKPOINT_END] = { FIELD(checkpoint.part_count) },
+};
+
+static uint8_t checkpoint_write(struct writer *out, const struct record *record)
+{
+    const struct record_checkpoint *checkpoint = &record->checkpoint;
+    bool is_begin = checkpoint->kind == RECORD_CHECKPOINT_BEGIN;
+    bool has_meter = is_begin && checkpoint->meter.size_bytes > 0;
+    bool has_ids = has_meter || (is_begin && checkpoint->ids.size_bytes > 0);
+
+    ASSERT(checkpoint->kind >= RECORD_CHECKPOINT_BEGIN);
+    ASSERT(checkpoint->kind <= RECORD_CHECKPOINT_END);
+    writer_u8(out, checkpoint->kind);
+    writer_varint(out, checkpoint->id);
+    fields_write(out, checkpoint_fields[checkpoint->kind], record);
+    if (has_ids)
+        writer_blob(out, checkpoint->ids);
+    if (has_meter)
+        writer_blob(out, checkpoint->meter);
+    if (checkpoint->kind == RECORD_CHECKPOINT_PART) {
+        writer_u8(out, checkpoint->is_last ? 1 : 0);
+        writer_blob(out, checkpoint->content);
+    }
+    return has_meter ? 3 : has_ids ? 2 : 1;
+}
+
+static enum status checkpoint_read(struct reader *in, uint8_t version, struct record *record)
+{
+    struct record_checkpoint *out = &record->checkpoint;
+    uint8_t is_last;
+
+    *out = (struct record_checkpoint){ 0 };
+    TRY(reader_u8(in, &out->kind));
+    TRY(reader_varint(in, &out->id));
+    if (out->kind < RECORD_CHECKPOINT_BEGIN || out->kind > RECORD_CHECKPOINT_END)
+        return STATUS_VERSION;
+    TRY(fields_read(in, checkpoint_fields[out->kind], record));
+    if (out->kind == RECORD_CHECKPOINT_BEGIN && version >= 2)
+        TRY(reader_blob(in, RECORD_PART_BYTES_MAX, &out->ids));
+    if (out->kind == RECORD_CHECKPOINT_BEGIN && version >= 3)
+        TRY(reader_blob(in, RECORD_PART_BYTES_MAX, &out->meter));
+    if (out->kind != RECORD_CHECKPOINT_PART)
+        return STATUS_OK;
+    TRY(reader_u8(in, &is_last));
+    out->is_last = is_last == 1;
+    return is_last > 1 ? STATUS_INVALID : reader_blob(in, RECORD_PART_BYTES_MAX, &out->content);
+}
+
+static const struct codec checkpoint_codec = { .write = checkpoint_write, .read = checkpoint_read };
+
+/* ---- any record ------------------------------------------------------------------------------ */
+
+static const struct {
+    const struct codec *codec;
+    bool has_message;
+    uint8_t formats[1 + VERSIONS_MAX]; /* by version; 0: there is no such version */
+} types[] = {
+#define RECORD(number, NAME, codec, fold, has_message, ...)                                        \
+    [number] = { &codec##_codec, has_message, { 0, __VA_ARGS__ } },
+#include "net/proto/record.def"
+#undef RECORD
+};
 
 uint32_t record_format(const struct record_frame *frame)
 {
-    if (frame->type == RECORD_TIME)
-        return 3;
-    if (frame->type == RECORD_DELIVERY && frame->version == 3)
-        return 4;
-    if (frame->type == RECORD_AGE)
-        return 5;
-    if (frame->type == RECORD_FORGET)
-        return 6;
-    if (frame->type == RECORD_METER || (frame->type == RECORD_DELIVERY && frame->version == 4) ||
-        (frame->type == RECORD_CHECKPOINT && frame->version == 3))
-        return 7;
-    return frame->type > RECORD_TYPE_LAST ? FORMAT_LAST : FORMAT_FIRST;
+    bool is_listed = frame->type < ARRAY_COUNT(types) && frame->version <= VERSIONS_MAX;
+
+    return is_listed ? types[frame->type].formats[frame->version] : 0;
+}
+
+bool record_has_message(enum record_type type)
+{
+    return types[type].has_message;
 }
 
 enum status record_next(struct reader *in, struct record_frame *out)
@@ -55,9 +507,7 @@ enum status record_next(struct reader *in, struct record_frame *out)
     TRY(reader_u16_le(&probe, &reserved));
     if (size_bytes > RECORD_BODY_BYTES_MAX)
         return STATUS_INVALID;
-    if (!type_is_known(frame.type) || reserved != 0)
-        return STATUS_VERSION;
-    if (frame.version < RECORD_VERSION || frame.version > version_last(frame.type))
+    if (record_format(&frame) == 0 || reserved != 0)
         return STATUS_VERSION;
     TRY(reader_bytes(&probe, size_bytes, &frame.body));
     frame.size_bytes = RECORD_HEADER_BYTES + frame.body.size_bytes;
@@ -66,431 +516,81 @@ enum status record_next(struct reader *in, struct record_frame *out)
     return STATUS_OK;
 }
 
-/* Where the record's header stands; its size is filled in by record_end(). */
-static size_t record_begin_as(struct writer *out, enum record_type type, uint8_t version)
+size_t record_bytes(const struct record *record)
 {
-    size_t at = out->used_bytes;
+    const struct record_checkpoint *checkpoint = &record->checkpoint;
 
-    writer_u32_le(out, 0);
-    writer_u8(out, (uint8_t)type);
-    writer_u8(out, version);
-    writer_u16_le(out, 0);
-    return at;
+    if (types[record->type].has_message)
+        return record_message_bytes(&record->message) + RECORD_MOVE_BYTES_MAX;
+    if (record->type == RECORD_CHECKPOINT)
+        return RECORD_SMALL_BYTES_MAX + checkpoint->content.size_bytes +
+               checkpoint->ids.size_bytes + checkpoint->meter.size_bytes;
+    return record->type == RECORD_METER ? RECORD_METER_BYTES_MAX : RECORD_SMALL_BYTES_MAX;
 }
 
-static size_t record_begin(struct writer *out, enum record_type type)
-{
-    return record_begin_as(out, type, RECORD_VERSION);
-}
-
-static void record_end(struct writer *out, size_t at)
+/* Of the record that was written from `at` on: size and version are known only behind its body. */
+static void header_write(struct writer *out, size_t at, enum record_type type, uint8_t version)
 {
     if (out->failed)
         return;
-    uint32_t size_bytes = (uint32_t)(out->used_bytes - at - RECORD_HEADER_BYTES);
-    struct writer patch = writer_make(out->base + at, sizeof(size_bytes));
-    writer_u32_le(&patch, size_bytes);
+    struct writer header = writer_make(out->base + at, RECORD_HEADER_BYTES);
+    writer_u32_le(&header, (uint32_t)(out->used_bytes - at - RECORD_HEADER_BYTES));
+    writer_u8(&header, (uint8_t)type);
+    writer_u8(&header, version);
+    writer_u16_le(&header, 0);
 }
 
-static enum status read_u32(struct reader *in, uint32_t *out)
+void record_encode(struct writer *out, const struct record *record)
 {
-    uint64_t value;
+    const struct codec *codec = types[record->type].codec;
+    size_t at = out->used_bytes;
 
-    TRY(reader_varint(in, &value));
-    if (value > UINT32_MAX)
-        return STATUS_INVALID;
-    *out = (uint32_t)value;
-    return STATUS_OK;
+    (void)writer_reserve(out, RECORD_HEADER_BYTES);
+    fields_write(out, codec->fields, record);
+    uint8_t version = codec->write == NULL ? RECORD_VERSION : codec->write(out, record);
+    if (types[record->type].has_message)
+        message_write(out, &record->message);
+    header_write(out, at, record->type, version);
 }
 
-static enum status read_bool(struct reader *in, bool *out)
+void record_message_encode(struct writer *out, const struct record_message *message)
 {
-    uint8_t value;
+    size_t at = out->used_bytes;
 
-    TRY(reader_u8(in, &value));
-    if (value > 1)
-        return STATUS_INVALID;
-    *out = value == 1;
-    return STATUS_OK;
+    (void)writer_reserve(out, RECORD_HEADER_BYTES);
+    message_write(out, message);
+    header_write(out, at, RECORD_MESSAGE, RECORD_VERSION);
 }
 
-static enum status read_end(const struct reader *in)
+/* All that stands before its message; *rest is what follows. */
+static enum status head_read(
+    const struct record_frame *frame, struct record *out, struct bytes *rest)
 {
-    return reader_left(in) == 0 ? STATUS_OK : STATUS_INVALID;
-}
-
-static void write_where(
-    struct writer *out, struct group_id group, struct topic_id topic, uint32_t queue)
-{
-    writer_varint(out, group.value);
-    writer_varint(out, topic.value);
-    writer_varint(out, queue);
-}
-
-static enum status read_where(
-    struct reader *in, struct group_id *group, struct topic_id *topic, uint32_t *queue)
-{
-    TRY(reader_varint(in, &group->value));
-    TRY(reader_varint(in, &topic->value));
-    return read_u32(in, queue);
-}
-
-void record_consume_encode(
-    struct writer *out, enum record_type type, const struct record_consume *consume)
-{
-    bool has_client = type == RECORD_DELIVERY && consume->client != 0;
-    bool has_units = type == RECORD_DELIVERY && consume->units.plain != 0;
-    bool has_receive = has_client && (consume->receive != 0 || has_units);
-    size_t at = record_begin_as(out, type,
-        has_units     ? 4
-        : has_receive ? 3
-        : has_client  ? 2
-                      : RECORD_VERSION);
-
-    ASSERT(type == RECORD_DELIVERY || type == RECORD_ACK || type == RECORD_INVISIBLE ||
-           type == RECORD_RENEW);
-    ASSERT(consume->count <= RECORD_ENTRIES_MAX);
-    writer_varint(out, consume->time_ms);
-    write_where(out, consume->group, consume->topic, consume->queue);
-    if (type == RECORD_DELIVERY)
-        writer_varint(out, consume->next);
-    if (type != RECORD_ACK)
-        writer_varint(out, consume->visible_at_ms);
-    if (has_units) {
-        writer_varint(out, consume->units.plain);
-        writer_varint(out, consume->units.weighted);
-    }
-    if (has_client || has_units)
-        writer_u64_le(out, consume->client);
-    if (has_client)
-        writer_varint(out, consume->renew_until_ms);
-    if (has_receive)
-        writer_u64_le(out, consume->receive);
-    writer_varint(out, consume->count);
-    for (uint32_t i = 0; i < consume->count; i++) {
-        writer_varint(out, consume->entries[i].offset);
-        writer_varint(out, consume->entries[i].attempt);
-    }
-    record_end(out, at);
-}
-
-/* What a DELIVERY of version 4 has in place of the fields of versions 2 and 3. */
-static enum status metered_decode(struct reader *in, struct record_consume *out)
-{
-    TRY(reader_varint(in, &out->units.plain));
-    TRY(reader_varint(in, &out->units.weighted));
-    TRY(reader_u64_le(in, &out->client));
-    if (out->units.plain == 0)
-        return STATUS_INVALID;
-    if (out->client == 0)
-        return STATUS_OK;
-    TRY(reader_varint(in, &out->renew_until_ms));
-    return reader_u64_le(in, &out->receive);
-}
-
-enum status record_consume_decode(const struct record_frame *frame, struct record_consume *out)
-{
+    const struct codec *codec = types[frame->type].codec;
     struct reader in = { frame->body };
-    enum record_type type = (enum record_type)frame->type;
 
-    out->next = 0;
-    out->visible_at_ms = 0;
-    out->client = 0;
-    out->renew_until_ms = 0;
-    out->receive = 0;
-    out->units = (struct record_units){ 0 };
-    TRY(reader_varint(&in, &out->time_ms));
-    TRY(read_where(&in, &out->group, &out->topic, &out->queue));
-    if (type == RECORD_DELIVERY)
-        TRY(reader_varint(&in, &out->next));
-    if (type != RECORD_ACK)
-        TRY(reader_varint(&in, &out->visible_at_ms));
-    if (type == RECORD_DELIVERY && frame->version == 4)
-        TRY(metered_decode(&in, out));
-    if (type == RECORD_DELIVERY && (frame->version == 2 || frame->version == 3)) {
-        TRY(reader_u64_le(&in, &out->client));
-        TRY(reader_varint(&in, &out->renew_until_ms));
-        if (out->client == 0)
-            return STATUS_INVALID;
-    }
-    if (type == RECORD_DELIVERY && frame->version == 3) {
-        TRY(reader_u64_le(&in, &out->receive));
-        if (out->receive == 0)
-            return STATUS_INVALID;
-    }
-    TRY(read_u32(&in, &out->count));
-    if (out->count > RECORD_ENTRIES_MAX)
-        return STATUS_INVALID;
-    for (uint32_t i = 0; i < out->count; i++) {
-        TRY(reader_varint(&in, &out->entries[i].offset));
-        TRY(read_u32(&in, &out->entries[i].attempt));
-        if (out->entries[i].attempt == 0)
-            return STATUS_INVALID;
-    }
-    return read_end(&in);
+    out->type = (enum record_type)frame->type;
+    out->time_ms = 0;
+    TRY(fields_read(&in, codec->fields, out));
+    if (codec->read != NULL)
+        TRY(codec->read(&in, frame->version, out));
+    *rest = in.rest;
+    return codec->is_valid == NULL || codec->is_valid(out) ? STATUS_OK : STATUS_INVALID;
 }
 
-void record_offset_encode(struct writer *out, const struct record_offset *offset)
+enum status record_decode(const struct record_frame *frame, struct record *out)
 {
-    size_t at = record_begin_as(out, RECORD_OFFSET, offset->is_reset ? 2 : RECORD_VERSION);
+    struct bytes rest;
 
-    writer_varint(out, offset->time_ms);
-    write_where(out, offset->group, offset->topic, offset->queue);
-    writer_varint(out, offset->offset);
-    record_end(out, at);
+    TRY(head_read(frame, out, &rest));
+    if (types[frame->type].has_message)
+        return record_message_peek(rest, &out->message);
+    return rest.size_bytes == 0 ? STATUS_OK : STATUS_INVALID;
 }
 
-enum status record_offset_decode(const struct record_frame *frame, struct record_offset *out)
+enum status record_message_body(const struct record_frame *frame, struct bytes *out)
 {
-    struct reader in = { frame->body };
-    struct record_offset offset = { .is_reset = frame->version >= 2 };
+    struct record record;
 
-    TRY(reader_varint(&in, &offset.time_ms));
-    TRY(read_where(&in, &offset.group, &offset.topic, &offset.queue));
-    TRY(reader_varint(&in, &offset.offset));
-    TRY(read_end(&in));
-    *out = offset;
-    return STATUS_OK;
-}
-
-void record_barrier_encode(struct writer *out, uint32_t format, uint64_t time_ms)
-{
-    enum record_type type = RECORD_BARRIER;
-
-    (void)format;
-#ifdef TIDE_BUGS
-    type = format >= FORMAT_LAST ? RECORD_MARK : RECORD_BARRIER;
-#endif
-    size_t at = record_begin(out, type);
-
-    writer_varint(out, time_ms);
-    record_end(out, at);
-}
-
-enum status record_barrier_decode(struct bytes body, uint64_t *time_ms)
-{
-    struct reader in = { body };
-
-    TRY(reader_varint(&in, time_ms));
-    return read_end(&in);
-}
-
-void record_trim_encode(struct writer *out, const struct record_trim *trim)
-{
-    size_t at = record_begin(out, RECORD_TRIM);
-
-    writer_varint(out, trim->time_ms);
-    writer_varint(out, trim->position);
-    record_end(out, at);
-}
-
-enum status record_trim_decode(struct bytes body, struct record_trim *out)
-{
-    struct reader in = { body };
-    struct record_trim trim;
-
-    TRY(reader_varint(&in, &trim.time_ms));
-    TRY(reader_varint(&in, &trim.position));
-    TRY(read_end(&in));
-    *out = trim;
-    return STATUS_OK;
-}
-
-void record_time_encode(struct writer *out, const struct record_time *time)
-{
-    size_t at = record_begin(out, RECORD_TIME);
-
-    writer_varint(out, time->time_ms);
-    writer_varint(out, time->back_ms);
-    record_end(out, at);
-}
-
-enum status record_time_decode(struct bytes body, struct record_time *out)
-{
-    struct reader in = { body };
-    struct record_time time;
-
-    TRY(reader_varint(&in, &time.time_ms));
-    TRY(reader_varint(&in, &time.back_ms));
-    TRY(read_end(&in));
-    *out = time;
-    return STATUS_OK;
-}
-
-void record_age_encode(struct writer *out, const struct record_age *age)
-{
-    size_t at = record_begin(out, RECORD_AGE);
-
-    writer_varint(out, age->time_ms);
-    writer_varint(out, age->kept_ms);
-    record_end(out, at);
-}
-
-enum status record_age_decode(struct bytes body, struct record_age *out)
-{
-    struct reader in = { body };
-    struct record_age age;
-
-    TRY(reader_varint(&in, &age.time_ms));
-    TRY(reader_varint(&in, &age.kept_ms));
-    TRY(read_end(&in));
-    if (age.kept_ms > age.time_ms)
-        return STATUS_INVALID;
-    *out = age;
-    return STATUS_OK;
-}
-
-void record_forget_encode(struct writer *out, const struct record_forget *forget)
-{
-    size_t at = record_begin(out, RECORD_FORGET);
-
-    writer_varint(out, forget->time_ms);
-    writer_varint(out, forget->topic.value);
-    writer_varint(out, forget->group.value);
-    record_end(out, at);
-}
-
-enum status record_forget_decode(struct bytes body, struct record_forget *out)
-{
-    struct reader in = { body };
-    struct record_forget forget;
-
-    TRY(reader_varint(&in, &forget.time_ms));
-    TRY(reader_varint(&in, &forget.topic.value));
-    TRY(reader_varint(&in, &forget.group.value));
-    TRY(read_end(&in));
-    if ((forget.topic.value == 0) == (forget.group.value == 0))
-        return STATUS_INVALID;
-    *out = forget;
-    return STATUS_OK;
-}
-
-uint32_t record_weight(struct record_rules rules, uint8_t type)
-{
-    return capacity_weight(&(struct capacity){ .advanced_weight = rules.advanced_weight }, type);
-}
-
-void record_meter_encode(struct writer *out, const struct record_meter *meter)
-{
-    size_t at = record_begin(out, RECORD_METER);
-
-    writer_varint(out, meter->time_ms);
-    writer_varint(out, meter->rules.unit_bytes);
-    writer_varint(out, meter->rules.advanced_weight);
-    writer_varint(out, meter->sent);
-    writer_varint(out, meter->delivered);
-    writer_varint(out, meter->pulled.plain);
-    writer_varint(out, meter->pulled.weighted);
-    record_end(out, at);
-}
-
-enum status record_rules_decode(struct reader *in, struct record_rules *out)
-{
-    TRY(read_u32(in, &out->unit_bytes));
-    TRY(read_u32(in, &out->advanced_weight));
-    return out->unit_bytes == 0 || out->advanced_weight == 0 ? STATUS_INVALID : STATUS_OK;
-}
-
-enum status record_meter_decode(struct bytes body, struct record_meter *out)
-{
-    struct reader in = { body };
-    struct record_meter meter;
-
-    TRY(reader_varint(&in, &meter.time_ms));
-    TRY(record_rules_decode(&in, &meter.rules));
-    TRY(reader_varint(&in, &meter.sent));
-    TRY(reader_varint(&in, &meter.delivered));
-    TRY(reader_varint(&in, &meter.pulled.plain));
-    TRY(reader_varint(&in, &meter.pulled.weighted));
-    TRY(read_end(&in));
-    *out = meter;
-    return STATUS_OK;
-}
-
-void record_checkpoint_encode(struct writer *out, const struct record_checkpoint *checkpoint)
-{
-    bool is_begin = checkpoint->kind == RECORD_CHECKPOINT_BEGIN;
-    bool has_meter = is_begin && checkpoint->meter.size_bytes > 0;
-    bool has_ids = has_meter || (is_begin && checkpoint->ids.size_bytes > 0);
-    size_t at = record_begin_as(out, RECORD_CHECKPOINT,
-        has_meter ? 3
-        : has_ids ? 2
-                  : RECORD_VERSION);
-
-    writer_u8(out, checkpoint->kind);
-    writer_varint(out, checkpoint->id);
-    switch (checkpoint->kind) {
-    case RECORD_CHECKPOINT_BEGIN:
-        writer_varint(out, checkpoint->time_ms);
-        writer_varint(out, checkpoint->raw_bytes);
-        writer_varint(out, checkpoint->trim);
-        writer_varint(out, checkpoint->message_count);
-        writer_varint(out, checkpoint->delivery_count);
-        if (has_ids)
-            writer_blob(out, checkpoint->ids);
-        if (has_meter)
-            writer_blob(out, checkpoint->meter);
-        break;
-    case RECORD_CHECKPOINT_PART:
-        writer_varint(out, checkpoint->topic.value);
-        writer_varint(out, checkpoint->queue);
-        writer_varint(out, checkpoint->group.value);
-        writer_u8(out, checkpoint->is_last ? 1 : 0);
-        writer_blob(out, checkpoint->content);
-        break;
-    case RECORD_CHECKPOINT_END:
-        writer_varint(out, checkpoint->part_count);
-        break;
-    default:
-        ASSERT(false && "no such kind of checkpoint record");
-    }
-    record_end(out, at);
-}
-
-static enum status checkpoint_begin_decode(
-    struct reader *in, uint8_t version, struct record_checkpoint *out)
-{
-    TRY(reader_varint(in, &out->time_ms));
-    TRY(reader_varint(in, &out->raw_bytes));
-    TRY(reader_varint(in, &out->trim));
-    TRY(reader_varint(in, &out->message_count));
-    TRY(reader_varint(in, &out->delivery_count));
-    if (version >= 2)
-        TRY(reader_blob(in, RECORD_PART_BYTES_MAX, &out->ids));
-    return version < 3 ? STATUS_OK : reader_blob(in, RECORD_PART_BYTES_MAX, &out->meter);
-}
-
-static enum status checkpoint_part_decode(struct reader *in, struct record_checkpoint *out)
-{
-    TRY(reader_varint(in, &out->topic.value));
-    TRY(read_u32(in, &out->queue));
-    TRY(reader_varint(in, &out->group.value));
-    TRY(read_bool(in, &out->is_last));
-    return reader_blob(in, RECORD_PART_BYTES_MAX, &out->content);
-}
-
-enum status record_checkpoint_decode(
-    const struct record_frame *frame, struct record_checkpoint *out)
-{
-    struct reader in = { frame->body };
-    struct record_checkpoint checkpoint = { 0 };
-
-    TRY(reader_u8(&in, &checkpoint.kind));
-    TRY(reader_varint(&in, &checkpoint.id));
-    switch (checkpoint.kind) {
-    case RECORD_CHECKPOINT_BEGIN:
-        TRY(checkpoint_begin_decode(&in, frame->version, &checkpoint));
-        break;
-    case RECORD_CHECKPOINT_PART:
-        TRY(checkpoint_part_decode(&in, &checkpoint));
-        break;
-    case RECORD_CHECKPOINT_END:
-        TRY(read_u32(&in, &checkpoint.part_count));
-        break;
-    default:
-        return STATUS_VERSION;
-    }
-    TRY(read_end(&in));
-    *out = checkpoint;
-    return STATUS_OK;
+    return types[frame->type].has_message ? head_read(frame, &record, out) : STATUS_INVALID;
 }

@@ -4,46 +4,55 @@
  *
  * A record carries all that its fold needs (time, offset, attempt, deadline, ids) and names
  * offsets, never its own position: a roll may append it again. Little endian; in bodies numbers are
- * varints (LEB128) and texts are blobs (varint length, bytes) unless said otherwise.
+ * varints (LEB128) and texts are blobs (varint length, bytes) unless said otherwise. record.def has
+ * the types' numbers, and the format that brought each version.
  *
  *   MESSAGE     topic queue offset store_time born_time flags:u8 type:u8 encoding:u8
- *               message_id [tag] [client:u64] key_count keys... property_count
- *               (key value)... born_host [trace] [group] [origin] body
- *               `client` came with format 2: who sent it, so that resends are told from
- *               another client's message with the same id.
- *   DELIVERY    time group topic queue next invisible_until count (offset attempt)...
- *               Offsets between the group's next before and `next` that are not listed
- *               were filtered out: they are done.
- *               Version 2 has client:u64 renew_until before count: renewed while that
- *               client lives. Version 3 (format 4) has receive:u64 behind them.
- *               Version 4 (format 7) has units weighted client:u64 [renew_until
- *               receive:u64] before count: what it hands out, see METER.
+ *               message_id [tag] [client:u64] key_count keys... property_count (key value)...
+ *               born_host [trace_context] [message_group] [origin_topic] body
+ *               flags say which of [] are there: 1 tag, 2 trace_context, 4 message_group,
+ *               8 origin_topic, 16 client. `client` came with format 2: who sent it, so that
+ *               resends are told from another client's message with the same id.
+ *   DELIVERY    time group topic queue next visible_at [more] count (offset attempt)...
+ *               Offsets between the group's next before and `next` that are not listed were
+ *               filtered out: they are done. `more` goes by the version:
+ *                 2  client:u64 renew_until               renewed while that client lives
+ *                 3  client:u64 renew_until receive:u64   and not before that answer arrived
+ *                 4  units weighted client:u64            what it hands out, see METER;
+ *                    [renew_until receive:u64]            these unless the client is 0
  *   ACK         time group topic queue count (offset attempt)...
  *   INVISIBLE   time group topic queue visible_at count (offset attempt)...
  *               They are not renewed any more.
- *   OFFSET      time group topic queue offset       the group begins here
- *               Version 2: it goes on here, what it has is no longer its; also back.
- *   CHECKPOINT  kind:u8 id, then BEGIN: time raw_bytes trim message_count delivery_count
- *                                       (version 2: and a blob of message ids;
- *                                       3, format 7: and one of the meter)
- *                                PART:  topic queue group (first key behind it) is_last:u8 blob
- *                                END:   part_count
- *   TRIM        time position                       messages in blocks below it are gone
- *   MOVE        group topic queue offset attempt MESSAGE's body
- *               The source is done, and the message is one of another queue of this
- *               shard, the group's dead letters: one record, so it is in one place.
+ *   OFFSET      time group topic queue offset
+ *               The group begins here. Version 2: it goes on here, also back, and what it has is
+ *               no longer its.
+ *   CHECKPOINT  kind:u8 id, and by the kind:
+ *                 1 BEGIN  time raw_bytes trim message_count delivery_count [ids] [meter]
+ *                          ids (sent_ids.h) from version 2 on, meter (meter.h) in version 3
+ *                 2 PART   topic queue group is_last:u8 content (checkpoint.h)
+ *                          The key is the first one behind the part.
+ *                 3 END    part_count
+ *   TRIM        time position
+ *               Messages in blocks below it are gone.
+ *   MOVE        group topic queue offset attempt, then a MESSAGE's body
+ *               The source is done, and the message is one of another queue of this shard, the
+ *               group's dead letters: one record, so it is in one place.
  *   RENEW       as INVISIBLE; they are renewed further
- *   BARRIER     time                                nothing: whose it is still owns the shard
- *   AGE         time kept                           retention had come to `kept` when the log
- *               was at `time`: it goes on there after a pause (format 5)
- *   FORGET      time topic group                    metadata has that topic, or (topic 0) that
- *               group, no longer: what was known of it goes (format 6)
- *   TIME        time back             the log's time goes back by so much, to `time`, and all that
- *               is open comes as much sooner (format 3)
+ *   BARRIER     time
+ *               Says nothing: who wrote it still owned the shard.
+ *   TIME        time back
+ *               The log's time goes back by so much, to `time`, and all that is open comes as much
+ *               sooner.
+ *   AGE         time kept
+ *               Retention had come to `kept` when the log was at `time`: it goes on there after a
+ *               pause.
+ *   FORGET      time topic group
+ *               Metadata has that topic, or (topic 0) that group, no longer: what was known of it
+ *               goes.
  *   METER       time unit_bytes advanced_weight sent delivered pulled pulled_weighted
  *               Usage in the rest of this block counts, by these rules, for the second of the
- *               block's first METER. sent, delivered: all units before it, as its author
- *               counted. pulled: handed out by a pull, which has no other record (format 7)
+ *               block's first METER. sent, delivered: all units before it, as its author counted.
+ *               pulled: handed out by a pull, which has no other record.
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -71,25 +80,10 @@
 #define RECORD_MOVE_BYTES_MAX (5 * 10 + 10 + 5 + NAME_BYTES_MAX)
 
 enum record_type {
-    RECORD_MESSAGE = 1,
-    RECORD_DELIVERY = 2,
-    RECORD_ACK = 3,
-    RECORD_INVISIBLE = 4,
-    RECORD_OFFSET = 5,
-    RECORD_CHECKPOINT = 6,
-    RECORD_TRIM = 7,
-    RECORD_MOVE = 8,
-    RECORD_RENEW = 9,
-    RECORD_BARRIER = 10,
-    RECORD_TIME = 11,
-    RECORD_AGE = 12,
-    RECORD_FORGET = 13,
-    RECORD_METER = 14,
-#ifdef TIDE_BUGS
-    RECORD_MARK = 250, /* of the made-up next version: what BARRIER is (net/proto/format.h) */
-#endif
+#define RECORD(number, NAME, ...) RECORD_##NAME = (number),
+#include "net/proto/record.def"
+#undef RECORD
 };
-#define RECORD_TYPE_LAST RECORD_METER
 
 struct record_property {
     struct bytes key, value;
@@ -137,23 +131,20 @@ struct record_units {
 };
 
 struct record_meter {
-    uint64_t time_ms;
     struct record_rules rules;
     uint64_t sent, delivered;
     struct record_units pulled;
 };
-
-uint32_t record_weight(struct record_rules rules, uint8_t type);
 
 static inline void record_units_add(
     struct record_units *sum, struct record_rules rules, const struct record_message *message)
 {
     if (rules.unit_bytes == 0)
         return;
+    const struct capacity capacity = { .advanced_weight = rules.advanced_weight };
     uint64_t units = capacity_units(rules.unit_bytes, message->body.size_bytes);
     sum->plain += units;
-    sum->weighted +=
-        message->message_type <= 1 ? units : units * record_weight(rules, message->message_type);
+    sum->weighted += units * capacity_weight(&capacity, message->message_type);
 }
 
 struct record_entry {
@@ -163,7 +154,6 @@ struct record_entry {
 
 /* DELIVERY, ACK (no next, no visible_at), INVISIBLE and RENEW (no next). */
 struct record_consume {
-    uint64_t time_ms;
     struct group_id group;
     struct topic_id topic;
     uint32_t queue;
@@ -178,7 +168,6 @@ struct record_consume {
 };
 
 struct record_offset {
-    uint64_t time_ms;
     struct group_id group;
     struct topic_id topic;
     uint32_t queue;
@@ -186,33 +175,17 @@ struct record_offset {
     bool is_reset;
 };
 
-struct record_move {
+/* One delivery, as its receipt names it. Of a MOVE: the one that it ends. */
+struct record_receipt {
     struct group_id group;
-    struct topic_id topic; /* where it was */
+    struct topic_id topic;
     uint32_t queue;
     uint64_t offset;
     uint32_t attempt;
-    struct bytes message; /* a MESSAGE's body */
-};
-
-struct record_trim {
-    uint64_t time_ms;
-    uint64_t position;
-};
-
-struct record_time {
-    uint64_t time_ms;
-    uint64_t back_ms;
-};
-
-struct record_age {
-    uint64_t time_ms;
-    uint64_t kept_ms; /* not later than `time_ms` */
 };
 
 /* One of both is 0. */
 struct record_forget {
-    uint64_t time_ms;
     struct topic_id topic;
     struct group_id group;
 };
@@ -244,6 +217,24 @@ struct record_checkpoint {
     uint32_t part_count;
 };
 
+/* One record, decoded. */
+struct record {
+    enum record_type type;
+    uint64_t time_ms; /* the log's, when it was written; not stored with a message or CHECKPOINT */
+    struct record_message message; /* of the types that have one */
+    union {
+        struct record_consume consume;
+        struct record_offset offset;
+        struct record_checkpoint checkpoint;
+        struct record_receipt move;
+        struct record_forget forget;
+        struct record_meter meter;
+        uint64_t trim_position;
+        uint64_t back_ms; /* TIME */
+        uint64_t kept_ms; /* AGE; not later than time_ms */
+    };
+};
+
 /* One record as it lies in a block. */
 struct record_frame {
     uint8_t type; /* enum record_type, checked */
@@ -254,47 +245,29 @@ struct record_frame {
 
 /* The next of a block's records. END: no byte left; VERSION: type or version unknown; INVALID. */
 MUST_USE enum status record_next(struct reader *in, struct record_frame *out);
-
 /* The first format that has it: below it, it may not be written. */
 uint32_t record_format(const struct record_frame *frame);
+bool record_has_message(enum record_type type);
 
-/* A body alone. */
-void record_message_write(struct writer *out, const struct record_message *message);
+size_t record_bytes(const struct record *record); /* upper bound, header in */
+/* With its header, in the oldest version that can say it. */
+void record_encode(struct writer *out, const struct record *record);
+/* Sets what the type has, a message as record_message_peek() does. After a failure *out is junk. */
+MUST_USE enum status record_decode(const struct record_frame *frame, struct record *out);
+MUST_USE enum status record_rules_decode(struct reader *in, struct record_rules *out);
+
+/* A message alone, as a MESSAGE record. */
 size_t record_message_bytes(const struct record_message *message); /* upper bound, header in */
 void record_message_encode(struct writer *out, const struct record_message *message);
-/* Zero-copy; arrays by `arena` (OVERLOAD if it is used up). */
+/* The same bound; 0: it has more, or longer parts, than a record may have. */
+size_t record_message_check(const struct record_message *message);
+/* Where the record's message is, for the next two. INVALID also if its type has none. */
+MUST_USE enum status record_message_body(const struct record_frame *frame, struct bytes *out);
+/* Zero-copy; arrays by `arena` (OVERLOAD if it is used up), none without one. */
 MUST_USE enum status record_message_decode(
     struct bytes body, struct arena *arena, struct record_message *out);
 /* Without keys and properties: no array, no arena. Checks the whole body's shape. */
 MUST_USE enum status record_message_peek(struct bytes body, struct record_message *out);
-/* `message`: as it becomes. At most RECORD_MOVE_BYTES_MAX more than record_message_bytes(). */
-void record_move_encode(
-    struct writer *out, const struct record_move *move, const struct record_message *message);
-MUST_USE enum status record_move_decode(struct bytes body, struct record_move *out);
-/* The body of the message that a MESSAGE or MOVE has. */
-MUST_USE enum status record_move_message(const struct record_frame *frame, struct bytes *out);
-
-/* type: DELIVERY, ACK, INVISIBLE or RENEW. */
-void record_consume_encode(
-    struct writer *out, enum record_type type, const struct record_consume *consume);
-MUST_USE enum status record_consume_decode(
-    const struct record_frame *frame, struct record_consume *out);
-void record_offset_encode(struct writer *out, const struct record_offset *offset);
-MUST_USE enum status record_offset_decode(
-    const struct record_frame *frame, struct record_offset *out);
-void record_barrier_encode(struct writer *out, uint32_t format, uint64_t time_ms);
-MUST_USE enum status record_barrier_decode(struct bytes body, uint64_t *time_ms);
-void record_trim_encode(struct writer *out, const struct record_trim *trim);
-MUST_USE enum status record_trim_decode(struct bytes body, struct record_trim *out);
-void record_time_encode(struct writer *out, const struct record_time *time);
-MUST_USE enum status record_time_decode(struct bytes body, struct record_time *out);
-void record_age_encode(struct writer *out, const struct record_age *age);
-MUST_USE enum status record_age_decode(struct bytes body, struct record_age *out);
-void record_forget_encode(struct writer *out, const struct record_forget *forget);
-MUST_USE enum status record_forget_decode(struct bytes body, struct record_forget *out);
-void record_meter_encode(struct writer *out, const struct record_meter *meter);
-MUST_USE enum status record_meter_decode(struct bytes body, struct record_meter *out);
-MUST_USE enum status record_rules_decode(struct reader *in, struct record_rules *out);
-void record_checkpoint_encode(struct writer *out, const struct record_checkpoint *checkpoint);
-MUST_USE enum status record_checkpoint_decode(
-    const struct record_frame *frame, struct record_checkpoint *out);
+/* Does a filter let it through? No tags: all. */
+bool record_message_matches(
+    const struct record_message *message, const struct bytes *tags, uint32_t tag_count);

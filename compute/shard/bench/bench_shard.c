@@ -10,8 +10,7 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "compute/shard/log/block_pack.h"
-#include "compute/shard/core/core_ack.h"
-#include "compute/shard/core/core_receive.h"
+#include "compute/shard/core/core_consume.h"
 #include "compute/shard/core/core_send.h"
 
 #define BODY_BYTES 1024
@@ -144,7 +143,7 @@ static void fold_again(struct bench *bench)
     shard_state_init(&state, bench->env->mem, false);
     for (uint32_t i = 0; i < bench->kept_count; i++) {
         const struct raw_block *block = bench->kept[i];
-        enum status status = fold_block(
+        enum status status = shard_state_fold(
             &state, bytes_make(block->raw, block->raw_bytes), block->record_count, block->position);
 
         ASSERT(status == STATUS_OK);

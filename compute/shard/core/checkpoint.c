@@ -1,4 +1,5 @@
-/* Walks all objects in key order, from where the part before ended. */
+/* Writing walks all objects in key order, from where the part before ended. Loading is the fold of
+ * a checkpoint's records. */
 #include "compute/shard/core/checkpoint.h"
 
 #include "base/assert.h"
@@ -244,5 +245,83 @@ enum status checkpoint_object_decode(
     else
         return STATUS_VERSION;
     *key = shard_state_key(topic, (uint32_t)number, group);
+    return STATUS_OK;
+}
+
+/* All objects of [loaded, end), in key order. */
+static enum status load_part(struct shard_state *state, const struct record_checkpoint *part)
+{
+    struct reader in = { part->content };
+    struct state_key end = shard_state_key(part->topic, part->queue, part->group);
+    struct state_key at = state->loaded, key;
+    bool is_first = true;
+
+    if (!state->is_loading || shard_state_key_compare(end, state->loaded) < 0)
+        return STATUS_CORRUPT;
+    while (reader_left(&in) > 0) {
+        TRY(checkpoint_object_decode(&in, state, &key));
+        int order = shard_state_key_compare(key, at);
+        if (order < 0 || (order == 0 && !is_first))
+            return STATUS_CORRUPT;
+        if (!part->is_last && shard_state_key_compare(key, end) >= 0)
+            return STATUS_CORRUPT;
+        at = key;
+        is_first = false;
+    }
+    state->loaded = end;
+    state->is_loading = !part->is_last;
+    return STATUS_OK;
+}
+
+static enum status fold_begin(
+    struct shard_state *state, const struct record_checkpoint *begin, uint64_t position)
+{
+    if (begin->id == 0 || begin->trim > position)
+        return STATUS_CORRUPT;
+    if (state->is_loading && state->loading_id == 0) {
+        state->loading_id = begin->id;
+        state->time_ms = begin->time_ms;
+        state->raw_bytes = begin->raw_bytes;
+        state->trim = begin->trim;
+        state->message_count = begin->message_count;
+        state->delivery_count = begin->delivery_count;
+        sent_ids_deinit(&state->ids, state->mem);
+        if (begin->ids.size_bytes > 0)
+            TRY(sent_ids_decode(begin->ids, state->mem, begin->time_ms, &state->ids));
+        meter_deinit(&state->meter, state->mem);
+        if (begin->meter.size_bytes > 0 &&
+            meter_decode(begin->meter, state->mem, &state->meter) != STATUS_OK) {
+            meter_deinit(&state->meter, state->mem); /* no message depends on it */
+            state->meter.mismatch_count = 1;
+        }
+    }
+    state->kept_ms = state->kept_at_ms = 0; /* behind it comes an AGE, if there is a need */
+    state->begun_id = begin->id;
+    state->begun_raw_bytes = state->raw_bytes;
+    state->begun_part_bytes = 0;
+    state->begun_ids_bytes = begin->ids.size_bytes;
+    state->begun_part_count = 0;
+    return STATUS_OK;
+}
+
+/* What is known already is not read again, only measured. */
+enum status checkpoint_fold(
+    struct shard_state *state, const struct record_checkpoint *record, uint64_t position)
+{
+    if (record->kind == RECORD_CHECKPOINT_BEGIN)
+        return fold_begin(state, record, position);
+    if (record->id != state->begun_id)
+        return STATUS_OK; /* of one whose BEGIN lies before what is folded */
+    if (record->kind == RECORD_CHECKPOINT_PART) {
+        state->begun_part_bytes += record->content.size_bytes;
+        state->begun_part_count++;
+        return state->loading_id == record->id ? load_part(state, record) : STATUS_OK;
+    }
+    if (state->is_loading || record->part_count != state->begun_part_count)
+        return state->has_gap ? STATUS_OK : STATUS_CORRUPT; /* it has lost a part */
+    state->checkpoint_position = position;
+    state->checkpoint_raw_bytes = state->begun_raw_bytes;
+    state->checkpoint_bytes = state->begun_part_bytes;
+    state->checkpoint_ids_bytes = state->begun_ids_bytes;
     return STATUS_OK;
 }

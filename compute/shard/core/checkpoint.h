@@ -2,9 +2,13 @@
  * from the end of the part before up to a key, as they are when the part is appended. The writer
  * names that key, so that objects which are born meanwhile fall on the right side.
  *
- * An object in a part: kind:u8 (1 queue, 2 group of a queue), topic queue [group], then
- *   queue: next_offset min_offset created_ms last_time_ms last_position, index (queue_index.h)
- *   group: consumption (consumption.h) */
+ * An object in a part, in varints unless said otherwise:
+ *   kind:u8 topic queue, and by the kind:
+ *   1, a queue  next_offset min_offset created_ms last_time_ms last_position, and its index:
+ *               shift:u8 last_raw_bytes count (offset position time)..., as steps
+ *   2, a group  group next count (offset attempt visible_at)..., offsets as steps
+ *   3           as 2; each delivery goes on with client:u64 and, unless that is 0, renew_until
+ *   4           as 3; behind renew_until comes receive:u64 */
 #pragma once
 
 #include "compute/shard/core/shard_state.h"
@@ -43,3 +47,6 @@ void checkpoint_next(struct checkpoint_writer *writer, const struct shard_state 
  * fold could have made, or it is refused. */
 MUST_USE enum status checkpoint_object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key);
+/* The fold of a CHECKPOINT record: loads the one that the state waits for, measures the others. */
+MUST_USE enum status checkpoint_fold(
+    struct shard_state *state, const struct record_checkpoint *record, uint64_t position);

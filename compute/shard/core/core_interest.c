@@ -4,18 +4,6 @@
 #include "base/assert.h"
 #include "base/list.h"
 
-bool core_interest_matches(
-    const struct bytes *tags, uint32_t tag_count, bool has_tag, struct bytes tag)
-{
-    if (tag_count == 0)
-        return true;
-    for (uint32_t i = 0; i < tag_count && has_tag; i++) {
-        if (bytes_equal(tags[i], tag))
-            return true;
-    }
-    return false;
-}
-
 /* Index of the first set that is not before (topic, group). */
 static uint32_t set_index(
     const struct shard_core *core, struct topic_id topic, struct group_id group)
@@ -180,19 +168,18 @@ struct shard_interest *core_interest_take(struct shard_core *core)
     return interest;
 }
 
-void core_interest_on_message(
-    struct shard_core *core, struct topic_id topic, bool has_tag, struct bytes tag)
+void core_interest_on_message(struct shard_core *core, const struct record_message *message)
 {
-    uint32_t i = set_index(core, topic, (struct group_id){ 0 });
+    uint32_t i = set_index(core, message->topic, (struct group_id){ 0 });
 
-    while (i < core->interest_count && core->interests[i]->topic.value == topic.value) {
+    while (i < core->interest_count && core->interests[i]->topic.value == message->topic.value) {
         struct interest_set *set = core->interests[i];
         struct shard_interest *interest;
         uint32_t count = core->interest_count;
 
         DL_FOREACH(set->parked, interest)
         {
-            if (core_interest_matches(interest->tags, interest->tag_count, has_tag, tag))
+            if (record_message_matches(message, interest->tags, interest->tag_count))
                 break;
         }
         if (interest != NULL)

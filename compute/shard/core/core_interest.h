@@ -11,8 +11,7 @@ void core_interest_remove(struct shard_core *core, struct shard_interest *intere
 void core_interest_forget(struct shard_core *core);
 /* The next one to be told; it is gone from here. NULL: none. */
 struct shard_interest *core_interest_take(struct shard_core *core);
-void core_interest_on_message(
-    struct shard_core *core, struct topic_id topic, bool has_tag, struct bytes tag);
+void core_interest_on_message(struct shard_core *core, const struct record_message *message);
 /* Deliveries whose time ran out by now, one poll for each; each is announced once. */
 void core_interest_on_time(struct shard_core *core);
 /* Something of the group is done: one more message may be delivered, if it was at the limit. */
@@ -22,6 +21,3 @@ void core_interest_on_ack(
 void core_interest_offer(struct shard_core *core, struct topic_id topic, struct group_id group);
 /* All whose group could get something: after a change that touches many, which is rare. */
 void core_interest_look_again(struct shard_core *core);
-/* Does a filter let this message through? No tags: all. */
-bool core_interest_matches(
-    const struct bytes *tags, uint32_t tag_count, bool has_tag, struct bytes tag);

@@ -2,11 +2,7 @@
 #include "compute/shard/core/core_read.h"
 
 #include "base/assert.h"
-#include "compute/shard/core/core_find.h"
 #include "compute/shard/core/core_interest.h"
-
-#define SCAN_MESSAGES_MAX 2048u /* looked at in one call */
-#define ARENA_BYTES_MAX   (8u << 20)
 
 /* ---- offsets ------------------------------------------------------------------------- */
 
@@ -14,39 +10,16 @@
 static enum status by_time(
     struct shard_core *core, const struct shard_queue *queue, struct shard_query *op)
 {
-    const struct queue_index_entry *entry = queue_index_find_time(&queue->index, op->time_ms);
-    struct message_cursor cursor = { 0 };
-    uint32_t left = SCAN_MESSAGES_MAX;
+    struct message_walk walk = { op->walk_offset, op->walk_position };
+    uint32_t left = SHARD_SCAN_MAX;
+    enum status status = core_find_time(core, queue, op->time_ms, &walk, &left);
 
-    op->offset = queue->min_offset;
-    if (entry == NULL)
-        return STATUS_OK; /* all that is left is younger */
-    op->offset = u64_max(u64_max(op->offset, entry->offset), op->walk_offset);
-    cursor.position = u64_max(entry->position, op->walk_position);
-    while (op->offset < queue->next_offset) {
-        struct record_message message;
-        enum status status = core_find(core, queue, op->offset, &cursor);
-
-        op->walk_offset = op->offset;
-        op->walk_position = cursor.position;
-        op->load.position = cursor.position;
-        if (status == STATUS_AGAIN)
-            return shard_core_unreadable(core, cursor.position);
-        if (status != STATUS_OK) { /* the last ones were lost, and given up */
-            op->offset = queue->next_offset;
-            break;
-        }
-        if (left-- == 0) {
-            op->load.position = UINT64_MAX;
-            return STATUS_AGAIN;
-        }
-        TRY(record_message_peek(core_find_body(&cursor), &message));
-        op->offset = message.offset;
-        if (message.store_time_ms >= op->time_ms)
-            break;
-        op->offset = message.offset + 1;
-    }
-    return STATUS_OK;
+    op->offset = op->walk_offset = walk.offset;
+    op->load.position = op->walk_position = walk.position;
+    if (status == STATUS_AGAIN && shard_core_block(core, walk.position) == NULL)
+        return shard_core_unreadable(core, walk.position);
+    op->load.position = UINT64_MAX;
+    return status;
 }
 
 /* The group stands nowhere in this queue: it begins at the first message stored at or after
@@ -58,11 +31,9 @@ static enum status begin_group(
     if (queue != NULL &&
         (queue->min_offset > 0 || queue->created_ms + SHARD_YOUNG_MS <= core->now_ms))
         TRY(by_time(core, queue, op));
-    struct record_offset record = { core->now_ms, op->group, op->topic, op->queue, op->offset,
-        false };
-    struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
-    record_offset_encode(&out, &record);
-    shard_core_record_end(core, &out, core->now_ms);
+    (void)shard_core_write(
+        core, &(struct record){ .type = RECORD_OFFSET,
+                  .offset = { op->group, op->topic, op->queue, op->offset, false } });
     return STATUS_OK;
 }
 
@@ -113,12 +84,9 @@ enum status core_read_set(struct shard_core *core, struct shard_offset_set *op)
     if (core->restriction == SHARD_NO_GROWTH &&
         shard_state_consumption(&core->state, op->group, op->topic, op->queue) == NULL)
         return STATUS_OVERLOAD;
-    struct record_offset record = { core->now_ms, op->group, op->topic, op->queue,
-        u64_max(op->offset, min), true };
-    struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
-    record_offset_encode(&out, &record);
-    shard_core_record_end(core, &out, core->now_ms);
-    op->head.wait.position = shard_core_position(core);
+    op->head.wait.position = shard_core_write(
+        core, &(struct record){ .type = RECORD_OFFSET,
+                  .offset = { op->group, op->topic, op->queue, u64_max(op->offset, min), true } });
     core_interest_offer(core, op->topic, op->group);
     return STATUS_OK;
 }
@@ -128,7 +96,7 @@ enum status core_read_set(struct shard_core *core, struct shard_offset_set *op)
 void core_read_pull_init(struct pull_work *work, struct shard_pull *op, struct mem *mem)
 {
     *work = (struct pull_work){ .op = op, .at = op->offset };
-    arena_init(&work->arena, mem, ARENA_BYTES_MAX);
+    arena_init(&work->arena, mem, SHARD_ANSWER_BYTES_MAX);
 }
 
 void core_read_pull_deinit(struct pull_work *work)
@@ -151,7 +119,7 @@ static enum status take_from(
     uint64_t bytes = 0;
 
     cursor.position = u64_max(cursor.position, work->walk_position);
-    for (uint32_t left = SCAN_MESSAGES_MAX; left > 0 && work->at < queue->next_offset; left--) {
+    for (uint32_t left = SHARD_SCAN_MAX; left > 0 && work->at < queue->next_offset; left--) {
         struct record_message message;
         enum status status = core_find(core, queue, work->at, &cursor);
 
@@ -169,8 +137,7 @@ static enum status take_from(
         if (is_full(work, bytes))
             return STATUS_OK;
         bool is_wanted = message.store_time_ms >= shard_core_expired_ms(core) &&
-                         core_interest_matches(
-                             work->op->tags, work->op->tag_count, message.has_tag, message.tag);
+                         record_message_matches(&message, work->op->tags, work->op->tag_count);
         if (is_wanted &&
             !shard_op_may_take(&work->op->head, message.message_type, message.body.size_bytes))
             return STATUS_THROTTLED;

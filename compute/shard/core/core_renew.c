@@ -1,9 +1,6 @@
 /* See core_renew.h. */
 #include "compute/shard/core/core_renew.h"
 
-#include "base/assert.h"
-#include "compute/shard/core/core_interest.h"
-
 void core_renew_deinit(struct shard_core *core)
 {
     mem_free(core->mem, core->clients);
@@ -69,28 +66,27 @@ static void forget(struct shard_core *core, uint64_t silence_ms, uint64_t gone)
 struct renewal {
     struct shard_core *core;
     const struct consumption *group;
-    enum record_type type;
-    struct record_consume record;
+    struct record record;
 };
 
 static void renewal_write(struct renewal *renewal)
 {
-    struct record_consume *record = &renewal->record;
+    struct record_consume *record = &renewal->record.consume;
 
     if (record->count == 0)
         return;
     record->group = renewal->group->group;
     record->topic = renewal->group->queue->topic;
     record->queue = renewal->group->queue->queue;
-    shard_core_consume_record(renewal->core, renewal->type, record);
-    renewal->core->renew_count += renewal->type == RECORD_RENEW ? record->count : 0;
+    (void)shard_core_write(renewal->core, &renewal->record);
+    renewal->core->renew_count += renewal->record.type == RECORD_RENEW ? record->count : 0;
     record->count = 0;
 }
 
 static void renewal_add(
     struct renewal *renewal, const struct unacked *unacked, uint64_t visible_at_ms)
 {
-    struct record_consume *record = &renewal->record;
+    struct record_consume *record = &renewal->record.consume;
 
     if (record->count == RECORD_ENTRIES_MAX || record->visible_at_ms != visible_at_ms)
         renewal_write(renewal);
@@ -148,7 +144,9 @@ static void each_group(struct shard_core *core,
         const struct shard_queue *queue = core->state.queues[i];
 
         for (uint32_t k = 0; k < queue->group_count; k++) {
-            struct renewal renewal = { .core = core, .group = queue->groups[k], .type = type };
+            struct renewal renewal = {
+                .core = core, .group = queue->groups[k], .record.type = type
+            };
             struct unacked *found[RECORD_ENTRIES_MAX];
             uint64_t from = 0;
             uint32_t count;

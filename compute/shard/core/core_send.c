@@ -4,36 +4,18 @@
 #include "base/assert.h"
 #include "compute/shard/core/core_interest.h"
 
-/* What its fold and its readers would refuse is refused here. */
-static bool fits(const struct record_message *record, size_t *size_bytes)
-{
-    if (record->key_count > RECORD_KEYS_MAX || record->property_count > RECORD_PROPERTIES_MAX)
-        return false;
-    size_t text = record->message_id.size_bytes | record->tag.size_bytes |
-                  record->born_host.size_bytes | record->trace_context.size_bytes |
-                  record->message_group.size_bytes;
-    for (uint32_t i = 0; i < record->key_count; i++)
-        text |= record->keys[i].size_bytes;
-    for (uint32_t i = 0; i < record->property_count; i++)
-        text |= record->properties[i].key.size_bytes | record->properties[i].value.size_bytes;
-    *size_bytes = record_message_bytes(record);
-    return text < RECORD_TEXT_BYTES_MAX && record->body.size_bytes <= BODY_BYTES_MAX &&
-           *size_bytes + RECORD_MOVE_BYTES_MAX <= BLOCK_RAW_BYTES_MAX;
-}
-
 /* True: appended; false: it is there since a moment ago, and its place is the answer. */
 static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i, size_t size_bytes)
 {
-    struct record_message record = op->messages[i];
-    const struct sent_id *before = NULL;
-    uint64_t key = 0;
+    struct record record; /* not zeroed: most of it is other types' */
+    struct record_message *message = &record.message;
 
-    record.topic = op->topic;
-    record.queue = op->queue;
-    if (record.message_id.size_bytes > 0) {
-        key = sent_ids_key(&record);
-        before = sent_ids_find(&core->state.ids, key, op->store_time_ms);
-    }
+    *message = op->messages[i];
+    message->topic = op->topic;
+    uint64_t key = sent_ids_key(message);
+    const struct sent_id *before = message->message_id.size_bytes == 0
+                                       ? NULL
+                                       : sent_ids_find(&core->state.ids, key, op->store_time_ms);
     if (before != NULL) {
         op->offsets[i] = before->offset;
         if (i == 0)
@@ -41,15 +23,13 @@ static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i,
         return false;
     }
     const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
-    record.offset = queue == NULL ? 0 : queue->next_offset;
-    record.store_time_ms = op->store_time_ms;
-    op->offsets[i] = record.offset;
-    struct writer out = shard_core_metered_begin(core, size_bytes);
-    record_message_encode(&out, &record);
-    core->state.sent_key = key;
-    shard_core_record_end(core, &out, op->store_time_ms);
-    core->state.sent_key = 0;
-    core_interest_on_message(core, op->topic, record.has_tag, record.tag);
+    record.type = RECORD_MESSAGE;
+    message->queue = op->queue;
+    message->offset = op->offsets[i] = queue == NULL ? 0 : queue->next_offset;
+    message->store_time_ms = record.time_ms = op->store_time_ms;
+    shard_core_write_sent(core, &record, size_bytes, key);
+    if (core->interest_count > 0)
+        core_interest_on_message(core, message);
     return true;
 }
 
@@ -67,7 +47,8 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
         return STATUS_THROTTLED;
     }
     for (uint32_t i = 0; i < op->message_count; i++) {
-        if (!fits(&op->messages[i], &sizes[i]))
+        sizes[i] = record_message_check(&op->messages[i]);
+        if (sizes[i] == 0)
             return STATUS_TOO_LARGE;
         size_bytes += sizes[i];
     }

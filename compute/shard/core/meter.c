@@ -63,11 +63,11 @@ void meter_settled(struct meter *meter, uint64_t second)
     overdue_trim(meter);
 }
 
-bool meter_fold(
-    struct meter *meter, struct mem *mem, const struct record_meter *record, uint64_t position)
+bool meter_fold(struct meter *meter, struct mem *mem, const struct record_meter *record,
+    uint64_t time_ms, uint64_t position)
 {
     bool agrees = record->sent == meter->sent && record->delivered == meter->delivered;
-    uint64_t second = record->time_ms / 1000;
+    uint64_t second = time_ms / 1000;
 
     meter->rules = record->rules;
     meter->sent = record->sent;

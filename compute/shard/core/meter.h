@@ -39,8 +39,8 @@ struct meter {
 
 void meter_deinit(struct meter *meter, struct mem *mem);
 /* False: the record's counts are not the meter's. They are from now on. */
-bool meter_fold(
-    struct meter *meter, struct mem *mem, const struct record_meter *record, uint64_t position);
+bool meter_fold(struct meter *meter, struct mem *mem, const struct record_meter *record,
+    uint64_t time_ms, uint64_t position);
 
 /* All hours before this second are closed. */
 void meter_settled(struct meter *meter, uint64_t second);

@@ -3,8 +3,6 @@
 
 #include "base/assert.h"
 
-#define OFFSETS_BETWEEN   16ull
-#define RAW_BYTES_BETWEEN KIB(64)
 #define CAPACITY_FIRST    8
 
 void queue_index_deinit(struct queue_index *index, struct mem *mem)
@@ -16,15 +14,6 @@ void queue_index_deinit(struct queue_index *index, struct mem *mem)
 static struct queue_index_entry *live(const struct queue_index *index)
 {
     return index->entries + index->first;
-}
-
-static bool is_wanted(const struct queue_index *index, const struct queue_index_entry *last,
-    const struct queue_index_entry *entry, uint64_t raw_bytes)
-{
-    if (entry->position == last->position)
-        return false;
-    return entry->offset - last->offset >= OFFSETS_BETWEEN << index->shift ||
-           raw_bytes - index->last_raw_bytes >= RAW_BYTES_BETWEEN << index->shift;
 }
 
 static void thin(struct queue_index *index)
@@ -64,9 +53,9 @@ void queue_index_add(struct queue_index *index, struct mem *mem,
 
         ASSERT(entry->offset > last->offset);
         ASSERT(entry->position >= last->position);
-        if (!is_wanted(index, last, entry, raw_bytes))
-            return;
     }
+    if (!queue_index_wants(index, entry, raw_bytes))
+        return;
     make_space(index, mem);
     live(index)[index->count++] = *entry;
     index->last_raw_bytes = raw_bytes;

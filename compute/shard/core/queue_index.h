@@ -15,6 +15,8 @@
 
 #define QUEUE_INDEX_ENTRIES_MAX 32768u
 #define QUEUE_INDEX_SHIFT_MAX   20u
+#define QUEUE_INDEX_OFFSETS     16ull /* between entries */
+#define QUEUE_INDEX_RAW_BYTES   KIB(64)
 
 struct queue_index_entry {
     uint64_t offset;
@@ -34,7 +36,18 @@ struct queue_index {
 };
 
 void queue_index_deinit(struct queue_index *index, struct mem *mem);
-/* Offsets and positions never fall. */
+/* Most messages get no entry. */
+static inline bool queue_index_wants(
+    const struct queue_index *index, const struct queue_index_entry *entry, uint64_t raw_bytes)
+{
+    if (index->count == 0)
+        return true;
+    const struct queue_index_entry *last = &index->entries[index->first + index->count - 1];
+    return entry->position != last->position &&
+           (entry->offset - last->offset >= QUEUE_INDEX_OFFSETS << index->shift ||
+               raw_bytes - index->last_raw_bytes >= QUEUE_INDEX_RAW_BYTES << index->shift);
+}
+/* If it is wanted. Offsets and positions never fall. */
 void queue_index_add(struct queue_index *index, struct mem *mem,
     const struct queue_index_entry *entry, uint64_t raw_bytes);
 /* The last entry whose offset is <= `offset`: it is in that block or a later one. NULL: none. */

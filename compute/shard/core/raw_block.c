@@ -35,31 +35,16 @@ void raw_block_unref(struct raw_block *block)
     mem_free(block->mem, block);
 }
 
-static void note_message(struct raw_block *block, struct bytes body, uint32_t at)
+static void note_message(struct raw_block *block, const struct record_message *message, uint32_t at)
 {
-    struct reader in = { body };
-    struct raw_message message = { .at = at };
-    uint64_t queue = 0;
-    enum status status = reader_varint(&in, &message.topic);
-
-    if (status == STATUS_OK)
-        status = reader_varint(&in, &queue);
-    if (status == STATUS_OK)
-        status = reader_varint(&in, &message.offset);
-    ASSERT(status == STATUS_OK); /* the record was checked, or is our own */
-    message.queue = (uint32_t)queue;
     if (block->message_count == block->message_capacity) {
         block->message_capacity =
             block->message_capacity == 0 ? MESSAGE_CAPACITY_FIRST : 2 * block->message_capacity;
         block->messages = (struct raw_message *)mem_realloc(
             block->mem, block->messages, block->message_capacity * sizeof(block->messages[0]));
     }
-    block->messages[block->message_count++] = message;
-}
-
-static bool has_message(const struct record_frame *frame)
-{
-    return frame->type == RECORD_MESSAGE || frame->type == RECORD_MOVE;
+    block->messages[block->message_count++] =
+        (struct raw_message){ message->topic.value, message->offset, message->queue, at };
 }
 
 static enum status index_records(struct raw_block *block)
@@ -70,13 +55,11 @@ static enum status index_records(struct raw_block *block)
     enum status status;
 
     while ((status = record_next(&in, &frame)) == STATUS_OK) {
-        if (has_message(&frame)) {
-            struct record_message message;
-            struct bytes body;
+        if (record_has_message((enum record_type)frame.type)) {
+            struct record record;
 
-            TRY(record_move_message(&frame, &body));
-            TRY(record_message_peek(body, &message));
-            note_message(block, body, at);
+            TRY(record_decode(&frame, &record));
+            note_message(block, &record.message, at);
         }
         at += (uint32_t)frame.size_bytes;
         count++;
@@ -104,7 +87,7 @@ enum status raw_block_load(struct mem *mem, uint64_t position, uint8_t *raw, uin
     return STATUS_OK;
 }
 
-struct writer raw_block_begin(struct raw_block *block, size_t size_bytes)
+struct bytes raw_block_add(struct raw_block *block, const struct record *record, size_t size_bytes)
 {
     size_t need = block->raw_bytes + size_bytes;
 
@@ -115,32 +98,17 @@ struct writer raw_block_begin(struct raw_block *block, size_t size_bytes)
         block->raw = (uint8_t *)mem_realloc(block->mem, block->raw, capacity);
         block->capacity_bytes = (uint32_t)capacity;
     }
-    return writer_make(block->raw + block->raw_bytes, size_bytes);
-}
-
-struct record_frame raw_block_end(
-    struct raw_block *block, const struct writer *out, uint64_t time_ms)
-{
-    struct reader in = { writer_slice(out) };
-    struct record_frame frame;
-
-    ASSERT(!out->failed);
-    enum status status = record_next(&in, &frame);
-    ASSERT(status == STATUS_OK);
-    ASSERT(reader_left(&in) == 0);
-    if (has_message(&frame)) {
-        struct bytes body;
-
-        status = record_move_message(&frame, &body);
-        ASSERT(status == STATUS_OK);
-        note_message(block, body, block->raw_bytes);
-    }
-    block->raw_bytes += (uint32_t)frame.size_bytes;
+    struct writer out = writer_make(block->raw + block->raw_bytes, size_bytes);
+    record_encode(&out, record);
+    ASSERT(!out.failed);
+    if (record_has_message(record->type))
+        note_message(block, &record->message, block->raw_bytes);
+    block->raw_bytes += (uint32_t)out.used_bytes;
     block->record_count++;
-    if (block->first_time_ms == 0 || time_ms < block->first_time_ms)
-        block->first_time_ms = time_ms;
-    block->last_time_ms = u64_max(block->last_time_ms, time_ms);
-    return frame;
+    if (block->first_time_ms == 0 || record->time_ms < block->first_time_ms)
+        block->first_time_ms = record->time_ms;
+    block->last_time_ms = u64_max(block->last_time_ms, record->time_ms);
+    return writer_slice(&out);
 }
 
 void raw_block_seal(struct raw_block *block)
@@ -173,7 +141,7 @@ struct bytes raw_block_body(const struct raw_block *block, uint32_t message)
     enum status status = record_next(&in, &frame);
 
     ASSERT(status == STATUS_OK); /* checked when it was loaded */
-    status = record_move_message(&frame, &body);
+    status = record_message_body(&frame, &body);
     ASSERT(status == STATUS_OK);
     return body;
 }

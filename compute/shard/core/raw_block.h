@@ -42,11 +42,8 @@ MUST_USE enum status raw_block_load(struct mem *mem, uint64_t position, uint8_t 
 struct raw_block *raw_block_ref(struct raw_block *block);
 void raw_block_unref(struct raw_block *block);
 
-/* Space for one more record of at most `size_bytes`. */
-struct writer raw_block_begin(struct raw_block *block, size_t size_bytes);
-/* What was written is one record; `time_ms` is its time. */
-struct record_frame raw_block_end(
-    struct raw_block *block, const struct writer *out, uint64_t time_ms);
+/* One more record, of at most `size_bytes`; its time counts for the block. Returns its bytes. */
+struct bytes raw_block_add(struct raw_block *block, const struct record *record, size_t size_bytes);
 /* No record follows: gives spare memory back. */
 void raw_block_seal(struct raw_block *block);
 

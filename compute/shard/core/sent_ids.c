@@ -31,6 +31,8 @@ static struct bytes host_of(struct bytes born_host)
  * ids: who sends it belongs to the key. */
 uint64_t sent_ids_key(const struct record_message *message)
 {
+    if (message->message_id.size_bytes == 0)
+        return 0;
     uint64_t body = checksum_xxh3(message->body);
     struct bytes sender = message->client != 0
                               ? bytes_make(&message->client, sizeof(message->client))

@@ -1,8 +1,9 @@
 /* Core. Which messages of the last minute a shard has, by what a producer repeats when it sends one
- * again: (topic, host, message id, body). A message that is there already is not stored again, its
- * first place is the answer. At most SENT_IDS_MAX, oldest out first, none older than
+ * again: (topic, sender, message id, body). A message that is there already is not stored again,
+ * its first place is the answer. At most SENT_IDS_MAX, oldest out first, none older than
  * SENT_IDS_MS: changed by the fold alone, by the messages' own times, so each owner knows the same.
- * Kept whole in a checkpoint's BEGIN: that is what bounds their number. */
+ * Kept whole in a checkpoint's BEGIN: that is what bounds their number. There, in varints:
+ * count (key:u64 time queue offset)..., times as steps from the one before. */
 #pragma once
 
 #include "base/mem.h"
@@ -39,6 +40,7 @@ struct sent_ids {
 };
 
 void sent_ids_deinit(struct sent_ids *ids, struct mem *mem);
+/* 0 for a message without an id: such a one is never taken for a resend. */
 uint64_t sent_ids_key(const struct record_message *message);
 /* Of the last minute before now_ms; NULL: none. Valid until the next change. */
 const struct sent_id *sent_ids_find(const struct sent_ids *ids, uint64_t key, uint64_t now_ms);

@@ -1,4 +1,5 @@
-/* Records into the open block, each folded at once; blocks out; checkpoints and trims. */
+/* The tail of the log: its time, records into the open block, each folded at once, blocks out, and
+ * finding a message in them again. */
 #include "compute/shard/core/shard_core.h"
 
 #include "base/assert.h"
@@ -95,24 +96,6 @@ uint64_t shard_core_time_at(const struct shard_core *core, uint64_t clock_ms)
     return u64_max(core->now_ms, clock_ms + core->ahead_ms);
 }
 
-bool shard_core_set_back(struct shard_core *core)
-{
-    struct record_time time = { core->now_ms - core->ahead_ms, core->ahead_ms };
-
-    if (core->ahead_ms <= SHARD_AHEAD_MS || shard_core_format(core) < 3)
-        return false;
-    struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
-    record_time_encode(&out, &time);
-    core->now_ms = time.time_ms;
-    core->kept_ms = u64_min(core->kept_ms, time.time_ms);
-    core->unreadable_until_ms = 0;
-    for (uint32_t i = 0; i < core->client_count; i++)
-        core->clients[i].seen_ms -= u64_min(core->clients[i].seen_ms, core->ahead_ms);
-    core->ahead_ms = 0;
-    shard_core_record_end(core, &out, core->now_ms);
-    return true;
-}
-
 uint64_t shard_core_expired_ms(const struct shard_core *core)
 {
     uint64_t now_ms = core->kept_ms == 0 ? core->now_ms : core->kept_ms;
@@ -131,23 +114,36 @@ static uint64_t told_at(const struct shard_core *core, uint64_t time_ms)
     return u64_min(time_ms, state->kept_ms + 2 * (time_ms - u64_min(time_ms, state->kept_at_ms)));
 }
 
-static struct writer record_begin(struct shard_core *core, size_t size_bytes)
+/* The open block is one that may take so much more. */
+static void open_for(struct shard_core *core, size_t size_bytes)
 {
+    ASSERT(size_bytes <= BLOCK_RAW_BYTES_MAX);
     if (core->open != NULL && core->open->raw_bytes > 0 &&
         core->open->raw_bytes + size_bytes > u64_max(BLOCK_RAW_BYTES_TARGET, core->open_bytes_max))
         shard_core_close(core);
     if (core->open == NULL)
         core->open = raw_block_create(core->mem, core->next_position, core->usual_bytes);
-    return raw_block_begin(core->open, size_bytes);
+}
+
+/* Into the open block, whatever its size. What is folded is its bytes, as at a replay. */
+static uint64_t append(struct shard_core *core, struct record *record, size_t size_bytes)
+{
+    record->time_ms =
+        record_has_message(record->type) ? record->message.store_time_ms : core->now_ms;
+    struct bytes raw = raw_block_add(core->open, record, size_bytes);
+    enum status status = shard_state_fold(&core->state, raw, 1, core->open->position);
+
+    ASSERT(status == STATUS_OK);
+    core->pending_bytes += raw.size_bytes;
+    return core->open->position;
 }
 
 static void write_age(struct shard_core *core)
 {
-    struct record_age age = { core->now_ms, u64_min(core->kept_ms, core->now_ms) };
-    struct writer out = record_begin(core, RECORD_SMALL_BYTES_MAX);
+    struct record age = { .type = RECORD_AGE, .kept_ms = u64_min(core->kept_ms, core->now_ms) };
 
-    record_age_encode(&out, &age);
-    shard_core_record_end(core, &out, core->now_ms);
+    open_for(core, RECORD_SMALL_BYTES_MAX);
+    (void)append(core, &age, RECORD_SMALL_BYTES_MAX);
 }
 
 /* A record of now would tell the next owner that retention has come to now. Where it has not, since
@@ -161,6 +157,23 @@ static void tell_age(struct shard_core *core)
         shard_core_format(core) < 5 || told_at(core, core->now_ms) <= fine_ms)
         return;
     write_age(core);
+}
+
+bool shard_core_set_back(struct shard_core *core)
+{
+    if (core->ahead_ms <= SHARD_AHEAD_MS || shard_core_format(core) < 3)
+        return false;
+    struct record time = { .type = RECORD_TIME, .back_ms = core->ahead_ms };
+    tell_age(core);
+    open_for(core, RECORD_SMALL_BYTES_MAX);
+    core->now_ms -= core->ahead_ms;
+    core->kept_ms = u64_min(core->kept_ms, core->now_ms);
+    core->unreadable_until_ms = 0;
+    for (uint32_t i = 0; i < core->client_count; i++)
+        core->clients[i].seen_ms -= u64_min(core->clients[i].seen_ms, core->ahead_ms);
+    core->ahead_ms = 0;
+    (void)append(core, &time, RECORD_SMALL_BYTES_MAX);
+    return true;
 }
 
 bool shard_core_age(struct shard_core *core, bool is_soon)
@@ -211,13 +224,6 @@ bool shard_core_is_overloaded(const struct shard_core *core, uint64_t more_bytes
     return core->pending_bytes > 0 && core->pending_bytes + more_bytes > limit;
 }
 
-struct writer shard_core_record_begin(struct shard_core *core, size_t size_bytes)
-{
-    ASSERT(size_bytes <= BLOCK_RAW_BYTES_MAX);
-    tell_age(core);
-    return record_begin(core, size_bytes);
-}
-
 void shard_core_rules(struct shard_core *core, struct record_rules rules)
 {
     if (memcmp(&rules, &core->rules, sizeof(rules)) != 0)
@@ -235,28 +241,60 @@ static void close_second(struct shard_core *core)
         shard_core_close(core);
 }
 
-/* Into the open block, whatever its size. */
-static void write_meter(struct shard_core *core, struct record_units pulled)
+static uint64_t write_meter(struct shard_core *core, struct record_units pulled)
 {
     const struct meter *meter = &core->state.meter;
-    struct record_meter record = { core->now_ms, core->rules, meter->sent, meter->delivered,
-        pulled };
-    struct writer out = raw_block_begin(core->open, RECORD_METER_BYTES_MAX);
+    struct record record = { .type = RECORD_METER,
+        .meter = { core->rules, meter->sent, meter->delivered, pulled } };
 
-    record_meter_encode(&out, &record);
-    shard_core_record_end(core, &out, core->now_ms);
     core->metered_block = core->open->position + 1;
+    return append(core, &record, RECORD_METER_BYTES_MAX);
 }
 
-struct writer shard_core_metered_begin(struct shard_core *core, size_t size_bytes)
+/* Before a record go an AGE if one is due, and a METER if it is its block's first usage. */
+static void prepare(struct shard_core *core, size_t size_bytes, bool is_usage)
 {
-    struct writer out = shard_core_record_begin(core, size_bytes);
+    tell_age(core);
+    open_for(core, size_bytes);
+    if (is_usage && core->metered_block != core->open->position + 1 &&
+        shard_core_metering(core).unit_bytes != 0)
+        (void)write_meter(core, (struct record_units){ 0 });
+}
 
-    if (core->metered_block == core->open->position + 1 ||
-        shard_core_metering(core).unit_bytes == 0)
-        return out;
-    write_meter(core, (struct record_units){ 0 });
-    return raw_block_begin(core->open, size_bytes);
+uint64_t shard_core_write(struct shard_core *core, struct record *record)
+{
+    bool is_usage = record->type == RECORD_DELIVERY && record->consume.units.plain != 0;
+    size_t size_bytes = record_bytes(record);
+
+    if (is_usage)
+        close_second(core);
+    prepare(core, size_bytes, is_usage);
+    return append(core, record, size_bytes);
+}
+
+void shard_core_write_sent(
+    struct shard_core *core, const struct record *record, size_t size_bytes, uint64_t key)
+{
+    prepare(core, size_bytes, true);
+    struct bytes raw = raw_block_add(core->open, record, size_bytes);
+    enum status status = shard_state_fold_sent(
+        &core->state, &record->message, key, raw.size_bytes, core->open->position);
+
+    ASSERT(status == STATUS_OK);
+    ASSERT_SLOW(record_message_peek(bytes_after(raw, RECORD_HEADER_BYTES),
+                    &(struct record_message){ 0 }) == STATUS_OK);
+    core->pending_bytes += raw.size_bytes;
+}
+
+uint64_t shard_core_barrier(struct shard_core *core)
+{
+    struct record record = { .type = RECORD_BARRIER };
+
+#ifdef TIDE_BUGS
+    if (shard_core_format(core) >= FORMAT_LAST || BUG(core, format_not_awaited))
+        record.type = RECORD_MARK;
+#endif
+    return shard_core_write(core, &record);
 }
 
 uint64_t shard_core_pulled(struct shard_core *core, struct record_units units)
@@ -264,9 +302,8 @@ uint64_t shard_core_pulled(struct shard_core *core, struct record_units units)
     if (units.plain == 0 || shard_core_metering(core).unit_bytes == 0)
         return shard_core_barrier(core);
     close_second(core);
-    (void)shard_core_record_begin(core, RECORD_METER_BYTES_MAX);
-    write_meter(core, units);
-    return core->open->position;
+    prepare(core, RECORD_METER_BYTES_MAX, false);
+    return write_meter(core, units);
 }
 
 void shard_core_batch(struct shard_core *core, uint64_t size_bytes)
@@ -284,42 +321,9 @@ void shard_core_batch(struct shard_core *core, uint64_t size_bytes)
     core->open_bytes_max = used + size_bytes;
 }
 
-void shard_core_record_end(struct shard_core *core, const struct writer *out, uint64_t time_ms)
-{
-    struct record_frame frame = raw_block_end(core->open, out, time_ms);
-    enum status status = fold_apply(&core->state, &frame, core->open->position);
-
-    ASSERT(status == STATUS_OK);
-    core->pending_bytes += frame.size_bytes;
-}
-
 uint64_t shard_core_position(const struct shard_core *core)
 {
     ASSERT(core->open != NULL);
-    return core->open->position;
-}
-
-void shard_core_consume_record(
-    struct shard_core *core, enum record_type type, struct record_consume *consume)
-{
-    bool is_usage = type == RECORD_DELIVERY && consume->units.plain != 0;
-
-    if (is_usage)
-        close_second(core);
-    struct writer out = is_usage ? shard_core_metered_begin(core, RECORD_SMALL_BYTES_MAX)
-                                 : shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
-    consume->time_ms = core->now_ms;
-    record_consume_encode(&out, type, consume);
-    shard_core_record_end(core, &out, core->now_ms);
-}
-
-uint64_t shard_core_barrier(struct shard_core *core)
-{
-    struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
-
-    record_barrier_encode(
-        &out, BUG(core, format_not_awaited) ? FORMAT_LAST : shard_core_format(core), core->now_ms);
-    shard_core_record_end(core, &out, core->now_ms);
     return core->open->position;
 }
 
@@ -366,6 +370,8 @@ void shard_core_durable(struct shard_core *core, uint64_t raw_bytes)
     core_interest_look_again(core); /* their hints were used up */
 }
 
+/* ---- finding blocks and messages ------------------------------------------------------------- */
+
 struct raw_block *shard_core_block(struct shard_core *core, uint64_t position)
 {
     if (core->open != NULL && core->open->position == position)
@@ -379,6 +385,71 @@ enum status shard_core_unreadable(const struct shard_core *core, uint64_t positi
                ? core->unreadable_status
                : STATUS_AGAIN;
 }
+
+enum status core_find(struct shard_core *core, const struct shard_queue *queue, uint64_t offset,
+    struct message_cursor *cursor)
+{
+    uint32_t from = 0;
+
+    if (cursor->block != NULL)
+        from = cursor->message + 1;
+    cursor->position = u64_max(cursor->position, core->state.trim);
+    while (cursor->position <= queue->last_position) {
+        cursor->block = shard_core_block(core, cursor->position);
+        if (cursor->block == NULL)
+            return STATUS_AGAIN;
+        int64_t found = raw_block_find(cursor->block, from, queue->topic, queue->queue, offset);
+        if (found >= 0) {
+            cursor->message = (uint32_t)found;
+            return STATUS_OK;
+        }
+        from = 0;
+        cursor->position++;
+    }
+    return STATUS_NOT_FOUND;
+}
+
+struct message_cursor core_find_from(const struct shard_queue *queue, uint64_t offset)
+{
+    const struct queue_index_entry *entry = queue_index_find(&queue->index, offset);
+
+    if (entry == NULL)
+        entry = queue_index_first(&queue->index);
+    return (struct message_cursor){ .position = entry == NULL ? 0 : entry->position };
+}
+
+enum status core_find_time(struct shard_core *core, const struct shard_queue *queue,
+    uint64_t time_ms, struct message_walk *walk, uint32_t *scan_left)
+{
+    const struct queue_index_entry *entry = queue_index_find_time(&queue->index, time_ms);
+
+    if (entry == NULL) { /* all that is left is younger */
+        walk->offset = queue->min_offset;
+        return STATUS_OK;
+    }
+    struct message_cursor cursor = { .position = u64_max(entry->position, walk->position) };
+    walk->offset = u64_max(u64_max(queue->min_offset, entry->offset), walk->offset);
+    while (walk->offset < queue->next_offset) {
+        struct record_message message;
+        enum status status = core_find(core, queue, walk->offset, &cursor);
+
+        walk->position = cursor.position;
+        if (status == STATUS_NOT_FOUND) /* the last ones were lost, and given up */
+            break;
+        if (status == STATUS_AGAIN || *scan_left == 0)
+            return STATUS_AGAIN;
+        (*scan_left)--;
+        TRY(record_message_peek(core_find_body(&cursor), &message));
+        walk->offset = message.offset;
+        if (message.store_time_ms >= time_ms)
+            return STATUS_OK;
+        walk->offset++;
+    }
+    walk->offset = queue->next_offset;
+    return STATUS_OK;
+}
+
+/* ---- checkpoints, trims, what metadata deleted ----------------------------------------------- */
 
 bool shard_core_wants_checkpoint(const struct shard_core *core)
 {
@@ -396,24 +467,21 @@ bool shard_core_wants_checkpoint(const struct shard_core *core)
 
 bool shard_core_checkpoint_step(struct shard_core *core)
 {
-    struct record_checkpoint record;
+    struct record record = { .type = RECORD_CHECKPOINT };
     bool is_begin = !core->checkpoint.is_open;
 
     tell_age(core); /* what follows is counted in it */
     if (is_begin) {
         checkpoint_begin(&core->checkpoint, &core->state, 1 + core->next_position,
-            core->limits.checkpoint_part_bytes, &core->part, &core->part_bytes, &record);
+            core->limits.checkpoint_part_bytes, &core->part, &core->part_bytes, &record.checkpoint);
     } else {
-        checkpoint_next(&core->checkpoint, &core->state, &core->part, &core->part_bytes, &record);
+        checkpoint_next(
+            &core->checkpoint, &core->state, &core->part, &core->part_bytes, &record.checkpoint);
     }
-    struct writer out =
-        shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX + record.content.size_bytes +
-                                          record.ids.size_bytes + record.meter.size_bytes);
-    record_checkpoint_encode(&out, &record);
-    shard_core_record_end(core, &out, core->now_ms);
+    (void)shard_core_write(core, &record);
     if (is_begin)
         core->checkpoint_begin = core->open->position;
-    return record.kind == RECORD_CHECKPOINT_END;
+    return record.checkpoint.kind == RECORD_CHECKPOINT_END;
 }
 
 static bool is_known(const struct shard_state *state, struct topic_id topic, struct group_id group)
@@ -431,23 +499,17 @@ static bool is_known(const struct shard_state *state, struct topic_id topic, str
 
 void shard_core_forget(struct shard_core *core, struct topic_id topic, struct group_id group)
 {
-    const struct record_forget forget = { core->now_ms, topic, group };
-
     if (shard_core_format(core) < 6 || !is_known(&core->state, topic, group) ||
         shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
         return;
-    struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
-    record_forget_encode(&out, &forget);
-    shard_core_record_end(core, &out, core->now_ms);
+    (void)shard_core_write(
+        core, &(struct record){ .type = RECORD_FORGET, .forget = { topic, group } });
 }
 
 void shard_core_trim(struct shard_core *core, uint64_t position)
 {
-    struct writer out = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
-    struct record_trim trim = { core->now_ms, position };
-
-    record_trim_encode(&out, &trim);
-    shard_core_record_end(core, &out, core->now_ms);
+    (void)shard_core_write(
+        core, &(struct record){ .type = RECORD_TRIM, .trim_position = position });
     core_interest_look_again(core); /* groups that were at their limit */
 }
 

@@ -10,7 +10,6 @@
 
 #include "compute/shard/core/block_cache.h"
 #include "compute/shard/core/checkpoint.h"
-#include "compute/shard/core/fold.h"
 #include "compute/shard/shard.h"
 
 #define SHARD_PENDING_BYTES_DEFAULT    (32u << 20)
@@ -26,6 +25,8 @@
 /* A block is a page of the journal at least, and a next owner reads them all: few messages a second
  * make a short log that takes long. */
 #define SHARD_BLOCK_LOG_BYTES 4096u
+#define SHARD_SCAN_MAX         2048u      /* messages looked at before the loop gets its turn */
+#define SHARD_ANSWER_BYTES_MAX (8u << 20) /* for the lists of an answer's messages */
 #define SHARD_YOUNG_MS        3600000u
 #define SHARD_UNREADABLE_MS   5000u
 #define SHARD_AHEAD_MS        60000u /* more than that is no drift of clocks */
@@ -122,9 +123,11 @@ bool shard_core_age(struct shard_core *core, bool is_soon);
 /* Messages stored before it are not given any more, whether they were trimmed yet or not. */
 uint64_t shard_core_expired_ms(const struct shard_core *core);
 
-/* Space for a record of at most `size_bytes`; then, when it is written, its end: folds it. */
-struct writer shard_core_record_begin(struct shard_core *core, size_t size_bytes);
-void shard_core_record_end(struct shard_core *core, const struct writer *out, uint64_t time_ms);
+/* Gives the record its time, appends it and folds it. Returns the position of its block. */
+uint64_t shard_core_write(struct shard_core *core, struct record *record);
+/* The same for the MESSAGE of a send, which has its time, a size and a sent_ids_key() already. */
+void shard_core_write_sent(
+    struct shard_core *core, const struct record *record, size_t size_bytes, uint64_t key);
 /* What records may be written. */
 static inline uint32_t shard_core_format(const struct shard_core *core)
 {
@@ -145,8 +148,6 @@ static inline struct record_rules shard_core_metering(const struct shard_core *c
 {
     return shard_core_format(core) >= BILL_FORMAT ? core->rules : (struct record_rules){ 0 };
 }
-/* shard_core_record_begin() for a record of usage: its block gets a METER first. */
-struct writer shard_core_metered_begin(struct shard_core *core, size_t size_bytes);
 /* shard_core_barrier() for a pull that hands these out. */
 uint64_t shard_core_pulled(struct shard_core *core, struct record_units units);
 /* The next records, of at most `size_bytes` together, are in one block if one may be so large. */
@@ -155,8 +156,6 @@ void shard_core_batch(struct shard_core *core, uint64_t size_bytes);
 uint64_t shard_core_position(const struct shard_core *core);
 /* More than what waits for durability allows: OVERLOAD. Small records have a reserve. */
 bool shard_core_is_overloaded(const struct shard_core *core, uint64_t more_bytes, bool is_send);
-void shard_core_consume_record(
-    struct shard_core *core, enum record_type type, struct record_consume *consume);
 /* A record that says nothing: when it is durable, this owner still was one after it. Its block's
  * position. */
 uint64_t shard_core_barrier(struct shard_core *core);
@@ -173,13 +172,46 @@ struct raw_block *shard_core_block(struct shard_core *core, uint64_t position);
  * should. */
 MUST_USE enum status shard_core_unreadable(const struct shard_core *core, uint64_t position);
 
+struct message_cursor {
+    struct raw_block *block; /* borrowed */
+    uint32_t message;        /* index in it */
+    uint64_t position;       /* walk on from here */
+};
+
+/* At the block from which the queue's index says to walk. */
+struct message_cursor core_find_from(const struct shard_queue *queue, uint64_t offset);
+/* The first message of the queue whose offset is >= `offset`, from cursor->position on. NOT_FOUND:
+ * no such message is left; AGAIN: the block at cursor->position is not in memory. */
+MUST_USE enum status core_find(struct shard_core *core, const struct shard_queue *queue,
+    uint64_t offset, struct message_cursor *cursor);
+
+static inline uint64_t core_find_offset(const struct message_cursor *cursor)
+{
+    return cursor->block->messages[cursor->message].offset;
+}
+
+static inline struct bytes core_find_body(const struct message_cursor *cursor)
+{
+    return raw_block_body(cursor->block, cursor->message);
+}
+
+struct message_walk {
+    uint64_t offset, position;
+};
+
+/* Walks on from *walk (zeroes: the beginning) to the first message stored at or after `time_ms`, or
+ * to the queue's end. AGAIN: the block at walk->position is not in memory, or *scan_left messages
+ * were looked at. */
+MUST_USE enum status core_find_time(struct shard_core *core, const struct shard_queue *queue,
+    uint64_t time_ms, struct message_walk *walk, uint32_t *scan_left);
+
 /* Enough log since the newest complete checkpoint, whoever wrote it: a multiple of its size. */
 bool shard_core_wants_checkpoint(const struct shard_core *core);
 /* Writes the next record of a checkpoint: BEGIN, a part, or END (true). */
 bool shard_core_checkpoint_step(struct shard_core *core);
-/* A TRIM record: blocks below `position` are gone. */
 /* Metadata has it no longer. Nothing where nothing is known of it. */
 void shard_core_forget(struct shard_core *core, struct topic_id topic, struct group_id group);
+/* A TRIM record: blocks below `position` are gone. */
 void shard_core_trim(struct shard_core *core, uint64_t position);
 
 /* Earliest time at which an expiry may wake an interest; UINT64_MAX: none. */

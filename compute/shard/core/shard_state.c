@@ -1,4 +1,5 @@
-/* Queues and their groups in sorted arrays of pointers. */
+/* Queues and their groups in sorted arrays of pointers, and the fold that changes them. What the
+ * fold reads is foreign: refused, never asserted. */
 #include "compute/shard/core/shard_state.h"
 
 #include "base/assert.h"
@@ -23,7 +24,7 @@ int shard_state_key_compare(struct state_key a, struct state_key b)
     return 0;
 }
 
-bool shard_state_is_loaded(const struct shard_state *state, struct state_key key)
+static bool is_loaded(const struct shard_state *state, struct state_key key)
 {
     return !state->is_loading ||
            (state->loading_id != 0 && shard_state_key_compare(key, state->loaded) < 0);
@@ -186,7 +187,8 @@ static void forget_group(
         (queue->group_count - i) * sizeof(queue->groups[0]));
 }
 
-void shard_state_forget(struct shard_state *state, struct topic_id topic, struct group_id group)
+/* All queues of the topic; where that is 0, the group in every queue. */
+static void forget(struct shard_state *state, struct topic_id topic, struct group_id group)
 {
     uint32_t kept = 0;
 
@@ -300,4 +302,377 @@ bool shard_state_has_messages(const struct shard_state *state, uint64_t position
             return true;
     }
     return false;
+}
+
+/* ---- the fold behind a gap ------------------------------------------------------------------- */
+
+/* Offsets never fall: messages that were lost keep theirs. */
+static void mend_queue(struct shard_queue *queue, const struct record_message *message)
+{
+    queue->next_offset = u64_max(queue->next_offset, message->offset);
+    if (message->store_time_ms >= queue->last_time_ms)
+        return;
+    queue->last_time_ms = message->store_time_ms; /* the record that set time back is lost */
+    queue_index_set_back(&queue->index, message->store_time_ms);
+}
+
+static const struct record_entry *entry_of(const struct record_consume *delivery, uint64_t offset)
+{
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        if (delivery->entries[i].offset == offset)
+            return &delivery->entries[i];
+    }
+    return NULL;
+}
+
+/* Whom the messages below delivery->next went to may be lost: all that are not known to be done
+ * become visible again with this delivery's. */
+static void mend_group(struct consumption *group, const struct record_consume *delivery)
+{
+    uint64_t first = delivery->next;
+
+    group->queue->next_offset = u64_max(group->queue->next_offset, delivery->next);
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        if (consumption_find(group, delivery->entries[i].offset) == NULL)
+            first = u64_min(first, delivery->entries[i].offset);
+    }
+    if (first < group->next) /* it was set back */
+        consumption_reset(group, u64_min(first, consumption_committed(group)));
+    while (group->next < delivery->next) {
+        const struct record_entry *entry = entry_of(delivery, group->next);
+        uint32_t attempt = entry == NULL ? 1 : entry->attempt;
+
+        if (consumption_add(group, group->next, attempt, delivery->visible_at_ms) != STATUS_OK)
+            return; /* so many are open: from here on they are delivered anew */
+        group->next++;
+    }
+}
+
+/* ---- the fold: a function for each type ------------------------------------------------------ */
+
+/* One more message of its queue. */
+static enum status add_message(
+    struct shard_state *state, const struct record_message *message, uint64_t position)
+{
+    state->time_ms = u64_max(state->time_ms, message->store_time_ms);
+    if (!is_loaded(state, shard_state_key(message->topic, message->queue, (struct group_id){ 0 })))
+        return STATUS_OK;
+    struct shard_queue *queue = shard_state_queue_make(state, message->topic, message->queue);
+    if (state->has_gap)
+        mend_queue(queue, message);
+    if (message->offset != queue->next_offset || message->store_time_ms < queue->last_time_ms ||
+        position < queue->last_position || message->offset >= QUEUE_OFFSET_MAX)
+        return STATUS_CORRUPT;
+    struct queue_index_entry entry = { message->offset, position, message->store_time_ms };
+    if (queue_index_wants(&queue->index, &entry, state->raw_bytes))
+        queue_index_add(&queue->index, state->mem, &entry, state->raw_bytes);
+    if (queue->created_ms == 0)
+        queue->created_ms = u64_max(message->store_time_ms, 1);
+    queue->last_time_ms = message->store_time_ms;
+    queue->last_position = position;
+    queue->next_offset++;
+    return STATUS_OK;
+}
+
+/* `key`: its sent_ids_key(). */
+static enum status add_sent(struct shard_state *state, const struct record_message *message,
+    uint64_t key, uint64_t position)
+{
+    state->message_count++;
+    TRY(add_message(state, message, position));
+    if (meter_has_block(&state->meter, position)) {
+        struct record_units units = { 0 };
+
+        record_units_add(&units, state->meter.rules, message);
+        meter_count(&state->meter, &state->meter.sent, units);
+    }
+    if (message->message_id.size_bytes > 0)
+        sent_ids_add(&state->ids, state->mem,
+            &(struct sent_id){ key, state->time_ms, message->offset, message->queue });
+    return STATUS_OK;
+}
+
+static enum status fold_message(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    return add_sent(state, &record->message, sent_ids_key(&record->message), position);
+}
+
+/* The group's state in a queue, or NULL: it comes with a later part, or it began in a gap and
+ * begins anew with its next receive. Group 0 is the queue itself. */
+static enum status fold_group(struct shard_state *state, struct group_id group,
+    struct topic_id topic, uint32_t queue, bool is_begin, struct consumption **out)
+{
+    *out = NULL;
+    if (group.value == 0)
+        return STATUS_CORRUPT;
+    if (state->has_gap && !is_begin)
+        *out = shard_state_consumption(state, group, topic, queue);
+    else if (is_loaded(state, shard_state_key(topic, queue, group)))
+        *out =
+            shard_state_consumption_make(state, shard_state_queue_make(state, topic, queue), group);
+    return STATUS_OK;
+}
+
+static enum status fold_delivery(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    const struct record_consume *delivery = &record->consume;
+    struct consumption *group;
+
+    state->delivery_count += delivery->count;
+    if (meter_has_block(&state->meter, position))
+        meter_count(&state->meter, &state->meter.delivered, delivery->units);
+    TRY(fold_group(state, delivery->group, delivery->topic, delivery->queue, false, &group));
+    if (group == NULL)
+        return STATUS_OK;
+    if (state->has_gap)
+        mend_group(group, delivery);
+    if (state->has_gap && group->next < delivery->next) {
+        shard_state_schedule(state, group);
+        return STATUS_OK;
+    }
+    if (delivery->next < group->next || delivery->next > group->queue->next_offset)
+        return STATUS_CORRUPT;
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        const struct record_entry *entry = &delivery->entries[i];
+        struct unacked *unacked = consumption_find(group, entry->offset);
+
+        if (entry->offset >= delivery->next)
+            return STATUS_CORRUPT;
+        if (unacked != NULL)
+            consumption_move(group, unacked, entry->attempt, delivery->visible_at_ms);
+        else if (entry->offset >= group->next)
+            TRY(consumption_add(group, entry->offset, entry->attempt, delivery->visible_at_ms));
+        else
+            return STATUS_CORRUPT; /* what is done is not delivered again */
+        unacked = consumption_find(group, entry->offset);
+        consumption_set_client(
+            group, unacked, delivery->client, delivery->renew_until_ms, delivery->receive);
+    }
+    group->next = delivery->next;
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
+static enum status fold_ack(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_consume *ack = &record->consume;
+    struct consumption *group;
+
+    TRY(fold_group(state, ack->group, ack->topic, ack->queue, false, &group));
+    if (group == NULL)
+        return STATUS_OK;
+    for (uint32_t i = 0; i < ack->count; i++)
+        consumption_remove(group, ack->entries[i].offset); /* again: it was acknowledged before */
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
+/* INVISIBLE or RENEW. */
+static enum status fold_invisible(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_consume *change = &record->consume;
+    struct consumption *group;
+
+    TRY(fold_group(state, change->group, change->topic, change->queue, false, &group));
+    if (group == NULL)
+        return STATUS_OK;
+    for (uint32_t i = 0; i < change->count; i++) {
+        struct unacked *unacked = consumption_find(group, change->entries[i].offset);
+
+        if (unacked == NULL || unacked->attempt != change->entries[i].attempt)
+            continue;
+        consumption_move(group, unacked, unacked->attempt, change->visible_at_ms);
+        if (record->type == RECORD_INVISIBLE)
+            consumption_set_client(group, unacked, 0, 0, 0);
+        else
+            consumption_arrived(group, unacked); /* or nobody would have renewed it */
+    }
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
+static enum status fold_offset(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_offset *offset = &record->offset;
+    struct consumption *group;
+
+    TRY(fold_group(state, offset->group, offset->topic, offset->queue, true, &group));
+    if (group == NULL)
+        return STATUS_OK;
+    if (state->has_gap)
+        group->queue->next_offset = u64_max(group->queue->next_offset, offset->offset);
+    if (offset->offset > group->queue->next_offset)
+        return STATUS_CORRUPT;
+    if (offset->is_reset) {
+        consumption_reset(group, offset->offset);
+        shard_state_schedule(state, group);
+        return STATUS_OK;
+    }
+    if (offset->offset < group->next)
+        return state->has_gap ? STATUS_OK : STATUS_CORRUPT;
+    group->next = offset->offset;
+    return STATUS_OK;
+}
+
+/* The source is done, the dead letter is there: at once. */
+static enum status fold_move(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    const struct record_receipt *move = &record->move;
+    struct consumption *group;
+
+    if (record->message.topic.value != topic_dead(move->group).value)
+        return STATUS_CORRUPT;
+    TRY(add_message(state, &record->message, position));
+    TRY(fold_group(state, move->group, move->topic, move->queue, false, &group));
+    if (group == NULL)
+        return STATUS_OK;
+    consumption_remove(group, move->offset);
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
+static enum status fold_nothing(
+    UNUSED struct shard_state *state, UNUSED const struct record *record, UNUSED uint64_t position)
+{
+    return STATUS_OK;
+}
+
+/* Messages keep the store time that they were answered with; searches find them by one that never
+ * falls within a queue. */
+static enum status fold_time(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    state->time_ms = record->time_ms;
+    state->kept_ms = u64_min(state->kept_ms, record->time_ms);
+    state->kept_at_ms = u64_min(state->kept_at_ms, record->time_ms);
+    sent_ids_set_back(&state->ids, record->back_ms);
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        struct shard_queue *queue = state->queues[i];
+
+        queue->created_ms = u64_min(queue->created_ms, record->time_ms);
+        queue->last_time_ms = u64_min(queue->last_time_ms, record->time_ms);
+        queue_index_set_back(&queue->index, record->time_ms);
+        for (uint32_t j = 0; j < queue->group_count; j++) {
+            consumption_set_back(queue->groups[j], record->back_ms);
+            shard_state_schedule(state, queue->groups[j]);
+        }
+    }
+    return STATUS_OK;
+}
+
+static enum status fold_age(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    state->kept_ms = record->kept_ms;
+    state->kept_at_ms = record->time_ms;
+    return STATUS_OK;
+}
+
+/* While a checkpoint is loaded: its parts behind this record do not have it either. */
+static enum status fold_forget(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    forget(state, record->forget.topic, record->forget.group);
+    return STATUS_OK;
+}
+
+/* Other counts than the fold's are told, and stop nothing. They are expected behind a gap, and
+ * before the checkpoint that is waited for. */
+static enum status fold_meter(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    if (!meter_fold(&state->meter, state->mem, &record->meter, record->time_ms, position) &&
+        !state->has_gap && !(state->is_loading && state->loading_id == 0))
+        state->meter.mismatch_count++;
+    return STATUS_OK;
+}
+
+static void trim_queue(struct shard_state *state, struct shard_queue *queue, uint64_t position)
+{
+    uint64_t min_offset = queue->min_offset;
+
+    if (!is_loaded(state, shard_state_key(queue->topic, queue->queue, (struct group_id){ 0 })))
+        return;
+    queue_index_trim(&queue->index, position);
+    if (queue->next_offset > 0 && queue->last_position < position) {
+        queue_index_deinit(&queue->index, state->mem);
+        min_offset = queue->next_offset;
+    } else if (queue->index.count > 0) {
+        min_offset = queue_index_first(&queue->index)->offset;
+    }
+    queue->min_offset = u64_max(queue->min_offset, min_offset);
+    for (uint32_t i = 0; i < queue->group_count; i++) {
+        struct consumption *group = queue->groups[i];
+
+        if (!is_loaded(state, shard_state_key(queue->topic, queue->queue, group->group)))
+            return;
+        consumption_trim(group, queue->min_offset);
+        shard_state_schedule(state, group);
+    }
+}
+
+static enum status fold_trim(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    if (record->trim_position > position)
+        return STATUS_CORRUPT; /* what is to come was not there to be trimmed */
+    state->trim = u64_max(state->trim, record->trim_position);
+    for (uint32_t i = 0; i < state->queue_count; i++)
+        trim_queue(state, state->queues[i], record->trim_position);
+    return STATUS_OK;
+}
+
+static enum status fold_checkpoint(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    return checkpoint_fold(state, &record->checkpoint, position);
+}
+
+typedef enum status (*fold_fn)(
+    struct shard_state *state, const struct record *record, uint64_t position);
+
+static const fold_fn folds[] = {
+#define RECORD(number, NAME, codec, fold, ...) [number] = fold_##fold,
+#include "net/proto/record.def"
+#undef RECORD
+};
+
+static enum status fold_records(
+    struct shard_state *state, struct reader in, uint32_t record_count, uint64_t position)
+{
+    struct record_frame frame;
+    struct record record;
+    uint32_t count = 0;
+
+    for (; reader_left(&in) > 0; count++) {
+        TRY(record_next(&in, &frame));
+        TRY(record_decode(&frame, &record));
+        state->time_ms = u64_max(state->time_ms, record.time_ms);
+        TRY(folds[record.type](state, &record, position));
+        state->raw_bytes += frame.size_bytes;
+    }
+    return count == record_count ? STATUS_OK : STATUS_CORRUPT;
+}
+
+enum status shard_state_fold(
+    struct shard_state *state, struct bytes raw, uint32_t record_count, uint64_t position)
+{
+    enum status status = fold_records(state, (struct reader){ raw }, record_count, position);
+
+    return status == STATUS_INVALID ? STATUS_CORRUPT : status;
+}
+
+enum status shard_state_fold_sent(struct shard_state *state, const struct record_message *message,
+    uint64_t key, size_t size_bytes, uint64_t position)
+{
+    ASSERT_SLOW(key == sent_ids_key(message));
+    TRY(add_sent(state, message, key, position));
+    state->raw_bytes += size_bytes;
+    return STATUS_OK;
 }

@@ -1,5 +1,7 @@
 /* Core. What a shard's log says up to some record: queues, and per queue the groups that consume
- * it. The fold is its only writer; an owner that is deposed throws it away.
+ * it. Its only writer is the fold, which applies records one by one, in log order. The fold reads
+ * no clock, no limit, no configuration: what was decided is in the record. Recovery, hand-over, a
+ * bill and "the state at position P" are the fold over a log. A deposed owner throws it away.
  *
  * Objects have keys (topic, queue, group), group 0 for the queue itself, and one order. A
  * checkpoint writes them in that order in parts, between normal records. While it is loaded,
@@ -47,7 +49,6 @@ struct shard_state {
     uint64_t delivery_count;
     uint32_t queue_count;
     struct shard_queue **queues; /* owned, by (topic, queue) */
-    uint64_t sent_key; /* of the message that is appended now, from who looked for it; 0: none */
     struct sent_ids ids;
     struct meter meter;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
@@ -83,6 +84,15 @@ struct shard_state {
 void shard_state_init(struct shard_state *state, struct mem *mem, bool from_checkpoint);
 void shard_state_deinit(struct shard_state *state);
 
+/* Folds `record_count` records that lie in block `position`. VERSION: unknown type or version;
+ * CORRUPT: they cannot follow what was folded before. After a failure the state is unusable. */
+MUST_USE enum status shard_state_fold(
+    struct shard_state *state, struct bytes raw, uint32_t record_count, uint64_t position);
+/* The same for a MESSAGE record of `size_bytes` that its author has at hand, with its
+ * sent_ids_key(): it is neither read nor hashed again. */
+MUST_USE enum status shard_state_fold_sent(struct shard_state *state,
+    const struct record_message *message, uint64_t key, size_t size_bytes, uint64_t position);
+
 struct shard_queue *shard_state_queue(
     const struct shard_state *state, struct topic_id topic, uint32_t queue);
 struct consumption *shard_state_consumption(
@@ -95,8 +105,6 @@ struct shard_queue *shard_state_queue_make(
     struct shard_state *state, struct topic_id topic, uint32_t queue);
 struct consumption *shard_state_consumption_make(
     struct shard_state *state, struct shard_queue *queue, struct group_id group);
-/* All queues of the topic; where that is 0, the group in every queue. */
-void shard_state_forget(struct shard_state *state, struct topic_id topic, struct group_id group);
 /* After a change of its deliveries: keeps `due` right. */
 void shard_state_schedule(struct shard_state *state, struct consumption *consumption);
 
@@ -113,7 +121,6 @@ bool shard_state_has_messages(const struct shard_state *state, uint64_t position
 
 struct state_key shard_state_key(struct topic_id topic, uint32_t queue, struct group_id group);
 int shard_state_key_compare(struct state_key a, struct state_key b);
-bool shard_state_is_loaded(const struct shard_state *state, struct state_key key);
 
 /* Of all objects and counters, in key order: equal for equal logs. */
 uint64_t shard_state_hash(const struct shard_state *state);

@@ -3,7 +3,7 @@
  * checkpoint loads, and what is loaded equals it. */
 #include "base/assert.h"
 #include "compute/shard/core/checkpoint.h"
-#include "compute/shard/core/fold.h"
+#include "compute/shard/core/shard_state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
@@ -20,12 +20,8 @@ static uint32_t count_records(struct bytes raw)
 
 static void apply(struct shard_state *state, struct bytes record, uint64_t position)
 {
-    struct reader in = { record };
-    struct record_frame frame;
+    enum status status = shard_state_fold(state, record, 1, position);
 
-    enum status status = record_next(&in, &frame);
-    ASSERT(status == STATUS_OK);
-    status = fold_apply(state, &frame, position);
     ASSERT(status == STATUS_OK);
 }
 
@@ -45,7 +41,7 @@ static void go_on(struct shard_state *state, struct mem *mem, uint64_t position)
         uint8_t *buffer = (uint8_t *)mem_alloc(mem, space);
         struct writer out = writer_make(buffer, space);
 
-        record_checkpoint_encode(&out, &record);
+        record_encode(&out, &(struct record){ .type = RECORD_CHECKPOINT, .checkpoint = record });
         ASSERT(!out.failed);
         apply(state, writer_slice(&out), position);
         apply(&loaded, writer_slice(&out), position);
@@ -85,7 +81,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
             want = reader_left(&in);
         if (reader_bytes(&in, want, &raw) != STATUS_OK)
             break;
-        status = fold_block(&state, raw, count_records(raw), position++);
+        status = shard_state_fold(&state, raw, count_records(raw), position++);
     }
     state.has_gap = false;
     if (status == STATUS_OK && !state.is_loading)

@@ -6,7 +6,7 @@
 #include "base/checksum.h"
 #include "compute/shard/log/block_pack.h"
 #include "compute/shard/core/checkpoint.h"
-#include "compute/shard/core/fold.h"
+#include "compute/shard/core/shard_state.h"
 #include "compute/shard/core/raw_block.h"
 
 #define INPUT_BYTES_MAX 65536
@@ -43,7 +43,7 @@ static void fold(struct mem *mem, struct bytes raw, uint32_t record_count, bool 
     struct shard_state state;
 
     shard_state_init(&state, mem, from_checkpoint);
-    enum status status = fold_block(&state, raw, record_count, 7);
+    enum status status = shard_state_fold(&state, raw, record_count, 7);
     ASSERT(status == STATUS_OK || status == STATUS_CORRUPT || status == STATUS_VERSION ||
            status == STATUS_INVALID || status == STATUS_TOO_LARGE);
     (void)shard_state_hash(&state);

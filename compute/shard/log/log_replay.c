@@ -64,7 +64,7 @@ static void state_reset(struct log_replay *op, bool from_checkpoint)
 
 static enum status fold_raw(struct log_replay *op, const struct raw_block *block)
 {
-    return fold_block(&op->core->state, bytes_make(block->raw, block->raw_bytes),
+    return shard_state_fold(&op->core->state, bytes_make(block->raw, block->raw_bytes),
         block->record_count, op->position);
 }
 

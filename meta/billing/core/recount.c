@@ -6,28 +6,26 @@
 static enum status count_record(
     const struct record_frame *frame, struct record_rules *rules, struct recount_block *block)
 {
+    struct record record;
+
     if (frame->type == RECORD_METER) {
-        struct record_meter meter;
-
-        TRY(record_meter_decode(frame->body, &meter));
+        TRY(record_decode(frame, &record));
         if (rules->unit_bytes == 0)
-            block->second = meter.time_ms / 1000;
-        *rules = meter.rules;
-        block->delivered += meter.pulled.plain;
-        block->load += meter.pulled.weighted;
+            block->second = record.time_ms / 1000;
+        *rules = record.meter.rules;
+        block->delivered += record.meter.pulled.plain;
+        block->load += record.meter.pulled.weighted;
     } else if (frame->type == RECORD_MESSAGE && rules->unit_bytes != 0) {
-        struct record_message message;
+        const struct capacity capacity = { .advanced_weight = rules->advanced_weight };
 
-        TRY(record_message_peek(frame->body, &message));
-        uint64_t units = capacity_units(rules->unit_bytes, message.body.size_bytes);
+        TRY(record_decode(frame, &record));
+        uint64_t units = capacity_units(rules->unit_bytes, record.message.body.size_bytes);
         block->sent += units;
-        block->load += units * record_weight(*rules, message.message_type);
+        block->load += units * capacity_weight(&capacity, record.message.message_type);
     } else if (frame->type == RECORD_DELIVERY && rules->unit_bytes != 0) {
-        struct record_consume delivery;
-
-        TRY(record_consume_decode(frame, &delivery));
-        block->delivered += delivery.units.plain;
-        block->load += delivery.units.weighted;
+        TRY(record_decode(frame, &record));
+        block->delivered += record.consume.units.plain;
+        block->load += record.consume.units.weighted;
     }
     return STATUS_OK;
 }

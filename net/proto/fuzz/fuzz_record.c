@@ -37,22 +37,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     mem_init(&mem, 0);
     arena_init(&arena, &mem, 1u << 20);
     while (record_next(&in, &frame) == STATUS_OK) {
-        struct record_consume consume;
-        struct record_offset offset;
-        struct record_trim trim;
-        struct record_checkpoint checkpoint;
-
-        struct record_move move;
-        uint64_t time_ms;
+        struct record record;
         struct bytes body;
 
-        (void)!record_consume_decode(&frame, &consume);
-        (void)!record_offset_decode(&frame, &offset);
-        (void)!record_move_decode(frame.body, &move);
-        (void)!record_barrier_decode(frame.body, &time_ms);
-        (void)!record_trim_decode(frame.body, &trim);
-        (void)!record_checkpoint_decode(&frame, &checkpoint);
-        if (record_move_message(&frame, &body) == STATUS_OK)
+        (void)!record_decode(&frame, &record);
+        if (record_message_body(&frame, &body) == STATUS_OK)
             try_message(body, &arena);
         arena_reset(&arena);
     }

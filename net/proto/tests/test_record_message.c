@@ -33,9 +33,9 @@ static struct record_message full(void)
         .body = BYTES_LITERAL("body") };
 }
 
-static struct bytes encode(uint8_t *out, size_t fixture, const struct record_message *message)
+static struct bytes encode(uint8_t *out, size_t size_bytes, const struct record_message *message)
 {
-    struct writer writer = writer_make(out, fixture);
+    struct writer writer = writer_make(out, size_bytes);
 
     record_message_encode(&writer, message);
     cr_assert(!writer.failed);

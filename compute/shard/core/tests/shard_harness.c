@@ -120,7 +120,7 @@ void harness_take_over(struct harness *harness)
     shard_state_deinit(&harness->core.state);
     shard_state_init(&harness->core.state, &harness->mem, from_checkpoint);
     for (uint64_t i = from_checkpoint ? harness->checkpoint - 1 : 0; i < harness->block_count; i++)
-        cr_assert_eq(fold_block(&harness->core.state,
+        cr_assert_eq(shard_state_fold(&harness->core.state,
                          bytes_make(harness->blocks[i].raw, harness->blocks[i].raw_bytes),
                          harness->blocks[i].record_count, i),
             STATUS_OK);
@@ -135,8 +135,8 @@ uint64_t harness_replay(struct harness *harness, uint64_t from, bool from_checkp
     for (uint64_t i = from; i < harness->block_count; i++) {
         const struct harness_block *block = &harness->blocks[i];
 
-        cr_assert_eq(
-            fold_block(&state, bytes_make(block->raw, block->raw_bytes), block->record_count, i),
+        cr_assert_eq(shard_state_fold(
+                         &state, bytes_make(block->raw, block->raw_bytes), block->record_count, i),
             STATUS_OK);
     }
     cr_assert(!state.is_loading);

@@ -2,9 +2,8 @@
  * what the cache lost is loaded from there, as a storage node would. */
 #pragma once
 
-#include "compute/shard/core/core_ack.h"
+#include "compute/shard/core/core_consume.h"
 #include "compute/shard/core/core_interest.h"
-#include "compute/shard/core/core_receive.h"
 #include "compute/shard/core/core_send.h"
 
 #define HARNESS_BLOCKS_MAX 65536u

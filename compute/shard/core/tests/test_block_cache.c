@@ -8,11 +8,10 @@
 static struct raw_block *block_of(struct mem *mem, uint64_t position, size_t size_bytes)
 {
     struct raw_block *block = raw_block_create(mem, position, 0);
-    struct record_trim trim = { 1, position };
-    struct writer out = raw_block_begin(block, size_bytes);
 
-    record_trim_encode(&out, &trim);
-    (void)raw_block_end(block, &out, 1);
+    (void)raw_block_add(block,
+        &(struct record){ .type = RECORD_TRIM, .time_ms = 1, .trim_position = position },
+        size_bytes);
     return block;
 }
 

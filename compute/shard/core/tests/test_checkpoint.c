@@ -74,8 +74,8 @@ Test(checkpoint, an_unfinished_one_leaves_the_state_loading)
     shard_state_init(&state, &harness.mem, true);
     for (uint64_t i = from; i < harness.block_count; i++) {
         const struct harness_block *block = &harness.blocks[i];
-        cr_assert_eq(
-            fold_block(&state, bytes_make(block->raw, block->raw_bytes), block->record_count, i),
+        cr_assert_eq(shard_state_fold(
+                         &state, bytes_make(block->raw, block->raw_bytes), block->record_count, i),
             STATUS_OK);
     }
     cr_expect(state.is_loading);
@@ -185,12 +185,12 @@ static enum status fold_bent(struct mem *mem, const struct bent_part *bent)
     struct record_message next = {
         .topic = { 7 }, .queue = (uint32_t)bent->queue, .offset = 5, .store_time_ms = 50
     };
-    record_checkpoint_encode(&out, &begin);
-    record_checkpoint_encode(&out, &first);
-    record_checkpoint_encode(&out, &part);
+    record_encode(&out, &(struct record){ .type = RECORD_CHECKPOINT, .checkpoint = begin });
+    record_encode(&out, &(struct record){ .type = RECORD_CHECKPOINT, .checkpoint = first });
+    record_encode(&out, &(struct record){ .type = RECORD_CHECKPOINT, .checkpoint = part });
     record_message_encode(&out, &next);
     shard_state_init(&state, mem, true);
-    enum status status = fold_block(&state, writer_slice(&out), 4, 20);
+    enum status status = shard_state_fold(&state, writer_slice(&out), 4, 20);
     shard_state_deinit(&state);
     return status;
 }

@@ -3,7 +3,7 @@
  * client may give a message up before. Method: one group with three attempts, receives and time. */
 #include <criterion/criterion.h>
 
-#include "compute/shard/core/core_dead.h"
+#include "compute/shard/core/core_consume.h"
 #include "compute/shard/core/core_read.h"
 #include "compute/shard/core/tests/shard_harness.h"
 

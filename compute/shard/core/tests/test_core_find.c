@@ -2,7 +2,7 @@
  * at the queue's last block. Method: two queues in alternating blocks, with and without memory. */
 #include <criterion/criterion.h>
 
-#include "compute/shard/core/core_find.h"
+#include "compute/shard/core/shard_core.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define TOPIC 7

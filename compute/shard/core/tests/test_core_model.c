@@ -377,8 +377,8 @@ static void check_gap(struct model *model, uint64_t from, bool from_checkpoint)
             state.has_gap = true;
             continue;
         }
-        cr_assert_eq(
-            fold_block(&state, bytes_make(block->raw, block->raw_bytes), block->record_count, i),
+        cr_assert_eq(shard_state_fold(
+                         &state, bytes_make(block->raw, block->raw_bytes), block->record_count, i),
             STATUS_OK, "block %llu without [%llu, %llu)", (unsigned long long)i,
             (unsigned long long)first, (unsigned long long)end);
     }

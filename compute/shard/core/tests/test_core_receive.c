@@ -471,7 +471,6 @@ Test(core_receive, a_pause_is_no_age_for_later_owners)
     const uint64_t second_ns = 1000000000ull, day_ms = 86400000ull;
     struct shard_limits limits = { 0 };
     struct harness harness;
-    struct record_age age;
 
     harness_init(&harness, &limits);
     harness.core.format = &format;
@@ -496,12 +495,12 @@ Test(core_receive, a_pause_is_no_age_for_later_owners)
         }
         harness_flush(&harness);
     }
-    age = (struct record_age){ harness.core.state.kept_at_ms, harness.core.state.kept_ms };
+    uint64_t kept_at_ms = harness.core.state.kept_at_ms, kept_ms = harness.core.state.kept_ms;
     shard_core_keep(&harness.core, 20 * day_ms * 1000000u);
     cr_expect_eq(harness.core.kept_ms, harness.core.now_ms);
     (void)harness_send(&harness, 7, 0, "last", NULL);
-    cr_expect_eq(harness.core.state.kept_ms, age.kept_ms);
-    cr_expect_eq(harness.core.state.kept_at_ms, age.time_ms);
+    cr_expect_eq(harness.core.state.kept_ms, kept_ms);
+    cr_expect_eq(harness.core.state.kept_at_ms, kept_at_ms);
     harness_deinit(&harness);
 }
 

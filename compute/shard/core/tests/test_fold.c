@@ -3,17 +3,13 @@
  * Method: a short good log, then one record by table. */
 #include <criterion/criterion.h>
 
-#include "compute/shard/core/fold.h"
+#include "compute/shard/core/shard_state.h"
 
 #define TOPIC 7
 
 static enum status apply(struct shard_state *state, const struct writer *out, uint64_t position)
 {
-    struct reader in = { writer_slice(out) };
-    struct record_frame frame;
-
-    TRY(record_next(&in, &frame));
-    return fold_apply(state, &frame, position);
+    return shard_state_fold(state, writer_slice(out), 1, position);
 }
 
 static enum status message(
@@ -34,15 +30,14 @@ static enum status consume(struct shard_state *state, enum record_type type, uin
 {
     uint8_t buffer[256];
     struct writer out = writer_make(buffer, sizeof(buffer));
-    struct record_consume record = { .time_ms = 10,
-        .group = { 3 },
+    struct record_consume record = { .group = { 3 },
         .topic = { TOPIC },
         .next = next,
         .visible_at_ms = 1000,
         .count = 1,
         .entries = { { offset, attempt } } };
 
-    record_consume_encode(&out, type, &record);
+    record_encode(&out, &(struct record){ .type = type, .time_ms = 10, .consume = record });
     return apply(state, &out, 1);
 }
 
@@ -50,9 +45,9 @@ static enum status offset_record(struct shard_state *state, uint64_t offset)
 {
     uint8_t buffer[256];
     struct writer out = writer_make(buffer, sizeof(buffer));
-    struct record_offset record = { 10, { 3 }, { TOPIC }, 0, offset, false };
+    struct record_offset record = { { 3 }, { TOPIC }, 0, offset, false };
 
-    record_offset_encode(&out, &record);
+    record_encode(&out, &(struct record){ .type = RECORD_OFFSET, .time_ms = 10, .offset = record });
     return apply(state, &out, 1);
 }
 
@@ -60,9 +55,9 @@ static enum status trim(struct shard_state *state, uint64_t to, uint64_t positio
 {
     uint8_t buffer[256];
     struct writer out = writer_make(buffer, sizeof(buffer));
-    struct record_trim record = { 10, to };
 
-    record_trim_encode(&out, &record);
+    record_encode(
+        &out, &(struct record){ .type = RECORD_TRIM, .time_ms = 10, .trim_position = to });
     return apply(state, &out, position);
 }
 
@@ -73,7 +68,7 @@ static enum status checkpoint(struct shard_state *state, uint8_t kind, uint64_t 
     struct writer out = writer_make(buffer, sizeof(buffer));
     struct record_checkpoint record = { .kind = kind, .id = id, .trim = to, .part_count = 1 };
 
-    record_checkpoint_encode(&out, &record);
+    record_encode(&out, &(struct record){ .type = RECORD_CHECKPOINT, .checkpoint = record });
     return apply(state, &out, 5);
 }
 
@@ -128,7 +123,7 @@ Test(fold, what_cannot_follow_is_corrupt)
             break;
         case 8: { /* a record of a later version */
             uint8_t bytes[] = { 1, 0, 0, 0, RECORD_TRIM, 9, 0, 0, 0 };
-            status = fold_block(&state, bytes_make(bytes, sizeof(bytes)), 1, 5);
+            status = shard_state_fold(&state, bytes_make(bytes, sizeof(bytes)), 1, 5);
             break;
         }
         case 9: /* what does not exist yet is trimmed */
@@ -159,11 +154,12 @@ Test(fold, what_cannot_follow_is_corrupt)
             status = message(&state, QUEUE_OFFSET_MAX, 6, 1);
             break;
         case 17: { /* a group with the number of the queue itself */
-            struct record_offset record = { 10, { 0 }, { TOPIC }, 0, 0, false };
+            struct record_offset record = { { 0 }, { TOPIC }, 0, 0, false };
             uint8_t buffer[64];
             struct writer out = writer_make(buffer, sizeof(buffer));
 
-            record_offset_encode(&out, &record);
+            record_encode(
+                &out, &(struct record){ .type = RECORD_OFFSET, .time_ms = 10, .offset = record });
             status = apply(&state, &out, 1);
             break;
         }
@@ -205,21 +201,20 @@ Test(fold, a_block_is_whole_or_corrupt)
 {
     uint8_t buffer[256];
     struct writer out = writer_make(buffer, sizeof(buffer));
-    struct record_trim trim = { 1, 2 };
     struct mem mem;
     struct shard_state state;
 
     mem_init(&mem, 0);
-    record_trim_encode(&out, &trim);
+    record_encode(&out, &(struct record){ .type = RECORD_TRIM, .time_ms = 1, .trim_position = 2 });
     for (uint32_t count = 0; count < 3; count++) {
         shard_state_init(&state, &mem, false);
-        cr_expect_eq(fold_block(&state, writer_slice(&out), count, 5),
+        cr_expect_eq(shard_state_fold(&state, writer_slice(&out), count, 5),
             count == 1 ? STATUS_OK : STATUS_CORRUPT);
         shard_state_deinit(&state);
     }
     for (size_t cut = 1; cut < out.used_bytes; cut++) {
         shard_state_init(&state, &mem, false);
-        cr_expect_eq(fold_block(&state, bytes_make(buffer, cut), 1, 5), STATUS_CORRUPT);
+        cr_expect_eq(shard_state_fold(&state, bytes_make(buffer, cut), 1, 5), STATUS_CORRUPT);
         shard_state_deinit(&state);
     }
     mem_deinit(&mem);

@@ -208,10 +208,9 @@ static void fold_seconds(struct meter *own, uint64_t first, uint64_t end)
 {
     for (uint64_t second = first; second < end; second++) {
         uint32_t units = second == first ? 9 : 1;
-        struct record_meter record = { second * 1000, { 4096, 5 }, 0, own->delivered,
-            { units, units } };
+        struct record_meter record = { { 4096, 5 }, 0, own->delivered, { units, units } };
 
-        cr_assert(meter_fold(own, &harness.mem, &record, own->block));
+        cr_assert(meter_fold(own, &harness.mem, &record, second * 1000, own->block));
     }
 }
 

@@ -11,10 +11,11 @@ static void put(struct raw_block *block, uint64_t topic, uint32_t queue, uint64_
         .offset = offset,
         .store_time_ms = 100 + offset,
         .body = BYTES_LITERAL("0123456789") };
-    struct writer out = raw_block_begin(block, record_message_bytes(&message));
+    const struct record record = {
+        .type = RECORD_MESSAGE, .time_ms = message.store_time_ms, .message = message
+    };
 
-    record_message_encode(&out, &message);
-    (void)raw_block_end(block, &out, message.store_time_ms);
+    (void)raw_block_add(block, &record, record_message_bytes(&message));
 }
 
 static struct raw_block *make(struct mem *mem)

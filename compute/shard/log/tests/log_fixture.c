@@ -62,10 +62,10 @@ static void block_make(
 {
     uint8_t raw[64];
     struct writer out = writer_make(raw, sizeof(raw));
-    struct record_trim trim = { 1, index };
     struct block_pack pack = { .mem = fixture->env->mem };
 
-    record_trim_encode(&out, &trim);
+    record_encode(
+        &out, &(struct record){ .type = RECORD_TRIM, .time_ms = 1, .trim_position = index });
     pack.compress = block_pack_take(&fixture->link->pool);
     pack.raw = writer_slice(&out);
     block_pack_run(&pack);

@@ -19,9 +19,11 @@ Test(recount, blocks_and_peaks)
     struct mem mem;
 
     record_message_encode(&out, &message);
-    record_meter_encode(&out, &(struct record_meter){ 10999, { 16, 5 }, 1000, 1000, { 3, 4 } });
+    record_encode(&out,
+        &(struct record){
+            .type = RECORD_METER, .time_ms = 10999, .meter = { { 16, 5 }, 1000, 1000, { 3, 4 } } });
     record_message_encode(&out, &message);
-    record_consume_encode(&out, RECORD_DELIVERY, &(struct record_consume){ .units = { 2, 10 } });
+    record_encode(&out, &(struct record){ .type = RECORD_DELIVERY, .consume.units = { 2, 10 } });
     cr_assert_eq(recount_block(bytes_make(raw, out.used_bytes - 1), &block), STATUS_INVALID);
     cr_assert_eq(recount_block(writer_slice(&out), &block), STATUS_OK);
     cr_assert(block.second == 10 && block.sent == 2 && block.delivered == 5 && block.load == 24);

@@ -1,15 +1,24 @@
-/* Core. A receive: what is visible to a group now, in all queues of a topic that this shard has.
+/* Core. What a group does with messages: it receives them, and each delivery ends with an
+ * acknowledgement, with its invisible time, or as a dead letter.
+ *
+ * A receive takes what is visible to a group now, in all queues of a topic that this shard has.
  * Deliveries whose time ran out first, then fresh messages; each taken message is in a DELIVERY
  * record before anybody can see it, so the next receive does not take it again. A message that is
  * in no memory is loaded first: AGAIN with its position, and the same call again. If something else
  * can be taken meanwhile it is; the next receive of the group then begins with what was passed
  * over, so that traffic does not keep old messages away. A queue that cannot be read does not stop
- * the others. What was delivered as often as it may becomes a dead letter instead. */
+ * the others.
+ *
+ * What was delivered as often as it may, or is given up, becomes one of the group's dead letters: a
+ * message of the queue `dead_queue` of topic_dead(group), in the same shard, by one record, so it
+ * is in one place at any time and never lost. Its bytes, id, tag, keys and properties stay, where
+ * it came from is told with it, attempts count from the start. */
 #pragma once
 
 #include "compute/shard/core/shard_core.h"
 
 #define RECEIVE_NO_POSITION UINT64_MAX
+#define CORE_DEAD_LATER_MS  10000u /* while there is no space for messages */
 
 struct receive_taken {
     struct raw_block *block; /* a reference */
@@ -33,7 +42,7 @@ struct receive_work {
      * call. */
     bool has_walk;
     uint32_t walk_queue;
-    uint64_t walk_offset, walk_position;
+    struct message_walk walk;
     uint64_t visible_at_ms; /* of what it takes, the earliest */
     uint64_t renew_until_ms;
     bool has_more;       /* due deliveries that were not looked at */
@@ -67,3 +76,12 @@ void core_receive_unreadable(struct shard_core *core, uint64_t position, enum st
 MUST_USE enum status core_receive_answer(struct receive_work *work);
 /* Nobody waits for what was taken: visible again in SHARD_CANCEL_MS. */
 void core_receive_give_back(struct shard_core *core, struct receive_work *work);
+
+/* OK: a record was written (also if it was acknowledged before: what answers it is this owner's
+ * append, not its memory); wait.position is set. EXPIRED, NOT_FOUND, OVERLOAD: nothing happened. */
+MUST_USE enum status core_ack(struct shard_core *core, struct shard_ack *op);
+/* As core_ack(); EXPIRED also if it was acknowledged. */
+MUST_USE enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *op);
+/* A client gave a message up. AGAIN: op->position has to be loaded first. Else as the one before,
+ * and FULL, CORRUPT, UNAVAILABLE. */
+MUST_USE enum status core_dead(struct shard_core *core, struct shard_dead *op);

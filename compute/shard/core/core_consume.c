@@ -1,20 +1,163 @@
-/* Looks, takes, and writes one DELIVERY record per queue and pass; see core_receive.h. */
-#include "compute/shard/core/core_receive.h"
+/* The life of a delivery; see core_consume.h. First what ends or changes one, by its receipt. Then
+ * the receive: it looks, takes, and writes one DELIVERY record per queue and pass. */
+#include "compute/shard/core/core_consume.h"
 
 #include "base/assert.h"
-#include "compute/shard/core/core_dead.h"
 #include "compute/shard/core/core_interest.h"
 #include "compute/shard/core/retry.h"
 
-#define SCAN_MESSAGES_MAX     2048u /* looked at in one call; then the loop gets its turn */
-#define BURY_MAX              32u   /* dead letters in one call */
+#define BURY_MAX              32u        /* dead letters in one call */
+#define DEAD_ARENA_BYTES_MAX  (1u << 20) /* keys' and properties' slices */
 #define RECEIVE_BYTES_DEFAULT BODY_BYTES_MAX
-#define ARENA_BYTES_MAX       (8u << 20)
+
+/* ---- acknowledgements and invisible times ---------------------------------------------------- */
+
+/* OK: it is live, and a record may say what becomes of it. `if_done`: the answer for one that was
+ * acknowledged. */
+static enum status delivery_check(
+    const struct shard_core *core, const struct record_receipt *delivery, enum status if_done)
+{
+    const struct consumption *group =
+        shard_state_consumption(&core->state, delivery->group, delivery->topic, delivery->queue);
+
+    if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
+        return STATUS_OVERLOAD;
+    if (group == NULL || delivery->offset >= group->next || delivery->attempt == 0)
+        return STATUS_NOT_FOUND;
+    const struct unacked *unacked = consumption_find(group, delivery->offset);
+    if (unacked == NULL)
+        return if_done;
+    if (delivery->attempt > unacked->attempt)
+        return STATUS_NOT_FOUND;
+    bool is_over = delivery->attempt < unacked->attempt || unacked->by_time.key <= core->now_ms;
+    return is_over ? STATUS_EXPIRED : STATUS_OK;
+}
+
+/* An ACK or an INVISIBLE; returns the position of its block. */
+static uint64_t delivery_write(struct shard_core *core, enum record_type type,
+    const struct record_receipt *delivery, uint64_t visible_at_ms)
+{
+    struct record record = { .type = type,
+        .consume = { .group = delivery->group,
+            .topic = delivery->topic,
+            .queue = delivery->queue,
+            .visible_at_ms = visible_at_ms,
+            .count = 1,
+            .entries = { { delivery->offset, delivery->attempt } } } };
+
+    return shard_core_write(core, &record);
+}
+
+enum status core_ack(struct shard_core *core, struct shard_ack *op)
+{
+    const struct record_receipt delivery = { op->group, op->topic, op->queue, op->offset,
+        op->attempt };
+
+    TRY(delivery_check(core, &delivery, STATUS_OK));
+    op->head.wait.position = delivery_write(core, RECORD_ACK, &delivery, 0);
+    core->ack_count++;
+    if (core->interest_count > 0)
+        core_interest_on_ack(core, op->topic, op->group, op->queue);
+    return STATUS_OK;
+}
+
+enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *op)
+{
+    const struct record_receipt delivery = { op->group, op->topic, op->queue, op->offset,
+        op->attempt };
+
+    TRY(delivery_check(core, &delivery, STATUS_EXPIRED));
+    op->invisible_until_ms = core->now_ms + op->invisible_ms;
+    op->head.wait.position =
+        delivery_write(core, RECORD_INVISIBLE, &delivery, op->invisible_until_ms);
+    return STATUS_OK;
+}
+
+/* ---- dead letters ---------------------------------------------------------------------------- */
+
+/* `record` has the message as it was sent. */
+static enum status dead_write(struct shard_core *core, const struct record_receipt *delivery,
+    const struct shard_retry *retry, struct record *record)
+{
+    struct record_message *message = &record->message;
+    size_t size_bytes = record_bytes(record);
+
+    if (size_bytes > BLOCK_RAW_BYTES_MAX)
+        return STATUS_CORRUPT; /* no send takes such a message */
+    if (shard_core_is_overloaded(core, size_bytes, false))
+        return STATUS_OVERLOAD;
+    if (!message->has_origin_topic)
+        message->origin_topic = retry->topic_name;
+    message->has_origin_topic = true;
+    message->topic = topic_dead(delivery->group);
+    message->queue = retry->dead_queue;
+    const struct shard_queue *dead =
+        shard_state_queue(&core->state, message->topic, message->queue);
+    message->offset = dead == NULL ? 0 : dead->next_offset;
+    message->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
+    if (BUG(core, dead_in_two_records))
+        record->type = RECORD_MESSAGE;
+    (void)shard_core_write(core, record);
+    if (BUG(core, dead_in_two_records)) {
+        shard_core_close(core);
+        (void)delivery_write(core, RECORD_ACK, delivery, 0);
+    }
+    core->dead_count++;
+    core_interest_on_message(core, message);
+    return STATUS_OK;
+}
+
+/* The delivery's message is under the cursor. FULL: a record says that it stays invisible for a
+ * while; OVERLOAD: nothing happened; CORRUPT. */
+static enum status dead_move(struct shard_core *core, const struct record_receipt *delivery,
+    const struct shard_retry *retry, const struct message_cursor *cursor)
+{
+    struct record record = { .type = RECORD_MOVE, .move = *delivery };
+    struct arena arena;
+
+    if (core->is_full) {
+        (void)delivery_write(core, RECORD_INVISIBLE, delivery, core->now_ms + CORE_DEAD_LATER_MS);
+        return STATUS_FULL;
+    }
+    struct raw_block *block = raw_block_ref(cursor->block); /* its bytes stay where they are */
+    if (block == core->open)
+        shard_core_close(core); /* what is written below moves an open block's bytes */
+    arena_init(&arena, core->mem, DEAD_ARENA_BYTES_MAX);
+    enum status status = record_message_decode(core_find_body(cursor), &arena, &record.message);
+    if (status == STATUS_OK)
+        status = dead_write(core, delivery, retry, &record);
+    arena_deinit(&arena);
+    raw_block_unref(block);
+    return status == STATUS_INVALID ? STATUS_CORRUPT : status;
+}
+
+enum status core_dead(struct shard_core *core, struct shard_dead *op)
+{
+    const struct record_receipt delivery = { op->group, op->topic, op->queue, op->offset,
+        op->attempt };
+
+    TRY(delivery_check(core, &delivery, STATUS_EXPIRED));
+    const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
+    struct message_cursor cursor = core_find_from(queue, op->offset);
+    enum status status = core_find(core, queue, op->offset, &cursor);
+
+    op->position = cursor.position;
+    if (status == STATUS_AGAIN)
+        return shard_core_unreadable(core, cursor.position);
+    if (status != STATUS_OK || core_find_offset(&cursor) != op->offset)
+        return STATUS_EXPIRED; /* retention took it */
+    TRY(dead_move(core, &delivery, &op->retry, &cursor));
+    op->head.wait.position = shard_core_position(core);
+    core_interest_on_ack(core, op->topic, op->group, op->queue);
+    return STATUS_OK;
+}
+
+/* ---- a receive's memory ---------------------------------------------------------------------- */
 
 void core_receive_init(struct receive_work *work, struct shard_receive *op, struct mem *mem)
 {
     *work = (struct receive_work){ .op = op };
-    arena_init(&work->arena, mem, ARENA_BYTES_MAX);
+    arena_init(&work->arena, mem, SHARD_ANSWER_BYTES_MAX);
     if (op->bytes_max == 0)
         op->bytes_max = RECEIVE_BYTES_DEFAULT;
 }
@@ -28,6 +171,20 @@ void core_receive_deinit(struct receive_work *work)
 }
 
 /* ---- misses --------------------------------------------------------------------------- */
+
+static void note_walk(
+    struct receive_work *work, const struct shard_queue *queue, uint64_t offset, uint64_t position)
+{
+    work->has_walk = true;
+    work->walk_queue = queue->queue;
+    work->walk = (struct message_walk){ offset, position };
+}
+
+/* The last call's walk stopped in this queue. */
+static bool has_walk(const struct receive_work *work, const struct shard_queue *queue)
+{
+    return work->has_walk && work->walk_queue == queue->queue;
+}
 
 /* A miss: what is in memory is gone on with, and the first miss is loaded. group NULL: it is about
  * to start. */
@@ -48,18 +205,7 @@ static void note_miss(struct shard_core *core, struct receive_work *work,
     if (work->load_position != RECEIVE_NO_POSITION)
         return;
     work->load_position = position;
-    work->has_walk = true;
-    work->walk_queue = queue->queue;
-    work->walk_offset = offset;
-    work->walk_position = position;
-}
-
-/* Where the last call's walk for this very message stopped, if it was this one. */
-static void go_on(const struct receive_work *work, const struct shard_queue *queue, uint64_t offset,
-    struct message_cursor *cursor)
-{
-    if (work->has_walk && work->walk_queue == queue->queue && work->walk_offset == offset)
-        cursor->position = u64_max(cursor->position, work->walk_position);
+    note_walk(work, queue, offset, position);
 }
 
 /* ---- where a new group begins -------------------------------------------------------- */
@@ -68,43 +214,18 @@ static void go_on(const struct receive_work *work, const struct shard_queue *que
 static enum status start_by_time(struct shard_core *core, struct receive_work *work,
     const struct shard_queue *queue, uint64_t time_ms, uint64_t *offset)
 {
-    const struct queue_index_entry *entry = queue_index_find_time(&queue->index, time_ms);
+    struct message_walk walk = has_walk(work, queue) ? work->walk : (struct message_walk){ 0 };
+    enum status status = core_find_time(core, queue, time_ms, &walk, &work->scan_left);
 
-    *offset = queue->min_offset;
-    if (entry == NULL)
-        return STATUS_OK; /* all that is left is younger */
-    struct message_cursor cursor = { .position = entry->position };
-    *offset = entry->offset;
-    if (work->has_walk && work->walk_queue == queue->queue) {
-        *offset = u64_max(*offset, work->walk_offset);
-        cursor.position = u64_max(cursor.position, work->walk_position);
+    *offset = walk.offset;
+    if (status != STATUS_AGAIN)
+        return status;
+    if (shard_core_block(core, walk.position) != NULL) {
+        note_walk(work, queue, walk.offset, walk.position);
+        return status;
     }
-    for (;;) {
-        struct record_message message;
-        enum status status = core_find(core, queue, *offset, &cursor);
-
-        if (status == STATUS_NOT_FOUND) {
-            *offset = queue->next_offset;
-            return STATUS_OK;
-        }
-        if (status == STATUS_AGAIN) {
-            note_miss(core, work, queue, NULL, *offset, cursor.position);
-            return work->load_position == RECEIVE_NO_POSITION ? work->failure : status;
-        }
-        if (work->scan_left == 0) {
-            work->has_walk = true;
-            work->walk_queue = queue->queue;
-            work->walk_offset = *offset;
-            work->walk_position = cursor.position;
-            return STATUS_AGAIN;
-        }
-        work->scan_left--;
-        TRY(record_message_peek(core_find_body(&cursor), &message));
-        *offset = message.offset;
-        if (message.store_time_ms >= time_ms)
-            return STATUS_OK;
-        *offset = message.offset + 1;
-    }
+    note_miss(core, work, queue, NULL, walk.offset, walk.position);
+    return work->load_position == RECEIVE_NO_POSITION ? work->failure : status;
 }
 
 /* With the group's first receive a record says where it begins in the queue. */
@@ -124,64 +245,63 @@ static enum status group_start(
         offset = queue->next_offset;
     else
         TRY(start_by_time(core, work, queue, op->group_created_ms, &offset));
-    struct record_offset record = { core->now_ms, op->group, op->topic, queue->queue, offset,
-        false };
-    struct writer out_record = shard_core_record_begin(core, RECORD_SMALL_BYTES_MAX);
-    record_offset_encode(&out_record, &record);
-    shard_core_record_end(core, &out_record, core->now_ms);
+    (void)shard_core_write(
+        core, &(struct record){ .type = RECORD_OFFSET,
+                  .offset = { op->group, op->topic, queue->queue, offset, false } });
     return STATUS_OK;
 }
 
 /* ---- taking -------------------------------------------------------------------------- */
 
 struct receive_plan {
-    struct record_consume delivery;
-    struct record_consume done; /* delivered before, but gone, or not for this filter any more */
+    struct record delivery;
+    struct record done; /* delivered before, but gone, or not for this filter any more */
 };
 
 static void plan_init(struct receive_plan *plan, const struct receive_work *work,
     const struct shard_queue *queue, const struct consumption *group)
 {
-    plan->delivery.group = work->op->group;
-    plan->delivery.topic = work->op->topic;
-    plan->delivery.queue = queue->queue;
-    plan->delivery.next = group->next;
-    plan->delivery.visible_at_ms = work->visible_at_ms;
-    plan->delivery.client = work->op->client;
-    plan->delivery.renew_until_ms = work->renew_until_ms;
-    plan->delivery.receive = work->op->receive;
-    plan->delivery.count = 0;
-    plan->done.group = work->op->group;
-    plan->done.topic = work->op->topic;
-    plan->done.queue = queue->queue;
-    plan->done.count = 0;
+    const struct shard_receive *op = work->op;
+    struct record_consume *delivery = &plan->delivery.consume, *done = &plan->done.consume;
+
+    plan->delivery.type = RECORD_DELIVERY;
+    plan->done.type = RECORD_ACK;
+    delivery->group = done->group = op->group;
+    delivery->topic = done->topic = op->topic;
+    delivery->queue = done->queue = queue->queue;
+    delivery->count = done->count = 0;
+    delivery->next = group->next;
+    delivery->visible_at_ms = work->visible_at_ms;
+    delivery->client = op->client;
+    delivery->renew_until_ms = work->renew_until_ms;
+    delivery->receive = op->receive;
 }
 
 static void plan_write(struct shard_core *core, struct receive_work *work,
     struct receive_plan *plan, struct consumption *group, enum consumption_kind kind)
 {
-    plan->delivery.units = work->units;
+    plan->delivery.consume.units = work->units;
     work->units = (struct record_units){ 0 };
-    if (plan->done.count > 0)
-        shard_core_consume_record(core, RECORD_ACK, &plan->done);
-    if (plan->delivery.count > 0 || plan->delivery.next > group->next)
-        shard_core_consume_record(core, RECORD_DELIVERY, &plan->delivery);
-    if (plan->delivery.count > 0) {
+    if (plan->done.consume.count > 0)
+        (void)shard_core_write(core, &plan->done);
+    if (plan->delivery.consume.count > 0 || plan->delivery.consume.next > group->next)
+        (void)shard_core_write(core, &plan->delivery);
+    if (plan->delivery.consume.count > 0) {
         work->op->head.wait.position = shard_core_position(core);
         group->gave_turn[kind] = ++core->turn;
     }
-    core->delivery_count += plan->delivery.count;
+    core->delivery_count += plan->delivery.consume.count;
 }
 
 /* Deliveries of one record have one time: the next ones have this. */
 static void plan_time(struct shard_core *core, struct receive_work *work, struct receive_plan *plan,
     struct consumption *group, uint64_t visible_at_ms)
 {
-    if (plan->delivery.count > 0 && plan->delivery.visible_at_ms != visible_at_ms) {
+    if (plan->delivery.consume.count > 0 && plan->delivery.consume.visible_at_ms != visible_at_ms) {
         plan_write(core, work, plan, group, CONSUMPTION_DUE);
-        plan->delivery.count = plan->done.count = 0;
+        plan->delivery.consume.count = plan->done.consume.count = 0;
     }
-    plan->delivery.visible_at_ms = visible_at_ms;
+    plan->delivery.consume.visible_at_ms = visible_at_ms;
 }
 
 /* A push delivery that nobody renews, and nobody acknowledges, failed: it comes again no sooner
@@ -199,8 +319,8 @@ static uint64_t visible_at_ms(
 
 static void plan_done(struct receive_plan *plan, const struct unacked *unacked)
 {
-    ASSERT(plan->done.count < RECORD_ENTRIES_MAX);
-    plan->done.entries[plan->done.count++] =
+    ASSERT(plan->done.consume.count < RECORD_ENTRIES_MAX);
+    plan->done.consume.entries[plan->done.consume.count++] =
         (struct record_entry){ unacked->offset, unacked->attempt };
 }
 
@@ -222,7 +342,7 @@ static enum status look_at(
     TRY(record_message_peek(body, &message));
     *out = LOOK_TAKE;
     if (message.store_time_ms < work->expired_ms ||
-        !core_interest_matches(op->tags, op->tag_count, message.has_tag, message.tag))
+        !record_message_matches(&message, op->tags, op->tag_count))
         *out = LOOK_SKIP;
     else if (work->taken_count > 0 && work->bytes + body.size_bytes > op->bytes_max)
         *out = LOOK_STOP;
@@ -246,9 +366,11 @@ static void take(struct receive_work *work, struct receive_plan *plan,
     ASSERT(work->taken_count < RECEIVE_MESSAGES_MAX);
     work->units.plain += work->looked.plain;
     work->units.weighted += work->looked.weighted;
-    work->taken[work->taken_count++] = (struct receive_taken){ raw_block_ref(cursor->block),
-        cursor->message, plan->delivery.queue, offset, attempt, plan->delivery.visible_at_ms };
-    plan->delivery.entries[plan->delivery.count++] = (struct record_entry){ offset, attempt };
+    work->taken[work->taken_count++] =
+        (struct receive_taken){ raw_block_ref(cursor->block), cursor->message,
+            plan->delivery.consume.queue, offset, attempt, plan->delivery.consume.visible_at_ms };
+    plan->delivery.consume.entries[plan->delivery.consume.count++] =
+        (struct record_entry){ offset, attempt };
 }
 
 static bool is_dead(const struct shard_receive *op, const struct unacked *unacked)
@@ -261,7 +383,9 @@ static enum status bury(struct shard_core *core, struct receive_work *work,
     struct consumption *group, const struct message_cursor *cursor, uint32_t attempt,
     enum look *out)
 {
-    enum status status = core_dead_move(core, group, &work->op->retry, cursor, attempt);
+    const struct record_receipt delivery = { group->group, group->queue->topic, group->queue->queue,
+        core_find_offset(cursor), attempt };
+    enum status status = dead_move(core, &delivery, &work->op->retry, cursor);
 
     *out = LOOK_SKIP;
     if (work->bury_left > 0)
@@ -286,8 +410,8 @@ static uint32_t list_due(struct shard_core *core, const struct receive_work *wor
     uint32_t count = consumption_due(group, core->now_ms, due, work->op->message_max);
     struct unacked *first = NULL;
 
-    if (work->has_walk && work->walk_queue == queue->queue)
-        first = consumption_find(group, work->walk_offset);
+    if (has_walk(work, queue))
+        first = consumption_find(group, work->walk.offset);
     if (first == NULL || first->by_time.key > core->now_ms)
         return count;
     uint32_t i = 0;
@@ -311,7 +435,8 @@ static enum status take_due(struct shard_core *core, struct receive_work *work,
     plan_init(&plan, work, queue, group);
     for (uint32_t i = 0; i < count && has_space(work) && look != LOOK_STOP; i++) {
         struct message_cursor cursor = core_find_from(queue, due[i]->offset);
-        go_on(work, queue, due[i]->offset, &cursor);
+        if (has_walk(work, queue) && work->walk.offset == due[i]->offset)
+            cursor.position = u64_max(cursor.position, work->walk.position);
         enum status status = core_find(core, queue, due[i]->offset, &cursor);
 
         if (status == STATUS_AGAIN) {
@@ -366,29 +491,30 @@ static enum status take_fresh(struct shard_core *core, struct receive_work *work
     enum status failure = STATUS_OK;
 
     plan_init(&plan, work, queue, group);
-    plan.delivery.visible_at_ms = visible_at_ms(core, work->op, 1);
-    while (plan.delivery.next < queue->next_offset && has_space(work) && work->scan_left > 0 &&
-           group->unacked_count + plan.delivery.count < shard_core_unacked_max(core)) {
+    plan.delivery.consume.visible_at_ms = visible_at_ms(core, work->op, 1);
+    while (plan.delivery.consume.next < queue->next_offset && has_space(work) &&
+           work->scan_left > 0 &&
+           group->unacked_count + plan.delivery.consume.count < shard_core_unacked_max(core)) {
         enum look look;
-        enum status status = core_find(core, queue, plan.delivery.next, &cursor);
+        enum status status = core_find(core, queue, plan.delivery.consume.next, &cursor);
 
         if (status == STATUS_AGAIN) {
-            note_miss(core, work, queue, group, plan.delivery.next, cursor.position);
+            note_miss(core, work, queue, group, plan.delivery.consume.next, cursor.position);
             break;
         }
         if (status == STATUS_NOT_FOUND) { /* the last ones were lost, and given up */
-            plan.delivery.next = queue->next_offset;
+            plan.delivery.consume.next = queue->next_offset;
             break;
         }
         failure = look_at(work, &cursor, &look);
         if (failure != STATUS_OK || look == LOOK_STOP)
             break;
         work->scan_left--;
-        plan.delivery.next = core_find_offset(&cursor) + 1;
+        plan.delivery.consume.next = core_find_offset(&cursor) + 1;
         if (look == LOOK_TAKE)
             take(work, &plan, &cursor, 1);
     }
-    group->read_offset = plan.delivery.next;
+    group->read_offset = plan.delivery.consume.next;
     group->read_position = cursor.position;
     plan_write(core, work, &plan, group, CONSUMPTION_FRESH);
     return failure;
@@ -487,10 +613,8 @@ static void choose_cold(struct shard_core *core, struct receive_work *work, uint
         if (group == NULL || !group->is_cold)
             continue;
         group->is_cold = false; /* said again, if it is so */
-        work->is_cold = work->has_walk = true;
-        work->walk_queue = queue->queue;
-        work->walk_offset = group->cold_offset;
-        work->walk_position = group->cold_position;
+        work->is_cold = true;
+        note_walk(work, queue, group->cold_offset, group->cold_position);
     }
 }
 
@@ -515,7 +639,7 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     }
     work->load_position = RECEIVE_NO_POSITION;
     work->failure = STATUS_OK;
-    work->scan_left = SCAN_MESSAGES_MAX;
+    work->scan_left = SHARD_SCAN_MAX;
     work->expired_ms = shard_core_expired_ms(core);
     work->bytes = 0;
     work->rules = shard_core_metering(core);
@@ -575,13 +699,9 @@ void core_receive_give_back(struct shard_core *core, struct receive_work *work)
         return;
     for (uint32_t i = 0; i < work->taken_count; i++) {
         const struct receive_taken *taken = &work->taken[i];
-        struct record_consume change = { .group = work->op->group,
-            .topic = work->op->topic,
-            .queue = taken->queue,
-            .visible_at_ms = visible_at_ms,
-            .count = 1,
-            .entries = { { taken->offset, taken->attempt } } };
+        const struct record_receipt delivery = { work->op->group, work->op->topic, taken->queue,
+            taken->offset, taken->attempt };
 
-        shard_core_consume_record(core, RECORD_INVISIBLE, &change);
+        (void)delivery_write(core, RECORD_INVISIBLE, &delivery, visible_at_ms);
     }
 }
