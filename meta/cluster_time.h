@@ -1,11 +1,11 @@
-/* Core: cluster time, as the leader keeps it. It runs with our monotonic clock and follows the
+/* Cluster time, as the leader keeps it. It runs with our monotonic clock and follows the
  * median of the nodes' clocks by a thousandth of what passes: an invisible time does not end early
  * because clocks were set. A median further away than CLUSTER_TIME_STEP_MS is not followed: either
  * the clocks are wrong or cluster time is, and a person has to say which. */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "meta/lease.h"
+#include "meta/state/store.h"
 
 #define CLUSTER_TIME_STEP_MS 60000
 #define CLUSTER_TIME_SHARE   1000 /* of the time that passes, one part is for following */
@@ -29,3 +29,26 @@ void cluster_time_follow(struct cluster_time *time, uint64_t now_ms, int64_t clo
 /* Too few clocks are there to follow. What passes then is not saved up. */
 void cluster_time_miss(struct cluster_time *time, uint64_t now_ms);
 uint64_t cluster_time_ms(const struct cluster_time *time, uint64_t now_ms);
+
+/* The clock of a metadata node: the rules above, fed with what the nodes tell in their renewals. */
+struct cluster_clock {
+    struct env *env;     /* in, borrowed as the next two */
+    struct store *store; /* has the last command's stamp */
+    struct lease *lease; /* has the nodes' clocks */
+    uint64_t silence_ns; /* in: a clock that was told before that does not count */
+    bool is_leading;     /* else it knows the last stamp alone */
+    struct cluster_time time;
+    uint64_t latest_ms; /* that was told or stamped while we lead */
+    bool is_setting;    /* a person sets it: nobody hears of it before it is so */
+    bool is_own_apart;  /* our wall clock from the others' */
+    uint64_t apart_ms;  /* the nodes' clocks from cluster time, either way */
+};
+
+void cluster_clock_start(struct cluster_clock *clock); /* we lead from now on */
+void cluster_clock_look(struct cluster_clock *clock);  /* at the nodes' clocks, now and then */
+/* Never before the last command's stamp; 0: we do not lead and have applied nothing yet. */
+uint64_t cluster_clock_ms(struct cluster_clock *clock);
+bool cluster_clock_is_known(const struct cluster_clock *clock); /* so that nodes may go by it */
+/* Around META_CLUSTER_TIME: what follows it in the log is stamped with the new time already. */
+MUST_USE enum status cluster_clock_set_begin(struct cluster_clock *clock, const char **why);
+void cluster_clock_set_end(struct cluster_clock *clock, enum status status);

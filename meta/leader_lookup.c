@@ -23,9 +23,8 @@ static bool visit_leader(void *context, const struct meta_row *row, struct bytes
     return false;
 }
 
-bool leader_lookup_rpc(void *context, char *out, size_t out_bytes)
+bool leader_lookup_rpc(struct metadata_node *node, char *out, size_t out_bytes)
 {
-    struct metadata_node *node = (struct metadata_node *)context;
     struct leader_visit visit = { .out = out, .out_bytes = out_bytes };
     struct raft_node_status raft;
     uint64_t a = 0, b = 0;

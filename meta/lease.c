@@ -18,7 +18,7 @@ void lease_deinit(struct lease *lease)
     lease->count = 0;
 }
 
-static struct lease_node *find(struct lease *lease, struct uuid uuid)
+struct lease_node *lease_find(const struct lease *lease, struct uuid uuid)
 {
     for (uint32_t i = 0; i < lease->count; i++) {
         if (uuid_equal(lease->nodes[i].uuid, uuid))
@@ -47,15 +47,13 @@ static bool forget_one(struct lease *lease)
 /* Nodes come in the order of their ids: counted up, never reused; a snapshot's too. */
 static struct lease_node *add(struct lease *lease, const struct meta_node *row)
 {
-    uint32_t at = lease->count;
-
     if (lease->count == LEASE_NODES_MAX && !forget_one(lease))
         return NULL;
-    at = lease->count;
-    if (lease->count == lease->space) {
-        lease->space = lease->space == 0 ? 16 : lease->space * 2;
+    uint32_t at = lease->count;
+    if (lease->count == lease->capacity) {
+        lease->capacity = lease->capacity == 0 ? 16 : lease->capacity * 2;
         lease->nodes = (struct lease_node *)mem_realloc(
-            lease->mem, lease->nodes, lease->space * sizeof(struct lease_node));
+            lease->mem, lease->nodes, lease->capacity * sizeof(struct lease_node));
     }
     while (at > 0 && lease->nodes[at - 1].id > row->id)
         at--;
@@ -68,7 +66,7 @@ static struct lease_node *add(struct lease *lease, const struct meta_node *row)
 
 void lease_set(struct lease *lease, const struct meta_node *row, uint64_t now_ns)
 {
-    struct lease_node *node = find(lease, row->uuid);
+    struct lease_node *node = lease_find(lease, row->uuid);
 
     if (node == NULL)
         node = add(lease, row);
@@ -123,7 +121,7 @@ void lease_stood_still(struct lease *lease, uint64_t now_ns)
 
 bool lease_renew(struct lease *lease, const struct meta_renew *renew, uint64_t now_ns)
 {
-    struct lease_node *node = find(lease, renew->node.node);
+    struct lease_node *node = lease_find(lease, renew->node.node);
 
     if (node == NULL || node->incarnation != renew->node.incarnation ||
         node->state == META_NODE_LOST || node->state == META_NODE_REMOVED)
@@ -180,7 +178,7 @@ static bool is_watched_for(const struct lease *lease, const struct lease_node *n
 
 void lease_suspect(struct lease *lease, struct uuid uuid, uint64_t now_ns)
 {
-    struct lease_node *node = find(lease, uuid);
+    struct lease_node *node = lease_find(lease, uuid);
 
     if (node != NULL && node->suspected_ns == 0)
         node->suspected_ns = now_ns;
@@ -222,7 +220,7 @@ struct lease_node *lease_next_silent(struct lease *lease, uint64_t now_ns, uint6
 
 void lease_note_again(struct lease *lease, struct uuid uuid, uint64_t incarnation)
 {
-    struct lease_node *node = find(lease, uuid);
+    struct lease_node *node = lease_find(lease, uuid);
 
     if (node != NULL && node->incarnation == incarnation)
         node->journal_told = 0;
@@ -230,7 +228,7 @@ void lease_note_again(struct lease *lease, struct uuid uuid, uint64_t incarnatio
 
 void lease_tell_again(struct lease *lease, struct uuid uuid, uint64_t incarnation)
 {
-    struct lease_node *node = find(lease, uuid);
+    struct lease_node *node = lease_find(lease, uuid);
 
     if (node != NULL && node->incarnation == incarnation)
         node->is_reported = node->is_turning = false;

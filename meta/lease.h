@@ -54,11 +54,12 @@ struct lease {
 
     /* private */
     struct mem *mem;
-    uint32_t space;
+    uint32_t capacity;
 };
 
 void lease_init(struct lease *lease, struct mem *mem);
 void lease_deinit(struct lease *lease);
+struct lease_node *lease_find(const struct lease *lease, struct uuid uuid); /* or NULL */
 /* A node's row as it is now; its silence counts from now if this is another life or state. */
 void lease_set(struct lease *lease, const struct meta_node *row, uint64_t now_ns);
 void lease_restart(struct lease *lease, uint64_t now_ns);

@@ -1,5 +1,6 @@
-/* See metadata_node.h: what a node does while it serves, and how it closes. Closing goes the other
- * way than opening: no new calls, what is in the log is answered, Raft, state.db, the lock. */
+/* See metadata_node.h: the parts of a node and how they are joined, what it does while it serves,
+ * and how it closes. Closing goes the other way than opening (metadata_node_open.c): no new calls,
+ * what is in the log is answered, Raft, state.db, the lock. */
 #include "meta/metadata_node.h"
 
 #include <stdarg.h>
@@ -13,6 +14,7 @@
 
 #define MAY_END (SM_TO(NODE_FAILED) | SM_TO(NODE_CLOSING))
 static const struct sm_state metadata_node_states[NODE_STATE_COUNT] = {
+    [NODE_CREATED] = { "created", SM_TO(NODE_MAKING_DIR) | MAY_END },
     [NODE_MAKING_DIR] = { "making_dir", SM_TO(NODE_LOCKING) | MAY_END },
     [NODE_LOCKING] = { "locking", SM_TO(NODE_MEASURING) | MAY_END },
     [NODE_MEASURING] = { "measuring", SM_TO(NODE_READING_ID) | MAY_END },
@@ -53,38 +55,62 @@ void metadata_node_fail(struct metadata_node *node, enum status status, const ch
     node->options.on_open(node->options.context, status, node->reason);
 }
 
-/* ---- what raft calls ------------------------------------------------------------------------- */
+/* ---- the parts ------------------------------------------------------------------------------- */
 
-enum status metadata_node_apply_begin(void *context)
-{
-    return store_begin(((struct metadata_node *)context)->store);
-}
-
-enum status metadata_node_apply(void *context, uint64_t index, uint64_t term, struct bytes command,
-    struct raft_proposal *proposal)
+/* The state as a file, for a voter that is far behind (raft_snapshot.h): made of state.db beside
+ * its work, and put in its place. Whoever watched the old state begins again. */
+static enum status copy_begin(void *context, const char *path)
 {
     struct metadata_node *node = (struct metadata_node *)context;
-    struct store_changes *changes;
-    struct meta_row row;
 
-    (void)term;
-    TRY(propose_apply(&node->propose, index, command, proposal));
-    changes = store_changes(node->store);
-    struct reader rows = { bytes_make(changes->bytes, changes->used_bytes) };
-    while (reader_left(&rows) > 0) {
-        TRY(meta_row_decode(&rows, &row));
-        reconcile_on_row(&node->reconcile, &row);
-    }
-    watch_publish(node->watch, index, changes);
+    ASSERT(node->copy == NULL);
+    return store_copy_begin(node->store, node->env->mem, env_sql_vfs(node->env), path, &node->copy);
+}
+
+static enum status copy_step(void *context, bool *is_done, struct raft_node_copy *out)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+    struct store_copy_mark mark;
+
+    TRY(store_copy_step(node->copy, is_done, &mark));
+    if (*is_done)
+        *out = (struct raft_node_copy){ mark.index, mark.hash };
     return STATUS_OK;
 }
 
-enum status metadata_node_apply_end(void *context, uint64_t index, uint64_t term)
+static void copy_end(void *context)
 {
-    return store_commit(((struct metadata_node *)context)->store, index, term);
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    store_copy_end(node->copy);
+    node->copy = NULL;
 }
 
-void metadata_node_on_raft_failed(void *context, enum status status, const char *reason)
+static enum status copy_verify(void *context, const char *path, struct raft_node_copy *out)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+    struct store_copy_mark mark;
+
+    TRY(store_copy_verify(node->env->mem, env_sql_vfs(node->env), path, &mark));
+    *out = (struct raft_node_copy){ mark.index, mark.hash };
+    return STATUS_OK;
+}
+
+static enum status copy_restore(void *context, const char *path, uint64_t index)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+    struct store_copy_mark mark;
+
+    /* At a start nobody has looked at it yet. */
+    TRY(store_copy_verify(node->env->mem, env_sql_vfs(node->env), path, &mark));
+    if (mark.index != index)
+        return STATUS_CORRUPT;
+    TRY(store_copy_restore(node->store, node->env->mem, env_sql_vfs(node->env), path));
+    watch_restart(node->watch);
+    return STATUS_OK;
+}
+
+static void on_raft_failed(void *context, enum status status, const char *reason)
 {
     struct metadata_node *node = (struct metadata_node *)context;
 
@@ -95,6 +121,73 @@ void metadata_node_on_raft_failed(void *context, enum status status, const char 
     else
         metadata_node_fail(node, status, "%s: %s (%s); the node stops, nothing it answered is lost",
             node->config->data, reason, status_text(status));
+}
+
+static uint64_t cluster_time(void *context)
+{
+    return cluster_clock_ms(&((struct metadata_node *)context)->propose.clock);
+}
+
+void metadata_node_assemble(struct metadata_node *node)
+{
+    const struct meta_config *config = node->config;
+
+    node->fsm = fsm_create(node->env->mem, node->store);
+    fsm_plant(node->fsm, node->env->bug);
+    node->propose = (struct propose){ .env = node->env,
+        .store = node->store,
+        .clock = { .env = node->env,
+            .store = node->store,
+            .lease = &node->reconcile.lease,
+            .silence_ns = config->silence_ms * 1000000u },
+        .defaults = { .shard_count = (uint32_t)config->shards,
+            .replicas = (uint8_t)config->replicas,
+            .ack_quorum = (uint8_t)config->ack_quorum,
+            .retention_ms = config->retention_ms,
+            .regions = config->regions,
+            .queue_count = (uint32_t)config->queues,
+            .node_tps = (uint32_t)config->node_tps,
+            .rules = scaler_rules(config) } };
+    reconcile_init(&node->reconcile, node->env, &node->propose, node->store, config->silence_ms);
+    node->scaler = scaler_create(node->env, &node->propose, &node->reconcile, config);
+    node->biller = biller_create(node->env, &node->propose, &node->reconcile, config->bill_speed);
+    node->sleep = sleep_create(node->env, &node->propose, &node->reconcile, node->biller,
+        (struct sleep_rules){ config->sleep_after_ms, config->sleep_unlimited });
+    node->space = space_create(node->env, &node->propose, &node->reconcile);
+    node->watch = watch_create(&(struct watch_options){ .env = node->env,
+        .store = node->store,
+        .ring_bytes = config->watch_ring_bytes,
+        .time_ms = cluster_time,
+        .leads = leader_lookup_leads,
+        .is_alone = leader_lookup_is_alone,
+        .context = node });
+    node->raft = raft_node_create(&(struct raft_node_options){ .env = node->env,
+        .directory = config->data,
+        .id = config->voter,
+        .address = config->raft,
+        .voters = node->voters,
+        .cluster = node->id.identity.cluster,
+        .disk = node->id.identity.disk,
+        .tls = node->options.tls,
+        .bootstrap = node->is_fresh,
+        .applied_index = store_applied_index(node->store),
+        .waiting_limit = (uint32_t)config->waiting_limit,
+        .trailing_entries = config->trailing_entries,
+        .on_open = metadata_node_open_on_raft,
+        .on_ready = metadata_node_open_on_ready,
+        .why_not = leader_lookup_why_not,
+        .apply_begin = propose_apply_begin,
+        .apply = propose_apply,
+        .apply_end = propose_apply_end,
+        .copy_begin = copy_begin,
+        .copy_step = copy_step,
+        .copy_end = copy_end,
+        .copy_verify = copy_verify,
+        .copy_restore = copy_restore,
+        .on_state = leader_duties_on_state,
+        .on_failed = on_raft_failed,
+        .context = node });
+    node->propose.raft = node->raft;
 }
 
 /* ---- keeping house --------------------------------------------------------------------------- */
@@ -123,8 +216,16 @@ static void on_space(struct env_req *req)
         metadata_node_close_step(node);
         return;
     }
-    if (req->status == STATUS_OK && node->sm.now == NODE_SERVING)
-        service_set_free_bytes(node->service, node->space.free_bytes);
+    if (req->status != STATUS_OK || node->sm.now != NODE_SERVING)
+        return;
+    bool was_low = node->free_bytes < NODE_DISK_LOW_BYTES;
+    bool is_low = node->disk.free_bytes < NODE_DISK_LOW_BYTES;
+    node->free_bytes = node->disk.free_bytes;
+    node->reconcile.is_disk_full = node->free_bytes < NODE_DISK_STOP_BYTES;
+    biller_on_disk(node->biller, is_low);
+    if (was_low != is_low)
+        LOG_EVENT(node->env, is_low ? LOG_WARN : LOG_INFO, is_low ? "disk.full" : "disk.has_space",
+            "free_bytes=%llu", (unsigned long long)node->free_bytes);
 }
 
 static void on_housekeeping(struct env_timer *timer)
@@ -146,20 +247,12 @@ static void on_housekeeping(struct env_timer *timer)
     }
     leader_lookup_look(node);
     if (node->options.tls != NULL)
-        tls_context_set_time(node->options.tls, propose_time_ms(&node->propose));
+        tls_context_set_time(node->options.tls, cluster_clock_ms(&node->propose.clock));
     if (!node->has_space_req) {
         node->has_space_req = true;
-        env_path_space(node->env, &node->space_req, node->config->data, &node->space, on_space);
+        env_path_space(node->env, &node->space_req, node->config->data, &node->disk, on_space);
     }
     env_timer_after_ms(node->env, &node->timer, HOUSEKEEPING_MS, on_housekeeping);
-}
-
-static void metadata_node_metrics(struct metadata_node *node)
-{
-    struct metrics *metrics = node->env->metrics;
-    struct metadata_node_status *now = &node->gauges;
-
-#include "meta/metrics.def"
 }
 
 void metadata_node_serve(struct metadata_node *node)
@@ -167,7 +260,6 @@ void metadata_node_serve(struct metadata_node *node)
     if (!metadata_node_is_several(node) && !leader_duties_start(node))
         return;
     sm_move(&node->sm, NODE_SERVING);
-    metadata_node_metrics(node);
     metadata_node_metrics_register(node);
     node->checkpoint_at_ns = env_now_ns(node->env);
     env_timer_after_ms(node->env, &node->timer, HOUSEKEEPING_MS, on_housekeeping);
@@ -193,18 +285,20 @@ static void on_lock_closed(struct env_req *req)
 
 static void close_store(struct metadata_node *node)
 {
-    if (node->service != NULL)
-        service_destroy(node->service);
-    if (node->watch != NULL)
+    ASSERT(node->propose.request_count == 0);
+    ASSERT(node->barriers.count == 0);
+    ASSERT(!node->barriers.has_entry);
+    ASSERT(!node->barriers.has_turn);
+    if (node->fsm != NULL) {
+        env_timer_stop(node->env, &node->propose.wait_timer);
+        space_destroy(node->space);
         watch_destroy(node->watch);
-    if (node->has_reconcile) {
         scaler_destroy(node->scaler);
         biller_destroy(node->biller);
         sleep_destroy(node->sleep);
         reconcile_deinit(&node->reconcile);
-    }
-    if (node->fsm != NULL)
         fsm_destroy(node->fsm);
+    }
     if (node->store != NULL)
         store_close(node->store);
     if (node->lock != NULL)
@@ -218,7 +312,6 @@ static void on_raft_closed(void *context)
     struct metadata_node *node = (struct metadata_node *)context;
 
     node->raft = NULL;
-    node->is_raft_closed = true;
     metadata_node_close_step(node);
 }
 
@@ -245,14 +338,10 @@ void metadata_node_close_step(struct metadata_node *node)
     if (node->server != NULL || node->has_req || node->has_space_req ||
         node->registration.client != NULL)
         return;
-    if (node->raft != NULL) {
-        struct raft_node *raft = node->raft;
-
-        if (node->is_raft_closed)
-            return; /* on its way */
-        node->is_raft_closed = true;
-        node->propose.raft = raft; /* who is still in it is told by it */
-        raft_node_close(raft, on_raft_closed);
+    if (node->raft != NULL) { /* it tells whoever still has a proposal in it */
+        if (!node->is_raft_closing)
+            raft_node_close(node->raft, on_raft_closed);
+        node->is_raft_closing = true;
         return;
     }
     if (node->registration.has_own || node->duties.is_busy)
@@ -266,7 +355,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
     sm_move(&node->sm, NODE_CLOSING);
     node->closed = closed;
     env_timer_stop(node->env, &node->timer);
-    if (node->has_reconcile) {
+    if (node->fsm != NULL) { /* it has its parts */
         scaler_stop(node->scaler);
         biller_stop(node->biller);
         sleep_stop(node->sleep);
@@ -275,10 +364,11 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
     env_timer_stop(node->env, &node->registration.timer);
     if (node->registration.client != NULL)
         meta_client_close(node->registration.client, on_client_closed, node);
-    if (node->service != NULL)
-        service_stop(node->service);
-    if (node->watch != NULL)
+    if (node->fsm != NULL) { /* what only waits is answered */
+        propose_on_watched(node);
+        service_barrier_submit(node);
         watch_stop(node->watch);
+    }
     if (node->server != NULL)
         rpc_server_close(node->server, on_server_closed, node);
     else
@@ -295,7 +385,8 @@ struct metadata_node *metadata_node_create(const struct metadata_node_options *o
     node->options = *options;
     node->config = options->config;
     node->env = options->env;
-    sm_init(&node->sm, metadata_node_states, NODE_STATE_COUNT, NODE_MAKING_DIR);
+    node->free_bytes = UINT64_MAX;
+    sm_init(&node->sm, metadata_node_states, NODE_STATE_COUNT, NODE_CREATED);
     metadata_node_open_begin(node);
     return node;
 }

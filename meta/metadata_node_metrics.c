@@ -1,5 +1,5 @@
-/* Thresholds and traffic of each instance as metrics. The leader alone has series, so that a sum
- * over the voters counts nothing twice. */
+/* The node's metrics. Of an instance's thresholds and traffic the leader alone has series, so that
+ * a sum over the voters counts nothing twice. */
 #include "base/metrics_family.h"
 #include "base/text.h"
 #include "meta/elastic/core/usage.h"
@@ -65,9 +65,12 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
 
 void metadata_node_metrics_register(struct metadata_node *node)
 {
+    struct metrics *metrics = node->env->metrics;
+
+#include "meta/metrics.def"
 #define METRIC(type, figure, text, about)                                                          \
-    metrics_register_family(node->env->metrics,                                                    \
-        &(struct metrics_family){ text, about, METRIC_##type, collect, node, figure });
+    metrics_register_family(                                                                       \
+        metrics, &(struct metrics_family){ text, about, METRIC_##type, collect, node, figure });
 #include "meta/instance_metrics.def"
 #undef METRIC
 }

@@ -31,35 +31,42 @@ static void fail_on_disk(struct metadata_node *node, enum status status, const c
         metadata_node_fail(node, status, "%s: %s, while %s", directory, status_text(status), what);
 }
 
-static void on_req(struct env_req *req)
+/* Something that the opening waited for has come. */
+static void resume(struct metadata_node *node, enum status status)
 {
-    struct metadata_node *node = CONTAINER_OF(req, struct metadata_node, req);
-
     node->has_req = false;
-    if (node->sm.now == NODE_LOCKING && req->status != STATUS_OK)
+    if (node->sm.now == NODE_LOCKING && status != STATUS_OK)
         node->lock = NULL;
-    if (node->sm.now == NODE_CLOSING)
-        metadata_node_close_step(node);
-    else
-        metadata_node_open_step(node, req->status);
-}
-
-/* ---- node.id --------------------------------------------------------------------------------- */
-
-static void on_identity(struct node_identity_op *op, enum status status)
-{
-    struct metadata_node *node = (struct metadata_node *)op->context;
-
-    node->has_req = false;
     if (node->sm.now == NODE_CLOSING)
         metadata_node_close_step(node);
     else
         metadata_node_open_step(node, status);
 }
 
-static void identity_write(struct metadata_node *node)
+static void on_req(struct env_req *req)
 {
+    resume(CONTAINER_OF(req, struct metadata_node, req), req->status);
+}
+
+/* Enters a state that waits for one request, and gives that. */
+static struct env_req *enter(struct metadata_node *node, enum metadata_node_state state)
+{
+    if (node->sm.now != state)
+        sm_move(&node->sm, state);
     node->has_req = true;
+    return &node->req;
+}
+
+/* ---- node.id --------------------------------------------------------------------------------- */
+
+static void on_identity(struct node_identity_op *op, enum status status)
+{
+    resume(CONTAINER_OF(op, struct metadata_node, id), status);
+}
+
+static void identity_write(struct metadata_node *node, enum metadata_node_state state)
+{
+    (void)enter(node, state);
     node_identity_write(&node->id, node->env, node->config->data, on_identity);
 }
 
@@ -77,35 +84,32 @@ static void identity_draw(struct metadata_node *node)
     env_secret(node->env, id->disk.bytes, sizeof(struct uuid));
 }
 
-/* Is this directory ours? Else the node has failed. */
+/* The directory has the uuid that we were told, if any. Else the node has failed. */
+static bool is_ours(
+    struct metadata_node *node, const char *what, struct uuid found, struct uuid told)
+{
+    char ours[TEXT_UUID_BYTES], theirs[TEXT_UUID_BYTES];
+
+    if (uuid_is_zero(told) || uuid_equal(found, told))
+        return true;
+    text_hex(told.bytes, sizeof(told.bytes), false, ours);
+    text_hex(found.bytes, sizeof(found.bytes), false, theirs);
+    metadata_node_fail(node, STATUS_CONFLICT, "%s: this directory belongs to %s %s, not to %s",
+        node->config->data, what, theirs, ours);
+    return false;
+}
+
 static bool identity_is_ours(struct metadata_node *node)
 {
     const struct node_identity *id = &node->id.identity;
-    const char *directory = node->config->data;
-    char ours[TEXT_UUID_BYTES], theirs[TEXT_UUID_BYTES];
 
-    if (id->role != META_ROLE_META) {
-        metadata_node_fail(node, STATUS_CONFLICT,
-            "%s: this directory belongs to a %s node, not to a"
-            " metadata node",
-            directory, id->role == META_ROLE_STORAGE ? "storage" : "compute");
-        return false;
-    }
-    if (!uuid_is_zero(node->options.cluster) && !uuid_equal(id->cluster, node->options.cluster)) {
-        text_hex(node->options.cluster.bytes, sizeof(struct uuid), false, ours);
-        text_hex(id->cluster.bytes, sizeof(struct uuid), false, theirs);
-        metadata_node_fail(node, STATUS_CONFLICT,
-            "%s: this directory belongs to cluster %s, not to %s", directory, theirs, ours);
-        return false;
-    }
-    if (!uuid_is_zero(node->options.node) && !uuid_equal(id->node, node->options.node)) {
-        text_hex(node->options.node.bytes, sizeof(struct uuid), false, ours);
-        text_hex(id->node.bytes, sizeof(struct uuid), false, theirs);
-        metadata_node_fail(node, STATUS_CONFLICT,
-            "%s: this directory belongs to node %s, not to %s", directory, theirs, ours);
-        return false;
-    }
-    return true;
+    if (id->role == META_ROLE_META)
+        return is_ours(node, "cluster", id->cluster, node->options.cluster) &&
+               is_ours(node, "node", id->node, node->options.node);
+    metadata_node_fail(node, STATUS_CONFLICT,
+        "%s: this directory belongs to a %s node, not to a metadata node", node->config->data,
+        id->role == META_ROLE_STORAGE ? "storage" : "compute");
+    return false;
 }
 
 static void identity_fail(struct metadata_node *node, enum status status)
@@ -149,18 +153,9 @@ static bool list_is_empty(struct metadata_node *node)
     return is_empty;
 }
 
-static void wipe_next(struct metadata_node *node)
-{
-    char path[ENV_PATH_BYTES_MAX];
-
-    (void)text_format(path, sizeof(path), "%s/%s", node->config->data, wiped_names[node->wiped++]);
-    node->has_req = true;
-    env_path_unlink(node->env, &node->req, path, on_req);
-}
-
 /* ---- state.db and raft ----------------------------------------------------------------------- */
 
-static void on_raft_open(void *context, enum status status, const char *reason)
+void metadata_node_open_on_raft(void *context, enum status status, const char *reason)
 {
     struct metadata_node *node = (struct metadata_node *)context;
 
@@ -174,7 +169,7 @@ static void on_raft_open(void *context, enum status status, const char *reason)
         metadata_node_fail(node, status, "%s: %s", node->config->data, reason);
 }
 
-static void on_raft_ready(void *context)
+void metadata_node_open_on_ready(void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
 
@@ -185,21 +180,6 @@ static void on_raft_ready(void *context)
 static void open_start_raft(struct metadata_node *node)
 {
     uint32_t holder_pid = 0;
-
-    node->service = service_create(&(struct service_options){ .env = node->env,
-        .propose = &node->propose,
-        .reconcile = &node->reconcile,
-        .scaler = node->scaler,
-        .biller = node->biller,
-        .sleep = node->sleep,
-        .watch = node->watch,
-        .store = node->store,
-        .cluster = node->id.identity.cluster,
-        .leader_rpc = leader_lookup_rpc,
-        .leads = leader_lookup_leads,
-        .node_uuid = node->id.identity.node,
-        .context = node,
-        .create_wait_ms = (uint32_t)node->config->create_wait_ms });
     enum status status = raft_node_start(node->raft, node->id.identity.incarnation, &holder_pid);
 
     if (status == STATUS_IN_USE && holder_pid != 0)
@@ -208,15 +188,10 @@ static void open_start_raft(struct metadata_node *node)
     else if (status != STATUS_OK)
         metadata_node_fail(node, status, "--raft: %s: %s", node->config->raft, status_text(status));
     else if (metadata_node_is_several(node)) /* voters ask each other: a leader, in the end */
-        service_register(node->service, raft_node_server(node->raft));
+        service_register(node, raft_node_server(node->raft));
 }
 
-static uint64_t cluster_time(void *context)
-{
-    return propose_time_ms(&((struct metadata_node *)context)->propose);
-}
-
-static bool store_begin_open(struct metadata_node *node)
+static void open_state_and_raft(struct metadata_node *node)
 {
     char path[ENV_PATH_BYTES_MAX];
 
@@ -238,68 +213,9 @@ static bool store_begin_open(struct metadata_node *node)
             "%s: state.db is of a later version: start that version here", node->config->data);
     else if (status != STATUS_OK)
         fail_on_disk(node, status, "opening state.db");
-    return status == STATUS_OK;
-}
-
-static void raft_begin_open(struct metadata_node *node)
-{
-    const struct meta_config *config = node->config;
-
-    if (!store_begin_open(node))
+    if (status != STATUS_OK)
         return;
-    node->fsm = fsm_create(node->env->mem, node->store);
-    fsm_plant(node->fsm, node->env->bug);
-    node->propose = (struct propose){ .env = node->env,
-        .store = node->store,
-        .fsm = node->fsm,
-        .defaults = { .shard_count = (uint32_t)config->shards,
-            .replicas = (uint8_t)config->replicas,
-            .ack_quorum = (uint8_t)config->ack_quorum,
-            .retention_ms = config->retention_ms,
-            .regions = config->regions,
-            .queue_count = (uint32_t)config->queues,
-            .node_tps = (uint32_t)config->node_tps,
-            .rules = scaler_rules(config) } };
-    reconcile_init(&node->reconcile, node->env, &node->propose, node->store, config->silence_ms);
-    node->has_reconcile = true;
-    node->scaler = scaler_create(node->env, &node->propose, &node->reconcile, config);
-    node->biller = biller_create(node->env, &node->propose, &node->reconcile, config->bill_speed);
-    node->sleep = sleep_create(node->env, &node->propose, &node->reconcile, node->biller,
-        (struct sleep_rules){ config->sleep_after_ms, config->sleep_unlimited });
-    node->watch = watch_create(&(struct watch_options){ .env = node->env,
-        .store = node->store,
-        .ring_bytes = config->watch_ring_bytes,
-        .time_ms = cluster_time,
-        .leads = leader_lookup_leads,
-        .is_alone = leader_lookup_is_alone,
-        .context = node });
-    node->raft = raft_node_create(&(struct raft_node_options){ .env = node->env,
-        .directory = config->data,
-        .id = config->voter,
-        .address = config->raft,
-        .voters = node->voters,
-        .cluster = node->id.identity.cluster,
-        .disk = node->id.identity.disk,
-        .tls = node->options.tls,
-        .bootstrap = node->is_fresh,
-        .applied_index = store_applied_index(node->store),
-        .waiting_limit = (uint32_t)config->waiting_limit,
-        .trailing_entries = config->trailing_entries,
-        .on_open = on_raft_open,
-        .on_ready = on_raft_ready,
-        .why_not = leader_lookup_why_not,
-        .apply_begin = metadata_node_apply_begin,
-        .apply = metadata_node_apply,
-        .apply_end = metadata_node_apply_end,
-        .copy_begin = metadata_node_copy_begin,
-        .copy_step = metadata_node_copy_step,
-        .copy_end = metadata_node_copy_end,
-        .copy_verify = metadata_node_copy_verify,
-        .copy_restore = metadata_node_copy_restore,
-        .on_state = leader_duties_on_state,
-        .on_failed = metadata_node_on_raft_failed,
-        .context = node });
-    node->propose.raft = node->raft;
+    metadata_node_assemble(node);
     raft_node_open(node->raft);
 }
 
@@ -339,8 +255,7 @@ static void listen_begin(struct metadata_node *node)
         return;
     }
     rpc_server_address(node->server, &node->address);
-    service_register(node->service, node->server);
-    service_metrics(node->service, node->env->metrics);
+    service_register(node, node->server);
     if (metadata_node_is_several(node))
         metadata_node_register_begin(node);
     metadata_node_serve(node);
@@ -348,30 +263,32 @@ static void listen_begin(struct metadata_node *node)
 
 /* ---- the whole opening ----------------------------------------------------------------------- */
 
-static void sync_names(struct metadata_node *node, enum metadata_node_state state)
+/* What an unfinished start has left goes, name by name; then the directory is synced. */
+static void open_wipe(struct metadata_node *node)
 {
-    sm_move(&node->sm, state);
-    node->has_req = true;
-    env_dir_sync(node->env, &node->req, node->config->data, on_req);
-}
+    char path[ENV_PATH_BYTES_MAX];
 
-static void open_wipe_or_raft(struct metadata_node *node)
-{
-    if (node->is_fresh && node->wiped < ARRAY_COUNT(wiped_names)) {
-        if (node->sm.now != NODE_WIPING)
-            sm_move(&node->sm, NODE_WIPING);
-        wipe_next(node);
+    if (!node->is_fresh || node->wiped == ARRAY_COUNT(wiped_names)) {
+        env_dir_sync(node->env, enter(node, NODE_SYNCING_FOUND), node->config->data, on_req);
         return;
     }
-    sync_names(node, NODE_SYNCING_FOUND);
+    (void)text_format(path, sizeof(path), "%s/%s", node->config->data, wiped_names[node->wiped++]);
+    env_path_unlink(node->env, enter(node, NODE_WIPING), path, on_req);
+}
+
+static void open_lock(struct metadata_node *node)
+{
+    char path[ENV_PATH_BYTES_MAX];
+
+    (void)text_format(path, sizeof(path), "%s/LOCK", node->config->data);
+    env_file_open(node->env, enter(node, NODE_LOCKING), path,
+        ENV_FILE_READ | ENV_FILE_WRITE | ENV_FILE_CREATE | ENV_FILE_LOCK, &node->lock, on_req);
 }
 
 static void open_on_identity(struct metadata_node *node, enum status status)
 {
     if (status == STATUS_NOT_FOUND && node->config->bootstrap) {
-        sm_move(&node->sm, NODE_LISTING);
-        node->has_req = true;
-        env_dir_list(node->env, &node->req, node->config->data, &node->list, on_req);
+        env_dir_list(node->env, enter(node, NODE_LISTING), node->config->data, &node->list, on_req);
         return;
     }
     if (status != STATUS_OK) {
@@ -381,21 +298,19 @@ static void open_on_identity(struct metadata_node *node, enum status status)
     if (!identity_is_ours(node))
         return;
     node->is_fresh = node->id.identity.incarnation == 0;
-    open_wipe_or_raft(node);
+    open_wipe(node);
 }
 
-/* The directory is ours alone and has space: who does it belong to? */
+/* The directory is ours alone and has room: who does it belong to? */
 static void open_on_measured(struct metadata_node *node)
 {
-    if (node->space.free_bytes < SERVICE_STOP_BYTES) {
+    if (node->disk.free_bytes < NODE_DISK_STOP_BYTES) {
         metadata_node_fail(node, STATUS_FULL,
             "%s: the disk is full: %llu bytes are free, %u are needed", node->config->data,
-            (unsigned long long)node->space.free_bytes, SERVICE_STOP_BYTES);
+            (unsigned long long)node->disk.free_bytes, NODE_DISK_STOP_BYTES);
         return;
     }
-    sm_move(&node->sm, NODE_READING_ID);
-    node->has_req = true;
-    node->id.context = node;
+    (void)enter(node, NODE_READING_ID);
     node_identity_read(&node->id, node->env, node->config->data, on_identity);
 }
 
@@ -412,26 +327,12 @@ static void open_sync_parent(struct metadata_node *node)
     else
         (void)text_copy(path, sizeof(path),
             bytes_make(node->config->data, (size_t)(slash - node->config->data)));
-    sm_move(&node->sm, NODE_SYNCING_PARENT);
-    node->has_req = true;
-    env_dir_sync(node->env, &node->req, path, on_req);
-}
-
-static void open_lock(struct metadata_node *node)
-{
-    char path[ENV_PATH_BYTES_MAX];
-
-    (void)text_format(path, sizeof(path), "%s/LOCK", node->config->data);
-    sm_move(&node->sm, NODE_LOCKING);
-    node->has_req = true;
-    env_file_open(node->env, &node->req, path,
-        ENV_FILE_READ | ENV_FILE_WRITE | ENV_FILE_CREATE | ENV_FILE_LOCK, &node->lock, on_req);
+    env_dir_sync(node->env, enter(node, NODE_SYNCING_PARENT), path, on_req);
 }
 
 void metadata_node_open_begin(struct metadata_node *node)
 {
-    node->has_req = true;
-    env_defer(node->env, &node->req, on_req);
+    env_defer(node->env, enter(node, NODE_CREATED), on_req);
 }
 
 static void open_make_dir(struct metadata_node *node)
@@ -450,8 +351,7 @@ static void open_make_dir(struct metadata_node *node)
         metadata_node_fail(node, STATUS_INVALID, "--data: names no directory");
         return;
     }
-    node->has_begun = node->has_req = true;
-    env_dir_make(node->env, &node->req, directory, on_req);
+    env_dir_make(node->env, enter(node, NODE_MAKING_DIR), directory, on_req);
 }
 
 /* A failure that has no better sentence. */
@@ -477,89 +377,54 @@ static void open_fail(struct metadata_node *node, enum status status)
         fail_on_disk(node, status, doing[node->sm.now]);
 }
 
-/* From the directory on: raft, the name of this start, the service. */
-static void open_raft_step(struct metadata_node *node)
-{
-    switch ((enum metadata_node_state)node->sm.now) {
-    case NODE_OPENING_RAFT:
-        sync_names(node, NODE_SYNCING_DIR);
-        return;
-    case NODE_SYNCING_DIR:
-        open_sync_parent(node);
-        return;
-    case NODE_SYNCING_PARENT:
-        sm_move(&node->sm, NODE_WRITING_ID);
-        node->id.identity.incarnation++;
-        identity_write(node);
-        return;
-    case NODE_WRITING_ID:
-        sm_move(&node->sm, NODE_STARTING_RAFT);
-        open_start_raft(node);
-        return;
-    case NODE_STARTING_RAFT:
-        if (metadata_node_is_several(node)) {
-            listen_begin(node);
-            return;
-        }
-        sm_move(&node->sm, NODE_REGISTERING);
-        metadata_node_register_alone(node);
-        return;
-    case NODE_REGISTERING:
-        listen_begin(node);
-        return;
-    case NODE_FAILED: /* a request that was in flight when raft failed */
-        return;
-    case NODE_MAKING_DIR:
-    case NODE_LOCKING:
-    case NODE_MEASURING:
-    case NODE_READING_ID:
-    case NODE_LISTING:
-    case NODE_WRITING_NEW_ID:
-    case NODE_WIPING:
-    case NODE_SYNCING_FOUND:
-    case NODE_SERVING:
-    case NODE_CLOSING:
-    case NODE_STATE_COUNT:
-        break;
-    }
-    ASSERT(false && "stepped after it was open");
-}
-
 void metadata_node_open_step(struct metadata_node *node, enum status status)
 {
-    bool is_tolerable = (node->sm.now == NODE_MAKING_DIR && status == STATUS_EXISTS) ||
-                        (node->sm.now == NODE_WIPING && status == STATUS_NOT_FOUND) ||
-                        node->sm.now == NODE_READING_ID;
+    unsigned done = node->sm.now;
+    bool is_tolerable = (done == NODE_MAKING_DIR && status == STATUS_EXISTS) ||
+                        (done == NODE_WIPING && status == STATUS_NOT_FOUND) ||
+                        done == NODE_READING_ID;
 
-    if (status != STATUS_OK && !is_tolerable && node->sm.now != NODE_FAILED) {
-        open_fail(node, status);
+    if (done == NODE_FAILED) /* a request that was in flight when Raft failed */
         return;
-    }
-    if (node->sm.now == NODE_MAKING_DIR && !node->has_begun) {
+    if (status != STATUS_OK && !is_tolerable) {
+        open_fail(node, status);
+    } else if (done == NODE_CREATED) {
         open_make_dir(node);
-    } else if (node->sm.now == NODE_MAKING_DIR) {
+    } else if (done == NODE_MAKING_DIR) {
         open_lock(node);
-    } else if (node->sm.now == NODE_LOCKING) {
-        sm_move(&node->sm, NODE_MEASURING);
-        node->has_req = true;
-        env_path_space(node->env, &node->req, node->config->data, &node->space, on_req);
-    } else if (node->sm.now == NODE_MEASURING) {
+    } else if (done == NODE_LOCKING) {
+        env_path_space(
+            node->env, enter(node, NODE_MEASURING), node->config->data, &node->disk, on_req);
+    } else if (done == NODE_MEASURING) {
         open_on_measured(node);
-    } else if (node->sm.now == NODE_READING_ID) {
+    } else if (done == NODE_READING_ID) {
         open_on_identity(node, status);
-    } else if (node->sm.now == NODE_LISTING) {
+    } else if (done == NODE_LISTING) {
         if (!list_is_empty(node))
             return;
         identity_draw(node);
         node->is_fresh = true;
-        sm_move(&node->sm, NODE_WRITING_NEW_ID);
-        identity_write(node);
-    } else if (node->sm.now == NODE_WRITING_NEW_ID || node->sm.now == NODE_WIPING) {
-        open_wipe_or_raft(node);
-    } else if (node->sm.now == NODE_SYNCING_FOUND) {
+        identity_write(node, NODE_WRITING_NEW_ID);
+    } else if (done == NODE_WRITING_NEW_ID || done == NODE_WIPING) {
+        open_wipe(node);
+    } else if (done == NODE_SYNCING_FOUND) {
         sm_move(&node->sm, NODE_OPENING_RAFT);
-        raft_begin_open(node);
+        open_state_and_raft(node);
+    } else if (done == NODE_OPENING_RAFT) {
+        env_dir_sync(node->env, enter(node, NODE_SYNCING_DIR), node->config->data, on_req);
+    } else if (done == NODE_SYNCING_DIR) {
+        open_sync_parent(node);
+    } else if (done == NODE_SYNCING_PARENT) {
+        node->id.identity.incarnation++;
+        identity_write(node, NODE_WRITING_ID);
+    } else if (done == NODE_WRITING_ID) {
+        sm_move(&node->sm, NODE_STARTING_RAFT);
+        open_start_raft(node);
+    } else if (done == NODE_STARTING_RAFT && !metadata_node_is_several(node)) {
+        sm_move(&node->sm, NODE_REGISTERING);
+        metadata_node_register_alone(node);
     } else {
-        open_raft_step(node);
+        ASSERT(done == NODE_STARTING_RAFT || done == NODE_REGISTERING);
+        listen_begin(node);
     }
 }

@@ -2,15 +2,22 @@
 #pragma once
 
 #include "base/sm.h"
-#include "meta/service.h"
+#include "meta/billing/biller.h"
+#include "meta/elastic/scaler.h"
+#include "meta/elastic/sleep.h"
+#include "meta/space.h"
 #include "meta/state/store_copy.h"
 #include "meta/metadata_node.h"
+#include "meta/watch.h"
 #include "net/meta_client.h"
 #include "net/node_identity.h"
 
 #define NODE_REASON_BYTES 1024
+#define NODE_DISK_LOW_BYTES  (64u << 20) /* free on the disk below it: no new things */
+#define NODE_DISK_STOP_BYTES (16u << 20) /* below it: no command at all */
 
 enum metadata_node_state {
+    NODE_CREATED,
     NODE_MAKING_DIR,
     NODE_LOCKING,
     NODE_MEASURING,
@@ -50,18 +57,27 @@ struct leader_duties {
     struct propose_command command;
 };
 
+struct service_barriers {
+    struct service_barrier *sent;     /* behind the entry that is in flight */
+    struct service_barrier *gathered; /* behind the next one */
+    uint32_t count;                   /* of both */
+    struct raft_proposal entry;
+    struct env_req req;
+    bool has_entry, has_turn;
+    uint64_t entry_count; /* a metric */
+};
+
 struct metadata_node {
     struct metadata_node_options options;
     const struct meta_config *config;
     struct env *env;
     struct sm sm;
-    bool has_begun;
     bool is_open_told;
     bool is_fresh; /* the directory is being made */
     bool has_req;  /* a request of the opening is in flight */
     struct env_req req;
     struct env_file *lock;
-    struct env_space space;
+    struct env_space disk;
     struct env_dir_list list;
     struct node_identity_op id;
     uint32_t wiped;
@@ -69,27 +85,29 @@ struct metadata_node {
 
     struct store *store;
     struct store_copy *copy; /* being made for a voter that is behind */
-    struct fsm *fsm;
+    struct fsm *fsm;         /* NULL: it has none of the parts below yet */
     struct raft_node *raft;
     struct propose propose;
     struct reconcile reconcile;
-    bool has_reconcile;
-    struct scaler *scaler; /* with it */
-    struct biller *biller; /* as well */
-    struct sleep *sleep;   /* as well */
+    struct scaler *scaler;
+    struct biller *biller;
+    struct sleep *sleep;
+    struct space *space;
     struct leader_duties duties;
     struct registration registration;
     struct watch *watch;
-    struct service *service;
+    struct service_barriers barriers;
+    uint64_t denied_count, renew_count; /* metrics */
     struct rpc_server *server;
     struct env_address address;
 
     struct env_timer timer; /* housekeeping */
     struct env_req space_req;
     bool has_space_req;
+    uint64_t free_bytes; /* on the disk, as last measured while it serves */
     uint64_t checkpoint_at_ns;
     uint32_t leaderless_count;
-    bool is_raft_closed;
+    bool is_raft_closing;
     void (*closed)(void *context);
     char reason[NODE_REASON_BYTES];
     struct metadata_node_status gauges;
@@ -100,10 +118,7 @@ void metadata_node_fail(struct metadata_node *node, enum status status, const ch
 void metadata_node_serve(struct metadata_node *node); /* opened: house is kept, on_open is told */
 void metadata_node_close_step(
     struct metadata_node *node); /* something that closing waits for is over */
-MUST_USE enum status metadata_node_apply_begin(void *context);
-MUST_USE enum status metadata_node_apply(void *context, uint64_t index, uint64_t term,
-    struct bytes command, struct raft_proposal *proposal);
-MUST_USE enum status metadata_node_apply_end(void *context, uint64_t index, uint64_t term);
+void metadata_node_assemble(struct metadata_node *node); /* makes its parts; state.db is open */
 /* The command that makes the cluster's row. */
 struct meta_command metadata_node_cluster_init(const struct metadata_node *node);
 
@@ -113,7 +128,7 @@ static inline bool metadata_node_is_several(const struct metadata_node *node)
 }
 
 /* leader_lookup.c. "host:port" of the leader's rpc, by the rows we have; false: not known. */
-bool leader_lookup_rpc(void *context, char *out, size_t out_bytes);
+bool leader_lookup_rpc(struct metadata_node *node, char *out, size_t out_bytes);
 bool leader_lookup_leads(void *context); /* so that its state has all that was ever answered */
 /* Now and then: who follows us goes elsewhere when nobody leads for a while. */
 void leader_lookup_look(struct metadata_node *node);
@@ -122,16 +137,17 @@ bool leader_lookup_is_alone(void *context);                      /* the same, an
 /* raft_node_options.why_not. */
 const char *leader_lookup_why_not(
     void *context, const struct tls_peer *peer, const struct raft_envelope *envelope);
-void metadata_node_on_raft_failed(void *context, enum status status, const char *reason);
 
-/* metadata_node_copy.c: the state as a file, see raft_node_options. */
-MUST_USE enum status metadata_node_copy_begin(void *context, const char *path);
-MUST_USE enum status metadata_node_copy_step(
-    void *context, bool *is_done, struct raft_node_copy *out);
-void metadata_node_copy_end(void *context);
-MUST_USE enum status metadata_node_copy_verify(
-    void *context, const char *path, struct raft_node_copy *out);
-MUST_USE enum status metadata_node_copy_restore(void *context, const char *path, uint64_t index);
+/* service.c */
+void service_register(struct metadata_node *node, struct rpc_server *server);
+/* Answers a failure, NOT_LEADER with who leads if that is known. OK: it was answered already. */
+void service_refuse(struct metadata_node *node, struct rpc_request *request, enum status status);
+/* A node of ours speaks for another one, or does what its role may not. */
+void service_note_denied(struct metadata_node *node, const struct tls_peer *peer, const char *why);
+
+/* service_barrier.c */
+void service_barrier_on_request(struct rpc_request *request, void *context);
+void service_barrier_submit(struct metadata_node *node); /* of a closing node: they are refused */
 
 /* metadata_node_metrics.c */
 void metadata_node_metrics_register(struct metadata_node *node);
@@ -147,3 +163,5 @@ void leader_duties_on_state(void *context, bool is_leader, uint64_t term);
 /* metadata_node_open.c */
 void metadata_node_open_begin(struct metadata_node *node); /* from the loop, a little later */
 void metadata_node_open_step(struct metadata_node *node, enum status status);
+void metadata_node_open_on_raft(void *context, enum status status, const char *reason);
+void metadata_node_open_on_ready(void *context);

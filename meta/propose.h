@@ -1,23 +1,27 @@
-/* One command's way: prepared by the leader (command.h), stamped with cluster time, proposed,
- * applied, and its answer brought back. The only author of log entries besides barriers. */
+/* Commands on their way through the log; propose.c tells it step by step. It is the only author of
+ * log entries besides barriers. */
 #pragma once
 
+#include "base/metrics.h"
 #include "meta/cluster_time.h"
 #include "meta/state/command.h"
 #include "meta/state/fsm.h"
 #include "meta/raft/raft_node.h"
 
+struct metadata_node;
+struct propose_request;
+
 struct propose {
     struct env *env;
     struct raft_node *raft; /* borrowed; NULL while it is not open */
     struct store *store;    /* borrowed */
-    struct fsm *fsm;        /* borrowed */
     struct command_defaults defaults;
-    uint64_t time_ms;          /* the latest that was told or stamped while we lead */
-    bool is_leading;           /* else our clock says nothing */
-    struct cluster_time clock; /* while we lead */
-    bool is_setting;           /* a person sets it: nobody hears of it before it is so */
-    uint64_t count;            /* commands proposed */
+    struct cluster_clock clock;
+    uint32_t request_count;          /* commands that came by rpc and are not answered */
+    struct propose_request *waiting; /* of those: applied, but the nodes have not seen them */
+    struct env_timer wait_timer;
+    uint64_t count, refused_count; /* metrics: commands proposed, requests refused */
+    struct metric_histogram request_time;
 };
 
 struct propose_command;
@@ -35,20 +39,26 @@ struct propose_command {
 
     /* private */
     struct propose *propose;
+    uint32_t *count; /* of propose_create(); NULL: the memory is the caller's */
     struct raft_proposal proposal;
     struct command_scratch scratch;
     struct env_req deferred;
     uint8_t entry[META_COMMAND_BYTES_MAX];
 };
 
-/* Cluster time (cluster_time.h), and never before the last command's stamp. Who does not lead knows
- * that stamp alone; 0: he has applied nothing yet. */
-uint64_t propose_time_ms(struct propose *propose);
-/* Does he know it, so that nodes may go by it? */
-bool propose_knows_time(const struct propose *propose);
 /* `peer` NULL: the leader's own command. */
 void propose_submit(
     struct propose *propose, const struct tls_peer *peer, struct propose_command *op);
-/* The state machine's side: apply one committed entry; `proposal` is who waits for it, or NULL. */
-MUST_USE enum status propose_apply(
-    struct propose *propose, uint64_t index, struct bytes entry, struct raft_proposal *proposal);
+/* Memory for a command of the leader's own: `size_bytes` that begin with a struct propose_command.
+ * Fill it in and submit it. It counts in *count until `done` (may be NULL), and is freed after. */
+void *propose_create(
+    struct propose *propose, size_t size_bytes, uint32_t *count, propose_cb done, void *context);
+
+/* The rpc_handler of META_COMMAND, and Raft's callbacks; the context is the metadata node. */
+void propose_on_request(struct rpc_request *rpc, void *context);
+MUST_USE enum status propose_apply_begin(void *context);
+MUST_USE enum status propose_apply(void *context, uint64_t index, uint64_t term, struct bytes entry,
+    struct raft_proposal *proposal);
+MUST_USE enum status propose_apply_end(void *context, uint64_t index, uint64_t term);
+/* A renewal came, or the node closes: answers may not have to wait any more. */
+void propose_on_watched(struct metadata_node *node);

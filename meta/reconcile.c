@@ -7,8 +7,7 @@
 #define TICK_MS          100
 #define COMMANDS_AT_ONCE 64
 #define PACK_SECONDS     5u
-#define STILL_MS         500  /* without a turn: this process was paused */
-#define CLOCKS_WAIT_MS   5000 /* for clocks that agree, after a pause */
+#define STILL_MS         500 /* without a turn: this process was paused */
 
 _Static_assert(LEASE_SUSPECT_NS >= TICK_MS * 1000000u, "else a suspicion has to wake the timer");
 
@@ -61,85 +60,6 @@ static bool start_visit(void *context, const struct meta_row *row, struct bytes 
     return true;
 }
 
-/* Which clocks differ from the others', ours too. */
-static void tell_apart(struct reconcile *reconcile, int64_t own_base_ms, int64_t clock_base_ms)
-{
-    struct env *env = reconcile->env;
-    int64_t apart_ms = own_base_ms - clock_base_ms;
-    bool is_apart = apart_ms < -LEASE_APART_MS || apart_ms > LEASE_APART_MS;
-    struct lease_node *node;
-
-    while ((node = lease_next_apart(&reconcile->lease, clock_base_ms)) != NULL)
-        LOG_EVENT(env, LOG_WARN, node->is_apart ? "clock.apart" : "clock.agrees",
-            "id=%u role=%u apart_ms=%lld", node->id, node->role,
-            (long long)(node->clock_base_ms - clock_base_ms));
-    if (is_apart != reconcile->is_own_apart)
-        LOG_EVENT(env, LOG_WARN, is_apart ? "clock.own_apart" : "clock.own_agrees", "apart_ms=%lld",
-            (long long)apart_ms);
-    reconcile->is_own_apart = is_apart;
-}
-
-/* What time it is, from the nodes that heard it from the leader before. Where none lived through
- * what passed since, the whole cluster was down: that is a pause, and the clocks are believed. The
- * first that come may be the wrong ones: most of all have to agree, or the others had their time.
- */
-static void learn_time(struct reconcile *reconcile, int64_t own_base_ms)
-{
-    struct env *env = reconcile->env;
-    struct cluster_time *clock = &reconcile->propose->clock;
-    int64_t base_ms = 0;
-    bool all_spoke;
-
-    if (lease_time(&reconcile->lease, own_base_ms, &base_ms, &all_spoke) == 0) {
-        bool agree = lease_clocks_agree(
-            &reconcile->lease, own_base_ms, env_now_ns(env), reconcile->silence_ns, &base_ms);
-
-        if (!all_spoke || (!agree && env_now_ms(env) < clock->since_ms + CLOCKS_WAIT_MS))
-            return;
-        if (base_ms - clock->base_ms > CLUSTER_TIME_STEP_MS)
-            LOG_EVENT(env, LOG_INFO, "cluster.paused", "for_ms=%lld",
-                (long long)(base_ms - clock->base_ms));
-    }
-    if (base_ms < clock->base_ms || BUG(env, stamp_is_now))
-        base_ms = clock->base_ms; /* stamps do not fall */
-    cluster_time_set(clock, env_now_ms(env), base_ms);
-}
-
-/* One clock that is wrong, ours included, moves nothing: the median does. */
-static void look_at_clocks(struct reconcile *reconcile)
-{
-    struct env *env = reconcile->env;
-    struct cluster_time *clock = &reconcile->propose->clock;
-    bool was_apart = clock->is_apart;
-    int64_t own_base_ms = (int64_t)env_wall_ms(env) - (int64_t)env_now_ms(env);
-    int64_t clock_base_ms;
-
-    if (reconcile->propose->is_setting)
-        return;
-    if (!lease_clock(&reconcile->lease, own_base_ms, env_now_ns(env), reconcile->silence_ns,
-            &clock_base_ms)) {
-        /* Nobody can outvote ours now. Before there is anything to serve it is good enough. */
-        if (!clock->is_known && lease_other_count(&reconcile->lease) < 2 &&
-            clock->base_ms < own_base_ms)
-            clock->base_ms = own_base_ms;
-        cluster_time_miss(clock, env_now_ms(env));
-        return;
-    }
-    tell_apart(reconcile, own_base_ms, clock_base_ms);
-    if (!clock->is_known)
-        learn_time(reconcile, own_base_ms);
-    if (!clock->is_known)
-        return;
-    if (BUG(env, clocks_are_followed))
-        cluster_time_set(clock, env_now_ms(env), clock_base_ms);
-    cluster_time_follow(clock, env_now_ms(env), clock_base_ms);
-    reconcile->apart_ms = (uint64_t)(clock->apart_ms < 0 ? -clock->apart_ms : clock->apart_ms);
-    if (clock->is_apart != was_apart)
-        LOG_EVENT(env, clock->is_apart ? LOG_ERROR : LOG_WARN,
-            clock->is_apart ? "cluster.time_waits" : "cluster.time_agrees", "apart_ms=%lld",
-            (long long)clock->apart_ms);
-}
-
 enum status reconcile_start(struct reconcile *reconcile)
 {
     uint64_t a = 0, b = 0;
@@ -150,22 +70,28 @@ enum status reconcile_start(struct reconcile *reconcile)
     a = b = 0;
     TRY(store_each(reconcile->store, META_TABLE_CLUSTER, &a, &b, start_visit, reconcile, &is_done));
     lease_restart(&reconcile->lease, env_now_ns(reconcile->env));
-    reconcile->is_leading = reconcile->propose->is_leading = true;
+    reconcile->is_leading = true;
     reconcile->raise_ns = reconcile->standby_until_ns = 0;
     reconcile->looked_ns = env_now_ns(reconcile->env);
-    cluster_time_begin(
-        &reconcile->propose->clock, env_now_ms(reconcile->env), store_time_ms(reconcile->store));
-    reconcile->propose->time_ms = 0;
-    look_at_clocks(reconcile);
+    cluster_clock_start(&reconcile->propose->clock);
     look_soon(reconcile);
     return STATUS_OK;
 }
 
 void reconcile_stop(struct reconcile *reconcile)
 {
-    reconcile->is_leading = reconcile->propose->is_leading = false;
+    reconcile->is_leading = reconcile->propose->clock.is_leading = false;
     env_timer_stop(reconcile->env, &reconcile->timer);
     loads_clear(&reconcile->loads);
+}
+
+uint64_t reconcile_term(const struct reconcile *reconcile)
+{
+    struct raft_node_status raft = { 0 };
+
+    if (reconcile->is_leading)
+        raft_node_status(reconcile->propose->raft, &raft);
+    return raft.term;
 }
 
 /* Nodes may differ by a quarter of what one carries. */
@@ -253,9 +179,7 @@ static void command_on_done(struct propose_command *op)
 {
     struct reconcile *reconcile = (struct reconcile *)op->context;
 
-    ASSERT(reconcile->inflight_count > 0);
-    reconcile->inflight_count--;
-    if (op->status != STATUS_OK) { /* the world has moved on, or there was no space: look again */
+    if (op->status != STATUS_OK) { /* the world has moved on, or the log was busy: look again */
         reconcile->is_dirty = true;
         if (op->command.type == META_NODE_LOSE || op->command.type == META_NODE_ACTIVATE)
             lease_tell_again(
@@ -266,19 +190,23 @@ static void command_on_done(struct propose_command *op)
     } else if (reconcile->is_dirty && reconcile->inflight_count == 0) {
         look_soon(reconcile); /* what it changed was not looked at while it was in flight */
     }
-    mem_free(reconcile->env->mem, op);
 }
 
 static void command_submit(struct reconcile *reconcile, const struct meta_command *command)
 {
-    struct propose_command *op =
-        (struct propose_command *)mem_alloc(reconcile->env->mem, sizeof(*op));
+    struct propose_command *op = (struct propose_command *)propose_create(
+        reconcile->propose, sizeof(*op), &reconcile->inflight_count, command_on_done, reconcile);
 
     op->command = *command;
-    op->done = command_on_done;
-    op->context = reconcile;
-    reconcile->inflight_count++;
     propose_submit(reconcile->propose, NULL, op);
+}
+
+/* About a node in its present life. */
+static struct meta_command command_about(enum meta_command_type type, const struct lease_node *node)
+{
+    return (struct meta_command){ .type = type,
+        .row = { .table = META_TABLE_NODE,
+            .node = { .uuid = node->uuid, .incarnation = node->incarnation } } };
 }
 
 static void lose_silent(struct reconcile *reconcile)
@@ -287,15 +215,12 @@ static void lose_silent(struct reconcile *reconcile)
 
     while ((node = lease_next_silent(
                 &reconcile->lease, env_now_ns(reconcile->env), reconcile->silence_ns)) != NULL) {
-        struct meta_command command = { .type = META_NODE_LOSE };
-
+        struct meta_command command = command_about(META_NODE_LOSE, node);
         bool has_left = node->surplus == META_SURPLUS_STOPS;
+
         LOG_EVENT(reconcile->env, has_left ? LOG_INFO : LOG_WARN,
             has_left ? "node.stopped" : "node.silent", "id=%u role=%u incarnation=%llu", node->id,
             node->role, (unsigned long long)node->incarnation);
-        command.row.table = META_TABLE_NODE;
-        command.row.node.uuid = node->uuid;
-        command.row.node.incarnation = node->incarnation;
         reconcile->lost_count += !has_left;
         reconcile->is_dirty |= node->role == META_ROLE_COMPUTE;
         command_submit(reconcile, &command);
@@ -332,13 +257,10 @@ static void turn_draining(struct reconcile *reconcile)
         store_format(reconcile->store) < 2) /* a version that comes back would place otherwise */
         return;
     while ((node = lease_next_turned(&reconcile->lease, env_now_ns(reconcile->env))) != NULL) {
-        struct meta_command command = { .type = META_NODE_ACTIVATE };
+        struct meta_command command = command_about(META_NODE_ACTIVATE, node);
 
         LOG_EVENT(reconcile->env, LOG_WARN, node->is_draining ? "node.drains" : "node.takes_again",
             "id=%u role=%u", node->id, node->role);
-        command.row.table = META_TABLE_NODE;
-        command.row.node.uuid = node->uuid;
-        command.row.node.incarnation = node->incarnation;
         command.row.node.state = node->is_draining ? META_NODE_DRAINING : META_NODE_ACTIVE;
         command_submit(reconcile, &command);
     }
@@ -353,11 +275,8 @@ static void note_journals(struct reconcile *reconcile)
     if (reconcile->is_disk_full || store_format(reconcile->store) < 3)
         return;
     while ((node = lease_next_grown(&reconcile->lease, env_now_ns(reconcile->env))) != NULL) {
-        struct meta_command command = { .type = META_NODE_JOURNAL };
+        struct meta_command command = command_about(META_NODE_JOURNAL, node);
 
-        command.row.table = META_TABLE_NODE;
-        command.row.node.uuid = node->uuid;
-        command.row.node.incarnation = node->incarnation;
         command.row.node.journal = node->journal;
         command_submit(reconcile, &command);
     }
@@ -380,7 +299,7 @@ struct look {
     struct placement_plan plan;
     struct placement_node nodes[LEASE_NODES_MAX];
     uint64_t lives[LEASE_NODES_MAX]; /* the incarnation of each that is there; 0: it is not */
-    uint32_t shard_space;
+    uint32_t shard_capacity;
 };
 
 static void look_at_nodes(struct look *look)
@@ -424,10 +343,10 @@ static bool look_visit(void *context, const struct meta_row *row, struct bytes e
     (void)encoded;
     if (shard->is_asleep)
         return true;
-    if (plan->shard_count == look->shard_space) {
-        look->shard_space = u32_max(2 * look->shard_space, 64);
-        plan->shards = (struct placement_shard *)mem_realloc(
-            look->reconcile->env->mem, plan->shards, look->shard_space * sizeof(plan->shards[0]));
+    if (plan->shard_count == look->shard_capacity) {
+        look->shard_capacity = u32_max(2 * look->shard_capacity, 64);
+        plan->shards = (struct placement_shard *)mem_realloc(look->reconcile->env->mem,
+            plan->shards, look->shard_capacity * sizeof(plan->shards[0]));
     }
     plan->shards[plan->shard_count++] = (struct placement_shard){ .id = shard->id,
         .pool = shard->instance.value,
@@ -537,7 +456,7 @@ static void on_timer(struct env_timer *timer)
     if (now_ns - reconcile->looked_ns > STILL_MS * 1000000u)
         lease_stood_still(&reconcile->lease, now_ns);
     reconcile->looked_ns = now_ns;
-    look_at_clocks(reconcile);
+    cluster_clock_look(&reconcile->propose->clock);
     lose_silent(reconcile);
     turn_draining(reconcile);
     note_journals(reconcile);

@@ -22,7 +22,6 @@ struct reconcile {
     uint64_t silence_ns;
     bool is_leading;
     bool is_dirty;     /* shards have to be looked at */
-    bool is_own_apart; /* our clock from the others' */
     bool is_disk_full; /* what can wait is not written */
     bool is_sweeping;  /* deleted instances have left rows */
     uint64_t looked_ns;
@@ -35,7 +34,6 @@ struct reconcile {
     uint64_t lost_count;
     uint64_t assigned_count;
     uint64_t moved_count; /* of them, to even the load out */
-    uint64_t apart_ms;    /* the nodes' clocks from cluster time, either way */
     struct env_timer timer;
 };
 
@@ -45,6 +43,8 @@ void reconcile_deinit(struct reconcile *reconcile); /* stopped, nothing in fligh
 /* Reads the nodes that are there, then begins; a new leader gives everybody a fresh time. */
 MUST_USE enum status reconcile_start(struct reconcile *reconcile);
 void reconcile_stop(struct reconcile *reconcile);
+/* The term in which we do the leader's duties, and for which they remember; 0: we do not. */
+uint64_t reconcile_term(const struct reconcile *reconcile);
 /* A row changed. */
 void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row);
 /* A second has passed: now and then shards are packed by their loads. */

@@ -42,11 +42,6 @@ struct space {
     uint64_t fits_bytes[REPLICAS_MAX + 1];
 };
 
-struct space_command {
-    struct propose_command op;
-    struct space *space;
-};
-
 struct summing {
     struct space *space;
     struct tallies segments;
@@ -97,15 +92,13 @@ static void term_end(struct space *space)
 
 static bool leads(struct space *space)
 {
-    struct raft_node_status raft = { 0 };
+    uint64_t term = reconcile_term(space->reconcile);
 
-    if (space->reconcile->is_leading)
-        raft_node_status(space->propose->raft, &raft);
-    if (raft.term != space->term) {
+    if (term != space->term) {
         term_end(space);
         space->first_ms = env_now_ms(space->env);
     }
-    space->term = raft.term;
+    space->term = term;
     return space->term != 0;
 }
 
@@ -143,7 +136,7 @@ static int larger_first(const void *left, const void *right)
 /* The count of all replicas. A node's space is its blocks and what is free, not its whole disk. */
 static uint64_t sum_nodes(struct space *space, struct tallies *segments)
 {
-    uint64_t fixtures[LEASE_NODES_MAX], segment_count = 0;
+    uint64_t sizes[LEASE_NODES_MAX], segment_count = 0;
     uint32_t count = 0;
     struct space_node *node, *next;
     struct bill_tally tally;
@@ -153,21 +146,21 @@ static uint64_t sum_nodes(struct space *space, struct tallies *segments)
         struct reader in = { bytes_make(node->segments, node->segments_bytes) };
         bool is_away = env_now_ms(space->env) > node->until_ms;
 
-        if (env_now_ms(space->env) > node->until_ms + AWAY_MS || count == ARRAY_COUNT(fixtures)) {
+        if (env_now_ms(space->env) > node->until_ms + AWAY_MS || count == ARRAY_COUNT(sizes)) {
             node_drop(space, node);
             continue;
         }
-        fixtures[count] = node->free_bytes;
+        sizes[count] = node->free_bytes;
         for (; BILL_TAKE(&in, BILL_SEGMENT, tally) == STATUS_OK; segment_count++) {
-            fixtures[count] = rate_add(fixtures[count], tally.value);
+            sizes[count] = rate_add(sizes[count], tally.value);
             if (!is_away) /* they may have been trimmed since */
                 tallies_add(segments, tally);
         }
         count++;
     }
-    qsort(fixtures, count, sizeof(fixtures[0]), larger_first);
+    qsort(sizes, count, sizeof(sizes[0]), larger_first);
     for (uint32_t replicas = 1; replicas <= REPLICAS_MAX; replicas++)
-        space->fits_bytes[replicas] = space_rule_fits(fixtures, count, replicas);
+        space->fits_bytes[replicas] = space_rule_fits(sizes, count, replicas);
     return segment_count;
 }
 
@@ -191,17 +184,6 @@ static uint64_t limit_of(struct space *space, const struct meta_instance *instan
 
 /* ---- decisions ------------------------------------------------------------------------------- */
 
-/* What was refused is decided anew with the next look. */
-static void command_on_done(struct propose_command *op)
-{
-    struct space_command *command = CONTAINER_OF(op, struct space_command, op);
-    struct space *space = command->space;
-
-    ASSERT(space->command_count > 0);
-    space->command_count--;
-    mem_free(space->env->mem, command);
-}
-
 static bool instance_visit(void *context, const struct meta_row *row, struct bytes encoded)
 {
     struct space *space = (struct space *)context;
@@ -218,17 +200,15 @@ static bool instance_visit(void *context, const struct meta_row *row, struct byt
         "instance=%.*s stored_bytes=%llu limit_bytes=%llu", (int)instance->name.size_bytes,
         (const char *)instance->name.base, (unsigned long long)stored_bytes,
         (unsigned long long)limit_bytes);
-    struct space_command *command =
-        (struct space_command *)mem_alloc(space->env->mem, sizeof(*command));
-    command->space = space;
-    command->op.command = (struct meta_command){ .type = META_INSTANCE_FULL,
+    /* What is refused is decided anew with the next look. */
+    struct propose_command *op = (struct propose_command *)propose_create(
+        space->propose, sizeof(*op), &space->command_count, NULL, NULL);
+    op->command = (struct meta_command){ .type = META_INSTANCE_FULL,
         .row = { .table = META_TABLE_INSTANCE,
             .instance = { .id = instance->id,
                 .max_storage_bytes = instance->max_storage_bytes,
                 .is_full = is_full } } };
-    command->op.done = command_on_done;
-    space->command_count++;
-    propose_submit(space->propose, NULL, &command->op);
+    propose_submit(space->propose, NULL, op);
     return space->command_count < COMMANDS_MAX;
 }
 
@@ -255,18 +235,15 @@ static MUST_USE enum status look(struct space *space)
 
 static MUST_USE enum status on_report(struct space *space, struct rpc_request *request)
 {
-    const struct lease *lease = &space->reconcile->lease;
     struct space_report report;
-    uint32_t count, i = 0;
+    uint32_t count;
 
     if (space_report_decode(request->payload, &report, &count) != STATUS_OK)
         return STATUS_INVALID;
-    if (request->peer.role != TLS_ROLE_NONE &&
-        memcmp(report.node.bytes, request->peer.node_uuid, sizeof(report.node.bytes)) != 0)
+    if (!command_speaks_for(&request->peer, report.node))
         return STATUS_DENIED;
-    while (i < lease->count && !uuid_equal(lease->nodes[i].uuid, report.node))
-        i++;
-    if (i == lease->count || !is_storage(&lease->nodes[i]))
+    const struct lease_node *node = lease_find(&space->reconcile->lease, report.node);
+    if (node == NULL || !is_storage(node))
         return STATUS_DENIED;
     node_keep(space, &report, count);
     /* Only when nothing is in flight: so it reads what its commands did. */

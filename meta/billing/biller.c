@@ -24,7 +24,6 @@
 
 struct biller_command {
     struct propose_command op;
-    struct biller *biller;
     struct bill_buffer groups;
 };
 
@@ -49,13 +48,11 @@ static void term_end(struct biller *biller)
 
 static bool leads(struct biller *biller)
 {
-    struct raft_node_status raft = { 0 };
+    uint64_t term = reconcile_term(biller->reconcile);
 
-    if (biller->reconcile->is_leading)
-        raft_node_status(biller->propose->raft, &raft);
-    if (raft.term != biller->term)
+    if (term != biller->term)
         term_end(biller);
-    biller->term = raft.term;
+    biller->term = term;
     return biller->term != 0;
 }
 
@@ -65,25 +62,19 @@ static bool leads(struct biller *biller)
 static void command_on_done(struct propose_command *op)
 {
     struct biller_command *command = CONTAINER_OF(op, struct biller_command, op);
-    struct biller *biller = command->biller;
+    struct biller *biller = (struct biller *)op->context;
 
-    ASSERT(biller->command_count > 0);
-    biller->command_count--;
     biller->is_due |= op->status == STATUS_OK && op->command.type != META_BILL_SAMPLE;
     bill_buffer_free(&command->groups);
-    mem_free(biller->env->mem, command);
 }
 
 void biller_submit(struct biller *biller, enum meta_command_type type, struct bill_buffer groups)
 {
-    struct biller_command *command =
-        (struct biller_command *)mem_alloc(biller->env->mem, sizeof(*command));
+    struct biller_command *command = (struct biller_command *)propose_create(
+        biller->propose, sizeof(*command), &biller->command_count, command_on_done, biller);
 
-    command->biller = biller;
     command->groups = groups;
     command->op.command = (struct meta_command){ .type = type, .bill = bill_buffer_bytes(&groups) };
-    command->op.done = command_on_done;
-    biller->command_count++;
     propose_submit(biller->propose, NULL, &command->op);
 }
 
@@ -219,7 +210,7 @@ static bool account_visit(void *context, uint64_t instance, struct bytes row)
 {
     struct biller *biller = (struct biller *)context;
     const struct ledger_head *head = &biller->account.head;
-    uint64_t now_ms = propose_time_ms(biller->propose);
+    uint64_t now_ms = cluster_clock_ms(&biller->propose->clock);
     struct meta_row found;
 
     arena_reset(&biller->arena);
@@ -287,7 +278,7 @@ static MUST_USE enum status look(struct biller *biller)
 /* It looks only when nothing is in flight: so it reads what its commands did. */
 static MUST_USE enum status step(struct biller *biller)
 {
-    uint64_t now_ms = propose_time_ms(biller->propose);
+    uint64_t now_ms = cluster_clock_ms(&biller->propose->clock);
     uint64_t period = now_ms - now_ms % biller->hour_ms % biller->period_ms;
     struct closing *closing, *next;
 
@@ -310,7 +301,7 @@ static void on_timer(struct env_timer *timer)
     env_timer_after_ms(biller->env, &biller->timer, TICK_MS, on_timer);
     bool can_bill = leads(biller) && !biller->is_disk_low;
     biller_deletions_expire(biller, can_bill ? env_now_ms(biller->env) : UINT64_MAX);
-    if (!can_bill || !biller->has_node || !propose_knows_time(biller->propose))
+    if (!can_bill || !biller->has_node || !cluster_clock_is_known(&biller->propose->clock))
         return;
     enum status status = step(biller);
     if (status != STATUS_OK)
@@ -406,7 +397,8 @@ static void put_asks(struct biller *biller, struct biller_node *node, struct bil
 /* Soon after the next hour has begun, and often while one is closed. */
 static uint64_t again_ms(struct biller *biller, bool is_compute)
 {
-    uint64_t now_ms = propose_time_ms(biller->propose), in_hour_ms = now_ms % biller->hour_ms;
+    uint64_t now_ms = cluster_clock_ms(&biller->propose->clock),
+             in_hour_ms = now_ms % biller->hour_ms;
 
     if ((is_compute && biller->closings != NULL) || in_hour_ms < (is_compute ? 3 : 1) * TICK_MS)
         return TICK_MS;
@@ -425,8 +417,7 @@ static MUST_USE enum status answer_report(
     if (BILL_TAKE(&in, BILL_REPORT, report) != STATUS_OK)
         return STATUS_INVALID;
     memcpy(uuid.bytes, report.node, sizeof(uuid.bytes));
-    if (request->peer.role != TLS_ROLE_NONE &&
-        memcmp(uuid.bytes, request->peer.node_uuid, sizeof(uuid.bytes)) != 0)
+    if (!command_speaks_for(&request->peer, uuid))
         return STATUS_DENIED;
     if (store_format(biller->propose->store) < BILL_FORMAT)
         return STATUS_VERSION;

@@ -30,7 +30,6 @@ struct autoscaler {
 
 struct autoscaler_command {
     struct propose_command op;
-    struct autoscaler *autoscaler;
     struct pool_change change;
     uint32_t node_id;
     uint8_t entry[POOL_CHANGE_BYTES];
@@ -117,9 +116,8 @@ struct pools *autoscaler_pools(struct autoscaler *autoscaler)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static void tell(const struct autoscaler_command *command)
+static void tell(struct env *env, const struct autoscaler_command *command)
 {
-    struct env *env = command->autoscaler->env;
     const struct meta_node *node = &command->op.command.row.node;
     const struct pool_change *change = &command->change;
     char reason[128];
@@ -141,28 +139,20 @@ static void tell(const struct autoscaler_command *command)
 static void command_on_done(struct propose_command *op)
 {
     struct autoscaler_command *command = CONTAINER_OF(op, struct autoscaler_command, op);
-    struct autoscaler *autoscaler = command->autoscaler;
+    struct autoscaler *autoscaler = (struct autoscaler *)op->context;
 
     if (op->status == STATUS_OK)
-        tell(command);
+        tell(autoscaler->env, command);
     else if (command->change.reason == POOL_LATE)
         autoscaler->was_late = false;
     if (op->command.type == META_CLUSTER_SCALE)
         autoscaler->is_written_known = false;
-    ASSERT(autoscaler->command_count > 0);
-    autoscaler->command_count--;
-    mem_free(autoscaler->env->mem, command);
 }
 
 static struct autoscaler_command *command_make(struct autoscaler *autoscaler)
 {
-    struct autoscaler_command *command =
-        (struct autoscaler_command *)mem_alloc(autoscaler->env->mem, sizeof(*command));
-
-    command->autoscaler = autoscaler;
-    command->op.done = command_on_done;
-    autoscaler->command_count++;
-    return command;
+    return (struct autoscaler_command *)propose_create(autoscaler->propose,
+        sizeof(struct autoscaler_command), &autoscaler->command_count, command_on_done, autoscaler);
 }
 
 static void write_node(
@@ -188,7 +178,7 @@ static void write_cluster(struct autoscaler *autoscaler)
 {
     const struct pools *pools = autoscaler->pools;
     const struct written *written = &autoscaler->written;
-    struct pool_change change = { .at_ms = propose_time_ms(autoscaler->propose),
+    struct pool_change change = { .at_ms = cluster_clock_ms(&autoscaler->propose->clock),
         .from = written->wanted,
         .to = pools->wanted,
         .tps = pools->tps };

@@ -39,12 +39,11 @@ struct scaler {
     uint64_t first_second;   /* of the usage; 0: cluster time is not known yet */
     uint64_t next_second;    /* to decide on */
     struct riser *risers;
-    uint32_t riser_count, riser_space;
+    uint32_t riser_count, riser_capacity;
 };
 
 struct scaler_command {
     struct propose_command op;
-    struct scaler *scaler;
     struct capacity_change change;
     uint8_t entry[CAPACITY_CHANGE_BYTES];
 };
@@ -80,20 +79,17 @@ static void term_end(struct scaler *scaler)
 static bool leads(struct scaler *scaler)
 {
     uint64_t now_ms = env_now_ms(scaler->env);
-    struct raft_node_status raft;
+    uint64_t term = reconcile_term(scaler->reconcile);
 
-    if (!scaler->reconcile->is_leading) {
+    if (term != scaler->term)
         term_end(scaler);
+    if (term == 0)
         return false;
-    }
-    raft_node_status(scaler->propose->raft, &raft);
-    if (raft.term != scaler->term)
-        term_end(scaler);
     if (scaler->shares == NULL || now_ms - scaler->ticked_ms > STILL_MS)
         scaler->grants_from_ms = now_ms + QUOTA_WINDOW_MS;
     if (scaler->shares != NULL)
         return true;
-    scaler->term = raft.term;
+    scaler->term = term;
     scaler->shares = shares_create(scaler->env->mem, scaler->env->bug);
     scaler->usage = usage_create(scaler->env->mem);
     scaler->first_second = 0;
@@ -123,15 +119,10 @@ static bool may_grant(const struct scaler *scaler)
 
 static bool is_dead(struct owner_id owner, void *context)
 {
-    const struct lease *lease = &((const struct scaler *)context)->reconcile->lease;
+    const struct scaler *scaler = (const struct scaler *)context;
+    const struct lease_node *node = lease_find(&scaler->reconcile->lease, owner.node);
 
-    for (uint32_t i = 0; i < lease->count; i++) {
-        const struct lease_node *node = &lease->nodes[i];
-
-        if (uuid_equal(node->uuid, owner.node))
-            return node->incarnation != owner.incarnation || node->state == META_NODE_LOST;
-    }
-    return true;
+    return node == NULL || node->incarnation != owner.incarnation || node->state == META_NODE_LOST;
 }
 
 /* ---- each second ----------------------------------------------------------------------------- */
@@ -140,7 +131,7 @@ static bool is_dead(struct owner_id owner, void *context)
 static void command_on_done(struct propose_command *op)
 {
     struct scaler_command *command = CONTAINER_OF(op, struct scaler_command, op);
-    struct scaler *scaler = command->scaler;
+    struct scaler *scaler = (struct scaler *)op->context;
     char reason[128];
 
     if (op->status == STATUS_OK && command->change.reason != 0) {
@@ -150,28 +141,22 @@ static void command_on_done(struct propose_command *op)
             (unsigned long long)op->command.row.instance.id.value, command->change.from,
             command->change.to, reason);
     }
-    ASSERT(scaler->command_count > 0);
-    scaler->command_count--;
-    mem_free(scaler->env->mem, command);
 }
 
 static void command_submit(struct scaler *scaler, struct instance_id instance,
     const struct capacity *capacity, const struct capacity_change *change)
 {
-    struct scaler_command *command =
-        (struct scaler_command *)mem_alloc(scaler->env->mem, sizeof(*command));
+    struct scaler_command *command = (struct scaler_command *)propose_create(
+        scaler->propose, sizeof(*command), &scaler->command_count, command_on_done, scaler);
     struct writer entry = writer_make(command->entry, sizeof(command->entry));
 
     if (change->reason != 0)
         capacity_change_encode(&entry, change);
-    command->scaler = scaler;
     command->change = *change;
     command->op.command = (struct meta_command){ .type = META_INSTANCE_SCALE,
         .row = { .table = META_TABLE_INSTANCE,
             .instance = {
                 .id = instance, .capacity = *capacity, .history = writer_slice(&entry) } } };
-    command->op.done = command_on_done;
-    scaler->command_count++;
     propose_submit(scaler->propose, NULL, &command->op);
 }
 
@@ -202,10 +187,10 @@ static struct pools_demand demand_of(
 
 static void riser_add(struct scaler *scaler, struct riser riser)
 {
-    if (scaler->riser_count == scaler->riser_space) {
-        scaler->riser_space = u32_max(2 * scaler->riser_space, 8);
+    if (scaler->riser_count == scaler->riser_capacity) {
+        scaler->riser_capacity = u32_max(2 * scaler->riser_capacity, 8);
         scaler->risers = (struct riser *)mem_realloc(
-            scaler->env->mem, scaler->risers, scaler->riser_space * sizeof(riser));
+            scaler->env->mem, scaler->risers, scaler->riser_capacity * sizeof(riser));
     }
     scaler->risers[scaler->riser_count++] = riser;
 }
@@ -314,7 +299,7 @@ static void risers_look(struct scaler *scaler)
 
 static void decide(struct scaler *scaler)
 {
-    uint64_t now_ms = propose_time_ms(scaler->propose);
+    uint64_t now_ms = cluster_clock_ms(&scaler->propose->clock);
     uint64_t end = (now_ms - u64_min(now_ms, REPORTED_MS)) / 1000;
     uint64_t a = 0, b = 0;
     bool is_done;
@@ -349,13 +334,13 @@ static void on_timer(struct env_timer *timer)
 
     env_timer_after_ms(scaler->env, &scaler->timer, TICK_MS, on_timer);
     if (leads(scaler)) {
-        if (now_ms - scaler->ticked_ms >
-            STILL_MS) { /* who was silent meanwhile may not have been */
+        /* We stood still: who was silent meanwhile may not have been. */
+        if (now_ms - scaler->ticked_ms > STILL_MS) {
             shares_destroy(scaler->shares);
             scaler->shares = shares_create(scaler->env->mem, scaler->env->bug);
         }
         shares_expire(scaler->shares, now_ms, is_dead, scaler);
-        if (propose_knows_time(scaler->propose)) {
+        if (cluster_clock_is_known(&scaler->propose->clock)) {
             bool is_free = scaler->command_count == 0; /* else the risers' rows may be old */
             uint64_t second = scaler->next_second;
 
@@ -377,8 +362,7 @@ static MUST_USE enum status answer_report(
     struct quota_answer answer = { 0 };
 
     TRY(quota_report_decode(request->payload, arena, &report));
-    if (request->peer.role != TLS_ROLE_NONE &&
-        memcmp(report.node.node.bytes, request->peer.node_uuid, sizeof(struct uuid)) != 0)
+    if (!command_speaks_for(&request->peer, report.node.node))
         return STATUS_DENIED;
     answer.grant_count = report.claim_count;
     answer.has_excess = store_format(scaler->propose->store) >= QUOTA_EXCESS_SINCE;
@@ -391,7 +375,8 @@ static MUST_USE enum status answer_report(
     uint32_t known =
         shares_report(scaler->shares, &report, may_grant(scaler), env_now_ms(scaler->env), &answer);
     for (uint32_t i = known; i < report.second_count; i++)
-        usage_add(scaler->usage, &report.seconds[i], propose_time_ms(scaler->propose) / 1000);
+        usage_add(
+            scaler->usage, &report.seconds[i], cluster_clock_ms(&scaler->propose->clock) / 1000);
     for (uint32_t i = 0; i < report.load_count; i++)
         loads_add(&scaler->reconcile->loads, &report.loads[i]);
     struct writer out = writer_make(bytes, size_bytes);

@@ -42,7 +42,7 @@ struct sleep {
     struct sleep_rules rules;
     struct env_timer timer;
     struct arena arena;
-    struct ledger_account account; /* space to read into */
+    struct ledger_account account; /* to read into */
     uint32_t command_count;        /* in flight */
 
     uint64_t term; /* in which all below began; 0: we do not lead */
@@ -55,7 +55,6 @@ struct sleep {
 
 struct sleep_command {
     struct propose_command op;
-    struct sleep *sleep;
     struct instance_id instance;
     enum reason reason;
 };
@@ -78,20 +77,19 @@ static void idles_expire(struct sleep *sleep, uint64_t now_ms)
 /* Do we lead a cluster that has the format? Then what is here is of this term, and of now. */
 static bool leads(struct sleep *sleep)
 {
-    struct raft_node_status raft = { 0 };
+    bool has_format = store_format(sleep->propose->store) >= SLEEP_FORMAT;
+    uint64_t term = has_format ? reconcile_term(sleep->reconcile) : 0;
     uint64_t now_ms = env_now_ms(sleep->env);
     struct meta_row row;
 
-    if (sleep->reconcile->is_leading && store_format(sleep->propose->store) >= SLEEP_FORMAT)
-        raft_node_status(sleep->propose->raft, &raft);
-    if (raft.term != sleep->term) {
+    if (term != sleep->term) {
         idles_expire(sleep, UINT64_MAX);
         arena_reset(&sleep->arena);
         sleep->term = 0;
-        if (raft.term == 0 || store_get(sleep->propose->store, &sleep->arena, META_TABLE_CLUSTER, 1,
-                                  0, &row) != STATUS_OK)
+        if (term == 0 || store_get(sleep->propose->store, &sleep->arena, META_TABLE_CLUSTER, 1, 0,
+                             &row) != STATUS_OK)
             return false;
-        sleep->term = raft.term;
+        sleep->term = term;
         sleep->has_sleepers = true;
         sleep->uptime_ms = sleep->stored_ms = row.cluster.uptime_ms;
         sleep->counted_ms = sleep->heard_ms = now_ms;
@@ -108,7 +106,7 @@ static bool leads(struct sleep *sleep)
 static void command_on_done(struct propose_command *op)
 {
     struct sleep_command *command = CONTAINER_OF(op, struct sleep_command, op);
-    struct sleep *sleep = command->sleep;
+    struct sleep *sleep = (struct sleep *)op->context;
     unsigned long long instance = command->instance.value;
 
     sleep->has_sleepers |= op->command.type == META_INSTANCE_SLEEP;
@@ -117,26 +115,20 @@ static void command_on_done(struct propose_command *op)
     if (op->status == STATUS_OK && op->command.type == META_INSTANCE_WAKE)
         LOG_EVENT(sleep->env, LOG_INFO, "instance.wakes", "instance=%llu reason=%s", instance,
             reason_names[command->reason]);
-    ASSERT(sleep->command_count > 0);
-    sleep->command_count--;
-    mem_free(sleep->env->mem, command);
 }
 
 static void submit(struct sleep *sleep, enum meta_command_type type, const struct meta_shard *shard,
     enum reason reason)
 {
-    struct sleep_command *command =
-        (struct sleep_command *)mem_alloc(sleep->env->mem, sizeof(*command));
+    struct sleep_command *command = (struct sleep_command *)propose_create(
+        sleep->propose, sizeof(*command), &sleep->command_count, command_on_done, sleep);
 
-    command->sleep = sleep;
     command->instance = shard->instance;
     command->reason = reason;
     command->op.command = (struct meta_command){ .type = type,
         .shard = shard->id,
         .position = sleep->uptime_ms,
         .epoch = reason == REASON_BILL || reason == REASON_RETENTION };
-    command->op.done = command_on_done;
-    sleep->command_count++;
     propose_submit(sleep->propose, NULL, &command->op);
 }
 
@@ -208,7 +200,8 @@ static enum reason reason_to_wake(const struct look *look, const struct meta_sha
     if (shard->sleep.oldest_ms == 0 || retention_ms == 0 ||
         slept_ms < retention_ms / RETENTION_PARTS || BUG(sleep->env, sleep_keeps_all))
         return REASON_IDLE;
-    uint64_t kept_ms = sleep_kept_ms(&shard->sleep, slept_ms, propose_time_ms(sleep->propose));
+    uint64_t kept_ms =
+        sleep_kept_ms(&shard->sleep, slept_ms, cluster_clock_ms(&sleep->propose->clock));
     /* After a whole retention in any case: time may have been set back. */
     return kept_ms > shard->sleep.oldest_ms + retention_ms || slept_ms > retention_ms
                ? REASON_RETENTION
@@ -278,7 +271,7 @@ static void on_timer(struct env_timer *timer)
         return;
     idles_expire(sleep, env_now_ms(sleep->env));
     if ((sleep->idles == NULL && !sleep->has_sleepers) || sleep->reconcile->is_disk_full ||
-        !propose_knows_time(sleep->propose) || sleep->command_count >= OWN_MAX)
+        !cluster_clock_is_known(&sleep->propose->clock) || sleep->command_count >= OWN_MAX)
         return;
     enum status status = look_at_all(sleep);
     if (status != STATUS_OK)

@@ -37,22 +37,20 @@ struct rule {
 
 static uint8_t role_of(enum tls_role role)
 {
-    switch (role) {
-    case TLS_ROLE_META:
+    if (role == TLS_ROLE_META)
         return META_ROLE_META;
-    case TLS_ROLE_STORAGE:
+    if (role == TLS_ROLE_STORAGE)
         return META_ROLE_STORAGE;
-    case TLS_ROLE_COMPUTE:
-        return META_ROLE_COMPUTE;
-    case TLS_ROLE_NONE:
-    case TLS_ROLE_OPERATOR:
-    case TLS_ROLE_CLIENT_PORT:
-        break;
-    }
-    return 0;
+    return role == TLS_ROLE_COMPUTE ? META_ROLE_COMPUTE : 0;
 }
 
-/* The certificate says who asks: nobody speaks for another node. */
+bool command_speaks_for(const struct tls_peer *peer, struct uuid node)
+{
+    return peer->role == TLS_ROLE_NONE ||
+           memcmp(node.bytes, peer->node_uuid, sizeof(node.bytes)) == 0;
+}
+
+/* The certificate says who asks. */
 static enum status check_caller(const struct tls_peer *peer, const struct rule *rule,
     const struct meta_command *command, const char **why)
 {
@@ -62,14 +60,13 @@ static enum status check_caller(const struct tls_peer *peer, const struct rule *
         *why = "this command is not for a certificate of this role";
         return STATUS_DENIED;
     }
-    if ((rule->traits & OF_OWNER) != 0 &&
-        memcmp(command->owner.node.bytes, peer->node_uuid, sizeof(peer->node_uuid)) != 0) {
+    if ((rule->traits & OF_OWNER) != 0 && !command_speaks_for(peer, command->owner.node)) {
         *why = "the owner is not the node of this certificate";
         return STATUS_DENIED;
     }
     if (rule->table == META_TABLE_NODE && peer->role != TLS_ROLE_OPERATOR &&
         (command->row.node.role != role_of(peer->role) ||
-            memcmp(command->row.node.uuid.bytes, peer->node_uuid, sizeof(peer->node_uuid)) != 0)) {
+            !command_speaks_for(peer, command->row.node.uuid))) {
         *why = "the node is not the one of this certificate";
         return STATUS_DENIED;
     }

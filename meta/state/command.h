@@ -1,6 +1,5 @@
-/* What the leader does with a command before it is proposed: who may send it, what it must carry,
- * and what is drawn or stamped here because apply may not (time, secrets, access keys, defaults).
- */
+/* Steps 2 and 3 of meta/propose.c, by the columns of meta_command.def: who may send a command, what
+ * it must carry, and what the leader puts in because apply may not (secrets, keys, defaults). */
 #pragma once
 
 #include "base/env.h"
@@ -37,6 +36,8 @@ MUST_USE enum status command_prepare(struct env *env, const struct tls_peer *pee
  * node that registers must read that format. */
 MUST_USE enum status command_fit(uint32_t cluster_format, struct meta_command *command,
     struct command_scratch *scratch, const char **why);
+/* Nobody speaks for another node. */
+bool command_speaks_for(const struct tls_peer *peer, struct uuid node);
 /* Does the answer wait until the serving nodes have seen it? */
 bool command_waits_for_nodes(enum meta_command_type type);
 /* Does it make the state larger, so that a disk that is nearly full refuses it? */

@@ -86,7 +86,7 @@ static void restart(struct scene *scene)
 
 static bool knows(const struct scene *scene)
 {
-    return propose_knows_time(&scene->fixture.voter->propose);
+    return cluster_clock_is_known(&scene->fixture.voter->propose.clock);
 }
 
 /* Goal: no single clock moves cluster time, the leader's own included, also of a new leader. */
@@ -150,7 +150,7 @@ Test(cluster_time, the_leaders_clock_counts_once)
     cr_assert_eq(call_wait(&scene.fixture, &call), STATUS_OK);
     cr_assert(call.meta.renew_result.is_known);
     live(&scene, 300, 0, 0);
-    cr_expect_not(scene.fixture.voter->propose.clock.is_apart);
+    cr_expect_not(scene.fixture.voter->propose.clock.time.is_apart);
     meta_fixture_deinit(&scene.fixture);
 }
 
@@ -164,13 +164,13 @@ Test(cluster_time, a_step_of_all_clocks_waits)
     begin(&scene, 10);
     for (size_t i = 0; i < ARRAY_COUNT(steps); i++) {
         clocks_are(&scene, steps[i], 7000); /* a clock that was set back is believed after 5 s */
-        cr_expect(scene.fixture.voter->propose.clock.is_apart);
+        cr_expect(scene.fixture.voter->propose.clock.time.is_apart);
         expect_near(stamp(&scene), 0, 50);
         restart(&scene);
         clocks_are(&scene, steps[i], 500);
         expect_near(stamp(&scene), 0, 100);
         clocks_are(&scene, 0, 7000);
-        cr_expect_not(scene.fixture.voter->propose.clock.is_apart);
+        cr_expect_not(scene.fixture.voter->propose.clock.time.is_apart);
         expect_near(stamp(&scene), 0, 100);
     }
     meta_fixture_deinit(&scene.fixture);
@@ -203,7 +203,7 @@ Test(cluster_time, a_pause_is_no_step)
     cr_assert(meta_fixture_start(&scene.fixture), "%s", scene.fixture.reason);
     clocks_are(&scene, 60 * HOUR_MS, 500);
     expect_near(stamp(&scene), 60 * HOUR_MS, 50);
-    cr_expect_not(scene.fixture.voter->propose.clock.is_apart);
+    cr_expect_not(scene.fixture.voter->propose.clock.time.is_apart);
     meta_fixture_deinit(&scene.fixture);
 }
 
@@ -255,7 +255,7 @@ Test(cluster_time, a_person_says_which_is_right)
         cr_assert_eq(command(&scene.fixture, accept), STATUS_OK, "%s", answer.text);
         expect_near(stamp(&scene), steps[i], 50);
         clocks_are(&scene, steps[i], 500);
-        cr_expect_not(scene.fixture.voter->propose.clock.is_apart);
+        cr_expect_not(scene.fixture.voter->propose.clock.time.is_apart);
         restart(&scene);
         clocks_are(&scene, steps[i], 500);
         expect_near(stamp(&scene), steps[i], 100);
@@ -272,7 +272,7 @@ Test(cluster_time, what_was_said_before_does_not_count)
 
     begin(&scene, 16);
     clocks_are(&scene, 100 * HOUR_MS, 7000);
-    cr_assert(scene.fixture.voter->propose.clock.is_apart);
+    cr_assert(scene.fixture.voter->propose.clock.time.is_apart);
     env_sim_clock_skew(scene.fixture.node, 0);
     run_ms(&scene.fixture, 3000); /* the nodes are lost */
     cr_expect_eq(command(&scene.fixture, accept), STATUS_UNAVAILABLE);

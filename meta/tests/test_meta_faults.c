@@ -17,7 +17,7 @@ static void run_faulty(struct cuts *cuts)
         env_sim_now_ns(fixture->world) + prng_between(&cuts->prng, 1, 1500) * 1000000u;
     unsigned budget =
         120; /* less than the log keeps behind its snapshot: the model follows later */
-    uint64_t used_bytes = fixture->voter->space.total_bytes - fixture->voter->space.free_bytes;
+    uint64_t used_bytes = fixture->voter->disk.total_bytes - fixture->voter->disk.free_bytes;
 
     if (prng_chance(&cuts->prng, 500))
         env_sim_disk_fail(fixture->node, (uint32_t)prng_between(&cuts->prng, 1, 60));

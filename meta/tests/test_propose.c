@@ -31,12 +31,14 @@ Test(propose, who_has_applied_nothing_knows_no_time)
 
     memset(&fixture, 0, sizeof(fixture));
     fsm_fixture_init(&fixture);
-    struct propose propose = { .env = fixture.env, .store = fixture.store };
+    struct propose propose = { .env = fixture.env,
+        .store = fixture.store,
+        .clock = { .env = fixture.env, .store = fixture.store } };
     env_sim_clock_skew(fixture.node, 3600000);
-    cr_assert_eq(propose_time_ms(&propose), 0);
+    cr_assert_eq(cluster_clock_ms(&propose.clock), 0);
     env_sim_clock_skew(fixture.node, 0);
     store_set_time_ms(fixture.store, 5000);
-    cr_assert_eq(propose_time_ms(&propose), 5000, "what it has applied since");
+    cr_assert_eq(cluster_clock_ms(&propose.clock), 5000, "what it has applied since");
     fsm_fixture_deinit(&fixture);
 }
 
@@ -62,10 +64,12 @@ Test(propose, only_a_leader_knows_the_format)
 
     memset(&fixture, 0, sizeof(fixture));
     fsm_fixture_init(&fixture);
-    struct propose propose = { .env = fixture.env, .store = fixture.store };
+    struct propose propose = { .env = fixture.env,
+        .store = fixture.store,
+        .clock = { .env = fixture.env, .store = fixture.store } };
     for (unsigned leads = 0; leads <= 1; leads++) {
         memset(&outcome, 0, sizeof(outcome));
-        propose.is_leading = leads != 0;
+        propose.clock.is_leading = leads != 0;
         outcome.op.command = meta_fixture_node(META_NODE_MARK, META_ROLE_COMPUTE, 0x30, 0);
         outcome.op.done = on_outcome;
         propose_submit(&propose, NULL, &outcome.op);

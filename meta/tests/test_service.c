@@ -228,7 +228,7 @@ Test(service, nobody_speaks_for_another)
         .cluster = meta_fixture_uuid(1) };
     net_uuid(1, options.cluster_uuid);
     cr_assert_eq(rpc_server_open(&options, &server, NULL), STATUS_OK);
-    service_register(fixture.voter->service, server);
+    service_register(fixture.voter, server);
     struct certified one = { .fixture = &fixture, .meta = meta_client_create(&client) };
 
     one.call.meta.command = meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 7, 1);

@@ -212,7 +212,7 @@ Test(biller, the_ledger_does_not_use_up_a_low_disk)
     (void)report(0, 1, 1);
     pass_s(10);
     env_sim_disk_limit(
-        fixture.node, fixture.voter->space.total_bytes - fixture.voter->space.free_bytes + MIB(40));
+        fixture.node, fixture.voter->disk.total_bytes - fixture.voter->disk.free_bytes + MIB(40));
     pass_s(12);
     uint64_t seq = open_seq();
     pass_s(15);
