@@ -1,5 +1,6 @@
 /* Cluster time: one clock does not move it, all clocks together not at once, and a person does. The
  * fixture's metadata node leads; a compute and a storage node renew as real ones do. */
+#include "base/tests/event_spy.h"
 #include "meta/tests/meta_desk.h"
 #include "meta/metadata_node_private.h"
 
@@ -122,6 +123,8 @@ Test(cluster_time, one_clock_of_three_is_outvoted)
     cr_assert(knows(&scene));
     expect_near(stamp(&scene), 0, 50);
     meta_fixture_deinit(&scene.fixture);
+    EXPECT_EVENT("clock.apart");
+    EXPECT_EVENT("clock.own_apart");
 }
 
 static void clocks_are(struct scene *scene, int64_t ahead_ms, uint64_t for_ms)
@@ -174,6 +177,7 @@ Test(cluster_time, a_step_of_all_clocks_waits)
         expect_near(stamp(&scene), 0, 100);
     }
     meta_fixture_deinit(&scene.fixture);
+    EXPECT_EVENT("cluster.time_waits");
 }
 
 /* Goal: what clocks are set by in daily life is followed, so slowly that no invisible time ends

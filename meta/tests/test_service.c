@@ -1,5 +1,6 @@
 /* The service over rpc in the simulated backend: creates that wait for the serving nodes, barriers
  * that share an entry, status, a full disk. */
+#include "base/tests/event_spy.h"
 #include "meta/tests/meta_desk.h"
 #include "meta/metadata_node_private.h"
 #include "net/tests/net_fixture.h"
@@ -256,4 +257,5 @@ Test(service, nobody_speaks_for_another)
     tls_context_destroy(tls);
     net_pki_close(&pki);
     meta_fixture_deinit(&fixture);
+    EXPECT_EVENT("service.caller_refused");
 }

@@ -5,6 +5,7 @@
 
 #include "base/env_sim/env_sim.h"
 #include "base/checksum.h"
+#include "base/tests/event_spy.h"
 #include "net/frame.h"
 #include "net/tests/rpc_fixture.h"
 
@@ -514,4 +515,5 @@ Test(net_uv, rpc_answers_that_lie)
         fixture_run(&fixture, &liar.is_closed);
         fixture_close_uv(&fixture);
     }
+    EXPECT_EVENT("rpc_client.frame_refused");
 }

@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "base/checksum.h"
+#include "base/tests/event_spy.h"
 #include "net/frame.h"
 #include "net/tests/rpc_fixture.h"
 
@@ -112,6 +113,7 @@ NET_SCENARIO(rpc_frames_that_lie)
     raw_close(&raw);
     fixture_pause(fixture);
     rpc_fixture_close_server(&rpc);
+    EXPECT_EVENT("rpc_server.frame_refused");
 }
 
 NET_SCENARIO(rpc_plain_frames)
@@ -270,6 +272,10 @@ NET_SCENARIO(rpc_roles_and_clusters)
     }
     tls_context_destroy(server_tls);
     net_pki_close(&pki);
+    EXPECT_EVENT("tls.refused");
+    EXPECT_EVENT("rpc_client.role_refused");
+    EXPECT_EVENT("rpc_client.node_refused");
+    EXPECT_EVENT("rpc_server.call_refused");
 }
 
 /* ---- life -------------------------------------------------------------------------------------

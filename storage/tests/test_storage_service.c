@@ -3,6 +3,7 @@
  * simulated network, callers with each certificate. */
 #include <criterion/criterion.h>
 
+#include "base/tests/event_spy.h"
 #include "net/rpc_client.h"
 #include "net/tests/net_fixture.h"
 #include "storage/storage_service.h"
@@ -137,4 +138,5 @@ Test(storage_service, who_may_fence)
     net_pki_close(&fixture.pki);
     segment_store_fixture_close(&fixture.store);
     segment_store_fixture_free(&fixture.store);
+    EXPECT_EVENT("storage_service.owner_refused");
 }

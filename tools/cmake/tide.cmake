@@ -74,9 +74,10 @@ function(tide_program name)
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin")
 endfunction()
 
-add_library(tide_test_start OBJECT base/tests/quick_start.c)
+add_library(tide_test_start OBJECT base/tests/quick_start.c base/tests/event_spy.c)
 target_link_libraries(tide_test_start PRIVATE tide_flags)
-target_link_options(tide_test_start INTERFACE -Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file)
+target_link_options(tide_test_start INTERFACE -Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file
+    -Wl,--wrap=log_event)
 
 # tide_test(name SOURCES tests/test_a.c ... [USES lib ...] [LABEL unit]): one Criterion binary.
 function(tide_test name)

@@ -6,6 +6,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "base/tests/event_spy.h"
 #include "compute/shard/shard_private.h"
 #include "compute/shard/tests/fake_peers.h"
 #include "compute/shard/tests/sim_clients.h"
@@ -163,6 +164,9 @@ Test(liars, are_not_believed, .timeout = 1000)
         for (uint64_t seed = 1; seed <= 2; seed++)
             story(number, 100 * number + seed);
     }
+    EXPECT_EVENT("append_answer.invalid");
+    EXPECT_EVENT("log_replica.lost");
+    EXPECT_EVENT("log_fence.waits");
 }
 
 /* ---- two owners -------------------------------------------------------------------------- */
@@ -239,4 +243,5 @@ Test(owners, two_that_believe_it_and_one_that_is)
         fake_destroy(first.fake);
         env_sim_destroy(first.world);
     }
+    EXPECT_EVENT("shard.over");
 }

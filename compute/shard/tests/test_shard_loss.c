@@ -1,6 +1,7 @@
 /* Goal: a shard that cannot prove its log says why, and opens with all that is there once a person
  * has accepted the rest. Method: the real shard, whose peers in memory are lost between two owners.
  */
+#include "base/tests/event_spy.h"
 #include "base/text.h"
 #include "compute/shard/shard_private.h"
 #include "compute/shard/tests/shard_scene.h"
@@ -75,6 +76,8 @@ Test(shard_loss, two_of_three_are_removed)
     until_serving(&scene);
     expect_served_from(&scene, stored);
     scene_close(&scene);
+    EXPECT_EVENT("data.suspect");
+    EXPECT_EVENT("data.given_up");
 }
 
 Test(shard_loss, a_node_that_is_down_may_be_given_up)
@@ -339,6 +342,7 @@ Test(shard_loss, blocks_that_no_replica_has, .timeout = 600)
     cr_expect_gt(met.closed, 20);
     cr_expect_gt(met.unreadable, 20);
     cr_expect_gt(met.whole, 5, "a part of the newest checkpoint was in it");
+    EXPECT_EVENT("log_read.failed");
 }
 
 /* Goal: where the only checkpoint is lost, and the log before it was trimmed, the rest opens. */
