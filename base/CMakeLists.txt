@@ -1,7 +1,7 @@
 # tide_base: no I/O of its own. tide_env_uv: linked by programs only. tide_env_sim: by tests and tools of proof.
 tide_library(tide_base
     SOURCES *.c
-    USES PkgConfig::libzstd PkgConfig::sqlite3 PkgConfig::libxxhash PkgConfig::zlib)
+    USES PkgConfig::libzstd PkgConfig::sqlite3 PkgConfig::libxxhash)
 tide_library(tide_env_uv
     SOURCES env_uv/*.c
     USES tide_base PkgConfig::libuv)

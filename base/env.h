@@ -1,14 +1,17 @@
 /* The env. Time, timers, randomness, files, streams, worker threads and databases come from here
  * and from nowhere else. Two backends stand behind it: env_uv (production, libuv) and env_sim
  * (virtual time, faulty disk, faulty streams, seeded). The same objects, compiled once, run in
- * both.  Rules that both backends keep (tests/test_env_contract.c runs on both):  1. Submit returns
- * void. The callback fires exactly once, from the loop, never inside submit. The     request and
- * its buffers belong to env until then. Cancelling never frees.  2. req->status is set before the
- * callback; it is never a code of a library.  3. Files complete in any order: log order is the
- * caller's job. After a failed write or sync of a     file nothing is known of what that write
- * left; the caller gives the file up.  4. The network is cut at the byte stream: data arrives in
- * pieces of any size.  5. One thread, one loop per env. Only env_work and env_sql functions run
- * elsewhere.  6. A node of the simulator that crashes gets no further callback. */
+ * both.
+ *
+ * Rules that both backends keep (tests/test_env_contract.c runs on both):
+ *  1. Submit returns void. The callback fires exactly once, from the loop, never inside submit. The
+ *     request and its buffers belong to env until then. Cancelling never frees.
+ *  2. req->status is set before the callback; it is never a code of a library.
+ *  3. Files complete in any order: log order is the caller's job. After a failed write or sync of a
+ *     file nothing is known of what that write left; the caller gives the file up.
+ *  4. The network is cut at the byte stream: data arrives in pieces of any size.
+ *  5. One thread, one loop per env. Only env_work and env_sql functions run elsewhere.
+ *  6. A node of the simulator that crashes gets no further callback. */
 #pragma once
 
 #include "base/bug.h"
@@ -97,7 +100,6 @@ struct env_listen_options {
     uint32_t backlog;
     env_accept_cb on_accept;
     void *context;
-    int inherited_fd; /* a listening socket taken over, or -1 */
 };
 
 /* ---- the table ------------------------------------------------------------------------------ */

@@ -1,14 +1,21 @@
-/* Small blocks are cells of slabs (mem_slab.h). Each other block is one libc allocation: padding
- * (aligned blocks only), a header, the caller's bytes. The headers form a list per owner, so that
- * an owner's memory can be given back in one call. Where a sanitizer looks each block is its own.
- */
+/* Allocation, in three kinds.
+ *
+ *  - Cells: most allocations of a request are small, short-lived and many. They are cut from slabs
+ *    by size class. A slab is one libc allocation; it goes back when its last cell is free and
+ *    another slab of its class has a free one. Where a sanitizer looks there are no cells.
+ *  - Blocks: each is one libc allocation: padding (aligned blocks only), a header, the caller's
+ *    bytes. The headers form a list per owner, so that its memory can be given back in one call.
+ *  - Arenas (arena.h): chunks, the newest first; allocation bumps a position in the newest. What is
+ *    too big for a normal chunk gets one of its own behind the newest, which stays in use. */
 #include "base/mem.h"
 
 #include <stdlib.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/arena.h"
 #include "base/assert.h"
+#include "base/list.h"
 
 #ifdef TIDE_SLOW_CHECKS
 #define SMALL_BYTES_MAX 0
@@ -26,6 +33,31 @@
 #define ALIGN_BYTES_MAX      4096
 #define FILL_NEW             0xA5 /* what was never written must not look like zero by luck */
 #define FILL_FREED           0xDD
+#define SLAB_BYTES           16384u
+#define FINE_BYTES           256u /* cells up to it: classes 16 bytes apart, above 64 */
+#define FINE_CLASSES         16u
+#define COARSE_BYTES         64u
+#define CHUNK_BYTES_MIN      4096
+#define CHUNK_BYTES_MAX      (64 * 1024)
+
+struct mem_cell {
+    _Alignas(max_align_t) uint32_t size_bytes;
+    uint32_t slab_offset; /* of this head in its slab */
+    uint32_t owner;       /* low bits of the struct mem's address */
+    uint32_t mark;        /* last, as in a struct mem_block */
+};
+_Static_assert(sizeof(struct mem_cell) == 16, "small blocks are common");
+
+struct mem_slab {
+    struct mem_slab *prev, *next;                 /* of all */
+    struct mem_slab *partial_prev, *partial_next; /* of its size class; while it has a free cell */
+    struct mem_cell *free; /* given back; the next one stands behind each head */
+    uint32_t kind;
+    uint32_t cell_bytes;
+    uint32_t fresh_offset; /* of the first cell that was never taken */
+    uint32_t used_count;
+    _Alignas(max_align_t) uint8_t cells[];
+};
 
 struct mem_block {
     _Alignas(max_align_t) struct mem_block *prev;
@@ -75,6 +107,15 @@ static void uncount_locked(struct mem *mem, size_t size_bytes)
     mem->used_bytes -= size_bytes;
 }
 
+/* A block has changed its size in place. */
+static void recount(struct mem *mem, size_t old_bytes, size_t size_bytes)
+{
+    mem_lock(mem);
+    uncount_locked(mem, old_bytes);
+    count_locked(mem, size_bytes);
+    mem_unlock(mem);
+}
+
 static void link_locked(struct mem *mem, struct mem_block *block)
 {
     block->prev = NULL;
@@ -96,7 +137,99 @@ static void unlink_locked(struct mem *mem, struct mem_block *block)
     uncount_locked(mem, block->size_bytes);
 }
 
-/* ---- small ---------------------------------------------------------------------------------- */
+/* ---- cells ----------------------------------------------------------------------------------- */
+
+static uint32_t class_of(size_t size_bytes)
+{
+    uint32_t total_bytes = (uint32_t)(size_bytes + sizeof(struct mem_cell));
+
+    if (total_bytes <= FINE_BYTES)
+        return (total_bytes + 15) / 16 - 1;
+    return FINE_CLASSES + (total_bytes - FINE_BYTES - 1) / COARSE_BYTES;
+}
+
+static uint32_t class_bytes(uint32_t kind)
+{
+    return kind < FINE_CLASSES ? (kind + 1) * 16
+                               : FINE_BYTES + (kind - FINE_CLASSES + 1) * COARSE_BYTES;
+}
+
+static struct mem_slab *slab_of(struct mem_cell *cell)
+{
+    return (struct mem_slab *)(void *)((uint8_t *)cell - cell->slab_offset);
+}
+
+static struct mem_cell **next_of(struct mem_cell *cell)
+{
+    return (struct mem_cell **)(void *)(cell + 1);
+}
+
+static bool slab_has_cell(const struct mem_slab *slab)
+{
+    return slab->free != NULL || slab->fresh_offset + slab->cell_bytes <= SLAB_BYTES;
+}
+
+static struct mem_slab *slab_new(struct mem_slabs *slabs, uint32_t kind)
+{
+    struct mem_slab *slab = (struct mem_slab *)malloc(SLAB_BYTES);
+
+    if (slab == NULL)
+        return NULL;
+    *slab = (struct mem_slab){ .kind = kind,
+        /* behind a head there must be space for a pointer */
+        .cell_bytes = (uint32_t)u64_max(class_bytes(kind), 32),
+        .fresh_offset = (uint32_t)sizeof(struct mem_slab) };
+    DL_APPEND(slabs->all, slab);
+    slabs->count++;
+    DL_APPEND2(slabs->partial[kind], slab, partial_prev, partial_next);
+    return slab;
+}
+
+/* NULL: libc has no more. The head's mark is the caller's. */
+static struct mem_cell *slab_take_locked(struct mem_slabs *slabs, size_t size_bytes)
+{
+    uint32_t kind = class_of(size_bytes);
+    struct mem_slab *slab = slabs->partial[kind];
+
+    ASSERT(kind < MEM_SLAB_CLASSES);
+    if (slab == NULL)
+        slab = slab_new(slabs, kind);
+    if (slab == NULL)
+        return NULL;
+    struct mem_cell *cell = slab->free;
+    if (cell != NULL) {
+        slab->free = *next_of(cell);
+    } else {
+        cell = (struct mem_cell *)(void *)((uint8_t *)slab + slab->fresh_offset);
+        cell->slab_offset = slab->fresh_offset;
+        slab->fresh_offset += slab->cell_bytes;
+    }
+    cell->size_bytes = (uint32_t)size_bytes;
+    slab->used_count++;
+    if (!slab_has_cell(slab))
+        DL_DELETE2(slabs->partial[kind], slab, partial_prev, partial_next);
+    return cell;
+}
+
+static void slab_give_locked(struct mem_slabs *slabs, struct mem_cell *cell)
+{
+    struct mem_slab *slab = slab_of(cell);
+    struct mem_slab **partial = &slabs->partial[slab->kind];
+
+    ASSERT(slab->used_count > 0);
+    /* In front: the fewer slabs are in use, the sooner others are empty. */
+    if (!slab_has_cell(slab))
+        DL_PREPEND2(*partial, slab, partial_prev, partial_next);
+    *next_of(cell) = slab->free;
+    slab->free = cell;
+    slab->used_count--;
+    if (slab->used_count > 0 || (*partial)->partial_next == NULL)
+        return;
+    DL_DELETE2(*partial, slab, partial_prev, partial_next);
+    DL_DELETE(slabs->all, slab);
+    slabs->count--;
+    free(slab);
+}
 
 static bool is_small(size_t size_bytes)
 {
@@ -121,7 +254,7 @@ static struct mem_cell *cell_of(const struct mem *mem, void *pointer)
 static void *cell_new(struct mem *mem, size_t size_bytes, bool zeroed)
 {
     mem_lock(mem);
-    struct mem_cell *cell = mem_slab_take(&mem->slabs, size_bytes);
+    struct mem_cell *cell = slab_take_locked(&mem->slabs, size_bytes);
     if (cell != NULL)
         count_locked(mem, size_bytes);
     mem_unlock(mem);
@@ -139,20 +272,18 @@ static void cell_free(struct mem *mem, struct mem_cell *cell)
     cell->mark = CELL_MARK_FREED;
     mem_lock(mem);
     uncount_locked(mem, cell->size_bytes);
-    mem_slab_give(&mem->slabs, cell);
+    slab_give_locked(&mem->slabs, cell);
     mem_unlock(mem);
 }
 
-/* In place if the cell has the space. */
+/* In place if the cell is large enough. */
 static void *cell_realloc(struct mem *mem, struct mem_cell *cell, size_t size_bytes)
 {
     size_t kept_bytes = (size_t)u64_min(cell->size_bytes, size_bytes);
 
-    if (is_small(size_bytes) && size_bytes <= mem_slab_space(cell)) {
-        mem_lock(mem);
-        uncount_locked(mem, cell->size_bytes);
-        count_locked(mem, size_bytes);
-        mem_unlock(mem);
+    if (is_small(size_bytes) &&
+        size_bytes <= class_bytes(class_of(cell->size_bytes)) - sizeof(*cell)) {
+        recount(mem, cell->size_bytes, size_bytes);
         cell->size_bytes = (uint32_t)size_bytes;
         return cell + 1;
     }
@@ -182,21 +313,21 @@ static NO_RETURN void out_of_memory(const struct mem *mem, size_t size_bytes)
 
 /* Large blocks have eight sizes a doubling, so that a freed one fits the next, still warm. Returns
  * 1 + the class; 0: it is not kept, and exactly as large as asked. */
-static uint32_t kept_class(size_t size_bytes, size_t *space_bytes)
+static uint32_t kept_class(size_t size_bytes, size_t *capacity)
 {
-    *space_bytes = size_bytes;
+    *capacity = size_bytes;
     if (KEPT_BYTES_MAX == 0 || size_bytes <= MEM_SLAB_CELL_BYTES_MAX ||
         size_bytes > KEPT_BLOCK_BYTES_MAX)
         return 0;
     uint32_t doubling = 63 - (uint32_t)__builtin_clzll(size_bytes - 1);
     size_t eighths = (size_bytes - 1) >> (doubling - 3);
-    *space_bytes = (eighths + 1) << (doubling - 3);
+    *capacity = (eighths + 1) << (doubling - 3);
     return 1 + (doubling - 10) * 8 + (uint32_t)eighths - 8;
 }
 _Static_assert(MEM_SLAB_CELL_BYTES_MAX == 1 << 10, "the first class begins there");
 _Static_assert(KEPT_BLOCK_BYTES_MAX == 1 << (10 + MEM_KEPT_LISTS / 8), "the last class ends there");
 
-static size_t kept_space(const struct mem_block *block)
+static size_t kept_capacity(const struct mem_block *block)
 {
     uint32_t number = block->kept_class - 1;
 
@@ -210,7 +341,7 @@ static struct mem_block *kept_pop_locked(struct mem *mem, uint32_t list)
     if (block == NULL)
         return NULL;
     mem->kept[list] = block->next;
-    mem->kept_bytes -= kept_space(block);
+    mem->kept_bytes -= kept_capacity(block);
     return block;
 }
 
@@ -222,7 +353,7 @@ static struct mem_block *kept_give_locked(struct mem *mem, struct mem_block *blo
 
     if (block->kept_class == 0)
         return block;
-    while (mem->kept_bytes + kept_space(block) > KEPT_BYTES_MAX) {
+    while (mem->kept_bytes + kept_capacity(block) > KEPT_BYTES_MAX) {
         mem->kept_hand = (mem->kept_hand + 1) % MEM_KEPT_LISTS;
         struct mem_block *old = kept_pop_locked(mem, mem->kept_hand);
         if (old == NULL)
@@ -233,21 +364,8 @@ static struct mem_block *kept_give_locked(struct mem *mem, struct mem_block *blo
     block->mark = BLOCK_MARK_FREED;
     block->next = mem->kept[block->kept_class - 1];
     mem->kept[block->kept_class - 1] = block;
-    mem->kept_bytes += kept_space(block);
+    mem->kept_bytes += kept_capacity(block);
     return evicted;
-}
-
-static void kept_release_all(struct mem *mem)
-{
-    for (unsigned i = 0; i < MEM_KEPT_LISTS; i++) {
-        while (mem->kept[i] != NULL) {
-            struct mem_block *block = mem->kept[i];
-
-            mem->kept[i] = block->next;
-            free(block);
-        }
-    }
-    mem->kept_bytes = 0;
 }
 
 static void *kept_new(struct mem *mem, size_t size_bytes, uint32_t kind, bool zeroed)
@@ -272,14 +390,14 @@ static void *block_new(struct mem *mem, size_t size_bytes, size_t padding_bytes,
         return NULL;
     if (padding_bytes == 0 && is_small(size_bytes))
         return cell_new(mem, size_bytes, zeroed);
-    size_t space_bytes = size_bytes;
-    uint32_t kind = padding_bytes == 0 ? kept_class(size_bytes, &space_bytes) : 0;
+    size_t capacity = size_bytes;
+    uint32_t kind = padding_bytes == 0 ? kept_class(size_bytes, &capacity) : 0;
     if (kind > 0) {
         void *kept = kept_new(mem, size_bytes, kind, zeroed);
         if (kept != NULL)
             return kept;
     }
-    size_t raw_bytes = padding_bytes + sizeof(struct mem_block) + space_bytes;
+    size_t raw_bytes = padding_bytes + sizeof(struct mem_block) + capacity;
     uint8_t *raw = (uint8_t *)(zeroed ? calloc(1, raw_bytes) : malloc(raw_bytes));
     if (raw == NULL)
         return NULL;
@@ -324,8 +442,7 @@ void mem_deinit(struct mem *mem)
     ASSERT(mem->block_count == 0);
     ASSERT(mem->used_bytes == 0);
     ASSERT(mem->head == NULL);
-    kept_release_all(mem);
-    mem_slab_release_all(&mem->slabs);
+    mem_release_all(mem);
 }
 
 void mem_release_all(struct mem *mem)
@@ -340,8 +457,17 @@ void mem_release_all(struct mem *mem)
         block_release(block);
         block = next;
     }
-    kept_release_all(mem);
-    mem_slab_release_all(&mem->slabs);
+    for (unsigned i = 0; i < MEM_KEPT_LISTS; i++) {
+        while (mem->kept[i] != NULL)
+            free(kept_pop_locked(mem, i));
+    }
+    while (mem->slabs.all != NULL) {
+        struct mem_slab *slab = mem->slabs.all;
+
+        DL_DELETE(mem->slabs.all, slab);
+        free(slab);
+    }
+    mem->slabs = (struct mem_slabs){ 0 };
     mem->head = NULL;
     mem->block_count = 0;
     mem->used_bytes = 0;
@@ -387,7 +513,7 @@ static struct mem_block *block_resize(struct mem *mem, struct mem_block *block, 
 
 void *mem_realloc(struct mem *mem, void *pointer, size_t size_bytes)
 {
-    size_t space_bytes, old_bytes = 0;
+    size_t capacity, old_bytes = 0;
 
     if (size_bytes > BLOCK_BYTES_MAX)
         out_of_memory(mem, size_bytes);
@@ -398,12 +524,9 @@ void *mem_realloc(struct mem *mem, void *pointer, size_t size_bytes)
 
         ASSERT(block->padding_bytes == 0); /* an aligned block would lose its alignment */
         old_bytes = block->size_bytes;
-        uint32_t kind = kept_class(size_bytes, &space_bytes);
+        uint32_t kind = kept_class(size_bytes, &capacity);
         if (kind > 0 && kind == block->kept_class) {
-            mem_lock(mem);
-            uncount_locked(mem, old_bytes);
-            count_locked(mem, size_bytes);
-            mem_unlock(mem);
+            recount(mem, old_bytes, size_bytes);
             block->size_bytes = size_bytes;
             return pointer;
         }
@@ -476,4 +599,93 @@ char *mem_copy_text(struct mem *mem, const char *text)
 
     memcpy(copy, text, size_bytes);
     return copy;
+}
+
+/* ---- arenas ---------------------------------------------------------------------------------- */
+
+struct arena_chunk {
+    _Alignas(max_align_t) struct arena_chunk *next;
+    size_t size_bytes;
+    size_t used_bytes;
+};
+
+static struct arena_chunk *chunk_for(struct arena *arena, size_t size_bytes)
+{
+    struct arena_chunk *newest = arena->chunks;
+
+    if (newest != NULL && size_bytes <= newest->size_bytes - newest->used_bytes)
+        return newest;
+    size_t wanted_bytes = newest == NULL ? CHUNK_BYTES_MIN : newest->size_bytes * 2;
+    if (wanted_bytes > CHUNK_BYTES_MAX)
+        wanted_bytes = CHUNK_BYTES_MAX;
+    bool is_big = size_bytes > wanted_bytes;
+    if (is_big)
+        wanted_bytes = size_bytes;
+    struct arena_chunk *chunk =
+        (struct arena_chunk *)mem_try_alloc(arena->mem, sizeof(*chunk) + wanted_bytes);
+    if (chunk == NULL)
+        return NULL;
+    *chunk = (struct arena_chunk){ .size_bytes = wanted_bytes };
+    if (is_big && newest != NULL) {
+        chunk->next = newest->next;
+        newest->next = chunk;
+    } else {
+        chunk->next = newest;
+        arena->chunks = chunk;
+    }
+    return chunk;
+}
+
+void *mem_arena_take(struct arena *arena, size_t size_bytes, bool zeroed)
+{
+    size_t left_bytes =
+        arena->limit_bytes > arena->used_bytes ? arena->limit_bytes - arena->used_bytes : 0;
+
+    if (size_bytes > left_bytes || size_bytes > SIZE_MAX / 2)
+        return NULL;
+    size_t taken_bytes =
+        (size_t)u64_align_up(size_bytes == 0 ? 1 : size_bytes, _Alignof(max_align_t));
+    struct arena_chunk *chunk = chunk_for(arena, taken_bytes);
+    if (chunk == NULL)
+        return NULL;
+    ASSERT(taken_bytes <= chunk->size_bytes - chunk->used_bytes);
+    uint8_t *pointer = (uint8_t *)(chunk + 1) + chunk->used_bytes;
+    chunk->used_bytes += taken_bytes;
+    arena->used_bytes += taken_bytes;
+    return zeroed ? memset(pointer, 0, size_bytes) : pointer;
+}
+
+void mem_arena_release(struct arena *arena, size_t kept_bytes)
+{
+    struct arena_chunk *chunk = arena->chunks;
+    struct arena_chunk *kept = NULL;
+
+    while (chunk != NULL) {
+        struct arena_chunk *next = chunk->next;
+
+        if (kept == NULL && chunk->size_bytes <= kept_bytes) {
+            fill_slow(chunk + 1, FILL_FREED, chunk->used_bytes);
+            chunk->used_bytes = 0;
+            chunk->next = NULL;
+            kept = chunk;
+        } else {
+            mem_free(arena->mem, chunk);
+        }
+        chunk = next;
+    }
+    arena->chunks = kept;
+    arena->used_bytes = 0;
+}
+
+struct bytes mem_arena_copy(struct arena *arena, struct bytes bytes)
+{
+    if (bytes.size_bytes == SIZE_MAX)
+        return BYTES_NONE;
+    uint8_t *copy = (uint8_t *)mem_arena_take(arena, bytes.size_bytes + 1, false);
+    if (copy == NULL)
+        return BYTES_NONE;
+    copy[bytes.size_bytes] = 0;
+    if (bytes.size_bytes > 0)
+        memcpy(copy, bytes.base, bytes.size_bytes);
+    return bytes_make(copy, bytes.size_bytes);
 }

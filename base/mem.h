@@ -3,9 +3,17 @@
  * memory is not survived: mem_alloc() never returns NULL, it aborts with a report. */
 #pragma once
 
-#include "base/mem_slab.h"
+#include "base/base.h"
 
 #define MEM_KEPT_LISTS 80
+#define MEM_SLAB_CELL_BYTES_MAX 1024 /* of the caller's bytes */
+#define MEM_SLAB_CLASSES        29
+
+struct mem_slabs {
+    struct mem_slab *all;
+    uint32_t count;
+    struct mem_slab *partial[MEM_SLAB_CLASSES]; /* with free cells */
+};
 
 struct mem {
     uint64_t used_bytes;

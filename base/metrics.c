@@ -1,26 +1,18 @@
-/* Bucket k of a histogram holds [lower(k), upper(k)) nanoseconds: four equal steps in each power of
- * two from 2^10 (1 us) to 2^37; the first also holds what is below, the last what is above. The
- * text shows one bound for each power of two, which keeps a histogram at 29 lines. */
+/* The metrics of a node as Prometheus text. Of a histogram it shows one bound for each power of
+ * two, which keeps it at 29 lines. */
 #include "base/metrics.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "base/metrics_family.h"
 
-#define STEPS_LOG          2 /* steps in a power of two: 4 */
-#define STEPS              (1u << STEPS_LOG)
-#define POWER_FIRST        10
-#define POWER_END          (POWER_FIRST + METRIC_HISTOGRAM_BUCKETS / STEPS)
+#define STEPS              (1u << METRIC_STEPS_LOG)
 #define NS_PER_SECOND      1000000000u
 #define METRICS_LIMIT      4096
 #define FAMILIES_MAX       32
 #define LINE_BYTES_MAX     1024
 #define RENDER_BYTES_FIRST 4096
-
-_Static_assert(METRIC_HISTOGRAM_BUCKETS % STEPS == 0, "whole powers of two");
-_Static_assert(POWER_END < 64, "bounds are 64 bits wide");
 
 struct metrics {
     struct mem *mem; /* borrowed */
@@ -39,49 +31,11 @@ struct metrics_page {
     size_t size_bytes;
 };
 
-static uint32_t bucket_of(uint64_t ns)
-{
-    if (ns < 1u << POWER_FIRST)
-        return 0;
-    uint32_t power = 63u - (uint32_t)__builtin_clzll(ns);
-    if (power >= POWER_END)
-        return METRIC_HISTOGRAM_BUCKETS - 1;
-    uint32_t step = (uint32_t)(ns >> (power - STEPS_LOG)) & (STEPS - 1);
-    return (power - POWER_FIRST) * STEPS + step;
-}
-
 static uint64_t bucket_upper_ns(uint32_t bucket)
 {
-    uint32_t power = POWER_FIRST + bucket / STEPS;
+    uint32_t power = METRIC_POWER_FIRST + bucket / STEPS;
 
-    return (uint64_t)(STEPS + bucket % STEPS + 1) << (power - STEPS_LOG);
-}
-
-void metrics_histogram_add(struct metric_histogram *histogram, uint64_t ns)
-{
-    histogram->count++;
-    histogram->sum_ns += ns;
-    histogram->buckets[bucket_of(ns)]++;
-}
-
-uint64_t metrics_histogram_quantile_ns(
-    const struct metric_histogram *histogram, uint32_t in_thousand)
-{
-    uint64_t below = 0;
-
-    ASSERT(in_thousand <= 1000);
-    if (histogram->count == 0)
-        return 0;
-    /* ceil(count * in_thousand / 1000), at least one, without an overflow */
-    uint64_t wanted = histogram->count / 1000 * in_thousand +
-                      (histogram->count % 1000 * in_thousand + 999) / 1000;
-    wanted = u64_max(wanted, 1);
-    for (uint32_t i = 0; i < METRIC_HISTOGRAM_BUCKETS; i++) {
-        below += histogram->buckets[i];
-        if (below >= wanted)
-            return bucket_upper_ns(i);
-    }
-    return bucket_upper_ns(METRIC_HISTOGRAM_BUCKETS - 1);
+    return (uint64_t)(STEPS + bucket % STEPS + 1) << (power - METRIC_STEPS_LOG);
 }
 
 struct metrics *metrics_create(struct mem *mem)

@@ -9,13 +9,29 @@
 
 enum metric_kind { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM };
 
-/* Log-linear buckets of nanoseconds, 1 us to 64 s, four per power of two. */
-#define METRIC_HISTOGRAM_BUCKETS 108
+/* Log-linear buckets of nanoseconds: four equal steps in each power of two from 2^10 (1 us) to
+ * 2^37. The first also holds what is below, the last what is above. */
+#define METRIC_STEPS_LOG         2
+#define METRIC_POWER_FIRST       10
+#define METRIC_POWER_END         37
+#define METRIC_HISTOGRAM_BUCKETS ((METRIC_POWER_END - METRIC_POWER_FIRST) << METRIC_STEPS_LOG)
 struct metric_histogram {
     uint64_t count;
     uint64_t sum_ns;
     uint64_t buckets[METRIC_HISTOGRAM_BUCKETS];
 };
+
+static inline void metrics_histogram_add(struct metric_histogram *histogram, uint64_t ns)
+{
+    uint64_t within =
+        u64_min(u64_max(ns, 1u << METRIC_POWER_FIRST), (1ull << METRIC_POWER_END) - 1);
+    unsigned power = 63u - (unsigned)__builtin_clzll(within);
+    uint64_t step = (within - (1ull << power)) >> (power - METRIC_STEPS_LOG);
+
+    histogram->count++;
+    histogram->sum_ns += ns;
+    histogram->buckets[((power - METRIC_POWER_FIRST) << METRIC_STEPS_LOG) + step]++;
+}
 
 struct metric {
     const char *name;   /* tidemq_<module>_<noun>_<unit>, static */
@@ -32,9 +48,25 @@ struct metrics;
 struct metrics *metrics_create(struct mem *mem);
 void metrics_destroy(struct metrics *metrics);
 void metrics_register(struct metrics *metrics, const struct metric *metric); /* copied */
-void metrics_histogram_add(struct metric_histogram *histogram, uint64_t ns);
-/* The value below which `in_thousand`/1000 of the samples lie (upper end of the bucket). */
-uint64_t metrics_histogram_quantile_ns(
-    const struct metric_histogram *histogram, uint32_t in_thousand);
 /* Prometheus text, in order of registration; *out is mem_alloc'ed from `mem`, the caller's. */
 void metrics_render(const struct metrics *metrics, struct mem *mem, char **out, size_t *out_bytes);
+
+/* Metrics whose series come and go, as those of instances and topics: their owner is asked for them
+ * at each scrape. */
+#define METRICS_FAMILY_LABELS_BYTES_MAX 768u
+
+struct metrics_page;
+
+struct metrics_family {
+    const char *name, *help; /* static */
+    enum metric_kind kind;   /* counter or gauge */
+    void (*collect)(const struct metrics_family *family, struct metrics_page *page);
+    void *context;  /* borrowed for as long as metrics are rendered */
+    unsigned index; /* the owner's: which of its families this is */
+};
+
+void metrics_register_family(
+    struct metrics *metrics, const struct metrics_family *family); /* copied */
+/* One series, inside collect. `labels`: `a="b",c="d"`, with nothing in a value that needs escaping. */
+void metrics_put(struct metrics_page *page, const struct metrics_family *family, const char *labels,
+    uint64_t value);

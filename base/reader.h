@@ -53,15 +53,6 @@ READER_NUMBER(u32_be, uint32_t, __builtin_bswap32)
 READER_NUMBER(u64_be, uint64_t, __builtin_bswap64)
 #undef READER_NUMBER
 
-static inline MUST_USE enum status reader_i64_le(struct reader *in, int64_t *out)
-{
-    uint64_t value;
-
-    TRY(reader_u64_le(in, &value));
-    *out = (int64_t)value;
-    return STATUS_OK;
-}
-
 /* LEB128, at most 10 bytes, no overlong forms beyond that. */
 static inline MUST_USE enum status reader_varint(struct reader *in, uint64_t *out)
 {

@@ -403,11 +403,6 @@ struct bytes sql_column_bytes(struct sql_stmt *stmt, unsigned index)
     return bytes_make(base, base == NULL ? 0 : (size_t)size_bytes);
 }
 
-uint64_t sql_changes(const struct sql *sql)
-{
-    return (uint64_t)sqlite3_changes64(sql->db);
-}
-
 enum status sql_checkpoint(struct sql *sql)
 {
     int code = sqlite3_wal_checkpoint_v2(sql->db, NULL, SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);

@@ -1,10 +1,10 @@
 /* One code for everything that can fail, and five classes, because callers act on classes.
  *
- * RETRY     nothing happened; the same request may be made again (perhaps later)
- * REROUTE   nothing happened; somebody else has to be asked
+ * RETRY      nothing happened; the same request may be made again (perhaps later)
+ * REROUTE    nothing happened; somebody else has to be asked
  * UNCERTAIN  it may or may not have happened: never reported as a definite failure
- * FINAL     nothing happened and asking again will not help
- * FATAL     the disk, the memory or the bytes are broken: the component stops
+ * FINAL      nothing happened and asking again will not help
+ * FATAL      the disk, the memory or the bytes are broken: the component stops
  *
  * A status carries no text of its own: context goes to one log line where it is known. */
 #pragma once
@@ -60,14 +60,27 @@ enum status_class {
     STATUS_CLASS_FATAL,
 };
 
-MUST_USE enum status_class status_class(enum status status);
+struct status_row {
+    const char *name, *text;
+    enum status_class status_class;
+};
+extern const struct status_row status_rows[STATUS_COUNT];
+
+/* A number as a status. One that we do not know, from the wire or from memory that was overwritten,
+ * is STATUS_CORRUPT. */
+static inline enum status status_from_u32(uint32_t value)
+{
+    return value < STATUS_COUNT ? (enum status)value : STATUS_CORRUPT;
+}
+
+static inline MUST_USE enum status_class status_class(enum status status)
+{
+    return status_rows[status_from_u32((uint32_t)status)].status_class;
+}
 
 /* Upper-case name ("NOT_FOUND") and short text ("not found"); static strings, never NULL. */
 const char *status_name(enum status status);
 const char *status_text(enum status status);
-
-/* A number from the wire as a status; STATUS_CORRUPT for one we do not know. */
-enum status status_from_u32(uint32_t value);
 
 /* Pass a failure up where nothing needs cleaning. */
 #define TRY(expression)                                                                            \

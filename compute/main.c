@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "base/env_uv/env_uv.h"
-#include "base/env_uv/env_uv_process.h"
 #include "base/text.h"
 #include "compute/compute_node.h"
 #include "compute/membership.h"

@@ -6,7 +6,7 @@
 
 #include "base/checksum.h"
 #include "base/hash.h"
-#include "base/metrics_family.h"
+#include "base/metrics.h"
 #include "base/text.h"
 #include "compute/networks.h"
 #include "compute/ownership.h"

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "base/env_uv/env_uv.h"
-#include "base/env_uv/env_uv_process.h"
 #include "base/sql.h"
 #include "base/text.h"
 #include "meta/elastic/autoscaler.h"

@@ -1,6 +1,6 @@
 /* The node's metrics. Of an instance's thresholds and traffic the leader alone has series, so that
  * a sum over the voters counts nothing twice. */
-#include "base/metrics_family.h"
+#include "base/metrics.h"
 #include "base/text.h"
 #include "meta/elastic/core/usage.h"
 #include "meta/metadata_node_private.h"

@@ -1,9 +1,7 @@
 # Bytes to messages and back. Floors: base <- net. tide_net links without libuv and microhttpd, so
 # that simulation and tests of the peers need neither.
 tide_library(tide_net
-    SOURCES conn.c frame.c hmac.c listener.c rpc_calls.c rpc_client.c rpc_request.c rpc_server.c
-        rpc_waiting.c
-        sniff.c tls.c tls_ca.c tls_certificate.c tls_context.c tls_files.c
+    SOURCES conn.c frame.c hmac.c listener.c rpc_client.c rpc_server.c sniff.c tls*.c
     USES tide_base PkgConfig::openssl PkgConfig::zlib)
 
 # Admin pages: libmicrohttpd is linked by programs alone.

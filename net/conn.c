@@ -12,7 +12,6 @@
 #include "net/conn.h"
 
 #include "base/sm.h"
-#include "net/conn_chunk.h"
 #include "net/tls.h"
 
 #define CONN_WRITE_LIMIT_BYTES (4u << 20)
@@ -22,6 +21,8 @@
 #define CONN_RECORD_BYTES      16384
 #define CONN_WIRE_BYTES_MAX    (512u << 10)
 #define CONN_PLAIN_BYTES       32768 /* given to on_data at once */
+#define CONN_CHUNK_BYTES       16384 /* one full TLS record */
+#define CONN_CHUNK_BUSY_BYTES  65536 /* once a queue holds more than this */
 
 enum conn_state { HANDSHAKING, OPEN, DRAINING, CLOSING, CLOSED };
 
@@ -33,10 +34,20 @@ static const struct sm_state conn_states[] = {
     [CLOSED] = { "closed", 0 },
 };
 
+struct chunk {
+    struct chunk *next;
+    size_t start, end, capacity;
+    uint8_t data[];
+};
+
+struct chunk_queue {
+    struct chunk *head, *tail;
+    size_t bytes;
+};
+
 struct conn {
     struct env *env;                      /* borrowed */
     struct env_stream *stream;            /* NULL once closed */
-    struct tls_context *tls_context;      /* borrowed */
     struct tls *tls;                      /* NULL: clear */
     const struct conn_handlers *handlers; /* borrowed */
     void *context;
@@ -63,6 +74,75 @@ struct conn {
     struct tls_peer no_peer;
 };
 
+/* ---- queues ---------------------------------------------------------------------------------- */
+
+/* Sees to free bytes in the last chunk. False: memory is at its limit. */
+static bool queue_reserve(struct chunk_queue *queue, struct mem *mem, size_t wanted_bytes)
+{
+    if (queue->tail != NULL && queue->tail->end < queue->tail->capacity)
+        return true;
+    size_t capacity =
+        queue->bytes > CONN_CHUNK_BUSY_BYTES ? CONN_CHUNK_BUSY_BYTES : CONN_CHUNK_BYTES;
+    if (capacity < wanted_bytes)
+        capacity = wanted_bytes;
+    struct chunk *chunk = (struct chunk *)mem_try_alloc(mem, sizeof(*chunk) + capacity);
+    if (chunk == NULL)
+        return false;
+    chunk->next = NULL;
+    chunk->start = chunk->end = 0;
+    chunk->capacity = capacity;
+    if (queue->tail == NULL)
+        queue->head = chunk;
+    else
+        queue->tail->next = chunk;
+    queue->tail = chunk;
+    return true;
+}
+
+static bool queue_append(struct chunk_queue *queue, struct mem *mem, struct bytes data)
+{
+    while (data.size_bytes > 0) {
+        if (!queue_reserve(queue, mem, data.size_bytes))
+            return false;
+        struct chunk *tail = queue->tail;
+        size_t take = (size_t)u64_min(tail->capacity - tail->end, data.size_bytes);
+        memcpy(tail->data + tail->end, data.base, take);
+        tail->end += take;
+        queue->bytes += take;
+        data.base += take;
+        data.size_bytes -= take;
+    }
+    return true;
+}
+
+static void queue_consume(struct chunk_queue *queue, struct mem *mem, size_t size_bytes)
+{
+    ASSERT(size_bytes <= queue->bytes);
+    queue->bytes -= size_bytes;
+    while (size_bytes > 0) {
+        struct chunk *head = queue->head;
+        size_t take = (size_t)u64_min(head->end - head->start, size_bytes);
+        head->start += take;
+        size_bytes -= take;
+        if (head->start < head->end)
+            break;
+        queue->head = head->next;
+        if (queue->head == NULL)
+            queue->tail = NULL;
+        mem_free(mem, head);
+    }
+}
+
+static void queue_clear(struct chunk_queue *queue, struct mem *mem)
+{
+    while (queue->head != NULL) {
+        struct chunk *head = queue->head;
+        queue->head = head->next;
+        mem_free(mem, head);
+    }
+    *queue = (struct chunk_queue){ NULL, NULL, 0 };
+}
+
 /* ---- the end --------------------------------------------------------------------------------- */
 
 static void conn_on_turn(struct env_req *req);
@@ -80,6 +160,14 @@ static void conn_turn_wanted(struct conn *conn)
         return;
     conn->is_turning = true;
     env_defer(conn->env, &conn->turn_req, conn_on_turn);
+}
+
+static void conn_read_start(struct conn *conn)
+{
+    if (conn->is_reading || conn->is_ended)
+        return;
+    conn->is_reading = true;
+    env_stream_read_start(conn->env, conn->stream, conn_on_read, conn);
 }
 
 /* Both the stream and the turn came back: tell the owner, go. */
@@ -130,10 +218,7 @@ static void conn_drain(struct conn *conn, enum status reason, uint64_t linger_ms
     conn->reason = reason;
     sm_move(&conn->sm, DRAINING);
     env_timer_after_ms(conn->env, &conn->timer, linger_ms, conn_on_timer);
-    if (!conn->is_reading && !conn->is_ended) {
-        conn->is_reading = true;
-        env_stream_read_start(conn->env, conn->stream, conn_on_read, conn);
-    }
+    conn_read_start(conn);
     conn_turn_wanted(conn);
 }
 
@@ -146,8 +231,7 @@ static void conn_cut_off(struct conn *conn, const char *why)
     conn_end(conn, STATUS_CANCELLED);
 }
 
-/* ---- output -----------------------------------------------------------------------------------
- */
+/* ---- output ---------------------------------------------------------------------------------- */
 
 /* What the TLS session wants sent goes behind the wire queue. */
 static bool conn_take_cipher(struct conn *conn)
@@ -287,8 +371,7 @@ size_t conn_pending_bytes(const struct conn *conn)
     return conn->plain.bytes + conn->wire.bytes;
 }
 
-/* ---- input ------------------------------------------------------------------------------------
- */
+/* ---- input ----------------------------------------------------------------------------------- */
 
 /* False: not open yet, or ended. */
 static bool conn_step_handshake(struct conn *conn)
@@ -391,10 +474,8 @@ static void conn_on_read(
         conn->handlers->on_data(conn, data, conn->context);
         return;
     }
-    if (tls_feed_cipher(conn->tls, data) != STATUS_OK)
-        conn_refuse(conn);
-    else
-        conn_pump(conn);
+    tls_feed_cipher(conn->tls, data);
+    conn_pump(conn);
 }
 
 void conn_read_pause(struct conn *conn)
@@ -412,10 +493,7 @@ void conn_read_resume(struct conn *conn)
     conn->is_paused = false;
     if (conn->sm.now != OPEN && conn->sm.now != HANDSHAKING)
         return;
-    if (!conn->is_reading && !conn->is_ended) {
-        conn->is_reading = true;
-        env_stream_read_start(conn->env, conn->stream, conn_on_read, conn);
-    }
+    conn_read_start(conn);
     if (conn->tls != NULL && conn->sm.now == OPEN) {
         conn->pump_wanted = true; /* decrypted or not, bytes may wait in the session */
         conn_turn_wanted(conn);
@@ -428,13 +506,11 @@ void conn_read_group(struct conn *conn, uint64_t group)
         env_stream_group(conn->env, conn->stream, group);
 }
 
-/* ---- life -------------------------------------------------------------------------------------
- */
+/* ---- life ------------------------------------------------------------------------------------ */
 
 static void conn_start_tls(
     struct conn *conn, struct tls_context *tls, bool is_client, const char *server_name)
 {
-    conn->tls_context = tls;
     conn->tls = tls_create(conn->env->mem, tls, is_client, server_name);
     env_timer_after_ms(conn->env, &conn->timer, conn->handshake_ms, conn_on_timer);
     conn->pump_wanted = true;
@@ -460,8 +536,7 @@ struct conn *conn_create(const struct conn_options *options)
         options->tls != NULL ? HANDSHAKING : OPEN);
     if (options->tls != NULL)
         conn_start_tls(conn, options->tls, options->is_client, options->server_name);
-    conn->is_reading = true;
-    env_stream_read_start(conn->env, conn->stream, conn_on_read, conn);
+    conn_read_start(conn);
     return conn;
 }
 
@@ -472,12 +547,8 @@ void conn_secure(struct conn *conn, struct tls_context *tls, struct bytes receiv
         return;
     sm_move(&conn->sm, HANDSHAKING);
     conn_start_tls(conn, tls, false, NULL);
-    if (!conn->is_reading && !conn->is_ended) {
-        conn->is_reading = true;
-        env_stream_read_start(conn->env, conn->stream, conn_on_read, conn);
-    }
-    if (tls_feed_cipher(conn->tls, received) != STATUS_OK)
-        conn_refuse(conn);
+    conn_read_start(conn);
+    tls_feed_cipher(conn->tls, received);
 }
 
 void conn_set_handlers(struct conn *conn, const struct conn_handlers *handlers, void *context)

@@ -28,13 +28,12 @@ struct tls_peer {
 };
 
 struct conn_handlers {
-    /* TLS is up (at once, deferred, for a clear connection is not called). */
+    /* TLS is up. Not called for a clear connection. */
     void (*on_secured)(struct conn *conn, void *context);
     /* Plain bytes, borrowed until return; all of them are taken. The session may close the conn in
      * here; it may not free anything that holds it before on_close. */
     void (*on_data)(struct conn *conn, struct bytes data, void *context);
-    /* Buffered output fell below half of write_limit_bytes after it had been above it. May be NULL.
-     */
+    /* Buffered output fell below half of write_limit_bytes after being above it. May be NULL. */
     void (*on_drain)(struct conn *conn, void *context);
     /* Last touch: END (peer closed in order), DISCONNECTED, TIMEOUT (handshake), INVALID (TLS said
      * no), CANCELLED (we closed). conn is freed after it returns. */

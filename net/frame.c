@@ -12,6 +12,7 @@
 #define FRAME_KEEP_BYTES_MIN 4096
 
 _Static_assert(FRAME_CRC_POSITION + 4 == FRAME_HEADER_BYTES, "the crc ends the header");
+_Static_assert(FRAME_WRITE_LIMIT_BYTES >= FRAME_PAYLOAD_BYTES_MAX / 2, "conn cuts off at 4 x");
 
 void frame_header_encode(const struct frame_header *header, uint8_t out[FRAME_HEADER_BYTES])
 {
@@ -31,6 +32,20 @@ void frame_header_encode(const struct frame_header *header, uint8_t out[FRAME_HE
     writer_u32_le(&writer, 0);
     writer_u32_le(&writer, crc32c(0, out, FRAME_CRC_POSITION));
     ASSERT(writer_done(&writer) == STATUS_OK);
+}
+
+void frame_write(struct conn *conn, const uint8_t cluster_uuid[16], struct frame_header header,
+    struct bytes payload)
+{
+    uint8_t head[FRAME_HEADER_BYTES];
+
+    ASSERT(payload.size_bytes <= FRAME_PAYLOAD_BYTES_MAX);
+    memcpy(header.cluster_uuid, cluster_uuid, sizeof(header.cluster_uuid));
+    header.payload_bytes = (uint32_t)payload.size_bytes;
+    header.payload_crc = crc32c(0, payload.base, payload.size_bytes);
+    frame_header_encode(&header, head);
+    conn_write(conn, bytes_make(head, sizeof(head)));
+    conn_write(conn, payload);
 }
 
 static enum status frame_header_check(const struct frame_header *header, uint32_t reserved)
@@ -78,8 +93,7 @@ enum status frame_header_decode(struct bytes in, struct frame_header *out)
     return STATUS_OK;
 }
 
-/* ---- reader -----------------------------------------------------------------------------------
- */
+/* ---- reader ---------------------------------------------------------------------------------- */
 
 void frame_reader_init(struct frame_reader *reader, struct mem *mem)
 {
@@ -100,7 +114,7 @@ static struct bytes frame_take(struct bytes *in, size_t size_bytes)
     return taken;
 }
 
-/* Space for `used` and `more` bytes of the payload: what came, doubled, never above what is due. */
+/* A buffer for `used` and `more` bytes of the payload: what came, doubled, at most what is due. */
 static enum status frame_reader_grow(struct frame_reader *reader, size_t more)
 {
     uint64_t needed = reader->payload_used + more;

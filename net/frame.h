@@ -1,22 +1,28 @@
 /* Internal frames, both directions of one mTLS connection. Little endian.
  *
- *  0 magic        u32 "TMQF"          4 version u8 = 1     5 kind u8     6 method u16
- *  8 call_id      u64 (0 for one-way) 16 cluster_uuid 16 bytes
- * 32 deadline_ms  u32 left to the caller, 0 none          36 status u32 (answers)
- * 40 payload_bytes u32                44 payload_crc u32 (crc32c)
- * 48 reserved     u32 = 0             52 header_crc u32 over the 52 bytes before
- * 56 payload
+ *    0 magic          u32 "TMQF"
+ *    4 version        u8 = 1
+ *    5 kind           u8
+ *    6 method         u16
+ *    8 call_id        u64, 0 for one-way
+ *   16 cluster_uuid   16 bytes
+ *   32 deadline_ms    u32, left to the caller; 0: none
+ *   36 status         u32, of answers
+ *   40 payload_bytes  u32
+ *   44 payload_crc    u32, CRC-32C
+ *   48 reserved       u32 = 0
+ *   52 header_crc     u32 over the 52 bytes before
+ *   56 payload
  *
  * A wrong crc, magic, version, kind, reserved or length closes the connection; another cluster's
  * uuid is refused with a log line. Bytes of a peer: checked, never asserted. */
 #pragma once
 
-#include "base/bytes.h"
-#include "base/mem.h"
-#include "base/status.h"
+#include "net/conn.h"
 
 #define FRAME_HEADER_BYTES      56
 #define FRAME_PAYLOAD_BYTES_MAX (32u << 20)
+#define FRAME_WRITE_LIMIT_BYTES (16u << 20) /* of a conn: x 4 holds a frame of the largest size */
 
 enum frame_kind {
     FRAME_REQUEST = 1,
@@ -38,6 +44,9 @@ struct frame_header {
 };
 
 void frame_header_encode(const struct frame_header *header, uint8_t out[FRAME_HEADER_BYTES]);
+/* One frame to the peer; the header's cluster, length and crc are filled in. */
+void frame_write(struct conn *conn, const uint8_t cluster_uuid[16], struct frame_header header,
+    struct bytes payload);
 /* INVALID, VERSION, TOO_LARGE. `in` has FRAME_HEADER_BYTES. */
 MUST_USE enum status frame_header_decode(struct bytes in, struct frame_header *out);
 
@@ -58,8 +67,7 @@ struct frame_reader {
 struct frame {
     struct frame_header header;
     struct bytes payload;
-    uint8_t
-        *owned; /* holds the payload: the caller's to mem_free(); NULL: it is borrowed from `in` */
+    uint8_t *owned; /* holds the payload, the caller's to free; NULL: it lies in `in` */
 };
 
 void frame_reader_init(struct frame_reader *reader, struct mem *mem);

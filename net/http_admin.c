@@ -38,7 +38,6 @@ struct http_admin {
     struct MHD_Daemon *daemon; /* NULL: off */
     void *poll;                /* NULL: it pauses, until `timer` */
     uint32_t in_vain_count;
-    uint16_t port;
     struct env_timer timer;
 };
 
@@ -47,8 +46,7 @@ static const char HELP[] = "TideMQ admin pages: /metrics /healthz /readyz\n";
 static void admin_step(struct http_admin *admin);
 static void admin_on_timer(struct env_timer *timer);
 
-/* ---- pages ------------------------------------------------------------------------------------
- */
+/* ---- pages ----------------------------------------------------------------------------------- */
 
 static struct MHD_Response *admin_response(const char *type, struct bytes body)
 {
@@ -227,7 +225,8 @@ void http_admin_answer(struct http_admin_request *request, unsigned code, const 
     page->response = admin_response(type, body);
     for (; page->response != NULL && *headers != NULL; headers += 2)
         (void)MHD_add_response_header(page->response, headers[0], headers[1]);
-    if (page->response != NULL && !admin->is_secure) /* idle browsers leave space for probes */
+    if (page->response != NULL &&
+        !admin->is_secure) /* idle browsers leave connections for probes */
         (void)MHD_add_response_header(page->response, MHD_HTTP_HEADER_CONNECTION, "close");
     if (!page->is_waiting)
         return;
@@ -258,8 +257,7 @@ static enum MHD_Result admin_on_request(void *context, struct MHD_Connection *co
     return admin_send_text(connection, MHD_HTTP_NOT_FOUND, HELP);
 }
 
-/* ---- loop -------------------------------------------------------------------------------------
- */
+/* ---- loop ------------------------------------------------------------------------------------ */
 
 /* Without a descriptor for its first connection the library tries again at once, for ever. */
 static void admin_on_ready(void *context)
@@ -307,8 +305,7 @@ static void admin_step(struct http_admin *admin)
         env_timer_stop(admin->env, &admin->timer);
 }
 
-/* ---- life -------------------------------------------------------------------------------------
- */
+/* ---- life ------------------------------------------------------------------------------------ */
 
 union admin_address {
     struct sockaddr any;
@@ -409,7 +406,6 @@ static void admin_ask_holder(
         .backlog = 1,
         .on_accept = admin_on_accept,
         .context = env,
-        .inherited_fd = -1,
     };
     struct env_listener *listener;
 
@@ -432,9 +428,8 @@ enum status http_admin_open(
     struct http_admin *admin = (struct http_admin *)mem_alloc(env->mem, sizeof(*admin));
     admin->env = env;
     admin->options = *options;
-    admin->port = options->address.port;
     admin->is_secure = options->certificate_pem != NULL;
-    if (admin->port == 0) {
+    if (options->address.port == 0) {
         *out = admin;
         return STATUS_OK;
     }
@@ -451,11 +446,6 @@ enum status http_admin_open(
     admin_step(admin);
     *out = admin;
     return STATUS_OK;
-}
-
-uint16_t http_admin_port(const struct http_admin *admin)
-{
-    return admin->port;
 }
 
 void http_admin_close(struct http_admin *admin)

@@ -36,7 +36,6 @@ struct http_admin_options {
 
 MUST_USE enum status http_admin_open(
     const struct http_admin_options *options, struct http_admin **out, uint32_t *holder_pid);
-uint16_t http_admin_port(const struct http_admin *admin);
 /* Of the query, while on_request runs. NULL: there is none of that name. */
 const char *http_admin_argument(const struct http_admin_request *request, const char *name);
 /* `headers`: names and values in turn, then NULL. All is copied; the request is gone after it. */

@@ -144,7 +144,6 @@ enum status listener_open(
         .backlog = LISTENER_BACKLOG,
         .on_accept = listener_on_accept,
         .context = listener,
-        .inherited_fd = options->inherited_fd,
     };
     enum status status = env_listen(options->env, &listen_options, &listener->listener, holder_pid);
     if (status != STATUS_OK) {

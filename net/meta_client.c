@@ -5,9 +5,11 @@
  * A call ends inside the callback of its last attempt, because the answer's bytes live no longer.
  * It is therefore decided there whether there is time for another one.
  *
- * The watch is one streamed call at a time: asking (from the index reached, in its history, or from
- * nothing) ->
- * items -> ended -> waiting -> asking the next address. A stream that is silent for
+ * The watch is one streamed call at a time:
+ *
+ *   asking --items--> ended --> waiting --> asking the next address
+ *
+ * It asks from the index reached, in its history, or from nothing. A stream that is silent for
  * WATCH_SILENCE_MS is given up: META_WATCH_TIME comes every 500 ms. */
 #include "net/meta_client.h"
 
@@ -58,8 +60,7 @@ struct meta_client {
 
 static void attempt_begin(struct meta_client_call *call);
 
-/* ---- life -------------------------------------------------------------------------------------
- */
+/* ---- life ------------------------------------------------------------------------------------ */
 
 static void client_on_state(
     struct rpc_client *client, bool is_up, enum status reason, void *context)
@@ -119,8 +120,7 @@ static void client_on_closed(void *context)
     close_if_done(meta);
 }
 
-/* ---- calls ------------------------------------------------------------------------------------
- */
+/* ---- calls ----------------------------------------------------------------------------------- */
 
 static void call_finish(struct meta_client_call *call, enum status status)
 {
@@ -366,8 +366,7 @@ void meta_client_call(struct meta_client *meta, struct meta_client_call *call)
     env_timer_start(meta->env, &call->timer, env_now_ns(meta->env), call_on_timer);
 }
 
-/* ---- watch ------------------------------------------------------------------------------------
- */
+/* ---- watch ----------------------------------------------------------------------------------- */
 
 static void watch_ask(struct meta_client *meta);
 

@@ -88,8 +88,7 @@ static void begin(
     op->is_in_place = false;
 }
 
-/* ---- read -------------------------------------------------------------------------------------
- */
+/* ---- read ------------------------------------------------------------------------------------ */
 
 static void read_on_closed(struct env_req *req)
 {
@@ -125,8 +124,7 @@ void node_identity_read(
     env_file_open(env, &op->req, op->path, ENV_FILE_READ, &op->file, read_on_open);
 }
 
-/* ---- write ------------------------------------------------------------------------------------
- */
+/* ---- write ----------------------------------------------------------------------------------- */
 
 static void write_on_dir_synced(struct env_req *req)
 {

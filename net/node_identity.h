@@ -2,8 +2,14 @@
  * new one after a power cut; incarnation 0 says that the directory was being made and is not
  * finished.
  *
- *   0 magic 8 "TIDENODE"   8 version u32 = 1   12 role u8 (enum meta_role)   13 cluster 16   29
- * node 16 45 disk 16   61 incarnation u64   69 crc32c u32 over the 69 bytes before */
+ *    0 magic        8 bytes "TIDENODE"
+ *    8 version      u32 = 1, little endian as all numbers
+ *   12 role         u8, enum meta_role
+ *   13 cluster      16 bytes
+ *   29 node         16 bytes
+ *   45 disk         16 bytes
+ *   61 incarnation  u64
+ *   69 crc          u32, CRC-32C of the 69 bytes before */
 #pragma once
 
 #include "base/env.h"

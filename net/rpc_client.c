@@ -8,27 +8,31 @@
  * DISCONNECTED and QUEUED ones UNAVAILABLE: nothing that was behind a lost call goes out before its
  * caller knows. A connection on which a call times out, and nothing came for so long, is given
  * up: behind a cut link TCP would wait for minutes. But a call may be held for as long as it may
- * wait by a peer that is well: that one answers the cancel first. */
+ * wait by a peer that is well: that one answers the cancel first.
+ *
+ * A call stands in exactly one place: QUEUED (made while down, or while the connection is
+ * congested; its payload is copied), SENT (in the connection's buffer: whether the peer acts on it
+ * is not known any more), SETTLING (its end is decided, done() follows from the loop). Only QUEUED
+ * and SENT calls have a slot; an id is the slot and the count of the slot's uses, so that an answer
+ * which comes too late finds nobody. */
 #include "net/rpc_client.h"
 
 #include "base/assert.h"
-#include "base/checksum.h"
+#include "base/list.h"
 #include "base/sm.h"
 #include "net/frame.h"
-#include "net/rpc_calls.h"
 
 #define RPC_INFLIGHT_LIMIT    1024
-#define RPC_WRITE_LIMIT_BYTES (16u << 20) /* x 4 holds a whole frame of the largest size */
+#define RPC_SLOTS_MIN         16
+#define RPC_QUEUE_BYTES_MAX   (64u << 20) /* payloads of QUEUED calls */
 #define RPC_BACKOFF_MS_MIN    20
 #define RPC_BACKOFF_MS_MAX    1000
 #define RPC_CONNECT_MS        1500
 #define RPC_HANDSHAKE_MS      3000
 #define RPC_SILENCE_MS        2000
 #define RPC_UNHEARD_MS        5000 /* the same of short calls: who only paused is not cut off */
-#define RPC_UNCERTAIN_MS      250  /* for the answer to a cancel */
+#define RPC_PROBE_MS          250  /* for the answer to a cancel */
 #define RPC_ATTEMPTS_MAX      8    /* that are not back */
-
-_Static_assert(RPC_WRITE_LIMIT_BYTES >= FRAME_PAYLOAD_BYTES_MAX / 2, "conn cuts off at 4 x limit");
 
 enum client_state { WAITING, CONNECTING, SECURING, UP, CLOSING };
 
@@ -38,6 +42,14 @@ static const struct sm_state client_states[] = {
     [SECURING] = { "securing", SM_TO(WAITING) | SM_TO(UP) | SM_TO(CLOSING) },
     [UP] = { "up", SM_TO(WAITING) | SM_TO(CLOSING) },
     [CLOSING] = { "closing", 0 },
+};
+
+enum rpc_place { RPC_IDLE, RPC_QUEUED, RPC_SENT, RPC_SETTLING };
+
+struct rpc_slot {
+    struct rpc_call *call; /* borrowed; NULL: free */
+    uint32_t uses;
+    uint32_t next_free; /* index + 1 */
 };
 
 /* One attempt to connect. It cannot be called back: one that is late comes in some day and is
@@ -57,14 +69,18 @@ struct rpc_client {
     struct conn *conn;           /* SECURING, UP; after that until its on_close */
     enum status down_reason;     /* why we closed conn ourselves; OK: we did not */
     struct frame_reader reader;
-    struct env_timer timer; /* back-off, or the attempt's limit, or an unknown outcome's */
+    struct env_timer timer; /* back-off, or the attempt's limit, or for a cancel's answer */
     uint64_t backoff_ms;
     uint64_t heard_at_ns;
     uint64_t unheard_ns;   /* the first call left that timed out since then; before it: none */
-    uint64_t uncertain_ns; /* when it looked dead, and `timer` was started; 0: it does not */
+    uint64_t silent_ns;    /* when it looked dead, and `timer` was started; 0: it does not */
 
-    struct rpc_calls calls;
-    uint64_t stray_count; /* answers to nobody: cancelled or late */
+    uint32_t inflight_count;                   /* queued and sent */
+    struct rpc_call *queued, *sent, *settling; /* in order */
+    struct rpc_slot *slots;
+    uint32_t slot_count;
+    uint32_t slot_free; /* index + 1; 0: none */
+    uint64_t queued_bytes;
     struct env_req settle_req;
     bool is_settling; /* settle_req is in flight */
     void (*closed)(void *context);
@@ -75,20 +91,154 @@ static void client_connect(struct rpc_client *client);
 static void client_settle_later(struct rpc_client *client);
 static void client_on_settle(struct env_req *req);
 
-/* ---- closing ----------------------------------------------------------------------------------
- */
+/* ---- where a call stands --------------------------------------------------------------------- */
+
+static void calls_slot_take(struct rpc_client *client, struct rpc_call *call)
+{
+    if (client->slot_free == 0) {
+        uint32_t count = client->slot_count == 0 ? RPC_SLOTS_MIN : client->slot_count * 2;
+
+        client->slots = (struct rpc_slot *)mem_realloc(
+            client->env->mem, client->slots, count * sizeof(client->slots[0]));
+        for (uint32_t i = client->slot_count; i < count; i++)
+            client->slots[i] = (struct rpc_slot){ NULL, 0, i + 1 < count ? i + 2 : 0 };
+        client->slot_free = client->slot_count + 1;
+        client->slot_count = count;
+    }
+    struct rpc_slot *slot = &client->slots[client->slot_free - 1];
+    slot->call = call;
+    slot->uses++;
+    call->id = (uint64_t)slot->uses << 32 | client->slot_free;
+    client->slot_free = slot->next_free;
+    client->inflight_count++;
+}
+
+static void calls_slot_release(struct rpc_client *client, const struct rpc_call *call)
+{
+    uint32_t number = (uint32_t)call->id;
+    struct rpc_slot *slot = &client->slots[number - 1];
+
+    ASSERT(slot->call == call);
+    slot->call = NULL;
+    slot->next_free = client->slot_free;
+    client->slot_free = number;
+    client->inflight_count--;
+}
+
+/* NULL: nobody (any more). */
+static struct rpc_call *calls_find(const struct rpc_client *client, uint64_t id)
+{
+    uint32_t number = (uint32_t)id;
+
+    if (number == 0 || number > client->slot_count)
+        return NULL;
+    struct rpc_call *call = client->slots[number - 1].call;
+    return call != NULL && call->id == id ? call : NULL;
+}
+
+/* Takes a slot and a copy of the payload; false: too much is queued already, nothing changed. */
+static bool calls_queue(struct rpc_client *client, struct rpc_call *call)
+{
+    size_t size = call->payload.size_bytes;
+
+    ASSERT(call->place == RPC_IDLE);
+    if (size > 0) {
+        if (client->queued_bytes + size > RPC_QUEUE_BYTES_MAX)
+            return false;
+        call->queued_payload = (uint8_t *)mem_try_alloc(client->env->mem, size);
+        if (call->queued_payload == NULL)
+            return false;
+        memcpy(call->queued_payload, call->payload.base, size);
+        call->payload.base = call->queued_payload;
+        client->queued_bytes += size;
+    }
+    calls_slot_take(client, call);
+    call->place = RPC_QUEUED;
+    DL_APPEND(client->queued, call);
+    return true;
+}
+
+static void calls_drop_payload(struct rpc_client *client, struct rpc_call *call)
+{
+    if (call->queued_payload != NULL)
+        client->queued_bytes -= call->payload.size_bytes;
+    mem_free(client->env->mem, call->queued_payload);
+    call->queued_payload = NULL;
+    call->payload = BYTES_NONE;
+}
+
+/* Out of its place, slot, payload and timer given back: nobody will hear of it. */
+static void calls_detach(struct rpc_client *client, struct rpc_call *call)
+{
+    switch ((enum rpc_place)call->place) {
+    case RPC_QUEUED:
+        DL_DELETE(client->queued, call);
+        calls_drop_payload(client, call);
+        break;
+    case RPC_SENT:
+        DL_DELETE(client->sent, call);
+        break;
+    case RPC_SETTLING:
+        DL_DELETE(client->settling, call);
+        call->place = RPC_IDLE;
+        return;
+    case RPC_IDLE:
+        ASSERT(false && "the call is not under way");
+    }
+    env_timer_stop(client->env, &call->timer);
+    calls_slot_release(client, call);
+    call->place = RPC_IDLE;
+}
+
+/* Its end is decided; done() comes from calls_settle(). */
+static void calls_decide(struct rpc_client *client, struct rpc_call *call, enum status status)
+{
+    if (call->place != RPC_IDLE)
+        calls_detach(client, call);
+    call->status = status;
+    call->answer = BYTES_NONE;
+    call->place = RPC_SETTLING;
+    DL_APPEND(client->settling, call);
+}
+
+static void calls_decide_all(struct rpc_client *client, enum status if_sent, enum status if_queued)
+{
+    while (client->sent != NULL)
+        calls_decide(client, client->sent, if_sent);
+    while (client->queued != NULL)
+        calls_decide(client, client->queued, if_queued);
+}
+
+/* Reports what is decided by now; what the callbacks decide is for a later turn. */
+static void calls_settle(struct rpc_client *client)
+{
+    struct rpc_call *call;
+    uint64_t due = 0;
+
+    DL_COUNT(client->settling, call, due);
+    for (; due > 0 && client->settling != NULL; due--) {
+        call = client->settling;
+        calls_detach(client, call);
+        call->done(call);
+    }
+    if (client->settling != NULL)
+        client_settle_later(client);
+}
+
+/* ---- closing --------------------------------------------------------------------------------- */
 
 static void client_free_if_over(struct rpc_client *client)
 {
     struct mem *mem = client->env->mem;
 
     if (client->sm.now != CLOSING || client->conn != NULL || client->is_settling ||
-        client->calls.settling != NULL || client->attempt_count > 0)
+        client->settling != NULL || client->attempt_count > 0)
         return;
     void (*closed)(void *context) = client->closed;
     void *context = client->closed_context;
     frame_reader_deinit(&client->reader);
-    rpc_calls_deinit(&client->calls);
+    ASSERT(client->inflight_count == 0);
+    mem_free(mem, client->slots);
     mem_free(mem, client);
     if (closed != NULL)
         closed(context);
@@ -107,8 +257,7 @@ static void client_on_settle(struct env_req *req)
     struct rpc_client *client = CONTAINER_OF(req, struct rpc_client, settle_req);
 
     client->is_settling = false;
-    if (rpc_calls_settle(&client->calls))
-        client_settle_later(client);
+    calls_settle(client);
     client_free_if_over(client);
 }
 
@@ -120,27 +269,13 @@ void rpc_client_close(struct rpc_client *client, void (*closed)(void *context), 
     client->closed_context = context;
     env_timer_stop(client->env, &client->timer);
     client->attempt = NULL;
-    rpc_calls_decide_all(&client->calls, STATUS_CANCELLED, STATUS_CANCELLED);
+    calls_decide_all(client, STATUS_CANCELLED, STATUS_CANCELLED);
     if (client->conn != NULL)
         conn_close(client->conn, 0);
     client_settle_later(client);
 }
 
-/* ---- output -----------------------------------------------------------------------------------
- */
-
-static void client_write_frame(
-    struct rpc_client *client, struct frame_header *header, struct bytes payload)
-{
-    uint8_t head[FRAME_HEADER_BYTES];
-
-    memcpy(header->cluster_uuid, client->options.cluster_uuid, sizeof(header->cluster_uuid));
-    header->payload_bytes = (uint32_t)payload.size_bytes;
-    header->payload_crc = crc32c(0, payload.base, payload.size_bytes);
-    frame_header_encode(header, head);
-    conn_write(client->conn, bytes_make(head, sizeof(head)));
-    conn_write(client->conn, payload);
-}
+/* ---- output ---------------------------------------------------------------------------------- */
 
 static uint32_t client_deadline_ms(uint64_t deadline_ns, uint64_t now_ns)
 {
@@ -160,17 +295,20 @@ static void client_write_call(struct rpc_client *client, struct rpc_call *call)
         .deadline_ms = client_deadline_ms(call->deadline_ns, now_ns),
     };
 
-    client_write_frame(client, &header, call->payload);
+    frame_write(client->conn, client->options.cluster_uuid, header, call->payload);
     call->written_at_ns = now_ns;
+    calls_drop_payload(client, call);
+    call->place = RPC_SENT;
+    DL_APPEND(client->sent, call);
 }
 
 static void client_write_queued(struct rpc_client *client)
 {
-    struct rpc_calls *calls = &client->calls;
+    while (client->sm.now == UP && client->queued != NULL && conn_is_writable(client->conn)) {
+        struct rpc_call *call = client->queued;
 
-    while (client->sm.now == UP && calls->queued != NULL && conn_is_writable(client->conn)) {
-        client_write_call(client, calls->queued);
-        rpc_calls_queued_to_sent(calls, calls->queued);
+        DL_DELETE(client->queued, call);
+        client_write_call(client, call);
     }
 }
 
@@ -183,11 +321,10 @@ static void client_write_cancel(struct rpc_client *client, const struct rpc_call
     };
 
     if (client->sm.now == UP && call->place == RPC_SENT)
-        client_write_frame(client, &header, BYTES_NONE);
+        frame_write(client->conn, client->options.cluster_uuid, header, BYTES_NONE);
 }
 
-/* ---- calls ------------------------------------------------------------------------------------
- */
+/* ---- calls ----------------------------------------------------------------------------------- */
 
 /* We close the connection; its on_close reports `reason`. */
 static void client_drop_conn(struct rpc_client *client, enum status reason)
@@ -197,12 +334,12 @@ static void client_drop_conn(struct rpc_client *client, enum status reason)
     conn_close(client->conn, 0);
 }
 
-static void client_on_uncertain(struct env_timer *timer)
+static void client_on_silent(struct env_timer *timer)
 {
     struct rpc_client *client = CONTAINER_OF(timer, struct rpc_client, timer);
-    bool is_dead = client->heard_at_ns < client->uncertain_ns;
+    bool is_dead = client->heard_at_ns < client->silent_ns;
 
-    client->uncertain_ns = 0;
+    client->silent_ns = 0;
     if (!is_dead)
         return;
     LOG_EVENT(client->env, LOG_WARN, "rpc_client.silent", "peer=%s port=%u",
@@ -225,11 +362,10 @@ static void client_on_deadline(struct env_timer *timer)
     bool is_silent = is_unheard && (now_ns - call->written_at_ns >= RPC_SILENCE_MS * 1000000ull ||
                                        now_ns - client->unheard_ns >= RPC_UNHEARD_MS * 1000000ull);
     client_write_cancel(client, call);
-    rpc_calls_decide(
-        &client->calls, call, call->place == RPC_SENT ? STATUS_TIMEOUT : STATUS_UNAVAILABLE);
-    if (is_silent && client->uncertain_ns == 0) {
-        client->uncertain_ns = now_ns;
-        env_timer_after_ms(client->env, &client->timer, RPC_UNCERTAIN_MS, client_on_uncertain);
+    calls_decide(client, call, call->place == RPC_SENT ? STATUS_TIMEOUT : STATUS_UNAVAILABLE);
+    if (is_silent && client->silent_ns == 0) {
+        client->silent_ns = now_ns;
+        env_timer_after_ms(client->env, &client->timer, RPC_PROBE_MS, client_on_silent);
     }
     client_settle_later(client);
 }
@@ -239,15 +375,14 @@ static enum status client_admit(struct rpc_client *client, struct rpc_call *call
 {
     if (client->sm.now == CLOSING)
         return STATUS_CANCELLED;
-    if (client->calls.inflight_count >= client->options.inflight_limit)
+    if (client->inflight_count >= client->options.inflight_limit)
         return STATUS_OVERLOAD;
     if (call->deadline_ns != 0 && call->deadline_ns <= env_now_ns(client->env))
         return STATUS_UNAVAILABLE;
-    if (client->sm.now == UP && client->calls.queued == NULL && conn_is_writable(client->conn)) {
-        rpc_calls_send(&client->calls, call);
+    if (client->sm.now == UP && client->queued == NULL && conn_is_writable(client->conn)) {
+        calls_slot_take(client, call);
         client_write_call(client, call);
-        call->payload = BYTES_NONE;
-    } else if (!rpc_calls_queue(&client->calls, call)) {
+    } else if (!calls_queue(client, call)) {
         return STATUS_OVERLOAD;
     }
     if (call->deadline_ns != 0)
@@ -268,7 +403,7 @@ void rpc_client_call(struct rpc_client *client, struct rpc_call *call)
     enum status status = client_admit(client, call);
     if (status == STATUS_OK)
         return;
-    rpc_calls_decide(&client->calls, call, status);
+    calls_decide(client, call, status);
     client_settle_later(client);
 }
 
@@ -276,11 +411,10 @@ void rpc_client_cancel(struct rpc_client *client, struct rpc_call *call)
 {
     ASSERT(call->client == client);
     client_write_cancel(client, call);
-    rpc_calls_detach(&client->calls, call);
+    calls_detach(client, call);
 }
 
-/* ---- input ------------------------------------------------------------------------------------
- */
+/* ---- input ----------------------------------------------------------------------------------- */
 
 static bool client_is_ours(const struct rpc_client *client, const uint8_t uuid[16])
 {
@@ -299,11 +433,9 @@ static enum status client_on_frame(struct rpc_client *client, const struct frame
     if (!client_is_ours(client, header->cluster_uuid))
         return STATUS_DENIED;
     client->backoff_ms = RPC_BACKOFF_MS_MIN;
-    struct rpc_call *call = rpc_calls_find(&client->calls, header->call_id);
-    if (call == NULL || call->place != RPC_SENT) {
-        client->stray_count++;
-        return STATUS_OK;
-    }
+    struct rpc_call *call = calls_find(client, header->call_id);
+    if (call == NULL || call->place != RPC_SENT)
+        return STATUS_OK; /* cancelled, or late */
     if (header->method != call->method)
         return STATUS_INVALID;
     if (header->kind == FRAME_ITEM) {
@@ -312,7 +444,7 @@ static enum status client_on_frame(struct rpc_client *client, const struct frame
         call->on_item(call, frame->payload);
         return STATUS_OK;
     }
-    rpc_calls_detach(&client->calls, call);
+    calls_detach(client, call);
     call->status = status_from_u32(header->status);
     call->answer = frame->payload;
     call->done(call);
@@ -342,8 +474,7 @@ static void client_on_data(struct conn *conn, struct bytes data, void *context)
     client_drop_conn(client, status == STATUS_DENIED ? STATUS_DENIED : STATUS_INVALID);
 }
 
-/* ---- connection -------------------------------------------------------------------------------
- */
+/* ---- connection ------------------------------------------------------------------------------ */
 
 static void client_report(struct rpc_client *client, bool is_up, enum status reason)
 {
@@ -365,10 +496,9 @@ static void client_down(struct rpc_client *client, enum status reason)
     sm_move(&client->sm, WAITING);
     client->backoff_ms = u64_min(client->backoff_ms * 2, RPC_BACKOFF_MS_MAX);
     env_timer_after_ms(client->env, &client->timer, wait_ms, client_on_backoff);
-    rpc_calls_decide_all(&client->calls, STATUS_DISCONNECTED, STATUS_UNAVAILABLE);
+    calls_decide_all(client, STATUS_DISCONNECTED, STATUS_UNAVAILABLE);
     client_report(client, false, reason);
-    if (rpc_calls_settle(&client->calls))
-        client_settle_later(client);
+    calls_settle(client);
 }
 
 static void client_on_close(struct conn *conn, enum status reason, void *context)
@@ -388,7 +518,7 @@ static void client_up(struct rpc_client *client)
 {
     sm_move(&client->sm, UP);
     client->heard_at_ns = env_now_ns(client->env);
-    client->uncertain_ns = 0;
+    client->silent_ns = 0;
     client_write_queued(client);
     client_report(client, true, STATUS_OK);
 }
@@ -453,7 +583,7 @@ static void client_connected(struct rpc_client *client, struct env_stream *strea
         .is_client = true,
         .handlers = &client_handlers,
         .context = client,
-        .write_limit_bytes = RPC_WRITE_LIMIT_BYTES,
+        .write_limit_bytes = FRAME_WRITE_LIMIT_BYTES,
         .handshake_ms = RPC_HANDSHAKE_MS,
     };
 
@@ -540,7 +670,6 @@ struct rpc_client *rpc_client_create(const struct rpc_client_options *options)
         client->options.inflight_limit = RPC_INFLIGHT_LIMIT;
     client->backoff_ms = RPC_BACKOFF_MS_MIN;
     frame_reader_init(&client->reader, client->env->mem);
-    rpc_calls_init(&client->calls, client->env);
     sm_init(&client->sm, client_states, ARRAY_COUNT(client_states), WAITING);
     client_connect(client);
     return client;

@@ -1,7 +1,7 @@
 /* Calls to one internal peer over one mTLS connection, reconnected with jittered back-off for as
  * long as the client lives. Calls are matched by id; many are in flight at once. A call that was
- * written when the connection broke ends DISCONNECTED (outcome unknown); one that was never written
- * ends UNAVAILABLE (nothing happened); past its deadline TIMEOUT (outcome unknown). */
+ * written when the connection broke ends DISCONNECTED (uncertain); one that was never written
+ * ends UNAVAILABLE (nothing happened); past its deadline TIMEOUT (uncertain). */
 #pragma once
 
 #include "net/conn.h"

@@ -10,20 +10,125 @@
 #include "net/rpc_server.h"
 
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "base/list.h"
-#include "net/rpc_server_private.h"
+#include "net/frame.h"
+#include "net/listener.h"
 
 #define RPC_SERVER_INFLIGHT_LIMIT     4096
 #define RPC_SERVER_CONNECTION_LIMIT   1024
 #define RPC_SESSION_PAYLOAD_BYTES_MAX (FRAME_PAYLOAD_BYTES_MAX + (64u << 10))
-#define RPC_WRITE_LIMIT_BYTES         (16u << 20) /* x 4 holds a whole frame of the largest size */
+#define SLOTS_MIN                     16u         /* a power of two */
 #define RPC_CLOSE_LINGER_MS           250         /* answers that are on their way */
 #define RPC_PAUSED_MS                 1000        /* half of what a client takes for a dead link */
 #define RPC_ROLES_ALL                 UINT32_MAX
 
-/* ---- the end ----------------------------------------------------------------------------------
- */
+struct rpc_method {
+    uint16_t method;
+    uint32_t roles;
+    rpc_handler handler;
+    void *context;
+};
+
+struct rpc_server {
+    struct rpc_server_options options;
+    struct env *env;           /* borrowed */
+    struct listener *listener; /* NULL: closing or closed */
+    bool is_listening;         /* the listener is not gone yet */
+    bool is_closing;
+    struct rpc_method *methods; /* sorted by number */
+    uint32_t method_count;
+    struct rpc_session *sessions;
+    uint32_t inflight_count;
+    struct env_req closed_req;
+    bool closed_wanted;
+    void (*closed)(void *context);
+    void *closed_context;
+};
+
+struct rpc_session {
+    struct rpc_server *server; /* borrowed */
+    struct conn *conn;         /* NULL once closed */
+    struct env_address peer_address;
+    struct frame_reader reader;
+    struct rpc_request *waiting, *cancelled;
+    struct rpc_request **slots; /* `waiting` by number */
+    uint32_t slot_count, waiting_count;
+    uint64_t payload_bytes;
+    bool is_paused;
+    struct env_timer timer; /* while it is */
+    uint32_t refused_count; /* calls that this peer may not make */
+    struct rpc_session *prev, *next;
+};
+
+/* What the handler sees, and where its payload lies: behind it, or in the frame reader's buffer. */
+struct rpc_request_box {
+    struct rpc_request request;
+    uint8_t *owned;
+    uint8_t data[];
+};
+
+/* ---- requests that wait ---------------------------------------------------------------------- */
+
+/* They stand in order, and by number, so that a cancel finds its own among tens of thousands.
+ * Callers number their calls densely (rpc_client.c): the lower bits are as good as a hash. */
+static struct rpc_request **slot_of(const struct rpc_session *session, uint64_t call_id)
+{
+    return &session->slots[call_id & (session->slot_count - 1)];
+}
+
+static void slot_put(struct rpc_session *session, struct rpc_request *request)
+{
+    struct rpc_request **slot = slot_of(session, request->call_id);
+
+    request->slot_next = *slot;
+    *slot = request;
+}
+
+static void slots_grow(struct rpc_session *session)
+{
+    struct mem *mem = session->server->env->mem;
+    struct rpc_request *request;
+
+    mem_free(mem, session->slots);
+    session->slot_count = u32_max(SLOTS_MIN, 2 * session->slot_count);
+    session->slots =
+        (struct rpc_request **)mem_alloc(mem, session->slot_count * sizeof(session->slots[0]));
+    DL_FOREACH(session->waiting, request)
+    {
+        slot_put(session, request);
+    }
+}
+
+static void waiting_add(struct rpc_session *session, struct rpc_request *request)
+{
+    if (session->waiting_count == session->slot_count)
+        slots_grow(session);
+    slot_put(session, request);
+    DL_APPEND(session->waiting, request);
+    session->waiting_count++;
+}
+
+static void waiting_remove(struct rpc_session *session, struct rpc_request *request)
+{
+    struct rpc_request **at = slot_of(session, request->call_id);
+
+    while (*at != request)
+        at = &(*at)->slot_next;
+    *at = request->slot_next;
+    DL_DELETE(session->waiting, request);
+    session->waiting_count--;
+}
+
+static struct rpc_request *waiting_find(const struct rpc_session *session, uint64_t call_id)
+{
+    struct rpc_request *request = session->slot_count == 0 ? NULL : *slot_of(session, call_id);
+
+    while (request != NULL && request->call_id != call_id)
+        request = request->slot_next;
+    return request;
+}
+
+/* ---- the end --------------------------------------------------------------------------------- */
 
 static void server_on_over(struct env_req *req)
 {
@@ -48,7 +153,8 @@ static void server_over_if_gone(struct rpc_server *server)
     env_defer(server->env, &server->closed_req, server_on_over);
 }
 
-void rpc_server_session_end(struct rpc_session *session)
+/* Nothing may touch the session after it. */
+static void session_end(struct rpc_session *session)
 {
     struct rpc_server *server = session->server;
 
@@ -64,7 +170,7 @@ void rpc_server_session_end(struct rpc_session *session)
 /* Tells each handler once; it may answer in there. */
 static void session_cancel(struct rpc_session *session, struct rpc_request *request)
 {
-    rpc_waiting_remove(session, request);
+    waiting_remove(session, request);
     DL_APPEND(session->cancelled, request);
     request->is_cancelled = true;
     if (request->on_cancel != NULL)
@@ -91,43 +197,34 @@ static void session_on_close(struct conn *conn, enum status reason, void *contex
     env_timer_stop(server->env, &session->timer);
     session_cancel_all(session);
     session->conn = NULL; /* only now: a session that is answered in on_cancel stays */
-    rpc_server_session_end(session);
+    session_end(session);
 }
 
-/* ---- output -----------------------------------------------------------------------------------
- */
+/* ---- output ---------------------------------------------------------------------------------- */
 
-void rpc_server_session_write(
-    struct rpc_session *session, struct frame_header *header, struct bytes payload)
+static void session_write(struct rpc_session *session, enum frame_kind kind, uint16_t method,
+    uint64_t call_id, enum status status, struct bytes payload)
 {
-    uint8_t head[FRAME_HEADER_BYTES];
+    struct frame_header header = {
+        .kind = (uint8_t)kind, .method = method, .call_id = call_id, .status = (uint32_t)status
+    };
 
-    memcpy(
-        header->cluster_uuid, session->server->options.cluster_uuid, sizeof(header->cluster_uuid));
-    header->payload_bytes = (uint32_t)payload.size_bytes;
-    header->payload_crc = crc32c(0, payload.base, payload.size_bytes);
-    frame_header_encode(header, head);
-    conn_write(session->conn, bytes_make(head, sizeof(head)));
-    conn_write(session->conn, payload);
+    frame_write(session->conn, session->server->options.cluster_uuid, header, payload);
 }
 
-/* An answer to nobody: while nothing is read, a cancel is not answered either, and a peer that
- * hears nothing would take us for gone; see session_on_cancel(). */
+/* An answer with an id that no call has: while nothing is read, a cancel is not answered either,
+ * and a peer that hears nothing would take us for gone; see session_on_cancel(). */
 static void session_on_paused(struct env_timer *timer)
 {
     struct rpc_session *session = CONTAINER_OF(timer, struct rpc_session, timer);
-    struct frame_header header = {
-        .kind = FRAME_ANSWER,
-        .call_id = UINT64_MAX, /* no call has it */
-        .status = STATUS_OVERLOAD,
-    };
 
     if (conn_is_writable(session->conn))
-        rpc_server_session_write(session, &header, BYTES_NONE);
+        session_write(session, FRAME_ANSWER, 0, UINT64_MAX, STATUS_OVERLOAD, BYTES_NONE);
     env_timer_after_ms(session->server->env, timer, RPC_PAUSED_MS, session_on_paused);
 }
 
-void rpc_server_session_pace(struct rpc_session *session)
+/* Reads exactly while what reading brings can be held. */
+static void session_pace(struct rpc_session *session)
 {
     if (session->conn == NULL || !conn_is_open(session->conn))
         return;
@@ -148,18 +245,12 @@ void rpc_server_session_pace(struct rpc_session *session)
 static void session_on_drain(struct conn *conn, void *context)
 {
     (void)conn;
-    rpc_server_session_pace((struct rpc_session *)context);
+    session_pace((struct rpc_session *)context);
 }
 
 static void session_refuse_call(
     struct rpc_session *session, const struct frame_header *call, enum status status)
 {
-    struct frame_header header = {
-        .kind = FRAME_ANSWER,
-        .method = call->method,
-        .call_id = call->call_id,
-        .status = (uint32_t)status,
-    };
     const struct tls_peer *peer = conn_peer(session->conn);
 
     session->refused_count++; /* a line for each doubling, not one for each call */
@@ -170,11 +261,47 @@ static void session_refuse_call(
             peer->node_uuid[0], peer->node_uuid[1], peer->node_uuid[2], peer->node_uuid[3],
             call->method, status_name(status), session->refused_count);
     if (call->kind == FRAME_REQUEST)
-        rpc_server_session_write(session, &header, BYTES_NONE);
+        session_write(session, FRAME_ANSWER, call->method, call->call_id, status, BYTES_NONE);
 }
 
-/* ---- input ------------------------------------------------------------------------------------
- */
+/* ---- answers --------------------------------------------------------------------------------- */
+
+void rpc_request_answer(struct rpc_request *request, enum status status, struct bytes payload)
+{
+    struct rpc_session *session = request->session;
+    struct rpc_server *server = session->server;
+    struct rpc_request_box *box = CONTAINER_OF(request, struct rpc_request_box, request);
+
+    ASSERT(!request->is_answered);
+    ASSERT(payload.size_bytes <= FRAME_PAYLOAD_BYTES_MAX);
+    request->is_answered = true;
+    if (!request->is_cancelled && !request->is_one_way)
+        session_write(session, FRAME_ANSWER, request->method, request->call_id, status, payload);
+    if (request->is_cancelled)
+        DL_DELETE(session->cancelled, request);
+    else
+        waiting_remove(session, request);
+    session->payload_bytes -= request->payload.size_bytes;
+    server->inflight_count--;
+    mem_free(server->env->mem, box->owned);
+    mem_free(server->env->mem, box);
+    session_pace(session);
+    session_end(session);
+}
+
+bool rpc_request_item(struct rpc_request *request, struct bytes payload)
+{
+    ASSERT(payload.size_bytes <= FRAME_PAYLOAD_BYTES_MAX);
+    if (request->is_cancelled || request->is_one_way)
+        return true;
+    if (!conn_is_writable(request->session->conn))
+        return false;
+    session_write(
+        request->session, FRAME_ITEM, request->method, request->call_id, STATUS_OK, payload);
+    return true;
+}
+
+/* ---- input ----------------------------------------------------------------------------------- */
 
 static const struct rpc_method *server_find(const struct rpc_server *server, uint16_t method)
 {
@@ -260,7 +387,7 @@ static void session_on_call(struct rpc_session *session, struct frame *frame)
     }
     server->inflight_count++;
     session->payload_bytes += request->payload.size_bytes;
-    rpc_waiting_add(session, request);
+    waiting_add(session, request);
     method->handler(request, method->context);
 }
 
@@ -268,15 +395,9 @@ static void session_on_call(struct rpc_session *session, struct frame *frame)
  * as long as it waited, and would give the connection up. */
 static void session_on_cancel(struct rpc_session *session, struct rpc_request *request)
 {
-    struct frame_header header = {
-        .kind = FRAME_ANSWER,
-        .method = request->method,
-        .call_id = request->call_id,
-        .status = STATUS_CANCELLED,
-    };
-
     if (!request->is_one_way)
-        rpc_server_session_write(session, &header, BYTES_NONE);
+        session_write(
+            session, FRAME_ANSWER, request->method, request->call_id, STATUS_CANCELLED, BYTES_NONE);
     session_cancel(session, request);
 }
 
@@ -292,7 +413,7 @@ static enum status session_on_frame(struct rpc_session *session, struct frame *f
         session_on_call(session, frame);
         return STATUS_OK;
     case FRAME_CANCEL:
-        request = rpc_waiting_find(session, frame->header.call_id);
+        request = waiting_find(session, frame->header.call_id);
         if (request != NULL)
             session_on_cancel(session, request);
         return STATUS_OK;
@@ -320,7 +441,7 @@ static void session_on_data(struct conn *conn, struct bytes data, void *context)
         mem_free(mem, frame.owned);
     }
     if (status == STATUS_OK) {
-        rpc_server_session_pace(session);
+        session_pace(session);
         return;
     }
     LOG_EVENT(session->server->env, LOG_WARN, "rpc_server.frame_refused",
@@ -336,8 +457,7 @@ static const struct conn_handlers session_handlers = {
     .on_close = session_on_close,
 };
 
-/* ---- life -------------------------------------------------------------------------------------
- */
+/* ---- life ------------------------------------------------------------------------------------ */
 
 static void server_on_stream(struct listener *listener, struct env_stream *stream, void *context)
 {
@@ -350,7 +470,7 @@ static void server_on_stream(struct listener *listener, struct env_stream *strea
         .tls = server->options.tls,
         .handlers = &session_handlers,
         .context = session,
-        .write_limit_bytes = RPC_WRITE_LIMIT_BYTES,
+        .write_limit_bytes = FRAME_WRITE_LIMIT_BYTES,
     };
 
     (void)listener;
@@ -378,7 +498,6 @@ enum status rpc_server_open(
         .address = options->address,
         .connection_limit = server->options.connection_limit,
         .per_ip_limit = server->options.connection_limit,
-        .inherited_fd = -1,
         .on_stream = server_on_stream,
         .context = server,
     };

@@ -50,10 +50,9 @@ void rpc_server_handle(
     struct rpc_server *server, uint16_t method, uint32_t roles, rpc_handler handler, void *context);
 /* Ends the request: it is gone after this. `payload` is copied. */
 void rpc_request_answer(struct rpc_request *request, enum status status, struct bytes payload);
-/* One item of a streamed answer; false: the connection is congested, wait and try the same later
- * (rpc_request_is_writable). Dropped when the caller has gone. */
+/* One item of a streamed answer; false: the connection is congested, wait and try the same later.
+ * Dropped when the caller has gone. */
 bool rpc_request_item(struct rpc_request *request, struct bytes payload);
-bool rpc_request_is_writable(const struct rpc_request *request);
 /* Refuses new calls, closes connections (requests are cancelled and still must be answered);
  * `closed` fires when all is gone. */
 void rpc_server_close(struct rpc_server *server, void (*closed)(void *context), void *context);

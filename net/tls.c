@@ -31,8 +31,7 @@ struct tls {
     char error[TLS_REFUSAL_BYTES];
 };
 
-/* ---- buffers and their BIO --------------------------------------------------------------------
- */
+/* ---- buffers and their BIO ------------------------------------------------------------------- */
 
 static void buffer_append(
     struct tls_buffer *buffer, struct mem *mem, const void *base, size_t size_bytes)
@@ -130,8 +129,7 @@ void tls_process_init(void)
     ASSERT(OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL) == 1);
 }
 
-/* ---- session ----------------------------------------------------------------------------------
- */
+/* ---- session --------------------------------------------------------------------------------- */
 
 static void tls_say(struct tls *tls, const char *what, uint64_t date_ms, const char *more)
 {
@@ -218,10 +216,9 @@ void tls_destroy(struct tls *tls)
     mem_free(tls->mem, tls);
 }
 
-enum status tls_feed_cipher(struct tls *tls, struct bytes cipher)
+void tls_feed_cipher(struct tls *tls, struct bytes cipher)
 {
     buffer_append(&tls->in, tls->mem, cipher.base, cipher.size_bytes);
-    return STATUS_OK;
 }
 
 static void tls_keep_result(struct tls *tls)

@@ -9,9 +9,8 @@ struct tls;
 struct tls *tls_create(
     struct mem *mem, struct tls_context *context, bool is_client, const char *server_name);
 void tls_destroy(struct tls *tls);
-/* Cipher bytes that came from the peer. INVALID: alert or garbage, close the connection (after
- * sending what tls_take_cipher has). */
-MUST_USE enum status tls_feed_cipher(struct tls *tls, struct bytes cipher);
+/* Cipher bytes that came from the peer; they are judged by the next step or read. */
+void tls_feed_cipher(struct tls *tls, struct bytes cipher);
 /* Steps the handshake; call after creating (client) and after each feed. */
 MUST_USE enum status tls_handshake(struct tls *tls, bool *is_done);
 /* Plain bytes for us: *out_bytes 0 when none. END: close_notify. */

@@ -24,24 +24,6 @@ struct tls_ca {
     EVP_PKEY *key;
 };
 
-static const char *tls_ca_role_name(enum tls_role role)
-{
-    switch (role) {
-    case TLS_ROLE_META:
-        return "meta";
-    case TLS_ROLE_STORAGE:
-        return "storage";
-    case TLS_ROLE_COMPUTE:
-        return "compute";
-    case TLS_ROLE_OPERATOR:
-        return "operator";
-    case TLS_ROLE_NONE:
-    case TLS_ROLE_CLIENT_PORT:
-        break;
-    }
-    return NULL;
-}
-
 static bool tls_ca_extension(X509 *certificate, X509 *issuer, int nid, const char *value)
 {
     X509V3_CTX context;
@@ -111,11 +93,8 @@ enum status tls_ca_create(struct env *env, const char *common_name, struct tls_c
         EVP_PKEY_free(key);
         return STATUS_INVALID;
     }
-    struct tls_ca *ca = (struct tls_ca *)mem_alloc(env->mem, sizeof(*ca));
-    ca->env = env;
-    ca->certificate = certificate;
-    ca->key = key;
-    *out = ca;
+    *out = (struct tls_ca *)mem_alloc(env->mem, sizeof(**out));
+    **out = (struct tls_ca){ env, certificate, key };
     return STATUS_OK;
 }
 
@@ -134,25 +113,12 @@ enum status tls_ca_renew(struct tls_ca *ca)
     return STATUS_OK;
 }
 
-static int tls_ca_no_passphrase(char *buffer, int size, int is_writing, void *argument)
-{
-    (void)buffer;
-    (void)size;
-    (void)is_writing;
-    (void)argument;
-    return -1;
-}
-
 enum status tls_ca_load(
     struct env *env, struct bytes certificate_pem, struct bytes key_pem, struct tls_ca **out)
 {
-    BIO *certificate_bio = BIO_new_mem_buf(certificate_pem.base, (int)certificate_pem.size_bytes);
-    BIO *key_bio = BIO_new_mem_buf(key_pem.base, (int)key_pem.size_bytes);
-    X509 *certificate = PEM_read_bio_X509(certificate_bio, NULL, tls_ca_no_passphrase, NULL);
-    EVP_PKEY *key = PEM_read_bio_PrivateKey(key_bio, NULL, tls_ca_no_passphrase, NULL);
+    X509 *certificate = tls_pem_certificate(certificate_pem);
+    EVP_PKEY *key = tls_pem_key(key_pem);
 
-    BIO_free(certificate_bio);
-    BIO_free(key_bio);
     if (certificate == NULL || key == NULL || X509_check_private_key(certificate, key) != 1 ||
         X509_check_ca(certificate) != 1) {
         X509_free(certificate);
@@ -160,11 +126,8 @@ enum status tls_ca_load(
         ERR_clear_error();
         return STATUS_INVALID;
     }
-    struct tls_ca *ca = (struct tls_ca *)mem_alloc(env->mem, sizeof(*ca));
-    ca->env = env;
-    ca->certificate = certificate;
-    ca->key = key;
-    *out = ca;
+    *out = (struct tls_ca *)mem_alloc(env->mem, sizeof(**out));
+    **out = (struct tls_ca){ env, certificate, key };
     return STATUS_OK;
 }
 
@@ -177,8 +140,7 @@ void tls_ca_destroy(struct tls_ca *ca)
     mem_free(ca->env->mem, ca);
 }
 
-/* ---- PEM --------------------------------------------------------------------------------------
- */
+/* ---- PEM ------------------------------------------------------------------------------------- */
 
 static char *tls_ca_text(struct mem *mem, BIO *bio)
 {
@@ -218,8 +180,7 @@ enum status tls_ca_export(struct tls_ca *ca, char **certificate_pem, char **key_
     return STATUS_OK;
 }
 
-/* ---- issuing ----------------------------------------------------------------------------------
- */
+/* ---- issuing --------------------------------------------------------------------------------- */
 
 /* Takes `value`. */
 static bool tls_ca_push_name(GENERAL_NAMES *names, int type, ASN1_STRING *value)
@@ -259,7 +220,7 @@ static bool tls_ca_push_names(GENERAL_NAMES *names, const struct tls_issue *issu
         fine = tls_ca_push_text(names, GEN_DNS, issue->dns_names[i]);
     for (unsigned i = 0; fine && i < issue->ip_address_count; i++)
         fine = tls_ca_push_name(names, GEN_IPADD, a2i_IPADDRESS(issue->ip_addresses[i]));
-    const char *role = tls_ca_role_name(issue->role);
+    const char *role = tls_role_names[issue->role];
     if (!fine || role == NULL)
         return fine;
     char cluster[TEXT_UUID_BYTES], node[TEXT_UUID_BYTES], uri[128];

@@ -12,24 +12,20 @@
 
 #define TLS_URI_PREFIX "tidemq://"
 
-/* ---- whom it names ----------------------------------------------------------------------------
- */
+/* ---- whom it names --------------------------------------------------------------------------- */
+
+const char *const tls_role_names[TLS_ROLE_CLIENT_PORT + 1] = {
+    [TLS_ROLE_META] = "meta",
+    [TLS_ROLE_STORAGE] = "storage",
+    [TLS_ROLE_COMPUTE] = "compute",
+    [TLS_ROLE_OPERATOR] = "operator",
+};
 
 static bool tls_role_of(struct bytes text, enum tls_role *out)
 {
-    static const struct {
-        const char *name;
-        enum tls_role role;
-    } roles[] = {
-        { "meta", TLS_ROLE_META },
-        { "storage", TLS_ROLE_STORAGE },
-        { "compute", TLS_ROLE_COMPUTE },
-        { "operator", TLS_ROLE_OPERATOR },
-    };
-
-    for (size_t i = 0; i < ARRAY_COUNT(roles); i++) {
-        if (bytes_equal_text(text, roles[i].name)) {
-            *out = roles[i].role;
+    for (unsigned role = 0; role < ARRAY_COUNT(tls_role_names); role++) {
+        if (tls_role_names[role] != NULL && bytes_equal_text(text, tls_role_names[role])) {
+            *out = (enum tls_role)role;
             return true;
         }
     }
@@ -78,8 +74,7 @@ bool tls_certificate_peer(const struct x509_st *certificate, struct tls_peer *ou
     return found;
 }
 
-/* ---- dates ------------------------------------------------------------------------------------
- */
+/* ---- dates ----------------------------------------------------------------------------------- */
 
 /* 0 for a date before 1970 and for none. */
 static uint64_t tls_date_ms(const ASN1_TIME *date)
@@ -132,30 +127,47 @@ bool tls_certificate_is_signed(struct ssl_ctx_st *ssl)
     return is_signed;
 }
 
-/* ---- PEM --------------------------------------------------------------------------------------
- */
+/* ---- PEM ------------------------------------------------------------------------------------- */
 
-static int tls_no_passphrase(char *buffer, int size, int is_writing, void *argument)
+/* What has a pass phrase is refused instead of asking the terminal. */
+static int tls_no_passphrase(
+    UNUSED char *buffer, UNUSED int size, UNUSED int is_writing, UNUSED void *argument)
 {
-    (void)buffer;
-    (void)size;
-    (void)is_writing;
-    (void)argument;
     return -1;
 }
 
-/* NULL: there is none in it. */
-static X509 *tls_pem_certificate(struct bytes pem)
+BIO *tls_pem_open(struct bytes pem)
 {
-    const void *base = pem.size_bytes == 0 ? "" : (const void *)pem.base;
-    BIO *bio = pem.size_bytes > INT32_MAX ? NULL : BIO_new_mem_buf(base, (int)pem.size_bytes);
+    ASSERT(pem.size_bytes <= INT32_MAX);
+    /* An empty file has no base. */
+    BIO *bio =
+        BIO_new_mem_buf(pem.size_bytes == 0 ? "" : (const void *)pem.base, (int)pem.size_bytes);
+    ASSERT(bio != NULL);
+    return bio;
+}
 
-    if (bio == NULL)
-        return NULL;
-    X509 *certificate = PEM_read_bio_X509(bio, NULL, tls_no_passphrase, NULL);
+X509 *tls_pem_next(BIO *bio)
+{
+    return PEM_read_bio_X509(bio, NULL, tls_no_passphrase, NULL);
+}
+
+X509 *tls_pem_certificate(struct bytes pem)
+{
+    BIO *bio = tls_pem_open(pem);
+    X509 *certificate = tls_pem_next(bio);
+
     BIO_free(bio);
     ERR_clear_error();
     return certificate;
+}
+
+EVP_PKEY *tls_pem_key(struct bytes pem)
+{
+    BIO *bio = tls_pem_open(pem);
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(bio, NULL, tls_no_passphrase, NULL);
+
+    BIO_free(bio);
+    return key;
 }
 
 enum status tls_certificate_read(struct bytes pem, struct tls_certificate *out)
@@ -169,28 +181,18 @@ enum status tls_certificate_read(struct bytes pem, struct tls_certificate *out)
     return STATUS_OK;
 }
 
-static bool tls_key_fits(X509 *certificate, struct bytes pem)
-{
-    const void *base = pem.size_bytes == 0 ? "" : (const void *)pem.base;
-    BIO *bio = pem.size_bytes > INT32_MAX ? NULL : BIO_new_mem_buf(base, (int)pem.size_bytes);
-    EVP_PKEY *key =
-        bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, tls_no_passphrase, NULL);
-    bool fits = key != NULL && X509_check_private_key(certificate, key) == 1;
-
-    BIO_free(bio);
-    EVP_PKEY_free(key);
-    return fits;
-}
-
 bool tls_certificate_fits(struct bytes certificate_pem, struct bytes key_pem, struct bytes ca_pem)
 {
     X509 *certificate = tls_pem_certificate(certificate_pem);
     X509 *ca = tls_pem_certificate(ca_pem);
-    bool fits = certificate != NULL && ca != NULL && tls_key_fits(certificate, key_pem) &&
+    EVP_PKEY *key = tls_pem_key(key_pem);
+    bool fits = certificate != NULL && ca != NULL && key != NULL &&
+                X509_check_private_key(certificate, key) == 1 &&
                 X509_verify(certificate, X509_get0_pubkey(ca)) == 1;
 
     X509_free(certificate);
     X509_free(ca);
+    EVP_PKEY_free(key);
     ERR_clear_error();
     return fits;
 }

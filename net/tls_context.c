@@ -25,8 +25,7 @@
 
 _Static_assert(sizeof(time_t) >= 8, "certificates outlive 2038");
 
-/* ---- who is it --------------------------------------------------------------------------------
- */
+/* ---- who is it ------------------------------------------------------------------------------- */
 
 static bool tls_uuid_is_zero(const uint8_t uuid[16])
 {
@@ -83,18 +82,7 @@ static int tls_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_b
     return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-/* ---- loading ----------------------------------------------------------------------------------
- */
-
-/* A key with a pass phrase is refused instead of asking the terminal. */
-static int tls_no_passphrase(char *buffer, int size, int is_writing, void *argument)
-{
-    (void)buffer;
-    (void)size;
-    (void)is_writing;
-    (void)argument;
-    return -1;
-}
+/* ---- loading --------------------------------------------------------------------------------- */
 
 static enum status tls_say(char *error, const char *sentence)
 {
@@ -108,16 +96,6 @@ static enum status tls_say(char *error, const char *sentence)
     return STATUS_INVALID;
 }
 
-static BIO *tls_pem_open(struct bytes pem)
-{
-    const void *base =
-        pem.size_bytes == 0 ? "" : (const void *)pem.base; /* an empty file has none */
-    BIO *bio = pem.size_bytes > INT32_MAX ? NULL : BIO_new_mem_buf(base, (int)pem.size_bytes);
-
-    ASSERT(bio != NULL);
-    return bio;
-}
-
 static enum status tls_load_chain(SSL_CTX *ssl, struct bytes pem, char *error)
 {
     BIO *bio = tls_pem_open(pem);
@@ -125,8 +103,7 @@ static enum status tls_load_chain(SSL_CTX *ssl, struct bytes pem, char *error)
     int count = 0;
     int loaded = 1;
 
-    while (loaded == 1 &&
-           (certificate = PEM_read_bio_X509(bio, NULL, tls_no_passphrase, NULL)) != NULL) {
+    while (loaded == 1 && (certificate = tls_pem_next(bio)) != NULL) {
         loaded = count == 0 ? SSL_CTX_use_certificate(ssl, certificate)
                             : (int)SSL_CTX_add1_chain_cert(ssl, certificate);
         X509_free(certificate);
@@ -143,10 +120,8 @@ static enum status tls_load_chain(SSL_CTX *ssl, struct bytes pem, char *error)
 
 static enum status tls_load_key(SSL_CTX *ssl, struct bytes pem, char *error)
 {
-    BIO *bio = tls_pem_open(pem);
-    EVP_PKEY *key = PEM_read_bio_PrivateKey(bio, NULL, tls_no_passphrase, NULL);
+    EVP_PKEY *key = tls_pem_key(pem);
 
-    BIO_free(bio);
     if (key == NULL)
         return tls_say(error, "The key file holds no PEM private key without a pass phrase");
     int loaded = SSL_CTX_use_PrivateKey(ssl, key);
@@ -164,8 +139,7 @@ static enum status tls_load_ca(SSL_CTX *ssl, struct bytes pem, char *error)
     int count = 0;
     int loaded = 1;
 
-    while (loaded == 1 &&
-           (certificate = PEM_read_bio_X509(bio, NULL, tls_no_passphrase, NULL)) != NULL) {
+    while (loaded == 1 && (certificate = tls_pem_next(bio)) != NULL) {
         loaded = X509_STORE_add_cert(store, certificate);
         X509_free(certificate);
         count++;
@@ -349,8 +323,7 @@ static uint64_t tls_now_ms(const struct tls_context *context)
                : wall_ms;
 }
 
-/* ---- sessions ---------------------------------------------------------------------------------
- */
+/* ---- sessions -------------------------------------------------------------------------------- */
 
 /* A name is sent to the server and, where certificates are made for hosts, checked. */
 static void tls_set_server_name(struct tls_context *context, SSL *ssl, const char *server_name)

@@ -38,8 +38,7 @@ const char *tls_context_refusal(const struct tls_context *context);
 bool tls_context_self(const struct tls_context *context, struct tls_peer *out);
 void tls_context_set_time(struct tls_context *context, uint64_t wall_ms); /* cluster time */
 
-/* ---- making certificates (dev CA, `tidectl dev`) ----------------------------------------------
- */
+/* ---- making certificates (dev CA, `tidectl dev`) --------------------------------------------- */
 
 struct tls_ca; /* a CA's key and certificate in memory */
 

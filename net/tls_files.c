@@ -67,8 +67,7 @@ struct tls_files {
 static void look_file(struct tls_files *files);
 static void look_begin(struct tls_files *files);
 
-/* ---- ends -------------------------------------------------------------------------------------
- */
+/* ---- ends ------------------------------------------------------------------------------------ */
 
 int64_t tls_files_days_left(uint64_t now_ms, uint64_t ends_ms)
 {
@@ -121,8 +120,7 @@ static void expiry_watch(struct tls_files *files, struct expiry *expiry, const c
                                  .value = &expiry->left_seconds });
 }
 
-/* ---- taking a set -----------------------------------------------------------------------------
- */
+/* ---- taking a set ---------------------------------------------------------------------------- */
 
 static void texts_drop(struct tls_files *files)
 {
@@ -214,8 +212,7 @@ void tls_files_observe(struct tls_files *files, tls_files_cb on_taken, void *con
     files->taken_context = context;
 }
 
-/* ---- the look ---------------------------------------------------------------------------------
- */
+/* ---- the look -------------------------------------------------------------------------------- */
 
 static struct tls_files *files_of(struct env_req *req)
 {
@@ -321,8 +318,7 @@ static void look_begin(struct tls_files *files)
     look_file(files);
 }
 
-/* ---- life -------------------------------------------------------------------------------------
- */
+/* ---- life ------------------------------------------------------------------------------------ */
 
 static void files_on_tick(struct env_timer *timer)
 {

@@ -1,4 +1,4 @@
-/* What tls.c and tls_context.c share. OpenSSL's types are only named here. */
+/* What the files of TLS share. OpenSSL's types are only named here. */
 #pragma once
 
 #include "net/tls_certificate.h"
@@ -7,6 +7,8 @@
 struct ssl_st;
 struct ssl_ctx_st;
 struct bio_method_st;
+struct bio_st;
+struct evp_pkey_st;
 struct x509_st;
 struct x509_store_st;
 
@@ -34,6 +36,13 @@ struct bio_method_st *tls_bio_method_create(void);
  * dates of a certificate that is refused, or NULL. */
 struct ssl_st *tls_context_session(
     struct tls_context *context, bool is_client, const char *server_name);
+/* As a SAN has them; NULL: that role is not named there. */
+extern const char *const tls_role_names[TLS_ROLE_CLIENT_PORT + 1];
+/* A PEM text: its certificates one by one, its first, its key. NULL: there is none (more). */
+struct bio_st *tls_pem_open(struct bytes pem);
+struct x509_st *tls_pem_next(struct bio_st *bio);
+struct x509_st *tls_pem_certificate(struct bytes pem);
+struct evp_pkey_st *tls_pem_key(struct bytes pem);
 /* From a certificate's SAN; false: it has none of ours. */
 bool tls_certificate_peer(const struct x509_st *certificate, struct tls_peer *out);
 void tls_certificate_of(const struct x509_st *certificate, struct tls_certificate *out);

@@ -26,22 +26,12 @@ static void run_crc32c(struct bench *bench)
 
 static void run_crc32c_portable(struct bench *bench)
 {
-    bench->sink += crc32c_portable(0, bench->body, bench->body_bytes);
-}
-
-static void run_crc32(struct bench *bench)
-{
-    bench->sink += checksum_crc32(bytes_make(bench->body, bench->body_bytes));
+    bench->sink += checksum_crc32c_portable(0, bench->body, bench->body_bytes);
 }
 
 static void run_xxh3(struct bench *bench)
 {
     bench->sink += checksum_xxh3(bytes_make(bench->body, bench->body_bytes));
-}
-
-static void run_xxh64(struct bench *bench)
-{
-    bench->sink += checksum_xxh64(bytes_make(bench->body, bench->body_bytes));
 }
 
 static void run_encode(struct bench *bench)
@@ -65,8 +55,8 @@ static const struct {
     const char *name;
     void (*run)(struct bench *bench);
 } rows[] = {
-    { "crc32c", run_crc32c }, { "crc32c_portable", run_crc32c_portable }, { "crc32", run_crc32 },
-    { "xxh3", run_xxh3 }, { "xxh64", run_xxh64 }, { "compress_encode", run_encode },
+    { "crc32c", run_crc32c }, { "crc32c_portable", run_crc32c_portable }, { "xxh3", run_xxh3 },
+    { "compress_encode", run_encode },
     { "compress_decode", run_decode }, /* of the frame before it */
 };
 

@@ -83,12 +83,6 @@ void env_sim_fire(struct env_sim_node *node, struct env_req *req, enum status st
     req->cb(req);
 }
 
-char *env_sim_path_copy(struct env_sim_node *node, const char *path)
-{
-    ASSERT(strlen(path) < ENV_PATH_BYTES_MAX);
-    return mem_copy_text(&node->space_mem, path);
-}
-
 /* ---- the env ------------------------------------------------------------------------------- */
 
 static uint64_t node_now_ns(const struct env_sim_node *node)
@@ -180,7 +174,7 @@ static void op_poll_stop(UNUSED struct env *env, UNUSED void *poll)
     ASSERT(false && "no foreign descriptors in simulation");
 }
 
-static const struct env_ops sim_ops = {
+static const struct env_ops world_ops = {
     .now_ns = op_now_ns,
     .wall_ms = op_wall_ms,
     .random = op_random,
@@ -188,33 +182,7 @@ static const struct env_ops sim_ops = {
     .timer_start = op_timer_start,
     .timer_stop = op_timer_stop,
     .defer = op_defer,
-    .file_open = env_sim_file_open,
-    .file_close = env_sim_file_close,
-    .file_read = env_sim_file_read,
-    .file_write = env_sim_file_write,
-    .file_sync = env_sim_file_sync,
-    .file_size = env_sim_file_size,
-    .file_truncate = env_sim_file_truncate,
-    .path_rename = env_sim_file_rename,
-    .path_unlink = env_sim_file_unlink,
-    .dir_make = env_sim_file_dir_make,
-    .dir_list = env_sim_file_dir_list,
-    .dir_sync = env_sim_file_dir_sync,
-    .path_space = env_sim_file_space,
-    .listen = env_sim_connect_listen,
-    .listener_address = env_sim_connect_listener_address,
-    .listener_close = env_sim_connect_listener_close,
-    .connect = env_sim_connect_submit,
-    .stream_peer = env_sim_stream_peer,
-    .stream_read_start = env_sim_stream_read_start,
-    .stream_read_stop = env_sim_stream_read_stop,
-    .stream_write = env_sim_stream_write,
-    .stream_close = env_sim_stream_close,
     .work = op_work,
-    .sql_open = env_sim_sql_open,
-    .sql_close = env_sim_sql_close,
-    .sql = env_sim_sql_submit,
-    .sql_vfs = env_sim_sql_vfs,
     .poll_start = op_poll_start,
     .poll_stop = op_poll_stop,
 };
@@ -283,7 +251,7 @@ static void node_bury(struct env_sim_node *node)
     node->is_doomed = false;
     node->world->doomed_count--;
     mem_release_all(&node->mem);
-    mem_release_all(&node->space_mem);
+    mem_release_all(&node->backend_mem);
 }
 
 static void world_bury(struct env_sim_world *world)
@@ -319,7 +287,7 @@ struct env *env_sim_node_start(struct env_sim_node *node)
     if (node->is_doomed)
         node_bury(node);
     mem_init(&node->mem, 0);
-    mem_init(&node->space_mem, 0);
+    mem_init(&node->backend_mem, 0);
     struct log_options options = { .level = node->world->options.log_level,
         .write = node_log,
         .wall_ms = node_log_wall_ms,
@@ -327,7 +295,7 @@ struct env *env_sim_node_start(struct env_sim_node *node)
         .ring_lines = LOG_RING_LINES };
     struct sim_env *backend = (struct sim_env *)mem_alloc(&node->mem, sizeof(*backend));
     backend->node = node;
-    backend->env.ops = &sim_ops;
+    backend->env.ops = &node->world->ops;
     backend->env.mem = &node->mem;
     backend->env.log = log_create(&node->mem, &options);
     backend->env.metrics = metrics_create(&node->mem);
@@ -391,6 +359,10 @@ struct env_sim_world *env_sim_create(const struct env_sim_options *options)
     ASSERT((void *)world != MAP_FAILED);
     mem_init(&world->mem, 0);
     world->options = *options;
+    world->ops = world_ops;
+    env_sim_file_ops(&world->ops);
+    env_sim_stream_ops(&world->ops);
+    env_sim_sql_ops(&world->ops);
     world->now_ns = SIM_START_NS;
     heap_init(&world->events, &world->mem);
     prng_init(&world->net, env_sim_seed(options->seed, "net", 0));
@@ -444,8 +416,6 @@ static void execute(struct env_sim_node *node, struct sim_event *event)
         env_sim_file_execute(node, sim_req_of(event), (enum sim_kind)kind);
     } else if (kind >= SIM_SQL_RUN) {
         env_sim_sql_execute(node, sim_req_of(event), (enum sim_kind)kind);
-    } else if (kind <= SIM_STREAM_ACCEPT) {
-        env_sim_connect_execute(node, event);
     } else {
         env_sim_stream_execute(node, event);
     }
@@ -517,11 +487,8 @@ void env_sim_cut(struct env_sim_node *from, struct env_sim_node *to, bool is_cut
     ASSERT(from != to);
     bool is_healed = world->is_cut[from->index][to->index] && !is_cut;
     world->is_cut[from->index][to->index] = is_cut;
-    if (!is_healed)
-        return;
-    env_sim_stream_heal(from, to);
-    env_sim_connect_heal(from, to);
-    env_sim_connect_heal(to, from);
+    if (is_healed)
+        env_sim_stream_heal(from, to);
 }
 
 void env_sim_reset(struct env_sim_node *a, struct env_sim_node *b)

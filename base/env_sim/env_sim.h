@@ -75,8 +75,6 @@ void env_sim_disk_fail(struct env_sim_node *node, uint32_t nth_write_or_sync); /
  * dir_sync, an open that creates; SQLite's too): 0 off. The operation itself is in flight: it is
  * kept, kept in part, or not. A crash turns it off, a kill does not. */
 void env_sim_crash_at_disk_op(struct env_sim_node *node, uint64_t nth);
-/* Disk operations since the node was added: to draw cut points from. */
-uint64_t env_sim_disk_op_count(const struct env_sim_node *node);
 /* Flips `bit_count` drawn bits in [position, position + size) of a file's durable bytes. */
 MUST_USE enum status env_sim_disk_rot(struct env_sim_node *node, const char *path,
     uint64_t position, uint64_t size_bytes, uint32_t bit_count);

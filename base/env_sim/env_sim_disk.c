@@ -30,6 +30,171 @@ struct sim_change {
 /* What a change leaves behind. */
 enum fate { FATE_KEEP, FATE_DROP, FATE_COINS, FATE_HEAD, FATE_TAIL };
 
+/* ---- pages ----------------------------------------------------------------------------------- */
+
+/* One version of a file's content: a table of pages, shared between the versions of one file and
+ * copied when one of them writes. A page that is NULL or beyond the table is zeros, so a
+ * zero-filled volume costs nothing. Bytes behind the end are zeros. */
+
+/* Env_sim_pages.c: one version of a file's content. */
+static bool pages_zero(const uint8_t *bytes, size_t size_bytes)
+{
+    return size_bytes == 0 || (bytes[0] == 0 && memcmp(bytes, bytes + 1, size_bytes - 1) == 0);
+}
+
+static struct sim_page *pages_get(const struct sim_pages *pages, uint64_t index)
+{
+    return index < pages->capacity ? pages->at[index] : NULL;
+}
+
+static void page_unref(struct sim_disk *disk, struct sim_page *page)
+{
+    if (page != NULL && --page->refs == 0)
+        mem_free(disk->mem, page);
+}
+
+static void pages_reserve(struct sim_disk *disk, struct sim_pages *pages, uint64_t count)
+{
+    if (count <= pages->capacity)
+        return;
+    uint64_t capacity = u64_max(count, (uint64_t)pages->capacity * 2);
+    ASSERT(capacity <= UINT32_MAX);
+    pages->at = (struct sim_page **)mem_realloc(
+        disk->mem, pages->at, (size_t)capacity * sizeof(struct sim_page *));
+    memset(pages->at + pages->capacity, 0,
+        (size_t)(capacity - pages->capacity) * sizeof(struct sim_page *));
+    pages->capacity = (uint32_t)capacity;
+}
+
+static void pages_set(
+    struct sim_disk *disk, struct sim_pages *pages, uint64_t index, struct sim_page *page)
+{
+    if (pages_get(pages, index) == page)
+        return;
+    pages_reserve(disk, pages, index + 1);
+    if (page != NULL)
+        page->refs++;
+    page_unref(disk, pages->at[index]);
+    pages->at[index] = page;
+}
+
+/* A page that may be written: the only reference to it is this table's, or `refs` known ones. */
+static struct sim_page *pages_own(
+    struct sim_disk *disk, struct sim_pages *pages, uint64_t index, uint32_t refs)
+{
+    struct sim_page *old = pages_get(pages, index);
+
+    if (old != NULL && old->refs <= refs)
+        return old;
+    struct sim_page *page = (struct sim_page *)mem_try_alloc(disk->mem, sizeof(*page));
+    ASSERT(page != NULL);
+    page->refs = 0;
+    if (old == NULL)
+        memset(page->bytes, 0, SIM_PAGE_BYTES);
+    else
+        memcpy(page->bytes, old->bytes, SIM_PAGE_BYTES);
+    pages_set(disk, pages, index, page);
+    return page;
+}
+
+/* `source` NULL: zeros. Does not touch the size. */
+static void pages_write(struct sim_disk *disk, struct sim_pages *pages, uint64_t position,
+    const uint8_t *source, uint64_t size_bytes)
+{
+    while (size_bytes > 0) {
+        uint64_t index = position / SIM_PAGE_BYTES;
+        uint32_t at = (uint32_t)(position % SIM_PAGE_BYTES);
+        size_t part = (size_t)u64_min(size_bytes, SIM_PAGE_BYTES - at);
+        bool zero = source == NULL || (pages_get(pages, index) == NULL && pages_zero(source, part));
+
+        if (zero && (part == SIM_PAGE_BYTES || pages_get(pages, index) == NULL))
+            pages_set(disk, pages, index, NULL);
+        else if (zero)
+            memset(pages_own(disk, pages, index, 1)->bytes + at, 0, part);
+        else
+            memcpy(pages_own(disk, pages, index, 1)->bytes + at, source, part);
+        position += part;
+        size_bytes -= part;
+        source = source == NULL ? NULL : source + part;
+    }
+}
+
+static void pages_read(
+    const struct sim_pages *pages, uint64_t position, uint8_t *out, size_t size_bytes)
+{
+    while (size_bytes > 0) {
+        const struct sim_page *page = pages_get(pages, position / SIM_PAGE_BYTES);
+        size_t at = (size_t)(position % SIM_PAGE_BYTES);
+        size_t part = size_bytes < SIM_PAGE_BYTES - at ? size_bytes : SIM_PAGE_BYTES - at;
+
+        if (page == NULL)
+            memset(out, 0, part);
+        else
+            memcpy(out, page->bytes + at, part);
+        position += part;
+        out += part;
+        size_bytes -= part;
+    }
+}
+
+/* Whole sectors from one version to another. */
+static void pages_copy_sectors(struct sim_disk *disk, struct sim_pages *to,
+    const struct sim_pages *from, uint64_t position, uint64_t size_bytes)
+{
+    uint64_t end = u64_align_up(position + size_bytes, SIM_SECTOR_BYTES);
+
+    for (position -= position % SIM_SECTOR_BYTES; position < end;) {
+        uint64_t index = position / SIM_PAGE_BYTES;
+        uint64_t part = u64_min(end - position, SIM_PAGE_BYTES - position % SIM_PAGE_BYTES);
+        const struct sim_page *page = pages_get(from, index);
+
+        if (page != pages_get(to, index))
+            pages_write(disk, to, position,
+                page == NULL ? NULL : page->bytes + position % SIM_PAGE_BYTES, part);
+        position += part;
+    }
+}
+
+/* Nothing behind the end: a later extension reads zeros. */
+static void pages_trim(struct sim_disk *disk, struct sim_pages *pages)
+{
+    uint64_t size_bytes = pages->size_bytes;
+    uint64_t tail = size_bytes % SIM_PAGE_BYTES;
+    const struct sim_page *page = pages_get(pages, size_bytes / SIM_PAGE_BYTES);
+
+    if (tail != 0 && page != NULL &&
+        !pages_zero(page->bytes + tail, (size_t)(SIM_PAGE_BYTES - tail)))
+        pages_write(disk, pages, size_bytes, NULL, SIM_PAGE_BYTES - tail);
+    for (uint64_t i = (size_bytes + SIM_PAGE_BYTES - 1) / SIM_PAGE_BYTES; i < pages->capacity; i++)
+        pages_set(disk, pages, i, NULL);
+}
+
+static void pages_resize(struct sim_disk *disk, struct sim_pages *pages, uint64_t size_bytes)
+{
+    bool is_shorter = size_bytes < pages->size_bytes;
+
+    pages->size_bytes = size_bytes;
+    if (is_shorter)
+        pages_trim(disk, pages);
+}
+
+static void pages_share(struct sim_disk *disk, struct sim_pages *to, const struct sim_pages *from)
+{
+    uint64_t count = u64_max(to->capacity, from->capacity);
+
+    for (uint64_t i = 0; i < count; i++)
+        pages_set(disk, to, i, pages_get(from, i));
+    to->size_bytes = from->size_bytes;
+}
+
+static void pages_release(struct sim_disk *disk, struct sim_pages *pages)
+{
+    for (uint32_t i = 0; i < pages->capacity; i++)
+        page_unref(disk, pages->at[i]);
+    mem_free(disk->mem, pages->at);
+    *pages = (struct sim_pages){ 0 };
+}
+
 /* ---- changes -------------------------------------------------------------------------------- */
 
 static void change_free(struct sim_disk *disk, struct sim_inode *inode, struct sim_change *change)
@@ -48,7 +213,7 @@ static void change_add(struct sim_disk *disk, struct sim_inode *inode, bool is_t
     change->sequence = ++disk->sequence;
     change->position = position;
     change->size_bytes = size_bytes;
-    if (bytes != NULL && !env_sim_pages_zero(bytes, (size_t)size_bytes)) {
+    if (bytes != NULL && !pages_zero(bytes, (size_t)size_bytes)) {
         change->bytes = (uint8_t *)mem_try_alloc(disk->mem, (size_t)size_bytes);
         ASSERT(change->bytes != NULL);
         memcpy(change->bytes, bytes, (size_t)size_bytes);
@@ -108,8 +273,7 @@ static void replay_load(struct replay *replay, uint64_t position, uint64_t size_
         if (replay->loaded[i])
             continue;
         replay->loaded[i] = 1;
-        env_sim_pages_set(
-            replay->disk, &replay->running, i, env_sim_pages_get(&replay->inode->durable, i));
+        pages_set(replay->disk, &replay->running, i, pages_get(&replay->inode->durable, i));
     }
 }
 
@@ -140,7 +304,7 @@ static void replay_sectors(struct replay *replay, uint64_t first, uint64_t last)
 
     if (from >= to)
         return;
-    env_sim_pages_copy_sectors(replay->disk, durable, &replay->running, from, to - from);
+    pages_copy_sectors(replay->disk, durable, &replay->running, from, to - from);
     durable->size_bytes = u64_max(durable->size_bytes, u64_min(to, replay->running.size_bytes));
 }
 
@@ -154,8 +318,7 @@ static void replay_write(struct replay *replay, const struct sim_change *change)
     uint64_t middle = first + prng_below(&disk->prng, last - first + 1);
 
     replay_load(replay, change->position, change->size_bytes);
-    env_sim_pages_write(
-        disk, &replay->running, change->position, change->bytes, change->size_bytes);
+    pages_write(disk, &replay->running, change->position, change->bytes, change->size_bytes);
     replay->running.size_bytes = u64_max(replay->running.size_bytes, end);
     switch (fate) {
     case FATE_KEEP:
@@ -193,15 +356,14 @@ static void replay_truncate(struct replay *replay, const struct sim_change *chan
     replay_load(replay, size_bytes, tail);
     for (uint64_t i = size_bytes / SIM_PAGE_BYTES + tail; i < replay->page_count; i++) {
         replay->loaded[i] = 1;
-        env_sim_pages_set(replay->disk, &replay->running, i, NULL);
+        pages_set(replay->disk, &replay->running, i, NULL);
     }
-    env_sim_pages_resize(replay->disk, &replay->running, size_bytes);
+    pages_resize(replay->disk, &replay->running, size_bytes);
     enum fate fate = draw_fate(replay->disk, replay->cut);
     if (replay->visible_bytes == NO_LIMIT && fate != FATE_DROP && fate != FATE_COINS) {
         if (size_bytes % SIM_SECTOR_BYTES != 0) /* the sector in which it ends goes with it */
-            env_sim_pages_copy_sectors(
-                replay->disk, &inode->durable, &replay->running, size_bytes, 1);
-        env_sim_pages_resize(replay->disk, &inode->durable, size_bytes);
+            pages_copy_sectors(replay->disk, &inode->durable, &replay->running, size_bytes, 1);
+        pages_resize(replay->disk, &inode->durable, size_bytes);
     } else {
         replay->visible_bytes = u64_min(replay->visible_bytes, size_bytes);
     }
@@ -225,7 +387,7 @@ static void replay_changes(
         .visible_bytes = NO_LIMIT,
         .cut = cut };
     replay.loaded = (uint8_t *)mem_alloc(disk->mem, (size_t)page_count);
-    env_sim_pages_reserve(disk, &replay.running, page_count);
+    pages_reserve(disk, &replay.running, page_count);
     replay.running.size_bytes = inode->durable.size_bytes;
     DL_FOREACH_SAFE(inode->changes, change, next)
     {
@@ -237,9 +399,9 @@ static void replay_changes(
             replay_write(&replay, change);
         change_free(disk, inode, change);
     }
-    env_sim_pages_trim(disk, &inode->durable);
+    pages_trim(disk, &inode->durable);
     mem_free(disk->mem, replay.loaded);
-    env_sim_pages_release(disk, &replay.running);
+    pages_release(disk, &replay.running);
 }
 
 /* ---- inodes --------------------------------------------------------------------------------- */
@@ -260,8 +422,8 @@ static void inode_free(struct sim_disk *disk, struct sim_inode *inode)
     env_sim_names_release(disk, inode);
     while (inode->changes != NULL)
         change_free(disk, inode, inode->changes);
-    env_sim_pages_release(disk, &inode->seen);
-    env_sim_pages_release(disk, &inode->durable);
+    pages_release(disk, &inode->seen);
+    pages_release(disk, &inode->durable);
     mem_free(disk->mem, inode);
 }
 
@@ -288,7 +450,7 @@ static void seen_resize(struct sim_disk *disk, struct sim_inode *inode, uint64_t
 {
     if (inode->live > 0)
         disk->used_bytes = disk->used_bytes - inode->seen.size_bytes + size_bytes;
-    env_sim_pages_resize(disk, &inode->seen, size_bytes);
+    pages_resize(disk, &inode->seen, size_bytes);
 }
 
 /* ---- operations ----------------------------------------------------------------------------- */
@@ -309,14 +471,14 @@ size_t env_sim_disk_content_read(
     if (position >= inode->seen.size_bytes)
         return 0;
     size_bytes = (size_t)u64_min(size_bytes, inode->seen.size_bytes - position);
-    env_sim_pages_read(&inode->seen, position, (uint8_t *)out, size_bytes);
+    pages_read(&inode->seen, position, (uint8_t *)out, size_bytes);
     return size_bytes;
 }
 
 static void write_seen(struct sim_disk *disk, struct sim_inode *inode, uint64_t position,
     const uint8_t *source, size_t size_bytes)
 {
-    env_sim_pages_write(disk, &inode->seen, position, source, size_bytes);
+    pages_write(disk, &inode->seen, position, source, size_bytes);
     if (position + size_bytes > inode->seen.size_bytes)
         seen_resize(disk, inode, position + size_bytes);
 }
@@ -344,15 +506,15 @@ static void write_durable(struct sim_disk *disk, struct sim_inode *inode, uint64
         uint64_t index = at / SIM_PAGE_BYTES;
         uint64_t part = u64_min(end - at, SIM_PAGE_BYTES - at % SIM_PAGE_BYTES);
         const uint8_t *from = source + (at - position);
-        struct sim_page *page = env_sim_pages_get(&inode->seen, index);
+        struct sim_page *page = pages_get(&inode->seen, index);
 
-        if (page != env_sim_pages_get(&inode->durable, index)) {
-            env_sim_pages_write(disk, &inode->seen, at, from, part);
-            env_sim_pages_copy_sectors(disk, &inode->durable, &inode->seen, at, part);
-        } else if (page != NULL || !env_sim_pages_zero(from, (size_t)part)) {
-            page = env_sim_pages_own(disk, &inode->seen, index, 2);
+        if (page != pages_get(&inode->durable, index)) {
+            pages_write(disk, &inode->seen, at, from, part);
+            pages_copy_sectors(disk, &inode->durable, &inode->seen, at, part);
+        } else if (page != NULL || !pages_zero(from, (size_t)part)) {
+            page = pages_own(disk, &inode->seen, index, 2);
             memcpy(page->bytes + at % SIM_PAGE_BYTES, from, (size_t)part);
-            env_sim_pages_set(disk, &inode->durable, index, page);
+            pages_set(disk, &inode->durable, index, page);
         }
         at += part;
     }
@@ -433,7 +595,7 @@ enum status env_sim_disk_content_sync(
     while ((change = inode->changes) != NULL) {
         uint64_t end = change->position + change->size_bytes;
         for (uint64_t i = change->position / SIM_PAGE_BYTES; i * SIM_PAGE_BYTES < end; i++)
-            env_sim_pages_set(disk, &inode->durable, i, env_sim_pages_get(&inode->seen, i));
+            pages_set(disk, &inode->durable, i, pages_get(&inode->seen, i));
         change_free(disk, inode, change);
     }
     inode->durable.size_bytes = inode->seen.size_bytes;
@@ -472,7 +634,7 @@ void env_sim_disk_cut(struct sim_disk *disk)
         replay_changes(disk, inode, UINT64_MAX, cut);
         if (inode->live > 0)
             disk->used_bytes += inode->durable.size_bytes - inode->seen.size_bytes;
-        env_sim_pages_share(disk, &inode->seen, &inode->durable);
+        pages_share(disk, &inode->seen, &inode->durable);
         inode->is_diverged = false;
     }
     disk->is_cutting = false;
@@ -497,11 +659,6 @@ void env_sim_disk_fail(struct env_sim_node *node, uint32_t nth_write_or_sync)
     node->disk.fail_in = nth_write_or_sync;
 }
 
-uint64_t env_sim_disk_op_count(const struct env_sim_node *node)
-{
-    return node->disk.op_count;
-}
-
 enum status env_sim_disk_rot(struct env_sim_node *node, const char *path, uint64_t position,
     uint64_t size_bytes, uint32_t bit_count)
 {
@@ -516,13 +673,12 @@ enum status env_sim_disk_rot(struct env_sim_node *node, const char *path, uint64
         uint64_t bit = prng_below(&disk->prng, size_bytes * 8);
         uint64_t at = position + bit / 8;
         uint64_t index = at / SIM_PAGE_BYTES;
-        bool is_shared =
-            env_sim_pages_get(&inode->seen, index) == env_sim_pages_get(&inode->durable, index);
-        struct sim_page *page = env_sim_pages_own(disk, &inode->durable, index, is_shared ? 2 : 1);
+        bool is_shared = pages_get(&inode->seen, index) == pages_get(&inode->durable, index);
+        struct sim_page *page = pages_own(disk, &inode->durable, index, is_shared ? 2 : 1);
 
         page->bytes[at % SIM_PAGE_BYTES] ^= (uint8_t)(1u << (bit % 8));
         if (is_shared)
-            env_sim_pages_set(disk, &inode->seen, index, page);
+            pages_set(disk, &inode->seen, index, page);
     }
     return STATUS_OK;
 }
@@ -548,7 +704,7 @@ enum status env_sim_disk_read(
         return STATUS_INVALID;
     *out_bytes = (size_t)inode->durable.size_bytes;
     *out = (uint8_t *)mem_alloc(mem, *out_bytes == 0 ? 1 : *out_bytes);
-    env_sim_pages_read(&inode->durable, 0, *out, *out_bytes);
+    pages_read(&inode->durable, 0, *out, *out_bytes);
     return STATUS_OK;
 }
 

@@ -12,7 +12,7 @@
 struct env_file *env_sim_file_handle(
     struct env_sim_node *node, struct sim_inode *inode, unsigned flags)
 {
-    struct env_file *file = (struct env_file *)mem_alloc(&node->space_mem, sizeof(*file));
+    struct env_file *file = (struct env_file *)mem_alloc(&node->backend_mem, sizeof(*file));
 
     file->inode = inode;
     file->flags = flags;
@@ -27,10 +27,16 @@ void env_sim_file_drop(struct env_sim_node *node, struct env_file *file)
     if (file->inode->lock == file)
         file->inode->lock = NULL;
     env_sim_disk_inode_unref(&node->disk, file->inode, true);
-    mem_free(&node->space_mem, file);
+    mem_free(&node->backend_mem, file);
 }
 
 /* ---- submit --------------------------------------------------------------------------------- */
+
+static char *path_copy(struct env_sim_node *node, const char *path)
+{
+    ASSERT(strlen(path) < ENV_PATH_BYTES_MAX);
+    return mem_copy_text(&node->backend_mem, path);
+}
 
 static bool submit(struct env *env, struct env_req *req, enum sim_kind kind)
 {
@@ -58,13 +64,13 @@ static void submit_path(struct env *env, struct env_req *req, enum sim_kind kind
     if (!submit(env, req, kind))
         return;
     struct sim_req *sim = sim_req(req);
-    sim->path.from = env_sim_path_copy(node, from);
-    sim->path.to = to == NULL ? NULL : env_sim_path_copy(node, to);
+    sim->path.from = path_copy(node, from);
+    sim->path.to = to == NULL ? NULL : path_copy(node, to);
     sim->path.out = out;
     sim->path.flags = 0;
 }
 
-void env_sim_file_open(
+static void op_file_open(
     struct env *env, struct env_req *req, const char *path, unsigned flags, struct env_file **out)
 {
     ASSERT((flags & (ENV_FILE_READ | ENV_FILE_WRITE)) != 0);
@@ -72,7 +78,7 @@ void env_sim_file_open(
     sim_req(req)->path.flags = flags;
 }
 
-void env_sim_file_close(struct env *env, struct env_req *req, struct env_file *file)
+static void op_file_close(struct env *env, struct env_req *req, struct env_file *file)
 {
     ASSERT_IF(!sim_node(env)->is_doomed, file->inflight == 0);
     (void)submit_io(env, req, SIM_FILE_CLOSE, file);
@@ -88,7 +94,7 @@ static void check_direct(
     ASSERT(position % ENV_DIRECT_ALIGN_BYTES == 0);
 }
 
-void env_sim_file_read(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
+static void op_file_read(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
     size_t size_bytes, uint64_t position)
 {
     check_direct(file, buffer, size_bytes, position);
@@ -101,7 +107,7 @@ void env_sim_file_read(struct env *env, struct env_req *req, struct env_file *fi
     sim->io.position = position;
 }
 
-void env_sim_file_write(struct env *env, struct env_req *req, struct env_file *file,
+static void op_file_write(struct env *env, struct env_req *req, struct env_file *file,
     const void *buffer, size_t size_bytes, uint64_t position)
 {
     check_direct(file, buffer, size_bytes, position);
@@ -115,18 +121,18 @@ void env_sim_file_write(struct env *env, struct env_req *req, struct env_file *f
 }
 
 /* What completes between submit and callback may or may not be covered: here it is not. */
-void env_sim_file_sync(struct env *env, struct env_req *req, struct env_file *file)
+static void op_file_sync(struct env *env, struct env_req *req, struct env_file *file)
 {
     if (submit_io(env, req, SIM_FILE_SYNC, file))
         sim_req(req)->io.sequence = sim_node(env)->disk.sequence;
 }
 
-void env_sim_file_size(struct env *env, struct env_req *req, struct env_file *file)
+static void op_file_size(struct env *env, struct env_req *req, struct env_file *file)
 {
     (void)submit_io(env, req, SIM_FILE_SIZE, file);
 }
 
-void env_sim_file_truncate(
+static void op_file_truncate(
     struct env *env, struct env_req *req, struct env_file *file, uint64_t size_bytes)
 {
     ASSERT((file->flags & ENV_FILE_WRITE) != 0);
@@ -134,33 +140,33 @@ void env_sim_file_truncate(
         sim_req(req)->io.position = size_bytes;
 }
 
-void env_sim_file_rename(struct env *env, struct env_req *req, const char *from, const char *to)
+static void op_path_rename(struct env *env, struct env_req *req, const char *from, const char *to)
 {
     submit_path(env, req, SIM_PATH_RENAME, from, to, NULL);
 }
 
-void env_sim_file_unlink(struct env *env, struct env_req *req, const char *path)
+static void op_path_unlink(struct env *env, struct env_req *req, const char *path)
 {
     submit_path(env, req, SIM_PATH_UNLINK, path, NULL, NULL);
 }
 
-void env_sim_file_dir_make(struct env *env, struct env_req *req, const char *path)
+static void op_dir_make(struct env *env, struct env_req *req, const char *path)
 {
     submit_path(env, req, SIM_DIR_MAKE, path, NULL, NULL);
 }
 
-void env_sim_file_dir_list(
+static void op_dir_list(
     struct env *env, struct env_req *req, const char *path, struct env_dir_list *out)
 {
     submit_path(env, req, SIM_DIR_LIST, path, NULL, out);
 }
 
-void env_sim_file_dir_sync(struct env *env, struct env_req *req, const char *path)
+static void op_dir_sync(struct env *env, struct env_req *req, const char *path)
 {
     submit_path(env, req, SIM_DIR_SYNC, path, NULL, NULL);
 }
 
-void env_sim_file_space(
+static void op_path_space(
     struct env *env, struct env_req *req, const char *path, struct env_space *out)
 {
     submit_path(env, req, SIM_PATH_SPACE, path, NULL, out);
@@ -325,8 +331,8 @@ void env_sim_file_execute(struct env_sim_node *node, struct env_req *req, enum s
     if (is_by_path(kind)) {
         status = path_execute(node, req, kind);
         trace(node, sim, req->result);
-        mem_free(&node->space_mem, sim->path.from);
-        mem_free(&node->space_mem, sim->path.to);
+        mem_free(&node->backend_mem, sim->path.from);
+        mem_free(&node->backend_mem, sim->path.to);
     } else {
         ASSERT(sim->io.file->inflight > 0);
         sim->io.file->inflight--;
@@ -421,4 +427,21 @@ void env_sim_file_stop(struct env_sim_node *node, bool is_cut)
     mem_free(disk->mem, reqs);
     while (node->files != NULL)
         env_sim_file_drop(node, node->files);
+}
+
+void env_sim_file_ops(struct env_ops *ops)
+{
+    ops->file_open = op_file_open;
+    ops->file_close = op_file_close;
+    ops->file_read = op_file_read;
+    ops->file_write = op_file_write;
+    ops->file_sync = op_file_sync;
+    ops->file_size = op_file_size;
+    ops->file_truncate = op_file_truncate;
+    ops->path_rename = op_path_rename;
+    ops->path_unlink = op_path_unlink;
+    ops->dir_make = op_dir_make;
+    ops->dir_list = op_dir_list;
+    ops->dir_sync = op_dir_sync;
+    ops->path_space = op_path_space;
 }

@@ -2,11 +2,9 @@
  *
  *   env_sim.c         world, nodes, clock, timers, defer, work, the event queue, crash and kill
  *   env_sim_disk.c    content of files: page cache, durable bytes, what lies between; power cut
- *   env_sim_pages.c   one version of a file's bytes
  *   env_sim_names.c   directories: names seen, names durable, what lies between
  *   env_sim_file.c    the env's file requests on that disk
- *   env_sim_stream.c  the env's streams between nodes
- *   env_sim_connect.c how streams come to be: listeners, connect, accept
+ *   env_sim_stream.c  the env's streams between nodes: listeners, connects, bytes
  *   env_sim_sql.c     SQLite's VFS on that disk, the database threads
  *
  * A crash may be caused from inside code of the node (SQLite writes, and that was the n-th
@@ -81,7 +79,7 @@ struct sim_req {
             uint64_t sequence; /* sync: changes up to this one are covered */
         } io;
         struct {
-            char *from, *to; /* in space_mem, until the callback */
+            char *from, *to; /* in backend_mem, until the callback */
             unsigned flags;
             void *out;
         } path;
@@ -92,7 +90,7 @@ struct sim_req {
         } work;
         struct {
             struct env_stream *stream;
-            struct bytes *slices; /* in space_mem */
+            struct bytes *slices; /* in backend_mem */
             unsigned slice_count;
         } stream;
         struct {
@@ -213,7 +211,7 @@ struct env_sim_node {
     uint32_t generation;     /* counts starts */
     struct sim_env *backend; /* NULL: down */
     struct mem mem;          /* the product's */
-    struct mem space_mem;    /* handles of the env, for as long as the node is up */
+    struct mem backend_mem;  /* handles of the env, for as long as the node is up */
     struct prng random;      /* env_random */
     struct prng secret;      /* env_secret */
     int64_t wall_offset_ms;
@@ -234,6 +232,7 @@ struct env_sim_node {
 struct env_sim_world {
     struct mem mem;
     struct env_sim_options options;
+    struct env_ops ops;
     uint64_t now_ns;
     uint64_t trace;
     uint64_t log_errors;
@@ -281,7 +280,6 @@ uint64_t env_sim_wall_ms(const struct env_sim_node *node);
 uint64_t env_sim_disk_draw_ns(struct env_sim_node *node);
 /* The power goes, from inside code of the node or not. */
 void env_sim_doom(struct env_sim_node *node);
-char *env_sim_path_copy(struct env_sim_node *node, const char *path);
 
 /* env_sim_disk.c: the content of files. All of it takes effect at once. */
 void env_sim_disk_init(struct sim_disk *disk, struct mem *mem, uint64_t seed);
@@ -308,30 +306,6 @@ void env_sim_disk_content_inflight(struct sim_disk *disk, struct sim_inode *inod
 /* The power is gone: draws what is left of names and content. Handles are closed already. */
 void env_sim_disk_cut(struct sim_disk *disk);
 
-/* env_sim_pages.c: one version of a file's content. */
-bool env_sim_pages_zero(const uint8_t *bytes, size_t size_bytes);
-struct sim_page *env_sim_pages_get(const struct sim_pages *pages, uint64_t index);
-void env_sim_pages_set(
-    struct sim_disk *disk, struct sim_pages *pages, uint64_t index, struct sim_page *page);
-/* A page that may be written: nobody but the `refs` known tables has it. Else a copy, in `pages`.
- */
-struct sim_page *env_sim_pages_own(
-    struct sim_disk *disk, struct sim_pages *pages, uint64_t index, uint32_t refs);
-void env_sim_pages_reserve(struct sim_disk *disk, struct sim_pages *pages, uint64_t count);
-void env_sim_pages_read(
-    const struct sim_pages *pages, uint64_t position, uint8_t *out, size_t size_bytes);
-/* `source` NULL: zeros. Does not touch the size. */
-void env_sim_pages_write(struct sim_disk *disk, struct sim_pages *pages, uint64_t position,
-    const uint8_t *source, uint64_t size_bytes);
-/* The whole sectors that [position, position + size) touches, from one version to another. */
-void env_sim_pages_copy_sectors(struct sim_disk *disk, struct sim_pages *to,
-    const struct sim_pages *from, uint64_t position, uint64_t size_bytes);
-/* Nothing is left behind the end: a later extension reads zeros. */
-void env_sim_pages_trim(struct sim_disk *disk, struct sim_pages *pages);
-void env_sim_pages_resize(struct sim_disk *disk, struct sim_pages *pages, uint64_t size_bytes);
-void env_sim_pages_share(struct sim_disk *disk, struct sim_pages *to, const struct sim_pages *from);
-void env_sim_pages_release(struct sim_disk *disk, struct sim_pages *pages);
-
 /* env_sim_names.c */
 enum status env_sim_names_find(
     const struct sim_disk *disk, const char *path, bool is_durable, struct sim_inode **out);
@@ -348,69 +322,25 @@ void env_sim_names_cut(struct sim_disk *disk, enum sim_cut cut);
 void env_sim_names_release(struct sim_disk *disk, struct sim_inode *dir);
 
 /* env_sim_file.c */
+void env_sim_file_ops(struct env_ops *ops); /* fills in its part */
 void env_sim_file_execute(struct env_sim_node *node, struct env_req *req, enum sim_kind kind);
 struct env_file *env_sim_file_handle(
     struct env_sim_node *node, struct sim_inode *inode, unsigned flags);
 void env_sim_file_drop(struct env_sim_node *node, struct env_file *file);
 /* The node stops: requests in flight take effect in part (`is_cut`) or not, handles close. */
 void env_sim_file_stop(struct env_sim_node *node, bool is_cut);
-void env_sim_file_open(
-    struct env *env, struct env_req *req, const char *path, unsigned flags, struct env_file **out);
-void env_sim_file_close(struct env *env, struct env_req *req, struct env_file *file);
-void env_sim_file_read(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
-    size_t size_bytes, uint64_t position);
-void env_sim_file_write(struct env *env, struct env_req *req, struct env_file *file,
-    const void *buffer, size_t size_bytes, uint64_t position);
-void env_sim_file_sync(struct env *env, struct env_req *req, struct env_file *file);
-void env_sim_file_size(struct env *env, struct env_req *req, struct env_file *file);
-void env_sim_file_truncate(
-    struct env *env, struct env_req *req, struct env_file *file, uint64_t size_bytes);
-void env_sim_file_rename(struct env *env, struct env_req *req, const char *from, const char *to);
-void env_sim_file_unlink(struct env *env, struct env_req *req, const char *path);
-void env_sim_file_dir_make(struct env *env, struct env_req *req, const char *path);
-void env_sim_file_dir_list(
-    struct env *env, struct env_req *req, const char *path, struct env_dir_list *out);
-void env_sim_file_dir_sync(struct env *env, struct env_req *req, const char *path);
-void env_sim_file_space(
-    struct env *env, struct env_req *req, const char *path, struct env_space *out);
 
 /* env_sim_stream.c */
+void env_sim_stream_ops(struct env_ops *ops); /* fills in its part */
 void env_sim_stream_execute(struct env_sim_node *node, struct sim_event *event);
 void env_sim_stream_stop(struct env_sim_node *node); /* peers will see a reset */
 void env_sim_stream_break(struct env_sim_node *a, struct env_sim_node *b); /* all between them */
 void env_sim_stream_heal(struct env_sim_node *from, struct env_sim_node *to);
-void env_sim_stream_peer(struct env_stream *stream, struct env_address *out);
-void env_sim_stream_read_start(struct env_stream *stream, env_read_cb on_read, void *context);
-void env_sim_stream_read_stop(struct env_stream *stream);
-void env_sim_stream_write(struct env_stream *stream, struct env_req *req,
-    const struct bytes *slices, unsigned slice_count);
-void env_sim_stream_close(struct env_stream *stream, struct env_req *req);
-
-struct env_stream *env_sim_stream_create(
-    struct env_sim_node *node, struct env_sim_node *peer_node, const char *host, uint16_t port);
-void env_sim_stream_refuse(struct env_stream *stream); /* its listener is gone */
-bool env_sim_stream_is_cut(const struct env_sim_node *from, const struct env_sim_node *to);
-uint64_t env_sim_stream_draw_ns(struct env_sim_world *world); /* one delay of the network */
-
-/* env_sim_connect.c */
-void env_sim_connect_execute(struct env_sim_node *node, struct sim_event *event);
-void env_sim_connect_heal(struct env_sim_node *node, struct env_sim_node *other);
-enum status env_sim_connect_listen(struct env *env, const struct env_listen_options *options,
-    struct env_listener **out, uint32_t *holder_pid);
-void env_sim_connect_listener_address(struct env_listener *listener, struct env_address *out);
-void env_sim_connect_listener_close(
-    struct env *env, struct env_req *req, struct env_listener *listener);
-void env_sim_connect_submit(struct env *env, struct env_req *req, const struct env_address *address,
-    struct env_stream **out);
 
 /* env_sim_sql.c */
+void env_sim_sql_ops(struct env_ops *ops);          /* fills in its part */
 void env_sim_sql_init(struct env_sim_node *node);   /* registers the node's VFS */
 void env_sim_sql_deinit(struct env_sim_node *node); /* unregisters it */
 void env_sim_sql_stop(struct env_sim_node *node);   /* closes databases left open by a dead node */
 void env_sim_sql_seed(uint64_t seed);               /* SQLite's own generator; 0: unseeded */
 void env_sim_sql_execute(struct env_sim_node *node, struct env_req *req, enum sim_kind kind);
-struct env_sql_thread *env_sim_sql_open(struct env *env, const char *name);
-void env_sim_sql_close(struct env *env, struct env_req *req, struct env_sql_thread *thread);
-void env_sim_sql_submit(struct env *env, struct env_req *req, struct env_sql_thread *thread,
-    env_work_fn run, void *argument);
-const char *env_sim_sql_vfs(struct env *env);

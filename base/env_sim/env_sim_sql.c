@@ -443,10 +443,10 @@ void env_sim_sql_seed(uint64_t seed)
 
 /* ---- env_sql -------------------------------------------------------------------------------- */
 
-struct env_sql_thread *env_sim_sql_open(struct env *env, UNUSED const char *name)
+static struct env_sql_thread *op_sql_open(struct env *env, UNUSED const char *name)
 {
     return (struct env_sql_thread *)mem_alloc(
-        &sim_node(env)->space_mem, sizeof(struct env_sql_thread));
+        &sim_node(env)->backend_mem, sizeof(struct env_sql_thread));
 }
 
 /* Behind what was submitted before. */
@@ -460,7 +460,7 @@ static void submit(struct env_sim_node *node, struct env_req *req, enum sim_kind
         sim_req(req)->work.thread = thread;
 }
 
-void env_sim_sql_submit(struct env *env, struct env_req *req, struct env_sql_thread *thread,
+static void op_sql(struct env *env, struct env_req *req, struct env_sql_thread *thread,
     env_work_fn run, void *argument)
 {
     struct env_sim_node *node = sim_node(env);
@@ -472,14 +472,14 @@ void env_sim_sql_submit(struct env *env, struct env_req *req, struct env_sql_thr
     thread->pending++;
 }
 
-void env_sim_sql_close(struct env *env, struct env_req *req, struct env_sql_thread *thread)
+static void op_sql_close(struct env *env, struct env_req *req, struct env_sql_thread *thread)
 {
     ASSERT(!thread->is_closing);
     thread->is_closing = true;
     submit(sim_node(env), req, SIM_SQL_CLOSE, thread);
 }
 
-const char *env_sim_sql_vfs(struct env *env)
+static const char *op_sql_vfs(struct env *env)
 {
     return sim_node(env)->vfs->name;
 }
@@ -501,9 +501,17 @@ void env_sim_sql_execute(struct env_sim_node *node, struct env_req *req, enum si
         return;
     }
     if (kind == SIM_SQL_CLOSE) {
-        mem_free(&node->space_mem, thread);
+        mem_free(&node->backend_mem, thread);
     } else {
         thread->pending--;
     }
     env_sim_fire(node, req, STATUS_OK);
+}
+
+void env_sim_sql_ops(struct env_ops *ops)
+{
+    ops->sql_open = op_sql_open;
+    ops->sql_close = op_sql_close;
+    ops->sql = op_sql;
+    ops->sql_vfs = op_sql_vfs;
 }

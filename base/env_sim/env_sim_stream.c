@@ -17,6 +17,9 @@
 #define UNREAD_BYTES_MAX KIB(256)
 #define WRITE_US_MIN     1
 #define WRITE_US_MAX     20
+#define CONNECT_HANG_NS  (127ull * 1000000000u) /* six SYNs of Linux */
+#define PORT_ANY_FIRST   49152
+#define HOLDER_PID_FIRST 1000 /* of node 0, for "port in use" */
 
 enum piece_kind { PIECE_DATA, PIECE_END, PIECE_RESET };
 
@@ -30,12 +33,13 @@ struct sim_piece {
 
 /* ---- pieces --------------------------------------------------------------------------------- */
 
-bool env_sim_stream_is_cut(const struct env_sim_node *from, const struct env_sim_node *to)
+static bool way_is_cut(const struct env_sim_node *from, const struct env_sim_node *to)
 {
     return from->world->is_cut[from->index][to->index];
 }
 
-uint64_t env_sim_stream_draw_ns(struct env_sim_world *world)
+/* One delay of the network. */
+static uint64_t delay_draw_ns(struct env_sim_world *world)
 {
     return env_sim_draw_ns(
         &world->net, world->options.net_delay_us_min, world->options.net_delay_us_max);
@@ -52,11 +56,11 @@ static struct sim_piece *piece_send(struct env_stream *to, enum piece_kind kind,
 {
     struct env_sim_world *world = to->node->world;
     struct sim_piece *piece =
-        (struct sim_piece *)mem_alloc(&to->node->space_mem, sizeof(*piece) + size_bytes);
+        (struct sim_piece *)mem_alloc(&to->node->backend_mem, sizeof(*piece) + size_bytes);
 
     piece->kind = kind;
     piece->size_bytes = size_bytes;
-    piece->at_ns = world->now_ns + env_sim_stream_draw_ns(world);
+    piece->at_ns = world->now_ns + delay_draw_ns(world);
     to->unread_bytes += size_bytes;
     DL_APPEND(to->wire, piece);
     arrive_start(to);
@@ -67,7 +71,7 @@ static void piece_free(struct env_stream *stream, struct sim_piece **list, struc
 {
     DL_DELETE(*list, piece);
     stream->unread_bytes -= piece->size_bytes;
-    mem_free(&stream->node->space_mem, piece);
+    mem_free(&stream->node->backend_mem, piece);
 }
 
 static void pieces_clear(struct env_stream *stream, struct sim_piece **list)
@@ -133,7 +137,7 @@ static void write_finish(struct env_stream *stream, enum status status)
     struct env_req *req = stream->writes;
 
     DL_DELETE(stream->writes, req);
-    mem_free(&node->space_mem, sim_req(req)->stream.slices);
+    mem_free(&node->backend_mem, sim_req(req)->stream.slices);
     pump_start(stream);
     env_sim_fire(node, req, status);
 }
@@ -180,7 +184,7 @@ static void pump_execute(struct env_stream *stream)
     write_finish(stream, STATUS_OK);
 }
 
-void env_sim_stream_write(struct env_stream *stream, struct env_req *req,
+static void op_stream_write(struct env_stream *stream, struct env_req *req,
     const struct bytes *slices, unsigned slice_count)
 {
     struct env_sim_node *node = stream->node;
@@ -196,7 +200,7 @@ void env_sim_stream_write(struct env_stream *stream, struct env_req *req,
     sim->stream.stream = stream;
     sim->stream.slice_count = slice_count;
     sim->stream.slices =
-        (struct bytes *)mem_alloc(&node->space_mem, (slice_count + 1) * sizeof(struct bytes));
+        (struct bytes *)mem_alloc(&node->backend_mem, (slice_count + 1) * sizeof(struct bytes));
     memcpy(sim->stream.slices, slices, slice_count * sizeof(struct bytes));
     DL_APPEND(stream->writes, req);
     pump_start(stream);
@@ -219,7 +223,7 @@ static void deliver_execute(struct env_stream *stream)
 {
     struct env_sim_node *node = stream->node;
     struct sim_piece *piece;
-    size_t size_bytes = 0, space_bytes = 0;
+    size_t size_bytes = 0, capacity = 0;
 
     if (!stream->is_reading)
         return;
@@ -231,12 +235,12 @@ static void deliver_execute(struct env_stream *stream)
         return;
     }
     /* No larger than what it holds: a sanitizer sees a read beyond it, and has less to fill. */
-    for (piece = stream->inbox; piece != NULL && space_bytes + piece->size_bytes <= PIECE_BYTES_MAX;
+    for (piece = stream->inbox; piece != NULL && capacity + piece->size_bytes <= PIECE_BYTES_MAX;
          piece = piece->next)
-        space_bytes += piece->size_bytes;
-    uint8_t *buffer = (uint8_t *)mem_try_alloc(&node->space_mem, space_bytes);
+        capacity += piece->size_bytes;
+    uint8_t *buffer = (uint8_t *)mem_try_alloc(&node->backend_mem, capacity);
     ASSERT(buffer != NULL);
-    while ((piece = stream->inbox) != NULL && size_bytes + piece->size_bytes <= space_bytes) {
+    while ((piece = stream->inbox) != NULL && size_bytes + piece->size_bytes <= capacity) {
         memcpy(buffer + size_bytes, piece->bytes, piece->size_bytes);
         size_bytes += piece->size_bytes;
         piece_free(stream, &stream->inbox, piece);
@@ -246,7 +250,7 @@ static void deliver_execute(struct env_stream *stream)
     deliver_start(stream, 0);
     env_sim_trace(node, SIM_STREAM_DELIVER, size_bytes, bytes_make(buffer, size_bytes));
     stream->on_read(stream, STATUS_OK, bytes_make(buffer, size_bytes), stream->context);
-    mem_free(&node->space_mem, buffer);
+    mem_free(&node->backend_mem, buffer);
 }
 
 /* The first piece of the wire is there. */
@@ -256,7 +260,7 @@ static void arrive_execute(struct env_stream *stream)
     struct sim_piece *piece = stream->wire;
     uint64_t delay_ns = 0;
 
-    if (env_sim_stream_is_cut(stream->peer_node, stream->node)) {
+    if (way_is_cut(stream->peer_node, stream->node)) {
         stream->is_held = true;
         return;
     }
@@ -266,7 +270,7 @@ static void arrive_execute(struct env_stream *stream)
         DL_APPEND(stream->inbox, piece);
         /* Now and then it waits for the next one, and both come in one call. */
         if (prng_chance(&world->net, world->options.split_in_thousand))
-            delay_ns = env_sim_stream_draw_ns(world);
+            delay_ns = delay_draw_ns(world);
         break;
     case PIECE_END:
         stream->end = STATUS_END;
@@ -286,7 +290,7 @@ static void arrive_execute(struct env_stream *stream)
     deliver_start(stream, delay_ns);
 }
 
-void env_sim_stream_read_start(struct env_stream *stream, env_read_cb on_read, void *context)
+static void op_stream_read_start(struct env_stream *stream, env_read_cb on_read, void *context)
 {
     ASSERT(!stream->is_closing);
     stream->on_read = on_read;
@@ -295,7 +299,7 @@ void env_sim_stream_read_start(struct env_stream *stream, env_read_cb on_read, v
     deliver_start(stream, 0);
 }
 
-void env_sim_stream_read_stop(struct env_stream *stream)
+static void op_stream_read_stop(struct env_stream *stream)
 {
     stream->is_reading = false;
     env_sim_event_stop(stream->node, &stream->deliver);
@@ -303,10 +307,10 @@ void env_sim_stream_read_stop(struct env_stream *stream)
 
 /* ---- opening and closing --------------------------------------------------------------------- */
 
-struct env_stream *env_sim_stream_create(
+static struct env_stream *stream_create(
     struct env_sim_node *node, struct env_sim_node *peer_node, const char *host, uint16_t port)
 {
-    struct env_stream *stream = (struct env_stream *)mem_alloc(&node->space_mem, sizeof(*stream));
+    struct env_stream *stream = (struct env_stream *)mem_alloc(&node->backend_mem, sizeof(*stream));
 
     stream->node = node;
     stream->peer_node = peer_node;
@@ -328,7 +332,7 @@ static void stream_free(struct env_stream *stream)
     env_sim_event_stop(node, &stream->deliver);
     env_sim_event_stop(node, &stream->pump);
     DL_DELETE(node->streams, stream);
-    mem_free(&node->space_mem, stream);
+    mem_free(&node->backend_mem, stream);
 }
 
 /* Orderly, unless bytes are lost by it: then the peer sees a reset, as TCP's would. */
@@ -344,7 +348,8 @@ static void stream_part(struct env_stream *stream)
     unstall(peer);
 }
 
-void env_sim_stream_refuse(struct env_stream *stream)
+/* Its listener is gone. */
+static void stream_refuse(struct env_stream *stream)
 {
     if (stream->peer != NULL) {
         stream->peer->peer = NULL;
@@ -353,7 +358,7 @@ void env_sim_stream_refuse(struct env_stream *stream)
     stream_free(stream);
 }
 
-void env_sim_stream_close(struct env_stream *stream, struct env_req *req)
+static void op_stream_close(struct env_stream *stream, struct env_req *req)
 {
     struct env_sim_node *node = stream->node;
 
@@ -362,7 +367,7 @@ void env_sim_stream_close(struct env_stream *stream, struct env_req *req)
         return;
     sim_req(req)->stream.stream = stream;
     stream->is_closing = true;
-    env_sim_stream_read_stop(stream);
+    op_stream_read_stop(stream);
     env_sim_event_stop(node, &stream->pump);
 }
 
@@ -380,9 +385,194 @@ static void close_execute(struct env_sim_node *node, struct env_req *req)
     env_sim_fire(node, req, STATUS_OK);
 }
 
-void env_sim_stream_peer(struct env_stream *stream, struct env_address *out)
+static void op_stream_peer(struct env_stream *stream, struct env_address *out)
 {
     *out = stream->peer_address;
+}
+
+/* ---- listeners, connects --------------------------------------------------------------------- */
+
+/* A connect finds, after a drawn delay, a listener of the node of that name (a node knows itself by
+ * the loopback names too), makes both endpoints, and the accept follows after another delay. While
+ * the way there or back is cut it hangs, until it is healed or for CONNECT_HANG_NS. */
+struct env_listener {
+    struct env_listener *prev, *next; /* of the node */
+    struct env_sim_node *node;
+    struct env_address address;
+    env_accept_cb on_accept;
+    void *context;
+};
+
+static struct env_listener *listener_find(struct env_sim_node *node, uint16_t port)
+{
+    struct env_listener *listener;
+
+    DL_FOREACH(node->listeners, listener)
+    {
+        if (listener->address.port == port)
+            return listener;
+    }
+    return NULL;
+}
+
+static uint16_t port_take(struct env_sim_node *node)
+{
+    do {
+        node->port_next =
+            node->port_next == UINT16_MAX ? PORT_ANY_FIRST : (uint16_t)(node->port_next + 1);
+    } while (listener_find(node, node->port_next) != NULL);
+    return node->port_next;
+}
+
+static enum status op_listen(struct env *env, const struct env_listen_options *options,
+    struct env_listener **out, uint32_t *holder_pid)
+{
+    struct env_sim_node *node = sim_node(env);
+
+    if (!node->is_up)
+        return STATUS_IO;
+    if (options->address.port != 0 && listener_find(node, options->address.port) != NULL) {
+        if (holder_pid != NULL)
+            *holder_pid = HOLDER_PID_FIRST + node->index;
+        return STATUS_IN_USE;
+    }
+    struct env_listener *listener =
+        (struct env_listener *)mem_alloc(&node->backend_mem, sizeof(*listener));
+    listener->node = node;
+    listener->address = options->address;
+    listener->on_accept = options->on_accept;
+    listener->context = options->context;
+    if (listener->address.port == 0)
+        listener->address.port = port_take(node);
+    DL_APPEND(node->listeners, listener);
+    *out = listener;
+    return STATUS_OK;
+}
+
+static void op_listener_address(struct env_listener *listener, struct env_address *out)
+{
+    *out = listener->address;
+}
+
+static void op_listener_close(struct env *env, struct env_req *req, struct env_listener *listener)
+{
+    struct env_stream *stream;
+
+    if (!env_sim_submit(sim_node(env), req, SIM_LISTENER_CLOSE, 1000))
+        return;
+    sim_req(req)->listener = listener;
+    DL_DELETE(listener->node->listeners, listener);
+    DL_FOREACH(listener->node->streams, stream)
+    {
+        if (stream->listener == listener)
+            stream->listener = NULL; /* its accept event finds that out */
+    }
+}
+
+static void op_connect(struct env *env, struct env_req *req, const struct env_address *address,
+    struct env_stream **out)
+{
+    struct env_sim_node *node = sim_node(env);
+
+    if (!env_sim_submit(node, req, SIM_CONNECT, delay_draw_ns(node->world)))
+        return;
+    sim_req(req)->connect.out = out;
+    sim_req(req)->connect.address = *address;
+}
+
+/* Itself by its loopback names; NULL: no such name. */
+static struct env_sim_node *node_find(struct env_sim_node *self, const char *host)
+{
+    static const char *const own[] = { "127.0.0.1", "localhost", "::1", "0.0.0.0", "::" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(own); i++) {
+        if (strcmp(host, own[i]) == 0)
+            return self;
+    }
+    for (uint32_t i = 0; i < self->world->node_count; i++) {
+        if (strcmp(host, self->world->nodes[i]->name) == 0)
+            return self->world->nodes[i];
+    }
+    return NULL;
+}
+
+static enum status connect_pair(struct env_sim_node *node, struct sim_req *sim)
+{
+    const struct env_address *address = &sim->connect.address;
+    struct env_sim_node *other = node_find(node, address->host);
+
+    if (other == NULL)
+        return STATUS_NOT_FOUND;
+    struct env_listener *listener = other->is_up ? listener_find(other, address->port) : NULL;
+    if (listener == NULL)
+        return STATUS_UNAVAILABLE;
+    const char *peer_host = other == node ? "127.0.0.1" : node->name;
+    struct env_stream *here = stream_create(node, other, address->host, address->port);
+    struct env_stream *there = stream_create(other, node, peer_host, port_take(node));
+    here->peer = there;
+    there->peer = here;
+    there->listener = listener;
+    env_sim_event_start(
+        other, &there->accept, SIM_STREAM_ACCEPT, node->world->now_ns + delay_draw_ns(node->world));
+    *sim->connect.out = here;
+    return STATUS_OK;
+}
+
+static void connect_execute(struct env_sim_node *node, struct env_req *req)
+{
+    struct sim_req *sim = sim_req(req);
+    struct env_sim_node *other = node_find(node, sim->connect.address.host);
+    enum status status;
+
+    if (other != NULL && (way_is_cut(node, other) || way_is_cut(other, node))) {
+        if (!sim->connect.is_hanging) {
+            sim->connect.is_hanging = true;
+            env_sim_event_start(
+                node, &sim->event, SIM_CONNECT, node->world->now_ns + CONNECT_HANG_NS);
+            return;
+        }
+        status = STATUS_UNAVAILABLE;
+    } else {
+        status = connect_pair(node, sim);
+    }
+    env_sim_trace(node, SIM_CONNECT, (uint64_t)status, BYTES_NONE);
+    env_sim_fire(node, req, status);
+}
+
+static void accept_execute(struct env_stream *stream)
+{
+    struct env_listener *listener = stream->listener;
+
+    env_sim_trace(stream->node, SIM_STREAM_ACCEPT, 0, BYTES_NONE);
+    if (listener == NULL) { /* closed meanwhile */
+        stream_refuse(stream);
+        return;
+    }
+    stream->listener = NULL;
+    listener->on_accept(listener, stream, listener->context);
+}
+
+/* Connects of `node` to `other` that hang try again. */
+static void connect_heal(struct env_sim_node *node, struct env_sim_node *other)
+{
+    struct sim_event *event, *next;
+    uint32_t count = 0;
+
+    DL_COUNT(node->events, event, count);
+    DL_FOREACH_SAFE(node->events, event, next)
+    {
+        if (count-- == 0)
+            break; /* those started anew stand at the end */
+        if (event->kind != SIM_CONNECT)
+            continue;
+        struct sim_req *sim = CONTAINER_OF(event, struct sim_req, event);
+        if (!sim->connect.is_hanging || node_find(node, sim->connect.address.host) != other)
+            continue;
+        env_sim_event_stop(node, event);
+        sim->connect.is_hanging = false;
+        env_sim_event_start(
+            node, event, SIM_CONNECT, node->world->now_ns + delay_draw_ns(node->world));
+    }
 }
 
 /* ---- from the world ------------------------------------------------------------------------- */
@@ -390,6 +580,16 @@ void env_sim_stream_peer(struct env_stream *stream, struct env_address *out)
 void env_sim_stream_execute(struct env_sim_node *node, struct sim_event *event)
 {
     switch (event->kind) {
+    case SIM_STREAM_ACCEPT:
+        accept_execute(CONTAINER_OF(event, struct env_stream, accept));
+        return;
+    case SIM_CONNECT:
+        connect_execute(node, sim_req_of(event));
+        return;
+    case SIM_LISTENER_CLOSE:
+        mem_free(&node->backend_mem, sim_req(sim_req_of(event))->listener);
+        env_sim_fire(node, sim_req_of(event), STATUS_OK);
+        return;
     case SIM_STREAM_ARRIVE:
         arrive_execute(CONTAINER_OF(event, struct env_stream, arrive));
         return;
@@ -435,9 +635,11 @@ void env_sim_stream_heal(struct env_sim_node *from, struct env_sim_node *to)
         if (stream->peer_node != from || !stream->is_held)
             continue;
         stream->is_held = false;
-        stream->wire->at_ns = world->now_ns + env_sim_stream_draw_ns(world);
+        stream->wire->at_ns = world->now_ns + delay_draw_ns(world);
         arrive_start(stream);
     }
+    connect_heal(from, to);
+    connect_heal(to, from);
 }
 
 void env_sim_stream_break(struct env_sim_node *a, struct env_sim_node *b)
@@ -456,4 +658,17 @@ void env_sim_stream_break(struct env_sim_node *a, struct env_sim_node *b)
         unstall(stream);
         unstall(peer);
     }
+}
+
+void env_sim_stream_ops(struct env_ops *ops)
+{
+    ops->listen = op_listen;
+    ops->listener_address = op_listener_address;
+    ops->listener_close = op_listener_close;
+    ops->connect = op_connect;
+    ops->stream_peer = op_stream_peer;
+    ops->stream_read_start = op_stream_read_start;
+    ops->stream_read_stop = op_stream_read_stop;
+    ops->stream_write = op_stream_write;
+    ops->stream_close = op_stream_close;
 }

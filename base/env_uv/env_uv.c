@@ -1,5 +1,5 @@
-/* The production backend: the loop, its clock, timers and deferred requests; creation and end. The
- * order within a turn is described in env_uv_private.h. */
+/* The production backend: the loop, its clock, timers, deferred requests, signals and log;
+ * creation and end. The order within a turn is described in env_uv_private.h. */
 #include "base/env_uv/env_uv_private.h"
 
 #include <errno.h>
@@ -102,10 +102,9 @@ static uint64_t wall_ms(struct env *env)
     return clock_ns(CLOCK_REALTIME) / NS_PER_MS;
 }
 
-static uint64_t log_wall_ms(void *context)
+static uint64_t log_wall_ms(UNUSED void *context)
 {
-    (void)context;
-    return clock_ns(CLOCK_REALTIME) / NS_PER_MS;
+    return wall_ms(NULL);
 }
 
 static uint64_t random_next(struct env *env)
@@ -271,9 +270,67 @@ static void turn_on_prepare(uv_prepare_t *prepare)
     uv->env.turn_ns = 0; /* nobody knows how long it waits */
 }
 
+/* ---- foreign descriptors, signals ------------------------------------------------------------ */
+
+struct env_uv_poll {
+    uv_poll_t handle;
+    struct env_uv *uv;
+    void (*on_ready)(void *context);
+    void *context;
+    struct env_uv_poll *prev, *next;
+};
+
+static void poll_on_event(uv_poll_t *handle, UNUSED int code, UNUSED int events)
+{
+    struct env_uv_poll *poll = CONTAINER_OF(handle, struct env_uv_poll, handle);
+
+    /* An error is for the descriptor's owner to find when it looks. */
+    poll->on_ready(poll->context);
+}
+
+static void *poll_start(
+    struct env *env, int descriptor, void (*on_ready)(void *context), void *context)
+{
+    struct env_uv *uv = env_uv_of(env);
+    struct env_uv_poll *poll = (struct env_uv_poll *)mem_alloc(&uv->mem, sizeof(*poll));
+
+    poll->uv = uv;
+    poll->on_ready = on_ready;
+    poll->context = context;
+    int code = uv_poll_init(&uv->loop, &poll->handle, descriptor);
+    ASSERT(code == 0); /* an open, pollable descriptor is the caller's duty */
+    code = uv_poll_start(&poll->handle, UV_READABLE, poll_on_event);
+    ASSERT(code == 0);
+    DL_APPEND(uv->polls, poll);
+    return poll;
+}
+
+static void poll_on_closed(uv_handle_t *handle)
+{
+    struct env_uv_poll *poll = CONTAINER_OF(handle, struct env_uv_poll, handle);
+
+    mem_free(&poll->uv->mem, poll);
+}
+
+/* The descriptor may be closed by its owner right afterwards. */
+static void poll_stop(struct env *env, void *argument)
+{
+    struct env_uv_poll *poll = (struct env_uv_poll *)argument;
+
+    DL_DELETE(env_uv_of(env)->polls, poll);
+    uv_close((uv_handle_t *)&poll->handle, poll_on_closed);
+}
+
+static void signal_on_event(uv_signal_t *handle, int number)
+{
+    struct env_uv *uv = (struct env_uv *)handle->data;
+
+    uv->on_signal(uv->on_signal_context, number);
+}
+
 /* ---- creation and end ------------------------------------------------------------------------ */
 
-static const struct env_ops env_uv_ops = {
+static const struct env_ops loop_ops = {
     .now_ns = env_uv_now_ns,
     .wall_ms = wall_ms,
     .random = random_next,
@@ -281,36 +338,8 @@ static const struct env_ops env_uv_ops = {
     .timer_start = env_uv_timer_start,
     .timer_stop = env_uv_timer_stop,
     .defer = defer,
-    .file_open = env_uv_file_open,
-    .file_close = env_uv_file_close,
-    .file_read = env_uv_file_read,
-    .file_write = env_uv_file_write,
-    .file_sync = env_uv_file_sync,
-    .file_size = env_uv_file_size,
-    .file_truncate = env_uv_file_truncate,
-    .path_rename = env_uv_file_rename,
-    .path_unlink = env_uv_file_unlink,
-    .dir_make = env_uv_file_dir_make,
-    .dir_list = env_uv_file_dir_list,
-    .dir_sync = env_uv_file_dir_sync,
-    .path_space = env_uv_file_space,
-    .listen = env_uv_listen_open,
-    .listener_address = env_uv_listen_address,
-    .listener_close = env_uv_listen_close,
-    .connect = env_uv_stream_connect,
-    .stream_peer = env_uv_stream_peer,
-    .stream_read_start = env_uv_stream_read_start,
-    .stream_read_stop = env_uv_stream_read_stop,
-    .stream_group = env_uv_stream_group,
-    .stream_write = env_uv_stream_write,
-    .stream_close = env_uv_stream_close,
-    .work = env_uv_work_submit,
-    .sql_open = env_uv_work_sql_open,
-    .sql_close = env_uv_work_sql_close,
-    .sql = env_uv_work_sql,
-    .sql_vfs = env_uv_work_sql_vfs,
-    .poll_start = env_uv_poll_start,
-    .poll_stop = env_uv_poll_stop,
+    .poll_start = poll_start,
+    .poll_stop = poll_stop,
 };
 
 /* Whole or not at all, but for a terminal or a disk that had space for a part. */
@@ -422,7 +451,11 @@ static void loop_handles_init(struct env_uv *uv)
     uv_prepare_start(
         &uv->prepare, turn_on_prepare); /* active: uv_run() goes on with nothing else */
     env_uv_work_init(uv);
-    env_uv_poll_init(uv);
+    for (size_t i = 0; i < ENV_UV_SIGNAL_COUNT; i++) {
+        int code = uv_signal_init(&uv->loop, &uv->signals[i]);
+        ASSERT(code == 0);
+        uv->signals[i].data = uv;
+    }
 }
 
 enum status env_uv_create(const struct env_uv_options *options, struct env **out)
@@ -449,8 +482,12 @@ enum status env_uv_create(const struct env_uv_options *options, struct env **out
         munmap(uv, sizeof(*uv));
         return status;
     }
-    mem_init(&uv->mem, options->memory_limit_bytes);
-    uv->env.ops = &env_uv_ops;
+    mem_init(&uv->mem, 0);
+    uv->ops = loop_ops;
+    env_uv_file_ops(&uv->ops);
+    env_uv_tcp_ops(&uv->ops);
+    env_uv_work_ops(&uv->ops);
+    uv->env.ops = &uv->ops;
     uv->env.mem = &uv->mem;
     uv->env.log = log_create(&uv->mem, &(struct log_options){
                                            .level = options->log_level,
@@ -492,10 +529,14 @@ void env_uv_stop(struct env *env)
 void env_uv_on_signal(struct env *env, void (*on_signal)(void *context, int signal), void *context)
 {
     struct env_uv *uv = env_uv_of(env);
+    static const int numbers[ENV_UV_SIGNAL_COUNT] = { SIGTERM, SIGINT, SIGHUP };
 
     uv->on_signal = on_signal;
     uv->on_signal_context = context;
-    env_uv_poll_signals_start(uv);
+    for (size_t i = 0; i < ENV_UV_SIGNAL_COUNT; i++) {
+        int code = uv_signal_start(&uv->signals[i], signal_on_event, numbers[i]);
+        ASSERT(code == 0);
+    }
 }
 
 void env_uv_destroy(struct env *env)
@@ -504,9 +545,11 @@ void env_uv_destroy(struct env *env)
 
     ASSERT(uv->inflight_count == 0);
     ASSERT(uv->deferred == NULL);
-    env_uv_stream_close_left(uv);
-    env_uv_listen_close_left(uv);
-    env_uv_poll_close_left(uv);
+    env_uv_tcp_close_left(uv);
+    while (uv->polls != NULL)
+        poll_stop(&uv->env, uv->polls);
+    for (size_t i = 0; i < ENV_UV_SIGNAL_COUNT; i++)
+        uv_close((uv_handle_t *)&uv->signals[i], NULL);
     env_uv_file_close_left(uv);
     env_uv_work_close_left(uv);
     uv_close((uv_handle_t *)&uv->prepare, NULL);
@@ -532,65 +575,4 @@ void env_uv_destroy(struct env *env)
     if (uv->is_log_owned)
         close(uv->log_descriptor);
     munmap(uv, sizeof(*uv));
-}
-
-/* ---- before the loop ------------------------------------------------------------------------- */
-
-static enum status descriptor_read_all(
-    struct env *env, int descriptor, size_t limit_bytes, char **out, size_t *out_bytes)
-{
-    struct stat info;
-
-    if (fstat(descriptor, &info) != 0)
-        return env_uv_status(errno);
-    if (S_ISDIR(info.st_mode))
-        return STATUS_DENIED;
-    if ((uint64_t)info.st_size > limit_bytes)
-        return STATUS_TOO_LARGE;
-    size_t size_bytes = (size_t)info.st_size;
-    char *text = (char *)mem_alloc(env->mem, size_bytes + 1);
-    size_t done_bytes = 0;
-    while (done_bytes < size_bytes) {
-        ssize_t got = read(descriptor, text + done_bytes, size_bytes - done_bytes);
-        if (got < 0 && errno == EINTR)
-            continue;
-        if (got < 0) {
-            enum status status = env_uv_status(errno);
-            mem_free(env->mem, text);
-            return status;
-        }
-        if (got == 0)
-            break;
-        done_bytes += (size_t)got;
-    }
-    text[done_bytes] = '\0';
-    *out = text;
-    *out_bytes = done_bytes;
-    /* As an editor saved it; what is no text is for its reader to judge. */
-    char *decoded = (char *)mem_alloc(env->mem, TEXT_DECODED_BYTES(done_bytes));
-    if (text_decode(bytes_make(text, done_bytes), decoded, out_bytes) == STATUS_OK) {
-        *out = decoded;
-        decoded = text;
-    }
-    mem_free(env->mem, decoded);
-    return STATUS_OK;
-}
-
-enum status env_uv_load_file(
-    struct env *env, const char *path, size_t limit_bytes, char **out, size_t *out_bytes)
-{
-    int descriptor = open(path, O_RDONLY | O_CLOEXEC);
-
-    if (descriptor < 0)
-        return env_uv_status(errno);
-    enum status status = descriptor_read_all(env, descriptor, limit_bytes, out, out_bytes);
-    close(descriptor);
-    return status;
-}
-
-uint64_t env_uv_descriptor_limit(void)
-{
-    struct rlimit limit;
-
-    return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? (uint64_t)limit.rlim_cur : 0;
 }

@@ -8,8 +8,7 @@
 
 struct env_uv_options {
     enum log_level log_level;
-    const char *log_path;        /* NULL: stderr */
-    uint64_t memory_limit_bytes; /* 0: none */
+    const char *log_path; /* NULL: stderr */
 };
 
 /* One loop. Also raises RLIMIT_NOFILE to its hard limit and ignores SIGPIPE. */
@@ -33,3 +32,14 @@ uint64_t env_uv_descriptor_limit(void);
  * As config_parse_args(). */
 MUST_USE enum status env_uv_config_parse(const struct config_table *table, void *target, int argc,
     char **argv, struct config_error *error);
+
+/* A node's files hold every tenant's secrets, and so does its memory. */
+
+/* First in main: files that are made are the owner's alone, and a SIGHUP before the node listens
+ * for it ends nothing. */
+void env_uv_process_begin(void);
+/* Neither a core file nor a debugger of the same user sees the memory from now on. */
+void env_uv_process_seal(void);
+/* Takes the rights of group and others from `path` and, if it is a directory, from what stands
+ * right in it. Where that cannot be done it says so with a WARN. A missing path is fine. */
+void env_uv_process_own(struct env *env, const char *path);

@@ -206,7 +206,7 @@ static void open_finish(struct file_op *op)
     *op->out_file = op->file;
 }
 
-void env_uv_file_open(
+static void op_file_open(
     struct env *env, struct env_req *req, const char *path, unsigned flags, struct env_file **out)
 {
     struct file_op *op = op_begin(env, req, open_run);
@@ -233,7 +233,7 @@ static void close_finish(struct file_op *op)
     mem_free(&op->uv->mem, op->file);
 }
 
-void env_uv_file_close(struct env *env, struct env_req *req, struct env_file *file)
+static void op_file_close(struct env *env, struct env_req *req, struct env_file *file)
 {
     struct file_op *op = op_begin(env, req, close_run);
 
@@ -364,7 +364,7 @@ static void transfer_set(struct file_op *op, void *buffer, size_t size_bytes, ui
     ASSERT(position <= INT64_MAX - size_bytes);
 }
 
-void env_uv_file_read(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
+static void op_file_read(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
     size_t size_bytes, uint64_t position)
 {
     ASSERT(file->flags & ENV_FILE_READ);
@@ -374,7 +374,7 @@ void env_uv_file_read(struct env *env, struct env_req *req, struct env_file *fil
     op_submit(op);
 }
 
-void env_uv_file_write(struct env *env, struct env_req *req, struct env_file *file,
+static void op_file_write(struct env *env, struct env_req *req, struct env_file *file,
     const void *buffer, size_t size_bytes, uint64_t position)
 {
     ASSERT(file->flags & ENV_FILE_WRITE);
@@ -395,7 +395,7 @@ static int sync_run(struct file_op *op)
     return fdatasync(op->file->descriptor) == 0 ? 0 : errno;
 }
 
-void env_uv_file_sync(struct env *env, struct env_req *req, struct env_file *file)
+static void op_file_sync(struct env *env, struct env_req *req, struct env_file *file)
 {
     op_submit(file_begin(env, req, file, sync_run));
 }
@@ -410,7 +410,7 @@ static int size_run(struct file_op *op)
     return 0;
 }
 
-void env_uv_file_size(struct env *env, struct env_req *req, struct env_file *file)
+static void op_file_size(struct env *env, struct env_req *req, struct env_file *file)
 {
     op_submit(file_begin(env, req, file, size_run));
 }
@@ -425,7 +425,7 @@ static int truncate_run(struct file_op *op)
     return failed == 0 ? 0 : errno;
 }
 
-void env_uv_file_truncate(
+static void op_file_truncate(
     struct env *env, struct env_req *req, struct env_file *file, uint64_t size_bytes)
 {
     ASSERT(file->flags & ENV_FILE_WRITE);
@@ -442,7 +442,7 @@ static int rename_run(struct file_op *op)
     return rename(op->path, op->path_to) == 0 ? 0 : errno;
 }
 
-void env_uv_file_rename(struct env *env, struct env_req *req, const char *from, const char *to)
+static void op_path_rename(struct env *env, struct env_req *req, const char *from, const char *to)
 {
     struct file_op *op = op_begin(env, req, rename_run);
     size_t from_bytes = strlen(from) + 1;
@@ -474,7 +474,7 @@ static int unlink_run(struct file_op *op)
     return unlink(op->path) == 0 ? 0 : errno;
 }
 
-void env_uv_file_unlink(struct env *env, struct env_req *req, const char *path)
+static void op_path_unlink(struct env *env, struct env_req *req, const char *path)
 {
     path_submit(env, req, path, NULL, unlink_run);
 }
@@ -484,7 +484,7 @@ static int make_run(struct file_op *op)
     return mkdir(op->path, 0700) == 0 ? 0 : errno;
 }
 
-void env_uv_file_dir_make(struct env *env, struct env_req *req, const char *path)
+static void op_dir_make(struct env *env, struct env_req *req, const char *path)
 {
     path_submit(env, req, path, NULL, make_run);
 }
@@ -500,7 +500,7 @@ static int dir_sync_run(struct file_op *op)
     return error;
 }
 
-void env_uv_file_dir_sync(struct env *env, struct env_req *req, const char *path)
+static void op_dir_sync(struct env *env, struct env_req *req, const char *path)
 {
     path_submit(env, req, path, NULL, dir_sync_run);
 }
@@ -516,7 +516,7 @@ static int space_run(struct file_op *op)
     return 0;
 }
 
-void env_uv_file_space(
+static void op_path_space(
     struct env *env, struct env_req *req, const char *path, struct env_space *out)
 {
     path_submit(env, req, path, out, space_run);
@@ -547,7 +547,7 @@ static void list_on_done(uv_fs_t *fs)
     env_uv_complete(req);
 }
 
-void env_uv_file_dir_list(
+static void op_dir_list(
     struct env *env, struct env_req *req, const char *path, struct env_dir_list *out)
 {
     struct env_uv *uv = env_uv_of(env);
@@ -558,4 +558,21 @@ void env_uv_file_dir_list(
     int code = uv_fs_scandir(&uv->loop, &op->fs, path, 0, list_on_done);
     if (code != 0)
         env_uv_end_later(uv, req, env_uv_status(code));
+}
+
+void env_uv_file_ops(struct env_ops *ops)
+{
+    ops->file_open = op_file_open;
+    ops->file_close = op_file_close;
+    ops->file_read = op_file_read;
+    ops->file_write = op_file_write;
+    ops->file_sync = op_file_sync;
+    ops->file_size = op_file_size;
+    ops->file_truncate = op_file_truncate;
+    ops->path_rename = op_path_rename;
+    ops->path_unlink = op_path_unlink;
+    ops->dir_make = op_dir_make;
+    ops->dir_list = op_dir_list;
+    ops->dir_sync = op_dir_sync;
+    ops->path_space = op_path_space;
 }

@@ -12,9 +12,7 @@
  * loop. */
 #pragma once
 
-#include <netinet/in.h>
 #include <pthread.h>
-#include <sys/socket.h>
 #include <uv.h>
 
 #include "base/assert.h"
@@ -37,6 +35,7 @@ struct env_uv_poll;
 
 struct env_uv {
     struct env env; /* first */
+    struct env_ops ops;
     struct mem mem;
     struct prng prng;
     uv_loop_t loop;
@@ -108,84 +107,15 @@ uint64_t env_uv_now_ns(struct env *env);
 void env_uv_timer_start(struct env *env, struct env_timer *timer, uint64_t at_ns);
 void env_uv_timer_stop(struct env *env, struct env_timer *timer);
 
-/* env_uv_file.c */
-void env_uv_file_prompt(struct env_uv *uv);
-void env_uv_file_open(
-    struct env *env, struct env_req *req, const char *path, unsigned flags, struct env_file **out);
-void env_uv_file_close(struct env *env, struct env_req *req, struct env_file *file);
-void env_uv_file_read(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
-    size_t size_bytes, uint64_t position);
-void env_uv_file_write(struct env *env, struct env_req *req, struct env_file *file,
-    const void *buffer, size_t size_bytes, uint64_t position);
-void env_uv_file_sync(struct env *env, struct env_req *req, struct env_file *file);
-void env_uv_file_size(struct env *env, struct env_req *req, struct env_file *file);
-void env_uv_file_truncate(
-    struct env *env, struct env_req *req, struct env_file *file, uint64_t size_bytes);
-void env_uv_file_rename(struct env *env, struct env_req *req, const char *from, const char *to);
-void env_uv_file_unlink(struct env *env, struct env_req *req, const char *path);
-void env_uv_file_dir_make(struct env *env, struct env_req *req, const char *path);
-void env_uv_file_dir_list(
-    struct env *env, struct env_req *req, const char *path, struct env_dir_list *out);
-void env_uv_file_dir_sync(struct env *env, struct env_req *req, const char *path);
-void env_uv_file_space(
-    struct env *env, struct env_req *req, const char *path, struct env_space *out);
+/* Each file fills in its part of the table, and closes at the end what was left open. */
+void env_uv_file_ops(struct env_ops *ops);
+void env_uv_file_prompt(struct env_uv *uv); /* does the writes of uv->prompt */
 void env_uv_file_close_left(struct env_uv *uv);
 
-/* env_uv_stream.c */
-union env_uv_address {
-    struct sockaddr any;
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
-};
-/* A literal; INVALID for anything else. */
-MUST_USE enum status env_uv_stream_address_parse(
-    const struct env_address *address, union env_uv_address *out);
-void env_uv_stream_address_text(const union env_uv_address *address, struct env_address *out);
-void env_uv_stream_option(int descriptor, int level, int name, int value); /* as well as it goes */
-void env_uv_stream_keep_alive(int descriptor); /* whoever vanished is noticed */
-void env_uv_stream_connect(struct env *env, struct env_req *req, const struct env_address *address,
-    struct env_stream **out);
-void env_uv_stream_peer(struct env_stream *stream, struct env_address *out);
-void env_uv_stream_read_start(struct env_stream *stream, env_read_cb on_read, void *context);
-void env_uv_stream_read_stop(struct env_stream *stream);
-void env_uv_stream_group(struct env_stream *stream, uint64_t group);
-void env_uv_stream_write(struct env_stream *stream, struct env_req *req, const struct bytes *slices,
-    unsigned slice_count);
-void env_uv_stream_close(struct env_stream *stream, struct env_req *req);
-/* Takes the connected descriptor over; NULL if libuv refuses it (it is closed then). */
-struct env_stream *env_uv_stream_adopt(
-    struct env_uv *uv, int descriptor, const union env_uv_address *peer);
-void env_uv_stream_close_left(struct env_uv *uv);
+void env_uv_tcp_ops(struct env_ops *ops);
+void env_uv_tcp_close_left(struct env_uv *uv);
 
-/* env_uv_listen.c */
-enum status env_uv_listen_open(struct env *env, const struct env_listen_options *options,
-    struct env_listener **out, uint32_t *holder_pid);
-void env_uv_listen_address(struct env_listener *listener, struct env_address *out);
-void env_uv_listen_close(struct env *env, struct env_req *req, struct env_listener *listener);
-void env_uv_listen_close_left(struct env_uv *uv);
-
-/* env_uv_port.c: who holds a port of this machine. */
-/* One lock per process and port: IN_USE if another process has it, else OK. */
-MUST_USE enum status env_uv_port_lock(
-    struct env_uv *uv, uint16_t port, struct env_uv_port_lock **out);
-void env_uv_port_unlock(struct env_uv *uv, struct env_uv_port_lock *lock); /* NULL is fine */
-uint32_t env_uv_port_holder(uint16_t port);                                /* a pid, 0 if unknown */
-
-/* env_uv_work.c */
-void env_uv_work_submit(struct env *env, struct env_req *req, env_work_fn run, void *argument);
-struct env_sql_thread *env_uv_work_sql_open(struct env *env, const char *name);
-void env_uv_work_sql_close(struct env *env, struct env_req *req, struct env_sql_thread *thread);
-void env_uv_work_sql(struct env *env, struct env_req *req, struct env_sql_thread *thread,
-    env_work_fn run, void *argument);
-const char *env_uv_work_sql_vfs(struct env *env);
+void env_uv_work_ops(struct env_ops *ops);
 void env_uv_work_init(struct env_uv *uv);
 void env_uv_work_close_left(struct env_uv *uv);
 void env_uv_work_deinit(struct env_uv *uv);
-
-/* env_uv_poll.c */
-void *env_uv_poll_start(
-    struct env *env, int descriptor, void (*on_ready)(void *context), void *context);
-void env_uv_poll_stop(struct env *env, void *poll);
-void env_uv_poll_init(struct env_uv *uv);          /* the signal handles */
-void env_uv_poll_signals_start(struct env_uv *uv); /* uv->on_signal is set */
-void env_uv_poll_close_left(struct env_uv *uv);

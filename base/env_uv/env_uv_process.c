@@ -1,5 +1,5 @@
-/* See env_uv_process.h. */
-#include "base/env_uv/env_uv_process.h"
+/* The process around the loop: what it keeps to itself, and files that it reads at its start. */
+#include "base/env_uv/env_uv_private.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -10,6 +10,8 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "base/text.h"
 
 #define OTHERS 077u /* rights of the group and of everybody */
 
@@ -59,4 +61,63 @@ void env_uv_process_own(struct env *env, const char *path)
             "path=%s reason=\"%s: others may read what is secret here; chmod -R go-rwx as the "
             "owner\"",
             path, strerror(code));
+}
+
+static enum status descriptor_read_all(
+    struct env *env, int descriptor, size_t limit_bytes, char **out, size_t *out_bytes)
+{
+    struct stat info;
+
+    if (fstat(descriptor, &info) != 0)
+        return env_uv_status(errno);
+    if (S_ISDIR(info.st_mode))
+        return STATUS_DENIED;
+    if ((uint64_t)info.st_size > limit_bytes)
+        return STATUS_TOO_LARGE;
+    size_t size_bytes = (size_t)info.st_size;
+    char *text = (char *)mem_alloc(env->mem, size_bytes + 1);
+    size_t done_bytes = 0;
+    while (done_bytes < size_bytes) {
+        ssize_t got = read(descriptor, text + done_bytes, size_bytes - done_bytes);
+        if (got < 0 && errno == EINTR)
+            continue;
+        if (got < 0) {
+            enum status status = env_uv_status(errno);
+            mem_free(env->mem, text);
+            return status;
+        }
+        if (got == 0)
+            break;
+        done_bytes += (size_t)got;
+    }
+    text[done_bytes] = '\0';
+    *out = text;
+    *out_bytes = done_bytes;
+    /* As an editor saved it; what is no text is for its reader to judge. */
+    char *decoded = (char *)mem_alloc(env->mem, TEXT_DECODED_BYTES(done_bytes));
+    if (text_decode(bytes_make(text, done_bytes), decoded, out_bytes) == STATUS_OK) {
+        *out = decoded;
+        decoded = text;
+    }
+    mem_free(env->mem, decoded);
+    return STATUS_OK;
+}
+
+enum status env_uv_load_file(
+    struct env *env, const char *path, size_t limit_bytes, char **out, size_t *out_bytes)
+{
+    int descriptor = open(path, O_RDONLY | O_CLOEXEC);
+
+    if (descriptor < 0)
+        return env_uv_status(errno);
+    enum status status = descriptor_read_all(env, descriptor, limit_bytes, out, out_bytes);
+    close(descriptor);
+    return status;
+}
+
+uint64_t env_uv_descriptor_limit(void)
+{
+    struct rlimit limit;
+
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? (uint64_t)limit.rlim_cur : 0;
 }

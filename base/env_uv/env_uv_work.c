@@ -1,6 +1,6 @@
 /* Threads: env_work on libuv's pool, and one thread per database. A database's requests wait in a
  * queue under its lock and run in order of submission, one at a time; what is done goes on one list
- * of the space, from which the loop completes it. */
+ * of the env, from which the loop completes it. */
 #include "base/env_uv/env_uv_private.h"
 
 #include "base/text.h"
@@ -49,7 +49,7 @@ static void work_on_done(uv_work_t *work, int code)
     env_uv_complete(env_uv_req_of(CONTAINER_OF(work, struct work_op, work)));
 }
 
-void env_uv_work_submit(struct env *env, struct env_req *req, env_work_fn run, void *argument)
+static void op_work(struct env *env, struct env_req *req, env_work_fn run, void *argument)
 {
     struct env_uv *uv = env_uv_of(env);
     struct work_op *op = (struct work_op *)env_uv_begin(uv, req);
@@ -134,7 +134,7 @@ static void sql_on_done(uv_async_t *async)
     }
 }
 
-struct env_sql_thread *env_uv_work_sql_open(struct env *env, const char *name)
+static struct env_sql_thread *op_sql_open(struct env *env, const char *name)
 {
     struct env_uv *uv = env_uv_of(env);
     struct env_sql_thread *thread = (struct env_sql_thread *)mem_alloc(&uv->mem, sizeof(*thread));
@@ -167,19 +167,19 @@ static void sql_submit(struct env *env, struct env_req *req, struct env_sql_thre
     pthread_mutex_unlock(&thread->lock);
 }
 
-void env_uv_work_sql_close(struct env *env, struct env_req *req, struct env_sql_thread *thread)
+static void op_sql_close(struct env *env, struct env_req *req, struct env_sql_thread *thread)
 {
     sql_submit(env, req, thread, NULL, NULL);
 }
 
-void env_uv_work_sql(struct env *env, struct env_req *req, struct env_sql_thread *thread,
+static void op_sql(struct env *env, struct env_req *req, struct env_sql_thread *thread,
     env_work_fn run, void *argument)
 {
     ASSERT(run != NULL);
     sql_submit(env, req, thread, run, argument);
 }
 
-const char *env_uv_work_sql_vfs(struct env *env)
+static const char *op_sql_vfs(struct env *env)
 {
     (void)env;
     return NULL;
@@ -209,4 +209,13 @@ void env_uv_work_deinit(struct env_uv *uv)
 {
     ASSERT(uv->sql_done == NULL);
     pthread_mutex_destroy(&uv->sql_done_lock);
+}
+
+void env_uv_work_ops(struct env_ops *ops)
+{
+    ops->work = op_work;
+    ops->sql_open = op_sql_open;
+    ops->sql_close = op_sql_close;
+    ops->sql = op_sql;
+    ops->sql_vfs = op_sql_vfs;
 }

@@ -63,8 +63,7 @@ enum status fixture_wait(struct op *op);
         (op)->fixture->is_submitting = was_;                                                       \
     } while (0)
 
-/* ---- whole requests, waited for ---------------------------------------------------------------
- */
+/* ---- whole requests, waited for -------------------------------------------------------------- */
 
 const char *fixture_path(struct fixture *fixture, const char *name); /* good for a few calls */
 enum status fixture_open_file(

@@ -18,11 +18,11 @@ Test(crc32c, published_vectors)
     }
     for (size_t i = 0; i < ARRAY_COUNT(expected); i++) {
         cr_expect_eq(crc32c(0, rows[i], 32), expected[i], "row %zu", i);
-        cr_expect_eq(crc32c_portable(0, rows[i], 32), expected[i], "row %zu", i);
+        cr_expect_eq(checksum_crc32c_portable(0, rows[i], 32), expected[i], "row %zu", i);
     }
     cr_expect_eq(crc32c(0, "123456789", 9), 0xE3069283);
     cr_expect_eq(crc32c(0, NULL, 0), 0);
-    cr_expect_eq(crc32c_portable(0, NULL, 0), 0);
+    cr_expect_eq(checksum_crc32c_portable(0, NULL, 0), 0);
 }
 
 /* Goal: instruction and table agree at any start, length and split; a flipped bit shows. */
@@ -40,7 +40,7 @@ Test(crc32c, both_ways_agree_and_parts_add_up)
         uint32_t whole = crc32c(0, data + start, size_bytes);
         uint32_t first = crc32c(0, data + start, split);
 
-        cr_assert_eq(crc32c_portable(0, data + start, size_bytes), whole);
+        cr_assert_eq(checksum_crc32c_portable(0, data + start, size_bytes), whole);
         cr_assert_eq(crc32c(first, data + start + split, size_bytes - split), whole);
         uint8_t *flipped = data + start + prng_below(&prng, size_bytes);
         *flipped ^= (uint8_t)(1u << prng_below(&prng, 8));

@@ -104,7 +104,6 @@ static struct env_listener *listener_open(
         .backlog = 16,
         .on_accept = side_on_accept,
         .context = server,
-        .inherited_fd = -1,
     };
     struct env_listener *listener = NULL;
     uint32_t holder_pid = 0;
@@ -374,7 +373,6 @@ SCENARIO(a_listener_has_its_address_alone)
         .address = address,
         .backlog = 1,
         .on_accept = side_on_accept,
-        .inherited_fd = -1,
     };
     cr_assert_eq(env_listen(fixture->env, &options, &second, &holder_pid), STATUS_IN_USE);
     cr_assert_null(second);
@@ -455,7 +453,6 @@ SCENARIO(many_connect_at_once)
         .backlog = 64,
         .on_accept = acceptor_on_accept,
         .context = &acceptor,
-        .inherited_fd = -1,
     };
 
     memcpy(options.address.host, fixture->host, sizeof(fixture->host));

@@ -97,8 +97,7 @@ Test(env_sim, a_node_without_power_gets_no_callback_and_starts_afresh)
     }
 }
 
-/* ---- determinism ------------------------------------------------------------------------------
- */
+/* ---- determinism ----------------------------------------------------------------------------- */
 
 static uint64_t a_run(uint64_t seed)
 {
@@ -137,8 +136,7 @@ Test(env_sim, equal_seeds_give_equal_runs_and_different_ones_differ)
     }
 }
 
-/* ---- clocks, runs, logs -----------------------------------------------------------------------
- */
+/* ---- clocks, runs, logs ---------------------------------------------------------------------- */
 
 Test(env_sim, time_passes_only_in_events_and_runs_and_skew_moves_the_wall_clock_alone)
 {

@@ -87,8 +87,7 @@ Test(env_sim_disk, a_write_in_flight_may_be_there_in_any_part_and_a_finished_dsy
         cr_assert_gt(seen[i], 0, "never %u of 8 sectors", i);
 }
 
-/* ---- any story: what is read is what was written, what is left is some moment of each sector --
- */
+/* ---- any story: what is read is what was written, what is left is some moment of each sector - */
 
 #define STORIES      600u
 #define STORY_BYTES  (96 * SECTOR)
@@ -246,8 +245,7 @@ Test(env_sim_disk, with_a_lost_truncate_goes_what_was_written_behind_it)
     cr_assert_gt(lost, 20);
 }
 
-/* ---- an append log, cut at every operation ----------------------------------------------------
- */
+/* ---- an append log, cut at every operation --------------------------------------------------- */
 
 #define RECORD_BYTES 1536u
 #define RECORDS      12u
@@ -309,8 +307,7 @@ Test(env_sim_disk, a_log_cut_at_every_operation_keeps_what_was_durable_and_tears
     cr_assert_gt(gone, 20);
 }
 
-/* ---- names ------------------------------------------------------------------------------------
- */
+/* ---- names ----------------------------------------------------------------------------------- */
 
 Test(env_sim_disk, names_need_the_directory_s_sync_and_go_in_order)
 {
@@ -415,8 +412,7 @@ Test(env_sim_disk, a_synced_move_between_directories_is_there_after_any_cut)
     }
 }
 
-/* ---- other faults -----------------------------------------------------------------------------
- */
+/* ---- other faults ---------------------------------------------------------------------------- */
 
 Test(env_sim_disk, a_full_disk_says_so_and_recovers)
 {

@@ -55,10 +55,9 @@ static void on_read(struct env_stream *stream, enum status status, struct bytes 
 
 static enum status link_listen(struct link *link)
 {
-    struct env_listen_options options = { .on_accept = on_accept,
-        .context = link,
-        .inherited_fd = -1,
-        .address = { .host = "n2", .port = PORT } };
+    struct env_listen_options options = {
+        .on_accept = on_accept, .context = link, .address = { .host = "n2", .port = PORT }
+    };
     uint32_t holder;
 
     return env_listen(link->other_env, &options, &link->listener, &holder);

@@ -297,14 +297,13 @@ static void guests_on_accept(
     fixture_wake(&the_fixture);
 }
 
-static enum status listen_at(const char *host, uint16_t port, int inherited_fd,
-    struct guests *guests, struct env_listener **out, uint32_t *holder_pid)
+static enum status listen_at(const char *host, uint16_t port, struct guests *guests,
+    struct env_listener **out, uint32_t *holder_pid)
 {
     struct env_listen_options options = {
         .backlog = 64,
         .on_accept = guests_on_accept,
         .context = guests,
-        .inherited_fd = inherited_fd,
     };
 
     snprintf(options.address.host, sizeof(options.address.host), "%s", host);
@@ -344,7 +343,7 @@ Test(env_uv, both_address_families)
         struct env_address address, peer;
         struct env_stream *stream;
         uint32_t holder_pid;
-        enum status status = listen_at(rows[i].listen, 0, -1, &guests, &listener, &holder_pid);
+        enum status status = listen_at(rows[i].listen, 0, &guests, &listener, &holder_pid);
         if (status == STATUS_INVALID && strchr(rows[i].listen, ':') != NULL)
             continue; /* a machine without IPv6 */
         cr_assert_eq(status, STATUS_OK, "%s", rows[i].listen);
@@ -364,8 +363,8 @@ Test(env_uv, an_address_that_is_not_ours_is_invalid)
     for (unsigned i = 0; i < ARRAY_COUNT(hosts); i++) {
         struct env_listener *listener = NULL;
         uint32_t holder_pid;
-        cr_assert_eq(listen_at(hosts[i], 0, -1, NULL, &listener, &holder_pid), STATUS_INVALID, "%s",
-            hosts[i]);
+        cr_assert_eq(
+            listen_at(hosts[i], 0, NULL, &listener, &holder_pid), STATUS_INVALID, "%s", hosts[i]);
         cr_assert_null(listener);
     }
 }
@@ -397,7 +396,6 @@ static void child_holds_port(bool has_lock)
         struct env_listen_options listening = {
             .address = { .host = "127.0.0.1" },
             .on_accept = guests_on_accept,
-            .inherited_fd = -1,
         };
         struct env *env;
         struct env_listener *listener;
@@ -418,13 +416,13 @@ static void child_holds_port(bool has_lock)
     uint32_t holder_pid = 0;
     cr_assert_eq(read(ends[0], &port, sizeof(port)), (ssize_t)sizeof(port));
     cr_assert_neq(port, 0);
-    enum status status = listen_at("127.0.0.1", port, -1, NULL, &listener, &holder_pid);
+    enum status status = listen_at("127.0.0.1", port, NULL, &listener, &holder_pid);
     cr_expect_eq(status, STATUS_IN_USE);
     cr_expect_eq(holder_pid, (uint32_t)child, "%u instead of %d", holder_pid, (int)child);
     kill(child, SIGKILL);
     cr_assert_eq(waitpid(child, NULL, 0), child);
     struct guests guests = { .wanted = 1 };
-    cr_assert_eq(listen_at("127.0.0.1", port, -1, &guests, &listener, &holder_pid), STATUS_OK,
+    cr_assert_eq(listen_at("127.0.0.1", port, &guests, &listener, &holder_pid), STATUS_OK,
         "free after a kill");
     cr_assert_eq(holder_pid, 0);
     close(ends[0]);
@@ -441,26 +439,6 @@ Test(env_uv, the_holder_of_a_port_is_found_in_proc)
     child_holds_port(false);
 }
 
-Test(env_uv, a_listening_socket_is_taken_over)
-{
-    struct guests guests = { .wanted = 1 };
-    struct env_listener *listener;
-    struct env_address address;
-    struct env_stream *stream;
-    uint32_t holder_pid;
-    uint16_t port;
-
-    int descriptor = socket_listening(&port);
-    cr_assert_eq(listen_at("", 0, descriptor, &guests, &listener, &holder_pid), STATUS_OK);
-    env_listener_address(the_fixture.env, listener, &address);
-    cr_assert_eq(address.port, port);
-    cr_assert_eq(connect_to("127.0.0.1", port, &stream), STATUS_OK);
-    fixture_run(&the_fixture, &guests.has_wanted);
-    int closed = socket(AF_INET, SOCK_STREAM, 0);
-    close(closed);
-    cr_assert_eq(listen_at("", 0, closed, &guests, &listener, &holder_pid), STATUS_INVALID);
-}
-
 /* When descriptors run out the client is refused at once, who is there stays, and space made is
  * used. */
 Test(env_uv, descriptors_that_run_out)
@@ -474,7 +452,7 @@ Test(env_uv, descriptors_that_run_out)
     int clients[32];
     char byte;
 
-    cr_assert_eq(listen_at("127.0.0.1", 0, -1, &guests, &listener, &holder_pid), STATUS_OK);
+    cr_assert_eq(listen_at("127.0.0.1", 0, &guests, &listener, &holder_pid), STATUS_OK);
     env_listener_address(the_fixture.env, listener, &bound);
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     address.sin_port = htons(bound.port);
@@ -584,7 +562,7 @@ Test(env_uv_end, nothing_stays_open)
         uint32_t holder_pid;
 
         open_fixture();
-        cr_assert_eq(listen_at("127.0.0.1", 0, -1, &guests, &listener, &holder_pid), STATUS_OK);
+        cr_assert_eq(listen_at("127.0.0.1", 0, &guests, &listener, &holder_pid), STATUS_OK);
         env_listener_address(the_fixture.env, listener, &address);
         cr_assert_eq(connect_to("127.0.0.1", address.port, &stream), STATUS_OK);
         fixture_run(&the_fixture, &guests.has_wanted);

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "base/env_uv/env_uv.h"
-#include "base/env_uv/env_uv_process.h"
 
 #define NOBODY 65534
 

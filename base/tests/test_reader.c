@@ -33,7 +33,7 @@ static void sample_write(struct writer *out, const struct sample *sample)
     writer_u32_be(out, sample->u32_be);
     writer_u64_le(out, sample->u64_le);
     writer_u64_be(out, sample->u64_be);
-    writer_i64_le(out, sample->i64_le);
+    writer_u64_le(out, (uint64_t)sample->i64_le);
     writer_varint(out, sample->varint);
     writer_blob(out, bytes_make(sample->blob, sample->blob_bytes));
 }
@@ -49,7 +49,7 @@ static enum status sample_read(struct reader *in, struct sample *sample)
     TRY(reader_u32_be(in, &sample->u32_be));
     TRY(reader_u64_le(in, &sample->u64_le));
     TRY(reader_u64_be(in, &sample->u64_be));
-    TRY(reader_i64_le(in, &sample->i64_le));
+    TRY(reader_u64_le(in, (uint64_t *)&sample->i64_le));
     TRY(reader_varint(in, &sample->varint));
     TRY(reader_blob(in, sizeof(sample->blob), &blob));
     sample->blob_bytes = blob.size_bytes;

@@ -119,7 +119,6 @@ Test(sql, values_come_back)
     cr_assert_eq(add(sql, 1, BYTES_LITERAL("a\0b"), "one"), STATUS_OK);
     cr_assert_eq(add(sql, UINT64_MAX, BYTES_NONE, ""), STATUS_OK); /* stored as -1 */
     cr_assert_eq(add(sql, 2, BYTES_LITERAL("x"), NULL), STATUS_OK);
-    cr_expect_eq(sql_changes(sql), 1);
     sql_close(sql);
 
     sql = open_or_fail(path);

@@ -40,7 +40,7 @@ uint64_t sim_client_value_of(struct bytes message_id, struct bytes property)
 
 uint64_t sim_client_hash(struct bytes message_id, struct bytes body)
 {
-    return checksum_xxh3_seeded(body, checksum_xxh64(message_id));
+    return checksum_xxh3_seeded(body, checksum_xxh3(message_id));
 }
 
 /* 40x: refused, nothing happened. 50001 says so in words. 40800, 50002, 504xx: uncertain. */

@@ -276,7 +276,6 @@ enum status port_open(struct compute_node *node, const struct env_address *addre
         .address = *address,
         .connection_limit = (uint32_t)node->config->connection_limit,
         .per_ip_limit = (uint32_t)node->config->connection_limit_per_address,
-        .inherited_fd = -1,
         .make_space = port_make_space,
         .on_stream = port_on_stream,
         .context = port };

@@ -126,10 +126,9 @@ Test(voter, refuses_what_is_taken_or_full)
     env = env_sim_node_start(fixture.node);
     struct env_listener *listener;
     uint32_t pid;
-    struct env_listen_options options = { .address = { .host = "m", .port = 9701 },
-        .backlog = 1,
-        .on_accept = take_nothing,
-        .inherited_fd = -1 };
+    struct env_listen_options options = {
+        .address = { .host = "m", .port = 9701 }, .backlog = 1, .on_accept = take_nothing
+    };
     cr_assert_eq(env_listen(env, &options, &listener, &pid), STATUS_OK);
     fixture.env = env;
     cr_assert(!meta_fixture_start(&fixture));

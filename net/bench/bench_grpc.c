@@ -238,11 +238,9 @@ static void bench_loop(struct env *env, unsigned in_flight, unsigned calls)
 {
     struct loop_bench bench = { .env = env, .wanted = calls };
     struct grpc_server_options server = { .env = env, .methods = methods, .method_count = 1 };
-    struct listener_options listen = { .env = env,
-        .inherited_fd = -1,
-        .address = { "127.0.0.1", 0 },
-        .on_stream = port_on_stream,
-        .context = &bench };
+    struct listener_options listen = {
+        .env = env, .address = { "127.0.0.1", 0 }, .on_stream = port_on_stream, .context = &bench
+    };
     struct grpc_client_options client = {
         .env = env, .on_open = loop_on_open, .on_close = loop_on_close, .context = &bench
     };

@@ -57,9 +57,8 @@ static void feed(
     for (size_t at = 0; at < in.size_bytes && status == STATUS_OK && !is_done; at += cut) {
         size_t size = (size_t)u64_min(cut, in.size_bytes - at);
 
-        status = tls_feed_cipher(tls, bytes_make(in.base + at, size));
-        if (status == STATUS_OK)
-            status = tls_handshake(tls, &is_done);
+        tls_feed_cipher(tls, bytes_make(in.base + at, size));
+        status = tls_handshake(tls, &is_done);
         while (tls_take_cipher(tls, out, sizeof(out)) > 0)
             ;
     }

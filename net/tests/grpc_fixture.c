@@ -299,7 +299,7 @@ void grpc_fixture_open(
         .bytes_max = options->bytes_max,
         .idle_ms = options->idle_ms };
     struct listener_options listen = {
-        .env = fixture->env, .inherited_fd = -1, .on_stream = port_on_stream, .context = g
+        .env = fixture->env, .on_stream = port_on_stream, .context = g
     };
     uint32_t holder_pid;
 

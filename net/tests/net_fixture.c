@@ -36,8 +36,7 @@ struct env_sim_node *net_fixture_node(unsigned index)
     return the_nodes[index];
 }
 
-/* ---- certificates -----------------------------------------------------------------------------
- */
+/* ---- certificates ---------------------------------------------------------------------------- */
 
 void net_uuid(uint8_t fill, uint8_t out[16])
 {
@@ -96,8 +95,7 @@ struct tls_context *net_context(
     return context;
 }
 
-/* ---- ends -------------------------------------------------------------------------------------
- */
+/* ---- ends ------------------------------------------------------------------------------------ */
 
 static void end_on_secured(struct conn *conn, void *context)
 {
@@ -199,8 +197,7 @@ void net_end_close(struct net_end *end, uint64_t linger_ms)
     end->is_submitting = false;
 }
 
-/* ---- pairs ------------------------------------------------------------------------------------
- */
+/* ---- pairs ----------------------------------------------------------------------------------- */
 
 struct env_stream *net_connect(struct fixture *fixture, const struct env_address *address)
 {
@@ -250,7 +247,6 @@ void net_pair_open(struct net_pair *pair)
     struct fixture *fixture = pair->fixture;
     struct listener_options options = {
         .env = fixture->env,
-        .inherited_fd = -1,
         .on_stream = pair_on_stream,
         .context = pair,
     };

@@ -3,8 +3,7 @@
 
 #include <criterion/criterion.h>
 
-/* ---- server -----------------------------------------------------------------------------------
- */
+/* ---- server ---------------------------------------------------------------------------------- */
 
 static void rpc_on_echo(struct rpc_request *request, void *context)
 {
@@ -54,7 +53,6 @@ static void rpc_items_step(struct env_timer *timer)
         bool taken = rpc_request_item(rpc->items, bytes_make(item, RPC_ITEM_BYTES));
         mem_free(rpc->fixture->env->mem, item);
         if (!taken) {
-            cr_assert(!rpc_request_is_writable(rpc->items));
             rpc->items_congested++;
             env_timer_after_ms(rpc->fixture->env, &rpc->items_timer, 1, rpc_items_step);
             return;
@@ -138,8 +136,7 @@ void rpc_fixture_answer_held(struct rpc_fixture *rpc, enum status status)
     rpc->held_count = 0;
 }
 
-/* ---- client -----------------------------------------------------------------------------------
- */
+/* ---- client ---------------------------------------------------------------------------------- */
 
 static void rpc_on_state(struct rpc_client *client, bool is_up, enum status reason, void *context)
 {
@@ -195,8 +192,7 @@ void rpc_fixture_close(struct rpc_fixture *rpc)
     rpc_fixture_close_server(rpc);
 }
 
-/* ---- calls ------------------------------------------------------------------------------------
- */
+/* ---- calls ----------------------------------------------------------------------------------- */
 
 static void rpc_probe_on_done(struct rpc_call *call)
 {

@@ -9,8 +9,7 @@
 
 #define ECHO_BYTES (600u << 10)
 
-/* ---- echo -------------------------------------------------------------------------------------
- */
+/* ---- echo ------------------------------------------------------------------------------------ */
 
 struct tls_pair {
     struct net_pki pki;
@@ -113,8 +112,7 @@ NET_SCENARIO(tls_echo)
     tls_pair_close(&tls);
 }
 
-/* ---- the public port --------------------------------------------------------------------------
- */
+/* ---- the public port ------------------------------------------------------------------------- */
 
 static struct tls_context *port_tls; /* of the running test */
 
@@ -165,8 +163,7 @@ NET_SCENARIO(sniffed_tls)
     }
 }
 
-/* ---- refused handshakes -----------------------------------------------------------------------
- */
+/* ---- refused handshakes ---------------------------------------------------------------------- */
 
 struct refusal {
     const char *name;
@@ -257,8 +254,7 @@ NET_SCENARIO(handshake_garbage)
     tls_pair_close(&tls);
 }
 
-/* ---- output limits ----------------------------------------------------------------------------
- */
+/* ---- output limits --------------------------------------------------------------------------- */
 
 #define LIMIT_BYTES 65536u
 
@@ -346,8 +342,7 @@ NET_SCENARIO(cut_off_at_four_times)
     net_pair_close(&pair);
 }
 
-/* ---- closing ----------------------------------------------------------------------------------
- */
+/* ---- closing --------------------------------------------------------------------------------- */
 
 /* A lingering close delivers everything, one without drops, one to a reader that sleeps gives up.
  */
@@ -424,8 +419,7 @@ NET_SCENARIO(close_inside_on_data)
     tls_pair_close(&tls);
 }
 
-/* ---- pause ------------------------------------------------------------------------------------
- */
+/* ---- pause ----------------------------------------------------------------------------------- */
 
 static bool is_paused; /* of the running test */
 

@@ -54,7 +54,6 @@ static void admin_open(struct admin_fixture *admin)
     }
     cr_assert_eq(status, STATUS_OK);
     admin->address = options.address;
-    cr_assert_eq(http_admin_port(admin->admin), options.address.port);
     metrics_register(admin->fixture.env->metrics, &metric);
 
     struct http_admin *second = NULL;
@@ -64,7 +63,6 @@ static void admin_open(struct admin_fixture *admin)
     cr_assert_eq(http_admin_open(&options, &second, &holder_pid), STATUS_INVALID);
     options.address.port = 0;
     cr_assert_eq(http_admin_open(&options, &second, &holder_pid), STATUS_OK);
-    cr_assert_eq(http_admin_port(second), 0);
     http_admin_close(second);
 }
 

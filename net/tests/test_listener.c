@@ -72,7 +72,6 @@ NET_SCENARIO(listener_limits)
         .env = fixture->env,
         .connection_limit = counts_addresses ? 8 : 3,
         .per_ip_limit = counts_addresses ? 3 : 1, /* loopback is not counted */
-        .inherited_fd = -1,
         .on_stream = host_on_stream,
         .context = &host,
     };
@@ -148,7 +147,6 @@ Test(net_sim, an_address_at_its_limit_takes_nobodys_place)
     struct listener_options options = { .env = fixture.env,
         .connection_limit = 2,
         .per_ip_limit = 1,
-        .inherited_fd = -1,
         .make_space = drop_idle,
         .on_stream = host_on_stream,
         .context = &host };

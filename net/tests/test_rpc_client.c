@@ -174,8 +174,7 @@ NET_SCENARIO(rpc_lost_in_mid_call)
     rpc_fixture_close(&rpc);
 }
 
-/* ---- cut link: only where links can be cut ----------------------------------------------------
- */
+/* ---- cut link: only where links can be cut --------------------------------------------------- */
 
 Test(net_sim_only, rpc_silent_link)
 {
@@ -340,8 +339,7 @@ Test(net_sim_only, rpc_lookups_do_not_pile_up)
     fixture_close_sim(&fixture);
 }
 
-/* ---- closing ----------------------------------------------------------------------------------
- */
+/* ---- closing --------------------------------------------------------------------------------- */
 
 static void close_in_done(struct rpc_probe *probe)
 {
@@ -393,8 +391,7 @@ NET_SCENARIO(rpc_client_close_ends_all)
     rpc_fixture_close_server(&rpc);
 }
 
-/* ---- a server that does not keep to it --------------------------------------------------------
- */
+/* ---- a server that does not keep to it ------------------------------------------------------- */
 
 struct answer {
     const char *name;
@@ -485,9 +482,7 @@ Test(net_uv, rpc_answers_that_lie)
         struct rpc_fixture rpc = { .fixture = &fixture };
         struct rpc_probe probe = { .is_done = false };
         struct liar liar = { .is_closed = false };
-        struct listener_options options = {
-            .inherited_fd = -1, .on_stream = liar_on_stream, .context = &liar
-        };
+        struct listener_options options = { .on_stream = liar_on_stream, .context = &liar };
         uint32_t holder_pid;
 
         fixture_open_uv(&fixture);

@@ -11,8 +11,7 @@
 static const struct rpc_server_options plain_server = { .inflight_limit = 0 };
 static const struct rpc_client_options plain_client = { .inflight_limit = 0 };
 
-/* ---- raw frames -------------------------------------------------------------------------------
- */
+/* ---- raw frames ------------------------------------------------------------------------------ */
 
 struct raw {
     struct net_end end;
@@ -207,8 +206,7 @@ NET_SCENARIO(rpc_payload_budget)
     rpc_fixture_close(&rpc);
 }
 
-/* ---- who may ----------------------------------------------------------------------------------
- */
+/* ---- who may --------------------------------------------------------------------------------- */
 
 NET_SCENARIO(rpc_roles_and_clusters)
 {
@@ -278,8 +276,7 @@ NET_SCENARIO(rpc_roles_and_clusters)
     EXPECT_EVENT("rpc_server.call_refused");
 }
 
-/* ---- life -------------------------------------------------------------------------------------
- */
+/* ---- life ------------------------------------------------------------------------------------ */
 
 static void answer_in_cancel(struct rpc_request *request)
 {

@@ -46,9 +46,8 @@ static enum status duo_move(
 
     while ((size = tls_take_cipher(from, piece, cut)) > 0) {
         *moved += size;
-        enum status status = tls_feed_cipher(to, bytes_make(piece, size));
-        if (status == STATUS_OK && !*to_done)
-            status = tls_handshake(to, to_done);
+        tls_feed_cipher(to, bytes_make(piece, size));
+        enum status status = *to_done ? STATUS_OK : tls_handshake(to, to_done);
         if (status != STATUS_OK)
             return status;
     }
@@ -119,7 +118,7 @@ Test(tls, altered_record)
     cr_assert_eq(tls_write_plain(duo.client, BYTES_LITERAL("transfer 100")), STATUS_OK);
     size_t size = tls_take_cipher(duo.client, record, sizeof(record));
     record[size - 3] ^= 4;
-    cr_assert_eq(tls_feed_cipher(duo.server, bytes_make(record, size)), STATUS_OK);
+    tls_feed_cipher(duo.server, bytes_make(record, size));
     cr_assert_eq(tls_read_plain(duo.server, record, sizeof(record), &got), STATUS_INVALID);
     cr_assert_str_neq(tls_error(duo.server), "");
     cr_assert_gt(tls_cipher_pending(duo.server), 0, "no alert");
@@ -149,7 +148,7 @@ Test(tls, alpn_without_h2)
     cr_assert_eq(tls_handshake(duo.client, &duo.client_done), STATUS_OK);
     size_t size = tls_take_cipher(duo.client, bytes, sizeof(bytes));
     bytes[find(bytes, size, BYTES_LITERAL("\x00\x03\x02h2")) + 4] = '9';
-    cr_assert_eq(tls_feed_cipher(duo.server, bytes_make(bytes, size)), STATUS_OK);
+    tls_feed_cipher(duo.server, bytes_make(bytes, size));
     cr_assert_eq(tls_handshake(duo.server, &duo.server_done), STATUS_INVALID);
     size = tls_take_cipher(duo.server, bytes, sizeof(bytes));
     cr_assert_eq(size, 7);
@@ -168,7 +167,7 @@ static size_t answer_to_1_2(const struct net_identity *server, uint8_t *bytes, s
     size_t size = tls_take_cipher(duo.client, bytes, bytes_max);
     /* The extension supported_versions: 1.3 and 1.2 become 1.2 twice. */
     bytes[find(bytes, size, BYTES_LITERAL("\x00\x2b\x00\x05\x04\x03\x04\x03\x03")) + 6] = 3;
-    cr_assert_eq(tls_feed_cipher(duo.server, bytes_make(bytes, size)), STATUS_OK);
+    tls_feed_cipher(duo.server, bytes_make(bytes, size));
     enum status status = tls_handshake(duo.server, &duo.server_done);
     size = tls_take_cipher(duo.server, bytes, bytes_max);
     cr_assert_eq(status == STATUS_OK, bytes[0] == 0x16, "an error, or the handshake goes on");
@@ -188,8 +187,7 @@ Test(tls, version_1_2_is_for_the_public_port_alone)
     cr_assert_arr_eq(bytes, "\x15\x03\x03\x00\x02\x02\x46", 7);
 }
 
-/* ---- time -------------------------------------------------------------------------------------
- */
+/* ---- time ------------------------------------------------------------------------------------ */
 
 #define HOUR_MS 3600000
 
@@ -320,8 +318,7 @@ Test(tls, certificate_says_when_it_is_old)
     fixture_close_sim(&fixture);
 }
 
-/* ---- contexts ---------------------------------------------------------------------------------
- */
+/* ---- contexts -------------------------------------------------------------------------------- */
 
 Test(tls, contexts_say_why_not)
 {
