@@ -42,8 +42,8 @@ struct config_error {
 };
 
 void config_defaults(const struct config_table *table, void *target);
-/* argv[0] is skipped. INVALID with `error` filled. --config FILE is not known here: main reads it
- * and leaves it out. Parsing on top of what is set already is how arguments win over a file. */
+/* argv[0] is skipped. INVALID with `error` filled. --config FILE is not known here: program.c
+ * takes it out. Parsing on top of what is set already is how arguments win over a file. */
 MUST_USE enum status config_parse_args(const struct config_table *table, void *target, int argc,
     char **argv, struct config_error *error);
 MUST_USE enum status config_parse_text(

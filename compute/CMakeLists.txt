@@ -26,5 +26,5 @@ tide_fuzz(fuzz_receipt SOURCES fuzz/fuzz_receipt.c CORPUS fuzz/corpus_receipt US
 # The program: the parts that the tests replace, the env, and a face for operators.
 if(TARGET tide_shard)
     tide_program(tidemq-compute SOURCES main.c
-        USES tide_compute tide_shard tide_clients tide_http_admin tide_env_uv)
+        USES tide_compute tide_shard tide_clients tide_program)
 endif()

@@ -28,7 +28,7 @@ tide_library(tide_console
     USES tide_meta tide_http_admin tide_api_json)
 tide_test(console_tests SOURCES console/tests/*.c USES tide_console)
 
-tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_http_admin tide_env_uv)
+tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program)
 
 tide_test(meta_sim_tests
     SOURCES state/tests/fsm_fixture.c tests/meta_cuts.c tests/meta_fixture.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c

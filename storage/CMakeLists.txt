@@ -4,7 +4,7 @@ tide_library(tide_storage
     EXCEPT main.c
     USES tide_bill_link tide_clients tide_proto tide_net)
 
-tide_program(tidemq-storage SOURCES main.c USES tide_storage tide_http_admin tide_env_uv)
+tide_program(tidemq-storage SOURCES main.c USES tide_storage tide_program)
 
 set(storage_cuts tests/cut_check.c tests/cut_model.c tests/cut_op.c tests/cut_run.c)
 tide_test(storage_cut_tests

@@ -28,10 +28,6 @@ MUST_USE enum status env_uv_load_file(
     struct env *env, const char *path, size_t limit_bytes, char **out, size_t *out_bytes);
 /* Soft limit of descriptors that this process has now. */
 uint64_t env_uv_descriptor_limit(void);
-/* Takes `--config FILE` out of the arguments, reads it, then the rest of the command line over it.
- * As config_parse_args(). */
-MUST_USE enum status env_uv_config_parse(const struct config_table *table, void *target, int argc,
-    char **argv, struct config_error *error);
 
 /* A node's files hold every tenant's secrets, and so does its memory. */
 

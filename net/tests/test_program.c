@@ -1,0 +1,48 @@
+/* Goal: settings come from the defaults, a file and the command line, in that order, and a refusal
+ * exits 1. The rest is tried on the programs: cluster-tests/e2e/start. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "net/program.h"
+
+struct settings {
+    uint64_t a, b, c;
+};
+
+static const struct config_entry entries[] = {
+    { "a", CONFIG_TYPE_U64, offsetof(struct settings, a), 1, 0, 99, NULL, "" },
+    { "b", CONFIG_TYPE_U64, offsetof(struct settings, b), 2, 0, 99, NULL, "" },
+    { "c", CONFIG_TYPE_U64, offsetof(struct settings, c), 3, 0, 99, NULL, "" },
+};
+static const struct config_table table = { entries, ARRAY_COUNT(entries) };
+static const struct program program = { .name = "test", .role = TLS_ROLE_STORAGE };
+
+Test(program, the_command_line_wins_over_the_file)
+{
+    static const char text[] = "b = 20\nc = 30\n";
+    char path[] = "/tmp/tidemq-program-XXXXXX", name[] = "test", c[] = "--c=31",
+         flag[] = "--config";
+    char *argv[] = { name, c, flag, path };
+    struct settings settings;
+    int descriptor = mkstemp(path);
+
+    cr_assert_eq(write(descriptor, text, sizeof(text) - 1), (ssize_t)sizeof(text) - 1);
+    close(descriptor);
+    program_parse(&program, &table, &settings, ARRAY_COUNT(argv), argv);
+    unlink(path);
+    cr_expect_eq(settings.a, 1);
+    cr_expect_eq(settings.b, 20);
+    cr_expect_eq(settings.c, 31);
+    cr_expect_eq(program_log_level(&program, "Warn"), LOG_WARN);
+}
+
+Test(program, a_missing_file_name_ends_it, .exit_code = 1)
+{
+    char name[] = "test", flag[] = "--config";
+    char *argv[] = { name, flag };
+    struct settings settings;
+
+    program_parse(&program, &table, &settings, ARRAY_COUNT(argv), argv);
+}
