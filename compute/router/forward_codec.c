@@ -20,10 +20,10 @@ static_assert(FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_receive) == 168, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_dead) == 128, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_query) == 96, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_query) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_pull) == 128, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_pull) == 88, "a new field has to travel");
 
 /* A request behind its shard, or an answer. */
 struct layout {

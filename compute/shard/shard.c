@@ -1,22 +1,22 @@
-/* Operations, turns and answers of one shard. An operation is decided at once (its records are in
- * the open block when submit returns), answered when its block is durable, told from the loop. */
+/* The way of an operation through its shard, from submit to done:
+ *
+ *   submit -> op_step -> the core decides: its records are in the open block when submit returns
+ *                |-> APPENDED  for that block to be durable -> shard_on_durable -> op_tell
+ *                |-> FINISHED  for the next turn: refused, or nothing to write  -> op_tell
+ *                |-> LOADING   for a block that is in no memory, or for a turn  -> op_step
+ *                '-> PARKED    a pull, for messages                             -> op_step
+ *
+ * A turn (on_turn) tells what is finished, wakes parked polls and gives blocks to the log. */
 #include "compute/shard/shard_private.h"
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/shard/core/core_read.h"
+#include "compute/shard/core/core_renew.h"
 #include "compute/shard/core/core_send.h"
 
-#define HINT_ROUNDS_MAX 6u /* a poll that was told asks other shards first, perhaps */
-
-struct shard *shard_create(const struct shard_options *options)
-{
-    return shard_life_create(options);
-}
-
-void shard_close(struct shard *shard, bool release, void (*closed)(void *context), void *context)
-{
-    shard_life_close(shard, release, closed, context);
-}
+#define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
+#define PULLS_MAX       1024u /* that are parked, per shard */
 
 bool shard_is_serving(const struct shard *shard)
 {
@@ -45,15 +45,10 @@ void shard_restrict(struct shard *shard, enum shard_restriction restriction)
     bool is_eased = restriction < shard->core.restriction;
 
     shard->core.restriction = restriction;
-    if (!is_eased || !shard_can_decide(shard))
+    if (!is_eased || !shard_is_serving(shard))
         return;
     core_interest_look_again(&shard->core);
     shard_turn_later(shard);
-}
-
-bool shard_can_decide(const struct shard *shard)
-{
-    return shard_is_serving(shard);
 }
 
 uint64_t shard_time_ms(struct shard *shard)
@@ -87,31 +82,246 @@ static void look_at_time(struct shard *shard)
     shard_core_keep(&shard->core, env_turn_ns(shard->env));
 }
 
-/* ---- waiters ------------------------------------------------------------------------- */
-
-void shard_waiter_init(struct shard_waiter *waiter, enum shard_waiter_kind kind)
+/* True: records can be written, and the core knows what time it is. */
+static bool may_decide(struct shard *shard)
 {
-    *waiter = (struct shard_waiter){ .kind = (uint8_t)kind, .state = WAITER_NOWHERE };
+    if (!shard_is_serving(shard))
+        return false;
+    look_at_time(shard);
+    return true;
 }
 
-static void waiter_finish(struct shard *shard, struct shard_waiter *waiter, enum status status)
+/* ---- waiting --------------------------------------------------------------------------------- */
+
+static struct shard_op *op_of(struct shard_waiter *waiter)
 {
-    ASSERT(waiter->state == WAITER_NOWHERE);
-    waiter->status = status;
-    waiter->state = WAITER_FINISHED;
-    DL_APPEND(shard->finished, waiter);
-    shard_turn_later(shard);
+    return CONTAINER_OF(waiter, struct shard_op, wait);
 }
 
-static void waiter_append(struct shard *shard, struct shard_waiter *waiter)
+static void op_wait(struct shard_op *op, enum shard_waiter_state state, enum status status)
 {
-    ASSERT(waiter->state == WAITER_NOWHERE);
-    waiter->state = WAITER_APPENDED;
-    DL_APPEND(shard->appended, waiter);
-    shard_turn_later(shard);
+    ASSERT(op->wait.state == WAITER_NOWHERE);
+    op->wait.state = (uint8_t)state;
+    op->wait.status = status;
+    DL_APPEND(op->shard->waiters[state], &op->wait);
+    if (state == WAITER_PARKED)
+        op->shard->pull_count++;
+    else
+        shard_turn_later(op->shard);
 }
 
-static void receive_tell(struct shard_receive *op, enum status status)
+static struct shard_op *op_leave(struct shard_waiter *waiter)
+{
+    struct shard_op *op = op_of(waiter);
+
+    DL_DELETE(op->shard->waiters[waiter->state], waiter);
+    if (waiter->state == WAITER_PARKED)
+        op->shard->pull_count--;
+    waiter->state = WAITER_NOWHERE;
+    return op;
+}
+
+/* The next block that somebody waits for: receives go first, and what one passed over goes last. */
+static void load_next(struct shard *shard)
+{
+    const struct shard_waiter *waiter, *first = NULL;
+
+    if (shard->has_wanted && shard_core_block(&shard->core, shard->wanted) != NULL)
+        shard->has_wanted = false;
+    if (!log_reader_is_idle(&shard->reader) || shard->is_closing)
+        return;
+    DL_FOREACH(shard->waiters[WAITER_LOADING], waiter)
+    {
+        if (waiter->load_position != SHARD_NO_POSITION &&
+            (first == NULL || waiter->kind == SHARD_OP_RECEIVE))
+            first = waiter;
+        if (first != NULL && first->kind == SHARD_OP_RECEIVE)
+            break;
+    }
+    if (first == NULL && !shard->has_wanted)
+        return;
+    shard->reader.position = first != NULL ? first->load_position : shard->wanted;
+    shard->has_wanted &= first != NULL;
+    shard->reader.is_quiet = !shard_is_told(shard->unreadable_count);
+    log_reader_read(&shard->reader);
+}
+
+/* ---- deciding -------------------------------------------------------------------------------- */
+
+static enum status receive_decide(struct shard *shard, struct shard_receive *op)
+{
+    if (op->work == NULL) {
+        op->work = (struct receive_work *)mem_alloc(shard->env->mem, sizeof(*op->work));
+        core_receive_init(op->work, op, shard->env->mem);
+    }
+    enum status status = core_receive(&shard->core, op->work);
+    if (status == STATUS_OK && op->head.wait.load_position != SHARD_NO_POSITION) {
+        shard->wanted = op->head.wait.load_position;
+        shard->has_wanted = true;
+        load_next(shard);
+    }
+    return status;
+}
+
+/* A receipt that is refused may be known to a later owner alone, and clients drop what is refused.
+ * So the refusal is told when this one has shown that it still owns the shard. */
+static enum shard_waiter_state receipt_refused(struct shard_op *op, enum status status)
+{
+    if ((status != STATUS_EXPIRED && status != STATUS_NOT_FOUND) ||
+        BUG(op->shard->env, refused_unproven))
+        return WAITER_FINISHED;
+    op->wait.position = shard_core_barrier(&op->shard->core);
+    return WAITER_APPENDED;
+}
+
+static enum status decide(struct shard *shard, struct shard_op *op)
+{
+    struct shard_core *core = &shard->core;
+    struct shard_pull *pull = (struct shard_pull *)op;
+
+    switch ((enum shard_op_kind)op->wait.kind) {
+    case SHARD_OP_SEND:
+        return core_send(core, (struct shard_send *)op);
+    case SHARD_OP_RECEIVE:
+        return receive_decide(shard, (struct shard_receive *)op);
+    case SHARD_OP_ACK:
+        return core_ack(core, (struct shard_ack *)op);
+    case SHARD_OP_INVISIBLE:
+        return core_ack_invisible(core, (struct shard_invisible *)op);
+    case SHARD_OP_DEAD:
+        return core_dead(core, (struct shard_dead *)op);
+    case SHARD_OP_QUERY:
+        return core_read_query(core, (struct shard_query *)op);
+    case SHARD_OP_OFFSET_SET:
+        return core_read_set(core, (struct shard_offset_set *)op);
+    case SHARD_OP_PULL:
+        break;
+    }
+    return pull->is_cancelled ? STATUS_NOT_FOUND : core_read_pull(core, pull->work);
+}
+
+/* What an outcome other than OK and AGAIN waits for. "The group has no offset" and "outside the
+ * queue" are answers like others: this owner's, once its barrier is durable. */
+static enum shard_waiter_state refusal_waits(struct shard_op *op, enum status status)
+{
+    enum shard_op_kind kind = (enum shard_op_kind)op->wait.kind;
+    const struct shard_pull *pull = (const struct shard_pull *)op;
+
+    if (kind == SHARD_OP_ACK || kind == SHARD_OP_INVISIBLE || kind == SHARD_OP_DEAD)
+        return receipt_refused(op, status);
+    if ((kind == SHARD_OP_QUERY && status == STATUS_NOT_FOUND) ||
+        (kind == SHARD_OP_PULL && status == STATUS_INVALID))
+        return WAITER_APPENDED;
+    if (kind == SHARD_OP_PULL && status == STATUS_NOT_FOUND && pull->is_waiting &&
+        !pull->is_cancelled)
+        return WAITER_PARKED;
+    return WAITER_FINISHED;
+}
+
+static void op_step(struct shard_op *op)
+{
+    struct shard *shard = op->shard;
+    bool is_early = BUG(shard->env, delivered_before_durable) && op->wait.kind == SHARD_OP_RECEIVE;
+
+    shard->is_used = true;
+    enum status status = may_decide(shard) ? decide(shard, op) : STATUS_NOT_OWNER;
+    if (status == STATUS_OK) {
+        op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
+    } else if (status == STATUS_AGAIN) {
+        op_wait(op, WAITER_LOADING, status);
+        if (op->wait.load_position != SHARD_NO_POSITION)
+            load_next(shard);
+    } else {
+        enum shard_waiter_state state = refusal_waits(op, status);
+
+        if (state == WAITER_PARKED && shard->pull_count >= PULLS_MAX)
+            op_wait(op, WAITER_FINISHED, STATUS_OVERLOAD);
+        else
+            op_wait(op, state, status);
+    }
+}
+
+static void op_submit(struct shard *shard, struct shard_op *op, enum shard_op_kind kind)
+{
+    op->shard = shard;
+    op->wait = (struct shard_waiter){ .kind = (uint8_t)kind, .state = WAITER_NOWHERE };
+    op_step(op);
+}
+
+void shard_send_submit(struct shard *shard, struct shard_send *op)
+{
+    op_submit(shard, &op->head, SHARD_OP_SEND);
+}
+
+void shard_receive_submit(struct shard *shard, struct shard_receive *op)
+{
+    op->work = NULL;
+    shard->hint_rounds = 0; /* who was told has come */
+    op_submit(shard, &op->head, SHARD_OP_RECEIVE);
+}
+
+void shard_ack_submit(struct shard *shard, struct shard_ack *op)
+{
+    op_submit(shard, &op->head, SHARD_OP_ACK);
+}
+
+void shard_invisible_submit(struct shard *shard, struct shard_invisible *op)
+{
+    op_submit(shard, &op->head, SHARD_OP_INVISIBLE);
+}
+
+void shard_dead_submit(struct shard *shard, struct shard_dead *op)
+{
+    op_submit(shard, &op->head, SHARD_OP_DEAD);
+}
+
+void shard_query_submit(struct shard *shard, struct shard_query *op)
+{
+    op->walk_offset = op->walk_position = 0;
+    op_submit(shard, &op->head, SHARD_OP_QUERY);
+}
+
+void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op)
+{
+    op_submit(shard, &op->head, SHARD_OP_OFFSET_SET);
+}
+
+void shard_pull_submit(struct shard *shard, struct shard_pull *op)
+{
+    op->is_cancelled = false;
+    op->work = (struct pull_work *)mem_alloc(shard->env->mem, sizeof(*op->work));
+    core_read_pull_init(op->work, op, shard->env->mem);
+    op_submit(shard, &op->head, SHARD_OP_PULL);
+}
+
+void shard_receive_cancel(struct shard_receive *op)
+{
+    struct shard *shard = op->head.shard;
+
+    if (op->work == NULL || op->work->is_cancelled)
+        return;
+    op->work->is_cancelled = true;
+    if (op->head.wait.state == WAITER_LOADING) {
+        op_wait(op_leave(&op->head.wait), WAITER_FINISHED, STATUS_CANCELLED);
+        core_interest_offer(&shard->core, op->topic, op->group);
+    } else if (op->head.wait.state == WAITER_APPENDED && may_decide(shard)) {
+        core_receive_give_back(&shard->core, op->work);
+        shard_turn_later(shard);
+    }
+}
+
+void shard_pull_cancel(struct shard_pull *op)
+{
+    if (op->work == NULL)
+        return;
+    op->is_cancelled = true;
+    if (op->head.wait.state == WAITER_PARKED) /* else its answer is on the way */
+        op_wait(op_leave(&op->head.wait), WAITER_FINISHED, STATUS_NOT_FOUND);
+}
+
+/* ---- answering ------------------------------------------------------------------------------- */
+
+static void receive_tell(struct shard_receive *op)
 {
     struct receive_work *work = op->work;
     struct shard *shard = op->head.shard;
@@ -119,296 +329,86 @@ static void receive_tell(struct shard_receive *op, enum status status)
     op->messages = NULL;
     op->message_count = 0;
     op->epoch = shard->epoch;
-    if (status == STATUS_OK &&
+    if (op->head.status == STATUS_OK &&
         shard_core_time_at(&shard->core, shard_time_ms(shard)) >= work->visible_at_ms)
-        status = STATUS_NOT_FOUND; /* it took too long: they are visible again */
-    if (status == STATUS_OK)
-        status = core_receive_answer(work);
-    if (status != STATUS_OK) {
-        op->messages = NULL;
-        op->message_count = 0;
-    }
-    op->head.status = status;
+        op->head.status = STATUS_NOT_FOUND; /* it took too long: they are visible again */
+    if (op->head.status == STATUS_OK)
+        op->head.status = core_receive_answer(work);
     op->work = NULL;
     op->head.done(&op->head);
-    if (work != NULL) {
+    if (work != NULL)
         core_receive_deinit(work);
-        mem_free(shard->env->mem, work);
-    }
+    mem_free(shard->env->mem, work);
+}
+
+static void pull_tell(struct shard_pull *op)
+{
+    struct pull_work *work = op->work;
+    struct mem *mem = op->head.shard->env->mem;
+
+    op->messages = NULL;
+    op->message_count = 0;
+    op->next_offset = work->at;
+    if (op->head.status == STATUS_OK)
+        op->head.status = core_read_pull_answer(work);
+    op->work = NULL;
+    op->head.done(&op->head);
+    core_read_pull_deinit(work);
+    mem_free(mem, work);
 }
 
 /* The last touch of the operation. */
-static void waiter_tell(struct shard_waiter *waiter, enum status status)
+static void op_tell(struct shard_op *op)
 {
-    struct shard_op *op = CONTAINER_OF(waiter, struct shard_op, wait);
-
-    waiter->state = WAITER_NOWHERE;
-    switch ((enum shard_waiter_kind)waiter->kind) {
-    case WAITER_PLAIN:
-        op->status = status;
+    op->status = op->wait.status;
+    if (op->wait.kind == SHARD_OP_RECEIVE)
+        receive_tell((struct shard_receive *)op);
+    else if (op->wait.kind == SHARD_OP_PULL)
+        pull_tell((struct shard_pull *)op);
+    else
         op->done(op);
-        return;
-    case WAITER_RECEIVE:
-        receive_tell((struct shard_receive *)op, status);
-        return;
-    case WAITER_READ:
-        waiter->tell(waiter, status);
-        return;
-    }
 }
 
-void shard_answer_durable(struct shard *shard, uint64_t durable)
+void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_bytes)
 {
+    struct shard *shard = CONTAINER_OF(log, struct shard, log);
     struct shard_waiter *waiter;
 
-    while ((waiter = shard->appended) != NULL && waiter->position < durable) {
-        DL_DELETE(shard->appended, waiter);
-        waiter_tell(waiter, waiter->status);
-    }
+    shard_core_durable(&shard->core, raw_bytes);
+    shard_checkpoint_on_durable(shard);
+    while ((waiter = shard->waiters[WAITER_APPENDED]) != NULL && waiter->position < durable)
+        op_tell(op_leave(waiter));
+    shard_turn_later(shard);
 }
 
 /* Only those that are finished now: what their callers submit comes in the next round. */
 static void tell_finished(struct shard *shard)
 {
-    struct shard_waiter *last = shard->finished == NULL ? NULL : shard->finished->prev;
-    struct shard_waiter *waiter;
+    struct shard_waiter *waiter = shard->waiters[WAITER_FINISHED];
+    const struct shard_waiter *last = waiter == NULL ? NULL : waiter->prev;
     bool is_last = last == NULL;
 
-    while (!is_last && (waiter = shard->finished) != NULL) {
+    while (!is_last && (waiter = shard->waiters[WAITER_FINISHED]) != NULL) {
         is_last = waiter == last;
-        DL_DELETE(shard->finished, waiter);
-        waiter_tell(waiter, waiter->status);
+        op_tell(op_leave(waiter));
     }
+}
+
+static void fail_all(struct shard *shard, enum shard_waiter_state state, enum status status)
+{
+    while (shard->waiters[state] != NULL)
+        op_wait(op_leave(shard->waiters[state]), WAITER_FINISHED, status);
 }
 
 void shard_fail_waiting(struct shard *shard)
 {
-    struct shard_waiter *waiter;
-    struct receive_work *work;
-
-    while ((waiter = shard->appended) != NULL) {
-        DL_DELETE(shard->appended, waiter);
-        waiter->state = WAITER_NOWHERE;
-        waiter_finish(shard, waiter,
-            BUG(shard->env, uncertain_called_failure) ? STATUS_NOT_OWNER : STATUS_DEPOSED);
-    }
-    while ((work = shard->loading) != NULL) {
-        DL_DELETE(shard->loading, work);
-        work->op->head.wait.state = WAITER_NOWHERE;
-        waiter_finish(shard, &work->op->head.wait, STATUS_NOT_OWNER);
-    }
-    while ((work = shard->again) != NULL) {
-        DL_DELETE(shard->again, work);
-        work->op->head.wait.state = WAITER_NOWHERE;
-        waiter_finish(shard, &work->op->head.wait, STATUS_NOT_OWNER);
-    }
-    shard_read_fail(shard);
+    fail_all(shard, WAITER_APPENDED,
+        BUG(shard->env, uncertain_called_failure) ? STATUS_NOT_OWNER : STATUS_DEPOSED);
+    fail_all(shard, WAITER_LOADING, STATUS_NOT_OWNER);
+    fail_all(shard, WAITER_PARKED, STATUS_NOT_OWNER);
 }
 
-/* ---- submit -------------------------------------------------------------------------- */
-
-void shard_decided(struct shard *shard, struct shard_waiter *waiter, enum status status)
-{
-    bool is_early = BUG(shard->env, delivered_before_durable) && waiter->kind == WAITER_RECEIVE;
-
-    if (status == STATUS_OK && !is_early)
-        waiter_append(shard, waiter);
-    else
-        waiter_finish(shard, waiter, status);
-}
-
-void shard_decided_receipt(struct shard *shard, struct shard_waiter *waiter, enum status status)
-{
-    if ((status != STATUS_EXPIRED && status != STATUS_NOT_FOUND) ||
-        BUG(shard->env, refused_unproven)) {
-        shard_decided(shard, waiter, status);
-        return;
-    }
-    waiter->position = shard_core_barrier(&shard->core);
-    waiter->status = status;
-    waiter_append(shard, waiter);
-}
-
-enum status shard_decide_unasked(struct shard *shard)
-{
-    if (!shard_can_decide(shard))
-        return STATUS_NOT_OWNER;
-    look_at_time(shard);
-    return STATUS_OK;
-}
-
-enum status shard_decide_begin(struct shard *shard)
-{
-    shard->is_used = true;
-    return shard_decide_unasked(shard);
-}
-
-void shard_send_submit(struct shard *shard, struct shard_send *op)
-{
-    enum status status = shard_decide_begin(shard);
-
-    op->head.shard = shard;
-    shard_waiter_init(&op->head.wait, WAITER_PLAIN);
-    if (status == STATUS_OK)
-        status = core_send(&shard->core, op);
-    shard_decided(shard, &op->head.wait, status);
-}
-
-void shard_ack_submit(struct shard *shard, struct shard_ack *op)
-{
-    enum status status = shard_decide_begin(shard);
-
-    op->head.shard = shard;
-    shard_waiter_init(&op->head.wait, WAITER_PLAIN);
-    if (status == STATUS_OK)
-        status = core_ack(&shard->core, op);
-    shard_decided_receipt(shard, &op->head.wait, status);
-}
-
-void shard_invisible_submit(struct shard *shard, struct shard_invisible *op)
-{
-    enum status status = shard_decide_begin(shard);
-
-    op->head.shard = shard;
-    shard_waiter_init(&op->head.wait, WAITER_PLAIN);
-    if (status == STATUS_OK)
-        status = core_ack_invisible(&shard->core, op);
-    shard_decided_receipt(shard, &op->head.wait, status);
-}
-
-void shard_query_submit(struct shard *shard, struct shard_query *op)
-{
-    shard_read_query(shard, op);
-}
-
-void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op)
-{
-    shard_read_set(shard, op);
-}
-
-void shard_pull_submit(struct shard *shard, struct shard_pull *op)
-{
-    shard_read_pull(shard, op);
-}
-
-void shard_pull_cancel(struct shard_pull *op)
-{
-    shard_read_pull_cancel(op);
-}
-
-void shard_dead_submit(struct shard *shard, struct shard_dead *op)
-{
-    shard_read_dead(shard, op);
-}
-
-void shard_clients_seen(struct shard *shard, const struct shard_clients *clients)
-{
-    shard_read_clients(shard, clients);
-}
-
-void shard_client_gone(struct shard *shard, const struct shard_clients *clients)
-{
-    shard_read_client_gone(shard, clients);
-}
-
-void shard_each_known(struct shard *shard,
-    void (*visit)(struct topic_id topic, struct group_id group, void *context), void *context)
-{
-    shard_read_each_known(shard, visit, context);
-}
-
-void shard_forget(struct shard *shard, struct topic_id topic, struct group_id group)
-{
-    shard_read_forget(shard, topic, group);
-}
-
-void shard_load_next(struct shard *shard)
-{
-    if (shard->has_wanted && shard_core_block(&shard->core, shard->wanted) != NULL)
-        shard->has_wanted = false;
-    const struct shard_load *load = shard->loads;
-    while (load != NULL && load->position == UINT64_MAX)
-        load = load->next;
-    bool is_wanted = shard->loading != NULL || load != NULL || shard->has_wanted;
-
-    if (!is_wanted || !log_reader_is_idle(&shard->reader) || shard->is_closing)
-        return;
-    if (shard->loading != NULL) {
-        shard->reader.position = shard->loading->load_position;
-    } else if (load != NULL) {
-        shard->reader.position = load->position;
-    } else {
-        shard->reader.position = shard->wanted;
-        shard->has_wanted = false;
-    }
-    shard->reader.is_quiet = !shard_is_told(shard->unreadable_count);
-    log_reader_read(&shard->reader);
-}
-
-static void receive_try(struct shard *shard, struct receive_work *work)
-{
-    struct shard_waiter *waiter = &work->op->head.wait;
-    enum status status = core_receive(&shard->core, work);
-
-    waiter->state = WAITER_NOWHERE;
-    if (status == STATUS_OK && work->load_position != RECEIVE_NO_POSITION) {
-        shard->wanted = work->load_position;
-        shard->has_wanted = true;
-        shard_load_next(shard);
-    }
-    if (status != STATUS_AGAIN) {
-        shard_decided(shard, waiter, status);
-        return;
-    }
-    waiter->state = WAITER_LOADING;
-    if (work->load_position == RECEIVE_NO_POSITION) {
-        DL_APPEND(shard->again, work);
-    } else {
-        DL_APPEND(shard->loading, work);
-        shard_load_next(shard);
-    }
-    shard_turn_later(shard); /* a start or a skip may have been written */
-}
-
-void shard_receive_submit(struct shard *shard, struct shard_receive *op)
-{
-    enum status status = shard_decide_begin(shard);
-
-    op->head.shard = shard;
-    op->work = NULL;
-    shard_waiter_init(&op->head.wait, WAITER_RECEIVE);
-    shard->hint_rounds = 0; /* who was told has come */
-    if (status != STATUS_OK) {
-        waiter_finish(shard, &op->head.wait, status);
-        return;
-    }
-    op->work = (struct receive_work *)mem_alloc(shard->env->mem, sizeof(struct receive_work));
-    core_receive_init(op->work, op, shard->env->mem);
-    receive_try(shard, op->work);
-}
-
-void shard_receive_cancel(struct shard_receive *op)
-{
-    struct receive_work *work = op->work;
-    struct shard *shard = op->head.shard;
-
-    if (work == NULL || work->is_cancelled)
-        return;
-    work->is_cancelled = true;
-    if (op->head.wait.state == WAITER_LOADING) {
-        if (work->load_position == RECEIVE_NO_POSITION)
-            DL_DELETE(shard->again, work);
-        else
-            DL_DELETE(shard->loading, work);
-        op->head.wait.state = WAITER_NOWHERE;
-        waiter_finish(shard, &op->head.wait, STATUS_CANCELLED);
-        core_interest_offer(&shard->core, op->topic, op->group);
-    } else if (op->head.wait.state == WAITER_APPENDED && shard_can_decide(shard)) {
-        look_at_time(shard);
-        core_receive_give_back(&shard->core, work);
-        shard_turn_later(shard);
-    }
-}
+/* ---- what is told to a shard, and not answered ----------------------------------------------- */
 
 void shard_interest_add(struct shard *shard, struct shard_interest *interest)
 {
@@ -426,6 +426,45 @@ void shard_interest_remove(struct shard_interest *interest)
     core_interest_remove(&interest->shard->core, interest);
     if (interest->shard->core.firing != NULL)
         shard_turn_later(interest->shard);
+}
+
+void shard_clients_seen(struct shard *shard, const struct shard_clients *clients)
+{
+    if (!may_decide(shard))
+        return;
+    core_renew_seen(&shard->core, clients);
+    shard_turn_later(shard);
+}
+
+void shard_client_gone(struct shard *shard, const struct shard_clients *clients)
+{
+    if (!may_decide(shard))
+        return;
+    core_renew_gone(&shard->core, clients);
+    shard_turn_later(shard);
+}
+
+void shard_each_known(struct shard *shard,
+    void (*visit)(struct topic_id topic, struct group_id group, void *context), void *context)
+{
+    const struct shard_state *state = &shard->core.state;
+
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct shard_queue *queue = state->queues[i];
+
+        if (i == 0 || queue->topic.value != state->queues[i - 1]->topic.value)
+            visit(queue->topic, (struct group_id){ 0 }, context);
+        for (uint32_t k = 0; k < queue->group_count; k++)
+            visit((struct topic_id){ 0 }, queue->groups[k]->group, context);
+    }
+}
+
+void shard_forget(struct shard *shard, struct topic_id topic, struct group_id group)
+{
+    if (!may_decide(shard))
+        return;
+    shard_core_forget(&shard->core, topic, group);
+    shard_turn_later(shard);
 }
 
 /* ---- loads --------------------------------------------------------------------------- */
@@ -453,61 +492,63 @@ static void cache_loaded(struct shard *shard, struct log_reader *reader)
     }
 }
 
+/* Steps those that wait for the blocks [position, position + count). All of them leave the list
+ * first: the next load is chosen from it. */
+static void step_loading(struct shard *shard, uint64_t position, uint64_t count)
+{
+    struct shard_waiter *waiter, *next, *ready = NULL;
+
+    DL_FOREACH_SAFE(shard->waiters[WAITER_LOADING], waiter, next)
+    {
+        if (waiter->load_position - position >= count)
+            continue;
+        (void)op_leave(waiter);
+        DL_APPEND(ready, waiter);
+    }
+    while ((waiter = ready) != NULL) {
+        DL_DELETE(ready, waiter);
+        op_step(op_of(waiter));
+    }
+}
+
 void shard_on_loaded(struct log_reader *reader)
 {
     struct shard *shard = (struct shard *)reader->context;
-    struct receive_work *work, *next, *ready = NULL;
 
     if (reader->status == STATUS_OK)
         cache_loaded(shard, reader);
     else if (reader->status != STATUS_NOT_FOUND || reader->position >= shard->core.state.trim)
         shard_loss_unreadable(shard, reader->position, reader->status);
-    DL_FOREACH_SAFE(shard->loading, work, next)
-    {
-        if (work->load_position < reader->position ||
-            work->load_position >= reader->position + u64_max(reader->count, 1))
-            continue;
-        DL_DELETE(shard->loading, work);
-        DL_APPEND(ready, work);
-    }
-    DL_FOREACH_SAFE(ready, work, next)
-    {
-        DL_DELETE(ready, work);
-        work->op->head.wait.state = WAITER_NOWHERE;
-        if (shard_decide_begin(shard) == STATUS_OK)
-            receive_try(shard, work);
-        else
-            waiter_finish(shard, &work->op->head.wait, STATUS_NOT_OWNER);
-    }
-    shard_read_loaded(shard, reader->position, u64_max(reader->count, 1));
-    shard_load_next(shard);
+    step_loading(shard, reader->position, u64_max(reader->count, 1));
+    load_next(shard);
     shard_turn_later(shard);
 }
 
-/* ---- turns --------------------------------------------------------------------------- */
+/* ---- turns ----------------------------------------------------------------------------------- */
 
-static void fire_hints(struct shard *shard)
+static void step_waiting(struct shard *shard)
 {
-    struct shard_interest *interest;
+    struct shard_waiter *waiter, *next;
 
-    while ((interest = core_interest_take(&shard->core)) != NULL) {
-        shard->hint_rounds = HINT_ROUNDS_MAX;
-        interest->ready(interest); /* gone after it */
+    if (!shard_is_serving(shard)) {
+        fail_all(shard, WAITER_LOADING, STATUS_NOT_OWNER);
+        fail_all(shard, WAITER_PARKED, STATUS_NOT_OWNER);
+    }
+    step_loading(shard, SHARD_NO_POSITION, 1);
+    DL_FOREACH_SAFE(shard->waiters[WAITER_PARKED], waiter, next)
+    {
+        if (core_read_pull_is_due(&shard->core, ((struct shard_pull *)op_of(waiter))->work))
+            op_step(op_leave(waiter));
     }
 }
 
-static void try_again(struct shard *shard)
+static void fire_hints(struct shard *shard)
 {
-    struct receive_work *work, *list = shard->again;
+    while (shard->core.firing != NULL) {
+        struct shard_interest *interest = core_interest_take(&shard->core);
 
-    shard->again = NULL;
-    while ((work = list) != NULL) {
-        DL_DELETE(list, work);
-        work->op->head.wait.state = WAITER_NOWHERE;
-        if (shard_decide_begin(shard) == STATUS_OK)
-            receive_try(shard, work);
-        else
-            waiter_finish(shard, &work->op->head.wait, STATUS_NOT_OWNER);
+        shard->hint_rounds = HINT_ROUNDS_MAX;
+        interest->ready(interest); /* gone after it */
     }
 }
 
@@ -524,8 +565,8 @@ static void flush(struct shard *shard)
     if (append_rounds_has_place(&shard->log.member) &&
         (open == NULL ||
             storage_link_may_close(shard->options.link, &shard->log.member, open->record_count))) {
-        if (shard_can_decide(shard))
-            shard_keep_before_close(shard);
+        if (shard_is_serving(shard))
+            shard_checkpoint_write(shard);
         shard_core_close(&shard->core);
     }
     while ((block = shard_core_take(&shard->core)) != NULL)
@@ -544,7 +585,7 @@ static void on_expiry(struct env_timer *timer)
 
 static void arm_expiry(struct shard *shard)
 {
-    uint64_t at_ms = shard_can_decide(shard) ? shard_core_wake_at_ms(&shard->core) : UINT64_MAX;
+    uint64_t at_ms = shard_is_serving(shard) ? shard_core_wake_at_ms(&shard->core) : UINT64_MAX;
 
     if (at_ms == UINT64_MAX || at_ms == shard->expiry_at_ms)
         return;
@@ -559,18 +600,18 @@ static void on_turn(struct env_req *req)
 
     shard->is_turning = false;
     tell_finished(shard);
-    try_again(shard);
-    shard_read_turn(shard);
+    step_waiting(shard);
     fire_hints(shard);
-    if (shard->hint_rounds > 0 && shard_can_decide(shard)) {
+    if (shard->hint_rounds > 0 && shard_is_serving(shard)) {
         shard->hint_rounds--;
         shard_turn_later(shard);
         return;
     }
     flush(shard);
     arm_expiry(shard);
-    shard_keep_step(shard);
-    if (shard->finished != NULL || shard->again != NULL || shard->core.firing != NULL)
+    shard_retention_turn(shard);
+    shard_roll_turn(shard);
+    if (shard->waiters[WAITER_FINISHED] != NULL || shard->core.firing != NULL)
         shard_turn_later(shard);
     if (shard->is_closing && !shard->is_turning)
         (void)shard_life_close_step(shard); /* the shard may be gone */

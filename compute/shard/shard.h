@@ -1,6 +1,6 @@
-/* One owned shard: acquire -> fence -> recover -> open -> replay -> serve, until it is deposed. It
- * decides (shard_core), appends (shard_log) and folds (fold); nothing is answered above LAC: every
- * outcome below waits until its record is durable on the ack quorum.
+/* One owned shard: acquire -> fence -> recover -> replay -> open -> serve, until it is deposed. It
+ * decides (shard_core), appends (shard_log) and folds (shard_state); nothing is answered above LAC:
+ * every outcome waits until its record is durable on the ack quorum.
  *
  * Everything here runs on the node's loop. Submit returns void; done fires exactly once, never
  * inside submit. Until `serving` operations end NOT_OWNER (nothing happened). After a record has
@@ -8,43 +8,16 @@
 #pragma once
 
 #include "base/env.h"
-#include "net/proto/ids.h"
-#include "net/proto/limits.h"
+#include "compute/shard/core/operation.h"
 #include "net/proto/meta_rpc.h"
-#include "net/proto/quota.h"
-#include "net/proto/record.h"
 #include "net/proto/shard_report.h"
 
-struct shard;
 struct standby;
 struct storage_link; /* the node's one link to storage: one APPEND per storage node and turn */
 struct meta_client;
-struct receive_work;
-struct pull_work;
-struct interest_set;
 
 /* Cluster time in ms (from Watch, extrapolated); the shard keeps it monotone in its log. */
 typedef uint64_t (*shard_time_fn)(void *context);
-
-/* What a shard does not do while its instance's state takes too much of the node's memory. What is
- * there can always be consumed, by the groups that read it already. */
-enum shard_restriction {
-    SHARD_UNRESTRICTED,
-    SHARD_FEW_UNACKED, /* one full answer for each group and queue */
-    SHARD_NO_GROWTH,   /* one delivery; no send; no group begins in a queue */
-};
-
-struct shard_limits {
-    uint64_t pending_bytes_max; /* raw bytes not yet answered, per shard; above: OVERLOAD; 32 MiB */
-    uint64_t cache_bytes_max;   /* decompressed recent blocks, per shard; 32 MiB */
-    uint32_t unacked_max;       /* per group and queue; above it no fresh delivery; 20,000 */
-    uint64_t segment_bytes_max; /* roll; 256 MiB */
-    uint32_t trouble_ms_max;    /* roll away from a replica that does not follow; 30 s */
-    uint64_t checkpoint_bytes;  /* begin one at max(this, 4 x its size) of log; 8 MiB */
-    uint32_t checkpoint_part_bytes; /* 256 KiB */
-    uint32_t compress_inline_bytes; /* below: on the loop instead of in a worker; 16 KiB */
-    uint32_t age_segments_max; /* a quiet shard with more says its age more rarely; any number */
-};
 
 struct shard_options {
     struct env *env;
@@ -99,282 +72,24 @@ void shard_cache(struct shard *shard, uint64_t bytes_max);
 uint64_t shard_state_bytes(struct shard *shard);
 void shard_restrict(struct shard *shard, enum shard_restriction restriction);
 
-/* Where an operation waits for its answer; private. */
-struct shard_waiter {
-    struct shard_waiter *prev, *next;
-    uint64_t position; /* of the block with its last record */
-    uint8_t kind, state;
-    enum status status;
-    void (*tell)(struct shard_waiter *waiter, enum status status); /* of a read: shard_read.c */
-};
+/* ---- operations: core/operation.h says what each takes and gives ----------------------------- */
 
-/* Who waits for a block; private. */
-struct shard_load {
-    struct shard_load *prev, *next;
-    uint64_t position;
-    bool is_waiting;
-    void (*again)(struct shard_load *load);
-};
-
-/* 0 is no kind: an operation that names none is noticed. */
-enum shard_op_kind {
-    SHARD_OP_SEND = 1,
-    SHARD_OP_RECEIVE,
-    SHARD_OP_ACK,
-    SHARD_OP_INVISIBLE,
-    SHARD_OP_DEAD,
-    SHARD_OP_QUERY,
-    SHARD_OP_OFFSET_SET,
-    SHARD_OP_PULL,
-};
-
-struct admission_send;
-struct shard_op;
-
-/* What a receive or a pull may give out. The shard asks before each message that it would take;
- * one that gets none for this reason ends THROTTLED. */
-struct shard_allowance {
-    bool (*take)(struct shard_op *op, uint8_t type, size_t body_bytes); /* NULL: everything */
-    /* for `take` */
-    void *context;
-    struct instance_id instance;
-    struct group_id group;
-    uint32_t group_tps;
-};
-
-/* The first member of every operation below: a pointer to it is cast to the struct of its kind. */
-struct shard_op {
-    void (*done)(struct shard_op *op); /* in */
-    void *context;                     /* in */
-    enum shard_op_kind kind;      /* in: for those who pass it on; the shard does not read it */
-    enum status status;           /* out */
-    struct quota_refusal refusal; /* out, with THROTTLED */
-
-    /* of the owner's entrance */
-    struct shard_allowance allowance;
-    struct admission_send *waiting;
-
-    /* private */
-    struct shard *shard;
-    struct shard_waiter wait;
-};
-
-static inline bool shard_op_may_take(struct shard_op *op, uint8_t type, size_t body_bytes)
-{
-    return op->allowance.take == NULL || op->allowance.take(op, type, body_bytes);
-}
-
-/* ---- send: 1..SEND_MESSAGES_MAX messages to one queue ---------------------------------------- */
-
-/* All or nothing, also over a crash, up to BLOCK_RAW_BYTES_MAX of records: they are in one block.
- * Of a larger send that ends uncertain, the first messages may be there. */
-
-struct shard_send {
-    /* Status: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, UNCERTAIN class */
-    struct shard_op head;
-    struct topic_id topic;                /* in */
-    uint32_t queue;                       /* in: must live in this shard; out: the first one's */
-    const struct record_message *messages; /* in, borrowed until done */
-    uint32_t message_count;               /* in */
-    /* out: of each message. One that was stored already within a minute, by id and body, keeps its
-     * place, also in another queue of this shard. */
-    uint64_t offsets[SEND_MESSAGES_MAX];
-    uint64_t first_offset;  /* out: offsets[0] */
-    uint64_t store_time_ms; /* out */
-};
 void shard_send_submit(struct shard *shard, struct shard_send *op);
-
-/* How a group's deliveries go on when they failed. */
-struct shard_retry {
-    uint8_t kind; /* enum meta_retry */
-    uint64_t fixed_ms;
-    uint32_t attempt_max;    /* deliveries of a message, then it is a dead letter; 0: without end */
-    uint32_t dead_queue;     /* of topic_dead(group): the one that lives in this shard */
-    struct bytes topic_name; /* told with dead letters; borrowed until done */
-};
-
-/* ---- receive: what is there now, of all queues of the topic in this shard -------------------- */
-
-struct shard_receive {
-    /* Status: OK (>= 1 message), NOT_FOUND (nothing now), OVERLOAD, NOT_OWNER, UNCERTAIN class */
-    struct shard_op head;
-    struct group_id group;            /* in */
-    struct topic_id topic;            /* in */
-    uint32_t queue_count;             /* in: of the topic */
-    uint32_t queue_first, queue_step; /* in: this shard has queue_first, + queue_step, ... */
-    uint32_t message_max;             /* in: 1..RECEIVE_MESSAGES_MAX */
-    uint64_t bytes_max;               /* in: stop above it; at least one message; 0: 4 MiB */
-    uint64_t invisible_ms;            /* in */
-    const struct bytes *tags;         /* in, borrowed until done: match any; count 0: all */
-    uint32_t tag_count;
-    struct shard_retry retry; /* in */
-    /* in: a push delivery's client, which is renewed for while it lives, renew_ms_max in all; 0:
-     * none
-     */
-    uint64_t client;
-    uint64_t receive; /* in: its number at the gateway, see compute/arrivals.h; 0: none */
-    uint64_t renew_ms_max;
-    uint64_t group_created_ms;            /* in: start of a group without an offset */
-    const struct record_message *messages; /* out: valid until done returns */
-    uint32_t message_count;               /* out */
-    uint64_t epoch;                       /* out: of the owner that answers */
-
-    /* private */
-    struct receive_work *work;
-};
 void shard_receive_submit(struct shard *shard, struct shard_receive *op);
+void shard_ack_submit(struct shard *shard, struct shard_ack *op);
+void shard_invisible_submit(struct shard *shard, struct shard_invisible *op);
+void shard_dead_submit(struct shard *shard, struct shard_dead *op);
+void shard_query_submit(struct shard *shard, struct shard_query *op);
+void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op);
+void shard_pull_submit(struct shard *shard, struct shard_pull *op);
 /* The client went away before done: what the op was given returns to visibility at once (1 s), done
  * still fires. */
 void shard_receive_cancel(struct shard_receive *op);
+void shard_pull_cancel(struct shard_pull *op); /* done still comes, with NOT_FOUND */
 
-/* ---- interest: a parked poll wants to know that there may be something --------------- */
-
-/* `ready` fires once (then the interest is gone, add it again) in the very turn in which a matching
- * message entered the open block, early enough for a receive submitted in it to join that block; or
- * when a delivery's invisible time ran out; or, soon after it was added, because something is there
- * already (so nothing is lost between an empty receive and the add). Never from inside add. One
- * message wakes one interest of a group. A hint, never a promise. shard_close() forgets interests
- * silently. */
-struct shard_interest {
-    struct group_id group;    /* in */
-    struct topic_id topic;    /* in */
-    const struct bytes *tags; /* in, borrowed while added */
-    uint32_t tag_count;
-    void (*ready)(struct shard_interest *interest); /* in */
-    void *context;
-
-    /* private */
-    struct shard *shard;
-    struct shard_interest *prev, *next;
-    struct interest_set *set; /* NULL: not added */
-    bool is_firing;
-};
 void shard_interest_add(struct shard *shard, struct shard_interest *interest);
 void shard_interest_remove(struct shard_interest *interest); /* fine if not added */
 
-/* ---- ack, change of the invisible time ------------------------------------------------------- */
-
-struct shard_ack {
-    /* Status: OK (also when acked before), EXPIRED (its time ran out or it was delivered again),
-     * NOT_FOUND (not delivered yet: at or behind the group's next), ... */
-    struct shard_op head;
-    struct group_id group; /* in, from the receipt */
-    struct topic_id topic;
-    uint32_t queue;
-    uint64_t offset;
-    uint32_t attempt;
-};
-void shard_ack_submit(struct shard *shard, struct shard_ack *op);
-
-struct shard_invisible {
-    struct shard_op head;  /* status: OK, EXPIRED, NOT_FOUND, ... */
-    struct group_id group; /* in, from the receipt */
-    struct topic_id topic;
-    uint32_t queue;
-    uint64_t offset;
-    uint32_t attempt;
-    uint64_t invisible_ms;       /* in: from now; 0: visible at once */
-    uint64_t invisible_until_ms; /* out */
-};
-void shard_invisible_submit(struct shard *shard, struct shard_invisible *op);
-
-/* A client gives a message up: it becomes one of its group's dead letters. */
-struct shard_dead {
-    /* Status: OK, EXPIRED (also if it was acknowledged or moved before), NOT_FOUND, FULL, OVERLOAD,
-     * CORRUPT, ... */
-    struct shard_op head;
-    struct group_id group; /* in, from the receipt */
-    struct topic_id topic;
-    uint32_t queue;
-    uint64_t offset;
-    uint32_t attempt;
-    struct shard_retry retry; /* in */
-
-    /* private */
-    struct shard_load load;
-    uint64_t position;
-};
-void shard_dead_submit(struct shard *shard, struct shard_dead *op);
-
-/* ---- offsets and pulls: reading a queue without a group's deliveries ------------------- */
-
-enum shard_offset_kind {
-    SHARD_OFFSET_MIN,  /* of the oldest message that is left */
-    SHARD_OFFSET_MAX,  /* behind the newest one */
-    SHARD_OFFSET_TIME, /* of the first message stored at or after time_ms, else as MAX */
-    /* Below it everything is done by the group. One that stands nowhere begins, if there is a
-     * time_ms: at the first message stored at or after it. */
-    SHARD_OFFSET_GROUP,
-};
-
-/* Answered when a record of this owner is durable: an owner that was replaced answers nothing. */
-struct shard_query {
-    /* Status: OK, NOT_FOUND (the group has none), OVERLOAD, ... */
-    struct shard_op head;
-    struct topic_id topic; /* in */
-    uint32_t queue;        /* in */
-    uint8_t kind;          /* in: enum shard_offset_kind */
-    uint64_t time_ms;      /* in: of TIME, GROUP; 0: none */
-    struct group_id group; /* in: of GROUP */
-    uint64_t offset;       /* out */
-
-    /* private */
-    struct shard_load load;
-    uint64_t walk_offset, walk_position;
-};
-void shard_query_submit(struct shard *shard, struct shard_query *op);
-
-/* A group goes on at an offset, also back: what it has is not its any more. */
-struct shard_offset_set {
-    /* Status: OK, INVALID (behind the newest message), OVERLOAD, ... */
-    struct shard_op head;
-    struct group_id group; /* in */
-    struct topic_id topic;
-    uint32_t queue;
-    uint64_t offset; /* in; below the oldest message: there */
-};
-void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op);
-
-/* Messages from an offset on, of one queue; nothing changes by it. */
-struct shard_pull {
-    /* Status: OK (>= 1 message), NOT_FOUND (nothing, up to next_offset), INVALID (outside the
-     * queue; next_offset is inside), OVERLOAD, ... */
-    struct shard_op head;
-    struct topic_id topic;    /* in */
-    uint32_t queue;           /* in */
-    uint64_t offset;          /* in */
-    uint32_t message_max;     /* in: 1..RECEIVE_MESSAGES_MAX */
-    const struct bytes *tags; /* in, borrowed until done */
-    uint32_t tag_count;
-    bool
-        is_waiting; /* in: when nothing is there, until something is: shard_pull_cancel() ends it */
-    uint64_t next_offset; /* out: pull from there next; unless it is another failure */
-    const struct record_message *messages; /* out: valid until done returns */
-    uint32_t message_count;
-
-    /* private */
-    struct shard_load load;
-    struct pull_work *work;
-    bool is_cancelled;
-};
-void shard_pull_submit(struct shard *shard, struct shard_pull *op);
-void shard_pull_cancel(struct shard_pull *op); /* done still comes, with NOT_FOUND */
-
-/* ---- renewal -------------------------------------------------------------------------- */
-
-/* What a gateway tells each sixth of `period_ms`, a push delivery's invisible time: which clients
- * it hears of, and which of its receives (by shard_receive.receive) have arrived there: those from
- * `first` on and before `next`, without the lost ones. */
-struct shard_clients {
-    const uint64_t *ids; /* shard_receive.client, without its place */
-    uint32_t count;
-    uint32_t place_count;
-    const uint64_t *places; /* of the addresses that clients can reach now; the owner knows them */
-    uint32_t lost_count;
-    uint64_t period_ms;
-    uint64_t first, next;
-    const uint64_t *lost;
-};
 void shard_clients_seen(struct shard *shard, const struct shard_clients *clients);
 /* The first of them said goodbye. */
 void shard_client_gone(struct shard *shard, const struct shard_clients *clients);

@@ -1,7 +1,6 @@
 /* From acquire to closed. Each step's callback finds the shard, keeps what it learned and begins
  * the next one; a shard that is over or closing begins none. */
 #include "base/assert.h"
-#include "base/list.h"
 #include "compute/shard/shard_private.h"
 #include "compute/shard/standby_private.h"
 
@@ -48,6 +47,17 @@ void shard_life_over(struct shard *shard, enum status reason)
         shard->options.on_deposed(shard, reason, shard->options.context);
 }
 
+void shard_command(struct shard *shard, struct log_command *op, const struct meta_command *command,
+    log_command_cb done)
+{
+    op->command = *command;
+    op->command.owner = shard->options.owner;
+    op->command.shard = shard->options.id;
+    op->command.epoch = shard->epoch;
+    op->done = done;
+    log_command_submit(op);
+}
+
 /* A refusal by meta or storage that names a later epoch, or whatever else it was. */
 static enum status reason_of(enum status status)
 {
@@ -58,16 +68,6 @@ static enum status reason_of(enum status status)
 }
 
 /* ---- the log's callbacks ------------------------------------------------------------- */
-
-static void on_log_durable(struct shard_log *log, uint64_t durable, uint64_t raw_bytes)
-{
-    struct shard *shard = CONTAINER_OF(log, struct shard, log);
-
-    shard_core_durable(&shard->core, raw_bytes);
-    shard_keep_on_durable(shard);
-    shard_answer_durable(shard, durable);
-    shard_turn_later(shard);
-}
 
 static void on_log_full(struct shard_log *log, bool is_full)
 {
@@ -112,7 +112,7 @@ static void serve(struct shard *shard)
     shard_core_keep(&shard->core, env_now_ns(shard->env));
     if (BUG_COMPILED && shard_core_format(&shard->core) == FORMAT_LAST)
         (void)shard_core_barrier(&shard->core); /* in every log a record of the made-up version */
-    shard_keep_opened(shard);
+    shard_roll_opened(shard);
     shard_retention_serve(shard);
     LOG_EVENT(shard->env, LOG_INFO, "shard.serving",
         "shard=%llu epoch=%llu position=%llu acquire_us=%llu fence_us=%llu replay_us=%llu "
@@ -192,7 +192,7 @@ static void on_opened(struct log_command *op)
         .ack_quorum = shard->options.ack_quorum,
         .compress_inline_bytes = shard->core.limits.compress_inline_bytes,
         .ring_bytes_max = shard_life_ring_bytes(shard),
-        .on_durable = on_log_durable,
+        .on_durable = shard_on_durable,
         .on_full = on_log_full,
         .on_trouble = on_log_trouble,
         .on_over = on_log_over,
@@ -224,19 +224,14 @@ static void open_next(struct shard *shard)
     };
 
     sm_move(&shard->sm, SHARD_OPENING);
-    shard_keep_start(shard);
+    shard_retention_start(shard);
     if (shard->has_open_segment) {
         roll.segment = shard->open_row.id;
         roll.length = shard->end - shard->open_row.base;
     }
     take_place(shard, &roll);
-    shard->command.command = (struct meta_command){ .type = META_SEGMENT_ROLL,
-        .owner = shard->options.owner,
-        .shard = shard->options.id,
-        .epoch = shard->epoch,
-        .roll = roll };
-    shard->command.done = on_opened;
-    log_command_submit(&shard->command);
+    shard_command(shard, &shard->command,
+        &(struct meta_command){ .type = META_SEGMENT_ROLL, .roll = roll }, on_opened);
 }
 
 /* ---- replaying ------------------------------------------------------------------------ */
@@ -346,17 +341,7 @@ static void on_acquired(struct log_command *op)
     log_fence_submit(&shard->fence);
 }
 
-static void acquire(struct shard *shard)
-{
-    shard->started_ns = env_now_ns(shard->env);
-    shard->command.command = (struct meta_command){
-        .type = META_SHARD_ACQUIRE, .owner = shard->options.owner, .shard = shard->options.id
-    };
-    shard->command.done = on_acquired;
-    log_command_submit(&shard->command);
-}
-
-struct shard *shard_life_create(const struct shard_options *options)
+struct shard *shard_create(const struct shard_options *options)
 {
     struct shard *shard = (struct shard *)mem_alloc(options->env->mem, sizeof(*shard));
     struct shard_limits limits = shard_core_limits(&options->limits);
@@ -385,7 +370,9 @@ struct shard *shard_life_create(const struct shard_options *options)
         .done = shard_on_loaded,
         .context = shard };
     log_reader_init(&shard->reader);
-    acquire(shard);
+    shard->started_ns = env_now_ns(shard->env);
+    shard_command(
+        shard, &shard->command, &(struct meta_command){ .type = META_SHARD_ACQUIRE }, on_acquired);
     return shard;
 }
 
@@ -401,6 +388,8 @@ static void shard_destroy(struct shard *shard)
     env_timer_stop(env, &shard->close_timer);
     core_interest_forget(&shard->core);
     log_reader_deinit(&shard->reader);
+    if (shard->is_retention_on)
+        log_reader_deinit(&shard->retention_reader);
     if (shard->is_log_on)
         shard_log_deinit(&shard->log);
     shard_core_deinit(&shard->core);
@@ -422,19 +411,14 @@ static void on_released(struct log_command *op)
 
 static void release(struct shard *shard)
 {
-    struct meta_command *command = &shard->command.command;
+    struct meta_command command = { .type = META_SHARD_RELEASE };
 
-    *command = (struct meta_command){ .type = META_SHARD_RELEASE,
-        .owner = shard->options.owner,
-        .shard = shard->options.id,
-        .epoch = shard->epoch };
-    if (shard_sleep_tell(shard, &command->row.shard.sleep)) {
-        command->type = META_SHARD_SLEEP;
-        command->row.table = META_TABLE_SHARD;
+    if (shard_sleep_tell(shard, &command.row.shard.sleep)) {
+        command.type = META_SHARD_SLEEP;
+        command.row.table = META_TABLE_SHARD;
     }
     sm_move(&shard->sm, SHARD_RELEASING);
-    shard->command.done = on_released;
-    log_command_submit(&shard->command);
+    shard_command(shard, &shard->command, &command, on_released);
 }
 
 static void on_sealed(struct log_command *op)
@@ -456,16 +440,7 @@ static void seal_step(struct shard *shard)
         !shard_log_is_settled(&shard->log) || !log_command_is_idle(&shard->command))
         return;
     shard_log_hold(&shard->log, true);
-    shard->command.command = (struct meta_command){ .type = META_SEGMENT_ROLL,
-        .owner = shard->options.owner,
-        .shard = shard->options.id,
-        .epoch = shard->epoch,
-        .roll = { .segment = shard->log.segment.id,
-            .epoch = shard->epoch,
-            .length = shard->log.tail.lac_count,
-            .open_next = false } };
-    shard->command.done = on_sealed;
-    log_command_submit(&shard->command);
+    shard_roll_submit(shard, false, on_sealed);
 }
 
 static void on_close_timer(struct env_timer *timer)
@@ -480,10 +455,17 @@ static void on_close_timer(struct env_timer *timer)
     shard_life_over(shard, STATUS_CANCELLED);
 }
 
+/* No roll and no trim begins any more; false: one is still in flight. */
+static bool stop_upkeep(struct shard *shard)
+{
+    env_timer_stop(shard->env, &shard->trouble);
+    return shard_retention_stop(shard) && !shard->is_probing;
+}
+
 /* Everything ends; what is in flight comes back first. */
 static bool stop_all(struct shard *shard)
 {
-    bool is_idle = shard_keep_stop(shard);
+    bool is_idle = stop_upkeep(shard);
 
     log_command_cancel(&shard->command);
     log_reader_cancel(&shard->reader);
@@ -518,7 +500,7 @@ bool shard_life_close_step(struct shard *shard)
         return false; /* its answer first; close_timer bounds it */
     if (shard->sm.now == SHARD_SERVING && shard->is_release) {
         sm_move(&shard->sm, SHARD_SEALING);
-        (void)shard_keep_stop(shard);
+        (void)stop_upkeep(shard);
     }
     if (shard->sm.now == SHARD_SEALING)
         seal_step(shard);
@@ -526,14 +508,13 @@ bool shard_life_close_step(struct shard *shard)
         return false;
     if (shard->sm.now != SHARD_OVER)
         shard_life_over(shard, STATUS_CANCELLED);
-    if (!stop_all(shard) || shard->finished != NULL || shard->is_turning)
+    if (!stop_all(shard) || shard->waiters[WAITER_FINISHED] != NULL || shard->is_turning)
         return false;
     shard_destroy(shard);
     return true;
 }
 
-void shard_life_close(
-    struct shard *shard, bool release, void (*closed)(void *context), void *context)
+void shard_close(struct shard *shard, bool release, void (*closed)(void *context), void *context)
 {
     ASSERT(!shard->is_closing);
     shard->is_closing = true;

@@ -60,8 +60,7 @@ void shard_loss_fenced(struct shard *shard)
     fence_report(&shard->fence, &shard->report);
 }
 
-/* ---- blocks in the middle ----------------------------------------------------------------------
- */
+/* ---- blocks in the middle -------------------------------------------------------------------- */
 
 /* Log positions [first, end) of one segment. */
 static void add_blocks(

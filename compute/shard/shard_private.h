@@ -1,5 +1,5 @@
 /* One shard inside: shard.c (operations, turns, answers), shard_life.c (from acquire to closed),
- * shard_keep.c (rolls, checkpoints), shard_retention.c (trims).
+ * shard_roll.c (from segment to segment), shard_retention.c (checkpoints and trims).
  *
  *   ACQUIRING -> FENCING -> REPLAYING -> OPENING -> SERVING <-> ROLLING
  *        (meta)   (storage)   (storage)   (meta)        |
@@ -17,6 +17,7 @@
 #include "compute/shard/log/log_fence.h"
 #include "compute/shard/log/log_replay.h"
 #include "compute/shard/log/shard_log.h"
+#include "compute/shard/shard.h"
 
 enum shard_state_name {
     SHARD_ACQUIRING,
@@ -30,16 +31,15 @@ enum shard_state_name {
     SHARD_OVER,
 };
 
-enum shard_waiter_kind {
-    WAITER_PLAIN, /* its status is all that is left to tell */
-    WAITER_RECEIVE,
-    WAITER_READ,
-};
+#define RETENTION_PARTS 8u /* of a retention: so often it looks, and so long a segment is open */
+
+/* What an operation waits for: see shard.c. */
 enum shard_waiter_state {
+    WAITER_APPENDED,
+    WAITER_FINISHED,
+    WAITER_LOADING,
+    WAITER_PARKED,
     WAITER_NOWHERE,
-    WAITER_LOADING,  /* a receive: its block is on the way */
-    WAITER_APPENDED, /* for durability */
-    WAITER_FINISHED, /* for its turn to be told */
 };
 
 struct shard {
@@ -55,14 +55,9 @@ struct shard {
     struct log_replay replay;
 
     /* operations */
-    struct shard_waiter *appended; /* by position */
-    struct shard_waiter *finished;
-    struct receive_work *loading; /* wait for a block */
-    struct receive_work *again;   /* called again in the next turn */
-    struct shard_load *loads;     /* others that wait for a block */
-    struct pull_work *pulls;      /* wait for messages */
-    uint32_t pull_count;
-    struct log_reader reader;  /* for `loading`, else for `loads`, else for `wanted` */
+    struct shard_waiter *waiters[WAITER_NOWHERE]; /* by state, oldest first */
+    uint32_t pull_count;                          /* that are parked */
+    struct log_reader reader;                     /* for who is LOADING, else for `wanted` */
     uint32_t unreadable_count; /* loads in a row that failed */
     bool has_wanted;           /* a block that a receive passed over */
     uint64_t wanted;
@@ -72,17 +67,12 @@ struct shard {
     struct env_timer expiry;
     uint64_t expiry_at_ms;
 
-    /* keeping: shard_keep.c */
-    uint64_t checkpoint_end; /* position of END of the newest one written; with has_end */
+    /* shard_retention.c */
+    bool is_retention_on;    /* retention_reader and trim are usable */
+    uint64_t checkpoint_end; /* position of END of the newest one written */
     uint64_t checkpoint_begin;
     bool has_checkpoint_end; /* waits to be durable */
     bool wants_checkpoint;   /* retention needs one */
-    uint64_t segment_ns;     /* when the open one was opened */
-    uint64_t segment_lives;  /* of its replicas then */
-    uint64_t tidied_ns;      /* when it was rolled for its nodes' sake last, and how often */
-    uint32_t tidied_count;
-    uint64_t segment_ms;    /* and the log's time */
-    bool is_aged;           /* and it is time for the next */
     uint64_t announced_by;  /* position of a block whose header names it */
     uint64_t trim_limit;    /* a later owner starts here or later: a durable block says so */
     uint64_t meta_trim;     /* what meta was told */
@@ -92,7 +82,15 @@ struct shard {
     bool is_crowded;        /* so many segments that it begins none by itself */
     struct log_command trim;
     struct log_reader retention_reader;
-    struct env_timer keep;
+    struct env_timer look;
+
+    /* shard_roll.c */
+    uint64_t segment_ns;    /* when the open one was opened */
+    uint64_t segment_ms;    /* the log's time then */
+    uint64_t segment_lives; /* of its replicas then */
+    bool is_aged;           /* it is time for the next */
+    uint64_t tidied_ns;     /* when it was rolled for its nodes' sake last, and how often */
+    uint32_t tidied_count;
     struct meta_client_call probe; /* is meta there? before a voluntary roll */
     bool is_probing;
     uint64_t probe_at_ns;     /* not before */
@@ -103,7 +101,6 @@ struct shard {
     uint64_t left_ns;                   /* when it rolled away from a replica last; 0: never */
     uint32_t vain_count;                /* rolls in a row that could only give the same set */
     uint32_t refused_count;             /* rolls in a row that meta refused */
-    bool is_keep_on;                    /* retention_reader and trim are usable */
 
     /* shard_sleep.c */
     bool is_used;     /* by a client, since that was looked at */
@@ -131,45 +128,16 @@ void shard_turn_later(struct shard *shard);
 uint64_t shard_time_ms(struct shard *shard);
 /* Everything that waits ends: UNCERTAIN where a record was written, NOT_OWNER otherwise. */
 void shard_fail_waiting(struct shard *shard);
-void shard_answer_durable(struct shard *shard, uint64_t durable);
+/* All blocks before `durable` are: who waits for them is answered. */
+void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_bytes);
 void shard_on_loaded(struct log_reader *reader);
-/* Records can be written. */
-bool shard_can_decide(const struct shard *shard);
-
-/* Time for a decision, or NOT_OWNER. */
-MUST_USE enum status shard_decide_begin(struct shard *shard);
-/* The same for what no request asks for: that keeps no shard awake. */
-MUST_USE enum status shard_decide_unasked(struct shard *shard);
-/* OK: it waits for durability; else it ends with this. */
-void shard_decided(struct shard *shard, struct shard_waiter *waiter, enum status status);
-/* Of a receipt: one that is refused may be known to a later owner alone, and clients drop what is
- * refused. So a refusal is told when this one has shown that it still owns the shard. */
-void shard_decided_receipt(struct shard *shard, struct shard_waiter *waiter, enum status status);
-void shard_waiter_init(struct shard_waiter *waiter, enum shard_waiter_kind kind);
-void shard_load_next(struct shard *shard);
-
-/* shard_read.c; the first ones are shard.h's */
-void shard_read_query(struct shard *shard, struct shard_query *op);
-void shard_read_set(struct shard *shard, struct shard_offset_set *op);
-void shard_read_pull(struct shard *shard, struct shard_pull *op);
-void shard_read_pull_cancel(struct shard_pull *op);
-void shard_read_dead(struct shard *shard, struct shard_dead *op);
-void shard_read_each_known(struct shard *shard,
-    void (*visit)(struct topic_id topic, struct group_id group, void *context), void *context);
-void shard_read_forget(struct shard *shard, struct topic_id topic, struct group_id group);
-void shard_read_clients(struct shard *shard, const struct shard_clients *clients);
-void shard_read_client_gone(struct shard *shard, const struct shard_clients *clients);
-void shard_read_turn(struct shard *shard);
-/* Blocks [position, position + count) were loaded, or could not be. */
-void shard_read_loaded(struct shard *shard, uint64_t position, uint64_t count);
-void shard_read_fail(struct shard *shard);
 
 /* shard_life.c */
 /* What a slow replica may lack: in memory beside the recent blocks, and half as much at most. */
 uint64_t shard_life_ring_bytes(const struct shard *shard);
-struct shard *shard_life_create(const struct shard_options *options);
-void shard_life_close(
-    struct shard *shard, bool release, void (*closed)(void *context), void *context);
+/* Submits it to meta in this owner's name. */
+void shard_command(struct shard *shard, struct log_command *op, const struct meta_command *command,
+    log_command_cb done);
 void shard_life_over(struct shard *shard, enum status reason);
 /* Goes on with closing, from a turn; true: the shard is gone. */
 bool shard_life_close_step(struct shard *shard);
@@ -186,21 +154,24 @@ void shard_loss_unreadable(struct shard *shard, uint64_t position, enum status s
 /* It goes on without blocks that were given up. */
 void shard_loss_given_up(struct shard *shard);
 
-/* shard_keep.c */
-/* From the replay on. */
-void shard_keep_start(struct shard *shard);
+/* shard_roll.c */
 /* There is a new open segment. */
-void shard_keep_opened(struct shard *shard);
-/* In a turn, before the open block is closed. */
-void shard_keep_before_close(struct shard *shard);
-void shard_keep_on_durable(struct shard *shard);
+void shard_roll_opened(struct shard *shard);
 /* After a turn: is it time to roll? */
-void shard_keep_step(struct shard *shard);
-/* Stops; false: something is still in flight. */
-bool shard_keep_stop(struct shard *shard);
+void shard_roll_turn(struct shard *shard);
+/* Regularly: is the segment old, is a replica's node away? */
+void shard_roll_look(struct shard *shard);
+/* Seals the open segment behind what is durable. */
+void shard_roll_submit(struct shard *shard, bool open_next, log_command_cb done);
 
 /* shard_retention.c */
+/* In a turn, before the open block is closed: the next record of a checkpoint, if one is due. */
+void shard_checkpoint_write(struct shard *shard);
+void shard_checkpoint_on_durable(struct shard *shard);
+/* From the replay on. */
 void shard_retention_start(struct shard *shard);
+/* How often it looks. */
+uint64_t shard_retention_period_ms(const struct shard *shard);
 /* It can write records: what meta was told before is one. */
 void shard_retention_serve(struct shard *shard);
 /* Has something expired? */
@@ -209,6 +180,7 @@ void shard_retention_look(struct shard *shard);
 void shard_retention_turn(struct shard *shard);
 /* The number of segments has changed. */
 void shard_retention_count(struct shard *shard);
+/* False: something is still in flight. */
 bool shard_retention_stop(struct shard *shard);
 /* Nothing that has expired is left to do. *oldest_ms as in meta_shard_sleep, in any case. */
 bool shard_retention_is_done(struct shard *shard, uint64_t *oldest_ms);

@@ -1,4 +1,6 @@
-/* What is older than the instance's retention goes, by whole segments: a TRIM record says it in the
+/* What keeps a log short: checkpoints, by bytes of log or when a trim needs one, and trims.
+ *
+ * What is older than the instance's retention goes, by whole segments: a TRIM record says it in the
  * log, a command to meta, and storage nodes hear it from there.
  *
  * A trim never passes the checkpoint that a later owner starts from, which is the one that the
@@ -9,9 +11,10 @@
  *
  * When its last message has gone a shard writes nothing more: what else is in its log stays, as
  * long as it is in few segments and blocks. Messages of deleted topics are more. */
-#include "base/assert.h"
 #include "compute/shard/shard_private.h"
 
+#define LOOK_MS_MIN 1000u /* how often retention looks: an eighth of it, within these */
+#define LOOK_MS_MAX 60000u
 /* That hold no message; more are worth a checkpoint. */
 #define SPARE_SEGMENTS 8u
 #define SPARE_BLOCKS   16u
@@ -20,6 +23,58 @@
 /* Sends are refused and segments grow above this many, so that there is always space for changes of
  * the owner until retention has trimmed some. */
 #define SEGMENTS_WANTED_MAX (META_ANSWER_ROWS_MAX - 513u)
+
+/* ---- checkpoints --------------------------------------------------------------------- */
+
+void shard_checkpoint_write(struct shard *shard)
+{
+    struct shard_core *core = &shard->core;
+
+    if ((!shard_core_wants_checkpoint(core) && !shard->wants_checkpoint) ||
+        shard->has_checkpoint_end)
+        return;
+    if (!core->checkpoint.is_open && core->open == NULL && !shard->wants_checkpoint)
+        return; /* never begun on an idle shard by itself */
+    bool is_whole = shard_core_checkpoint_step(core);
+    if (BUG(shard->env, checkpoint_named_early))
+        shard->log.checkpoint = 1 + core->checkpoint_begin;
+    if (!is_whole)
+        return;
+    shard->has_checkpoint_end = true;
+    shard->wants_checkpoint = false; /* if it began too early, retention wants another one */
+    shard->checkpoint_begin = core->checkpoint_begin;
+    shard->checkpoint_end = shard_core_position(core);
+}
+
+void shard_checkpoint_on_durable(struct shard *shard)
+{
+    struct shard_log *log = &shard->log;
+
+    if (shard->has_checkpoint_end && log->durable > shard->checkpoint_end) {
+        shard->has_checkpoint_end = false;
+        log->checkpoint = 1 + shard->checkpoint_begin;
+        shard->announced_by = log->next_position;
+        shard->is_retention_due = true;
+        LOG_EVENT(shard->env, LOG_INFO, "checkpoint.durable", "shard=%llu begin=%llu end=%llu",
+            (unsigned long long)shard->options.id.value,
+            (unsigned long long)shard->checkpoint_begin, (unsigned long long)shard->checkpoint_end);
+    }
+    if (log->checkpoint != 0 && log->durable > shard->announced_by)
+        shard->trim_limit = log->checkpoint - 1; /* a later owner starts there, not before */
+}
+
+/* The next block names the newest checkpoint. If nobody sends, one has to be written for it: when
+ * the disks are full it is too late, and then no trim may pass the checkpoint before. */
+static void name_checkpoint(struct shard *shard)
+{
+    const struct shard_log *log = &shard->log;
+
+    if (shard->sm.now != SHARD_SERVING || shard->is_closing || shard->core.open != NULL ||
+        log->checkpoint == 0 || log->next_position != shard->announced_by)
+        return;
+    (void)shard_core_barrier(&shard->core);
+    shard_turn_later(shard);
+}
 
 /* ---- trims told to meta -------------------------------------------------------------- */
 
@@ -43,20 +98,13 @@ static void tell_meta(struct shard *shard, uint64_t position)
 {
     if (position <= shard->meta_trim || !log_command_is_idle(&shard->trim))
         return;
-    shard->trim.command = (struct meta_command){ .type = META_SHARD_TRIM,
-        .owner = shard->options.owner,
-        .shard = shard->options.id,
-        .epoch = shard->epoch,
-        .position = position };
-    shard->trim.done = on_trimmed;
-    log_command_submit(&shard->trim);
+    shard_command(shard, &shard->trim,
+        &(struct meta_command){ .type = META_SHARD_TRIM, .position = position }, on_trimmed);
 }
 
 void shard_retention_turn(struct shard *shard)
 {
-    bool is_serving = shard->sm.now == SHARD_SERVING || shard->sm.now == SHARD_ROLLING;
-
-    if (!is_serving || shard->is_closing)
+    if (!shard_is_serving(shard))
         return;
     if (shard->is_retention_due) {
         shard->is_retention_due = false;
@@ -310,8 +358,38 @@ void shard_retention_count(struct shard *shard)
     shard->core.is_full = shard->log.is_full || is_crowded;
 }
 
+uint64_t shard_retention_period_ms(const struct shard *shard)
+{
+    uint64_t retention_ms = shard->options.retention_ms;
+
+    return retention_ms == 0
+               ? LOOK_MS_MAX
+               : u64_min(LOOK_MS_MAX, u64_max(LOOK_MS_MIN, retention_ms / RETENTION_PARTS));
+}
+
+static void on_look_timer(struct env_timer *timer);
+
+static void look_later(struct shard *shard)
+{
+    /* While it opens, perhaps a trim is what it waits for. */
+    env_timer_after_ms(shard->env, &shard->look,
+        shard->sm.now == SHARD_OPENING ? LOOK_MS_MIN : shard_retention_period_ms(shard),
+        on_look_timer);
+}
+
+static void on_look_timer(struct env_timer *timer)
+{
+    struct shard *shard = CONTAINER_OF(timer, struct shard, look);
+
+    look_later(shard);
+    name_checkpoint(shard);
+    shard_roll_look(shard);
+    shard_retention_look(shard);
+}
+
 void shard_retention_start(struct shard *shard)
 {
+    shard->is_retention_on = true;
     shard->trim.env = shard->env;
     shard->trim.meta = shard->options.meta;
     log_command_init(&shard->trim);
@@ -326,6 +404,7 @@ void shard_retention_start(struct shard *shard)
     log_reader_init(&shard->retention_reader);
     if (shard->replay.checkpoint != 0)
         shard->trim_limit = shard->replay.checkpoint - 1;
+    look_later(shard);
 }
 
 void shard_retention_serve(struct shard *shard)
@@ -338,6 +417,9 @@ void shard_retention_serve(struct shard *shard)
 
 bool shard_retention_stop(struct shard *shard)
 {
+    if (!shard->is_retention_on)
+        return true;
+    env_timer_stop(shard->env, &shard->look);
     log_command_cancel(&shard->trim);
     log_reader_cancel(&shard->retention_reader);
     return log_command_is_idle(&shard->trim) && log_reader_is_idle(&shard->retention_reader);

@@ -93,8 +93,11 @@ static uint8_t message_flags(const struct record_message *message)
     return (uint8_t)flags;
 }
 
-static void message_write(struct writer *out, const struct record_message *message)
+static void message_write(struct writer *to, const struct record_message *message)
 {
+    /* A copy stays in registers: any byte that is written could be one of *to. */
+    struct writer copy = *to, *out = &copy;
+
     ASSERT(message->key_count <= RECORD_KEYS_MAX);
     ASSERT(message->property_count <= RECORD_PROPERTIES_MAX);
     writer_varint(out, message->topic.value);
@@ -126,6 +129,7 @@ static void message_write(struct writer *out, const struct record_message *messa
     if (message->has_origin_topic)
         writer_blob(out, message->origin_topic);
     writer_blob(out, message->body);
+    *to = copy;
 }
 
 /* `count` slices; into an array of the arena, or only checked when there is none. */

@@ -40,7 +40,7 @@ void checkpoint_object_encode(
 }
 
 /* `need` bytes behind the first `used` ones, which stay. */
-static struct writer space_for(const struct shard_state *state, size_t used, size_t need,
+static struct writer writer_behind(const struct shard_state *state, size_t used, size_t need,
     size_t spare, uint8_t **buffer, size_t *buffer_bytes)
 {
     if (used + need > *buffer_bytes) {
@@ -65,7 +65,7 @@ void checkpoint_begin(struct checkpoint_writer *writer, const struct shard_state
         .trim = state->trim,
         .message_count = state->message_count,
         .delivery_count = state->delivery_count };
-    struct writer both = space_for(state, 0,
+    struct writer both = writer_behind(state, 0,
         sent_ids_bytes(&state->ids) + meter_bytes(&state->meter), 0, buffer, buffer_bytes);
     if (state->ids.count > 0)
         sent_ids_encode(&both, &state->ids);
@@ -144,7 +144,7 @@ void checkpoint_next(struct checkpoint_writer *writer, const struct shard_state 
         if (used > 0 && used + need > writer->part_bytes)
             break;
         struct writer part =
-            space_for(state, used, need, writer->part_bytes / 4, buffer, buffer_bytes);
+            writer_behind(state, used, need, writer->part_bytes / 4, buffer, buffer_bytes);
         checkpoint_object_encode(&part, queue, consumption);
         ASSERT(!part.failed);
         used += part.used_bytes;

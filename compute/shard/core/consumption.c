@@ -102,7 +102,7 @@ uint64_t consumption_wake_at_ms(const struct consumption *consumption)
 }
 
 /* Holes out, the rest down; grows only if more than half is in use. */
-static void make_space(struct consumption *consumption)
+static void reserve_one(struct consumption *consumption)
 {
     if (consumption->first + consumption->count < consumption->capacity)
         return;
@@ -130,7 +130,7 @@ enum status consumption_add(
 {
     if (consumption->unacked_count >= CONSUMPTION_UNACKED_MAX)
         return STATUS_CORRUPT; /* no owner writes that */
-    make_space(consumption);
+    reserve_one(consumption);
     struct unacked_slot *slot = consumption->slots + consumption->first + consumption->count;
     if (consumption->count > 0 && slot[-1].offset >= offset)
         return STATUS_CORRUPT;

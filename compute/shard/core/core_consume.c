@@ -141,7 +141,7 @@ enum status core_dead(struct shard_core *core, struct shard_dead *op)
     struct message_cursor cursor = core_find_from(queue, op->offset);
     enum status status = core_find(core, queue, op->offset, &cursor);
 
-    op->position = cursor.position;
+    op->head.wait.load_position = cursor.position;
     if (status == STATUS_AGAIN)
         return shard_core_unreadable(core, cursor.position);
     if (status != STATUS_OK || core_find_offset(&cursor) != op->offset)
@@ -202,9 +202,9 @@ static void note_miss(struct shard_core *core, struct receive_work *work,
         group->cold_offset = offset;
         group->cold_position = position;
     }
-    if (work->load_position != RECEIVE_NO_POSITION)
+    if (work->op->head.wait.load_position != SHARD_NO_POSITION)
         return;
-    work->load_position = position;
+    work->op->head.wait.load_position = position;
     note_walk(work, queue, offset, position);
 }
 
@@ -225,7 +225,7 @@ static enum status start_by_time(struct shard_core *core, struct receive_work *w
         return status;
     }
     note_miss(core, work, queue, NULL, walk.offset, walk.position);
-    return work->load_position == RECEIVE_NO_POSITION ? work->failure : status;
+    return work->op->head.wait.load_position == SHARD_NO_POSITION ? work->failure : status;
 }
 
 /* With the group's first receive a record says where it begins in the queue. */
@@ -324,7 +324,7 @@ static void plan_done(struct receive_plan *plan, const struct unacked *unacked)
         (struct record_entry){ unacked->offset, unacked->attempt };
 }
 
-static bool has_space(const struct receive_work *work)
+static bool may_take_more(const struct receive_work *work)
 {
     return work->taken_count < work->op->message_max && !work->is_throttled;
 }
@@ -433,7 +433,7 @@ static enum status take_due(struct shard_core *core, struct receive_work *work,
     enum status failure = STATUS_OK;
 
     plan_init(&plan, work, queue, group);
-    for (uint32_t i = 0; i < count && has_space(work) && look != LOOK_STOP; i++) {
+    for (uint32_t i = 0; i < count && may_take_more(work) && look != LOOK_STOP; i++) {
         struct message_cursor cursor = core_find_from(queue, due[i]->offset);
         if (has_walk(work, queue) && work->walk.offset == due[i]->offset)
             cursor.position = u64_max(cursor.position, work->walk.position);
@@ -492,7 +492,7 @@ static enum status take_fresh(struct shard_core *core, struct receive_work *work
 
     plan_init(&plan, work, queue, group);
     plan.delivery.consume.visible_at_ms = visible_at_ms(core, work->op, 1);
-    while (plan.delivery.consume.next < queue->next_offset && has_space(work) &&
+    while (plan.delivery.consume.next < queue->next_offset && may_take_more(work) &&
            work->scan_left > 0 &&
            group->unacked_count + plan.delivery.consume.count < shard_core_unacked_max(core)) {
         enum look look;
@@ -570,7 +570,7 @@ static void take_from(struct shard_core *core, struct receive_work *work, struct
 {
     struct consumption *group = queue == NULL ? NULL : group_in(core, work, queue);
 
-    if (group == NULL || !has_space(work))
+    if (group == NULL || !may_take_more(work))
         return; /* it could not start, or was deleted while a block was loaded */
     enum status status = kind == CONSUMPTION_DUE ? take_due(core, work, queue, group)
                                                  : take_fresh(core, work, queue, group);
@@ -581,9 +581,9 @@ static void take_from(struct shard_core *core, struct receive_work *work, struct
 static void take_from_each(
     struct shard_core *core, struct receive_work *work, uint32_t count, enum consumption_kind kind)
 {
-    uint32_t first = has_space(work) ? first_queue(core, work, count, kind) : 0;
+    uint32_t first = may_take_more(work) ? first_queue(core, work, count, kind) : 0;
 
-    for (uint32_t i = 0; i < count && has_space(work); i++)
+    for (uint32_t i = 0; i < count && may_take_more(work); i++)
         take_from(core, work, queue_at(core, work->op->topic, (first + i) % count), kind);
 }
 
@@ -618,14 +618,14 @@ static void choose_cold(struct shard_core *core, struct receive_work *work, uint
     }
 }
 
-/* True: its block has to be loaded, before the others take all there is space for. */
+/* True: its block has to be loaded, before the others fill the answer. */
 static bool take_cold(struct shard_core *core, struct receive_work *work)
 {
     struct shard_queue *queue = shard_state_queue(&core->state, work->op->topic, work->walk_queue);
 
     take_from(core, work, queue, CONSUMPTION_DUE);
     take_from(core, work, queue, CONSUMPTION_FRESH);
-    return work->taken_count == 0 && work->load_position != RECEIVE_NO_POSITION;
+    return work->taken_count == 0 && work->op->head.wait.load_position != SHARD_NO_POSITION;
 }
 
 enum status core_receive(struct shard_core *core, struct receive_work *work)
@@ -637,7 +637,7 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
         core->is_refusing = true;
         return STATUS_OVERLOAD;
     }
-    work->load_position = RECEIVE_NO_POSITION;
+    work->op->head.wait.load_position = SHARD_NO_POSITION;
     work->failure = STATUS_OK;
     work->scan_left = SHARD_SCAN_MAX;
     work->expired_ms = shard_core_expired_ms(core);
@@ -660,7 +660,7 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
         return STATUS_OK;
     if (work->is_throttled)
         return STATUS_THROTTLED;
-    bool is_again = work->load_position != RECEIVE_NO_POSITION || work->scan_left == 0;
+    bool is_again = work->op->head.wait.load_position != SHARD_NO_POSITION || work->scan_left == 0;
     if (is_again || (work->has_more && work->failure == STATUS_OK))
         return STATUS_AGAIN;
     return work->failure != STATUS_OK ? work->failure : STATUS_NOT_FOUND;

@@ -17,7 +17,6 @@
 
 #include "compute/shard/core/shard_core.h"
 
-#define RECEIVE_NO_POSITION UINT64_MAX
 #define CORE_DEAD_LATER_MS  10000u /* while there is no space for messages */
 
 struct receive_taken {
@@ -35,8 +34,6 @@ struct receive_work {
     bool is_cancelled;
     bool is_started;
     bool is_cold;           /* begins with `walk_queue`, which an earlier receive passed over */
-    uint64_t load_position; /* out of AGAIN; RECEIVE_NO_POSITION: just call again. Out of OK: what
-                             * was passed over, worth loading for the next receive */
     enum status failure;    /* of a queue that was passed over */
     /* How far a walk came that stopped for a load: the blocks behind it may be gone by the next
      * call. */
@@ -60,15 +57,14 @@ struct receive_work {
     /* the answer */
     struct arena arena;
     struct record_message messages[RECEIVE_MESSAGES_MAX];
-
-    struct receive_work *prev, *next; /* of the shard: waits for a load */
 };
 
 void core_receive_init(struct receive_work *work, struct shard_receive *op, struct mem *mem);
 void core_receive_deinit(struct receive_work *work);
 /* OK: taken, op->wait.position is set; answer when it is durable. NOT_FOUND, OVERLOAD, THROTTLED:
- * the answer. AGAIN: nothing taken yet, see load_position. CORRUPT, UNAVAILABLE: what is there
- * cannot be read, and nothing else is there. */
+ * the answer. AGAIN: nothing taken yet; load wait.load_position, if there is one, and call again.
+ * With OK that is what was passed over, worth loading for the next receive. CORRUPT, UNAVAILABLE:
+ * what is there cannot be read, and nothing else is there. */
 MUST_USE enum status core_receive(struct shard_core *core, struct receive_work *work);
 /* The block at `position` cannot be loaded. Call those that wait for it again. */
 void core_receive_unreadable(struct shard_core *core, uint64_t position, enum status status);
@@ -82,6 +78,6 @@ void core_receive_give_back(struct shard_core *core, struct receive_work *work);
 MUST_USE enum status core_ack(struct shard_core *core, struct shard_ack *op);
 /* As core_ack(); EXPIRED also if it was acknowledged. */
 MUST_USE enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *op);
-/* A client gave a message up. AGAIN: op->position has to be loaded first. Else as the one before,
- * and FULL, CORRUPT, UNAVAILABLE. */
+/* A client gave a message up. AGAIN: op->head.wait.load_position has to be loaded first. Else as
+ * the one before, and FULL, CORRUPT, UNAVAILABLE. */
 MUST_USE enum status core_dead(struct shard_core *core, struct shard_dead *op);

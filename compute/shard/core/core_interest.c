@@ -84,7 +84,7 @@ static void fire(struct shard_core *core, struct shard_interest *interest)
 }
 
 /* Fresh messages that may be delivered. */
-static bool has_space(const struct shard_core *core, const struct shard_queue *queue,
+static bool has_fresh(const struct shard_core *core, const struct shard_queue *queue,
     const struct consumption *consumption)
 {
     return consumption->next < queue->next_offset &&
@@ -111,7 +111,7 @@ static bool is_available(
         const struct unacked *due = consumption_first_due(consumption);
         if (due != NULL && due->by_time.key <= core->now_ms)
             return true;
-        if (has_space(core, queue, consumption))
+        if (has_fresh(core, queue, consumption))
             return true;
     }
     return false;
@@ -212,7 +212,7 @@ void core_interest_on_ack(
     const struct shard_queue *found = shard_state_queue(&core->state, topic, queue);
     const struct consumption *consumption =
         shard_state_consumption(&core->state, group, topic, queue);
-    if (consumption != NULL && has_space(core, found, consumption))
+    if (consumption != NULL && has_fresh(core, found, consumption))
         fire(core, set->parked);
 }
 

@@ -15,11 +15,10 @@ struct pull_work {
     uint32_t taken_count;
     struct arena arena;
     struct record_message messages[RECEIVE_MESSAGES_MAX];
-    struct pull_work *prev, *next; /* of the shard: waits for messages */
 };
 
-/* All: AGAIN: op->load.position has to be loaded first, then the same call again (the walk goes on
- * where it stopped); OVERLOAD: nothing happened. */
+/* All: AGAIN: wait.load_position has to be loaded first, if there is one; then the same call again
+ * (the walk goes on where it stopped). OVERLOAD: nothing happened. */
 
 /* OK: op->offset and wait.position are set. NOT_FOUND: the group has no offset; it waits too. */
 MUST_USE enum status core_read_query(struct shard_core *core, struct shard_query *op);

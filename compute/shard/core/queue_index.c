@@ -28,7 +28,7 @@ static void thin(struct queue_index *index)
         index->shift++;
 }
 
-static void make_space(struct queue_index *index, struct mem *mem)
+static void reserve_one(struct queue_index *index, struct mem *mem)
 {
     if (index->count == QUEUE_INDEX_ENTRIES_MAX)
         thin(index);
@@ -56,7 +56,7 @@ void queue_index_add(struct queue_index *index, struct mem *mem,
     }
     if (!queue_index_wants(index, entry, raw_bytes))
         return;
-    make_space(index, mem);
+    reserve_one(index, mem);
     live(index)[index->count++] = *entry;
     index->last_raw_bytes = raw_bytes;
 }

@@ -10,7 +10,7 @@
 
 #include "compute/shard/core/block_cache.h"
 #include "compute/shard/core/checkpoint.h"
-#include "compute/shard/shard.h"
+#include "compute/shard/core/operation.h"
 
 #define SHARD_PENDING_BYTES_DEFAULT    (32u << 20)
 #define SHARD_CACHE_BYTES_DEFAULT      (32u << 20)

@@ -240,9 +240,9 @@ uint64_t shard_state_hash(const struct shard_state *state)
         state->delivery_count, state->queue_count, state->checkpoint_raw_bytes,
         state->checkpoint_bytes, state->checkpoint_ids_bytes };
     uint64_t hash = checksum_xxh3(bytes_make(head, sizeof(head)));
-    size_t space = sent_ids_bytes(&state->ids) + meter_bytes(&state->meter);
-    uint8_t *buffer = (uint8_t *)mem_alloc(state->mem, space);
-    struct writer ids = writer_make(buffer, space);
+    size_t buffer_bytes = sent_ids_bytes(&state->ids) + meter_bytes(&state->meter);
+    uint8_t *buffer = (uint8_t *)mem_alloc(state->mem, buffer_bytes);
+    struct writer ids = writer_make(buffer, buffer_bytes);
 
     sent_ids_encode(&ids, &state->ids);
     if (state->meter.block != 0)
@@ -257,11 +257,11 @@ uint64_t shard_state_hash(const struct shard_state *state)
             const struct consumption *consumption = group == 0 ? NULL : queue->groups[group - 1];
             size_t need = checkpoint_object_bytes(queue, consumption);
 
-            if (need > space) {
-                space = 2 * need;
-                buffer = (uint8_t *)mem_realloc(state->mem, buffer, space);
+            if (need > buffer_bytes) {
+                buffer_bytes = 2 * need;
+                buffer = (uint8_t *)mem_realloc(state->mem, buffer, buffer_bytes);
             }
-            struct writer out = writer_make(buffer, space);
+            struct writer out = writer_make(buffer, buffer_bytes);
             checkpoint_object_encode(&out, queue, consumption);
             ASSERT(!out.failed);
             hash = checksum_xxh3_seeded(writer_slice(&out), hash);

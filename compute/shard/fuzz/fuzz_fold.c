@@ -37,9 +37,10 @@ static void go_on(struct shard_state *state, struct mem *mem, uint64_t position)
     shard_state_init(&loaded, mem, true);
     checkpoint_begin(&writer, state, 77, 64, &part, &part_bytes, &record);
     for (;;) {
-        size_t space = RECORD_SMALL_BYTES_MAX + record.content.size_bytes + record.ids.size_bytes;
-        uint8_t *buffer = (uint8_t *)mem_alloc(mem, space);
-        struct writer out = writer_make(buffer, space);
+        size_t buffer_bytes =
+            RECORD_SMALL_BYTES_MAX + record.content.size_bytes + record.ids.size_bytes;
+        uint8_t *buffer = (uint8_t *)mem_alloc(mem, buffer_bytes);
+        struct writer out = writer_make(buffer, buffer_bytes);
 
         record_encode(&out, &(struct record){ .type = RECORD_CHECKPOINT, .checkpoint = record });
         ASSERT(!out.failed);

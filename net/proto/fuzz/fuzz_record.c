@@ -13,9 +13,9 @@ static void try_message(struct bytes body, struct arena *arena)
 
     if (record_message_decode(body, arena, &message) != STATUS_OK)
         return;
-    size_t space = record_message_bytes(&message);
-    uint8_t *bytes = (uint8_t *)malloc(space);
-    struct writer out = writer_make(bytes, space);
+    size_t buffer_bytes = record_message_bytes(&message);
+    uint8_t *bytes = (uint8_t *)malloc(buffer_bytes);
+    struct writer out = writer_make(bytes, buffer_bytes);
     struct record_frame frame;
     record_message_encode(&out, &message);
     ASSERT(!out.failed);

@@ -90,8 +90,8 @@ enum status harness_receive(
     core_receive_init(work, op, &harness->mem);
     shard_core_time(&harness->core, harness->now_ms);
     while ((status = core_receive(&harness->core, work)) == STATUS_AGAIN) {
-        if (work->load_position != RECEIVE_NO_POSITION)
-            harness_load(harness, work->load_position);
+        if (work->op->head.wait.load_position != SHARD_NO_POSITION)
+            harness_load(harness, work->op->head.wait.load_position);
     }
     harness_flush(harness);
     if (status == STATUS_OK)

@@ -50,9 +50,9 @@ static bool is_gone(const struct model *model, const struct reference_message *m
     return message->position < model->harness.core.state.trim;
 }
 
-static void body_text(uint32_t queue, uint64_t offset, char *out, size_t fixture)
+static void body_text(uint32_t queue, uint64_t offset, char *out, size_t size_bytes)
 {
-    (void)text_format(out, fixture, "body-%u-%llu", queue, (unsigned long long)offset);
+    (void)text_format(out, size_bytes, "body-%u-%llu", queue, (unsigned long long)offset);
 }
 
 static void step_send(struct model *model)

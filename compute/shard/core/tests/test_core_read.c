@@ -29,8 +29,8 @@ static enum status query(struct harness *harness, struct shard_query *op)
 
     shard_core_time(&harness->core, harness->now_ms);
     while ((status = core_read_query(&harness->core, op)) == STATUS_AGAIN) {
-        if (op->load.position != UINT64_MAX)
-            harness_load(harness, op->load.position);
+        if (op->head.wait.load_position != SHARD_NO_POSITION)
+            harness_load(harness, op->head.wait.load_position);
     }
     cr_expect_eq(op->head.wait.position, shard_core_position(&harness->core), "behind a barrier");
     harness_flush(harness);
@@ -43,7 +43,7 @@ static enum status pull(struct harness *harness, struct pull_work *work, struct 
 
     core_read_pull_init(work, op, &harness->mem);
     while ((status = core_read_pull(&harness->core, work)) == STATUS_AGAIN)
-        harness_load(harness, op->load.position);
+        harness_load(harness, op->head.wait.load_position);
     harness_flush(harness);
     if (status == STATUS_OK)
         cr_assert_eq(core_read_pull_answer(work), STATUS_OK);

@@ -170,7 +170,7 @@ Test(core_receive, a_filter_that_nothing_passes_yields_and_goes_on)
     op.tag_count = 1;
     core_receive_init(&work, &op, &harness.mem);
     cr_expect_eq(core_receive(&harness.core, &work), STATUS_AGAIN);
-    cr_expect_eq(work.load_position, RECEIVE_NO_POSITION);
+    cr_expect_eq(work.op->head.wait.load_position, SHARD_NO_POSITION);
     cr_expect_eq(core_receive(&harness.core, &work), STATUS_AGAIN);
     cr_expect_eq(core_receive(&harness.core, &work), STATUS_OK);
     cr_expect_eq(work.taken_count, 1);
@@ -347,12 +347,12 @@ Test(core_receive, what_cannot_be_read_does_not_stop_the_rest)
     core_receive_init(&work, &op, &harness.mem);
     shard_core_time(&harness.core, harness.now_ms);
     cr_assert_eq(core_receive(&harness.core, &work), STATUS_AGAIN);
-    cr_assert_eq(work.load_position, 0);
+    cr_assert_eq(work.op->head.wait.load_position, 0);
     core_receive_unreadable(&harness.core, 0, STATUS_CORRUPT);
-    work.load_position = 1;
+    work.op->head.wait.load_position = 1;
     while (core_receive(&harness.core, &work) == STATUS_AGAIN) {
-        cr_assert_neq(work.load_position, 0);
-        harness_load(&harness, work.load_position);
+        cr_assert_neq(work.op->head.wait.load_position, 0);
+        harness_load(&harness, work.op->head.wait.load_position);
     }
     cr_expect_eq(work.taken_count, 1, "of the other queue");
     harness_flush(&harness);
@@ -389,7 +389,7 @@ Test(core_receive, the_walk_to_a_groups_start_yields)
     core_receive_init(&work, &op, &harness.mem);
     enum status status;
     while ((status = core_receive(&harness.core, &work)) == STATUS_AGAIN) {
-        cr_assert_eq(work.load_position, RECEIVE_NO_POSITION);
+        cr_assert_eq(work.op->head.wait.load_position, SHARD_NO_POSITION);
         cr_assert_lt(++rounds, 10);
     }
     cr_expect_geq(rounds, 4);

@@ -1,79 +1,37 @@
-/* What a shard does besides operations: checkpoints by bytes of log or when retention needs one,
- * rolls by size and age of the segment, and away from replicas that do not follow. */
-#include "base/assert.h"
-#include "base/list.h"
+/* When a shard seals its segment and opens the next: by the segment's size and age, and away from
+ * replicas that do not follow. */
 #include "compute/shard/shard_private.h"
 
 #define PROBE_MS            200u  /* a roll begins only if meta answered in that time */
 #define PROBE_LONG_MS       2000u /* when the segment is much too large */
 #define PROBE_AGAIN_MS      1000u
 #define REFUSED_AGAIN_MS    10000u
-#define SEGMENT_FACTOR_MAX  16u   /* much too large: 4 GiB with the default */
-#define KEEP_MS_MIN         1000u /* how often retention looks: an eighth of it, within these */
-#define KEEP_MS_MAX         60000u
+#define SEGMENT_FACTOR_MAX  16u /* much too large: 4 GiB with the default */
 #define DAY_MS              86400000u
 #define LEFT_MS             3600000u /* a replica that did not follow stays out for so long */
 #define VAIN_DOUBLINGS      7u       /* 64 minutes with the default */
-#define RETENTION_PARTS     8u
-#define RETENTION_PARTS_MAX 32u /* of one above 32 days: a segment lasts a day or more */
-
-/* ---- checkpoints --------------------------------------------------------------------- */
-
-void shard_keep_before_close(struct shard *shard)
-{
-    struct shard_core *core = &shard->core;
-
-    if ((!shard_core_wants_checkpoint(core) && !shard->wants_checkpoint) ||
-        shard->has_checkpoint_end)
-        return;
-    if (!core->checkpoint.is_open && core->open == NULL && !shard->wants_checkpoint)
-        return; /* never begun on an idle shard by itself */
-    bool is_whole = shard_core_checkpoint_step(core);
-    if (BUG(shard->env, checkpoint_named_early))
-        shard->log.checkpoint = 1 + core->checkpoint_begin;
-    if (!is_whole)
-        return;
-    shard->has_checkpoint_end = true;
-    shard->wants_checkpoint = false; /* if it began too early, retention wants another one */
-    shard->checkpoint_begin = core->checkpoint_begin;
-    shard->checkpoint_end = shard_core_position(core);
-}
-
-void shard_keep_on_durable(struct shard *shard)
-{
-    struct shard_log *log = &shard->log;
-
-    if (shard->has_checkpoint_end && log->durable > shard->checkpoint_end) {
-        shard->has_checkpoint_end = false;
-        log->checkpoint = 1 + shard->checkpoint_begin;
-        shard->announced_by = log->next_position;
-        shard->is_retention_due = true;
-        LOG_EVENT(shard->env, LOG_INFO, "checkpoint.durable", "shard=%llu begin=%llu end=%llu",
-            (unsigned long long)shard->options.id.value,
-            (unsigned long long)shard->checkpoint_begin, (unsigned long long)shard->checkpoint_end);
-    }
-    if (log->checkpoint != 0 && log->durable > shard->announced_by)
-        shard->trim_limit = log->checkpoint - 1; /* a later owner starts there, not before */
-}
-
-/* The next block names the newest checkpoint. If nobody sends, one has to be written for it: when
- * the disks are full it is too late, and then no trim may pass the checkpoint before. */
-static void name_checkpoint(struct shard *shard)
-{
-    const struct shard_log *log = &shard->log;
-
-    if (shard->sm.now != SHARD_SERVING || shard->is_closing || shard->core.open != NULL ||
-        log->checkpoint == 0 || log->next_position != shard->announced_by)
-        return;
-    (void)shard_core_barrier(&shard->core);
-    shard_turn_later(shard);
-}
-
-/* ---- rolls --------------------------------------------------------------------------- */
+#define RETENTION_PARTS_MAX 32u      /* of one above 32 days: a segment lasts a day or more */
 
 static uint64_t trouble_ns(const struct shard *shard)
 {
     return shard->core.limits.trouble_ms_max * 1000000ull;
+}
+
+/* Replicas that have not followed for so long, as bits. */
+static uint32_t late_replicas(const struct shard *shard, uint64_t wait_ns)
+{
+    const struct shard_log *log = &shard->log;
+    uint64_t now_ns = env_now_ns(shard->env);
+    uint32_t late = 0;
+
+    for (uint8_t i = 0; i < log->tail.replica_count; i++) {
+        const struct log_replica *replica = &log->replicas[i];
+        uint64_t since_ns = replica->trouble_ns != 0 ? replica->trouble_ns : replica->away_ns;
+
+        if (since_ns != 0 && now_ns - since_ns >= wait_ns)
+            late |= 1u << i;
+    }
+    return late;
 }
 
 /* Metadata has no space, or no leader: the segment goes on. Told rarely: many shards may try for
@@ -89,8 +47,6 @@ static void roll_refused(struct shard *shard, enum status status)
     sm_move(&shard->sm, SHARD_SERVING);
     shard_log_hold(&shard->log, false);
 }
-
-static uint32_t late_replicas(const struct shard *shard, uint64_t wait_ns);
 
 static void on_rolled(struct log_command *op)
 {
@@ -138,10 +94,8 @@ static void on_rolled(struct log_command *op)
     }
     sm_move(&shard->sm, SHARD_SERVING);
     shard_log_open(&shard->log, &shard->open_row);
-    shard_keep_opened(shard);
+    shard_roll_opened(shard);
 }
-
-static uint64_t keep_ms(const struct shard *shard);
 
 /* A roll that no client waits for. Each time of a day it takes longer: nodes that come and go would
  * fill all storage nodes with segments. */
@@ -151,7 +105,8 @@ static bool may_tidy(struct shard *shard)
 
     if (now_ns - shard->tidied_ns >= DAY_MS * UINT64_C(1000000))
         shard->tidied_count = 0;
-    return now_ns - shard->segment_ns >= keep_ms(shard) * 1000000u * shard->tidied_count &&
+    return now_ns - shard->segment_ns >=
+               shard_retention_period_ms(shard) * 1000000u * shard->tidied_count &&
            storage_link_may_tidy(shard->options.link);
 }
 
@@ -186,23 +141,6 @@ static void look_for_nodes(struct shard *shard)
     }
     if (late_replicas(shard, 0) != 0)
         shard_turn_later(shard);
-}
-
-/* Replicas that have not followed for so long, as bits. */
-static uint32_t late_replicas(const struct shard *shard, uint64_t wait_ns)
-{
-    const struct shard_log *log = &shard->log;
-    uint64_t now_ns = env_now_ns(shard->env);
-    uint32_t late = 0;
-
-    for (uint8_t i = 0; i < log->tail.replica_count; i++) {
-        const struct log_replica *replica = &log->replicas[i];
-        uint64_t since_ns = replica->trouble_ns != 0 ? replica->trouble_ns : replica->away_ns;
-
-        if (since_ns != 0 && now_ns - since_ns >= wait_ns)
-            late |= 1u << i;
-    }
-    return late;
 }
 
 /* Those that do not follow. While sends are refused because others have no space, that is at once;
@@ -282,6 +220,21 @@ static void look_again(struct shard *shard)
     shard->is_troubled = is_troubled;
 }
 
+void shard_roll_submit(struct shard *shard, bool open_next, log_command_cb done)
+{
+    struct meta_command command = { .type = META_SEGMENT_ROLL,
+        .roll = { .segment = shard->log.segment.id,
+            .epoch = shard->epoch,
+            .length = shard->log.tail.lac_count,
+            .open_next = open_next } };
+
+    if (open_next) {
+        command.roll.replica_count = shard->next_count;
+        memcpy(command.roll.replicas, shard->next_set, sizeof(shard->next_set));
+    }
+    shard_command(shard, &shard->command, &command, done);
+}
+
 /* Nothing new is sent; when all that was sent is durable, L is that, for every repetition. */
 static void roll_step(struct shard *shard)
 {
@@ -297,19 +250,8 @@ static void roll_step(struct shard *shard)
             (unsigned long long)shard->log.tail.lac_count);
         shard_log_cut(&shard->log);
     }
-    shard->command.command = (struct meta_command){ .type = META_SEGMENT_ROLL,
-        .owner = shard->options.owner,
-        .shard = shard->options.id,
-        .epoch = shard->epoch,
-        .roll = { .segment = shard->log.segment.id,
-            .epoch = shard->epoch,
-            .length = shard->log.tail.lac_count,
-            .open_next = true,
-            .replica_count = shard->next_count } };
-    memcpy(shard->command.command.roll.replicas, shard->next_set, sizeof(shard->next_set));
     shard->command.is_optional = !shard->log.tail.stopped;
-    shard->command.done = on_rolled;
-    log_command_submit(&shard->command);
+    shard_roll_submit(shard, true, on_rolled);
 }
 
 static void roll_begin(struct shard *shard)
@@ -349,7 +291,7 @@ static void roll_probe(struct shard *shard, uint32_t wait_ms)
 
 /* A replica has not followed for a while, or had no space, and the next segment would have one that
  * does: a spare instead of it, or itself, if what stands between is only this segment (it is behind
- * the ring, or unverified of what it had). The latter may be in vain: a slow or full one falls
+ * the ring, or cannot verify what it had). The latter may be in vain: a slow or full one falls
  * behind again. So it is tried after longer and longer waits. Looked at again by `trouble` as long
  * as it is so. */
 static bool wants_another_set(struct shard *shard)
@@ -371,11 +313,10 @@ static bool wants_another_set(struct shard *shard)
                shard->options.replace(&log->segment, unwanted, set, shard->options.context));
 }
 
-void shard_keep_step(struct shard *shard)
+void shard_roll_turn(struct shard *shard)
 {
     uint64_t limit = shard->core.limits.segment_bytes_max;
 
-    shard_retention_turn(shard);
     if (shard->sm.now == SHARD_ROLLING)
         roll_step(shard);
     if (shard->sm.now == SHARD_SERVING && shard->core.checkpoint.is_open &&
@@ -400,16 +341,6 @@ static uint64_t lives(const struct shard *shard)
     const struct shard_options *options = &shard->options;
 
     return options->lives == NULL ? 0 : options->lives(&shard->open_row, options->context);
-}
-
-/* How often retention looks. */
-static uint64_t keep_ms(const struct shard *shard)
-{
-    uint64_t retention_ms = shard->options.retention_ms;
-
-    return retention_ms == 0
-               ? KEEP_MS_MAX
-               : u64_min(KEEP_MS_MAX, u64_max(KEEP_MS_MIN, retention_ms / RETENTION_PARTS));
 }
 
 /* A storage node that lost its power may have marked the segment: until that is sealed, no later
@@ -441,54 +372,17 @@ static void look_at_age(struct shard *shard)
     shard_turn_later(shard);
 }
 
-static void on_keep_timer(struct env_timer *timer);
-
-static void keep_arm(struct shard *shard)
+void shard_roll_look(struct shard *shard)
 {
-    /* While it opens, perhaps a trim is what it waits for. */
-    env_timer_after_ms(shard->env, &shard->keep,
-        shard->sm.now == SHARD_OPENING ? KEEP_MS_MIN : keep_ms(shard), on_keep_timer);
-}
-
-static void on_keep_timer(struct env_timer *timer)
-{
-    struct shard *shard = CONTAINER_OF(timer, struct shard, keep);
-
-    keep_arm(shard);
-    name_checkpoint(shard);
     look_for_nodes(shard);
     look_at_age(shard);
-    shard_retention_look(shard);
 }
 
-void shard_keep_start(struct shard *shard)
-{
-    shard->is_keep_on = true;
-    shard_retention_start(shard);
-    keep_arm(shard);
-}
-
-void shard_keep_opened(struct shard *shard)
+void shard_roll_opened(struct shard *shard)
 {
     shard->segment_ns = env_now_ns(shard->env);
     shard->segment_lives = lives(shard);
     shard->segment_ms = shard->core.now_ms;
     shard->is_aged = false;
     shard_retention_count(shard);
-}
-
-bool shard_keep_stop(struct shard *shard)
-{
-    if (!shard->is_keep_on)
-        return true;
-    env_timer_stop(shard->env, &shard->keep);
-    env_timer_stop(shard->env, &shard->trouble);
-    bool is_idle = shard_retention_stop(shard);
-    if (shard->is_probing || !is_idle)
-        return false;
-    if (shard->sm.now == SHARD_OVER) {
-        log_reader_deinit(&shard->retention_reader);
-        shard->is_keep_on = false;
-    }
-    return true;
 }

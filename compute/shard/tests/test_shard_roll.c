@@ -5,7 +5,7 @@
 
 /* It is asked to go before it serves: the epoch that it has, or gets in the end, is given back, so
  * that the next owner waits for nothing. */
-Test(shard_keep, release_before_it_serves)
+Test(shard_roll, release_before_it_serves)
 {
     for (uint64_t after_us = 0; after_us < 6000; after_us += 150) {
         struct scene scene;
@@ -28,7 +28,7 @@ Test(shard_keep, release_before_it_serves)
 
 /* Another owner comes while it waits for meta to seal or to give back: the answer that it waited
  * for is no news any more, and it is closed all the same. */
-Test(shard_keep, deposed_while_it_gives_back)
+Test(shard_roll, deposed_while_it_gives_back)
 {
     for (uint64_t after_us = 0; after_us < 12000; after_us += 200) {
         struct scene scene;
@@ -50,7 +50,7 @@ Test(shard_keep, deposed_while_it_gives_back)
 
 /* One of three is gone: sends go on; with a spare the segment rolls away from it, once; without one
  * it does not. When it comes back before, it follows again and nothing rolls. */
-Test(shard_keep, rolls_away_from_a_replica_that_is_gone)
+Test(shard_roll, rolls_away_from_a_replica_that_is_gone)
 {
     for (unsigned i = 0; i < 3; i++) {
         struct scene scene;
@@ -82,7 +82,7 @@ Test(shard_keep, rolls_away_from_a_replica_that_is_gone)
 
 /* One of three cannot follow in this segment although it is there: the next segment has it again.
  */
-Test(shard_keep, rolls_to_take_a_replica_in_again)
+Test(shard_roll, rolls_to_take_a_replica_in_again)
 {
     struct scene scene;
 
@@ -109,7 +109,7 @@ Test(shard_keep, rolls_to_take_a_replica_in_again)
 
 /* What cannot be replayed is tried again and again: no try makes a segment, or the right version
  * could not open it either one day. */
-Test(shard_keep, a_failing_replay_makes_no_segments)
+Test(shard_roll, a_failing_replay_makes_no_segments)
 {
     struct scene scene;
 
@@ -140,7 +140,7 @@ Test(shard_keep, a_failing_replay_makes_no_segments)
 
 /* A storage node that lost its power marks what was open. The next segment is not, also of a shard
  * in which nobody sends; one is enough. */
-Test(shard_keep, rolls_when_a_replica_began_another_life)
+Test(shard_roll, rolls_when_a_replica_began_another_life)
 {
     struct scene scene;
 
@@ -161,7 +161,7 @@ Test(shard_keep, rolls_when_a_replica_began_another_life)
 
 /* It dies each minute for hours: each life is no segment, or all storage nodes would be full of
  * them. */
-Test(shard_keep, a_replica_that_dies_again_and_again)
+Test(shard_roll, a_replica_that_dies_again_and_again)
 {
     struct scene scene;
 
@@ -185,7 +185,7 @@ Test(shard_keep, a_replica_that_dies_again_and_again)
 }
 
 /* Its power fails once in a shard with many segments: what it marked is sealed within minutes. */
-Test(shard_keep, one_power_cut_among_many_segments)
+Test(shard_roll, one_power_cut_among_many_segments)
 {
     struct scene scene;
 
@@ -208,7 +208,7 @@ Test(shard_keep, one_power_cut_among_many_segments)
 }
 
 /* Retention of months is not kept by the day. */
-Test(shard_keep, a_quiet_shard_that_keeps_for_long)
+Test(shard_roll, a_quiet_shard_that_keeps_for_long)
 {
     struct scene scene;
 
@@ -226,7 +226,7 @@ Test(shard_keep, a_quiet_shard_that_keeps_for_long)
 }
 
 /* Nobody leads the metadata service: sends go on, also when the segment is much too large. */
-Test(shard_keep, a_large_segment_without_a_leader)
+Test(shard_roll, a_large_segment_without_a_leader)
 {
     struct scene scene;
 
@@ -252,7 +252,7 @@ Test(shard_keep, a_large_segment_without_a_leader)
 }
 
 /* One has no space, another one cannot follow, and there is one spare: it comes for the latter. */
-Test(shard_keep, who_is_lost_is_replaced_before_who_is_full)
+Test(shard_roll, who_is_lost_is_replaced_before_who_is_full)
 {
     struct scene scene;
 
@@ -273,7 +273,7 @@ Test(shard_keep, who_is_lost_is_replaced_before_who_is_full)
 }
 
 /* Two of three have no space for more messages: others that have some take their place. */
-Test(shard_keep, leaves_a_set_that_is_full)
+Test(shard_roll, leaves_a_set_that_is_full)
 {
     for (unsigned i = 0; i < 2; i++) {
         struct scene scene;
@@ -305,7 +305,7 @@ Test(shard_keep, leaves_a_set_that_is_full)
 
 /* Rolls that metadata refuses are not rolls in vain: when it can, the replica that is back gets one
  * soon. */
-Test(shard_keep, refused_rolls_are_not_in_vain)
+Test(shard_roll, refused_rolls_are_not_in_vain)
 {
     struct scene scene;
 
@@ -327,7 +327,7 @@ Test(shard_keep, refused_rolls_are_not_in_vain)
 
 /* Metadata has no space for a further segment, or its disk is full: what waited for the roll goes
  * into the old one, and the roll comes when it can. */
-Test(shard_keep, a_roll_that_is_refused)
+Test(shard_roll, a_roll_that_is_refused)
 {
     struct scene scene;
 
@@ -353,7 +353,7 @@ Test(shard_keep, a_roll_that_is_refused)
 
 /* The roll took effect, its answer was lost, and what is asked again is refused: the old segment is
  * sealed, so nothing more may go into it until the answer is known. */
-Test(shard_keep, a_refusal_after_a_lost_answer)
+Test(shard_roll, a_refusal_after_a_lost_answer)
 {
     struct scene scene;
     struct one_send one;
@@ -389,7 +389,7 @@ Test(shard_keep, a_refusal_after_a_lost_answer)
 
 /* The first cluster formats keep an empty segment for ever: no restart of a storage node adds one.
  */
-Test(shard_keep, a_shard_that_was_never_written)
+Test(shard_roll, a_shard_that_was_never_written)
 {
     for (uint32_t format = 5; format <= 6; format++) {
         struct scene scene;
@@ -410,7 +410,7 @@ Test(shard_keep, a_shard_that_was_never_written)
 
 /* One of three falls out of each segment soon, and there is no spare: rolls could only give the
  * same set, and become rare. */
-Test(shard_keep, rolls_in_vain_become_rare)
+Test(shard_roll, rolls_in_vain_become_rare)
 {
     struct scene scene;
 
@@ -431,7 +431,7 @@ Test(shard_keep, rolls_in_vain_become_rare)
 }
 
 /* One copy is bad and the two others are away: that is no damage, it has to wait for them. */
-Test(shard_keep, a_bad_copy_is_not_all_of_them)
+Test(shard_roll, a_bad_copy_is_not_all_of_them)
 {
     struct scene scene;
 
@@ -454,7 +454,7 @@ Test(shard_keep, a_bad_copy_is_not_all_of_them)
 }
 
 /* Storage hears of the seal before the owner hears of its roll: no later owner did it. */
-Test(shard_keep, its_own_seal_does_not_depose_it)
+Test(shard_roll, its_own_seal_does_not_depose_it)
 {
     struct scene scene;
     unsigned told = 0;
@@ -481,7 +481,7 @@ Test(shard_keep, its_own_seal_does_not_depose_it)
 
 /* Two of three are gone with a send on its way: it is answered by the next set, once, and what only
  * the last one had of it does not count. */
-Test(shard_keep, leaves_a_set_that_lost_its_quorum)
+Test(shard_roll, leaves_a_set_that_lost_its_quorum)
 {
     for (unsigned i = 0; i < 4; i++) {
         struct scene scene;
@@ -533,7 +533,7 @@ static void begin_send(struct scene *scene, struct one_send *one)
 }
 
 /* Two of three go when a roll has begun: it is looked at again although no client says anything. */
-Test(shard_keep, a_roll_that_lost_its_quorum_ends_by_itself)
+Test(shard_roll, a_roll_that_lost_its_quorum_ends_by_itself)
 {
     struct scene scene;
     struct one_send one;
@@ -561,7 +561,7 @@ Test(shard_keep, a_roll_that_lost_its_quorum_ends_by_itself)
 
 /* Without a spare it has to wait: each look at it is no roll in vain, or a replica that needs one
  * later would wait for more than an hour. */
-Test(shard_keep, looking_is_no_roll_in_vain)
+Test(shard_roll, looking_is_no_roll_in_vain)
 {
     struct scene scene;
     struct one_send first, more[40];
