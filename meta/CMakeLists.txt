@@ -11,7 +11,7 @@ tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_b
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
-    SOURCES *.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller*.c
+    SOURCES *.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller.c
     EXCEPT main.c elastic/core/elastic.c
     USES tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 

@@ -12,11 +12,10 @@ struct leader_visit {
     bool is_found;
 };
 
-static bool visit_leader(void *context, const struct meta_row *row, struct bytes encoded)
+static bool visit_leader(void *context, const struct meta_row *row)
 {
     struct leader_visit *visit = (struct leader_visit *)context;
 
-    (void)encoded;
     if (row->node.role != META_ROLE_META || !uuid_equal(row->node.disk, visit->disk))
         return true;
     visit->is_found = text_copy(visit->out, visit->out_bytes, row->node.rpc);
@@ -27,16 +26,13 @@ bool leader_lookup_rpc(struct metadata_node *node, char *out, size_t out_bytes)
 {
     struct leader_visit visit = { .out = out, .out_bytes = out_bytes };
     struct raft_node_status raft;
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
     raft_node_status(node->raft, &raft);
     if (raft.is_leader)
         return text_copy(out, out_bytes, bytes_from_text(node->config->listen));
     if (raft.leader_id == 0 || !raft_node_voter_disk(node->raft, raft.leader_id, &visit.disk))
         return false;
-    enum status status =
-        store_each(node->store, META_TABLE_NODE, &a, &b, visit_leader, &visit, &is_done);
+    enum status status = store_all(node->store, META_TABLE_NODE, visit_leader, &visit);
     return status == STATUS_OK && visit.is_found;
 }
 

@@ -22,7 +22,7 @@ struct collection {
     const struct usage *usage;
 };
 
-static bool instance_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool instance_visit(void *context, const struct meta_row *row)
 {
     const struct collection *collection = (const struct collection *)context;
     const struct capacity *capacity = &row->instance.capacity;
@@ -39,7 +39,6 @@ static bool instance_visit(void *context, const struct meta_row *row, struct byt
     };
     char labels[METRICS_FAMILY_LABELS_BYTES_MAX];
 
-    (void)encoded;
     if (collection->family->kind == METRIC_GAUGE && capacity->threshold == 0)
         return true;
     (void)text_format(labels, sizeof(labels), "instance_id=\"%.*s\"",
@@ -52,13 +51,10 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
 {
     struct metadata_node *node = (struct metadata_node *)family->context;
     struct collection collection = { family, page, NULL };
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
     if (node->sm.now != NODE_SERVING || (collection.usage = scaler_usage(node->scaler)) == NULL)
         return;
-    enum status status =
-        store_each(node->store, META_TABLE_INSTANCE, &a, &b, instance_visit, &collection, &is_done);
+    enum status status = store_all(node->store, META_TABLE_INSTANCE, instance_visit, &collection);
     if (status != STATUS_OK)
         LOG_EVENT(node->env, LOG_WARN, "metrics.incomplete", "status=%s", status_name(status));
 }

@@ -2,7 +2,7 @@
 #include "meta/reconcile.h"
 
 #include "base/assert.h"
-#include "meta/state/placement_plan.h"
+#include "meta/state/placement.h"
 
 #define TICK_MS          100
 #define COMMANDS_AT_ONCE 64
@@ -48,11 +48,10 @@ static void look_in_time(struct reconcile *reconcile)
         u64_min(tick_ns, lease_silent_at_ns(&reconcile->lease, reconcile->silence_ns)), on_timer);
 }
 
-static bool start_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool start_visit(void *context, const struct meta_row *row)
 {
     struct reconcile *reconcile = (struct reconcile *)context;
 
-    (void)encoded;
     if (row->table == META_TABLE_CLUSTER)
         reconcile->is_sweeping = row->cluster.sweep_table != 0;
     else
@@ -62,13 +61,9 @@ static bool start_visit(void *context, const struct meta_row *row, struct bytes 
 
 enum status reconcile_start(struct reconcile *reconcile)
 {
-    uint64_t a = 0, b = 0;
-    bool is_done;
-
     ASSERT(!reconcile->is_leading);
-    TRY(store_each(reconcile->store, META_TABLE_NODE, &a, &b, start_visit, reconcile, &is_done));
-    a = b = 0;
-    TRY(store_each(reconcile->store, META_TABLE_CLUSTER, &a, &b, start_visit, reconcile, &is_done));
+    TRY(store_all(reconcile->store, META_TABLE_NODE, start_visit, reconcile));
+    TRY(store_all(reconcile->store, META_TABLE_CLUSTER, start_visit, reconcile));
     lease_restart(&reconcile->lease, env_now_ns(reconcile->env));
     reconcile->is_leading = true;
     reconcile->raise_ns = reconcile->standby_until_ns = 0;
@@ -332,7 +327,7 @@ static int look_find(const struct look *look, struct uuid uuid)
     return -1;
 }
 
-static bool look_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool look_visit(void *context, const struct meta_row *row)
 {
     struct look *look = (struct look *)context;
     struct placement_plan *plan = &look->plan;
@@ -340,7 +335,6 @@ static bool look_visit(void *context, const struct meta_row *row, struct bytes e
     int desired = look_find(look, shard->desired);
     bool is_settled = uuid_equal(shard->owner.node, shard->desired);
 
-    (void)encoded;
     if (shard->is_asleep)
         return true;
     if (plan->shard_count == look->shard_capacity) {
@@ -420,8 +414,6 @@ static void assign_shards(struct reconcile *reconcile)
 {
     struct look *look = (struct look *)mem_alloc(reconcile->env->mem, sizeof(*look));
     bool is_batched = store_format(reconcile->store) >= 7;
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
     look->reconcile = reconcile;
     look->plan = (struct placement_plan){ .nodes = look->nodes,
@@ -433,8 +425,7 @@ static void assign_shards(struct reconcile *reconcile)
                       env_now_ns(reconcile->env) >= reconcile->standby_until_ns };
     reconcile->loaded_seconds = 0;
     look_at_nodes(look);
-    enum status status =
-        store_each(reconcile->store, META_TABLE_SHARD, &a, &b, look_visit, look, &is_done);
+    enum status status = store_all(reconcile->store, META_TABLE_SHARD, look_visit, look);
     if (status == STATUS_OK) {
         placement_plan_make(&look->plan);
         submit_plan(look);

@@ -1,6 +1,6 @@
 /* The leader's duties: nodes that are silent are lost, shards whose node is not there get another,
  * and when all shards are where they should be, some move to nodes that have fewer
- * (placement_plan.h). It looks at what is (rows, renewals) and proposes commands; it never waits
+ * (placement.h). It looks at what is (rows, renewals) and proposes commands; it never waits
  * for one to go on. */
 #pragma once
 

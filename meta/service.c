@@ -74,11 +74,10 @@ struct node_ids {
     uint32_t self_id, leader_id;
 };
 
-static bool visit_ids(void *context, const struct meta_row *row, struct bytes encoded)
+static bool visit_ids(void *context, const struct meta_row *row)
 {
     struct node_ids *ids = (struct node_ids *)context;
 
-    (void)encoded;
     if (uuid_equal(row->node.uuid, ids->self))
         ids->self_id = row->node.id;
     if (row->node.role == META_ROLE_META && bytes_equal_text(row->node.rpc, ids->leader_rpc))
@@ -94,14 +93,11 @@ static void on_status(struct rpc_request *request, void *context)
     struct writer out = writer_make(bytes, sizeof(bytes));
     char rpc[NAME_BYTES_MAX + 1] = "";
     struct node_ids ids = { .self = node->id.identity.node, .leader_rpc = rpc };
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
     raft_node_status(node->raft, &raft);
     if (!leader_lookup_rpc(node, rpc, sizeof(rpc)))
         rpc[0] = 0;
-    enum status status =
-        store_each(node->store, META_TABLE_NODE, &a, &b, visit_ids, &ids, &is_done);
+    enum status status = store_all(node->store, META_TABLE_NODE, visit_ids, &ids);
     if (status != STATUS_OK) {
         rpc_request_answer(request, status, BYTES_NONE);
         return;

@@ -8,7 +8,6 @@
 #include "base/list.h"
 #include "meta/billing/core/rate.h"
 #include "meta/billing/core/tallies.h"
-#include "meta/space_rule.h"
 #include "net/proto/space.h"
 
 #define SILENT_MS    3000u    /* beyond its interval: a report says nothing any more */
@@ -46,6 +45,41 @@ struct summing {
     struct space *space;
     struct tallies segments;
 };
+
+/* ---- how much an instance may store ---------------------------------------------------------- */
+
+/* A full instance has to get clear of its limit, or each trim would let a few sends in. */
+#define CLEAR_PARTS 32u
+
+uint64_t space_rule_fits(const uint64_t *space_bytes, uint32_t count, uint32_t replicas)
+{
+    uint32_t copies = (uint32_t)u64_min(replicas, count);
+    uint64_t sum_bytes = 0;
+
+    if (copies == 0)
+        return 0;
+    for (uint32_t i = 0; i < count; i++)
+        sum_bytes = rate_add(sum_bytes, space_bytes[i]);
+    /* A node holds one copy at most, however large it is. */
+    for (uint32_t i = 0; copies > 1 && space_bytes[i] > sum_bytes / copies; i++, copies--)
+        sum_bytes -= u64_min(space_bytes[i], sum_bytes);
+    return sum_bytes / copies;
+}
+
+uint64_t space_rule_limit(
+    const struct meta_instance *instance, uint64_t fits_bytes, uint64_t others_bytes)
+{
+    if (instance->max_storage_bytes != 0)
+        return instance->max_storage_bytes;
+    return others_bytes == 0 || !instance->has_default_limit ? 0 : u64_max(fits_bytes / 2, 1);
+}
+
+bool space_rule_is_full(
+    const struct meta_instance *instance, uint64_t stored_bytes, uint64_t limit_bytes)
+{
+    return limit_bytes != 0 &&
+           stored_bytes > limit_bytes - (instance->is_full ? limit_bytes / CLEAR_PARTS : 0);
+}
 
 /* ---- reports --------------------------------------------------------------------------------- */
 
@@ -164,13 +198,12 @@ static uint64_t sum_nodes(struct space *space, struct tallies *segments)
     return segment_count;
 }
 
-static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool shard_visit(void *context, const struct meta_row *row)
 {
     struct summing *summing = (struct summing *)context;
     struct space *space = summing->space;
     uint64_t size_bytes = tallies_sum(&summing->segments, row->shard.id.value);
 
-    (void)encoded;
     tallies_add(&space->stored, (struct bill_tally){ row->shard.instance.value, 0, size_bytes });
     space->stored_bytes = rate_add(space->stored_bytes, size_bytes);
     return true;
@@ -184,7 +217,7 @@ static uint64_t limit_of(struct space *space, const struct meta_instance *instan
 
 /* ---- decisions ------------------------------------------------------------------------------- */
 
-static bool instance_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool instance_visit(void *context, const struct meta_row *row)
 {
     struct space *space = (struct space *)context;
     const struct meta_instance *instance = &row->instance;
@@ -192,7 +225,6 @@ static bool instance_visit(void *context, const struct meta_row *row, struct byt
     uint64_t limit_bytes = limit_of(space, instance);
     bool is_full = space_rule_is_full(instance, stored_bytes, limit_bytes);
 
-    (void)encoded;
     if (is_full == instance->is_full)
         return true;
     LOG_EVENT(space->env, is_full ? LOG_WARN : LOG_INFO,
@@ -215,20 +247,15 @@ static bool instance_visit(void *context, const struct meta_row *row, struct byt
 static MUST_USE enum status look(struct space *space)
 {
     struct summing summing = { space, { .mem = space->env->mem } };
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
     tallies_clear(&space->stored);
     space->stored_bytes = 0;
     uint64_t count = sum_nodes(space, &summing.segments);
     space->look_ms = env_now_ms(space->env) + space_interval_ms(count) - EARLY_MS;
-    enum status status = store_each(
-        space->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, &summing, &is_done);
+    enum status status = store_all(space->propose->store, META_TABLE_SHARD, shard_visit, &summing);
     tallies_clear(&summing.segments);
     TRY(status);
-    a = b = 0;
-    return store_each(
-        space->propose->store, META_TABLE_INSTANCE, &a, &b, instance_visit, space, &is_done);
+    return store_all(space->propose->store, META_TABLE_INSTANCE, instance_visit, space);
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */

@@ -170,8 +170,7 @@ void watch_restart(struct watch *watch)
     pump_soon(watch);
 }
 
-/* ---- items -------------------------------------------------------------------------------------
- */
+/* ---- items ----------------------------------------------------------------------------------- */
 
 static bool send_plain(struct watcher *watcher, enum meta_watch_kind kind, uint64_t index)
 {
@@ -235,8 +234,7 @@ static bool snapshot_visit(void *context, const struct meta_row *row, struct byt
     return item->out.used_bytes < ITEM_BYTES;
 }
 
-/* ---- one watcher --------------------------------------------------------------------------------
- */
+/* ---- one watcher ----------------------------------------------------------------------------- */
 
 static bool send_begin(struct watcher *watcher)
 {
@@ -390,8 +388,7 @@ static void on_timer(struct env_timer *timer)
     env_timer_start(watch->env, &watch->timer, at_ns, on_timer);
 }
 
-/* ---- coming and going ---------------------------------------------------------------------------
- */
+/* ---- coming and going ------------------------------------------------------------------------ */
 
 static void watcher_end(struct watcher *watcher, enum status status)
 {

@@ -3,7 +3,8 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "meta/billing/biller_private.h"
+#include "meta/billing/core/closing.h"
+#include "meta/state/store_ledger.h"
 #include "net/proto/sleep.h"
 
 #define TICK_MS        250u
@@ -22,39 +23,61 @@
 #define ALL_HOURS_MAX  200000u /* that are kept, of all instances together */
 #define KEPT_HOURS_MIN 48u     /* of each, whatever their number */
 
+struct biller_node {
+    struct uuid uuid;
+    uint64_t life, number; /* of its last report */
+    uint64_t period;       /* of its last lists */
+    uint64_t asked_at;     /* the `generation` of its last asks */
+};
+
+struct biller_shard {
+    uint64_t instance, id;
+    uint64_t metered; /* sleep_metered() */
+};
+
+struct biller {
+    struct env *env;
+    struct propose *propose;
+    struct reconcile *reconcile;
+    uint64_t hour_ms, period_ms;
+    bool is_disk_low;
+    struct biller_deletion *deletions;
+    struct env_timer timer;
+    struct arena arena;
+    uint32_t command_count;        /* in flight */
+    struct ledger_account account; /* to read into */
+    struct ledger_hour hour;
+
+    uint64_t term;              /* in which all below began; 0: we do not lead */
+    bool has_node, has_compute; /* that has reported */
+    bool is_due;
+    struct biller_shard *shards; /* that had an owner; read once in a look */
+    bool has_shards;             /* it was read */
+    uint32_t shard_count;
+    uint64_t looked_ms;
+    uint64_t period;    /* when it began, in cluster time */
+    uint64_t lists_ms;  /* when its lists are booked for the first time; UINT64_MAX: they were */
+    uint64_t oldest_ms; /* start of the oldest open hour in this look; 0: one has to close first */
+    uint64_t unsettled_ms;                      /* as in struct bill_order */
+    uint64_t account_count;                     /* of instances that exist */
+    struct tallies outbound, clients, segments; /* of the period */
+    struct tallies stored;                      /* the segments by instance */
+    struct closing *closings;
+    uint32_t closing_count;
+    uint64_t generation; /* counts closings that began */
+    struct biller_node *nodes;
+    uint32_t node_count;
+};
+
+static struct store_ledger *ledger_of(const struct biller *biller)
+{
+    return store_ledger(biller->propose->store);
+}
+
 struct biller_command {
     struct propose_command op;
     struct bill_buffer groups;
 };
-
-static void closing_end(struct biller *biller, struct closing *closing)
-{
-    DL_DELETE(biller->closings, closing);
-    biller->closing_count--;
-    closing_destroy(closing);
-}
-
-static void term_end(struct biller *biller)
-{
-    while (biller->closings != NULL)
-        closing_end(biller, biller->closings);
-    biller_samples_forget(biller);
-    mem_free(biller->env->mem, biller->nodes);
-    biller->nodes = NULL;
-    biller->node_count = 0;
-    biller->term = biller->period = biller->unsettled_ms = 0;
-    biller->has_node = biller->has_compute = false;
-}
-
-static bool leads(struct biller *biller)
-{
-    uint64_t term = reconcile_term(biller->reconcile);
-
-    if (term != biller->term)
-        term_end(biller);
-    biller->term = term;
-    return biller->term != 0;
-}
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
@@ -68,7 +91,8 @@ static void command_on_done(struct propose_command *op)
     bill_buffer_free(&command->groups);
 }
 
-void biller_submit(struct biller *biller, enum meta_command_type type, struct bill_buffer groups)
+/* `groups` become the command's. */
+static void submit(struct biller *biller, enum meta_command_type type, struct bill_buffer groups)
 {
     struct biller_command *command = (struct biller_command *)propose_create(
         biller->propose, sizeof(*command), &biller->command_count, command_on_done, biller);
@@ -86,12 +110,297 @@ static void turn(struct biller *biller, uint64_t instance)
         u64_min(LEDGER_HOURS_MAX, u64_max(KEPT_HOURS_MIN, share)) };
 
     BILL_PUT(&groups, BILL_TURN, head);
-    biller_submit(biller, META_BILL_TURN, groups);
+    submit(biller, META_BILL_TURN, groups);
+}
+
+/* Into biller->hour. */
+static MUST_USE enum status hour_read(struct biller *biller, uint64_t instance, uint64_t seq)
+{
+    struct bytes row;
+
+    arena_reset(&biller->arena);
+    TRY(store_ledger_get(
+        ledger_of(biller), &biller->arena, LEDGER_HOUR, ledger_key(instance, seq), &row));
+    return ledger_hour_decode(row, &biller->hour);
+}
+
+/* ---- samples --------------------------------------------------------------------------------- */
+
+/* Samples are taken in periods, sixty an hour; storage in the first of them. Lists (clients,
+ * segments) are booked as soon as all nodes have had time to send them, so that they outlive this
+ * leader. Outbound bytes are booked at the period's end: nodes tell them to the next leader again,
+ * and the account says which periods it has. */
+
+#define SAMPLES_MAX 4096u /* of a period: half of `waiting-limit` stays for failovers */
+#define LISTS_MS    6000u /* every node reports within 5 s */
+
+struct booking {
+    struct biller *biller;
+    bool with_outbound;
+};
+
+static void samples_forget(struct biller *biller)
+{
+    tallies_clear(&biller->outbound);
+    tallies_clear(&biller->clients);
+    tallies_clear(&biller->segments);
+    tallies_clear(&biller->stored);
+}
+
+static bool stored_visit(void *context, const struct meta_row *row)
+{
+    struct biller *biller = (struct biller *)context;
+
+    tallies_add(&biller->stored, (struct bill_tally){ row->shard.instance.value, 0,
+                                     tallies_sum(&biller->segments, row->shard.id.value) });
+    return true;
+}
+
+static bool is_new(struct biller *biller, const struct bill_sample *sample, struct bytes account)
+{
+    const struct rate_samples *booked = &biller->hour.head.samples;
+
+    if (sample->outbound_bytes > 0)
+        return true;
+    return (sample->clients > 0 || sample->stored_bytes > 0) &&
+           ledger_account_decode(account, &biller->account) == STATUS_OK &&
+           hour_read(biller, sample->instance, biller->account.head.open_seq) == STATUS_OK &&
+           (sample->clients > booked->clients || sample->stored_bytes > booked->stored_bytes);
+}
+
+static bool sample_visit(void *context, uint64_t instance, struct bytes row)
+{
+    const struct booking *booking = (const struct booking *)context;
+    struct biller *biller = booking->biller;
+    struct bill_buffer groups = { .mem = biller->env->mem };
+    struct bill_sample sample = { instance, tallies_sum(&biller->clients, instance),
+        booking->with_outbound ? tallies_sum(&biller->outbound, instance) : 0,
+        tallies_sum(&biller->stored, instance), biller->period };
+
+    if (!is_new(biller, &sample, row))
+        return true;
+    BILL_PUT(&groups, BILL_SAMPLE, sample);
+    submit(biller, META_BILL_SAMPLE, groups);
+    return biller->command_count < SAMPLES_MAX;
+}
+
+/* Of the instances [first, end). */
+static MUST_USE enum status book(
+    struct biller *biller, uint64_t first, uint64_t end, bool with_outbound)
+{
+    const struct bill_keys accounts = { LEDGER_ACCOUNT, first, end };
+    struct booking booking = { biller, with_outbound };
+
+    tallies_clear(&biller->stored);
+    if (biller->period % biller->hour_ms == 0)
+        TRY(store_all(biller->propose->store, META_TABLE_SHARD, stored_visit, biller));
+    return store_ledger_each(ledger_of(biller), &accounts, sample_visit, &booking);
+}
+
+/* Books what is due, now that it is this period. */
+static MUST_USE enum status samples_step(struct biller *biller, uint64_t period)
+{
+    uint64_t now_ms = env_now_ms(biller->env);
+
+    if (period == biller->period) {
+        if (now_ms < biller->lists_ms)
+            return STATUS_OK;
+        biller->lists_ms = UINT64_MAX;
+        return book(biller, 0, UINT64_MAX, false);
+    }
+    enum status status = book(biller, 0, UINT64_MAX, true);
+    samples_forget(biller);
+    biller->period = period;
+    biller->lists_ms = now_ms + LISTS_MS;
+    biller->is_due = true;
+    return status;
+}
+
+/* Books the period so far, for an instance that will not see its end. */
+static void samples_one(struct biller *biller, uint64_t instance)
+{
+    enum status status = book(biller, instance, instance + 1, true);
+
+    tallies_zero(&biller->outbound, instance); /* the period may end before the hour does */
+    if (status != STATUS_OK)
+        LOG_EVENT(biller->env, LOG_WARN, "bill.not_settled", "status=%s", status_name(status));
+}
+
+/* One of a later period than ours is passed over: the account would not show it as booked. */
+static MUST_USE enum status samples_resent(struct biller *biller, struct reader *in)
+{
+    struct bill_tally told;
+    enum status status;
+
+    while ((status = BILL_TAKE(in, BILL_RESENT, told)) == STATUS_OK) {
+        struct ledger_head head;
+        struct reader row;
+
+        arena_reset(&biller->arena);
+        if (told.part <= biller->period &&
+            store_ledger_get(ledger_of(biller), &biller->arena, LEDGER_ACCOUNT, told.id,
+                &row.rest) == STATUS_OK &&
+            BILL_TAKE(&row, BILL_ACCOUNT, head) == STATUS_OK && told.part > head.sampled_ms)
+            tallies_add(&biller->outbound, (struct bill_tally){ told.id, 0, told.value });
+    }
+    return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* ---- deletions ------------------------------------------------------------------------------- */
+
+/* An instance's logs go with it, so its deletion waits until their owners have said what the open
+ * hour has used. These cuts are proposed before it: whoever leads afterwards closes the hour with
+ * them. The wait has a limit, for an instance with a dead shard has to go, too. */
+
+#define ENDED_MS 3000u /* for an hour that has ended and closes first */
+#define FINAL_MS 5000u
+#define HOLD_MS  6000u /* tidectl waits for 10 s */
+
+struct biller_deletion {
+    uint64_t instance, since_ms;
+    const struct tls_peer *peer; /* borrowed, as the next */
+    struct propose_command *op;
+    struct biller_deletion *prev, *next;
+};
+
+/* What will be refused is not held. */
+static bool will_delete(
+    struct biller *biller, const struct tls_peer *peer, const struct meta_command *command)
+{
+    struct meta_row row;
+
+    arena_reset(&biller->arena);
+    return command->type == META_INSTANCE_DELETE && command->row.table == META_TABLE_INSTANCE &&
+           (peer->role == TLS_ROLE_NONE || peer->role == TLS_ROLE_OPERATOR) &&
+           store_get(biller->propose->store, &biller->arena, META_TABLE_INSTANCE,
+               command->row.instance.id.value, 0, &row) == STATUS_OK &&
+           bytes_equal(row.instance.name, command->row.instance.name);
+}
+
+static bool unused_visit(void *context, const struct meta_row *row, UNUSED struct bytes encoded)
+{
+    return row->shard.instance.value != *(const uint64_t *)context || row->shard.epoch == 0;
+}
+
+/* None of its shards ever had an owner: there is nothing to count. */
+static bool is_unused(struct biller *biller, uint64_t instance)
+{
+    uint64_t a = 0, b = 0;
+    bool is_done;
+
+    return store_each(biller->propose->store, META_TABLE_SHARD, &a, &b, unused_visit, &instance,
+               &is_done) == STATUS_OK &&
+           is_done;
+}
+
+bool biller_deletions_hold(
+    struct biller *biller, const struct tls_peer *peer, struct propose_command *op)
+{
+    if (!biller->reconcile->is_leading || store_format(biller->propose->store) < BILL_FORMAT_2 ||
+        !will_delete(biller, peer, &op->command) ||
+        is_unused(biller, op->command.row.instance.id.value))
+        return false;
+    struct biller_deletion *deletion =
+        (struct biller_deletion *)mem_alloc(biller->env->mem, sizeof(*deletion));
+    deletion->instance = op->command.row.instance.id.value;
+    deletion->since_ms = env_now_ms(biller->env);
+    deletion->peer = peer;
+    deletion->op = op;
+    DL_APPEND(biller->deletions, deletion);
+    biller->is_due = true;
+    return true;
+}
+
+/* The oldest. */
+static struct biller_deletion *find(const struct biller *biller, uint64_t instance)
+{
+    struct biller_deletion *deletion;
+
+    DL_SEARCH_SCALAR(biller->deletions, deletion, instance, instance);
+    return deletion;
+}
+
+bool biller_deletions_have(const struct biller *biller, uint64_t instance)
+{
+    return find(biller, instance) != NULL;
+}
+
+/* How long this closing may wait for shards; UINT64_MAX: no deletion waits for it. */
+static uint64_t deletions_until_ms(const struct biller *biller, const struct closing *closing)
+{
+    const struct biller_deletion *deletion = find(biller, closing->instance);
+
+    if (deletion == NULL)
+        return UINT64_MAX;
+    return deletion->since_ms + (closing->is_final ? FINAL_MS : ENDED_MS);
+}
+
+static void release(struct biller *biller, struct biller_deletion *deletion)
+{
+    DL_DELETE(biller->deletions, deletion);
+    propose_submit(biller->propose, deletion->peer, deletion->op);
+    mem_free(biller->env->mem, deletion);
+}
+
+static void deletions_release(struct biller *biller, uint64_t instance)
+{
+    struct biller_deletion *deletion;
+
+    while ((deletion = find(biller, instance)) != NULL)
+        release(biller, deletion);
+}
+
+/* Proposes what was held for too long, or in vain. */
+static void deletions_expire(struct biller *biller, uint64_t now_ms)
+{
+    struct biller_deletion *deletion, *next;
+
+    DL_FOREACH_SAFE(biller->deletions, deletion, next)
+    {
+        bool is_late = now_ms - deletion->since_ms >= HOLD_MS;
+
+        if (is_late && biller->reconcile->is_leading)
+            LOG_EVENT(biller->env, LOG_WARN, "bill.deleted_uncounted", "instance=%llu",
+                (unsigned long long)deletion->instance);
+        if (is_late || !will_delete(biller, deletion->peer, &deletion->op->command))
+            release(biller, deletion);
+    }
+}
+
+/* ---- hours ----------------------------------------------------------------------------------- */
+
+static void closing_end(struct biller *biller, struct closing *closing)
+{
+    DL_DELETE(biller->closings, closing);
+    biller->closing_count--;
+    closing_destroy(closing);
+}
+
+static void term_end(struct biller *biller)
+{
+    while (biller->closings != NULL)
+        closing_end(biller, biller->closings);
+    samples_forget(biller);
+    mem_free(biller->env->mem, biller->nodes);
+    biller->nodes = NULL;
+    biller->node_count = 0;
+    biller->term = biller->period = biller->unsettled_ms = 0;
+    biller->has_node = biller->has_compute = false;
+}
+
+static bool leads(struct biller *biller)
+{
+    uint64_t term = reconcile_term(biller->reconcile);
+
+    if (term != biller->term)
+        term_end(biller);
+    biller->term = term;
+    return biller->term != 0;
 }
 
 static void close_if_due(struct biller *biller, struct closing *closing)
 {
-    uint64_t until_ms = u64_min(closing->until_ms, biller_deletions_until_ms(biller, closing));
+    uint64_t until_ms = u64_min(closing->until_ms, deletions_until_ms(biller, closing));
     uint32_t done_count = 0;
 
     if (closing->cut_count < closing->shard_count && env_now_ms(biller->env) < until_ms)
@@ -103,32 +412,19 @@ static void close_if_due(struct biller *biller, struct closing *closing)
         struct bill_buffer groups = { .mem = biller->env->mem };
 
         is_last = closing_command(closing, &done_count, &groups);
-        biller_submit(biller, META_BILL_CLOSE, groups);
+        submit(biller, META_BILL_CLOSE, groups);
     }
     if (closing->is_final) {
-        biller_samples_one(biller, closing->instance);
-        biller_deletions_release(biller, closing->instance);
+        samples_one(biller, closing->instance);
+        deletions_release(biller, closing->instance);
     }
     closing_end(biller, closing);
 }
 
-/* ---- hours ----------------------------------------------------------------------------------- */
-
-enum status biller_hour_read(struct biller *biller, uint64_t instance, uint64_t seq)
-{
-    struct bytes row;
-
-    arena_reset(&biller->arena);
-    TRY(store_ledger_get(
-        ledger_of(biller), &biller->arena, LEDGER_HOUR, ledger_key(instance, seq), &row));
-    return ledger_hour_decode(row, &biller->hour);
-}
-
-static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool shard_visit(void *context, const struct meta_row *row)
 {
     struct biller *biller = (struct biller *)context;
 
-    (void)encoded;
     if (row->shard.epoch == 0)
         return true;
     if (biller->shard_count % SHARDS_STEP == 0)
@@ -150,14 +446,10 @@ static void shards_forget(struct biller *biller)
 /* The hours of all instances end together: a scan for each would stall the leader. */
 static MUST_USE enum status shards_read(struct biller *biller)
 {
-    uint64_t a = 0, b = 0;
-    bool is_done;
-
     if (biller->has_shards)
         return STATUS_OK;
     biller->has_shards = true;
-    enum status status =
-        store_each(biller->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, biller, &is_done);
+    enum status status = store_all(biller->propose->store, META_TABLE_SHARD, shard_visit, biller);
     if (status != STATUS_OK)
         shards_forget(biller);
     return status;
@@ -178,7 +470,7 @@ static void closing_begin(struct biller *biller, uint64_t instance, uint64_t now
     DL_SEARCH_SCALAR(biller->closings, closing, instance, instance);
     if (closing != NULL ||
         (biller->closing_count >= CLOSINGS_MAX && !biller_deletions_have(biller, instance)) ||
-        biller_hour_read(biller, instance, seq) != STATUS_OK)
+        hour_read(biller, instance, seq) != STATUS_OK)
         return;
     if (!is_final && now_ms - biller->hour.head.end_ms < WATERMARK_MS) {
         biller->is_due = true;
@@ -242,12 +534,11 @@ static bool count_visit(void *context, uint64_t instance, struct bytes row)
     return true;
 }
 
-static bool instance_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool instance_visit(void *context, const struct meta_row *row)
 {
     struct biller *biller = (struct biller *)context;
     struct bytes account;
 
-    (void)encoded;
     arena_reset(&biller->arena);
     if (store_ledger_get(ledger_of(biller), &biller->arena, LEDGER_ACCOUNT, row->instance.id.value,
             &account) == STATUS_NOT_FOUND)
@@ -258,8 +549,6 @@ static bool instance_visit(void *context, const struct meta_row *row, struct byt
 static MUST_USE enum status look(struct biller *biller)
 {
     const struct bill_keys accounts = { LEDGER_ACCOUNT, 0, UINT64_MAX };
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
     biller->is_due = false;
     biller->looked_ms = env_now_ms(biller->env);
@@ -271,8 +560,7 @@ static MUST_USE enum status look(struct biller *biller)
     enum status status = store_ledger_each(ledger_of(biller), &accounts, account_visit, biller);
     shards_forget(biller);
     TRY(status);
-    return store_each(
-        biller->propose->store, META_TABLE_INSTANCE, &a, &b, instance_visit, biller, &is_done);
+    return store_all(biller->propose->store, META_TABLE_INSTANCE, instance_visit, biller);
 }
 
 /* It looks only when nothing is in flight: so it reads what its commands did. */
@@ -284,7 +572,7 @@ static MUST_USE enum status step(struct biller *biller)
 
     if (biller->command_count > 0)
         return STATUS_OK;
-    TRY(biller_samples_step(biller, period));
+    TRY(samples_step(biller, period));
     if (biller->is_due || env_now_ms(biller->env) - biller->looked_ms >= LOOK_MS)
         TRY(look(biller));
     DL_FOREACH_SAFE(biller->closings, closing, next)
@@ -300,7 +588,7 @@ static void on_timer(struct env_timer *timer)
 
     env_timer_after_ms(biller->env, &biller->timer, TICK_MS, on_timer);
     bool can_bill = leads(biller) && !biller->is_disk_low;
-    biller_deletions_expire(biller, can_bill ? env_now_ms(biller->env) : UINT64_MAX);
+    deletions_expire(biller, can_bill ? env_now_ms(biller->env) : UINT64_MAX);
     if (!can_bill || !biller->has_node || !cluster_clock_is_known(&biller->propose->clock))
         return;
     enum status status = step(biller);
@@ -369,7 +657,7 @@ static MUST_USE enum status take_report(struct biller *biller, struct biller_nod
         node->period = report->period;
     if (!is_compute)
         return tallies_take(has_lists ? &biller->segments : NULL, in, BILL_SEGMENT);
-    TRY(biller_samples_resent(biller, in));
+    TRY(samples_resent(biller, in));
     TRY(tallies_take(&biller->outbound, in, BILL_OUTBOUND));
     TRY(tallies_take(has_lists ? &biller->clients : NULL, in, BILL_CLIENT));
     return take_cuts(biller, node, in);
@@ -422,8 +710,7 @@ static MUST_USE enum status answer_report(
     if (store_format(biller->propose->store) < BILL_FORMAT)
         return STATUS_VERSION;
     arena_reset(&biller->arena);
-    TRY(store_find(biller->propose->store, &biller->arena, META_TABLE_NODE, 0,
-        bytes_make(uuid.bytes, sizeof(uuid.bytes)), &row));
+    TRY(store_node(biller->propose->store, &biller->arena, uuid, &row));
     if (row.node.role == META_ROLE_META)
         return STATUS_DENIED;
     bool is_compute = row.node.role == META_ROLE_COMPUTE;
@@ -499,7 +786,7 @@ void biller_on_disk(struct biller *biller, bool is_low)
 void biller_stop(struct biller *biller)
 {
     env_timer_stop(biller->env, &biller->timer);
-    biller_deletions_expire(biller, UINT64_MAX);
+    deletions_expire(biller, UINT64_MAX);
 }
 
 void biller_destroy(struct biller *biller)

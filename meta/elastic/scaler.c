@@ -195,7 +195,7 @@ static void riser_add(struct scaler *scaler, struct riser riser)
     scaler->risers[scaler->riser_count++] = riser;
 }
 
-static bool decide_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool decide_visit(void *context, const struct meta_row *row)
 {
     const struct decision *decision = (const struct decision *)context;
     struct scaler *scaler = decision->scaler;
@@ -204,7 +204,6 @@ static bool decide_visit(void *context, const struct meta_row *row, struct bytes
     uint32_t count, need = 0;
     uint64_t traffic = 0;
 
-    (void)encoded;
     /* A second of which a part came late counts once more. */
     uint64_t late = u64_max(
         usage_take_changed(scaler->usage, row->instance.id), decision->first - LATE_SECONDS);
@@ -301,8 +300,6 @@ static void decide(struct scaler *scaler)
 {
     uint64_t now_ms = cluster_clock_ms(&scaler->propose->clock);
     uint64_t end = (now_ms - u64_min(now_ms, REPORTED_MS)) / 1000;
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
     /* The second in which we began, or to which time was set back, is known only in part. */
     if (scaler->first_second == 0 || end + 2 < scaler->next_second)
@@ -319,8 +316,8 @@ static void decide(struct scaler *scaler)
         return;
     if (decision.pools != NULL)
         pools_second_begin(decision.pools);
-    enum status status = store_each(
-        scaler->propose->store, META_TABLE_INSTANCE, &a, &b, decide_visit, &decision, &is_done);
+    enum status status =
+        store_all(scaler->propose->store, META_TABLE_INSTANCE, decide_visit, &decision);
     if (status != STATUS_OK)
         LOG_EVENT(scaler->env, LOG_WARN, "instance.not_scaled", "status=%s", status_name(status));
     else if (decision.pools != NULL)

@@ -219,13 +219,12 @@ static bool is_idle(const struct look *look, const struct meta_shard *shard)
            !bill_waits(look, shard->id, idle->told.metered);
 }
 
-static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool shard_visit(void *context, const struct meta_row *row)
 {
     struct look *look = (struct look *)context;
     const struct meta_shard *shard = &row->shard;
     struct sleep *sleep = look->sleep;
 
-    (void)encoded;
     if (shard->number == 0)
         look_at_instance(look, shard);
     if (look->instance.id.value != shard->instance.value)
@@ -249,10 +248,8 @@ static bool shard_visit(void *context, const struct meta_row *row, struct bytes 
 static MUST_USE enum status look_at_all(struct sleep *sleep)
 {
     struct look look = { .sleep = sleep, .retention_ms_min = UINT64_MAX };
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
-    TRY(store_each(sleep->propose->store, META_TABLE_SHARD, &a, &b, shard_visit, &look, &is_done));
+    TRY(store_all(sleep->propose->store, META_TABLE_SHARD, shard_visit, &look));
     sleep->has_sleepers = look.retention_ms_min != UINT64_MAX;
     if (sleep->has_sleepers &&
         sleep->uptime_ms - sleep->stored_ms >= u64_min(UPTIME_MS_MAX, look.retention_ms_min / 16)) {

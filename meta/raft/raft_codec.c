@@ -136,9 +136,7 @@ void raft_codec_encode(struct writer *out, const struct raft_envelope *envelope,
     ASSERT(false && "a message of no kind");
 }
 
-/* ---- in
- * -----------------------------------------------------------------------------------------------
- */
+/* ---- in -------------------------------------------------------------------------------------- */
 
 static MUST_USE enum status read_flag(struct reader *in, bool *out)
 {

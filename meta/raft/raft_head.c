@@ -80,8 +80,7 @@ enum status raft_head_pick(struct bytes file, struct raft_head *out)
     return STATUS_OK;
 }
 
-/* ---- the file ---------------------------------------------------------------------------------
- */
+/* ---- the file -------------------------------------------------------------------------------- */
 
 static void finish(struct raft_head_file *file, enum status status)
 {

@@ -8,8 +8,7 @@
 #define CACHE_ENTRIES_MIN 256u
 #define SCRATCH_BYTES     (RAFT_ENTRY_BYTES_MAX + 64u)
 
-/* ---- the cache --------------------------------------------------------------------------------
- */
+/* ---- the cache ------------------------------------------------------------------------------- */
 
 static struct raft_log_entry **cache_slot(const struct raft_log *log, uint64_t index)
 {
@@ -82,8 +81,7 @@ uint64_t raft_log_last(const struct raft_log *log)
     return log->state.last_index;
 }
 
-/* ---- batches ----------------------------------------------------------------------------------
- */
+/* ---- batches --------------------------------------------------------------------------------- */
 
 static void batch_destroy(struct raft_log_batch *batch)
 {
@@ -263,8 +261,7 @@ bool raft_log_is_idle(const struct raft_log *log)
            !log->pending_snapshot;
 }
 
-/* ---- staging ----------------------------------------------------------------------------------
- */
+/* ---- staging --------------------------------------------------------------------------------- */
 
 void raft_log_append(
     struct raft_log *log, uint64_t term, enum raft_record_type type, struct bytes payload)
@@ -353,8 +350,7 @@ void raft_log_trim(struct raft_log *log, uint64_t first)
     cache_forget(log, first);
 }
 
-/* ---- opening ----------------------------------------------------------------------------------
- */
+/* ---- opening --------------------------------------------------------------------------------- */
 
 static void open_report(struct raft_log *log, enum status status)
 {

@@ -278,9 +278,7 @@ void raft_peers_release(struct raft_peers *peers)
         out_send(peers, peers->staged);
 }
 
-/* ---- in
- * -----------------------------------------------------------------------------------------------
- */
+/* ---- in -------------------------------------------------------------------------------------- */
 
 static void refuse(struct raft_peers *peers, struct rpc_request *request, enum status status,
     const struct raft_envelope *envelope, const char *why)

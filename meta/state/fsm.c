@@ -45,8 +45,7 @@ void fsm_plant(struct fsm *fsm, const char *bug)
     fsm->call.bug = bug;
 }
 
-/* ---- what handlers say --------------------------------------------------------------------------
- */
+/* ---- what handlers say ----------------------------------------------------------------------- */
 
 enum status fsm_call_refuse(struct fsm_call *call, enum status status, const char *format, ...)
 {
@@ -57,44 +56,46 @@ enum status fsm_call_refuse(struct fsm_call *call, enum status status, const cha
     va_start(args, format);
     (void)vsnprintf(call->text, sizeof(call->text), format, args);
     va_end(args);
-    return STATUS_OK;
+    return status;
 }
 
-static struct bytes counter_name(char *out, const char *what, struct instance_id instance)
+static struct bytes counter_name(char *out, const char *what, uint64_t instance)
 {
-    bool fits =
-        text_format(out, COUNTER_BYTES, "%s/%llu", what, (unsigned long long)instance.value);
+    bool fits = text_format(out, COUNTER_BYTES, "%s/%llu", what, (unsigned long long)instance);
 
     ASSERT(fits);
     return bytes_from_text(out);
 }
 
-enum status fsm_call_one_more(struct fsm_call *call, const char *what, struct instance_id instance,
-    uint32_t limit, bool *has_space)
+enum status fsm_call_count(
+    struct fsm_call *call, const char *what, uint64_t instance, uint64_t add, uint64_t *out)
 {
     char name[COUNTER_BYTES];
-    struct bytes counter = counter_name(name, what, instance);
+
+    return store_count(call->store, counter_name(name, what, instance), add, out);
+}
+
+enum status fsm_call_one_more(
+    struct fsm_call *call, const char *what, struct instance_id instance, uint32_t limit)
+{
     uint64_t count;
 
-    TRY(store_count(call->store, counter, 0, &count));
-    *has_space = count < limit;
-    if (!*has_space)
+    TRY(fsm_call_count(call, what, instance.value, 0, &count));
+    if (count >= limit)
         return fsm_call_refuse(call, STATUS_TOO_LARGE,
             "the instance has %llu %s, the limit: delete some first", (unsigned long long)count,
             what);
-    return store_count(call->store, counter, 1, &count);
+    return fsm_call_count(call, what, instance.value, 1, &count);
 }
 
 enum status fsm_call_one_less(struct fsm_call *call, const char *what, struct instance_id instance)
 {
-    char name[COUNTER_BYTES];
-    struct bytes counter = counter_name(name, what, instance);
     uint64_t count;
 
-    TRY(store_count(call->store, counter, 0, &count));
+    TRY(fsm_call_count(call, what, instance.value, 0, &count));
     if (count == 0)
         return STATUS_OK; /* made before they were counted */
-    return store_count(call->store, counter, UINT64_MAX, &count);
+    return fsm_call_count(call, what, instance.value, UINT64_MAX, &count);
 }
 
 enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id instance)
@@ -103,15 +104,16 @@ enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id ins
     char name[COUNTER_BYTES];
 
     for (unsigned i = 0; i < ARRAY_COUNT(whats); i++)
-        TRY(store_count_drop(call->store, counter_name(name, whats[i], instance)));
+        TRY(store_count_drop(call->store, counter_name(name, whats[i], instance.value)));
     return STATUS_OK;
 }
 
-void fsm_call_say(struct fsm_call *call, const char *text)
+enum status fsm_call_unchanged(struct fsm_call *call, const struct meta_row *row)
 {
-    bool fits = text_copy(call->text, sizeof(call->text), bytes_from_text(text));
-
-    ASSERT(fits);
+    if (row != NULL)
+        fsm_call_add(call, row);
+    (void)text_format(call->text, sizeof(call->text), "unchanged");
+    return STATUS_OK;
 }
 
 void fsm_call_add(struct fsm_call *call, const struct meta_row *row)
@@ -136,11 +138,6 @@ enum status fsm_call_put(struct fsm_call *call, const struct meta_row *row)
     return STATUS_OK;
 }
 
-int fsm_call_name(struct bytes name)
-{
-    return (int)u64_min(name.size_bytes, NAME_BYTES_MAX);
-}
-
 enum status fsm_call_flag(struct fsm_call *call, struct instance_id instance, char *out)
 {
     struct meta_row row;
@@ -149,58 +146,48 @@ enum status fsm_call_flag(struct fsm_call *call, struct instance_id instance, ch
 
     out[0] = 0;
     if (status == STATUS_OK && !bytes_equal_text(row.instance.name, "default"))
-        (void)text_format(out, FSM_FLAG_BYTES, " --instance %.*s", fsm_call_name(row.instance.name),
-            (const char *)row.instance.name.base);
+        (void)text_format(out, FSM_FLAG_BYTES, " --instance %.*s", FSM_NAME(row.instance.name));
     return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
-/* ---- one command --------------------------------------------------------------------------------
- */
-
-enum status fsm_cluster_init(struct fsm_call *call)
+enum status fsm_call_get(
+    struct fsm_call *call, enum meta_table table, uint64_t id, struct meta_row *out)
 {
-    struct meta_row row = call->command->row;
-    struct meta_row before;
-    enum status status = store_get(call->store, call->arena, META_TABLE_CLUSTER, 1, 0, &before);
+    enum status status = store_get(call->store, call->arena, table, id, 0, out);
 
-    if (row.table != META_TABLE_CLUSTER || uuid_is_zero(row.cluster.uuid))
-        return fsm_call_refuse(call, STATUS_INVALID, "a cluster needs a uuid");
-    if (status == STATUS_OK && !uuid_equal(before.cluster.uuid, row.cluster.uuid))
-        return fsm_call_refuse(call, STATUS_CONFLICT, "this is another cluster already");
-    if (status == STATUS_OK) {
-        fsm_call_add(call, &before);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
-    }
     if (status != STATUS_NOT_FOUND)
         return status;
-    row.cluster.created_ms = call->command->time_ms;
-    row.cluster.format = u32_max(row.cluster.format, FORMAT_FIRST); /* its maker's */
-    return fsm_call_put(call, &row);
+    if (table == META_TABLE_CLUSTER)
+        return fsm_call_refuse(call, status, "there is no cluster yet");
+    if (table == META_TABLE_SHARD)
+        return fsm_call_refuse(call, status, "no shard has the id %llu", (unsigned long long)id);
+    return fsm_call_refuse(call, status, "no such %s", meta_row_table_name(table));
 }
 
-/* Every node reads it, says the leader: it may be written from the next entry on. */
-enum status fsm_cluster_raise(struct fsm_call *call)
+enum status fsm_call_find(struct fsm_call *call, enum meta_table table, struct instance_id instance,
+    struct bytes name, struct meta_row *out)
 {
-    uint32_t format = call->command->row.cluster.format;
-    struct meta_row row;
+    const char *kind = meta_row_table_name(table);
+    char flag[FSM_FLAG_BYTES];
+    enum status status = STATUS_NOT_FOUND;
 
-    enum status status = store_get(call->store, call->arena, META_TABLE_CLUSTER, 1, 0, &row);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "there is no cluster yet");
-    TRY(status);
-    if (format <= row.cluster.format)
-        return fsm_call_refuse(
-            call, STATUS_CONFLICT, "the cluster is at format %u already", row.cluster.format);
-    row.cluster.format = format;
-    return fsm_call_put(call, &row);
+    if (call->command->row.table == table)
+        status = store_find(call->store, call->arena, table, instance.value, name, out);
+    if (status != STATUS_NOT_FOUND)
+        return status;
+    TRY(fsm_call_flag(call, instance, flag));
+    return fsm_call_refuse(call, status,
+        "there is no %s %.*s in this instance; create it with: tidectl %s create %.*s%s", kind,
+        FSM_NAME(name), kind, FSM_NAME(name), flag);
 }
 
-/* The stamp is the command (fsm_apply). */
-enum status fsm_cluster_time(struct fsm_call *call)
+/* ---- one command ----------------------------------------------------------------------------- */
+
+/* A refusal ends its handler as a failure does, but it is an answer: the log goes on. */
+static MUST_USE enum status unless_refused(const struct fsm_call *call, enum status status)
 {
-    (void)call;
-    return STATUS_OK;
+    ASSERT_IF(call->status != STATUS_OK, status == call->status);
+    return call->status != STATUS_OK ? STATUS_OK : status;
 }
 
 static MUST_USE enum status dispatch(struct fsm_call *call)
@@ -268,7 +255,7 @@ static MUST_USE enum status repeat(struct fsm *fsm, struct bytes remembered, str
     if (kind == REMEMBERED_EPOCH) {
         if (reader_u64_le(&in, &epoch) != STATUS_OK)
             return STATUS_CORRUPT;
-        TRY(fsm_shard_acquired(&fsm->call, epoch));
+        TRY(unless_refused(&fsm->call, fsm_shard_acquired(&fsm->call, epoch)));
         out->payload = answer_encode(fsm);
         out->status = fsm->call.status;
         return STATUS_OK;
@@ -338,7 +325,7 @@ enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struc
         time_ms = u64_max(time_ms, command.time_ms);
     command.time_ms = time_ms;
     store_set_time_ms(fsm->store, time_ms);
-    TRY(dispatch(&fsm->call));
+    TRY(unless_refused(&fsm->call, dispatch(&fsm->call)));
     TRY(fsm_bill_observe(&fsm->call));
     /* A refusal changes nothing, or it would not be one. */
     ASSERT_IF(fsm->call.status != STATUS_OK, store_changes(fsm->store)->row_count == 0);

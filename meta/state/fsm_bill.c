@@ -1,5 +1,4 @@
 /* The bill's commands: hours turn, take samples and close; prices wait for the next hour. */
-#include "base/text.h"
 #include "meta/billing/core/ledger.h"
 #include "meta/state/fsm_call.h"
 #include "meta/state/store_ledger.h"
@@ -86,22 +85,14 @@ static enum status refuse_bytes(struct fsm_call *call)
 
 /* ---- samples --------------------------------------------------------------------------------- */
 
-static MUST_USE enum status count_of(struct books *books, const char *what, uint64_t *out)
-{
-    char name[48];
-
-    (void)text_format(name, sizeof(name), "%s/%llu", what, (unsigned long long)books->instance);
-    return store_count(books->call->store, bytes_from_text(name), 0, out);
-}
-
 /* What the instance holds now, where that is the most of the hour. */
 static MUST_USE enum status observe(struct books *books, const struct meta_instance *instance)
 {
     struct rate_samples *samples = &books->hour.head.samples;
     uint64_t topics, groups;
 
-    TRY(count_of(books, "topics", &topics));
-    TRY(count_of(books, "groups", &groups));
+    TRY(fsm_call_count(books->call, "topics", books->instance, 0, &topics));
+    TRY(fsm_call_count(books->call, "groups", books->instance, 0, &groups));
     samples->resources = u64_max(samples->resources, topics + groups);
     samples->reserved = u64_max(samples->reserved, ledger_reservation(&instance->capacity));
     return hour_put(books);

@@ -1,5 +1,6 @@
-/* One command being applied: what the fsm_<kind>.c files share. Handlers answer a store failure as
- * their status; what the command's sender hears is said with the functions here. */
+/* One command being applied: what the fsm_<kind>.c files share. A handler returns a failure of the
+ * store, which stops the node, or a refusal, which the command's sender hears. Both end it at once
+ * and go up by TRY. It refuses before it writes: nothing is rolled back. */
 #pragma once
 
 #include "base/assert.h"
@@ -25,26 +26,34 @@ struct fsm_call {
     bool is_read;    /* changes nothing: not remembered */
 };
 
-/* Always OK, so that a handler can return it: the refusal is an answer. */
-enum status fsm_call_refuse(struct fsm_call *call, enum status status, const char *format, ...)
-    PRINTF_LIKE(3, 4);
-void fsm_call_say(struct fsm_call *call, const char *text);
+/* Returns `status`. The sentence is remembered in the state, so it is part of the format. */
+MUST_USE enum status fsm_call_refuse(
+    struct fsm_call *call, enum status status, const char *format, ...) PRINTF_LIKE(3, 4);
+/* The two arguments of "%.*s". */
+#define FSM_NAME(name) (int)u64_min((name).size_bytes, NAME_BYTES_MAX), (const char *)(name).base
+/* A row by its id, or a topic or group by its name. Refuses if there is none. */
+MUST_USE enum status fsm_call_get(
+    struct fsm_call *call, enum meta_table table, uint64_t id, struct meta_row *out);
+MUST_USE enum status fsm_call_find(struct fsm_call *call, enum meta_table table,
+    struct instance_id instance, struct bytes name, struct meta_row *out);
+/* Always OK: all is as it was wished already. The row, if there is one, goes into the answer. */
+enum status fsm_call_unchanged(struct fsm_call *call, const struct meta_row *row);
 void fsm_call_add(struct fsm_call *call, const struct meta_row *row);
 /* Writes the row and puts it into the answer. */
 MUST_USE enum status fsm_call_put(struct fsm_call *call, const struct meta_row *row);
+/* Adds to a counter of the instance. Even adding 0 makes it, and that changes the state's hash. */
+MUST_USE enum status fsm_call_count(
+    struct fsm_call *call, const char *what, uint64_t instance, uint64_t add, uint64_t *out);
 /* One more, or one less, of an instance's topics, groups or users: what clients make has a limit,
- * for every node keeps all of it in memory. *has_space false: refused, nothing was counted. */
+ * for every node keeps all of it in memory. Above it: refused. */
 #define FSM_TOPICS_MAX 16384u
 #define FSM_GROUPS_MAX 16384u
 #define FSM_USERS_MAX  1024u
-MUST_USE enum status fsm_call_one_more(struct fsm_call *call, const char *what,
-    struct instance_id instance, uint32_t limit, bool *has_space);
+MUST_USE enum status fsm_call_one_more(
+    struct fsm_call *call, const char *what, struct instance_id instance, uint32_t limit);
 MUST_USE enum status fsm_call_one_less(
     struct fsm_call *call, const char *what, struct instance_id instance);
 MUST_USE enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id instance);
-/* The segment is sealed at its length: what was given up behind it is over. */
-void fsm_shard_accept_seal(struct meta_segment *segment);
-int fsm_call_name(struct bytes name); /* for "%.*s": the length */
 /* " --instance NAME" for a command that a refusal names; "" for `default`, which tidectl takes by
  * itself. `out` has FSM_FLAG_BYTES. */
 #define FSM_FLAG_BYTES (16 + NAME_BYTES_MAX)
@@ -59,6 +68,6 @@ MUST_USE enum status fsm_bill_observe(struct fsm_call *call);
 #include "net/proto/meta_command.def"
 #undef META_COMMAND
 MUST_USE enum status fsm_shard_acquired(struct fsm_call *call, uint64_t epoch); /* asked again */
-/* The caller owns the shard under `epoch` now: reads its row, or refuses (status of the answer). */
+/* The caller owns the shard under `epoch` now: reads its row, or refuses. */
 MUST_USE enum status fsm_shard_check_owner(
     struct fsm_call *call, struct shard_id id, uint64_t epoch, struct meta_row *out);

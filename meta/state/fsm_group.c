@@ -11,8 +11,7 @@ static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
 {
     const struct meta_group *asked = &call->command->row.group;
 
-    return store_find(
-        call->store, call->arena, META_TABLE_GROUP, asked->instance.value, asked->name, out);
+    return fsm_call_find(call, META_TABLE_GROUP, asked->instance, asked->name, out);
 }
 
 static const char *check_settings(const struct meta_group *group)
@@ -55,41 +54,22 @@ enum status fsm_group_create(struct fsm_call *call)
         why = check_settings(&row.group);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
-    enum status status = store_get(
-        call->store, call->arena, META_TABLE_INSTANCE, row.group.instance.value, 0, &instance);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
-    TRY(status);
-    status = find(call, &before);
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.group.instance.value, &instance));
+    enum status status = store_find(call->store, call->arena, META_TABLE_GROUP,
+        row.group.instance.value, row.group.name, &before);
     if (status == STATUS_OK) {
         fsm_call_add(call, &before);
         if (!has_same_settings(&before.group, &row.group))
             return fsm_call_refuse(call, STATUS_CONFLICT, "group %.*s is there with other settings",
-                fsm_call_name(row.group.name), (const char *)row.group.name.base);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
+                FSM_NAME(row.group.name));
+        return fsm_call_unchanged(call, NULL);
     }
     if (status != STATUS_NOT_FOUND)
         return status;
-    bool has_space;
-    TRY(fsm_call_one_more(call, "groups", row.group.instance, FSM_GROUPS_MAX, &has_space));
-    if (!has_space)
-        return STATUS_OK;
+    TRY(fsm_call_one_more(call, "groups", row.group.instance, FSM_GROUPS_MAX));
     TRY(store_count(call->store, BYTES_LITERAL("group"), 1, &row.group.id.value));
     row.group.created_ms = call->command->time_ms;
     return fsm_call_put(call, &row);
-}
-
-static enum status refuse_unknown(struct fsm_call *call)
-{
-    struct bytes name = call->command->row.group.name;
-    char flag[FSM_FLAG_BYTES];
-
-    TRY(fsm_call_flag(call, call->command->row.group.instance, flag));
-    return fsm_call_refuse(call, STATUS_NOT_FOUND,
-        "there is no group %.*s in this instance; create it with: tidectl group create %.*s%s",
-        fsm_call_name(name), (const char *)name.base, fsm_call_name(name), (const char *)name.base,
-        flag);
 }
 
 /* The order cannot change; the rest is replaced by what the command says. */
@@ -103,10 +83,7 @@ enum status fsm_group_update(struct fsm_call *call)
     const char *why = check_settings(&wanted.group);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
-    enum status status = find(call, &before);
-    if (status == STATUS_NOT_FOUND)
-        return refuse_unknown(call);
-    TRY(status);
+    TRY(find(call, &before));
     if (wanted.group.fifo != before.group.fifo)
         return fsm_call_refuse(call, STATUS_CONFLICT, "a group's order cannot be changed");
     wanted.group.id = before.group.id;
@@ -117,13 +94,8 @@ enum status fsm_group_update(struct fsm_call *call)
 enum status fsm_group_delete(struct fsm_call *call)
 {
     struct meta_row row;
-    enum status status = STATUS_NOT_FOUND;
 
-    if (call->command->row.table == META_TABLE_GROUP)
-        status = find(call, &row);
-    if (status == STATUS_NOT_FOUND)
-        return refuse_unknown(call);
-    TRY(status);
+    TRY(find(call, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "groups", row.group.instance));
     return fsm_call_put(call, &row);

@@ -13,11 +13,10 @@ struct owners {
     uint32_t count;
 };
 
-static bool node_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool node_visit(void *context, const struct meta_row *row)
 {
     struct owners *owners = (struct owners *)context;
 
-    (void)encoded;
     if (row->node.role != META_ROLE_COMPUTE || row->node.state == META_NODE_REMOVED)
         return true;
     owners->nodes[owners->count++] = (struct placement_node){ .uuid = row->node.uuid,
@@ -26,11 +25,10 @@ static bool node_visit(void *context, const struct meta_row *row, struct bytes e
     return owners->count < PLACEMENT_NODES_MAX;
 }
 
-static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool shard_visit(void *context, const struct meta_row *row)
 {
     struct owners *owners = (struct owners *)context;
 
-    (void)encoded;
     for (uint32_t i = 0; i < owners->count; i++) {
         if (uuid_equal(owners->nodes[i].uuid, row->shard.desired))
             owners->nodes[i].load++;
@@ -40,16 +38,12 @@ static bool shard_visit(void *context, const struct meta_row *row, struct bytes 
 
 static MUST_USE enum status owners_load(struct fsm_call *call, struct owners *owners)
 {
-    uint64_t a = 0, b = 0;
-    bool is_done;
-
     owners->count = 0;
     owners->nodes = (struct placement_node *)arena_alloc(
         call->arena, PLACEMENT_NODES_MAX * sizeof(struct placement_node));
     ASSERT(owners->nodes != NULL);
-    TRY(store_each(call->store, META_TABLE_NODE, &a, &b, node_visit, owners, &is_done));
-    a = b = 0;
-    return store_each(call->store, META_TABLE_SHARD, &a, &b, shard_visit, owners, &is_done);
+    TRY(store_all(call->store, META_TABLE_NODE, node_visit, owners));
+    return store_all(call->store, META_TABLE_SHARD, shard_visit, owners);
 }
 
 static bool has_same_settings(const struct meta_instance *a, const struct meta_instance *b)
@@ -64,6 +58,13 @@ static void add_without_secrets(struct fsm_call *call, struct meta_row row)
 {
     meta_row_hide_secrets(&row);
     fsm_call_add(call, &row);
+}
+
+static MUST_USE enum status instance_put(struct fsm_call *call, const struct meta_row *row)
+{
+    TRY(store_put(call->store, row));
+    add_without_secrets(call, *row);
+    return STATUS_OK;
 }
 
 static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta_instance *instance)
@@ -86,9 +87,9 @@ static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta
     return STATUS_OK;
 }
 
-/* What the command asks for goes into `instance`, and into its history, which is in `space` then.
- * False: refused. */
-static bool specify(struct fsm_call *call, struct meta_instance *instance, uint8_t *space)
+/* What is asked for goes into `instance`, and into its history, which is in `buffer` then. */
+static MUST_USE enum status specify(
+    struct fsm_call *call, struct meta_instance *instance, uint8_t *buffer)
 {
     const struct meta_command *command = call->command;
     const struct capacity before = instance->capacity;
@@ -97,33 +98,28 @@ static bool specify(struct fsm_call *call, struct meta_instance *instance, uint8
         command->rules.unit_bytes != 0 ? &command->rules : &published;
     char why[ELASTIC_WHY_BYTES];
 
-    if (!elastic_specify(rules, &command->row.instance.capacity, &instance->capacity, why)) {
-        (void)fsm_call_refuse(call, STATUS_INVALID, "%s", why);
-        return false;
-    }
+    if (!elastic_specify(rules, &command->row.instance.capacity, &instance->capacity, why))
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     const struct capacity_change change = { .at_ms = command->time_ms,
         .from = before.threshold,
         .to = instance->capacity.threshold,
         .reason = command->type == META_INSTANCE_CREATE ? CAPACITY_CREATED : CAPACITY_UPDATED };
     if (instance->capacity.revision != before.revision && (change.from != 0 || change.to != 0))
-        instance->history = capacity_history_add(instance->history, &change, space);
-    return true;
+        instance->history = capacity_history_add(instance->history, &change, buffer);
+    return STATUS_OK;
 }
 
-/* False: refused. */
-static bool limit_storage(struct fsm_call *call, struct meta_instance *instance)
+static MUST_USE enum status limit_storage(struct fsm_call *call, struct meta_instance *instance)
 {
     uint64_t wanted = call->command->row.instance.max_storage_bytes;
 
-    if (wanted != 0 && wanted < SPACE_LIMIT_BYTES_MIN) {
-        (void)fsm_call_refuse(call, STATUS_INVALID, "a limit on storage is 1MiB or more");
-        return false;
-    }
+    if (wanted != 0 && wanted < SPACE_LIMIT_BYTES_MIN)
+        return fsm_call_refuse(call, STATUS_INVALID, "a limit on storage is 1MiB or more");
     if (wanted == SPACE_LIMIT_DEFAULT || call->command->type == META_INSTANCE_CREATE)
         instance->has_default_limit = call->format >= SPACE_FORMAT;
     if (wanted != 0)
         instance->max_storage_bytes = wanted == SPACE_LIMIT_DEFAULT ? 0 : wanted;
-    return true;
+    return STATUS_OK;
 }
 
 enum status fsm_instance_create(struct fsm_call *call)
@@ -151,8 +147,8 @@ enum status fsm_instance_create(struct fsm_call *call)
     row.instance.is_full = false;
     row.instance.is_asleep = false;
     row.instance.asleep_at_ms = 0;
-    if (!specify(call, &row.instance, history) || !limit_storage(call, &row.instance))
-        return STATUS_OK;
+    TRY(specify(call, &row.instance, history));
+    TRY(limit_storage(call, &row.instance));
     enum status status =
         store_find(call->store, call->arena, META_TABLE_INSTANCE, 0, row.instance.name, &before);
     if (status == STATUS_OK) {
@@ -161,17 +157,14 @@ enum status fsm_instance_create(struct fsm_call *call)
         add_without_secrets(call, before);
         if (!is_same)
             return fsm_call_refuse(call, STATUS_CONFLICT,
-                "instance %.*s is there with other settings", fsm_call_name(before.instance.name),
-                (const char *)before.instance.name.base);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
+                "instance %.*s is there with other settings", FSM_NAME(before.instance.name));
+        return fsm_call_unchanged(call, NULL);
     }
     if (status != STATUS_NOT_FOUND)
         return status;
     TRY(store_count(call->store, BYTES_LITERAL("instance"), 1, &row.instance.id.value));
     row.instance.created_ms = call->command->time_ms;
-    TRY(store_put(call->store, &row));
-    add_without_secrets(call, row);
+    TRY(instance_put(call, &row));
     return make_shards(call, &row.instance);
 }
 
@@ -186,27 +179,23 @@ enum status fsm_instance_update(struct fsm_call *call)
         store_find(call->store, call->arena, META_TABLE_INSTANCE, 0, wanted->name, &row);
     if (status == STATUS_NOT_FOUND)
         return fsm_call_refuse(call, STATUS_NOT_FOUND,
-            "there is no instance %.*s; `tidectl instance list` shows all",
-            fsm_call_name(wanted->name), (const char *)wanted->name.base);
+            "there is no instance %.*s; `tidectl instance list` shows all", FSM_NAME(wanted->name));
     TRY(status);
     if (wanted->retention_ms != 0 && wanted->retention_ms < INSTANCE_RETENTION_MS_MIN)
         return fsm_call_refuse(call, STATUS_INVALID, "a retention is one minute or more");
     const struct meta_instance before = row.instance;
     if (wanted->retention_ms != 0)
         row.instance.retention_ms = wanted->retention_ms;
-    if (!specify(call, &row.instance, history) || !limit_storage(call, &row.instance))
-        return STATUS_OK;
+    TRY(specify(call, &row.instance, history));
+    TRY(limit_storage(call, &row.instance));
     if (row.instance.retention_ms == before.retention_ms &&
         row.instance.max_storage_bytes == before.max_storage_bytes &&
         row.instance.has_default_limit == before.has_default_limit &&
         row.instance.capacity.revision == before.capacity.revision) {
         add_without_secrets(call, row);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
+        return fsm_call_unchanged(call, NULL);
     }
-    TRY(store_put(call->store, &row));
-    add_without_secrets(call, row);
-    return STATUS_OK;
+    return instance_put(call, &row);
 }
 
 enum status fsm_instance_full(struct fsm_call *call)
@@ -214,11 +203,7 @@ enum status fsm_instance_full(struct fsm_call *call)
     const struct meta_instance *wanted = &call->command->row.instance;
     struct meta_row row;
 
-    enum status status =
-        store_get(call->store, call->arena, META_TABLE_INSTANCE, wanted->id.value, 0, &row);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
-    TRY(status);
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, wanted->id.value, &row));
     if (wanted->max_storage_bytes != row.instance.max_storage_bytes)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the limit was changed meanwhile");
     row.instance.is_full = wanted->is_full;
@@ -233,11 +218,7 @@ enum status fsm_instance_scale(struct fsm_call *call)
     struct capacity_change change;
     struct meta_row row;
 
-    enum status status =
-        store_get(call->store, call->arena, META_TABLE_INSTANCE, wanted->id.value, 0, &row);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
-    TRY(status);
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, wanted->id.value, &row));
     struct capacity *capacity = &row.instance.capacity;
     if (wanted->capacity.revision != capacity->revision)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the capacity was changed meanwhile");
@@ -270,22 +251,12 @@ static MUST_USE enum status instance_of(
         call->store, call->arena, META_TABLE_INSTANCE, row.shard.instance.value, 0, instance);
 }
 
-static MUST_USE enum status instance_put(struct fsm_call *call, struct meta_row *row)
-{
-    TRY(store_put(call->store, row));
-    meta_row_hide_secrets(row);
-    fsm_call_add(call, row);
-    return STATUS_OK;
-}
-
 enum status fsm_instance_sleep(struct fsm_call *call)
 {
     struct meta_row instance = { .table = META_TABLE_INSTANCE }, row;
     uint64_t first = 0;
 
     TRY(instance_of(call, &instance, &first));
-    if (call->status != STATUS_OK)
-        return STATUS_OK;
     if (instance.instance.is_asleep)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the instance is asleep already");
     for (uint32_t i = 0; i < instance.instance.shard_count; i++) {
@@ -308,8 +279,6 @@ enum status fsm_instance_wake(struct fsm_call *call)
     uint64_t first = 0;
 
     TRY(instance_of(call, &instance, &first));
-    if (call->status != STATUS_OK)
-        return STATUS_OK;
     if (!instance.instance.is_asleep)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the instance is awake already");
     uint64_t slept_ms =

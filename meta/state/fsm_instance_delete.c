@@ -125,8 +125,7 @@ static MUST_USE enum status delete_first(struct batch *batch, struct meta_cluste
         (status == STATUS_OK && !bytes_equal(row.instance.name, asked->name)))
         return fsm_call_refuse(call, STATUS_NOT_FOUND,
             "there is no instance %.*s with the id %llu; `tidectl instance list` shows all",
-            fsm_call_name(asked->name), (const char *)asked->name.base,
-            (unsigned long long)asked->id.value);
+            FSM_NAME(asked->name), (unsigned long long)asked->id.value);
     TRY(status);
     TRY(row_delete(call, &row));
     fsm_call_add(call, &row);
@@ -195,22 +194,15 @@ enum status fsm_instance_delete(struct fsm_call *call)
 
     if (asked->table != META_TABLE_INSTANCE)
         return fsm_call_refuse(call, STATUS_INVALID, "the instance is not named");
-    enum status status = store_get(call->store, call->arena, META_TABLE_CLUSTER, 1, 0, &cluster);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "there is no cluster yet");
-    TRY(status);
+    TRY(fsm_call_get(call, META_TABLE_CLUSTER, 1, &cluster));
     struct batch *batch = (struct batch *)arena_alloc(call->arena, sizeof(*batch));
     if (batch == NULL)
         return STATUS_NO_MEMORY;
     batch->call = call;
-    if (asked->instance.id.value != 0 || asked->instance.name.size_bytes > 0) {
+    if (asked->instance.id.value != 0 || asked->instance.name.size_bytes > 0)
         TRY(delete_first(batch, &cluster.cluster));
-        if (call->status != STATUS_OK)
-            return STATUS_OK;
-    } else if (cluster.cluster.sweep_table == 0) {
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
-    }
+    else if (cluster.cluster.sweep_table == 0)
+        return fsm_call_unchanged(call, NULL);
     TRY(sweep(batch, &cluster.cluster));
     return fsm_call_put(call, &cluster);
 }

@@ -3,10 +3,14 @@
  * ever. */
 #include "meta/state/fsm_call.h"
 
-static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
+/* The node that the command names; refuses with `why` if there is none. */
+static MUST_USE enum status find(struct fsm_call *call, const char *why, struct meta_row *out)
 {
-    return store_find(call->store, call->arena, META_TABLE_NODE, 0,
-        bytes_make(call->command->row.node.uuid.bytes, sizeof(struct uuid)), out);
+    enum status status = STATUS_NOT_FOUND;
+
+    if (call->command->row.table == META_TABLE_NODE)
+        status = store_node(call->store, call->arena, call->command->row.node.uuid, out);
+    return status == STATUS_NOT_FOUND ? fsm_call_refuse(call, status, "%s", why) : status;
 }
 
 static MUST_USE enum status register_new(struct fsm_call *call, struct meta_row row)
@@ -33,7 +37,7 @@ enum status fsm_node_register(struct fsm_call *call)
     row.node.surplus = META_SURPLUS_NONE;
     row.node.dedicated_to.value = 0;
     row.node.moved_bytes = row.node.recovered_bytes = 0;
-    enum status status = find(call, &before);
+    enum status status = store_node(call->store, call->arena, row.node.uuid, &before);
     if (status == STATUS_NOT_FOUND)
         return register_new(call, row);
     TRY(status);
@@ -43,18 +47,18 @@ enum status fsm_node_register(struct fsm_call *call)
     if (before.node.state == META_NODE_REMOVED)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "node %.*s was removed, and what its disk had is given up: add a new node instead",
-            fsm_call_name(before.node.name), (const char *)before.node.name.base);
+            FSM_NAME(before.node.name));
     if (!uuid_is_zero(before.node.disk) && !uuid_equal(before.node.disk, row.node.disk) &&
         !BUG(call, wiped_disk_accepted))
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "node %.*s registered with another disk before: a disk cannot take another's place",
-            fsm_call_name(before.node.name), (const char *)before.node.name.base);
+            FSM_NAME(before.node.name));
     if (row.node.incarnation != 0 && row.node.incarnation < before.node.incarnation)
         return fsm_call_refuse(call, STATUS_FENCED,
             "node %.*s: incarnation %llu is over, %llu registered since (a second process with this"
             " identity, or a restored disk)",
-            fsm_call_name(before.node.name), (const char *)before.node.name.base,
-            (unsigned long long)row.node.incarnation, (unsigned long long)before.node.incarnation);
+            FSM_NAME(before.node.name), (unsigned long long)row.node.incarnation,
+            (unsigned long long)before.node.incarnation);
     bool is_same_life = row.node.incarnation == before.node.incarnation;
     if (row.node.incarnation == 0)
         row.node.incarnation = before.node.incarnation + 1;
@@ -73,34 +77,24 @@ enum status fsm_node_register(struct fsm_call *call)
     return fsm_call_put(call, &row);
 }
 
-/* The node in the life that the command names; else the answer is a refusal and *is_there false. */
-static MUST_USE enum status find_life(struct fsm_call *call, struct meta_row *out, bool *is_there)
+/* The node in the life that the command names; refuses if it is in another. */
+static MUST_USE enum status find_life(struct fsm_call *call, struct meta_row *out)
 {
     uint64_t incarnation = call->command->row.node.incarnation;
-    enum status status = STATUS_NOT_FOUND;
 
-    *is_there = false;
-    if (call->command->row.table == META_TABLE_NODE)
-        status = find(call, out);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such node: it has to register first");
-    TRY(status);
+    TRY(find(call, "no such node: it has to register first", out));
     if (out->node.incarnation != incarnation)
         return fsm_call_refuse(call, STATUS_FENCED, "node %.*s: incarnation %llu is not %llu",
-            fsm_call_name(out->node.name), (const char *)out->node.name.base,
-            (unsigned long long)incarnation, (unsigned long long)out->node.incarnation);
-    *is_there = true;
+            FSM_NAME(out->node.name), (unsigned long long)incarnation,
+            (unsigned long long)out->node.incarnation);
     return STATUS_OK;
 }
 
 static MUST_USE enum status set_state(
     struct fsm_call *call, struct meta_row *row, enum meta_node_state state)
 {
-    if (row->node.state == (uint8_t)state) {
-        fsm_call_add(call, row);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
-    }
+    if (row->node.state == (uint8_t)state)
+        return fsm_call_unchanged(call, row);
     row->node.state = (uint8_t)state;
     return fsm_call_put(call, row);
 }
@@ -108,11 +102,8 @@ static MUST_USE enum status set_state(
 enum status fsm_node_activate(struct fsm_call *call)
 {
     struct meta_row row;
-    bool is_there;
 
-    TRY(find_life(call, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
+    TRY(find_life(call, &row));
     if (row.node.state == META_NODE_REMOVED)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the node was removed");
     bool leaves = call->command->row.node.state == META_NODE_DRAINING;
@@ -129,11 +120,8 @@ enum status fsm_node_activate(struct fsm_call *call)
 enum status fsm_node_journal(struct fsm_call *call)
 {
     struct meta_row row;
-    bool is_there;
 
-    TRY(find_life(call, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
+    TRY(find_life(call, &row));
     row.node.journal = u64_max(row.node.journal, call->command->row.node.journal);
     return fsm_call_put(call, &row);
 }
@@ -143,11 +131,8 @@ enum status fsm_node_copied(struct fsm_call *call)
 {
     const struct meta_node *told = &call->command->row.node;
     struct meta_row row;
-    bool is_there;
 
-    TRY(find_life(call, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
+    TRY(find_life(call, &row));
     row.node.moved_bytes = u64_max(row.node.moved_bytes, told->moved_bytes);
     row.node.recovered_bytes = u64_max(row.node.recovered_bytes, told->recovered_bytes);
     return fsm_call_put(call, &row);
@@ -156,11 +141,8 @@ enum status fsm_node_copied(struct fsm_call *call)
 enum status fsm_node_lose(struct fsm_call *call)
 {
     struct meta_row row;
-    bool is_there;
 
-    TRY(find_life(call, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
+    TRY(find_life(call, &row));
     if (row.node.state == META_NODE_REMOVED)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the node was removed");
     return set_state(call, &row, META_NODE_LOST);
@@ -171,17 +153,14 @@ enum status fsm_node_lose(struct fsm_call *call)
 enum status fsm_node_remove(struct fsm_call *call)
 {
     struct meta_row row;
-    enum status status = find(call, &row);
 
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "there is no such node");
-    TRY(status);
+    TRY(find(call, "there is no such node", &row));
     if (row.node.role != META_ROLE_STORAGE)
         return fsm_call_refuse(call, STATUS_INVALID, "only storage nodes are removed");
     if (row.node.state != META_NODE_LOST && row.node.state != META_NODE_REMOVED)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "node %.*s is there: stop it first; what only its disk has is given up with it",
-            fsm_call_name(row.node.name), (const char *)row.node.name.base);
+            FSM_NAME(row.node.name));
     return set_state(call, &row, META_NODE_REMOVED);
 }
 
@@ -190,11 +169,10 @@ struct others {
     uint32_t free_count, cordoned_count; /* compute nodes that serve */
 };
 
-static bool other_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool other_visit(void *context, const struct meta_row *row)
 {
     struct others *others = (struct others *)context;
 
-    (void)encoded;
     if (row->node.role != META_ROLE_COMPUTE || row->node.state != META_NODE_ACTIVE ||
         uuid_equal(row->node.uuid, others->but))
         return true;
@@ -207,10 +185,8 @@ static bool other_visit(void *context, const struct meta_row *row, struct bytes 
 static MUST_USE enum status drain(struct fsm_call *call, struct meta_row *row)
 {
     struct others others = { .but = row->node.uuid };
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
-    TRY(store_each(call->store, META_TABLE_NODE, &a, &b, other_visit, &others, &is_done));
+    TRY(store_all(call->store, META_TABLE_NODE, other_visit, &others));
     if (others.free_count == 0)
         return fsm_call_refuse(call, STATUS_CONFLICT, "no other compute node could take over: %s",
             others.cordoned_count > 0 ? "all that serve are cordoned, uncordon one first"
@@ -226,21 +202,13 @@ enum status fsm_node_mark(struct fsm_call *call)
 {
     uint8_t mark = call->command->row.node.mark;
     struct meta_row row;
-    enum status status = STATUS_NOT_FOUND;
 
-    if (call->command->row.table == META_TABLE_NODE)
-        status = find(call, &row);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "there is no such node");
-    TRY(status);
+    TRY(find(call, "there is no such node", &row));
     if (row.node.role != META_ROLE_COMPUTE)
         return fsm_call_refuse(call, STATUS_INVALID, "only compute nodes are cordoned or drained");
     bool is_drained = row.node.mark == META_MARK_DRAIN;
-    if (mark == row.node.mark || (mark == META_MARK_CORDON && is_drained)) {
-        fsm_call_add(call, &row);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
-    }
+    if (mark == row.node.mark || (mark == META_MARK_CORDON && is_drained))
+        return fsm_call_unchanged(call, &row);
     if (mark == META_MARK_DRAIN)
         return drain(call, &row);
     if (is_drained && row.node.state != META_NODE_LOST)
@@ -257,19 +225,15 @@ enum status fsm_node_pool(struct fsm_call *call)
     const struct meta_node *wanted = &call->command->row.node;
     struct meta_row row;
     struct others others = { .but = wanted->uuid };
-    uint64_t a = 0, b = 0;
-    bool is_there, is_done;
 
-    TRY(find_life(call, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
+    TRY(find_life(call, &row));
     bool forwards =
         row.node.state == META_NODE_DRAINING && row.node.surplus == META_SURPLUS_FORWARDS;
     if (row.node.role != META_ROLE_COMPUTE || row.node.mark != META_MARK_NONE ||
         (row.node.state != META_NODE_ACTIVE && !forwards))
         return fsm_call_refuse(call, STATUS_CONFLICT, "the node is not the autoscaler's now");
     bool leaves = wanted->surplus != META_SURPLUS_NONE;
-    TRY(store_each(call->store, META_TABLE_NODE, &a, &b, other_visit, &others, &is_done));
+    TRY(store_all(call->store, META_TABLE_NODE, other_visit, &others));
     if (leaves && others.free_count == 0)
         return fsm_call_refuse(call, STATUS_CONFLICT, "no other compute node could take over");
     row.node.surplus = leaves ? META_SURPLUS_FORWARDS : META_SURPLUS_NONE;

@@ -1,4 +1,4 @@
-/* Roll: seal a segment and open the next in one command. The seal of a segment is
+/* Segments. A roll seals one and opens the next in one command. The seal of a segment is
  * decided once (I3); at most one segment of a shard is OPEN, and it is the last one; bases are
  * contiguous (I9). The answer carries the rows as they are stored: the owner opens those,
  * for a repeated request may name another set than the one that was applied.
@@ -25,11 +25,10 @@ struct storages {
     bool with_removed; /* too few others: a new segment lacks a copy until a node is added */
 };
 
-static bool node_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool node_visit(void *context, const struct meta_row *row)
 {
     struct storages *storages = (struct storages *)context;
 
-    (void)encoded;
     if (row->node.role != META_ROLE_STORAGE ||
         (row->node.state != META_NODE_ACTIVE && row->node.state != META_NODE_DRAINING &&
             row->node.state != META_NODE_LOST &&
@@ -69,25 +68,22 @@ static bool takes_place(const struct roll *roll)
                last->replica_count * sizeof(last->replicas[0])) == 0;
 }
 
-/* The replica set of a new segment; a refusal is in call->status. */
+/* The replica set of a new segment. */
 static MUST_USE enum status place(struct roll *roll, struct meta_segment *segment)
 {
     struct fsm_call *call = roll->call;
     struct storages storages = { 0 };
     struct meta_row instance;
-    uint64_t a = 0, b = 0;
-    bool is_done;
 
     TRY(store_get(call->store, call->arena, META_TABLE_INSTANCE, roll->shard.shard.instance.value,
         0, &instance));
     storages.nodes = (struct placement_node *)arena_alloc(
         call->arena, PLACEMENT_NODES_MAX * sizeof(struct placement_node));
     ASSERT(storages.nodes != NULL);
-    TRY(store_each(call->store, META_TABLE_NODE, &a, &b, node_visit, &storages, &is_done));
+    TRY(store_all(call->store, META_TABLE_NODE, node_visit, &storages));
     if (storages.count < instance.instance.replicas) {
         storages = (struct storages){ .nodes = storages.nodes, .with_removed = true };
-        a = b = 0;
-        TRY(store_each(call->store, META_TABLE_NODE, &a, &b, node_visit, &storages, &is_done));
+        TRY(store_all(call->store, META_TABLE_NODE, node_visit, &storages));
     }
     segment->replica_count = instance.instance.replicas;
     if (roll->asked->replica_count > 0 && !takes_place(roll)) {
@@ -116,18 +112,14 @@ static MUST_USE enum status place(struct roll *roll, struct meta_segment *segmen
 }
 
 struct segments {
-    uint64_t shard;
     uint32_t first, count; /* its first one's seq; counted only if `is_counting` */
     bool is_counting;
 };
 
-static bool segment_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool segment_visit(void *context, const struct meta_row *row)
 {
     struct segments *segments = (struct segments *)context;
 
-    (void)encoded;
-    if (row->segment.id.shard.value != segments->shard)
-        return false;
     if (segments->count++ == 0)
         segments->first = row->segment.id.seq;
     return segments->is_counting;
@@ -137,20 +129,14 @@ static bool segment_visit(void *context, const struct meta_row *row, struct byte
 static MUST_USE enum status is_crowded(const struct roll *roll, bool *out)
 {
     const struct meta_shard *shard = &roll->shard.shard;
-    struct segments segments = { .shard = shard->id.value };
-    uint64_t a = shard->id.value, b = 0;
-    bool is_done;
+    struct segments segments = { 0 };
 
-    TRY(store_each(
-        roll->call->store, META_TABLE_SEGMENT, &a, &b, segment_visit, &segments, &is_done));
+    TRY(store_segments(roll->call->store, shard->id, segment_visit, &segments));
     *out = segments.count > 0 && shard->next_seq - segments.first >= SEGMENTS_PER_SHARD_MAX;
     if (!*out || roll->call->format < 6)
         return STATUS_OK;
-    segments = (struct segments){ .shard = shard->id.value, .is_counting = true };
-    a = shard->id.value;
-    b = 0;
-    TRY(store_each(
-        roll->call->store, META_TABLE_SEGMENT, &a, &b, segment_visit, &segments, &is_done));
+    segments = (struct segments){ .is_counting = true };
+    TRY(store_segments(roll->call->store, shard->id, segment_visit, &segments));
     *out = segments.count >= SEGMENTS_PER_SHARD_MAX;
     return STATUS_OK;
 }
@@ -163,8 +149,6 @@ static MUST_USE enum status open_instead(struct roll *roll)
     uint32_t seq = roll->last.segment.id.seq;
 
     TRY(place(roll, &next.segment));
-    if (call->status != STATUS_OK)
-        return STATUS_OK;
     next.segment.id = (struct segment_id){ roll->shard.shard.id, roll->asked->epoch, seq };
     next.segment.state = META_SEGMENT_OPEN;
     next.segment.base = roll->last.segment.base;
@@ -201,8 +185,6 @@ static MUST_USE enum status open_next(struct roll *roll)
             "the shard has %d segments, the limit: retention has to trim some first",
             SEGMENTS_PER_SHARD_MAX);
     TRY(place(roll, &next.segment));
-    if (call->status != STATUS_OK)
-        return STATUS_OK;
     next.segment.id = (struct segment_id){ shard->id, roll->asked->epoch, shard->next_seq };
     next.segment.state = META_SEGMENT_OPEN;
     next.segment.base =
@@ -232,8 +214,7 @@ static enum status answer_stored(struct roll *roll, const struct meta_row *seale
     if (roll->has_last &&
         (sealed == NULL || !segment_equal(roll->last.segment.id, sealed->segment.id)))
         fsm_call_add(call, &roll->last);
-    fsm_call_say(call, "unchanged");
-    return STATUS_OK;
+    return fsm_call_unchanged(call, NULL);
 }
 
 /* The segment was sealed before: the same length again is OK, if nothing came after its successor.
@@ -285,6 +266,15 @@ static bool is_next_there(const struct roll *roll)
            last->id.seq == id->seq + 1;
 }
 
+/* The segment is sealed at its length: what was given up behind it is over. */
+static void end_loss(struct meta_segment *segment)
+{
+    if (segment->lost_end != META_LOST_ALL && segment->lost_first < segment->length)
+        return;
+    segment->lost_first = segment->lost_end = 0;
+    segment->lost_without = 0;
+}
+
 static MUST_USE enum status roll_seal(struct roll *roll)
 {
     struct fsm_call *call = roll->call;
@@ -317,7 +307,7 @@ static MUST_USE enum status roll_seal(struct roll *roll)
     segment.segment.state = META_SEGMENT_SEALED;
     segment.segment.length = roll->asked->length;
     segment.segment.seal_index = call->index;
-    fsm_shard_accept_seal(&segment.segment);
+    end_loss(&segment.segment);
     roll->last = segment;
     if (roll->asked->open_next)
         return open_next(roll);
@@ -332,12 +322,11 @@ enum status fsm_segment_roll(struct fsm_call *call)
 
     if (id->shard.value == 0)
         return fsm_call_refuse(call, STATUS_INVALID, "a roll names its shard");
-    TRY(fsm_shard_check_owner(call, id->shard, roll.asked->epoch, &roll.shard));
-    if (BUG(call, sealed_by_anybody))
-        call->status = STATUS_OK;
-    if (call->status != STATUS_OK)
-        return STATUS_OK;
-    enum status status = store_get(call->store, call->arena, META_TABLE_SEGMENT, id->shard.value,
+    enum status status = fsm_shard_check_owner(call, id->shard, roll.asked->epoch, &roll.shard);
+    if (BUG(call, sealed_by_anybody) && call->status != STATUS_OK)
+        status = call->status = STATUS_OK;
+    TRY(status);
+    status = store_get(call->store, call->arena, META_TABLE_SEGMENT, id->shard.value,
         roll.shard.shard.next_seq - 1, &roll.last);
     roll.has_last = status == STATUS_OK;
     if (status != STATUS_OK && status != STATUS_NOT_FOUND)
@@ -345,4 +334,76 @@ enum status fsm_segment_roll(struct fsm_call *call)
     if (id->seq == 0 && id->epoch == 0)
         return roll_open_first(&roll);
     return roll_seal(&roll);
+}
+
+/* ---- blocks that are lost -------------------------------------------------------------------- */
+
+static MUST_USE enum status check_replicas(
+    struct fsm_call *call, const struct meta_segment *segment, uint8_t lost_without)
+{
+    for (uint8_t i = 0; i < segment->replica_count; i++) {
+        struct meta_row node;
+        enum status status = store_node(call->store, call->arena, segment->replicas[i], &node);
+
+        if (status == STATUS_NOT_FOUND || (lost_without >> i & 1) != 0)
+            continue;
+        TRY(status);
+        if (node.node.state != META_NODE_LOST && node.node.state != META_NODE_JOINING)
+            continue;
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "%.*s is down and may have what is missing: start it, or remove it if its disk is lost",
+            FSM_NAME(node.node.name));
+    }
+    return STATUS_OK;
+}
+
+/* One range for a segment: what lies between two losses is there, and is read as before. */
+static void join_loss(struct meta_segment *segment, const struct meta_segment *asked)
+{
+    bool is_first = segment->lost_end == 0 || asked->lost_end == META_LOST_ALL ||
+                    segment->lost_end == META_LOST_ALL;
+
+    segment->lost_first =
+        is_first ? asked->lost_first : u64_min(segment->lost_first, asked->lost_first);
+    segment->lost_end = is_first ? asked->lost_end : u64_max(segment->lost_end, asked->lost_end);
+    segment->lost_without = asked->lost_without;
+}
+
+/* A person accepts that blocks of a segment are lost. What is given up stands in the segment's
+ * row, and nothing else is: the next owner finds it in the answer to ACQUIRE, and refuses as before
+ * if it misses more. The shard's row says that the owner of this epoch has to open it again.
+ *
+ * Metadata knows no blocks. It knows who serves, what is sealed, and which replicas are away
+ * and were not removed: these may have what is missing, so they are given up by name, or it is
+ * refused. */
+enum status fsm_shard_accept_loss(struct fsm_call *call)
+{
+    const struct meta_segment *asked = &call->command->row.segment;
+    struct meta_row shard, row;
+    struct meta_segment *segment = &row.segment;
+
+    TRY(fsm_call_get(call, META_TABLE_SHARD, asked->id.shard.value, &shard));
+    enum status status = store_get(
+        call->store, call->arena, META_TABLE_SEGMENT, asked->id.shard.value, asked->id.seq, &row);
+    if (status == STATUS_NOT_FOUND ||
+        (status == STATUS_OK && !segment_equal(segment->id, asked->id)))
+        return fsm_call_refuse(call, STATUS_NOT_FOUND,
+            "the shard has no segment %u of epoch %llu: look again with --dry-run", asked->id.seq,
+            (unsigned long long)asked->id.epoch);
+    TRY(status);
+    /* It has to fit the segment as it is now: a repeated or late command gives up nothing. */
+    if (asked->lost_first >= asked->lost_end)
+        return fsm_call_refuse(call, STATUS_INVALID, "it names no blocks that are lost");
+    if (segment->state == META_SEGMENT_OPEN && segment->id.epoch == shard.shard.epoch)
+        return fsm_call_refuse(
+            call, STATUS_CONFLICT, "the shard is served: there is nothing to accept");
+    if (segment->state != META_SEGMENT_OPEN && asked->lost_end > segment->length)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "the segment was sealed at %llu entries meanwhile: look again with --dry-run",
+            (unsigned long long)segment->length);
+    TRY(check_replicas(call, segment, asked->lost_without));
+    join_loss(segment, asked);
+    shard.shard.loss_epoch = shard.shard.epoch;
+    TRY(fsm_call_put(call, &shard));
+    return fsm_call_put(call, &row);
 }

@@ -2,30 +2,22 @@
  * (I8). */
 #include "meta/state/fsm_call.h"
 
-static MUST_USE enum status shard_get(
-    struct fsm_call *call, struct shard_id id, struct meta_row *out, bool *is_there)
+/* Refuses with `why` if it is no compute node. */
+static MUST_USE enum status compute_get(
+    struct fsm_call *call, struct uuid uuid, const char *why, struct meta_row *out)
 {
-    enum status status = store_get(call->store, call->arena, META_TABLE_SHARD, id.value, 0, out);
+    enum status status = store_node(call->store, call->arena, uuid, out);
 
-    *is_there = status == STATUS_OK;
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(
-            call, STATUS_NOT_FOUND, "no shard has the id %llu", (unsigned long long)id.value);
+    if (status == STATUS_NOT_FOUND || (status == STATUS_OK && out->node.role != META_ROLE_COMPUTE))
+        return fsm_call_refuse(call, STATUS_NOT_FOUND, "%s", why);
     return status;
 }
 
 /* Segments are gone from the store when they are trimmed: all that is there counts. */
-static bool segment_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool segment_visit(void *context, const struct meta_row *row)
 {
     struct fsm_call *call = (struct fsm_call *)context;
-    struct meta_row shard;
-    struct reader rows = { bytes_make(call->rows, call->rows_bytes) };
 
-    (void)encoded;
-    enum status status = meta_row_decode(&rows, &shard);
-    ASSERT(status == STATUS_OK); /* the first row is the shard's */
-    if (row->segment.id.shard.value != shard.shard.id.value)
-        return false;
     fsm_call_add(call, row);
     return call->row_count < META_ANSWER_ROWS_MAX;
 }
@@ -33,31 +25,18 @@ static bool segment_visit(void *context, const struct meta_row *row, struct byte
 static MUST_USE enum status answer_with_segments(
     struct fsm_call *call, const struct meta_row *shard)
 {
-    uint64_t a = shard->shard.id.value, b = 0;
-    bool is_done;
-
     fsm_call_add(call, shard);
-    return store_each(call->store, META_TABLE_SEGMENT, &a, &b, segment_visit, call, &is_done);
+    return store_segments(call->store, shard->shard.id, segment_visit, call);
 }
 
 enum status fsm_shard_assign(struct fsm_call *call)
 {
     struct meta_row row, node;
-    bool is_there;
 
-    TRY(shard_get(call, call->command->shard, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
-    enum status status = store_find(call->store, call->arena, META_TABLE_NODE, 0,
-        bytes_make(call->command->desired.bytes, sizeof(struct uuid)), &node);
-    if (status == STATUS_NOT_FOUND || (status == STATUS_OK && node.node.role != META_ROLE_COMPUTE))
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no compute node has this uuid");
-    TRY(status);
-    if (row.shard.is_asleep || uuid_equal(row.shard.desired, call->command->desired)) {
-        fsm_call_add(call, &row);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
-    }
+    TRY(fsm_call_get(call, META_TABLE_SHARD, call->command->shard.value, &row));
+    TRY(compute_get(call, call->command->desired, "no compute node has this uuid", &node));
+    if (row.shard.is_asleep || uuid_equal(row.shard.desired, call->command->desired))
+        return fsm_call_unchanged(call, &row);
     row.shard.desired = call->command->desired;
     return fsm_call_put(call, &row);
 }
@@ -73,15 +52,8 @@ static MUST_USE enum status change_batch(struct fsm_call *call, bool is_standby)
     struct meta_row row;
     uint64_t id;
 
-    if (!is_standby || !uuid_is_zero(to)) {
-        enum status status = store_find(
-            call->store, call->arena, META_TABLE_NODE, 0, bytes_make(to.bytes, sizeof(to)), &row);
-
-        if (status == STATUS_NOT_FOUND ||
-            (status == STATUS_OK && row.node.role != META_ROLE_COMPUTE))
-            return fsm_call_refuse(call, STATUS_NOT_FOUND, "no compute node has this uuid");
-        TRY(status);
-    }
+    if (!is_standby || !uuid_is_zero(to))
+        TRY(compute_get(call, to, "no compute node has this uuid", &row));
     while (reader_u64_le(&ids, &id) == STATUS_OK) {
         enum status status = store_get(call->store, call->arena, META_TABLE_SHARD, id, 0, &row);
 
@@ -109,16 +81,12 @@ enum status fsm_shard_standby(struct fsm_call *call)
     return change_batch(call, true);
 }
 
-/* The caller is the shard's standby; else the answer is a refusal and *is_standby false. */
-static MUST_USE enum status standby_get(
-    struct fsm_call *call, struct meta_row *out, bool *is_standby)
+/* Refuses unless the caller is the shard's standby. */
+static MUST_USE enum status standby_get(struct fsm_call *call, struct meta_row *out)
 {
-    TRY(shard_get(call, call->command->shard, out, is_standby));
-    if (!*is_standby)
-        return STATUS_OK;
-    *is_standby = !uuid_is_zero(out->shard.standby) &&
-                  uuid_equal(out->shard.standby, call->command->owner.node);
-    if (!*is_standby)
+    TRY(fsm_call_get(call, META_TABLE_SHARD, call->command->shard.value, out));
+    if (uuid_is_zero(out->shard.standby) ||
+        !uuid_equal(out->shard.standby, call->command->owner.node))
         return fsm_call_refuse(call, STATUS_NOT_OWNER, "this node is not the shard's standby");
     return STATUS_OK;
 }
@@ -126,21 +94,17 @@ static MUST_USE enum status standby_get(
 enum status fsm_shard_follow(struct fsm_call *call)
 {
     struct meta_row row;
-    bool is_standby;
 
     call->is_read = true;
-    TRY(standby_get(call, &row, &is_standby));
-    return is_standby ? answer_with_segments(call, &row) : STATUS_OK;
+    TRY(standby_get(call, &row));
+    return answer_with_segments(call, &row);
 }
 
 enum status fsm_shard_ready(struct fsm_call *call)
 {
     struct meta_row row;
-    bool is_standby;
 
-    TRY(standby_get(call, &row, &is_standby));
-    if (!is_standby)
-        return STATUS_OK;
+    TRY(standby_get(call, &row));
     row.shard.desired = row.shard.standby;
     memset(&row.shard.standby, 0, sizeof(row.shard.standby));
     return fsm_call_put(call, &row);
@@ -152,21 +116,14 @@ enum status fsm_shard_acquire(struct fsm_call *call)
 {
     const struct owner_id *owner = &call->command->owner;
     struct meta_row row, node;
-    bool is_there;
 
-    TRY(shard_get(call, call->command->shard, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
-    enum status status = store_find(call->store, call->arena, META_TABLE_NODE, 0,
-        bytes_make(owner->node.bytes, sizeof(struct uuid)), &node);
-    if (status == STATUS_NOT_FOUND || (status == STATUS_OK && node.node.role != META_ROLE_COMPUTE))
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "the node has to register first");
-    TRY(status);
+    TRY(fsm_call_get(call, META_TABLE_SHARD, call->command->shard.value, &row));
+    TRY(compute_get(call, owner->node, "the node has to register first", &node));
     if (node.node.incarnation != owner->incarnation)
         return fsm_call_refuse(call, STATUS_FENCED,
             "incarnation %llu is over: node %.*s has registered %llu",
-            (unsigned long long)owner->incarnation, fsm_call_name(node.node.name),
-            (const char *)node.node.name.base, (unsigned long long)node.node.incarnation);
+            (unsigned long long)owner->incarnation, FSM_NAME(node.node.name),
+            (unsigned long long)node.node.incarnation);
     if (row.shard.is_asleep)
         return fsm_call_refuse(call, STATUS_NOT_OWNER, "the shard is asleep");
     if (uuid_is_zero(row.shard.desired))
@@ -185,11 +142,8 @@ enum status fsm_shard_acquire(struct fsm_call *call)
 enum status fsm_shard_acquired(struct fsm_call *call, uint64_t epoch)
 {
     struct meta_row row;
-    bool is_there;
 
-    TRY(shard_get(call, call->command->shard, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
+    TRY(fsm_call_get(call, META_TABLE_SHARD, call->command->shard.value, &row));
     if (row.shard.epoch != epoch)
         return fsm_call_refuse(call, STATUS_FENCED,
             "epoch %llu was acquired and is over, %llu is now", (unsigned long long)epoch,
@@ -200,11 +154,7 @@ enum status fsm_shard_acquired(struct fsm_call *call, uint64_t epoch)
 enum status fsm_shard_check_owner(
     struct fsm_call *call, struct shard_id id, uint64_t epoch, struct meta_row *out)
 {
-    bool is_there;
-
-    TRY(shard_get(call, id, out, &is_there));
-    if (!is_there)
-        return STATUS_OK;
+    TRY(fsm_call_get(call, META_TABLE_SHARD, id.value, out));
     if (out->shard.epoch != epoch || !owner_equal(out->shard.owner, call->command->owner))
         return fsm_call_refuse(call, STATUS_FENCED,
             "epoch %llu of this owner is over: the shard is at epoch %llu",
@@ -215,39 +165,28 @@ enum status fsm_shard_check_owner(
 enum status fsm_shard_release(struct fsm_call *call)
 {
     struct meta_row row;
-    bool is_there;
 
-    TRY(shard_get(call, call->command->shard, &row, &is_there));
-    if (!is_there)
-        return STATUS_OK;
-    if (row.shard.epoch == call->command->epoch && uuid_is_zero(row.shard.owner.node)) {
-        fsm_call_add(call, &row);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
-    }
+    TRY(fsm_call_get(call, META_TABLE_SHARD, call->command->shard.value, &row));
+    if (row.shard.epoch == call->command->epoch && uuid_is_zero(row.shard.owner.node))
+        return fsm_call_unchanged(call, &row);
     TRY(fsm_shard_check_owner(call, call->command->shard, call->command->epoch, &row));
-    if (call->status != STATUS_OK)
-        return STATUS_OK;
     memset(&row.shard.owner, 0, sizeof(row.shard.owner));
     return fsm_call_put(call, &row);
 }
 
 struct trim {
-    struct fsm_call *call;
     struct meta_row shard;
     struct meta_row *below; /* in the arena: sealed segments that end at or below the trim */
     uint32_t below_count;
     uint64_t position;
 };
 
-static bool trim_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool trim_visit(void *context, const struct meta_row *row)
 {
     struct trim *trim = (struct trim *)context;
     const struct meta_segment *segment = &row->segment;
 
-    (void)encoded;
-    if (segment->id.shard.value != trim->shard.shard.id.value ||
-        segment->state != META_SEGMENT_SEALED || segment->base + segment->length > trim->position)
+    if (segment->state != META_SEGMENT_SEALED || segment->base + segment->length > trim->position)
         return false;
     trim->below[trim->below_count++] = *row; /* a segment's row has no slices */
     return trim->below_count < META_ANSWER_ROWS_MAX;
@@ -256,22 +195,15 @@ static bool trim_visit(void *context, const struct meta_row *row, struct bytes e
 enum status fsm_shard_trim(struct fsm_call *call)
 {
     uint64_t position = call->command->position;
-    struct trim trim = { .call = call, .position = position };
-    uint64_t a = call->command->shard.value, b = 0;
-    bool is_done;
+    struct trim trim = { .position = position };
 
     TRY(fsm_shard_check_owner(call, call->command->shard, call->command->epoch, &trim.shard));
-    if (call->status != STATUS_OK)
-        return STATUS_OK;
-    if (position <= trim.shard.shard.trim) {
-        fsm_call_add(call, &trim.shard);
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
-    }
+    if (position <= trim.shard.shard.trim)
+        return fsm_call_unchanged(call, &trim.shard);
     trim.below =
         (struct meta_row *)arena_alloc(call->arena, META_ANSWER_ROWS_MAX * sizeof(struct meta_row));
     ASSERT(trim.below != NULL);
-    TRY(store_each(call->store, META_TABLE_SEGMENT, &a, &b, trim_visit, &trim, &is_done));
+    TRY(store_segments(call->store, call->command->shard, trim_visit, &trim));
     for (uint32_t i = 0; i < trim.below_count; i++) {
         trim.below[i].segment.state = META_SEGMENT_TRIMMED;
         trim.below[i].deleted = true;
@@ -288,8 +220,6 @@ enum status fsm_shard_sleep(struct fsm_call *call)
     struct meta_row row;
 
     TRY(fsm_shard_check_owner(call, call->command->shard, call->command->epoch, &row));
-    if (call->status != STATUS_OK)
-        return STATUS_OK;
     memset(&row.shard.owner, 0, sizeof(row.shard.owner));
     if (row.shard.is_asleep)
         row.shard.sleep = (struct meta_shard_sleep){ .is_sealed = true,

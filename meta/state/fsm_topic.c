@@ -1,7 +1,6 @@
 /* Topics. Queue i of a topic lives in shard (shard_base + i) % shard_count; the base goes on where
  * the last topic of the instance ended, so that queues spread evenly. Queues may be added, never
  * taken away: they hold messages. */
-#include "base/text.h"
 #include "meta/state/fsm_call.h"
 #include "meta/state/name_rule.h"
 
@@ -9,20 +8,7 @@ static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
 {
     const struct meta_topic *asked = &call->command->row.topic;
 
-    return store_find(
-        call->store, call->arena, META_TABLE_TOPIC, asked->instance.value, asked->name, out);
-}
-
-static enum status refuse_unknown(struct fsm_call *call)
-{
-    struct bytes name = call->command->row.topic.name;
-    char flag[FSM_FLAG_BYTES];
-
-    TRY(fsm_call_flag(call, call->command->row.topic.instance, flag));
-    return fsm_call_refuse(call, STATUS_NOT_FOUND,
-        "there is no topic %.*s in this instance; create it with: tidectl topic create %.*s%s",
-        fsm_call_name(name), (const char *)name.base, fsm_call_name(name), (const char *)name.base,
-        flag);
+    return fsm_call_find(call, META_TABLE_TOPIC, asked->instance, asked->name, out);
 }
 
 #define CAP_TOO_LARGE "a topic's cap is 1 to 100000000 TPS"
@@ -39,25 +25,11 @@ static const char *check_settings(const struct meta_topic *topic)
     return topic->max_send_tps > CAPACITY_TPS_MAX ? CAP_TOO_LARGE : NULL;
 }
 
-/* Where the next topic of the instance begins, counted in queues. */
-static MUST_USE enum status place(
-    struct fsm_call *call, const struct meta_instance *instance, uint32_t queues, uint32_t *base)
-{
-    char counter[40];
-    uint64_t total;
-
-    bool fits = text_format(
-        counter, sizeof(counter), "queues/%llu", (unsigned long long)instance->id.value);
-    ASSERT(fits);
-    TRY(store_count(call->store, bytes_from_text(counter), queues, &total));
-    *base = (uint32_t)((total - queues) % instance->shard_count);
-    return STATUS_OK;
-}
-
 enum status fsm_topic_create(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
     struct meta_row before, instance;
+    uint64_t queues; /* of all topics that the instance ever had */
     const char *why;
 
     if (row.table != META_TABLE_TOPIC)
@@ -67,12 +39,9 @@ enum status fsm_topic_create(struct fsm_call *call)
         why = check_settings(&row.topic);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
-    enum status status = store_get(
-        call->store, call->arena, META_TABLE_INSTANCE, row.topic.instance.value, 0, &instance);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
-    TRY(status);
-    status = find(call, &before);
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.topic.instance.value, &instance));
+    enum status status = store_find(call->store, call->arena, META_TABLE_TOPIC,
+        row.topic.instance.value, row.topic.name, &before);
     if (status == STATUS_OK) {
         fsm_call_add(call, &before);
         if (before.topic.type != row.topic.type ||
@@ -81,20 +50,18 @@ enum status fsm_topic_create(struct fsm_call *call)
             before.topic.max_send_tps != row.topic.max_send_tps)
             return fsm_call_refuse(call, STATUS_CONFLICT,
                 "topic %.*s is there with other settings (type %u, permission %u, %u queues%s)",
-                fsm_call_name(row.topic.name), (const char *)row.topic.name.base, before.topic.type,
-                before.topic.permission, before.topic.queue_count,
+                FSM_NAME(row.topic.name), before.topic.type, before.topic.permission,
+                before.topic.queue_count,
                 before.topic.max_send_tps != row.topic.max_send_tps ? ", another cap" : "");
-        fsm_call_say(call, "unchanged");
-        return STATUS_OK;
+        return fsm_call_unchanged(call, NULL);
     }
     if (status != STATUS_NOT_FOUND)
         return status;
-    bool has_space;
-    TRY(fsm_call_one_more(call, "topics", row.topic.instance, FSM_TOPICS_MAX, &has_space));
-    if (!has_space)
-        return STATUS_OK;
+    TRY(fsm_call_one_more(call, "topics", row.topic.instance, FSM_TOPICS_MAX));
     TRY(store_count(call->store, BYTES_LITERAL("topic"), 1, &row.topic.id.value));
-    TRY(place(call, &instance.instance, row.topic.queue_count, &row.topic.shard_base));
+    TRY(fsm_call_count(call, "queues", row.topic.instance.value, row.topic.queue_count, &queues));
+    row.topic.shard_base =
+        (uint32_t)((queues - row.topic.queue_count) % instance.instance.shard_count);
     row.topic.created_ms = call->command->time_ms;
     return fsm_call_put(call, &row);
 }
@@ -107,10 +74,7 @@ enum status fsm_topic_update(struct fsm_call *call)
 
     if (call->command->row.table != META_TABLE_TOPIC)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic's settings are missing");
-    enum status status = find(call, &row);
-    if (status == STATUS_NOT_FOUND)
-        return refuse_unknown(call);
-    TRY(status);
+    TRY(find(call, &row));
     if (asked.type != 0 && asked.type != row.topic.type)
         return fsm_call_refuse(call, STATUS_CONFLICT, "a topic's type cannot be changed");
     if (asked.queue_count != 0 && asked.queue_count < row.topic.queue_count)
@@ -132,13 +96,8 @@ enum status fsm_topic_update(struct fsm_call *call)
 enum status fsm_topic_delete(struct fsm_call *call)
 {
     struct meta_row row;
-    enum status status = STATUS_NOT_FOUND;
 
-    if (call->command->row.table == META_TABLE_TOPIC)
-        status = find(call, &row);
-    if (status == STATUS_NOT_FOUND)
-        return refuse_unknown(call);
-    TRY(status);
+    TRY(find(call, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "topics", row.topic.instance));
     return fsm_call_put(call, &row);
@@ -150,10 +109,7 @@ enum status fsm_topic_mark(struct fsm_call *call)
 {
     struct meta_row row;
 
-    enum status status = find(call, &row);
-    if (status == STATUS_NOT_FOUND)
-        return refuse_unknown(call);
-    TRY(status);
+    TRY(find(call, &row));
     row.topic.mark = call->command->row.topic.mark;
     return fsm_call_put(call, &row);
 }

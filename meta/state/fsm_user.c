@@ -12,23 +12,17 @@ static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
         call->store, call->arena, META_TABLE_USER, 0, call->command->row.user.access_key, out);
 }
 
-/* ... of the command's instance; the first format looked at the access key alone. */
+/* Refuses unless it is of the command's instance; the first format looked at the key alone. */
 static MUST_USE enum status find_own(struct fsm_call *call, struct meta_row *out)
 {
-    struct meta_row row;
+    const struct meta_row *asked = &call->command->row;
+    enum status status = asked->table == META_TABLE_USER ? find(call, out) : STATUS_NOT_FOUND;
 
-    if (call->command->row.table != META_TABLE_USER)
-        return STATUS_NOT_FOUND;
-    TRY(find(call, &row));
-    if (call->format >= 2 && row.user.instance.value != call->command->row.user.instance.value)
-        return STATUS_NOT_FOUND;
-    *out = row;
-    return STATUS_OK;
-}
-
-static enum status refuse_unknown(struct fsm_call *call)
-{
-    return fsm_call_refuse(call, STATUS_NOT_FOUND, "no user of this instance has this access key");
+    if (status == STATUS_NOT_FOUND || (status == STATUS_OK && call->format >= 2 &&
+                                          out->user.instance.value != asked->user.instance.value))
+        return fsm_call_refuse(
+            call, STATUS_NOT_FOUND, "no user of this instance has this access key");
+    return status;
 }
 
 static enum status refuse_taken(struct fsm_call *call, struct instance_id holder)
@@ -42,7 +36,7 @@ static enum status refuse_taken(struct fsm_call *call, struct instance_id holder
     TRY(fsm_call_flag(call, holder, flag));
     return fsm_call_refuse(call, STATUS_EXISTS,
         "the access key is in use; give it a new secret with: tidectl user rotate %.*s%s",
-        fsm_call_name(key), (const char *)key.base, flag);
+        FSM_NAME(key), flag);
 }
 
 enum status fsm_user_create(struct fsm_call *call)
@@ -57,20 +51,13 @@ enum status fsm_user_create(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     if (row.user.secret_key.size_bytes < SECRET_BYTES_MIN)
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
-    enum status status = store_get(
-        call->store, call->arena, META_TABLE_INSTANCE, row.user.instance.value, 0, &instance);
-    if (status == STATUS_NOT_FOUND)
-        return fsm_call_refuse(call, STATUS_NOT_FOUND, "no such instance");
-    TRY(status);
-    status = find(call, &before);
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.user.instance.value, &instance));
+    enum status status = find(call, &before);
     if (status == STATUS_OK)
         return refuse_taken(call, before.user.instance);
     if (status != STATUS_NOT_FOUND)
         return status;
-    bool has_space;
-    TRY(fsm_call_one_more(call, "users", row.user.instance, FSM_USERS_MAX, &has_space));
-    if (!has_space)
-        return STATUS_OK;
+    TRY(fsm_call_one_more(call, "users", row.user.instance, FSM_USERS_MAX));
     TRY(store_count(call->store, BYTES_LITERAL("user"), 1, &row.user.id.value));
     row.user.enabled = true;
     row.user.created_ms = call->command->time_ms;
@@ -80,11 +67,8 @@ enum status fsm_user_create(struct fsm_call *call)
 enum status fsm_user_rotate(struct fsm_call *call)
 {
     struct meta_row row;
-    enum status status = find_own(call, &row);
 
-    if (status == STATUS_NOT_FOUND)
-        return refuse_unknown(call);
-    TRY(status);
+    TRY(find_own(call, &row));
     if (call->command->row.user.secret_key.size_bytes < SECRET_BYTES_MIN)
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
     row.user.secret_key = call->command->row.user.secret_key;
@@ -94,11 +78,8 @@ enum status fsm_user_rotate(struct fsm_call *call)
 enum status fsm_user_delete(struct fsm_call *call)
 {
     struct meta_row row;
-    enum status status = find_own(call, &row);
 
-    if (status == STATUS_NOT_FOUND)
-        return refuse_unknown(call);
-    TRY(status);
+    TRY(find_own(call, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "users", row.user.instance));
     TRY(store_put(call->store, &row));

@@ -6,7 +6,6 @@
 #include "base/checksum.h"
 #include "base/sql.h"
 #include "meta/state/store_ledger.h"
-#include "meta/state/store_schema.h"
 
 #define CACHE_KIB   8192
 #define STATE_BYTES 48
@@ -28,8 +27,94 @@ struct store {
     uint8_t row_bytes[META_ROW_BYTES_MAX];
 };
 
-/* ---- the hash -----------------------------------------------------------------------------------
- */
+/* ---- tables and keys ------------------------------------------------------------------------- */
+
+struct key {
+    uint64_t a, b; /* unique; b only for segments: their seq */
+    bool has_name;
+    uint64_t scope;    /* (scope, name) is unique where there is a name */
+    struct bytes name; /* borrowed from the row */
+};
+
+struct texts {
+    const char *all, *get, *find, *from, *put, *remove;
+};
+
+#define TEXTS(table)                                                                               \
+    {                                                                                              \
+        .all = "SELECT row FROM " table " ORDER BY a, b",                                          \
+        .get = "SELECT row FROM " table " WHERE a = ? AND b = ? ORDER BY a, b",                    \
+        .find = "SELECT row FROM " table " WHERE scope = ? AND name = ? ORDER BY scope, name",     \
+        .from = "SELECT row FROM " table " WHERE (a, b) >= (?, ?) ORDER BY a, b",                  \
+        .put = "INSERT INTO " table "(a, b, scope, name, row) VALUES(?, ?, ?, ?, ?)"               \
+               " ON CONFLICT(a, b) DO UPDATE SET"                                                  \
+               " scope = excluded.scope, name = excluded.name, row = excluded.row",                \
+        .remove = "DELETE FROM " table " WHERE a = ? AND b = ?",                                   \
+    }
+
+#define COLUMNS                                                                                    \
+    "(a INTEGER NOT NULL, b INTEGER NOT NULL, scope INTEGER, name BLOB, row BLOB NOT NULL,"        \
+    " PRIMARY KEY(a, b), UNIQUE(scope, name)) STRICT, WITHOUT ROWID;"
+
+static const struct texts texts[] = {
+    [META_TABLE_CLUSTER] = TEXTS("cluster"),
+    [META_TABLE_NODE] = TEXTS("node"),
+    [META_TABLE_INSTANCE] = TEXTS("instance"),
+    [META_TABLE_SHARD] = TEXTS("shard"),
+    [META_TABLE_SEGMENT] = TEXTS("segment"),
+    [META_TABLE_TOPIC] = TEXTS("topic"),
+    [META_TABLE_GROUP] = TEXTS("consumer_group"),
+    [META_TABLE_USER] = TEXTS("user"),
+};
+
+static const char schema[] =
+    "CREATE TABLE IF NOT EXISTS cluster" COLUMNS "CREATE TABLE IF NOT EXISTS node" COLUMNS
+    "CREATE TABLE IF NOT EXISTS instance" COLUMNS "CREATE TABLE IF NOT EXISTS shard" COLUMNS
+    "CREATE TABLE IF NOT EXISTS segment" COLUMNS "CREATE TABLE IF NOT EXISTS topic" COLUMNS
+    "CREATE TABLE IF NOT EXISTS consumer_group" COLUMNS "CREATE TABLE IF NOT EXISTS user" COLUMNS
+    "CREATE TABLE IF NOT EXISTS counter(name BLOB PRIMARY KEY, value INTEGER NOT NULL)"
+    " STRICT, WITHOUT ROWID;"
+    "CREATE TABLE IF NOT EXISTS request(idx INTEGER PRIMARY KEY, id BLOB NOT NULL UNIQUE,"
+    " answer BLOB NOT NULL) STRICT;"
+    "CREATE TABLE IF NOT EXISTS state(id INTEGER PRIMARY KEY, row BLOB NOT NULL) STRICT;";
+
+static struct key named(uint64_t a, uint64_t scope, struct bytes name)
+{
+    return (struct key){ .a = a, .has_name = true, .scope = scope, .name = name };
+}
+
+static struct key key_of(const struct meta_row *row)
+{
+    switch (row->table) {
+    case META_TABLE_CLUSTER:
+        return (struct key){ .a = 1 };
+    case META_TABLE_NODE:
+        return named(row->node.id, 0, bytes_make(row->node.uuid.bytes, sizeof(struct uuid)));
+    case META_TABLE_INSTANCE:
+        return named(row->instance.id.value, 0, row->instance.name);
+    case META_TABLE_SHARD:
+        return (struct key){ .a = row->shard.id.value };
+    case META_TABLE_SEGMENT:
+        return (struct key){ .a = row->segment.id.shard.value, .b = row->segment.id.seq };
+    case META_TABLE_TOPIC:
+        return named(row->topic.id.value, row->topic.instance.value, row->topic.name);
+    case META_TABLE_GROUP:
+        return named(row->group.id.value, row->group.instance.value, row->group.name);
+    case META_TABLE_USER:
+        return named(row->user.id.value, 0, row->user.access_key);
+    }
+    ASSERT(false && "no such table");
+    return (struct key){ 0 };
+}
+
+static const struct texts *texts_of(enum meta_table table)
+{
+    ASSERT((unsigned)table < ARRAY_COUNT(texts));
+    ASSERT(texts[table].all != NULL);
+    return &texts[table];
+}
+
+/* ---- the hash -------------------------------------------------------------------------------- */
 
 static uint64_t hash_named(uint8_t kind, struct bytes name, struct bytes value)
 {
@@ -54,8 +139,7 @@ static uint64_t hash_request(struct bytes request, uint64_t index, struct bytes 
            checksum_xxh3_seeded(answer, 4);
 }
 
-/* ---- life ---------------------------------------------------------------------------------------
- */
+/* ---- life ------------------------------------------------------------------------------------ */
 
 /* state: format u32 (the cluster's: an earlier version sees here that it cannot read the rest),
  * applied index u64, term u64, hash u64, time u64; one row, proven by its crc.
@@ -117,7 +201,7 @@ static MUST_USE enum status hash_verify(struct store *store)
     TRY(sql_verify(store->sql));
     for (enum meta_table table = META_TABLE_CLUSTER; table <= META_TABLE_LAST;
          table = (enum meta_table)(table + 1)) {
-        struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_all(table));
+        struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->all);
 
         while ((status = sql_step(stmt)) == STATUS_OK)
             hash += hash_row(sql_column_bytes(stmt, 0));
@@ -148,7 +232,7 @@ static MUST_USE enum status hash_verify(struct store *store)
 static MUST_USE enum status set_up(struct store *store, bool read_only)
 {
     store_ledger_init(&store->ledger, store->sql, &store->hash);
-    TRY(sql_schema(store->sql, store_schema_text()));
+    TRY(sql_schema(store->sql, schema));
     enum status status = state_read(store);
     if (read_only)
         return status == STATUS_OK ? hash_verify(store) : status;
@@ -246,13 +330,7 @@ void store_set_time_ms(struct store *store, uint64_t time_ms)
     store->time_ms = time_ms;
 }
 
-const char *store_error_text(const struct store *store)
-{
-    return sql_error_text(store->sql);
-}
-
-/* ---- transactions -------------------------------------------------------------------------------
- */
+/* ---- transactions ---------------------------------------------------------------------------- */
 
 enum status store_begin(struct store *store)
 {
@@ -293,8 +371,7 @@ enum status store_checkpoint(struct store *store)
     return STATUS_OK;
 }
 
-/* ---- changes ------------------------------------------------------------------------------------
- */
+/* ---- changes --------------------------------------------------------------------------------- */
 
 struct store_changes *store_changes(struct store *store)
 {
@@ -321,14 +398,13 @@ static void changes_add(struct store *store, struct bytes encoded)
     changes->row_count++;
 }
 
-/* ---- rows ---------------------------------------------------------------------------------------
- */
+/* ---- rows ------------------------------------------------------------------------------------ */
 
 /* Takes the row with this key out of the hash; *was_there: there was one. */
 static MUST_USE enum status hash_take_out(
-    struct store *store, const struct store_schema_key *key, enum meta_table table, bool *was_there)
+    struct store *store, const struct key *key, enum meta_table table, bool *was_there)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_get(table));
+    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->get);
 
     sql_bind_u64(stmt, 0, key->a);
     sql_bind_u64(stmt, 1, key->b);
@@ -341,19 +417,19 @@ static MUST_USE enum status hash_take_out(
 }
 
 static MUST_USE enum status row_remove(
-    struct store *store, enum meta_table table, const struct store_schema_key *key)
+    struct store *store, enum meta_table table, const struct key *key)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_delete(table));
+    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->remove);
 
     sql_bind_u64(stmt, 0, key->a);
     sql_bind_u64(stmt, 1, key->b);
     return sql_run(stmt);
 }
 
-static MUST_USE enum status row_write(struct store *store, enum meta_table table,
-    const struct store_schema_key *key, struct bytes encoded)
+static MUST_USE enum status row_write(
+    struct store *store, enum meta_table table, const struct key *key, struct bytes encoded)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_put(table));
+    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->put);
 
     sql_bind_u64(stmt, 0, key->a);
     sql_bind_u64(stmt, 1, key->b);
@@ -372,7 +448,7 @@ static MUST_USE enum status row_write(struct store *store, enum meta_table table
 
 enum status store_put(struct store *store, const struct meta_row *row)
 {
-    struct store_schema_key key = store_schema_key(row);
+    struct key key = key_of(row);
     struct writer out = writer_make(store->row_bytes, sizeof(store->row_bytes));
     bool was_there;
 
@@ -425,7 +501,7 @@ static MUST_USE enum status row_take(
 enum status store_get(struct store *store, struct arena *arena, enum meta_table table, uint64_t a,
     uint64_t b, struct meta_row *out)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_get(table));
+    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->get);
 
     sql_bind_u64(stmt, 0, a);
     sql_bind_u64(stmt, 1, b);
@@ -435,17 +511,23 @@ enum status store_get(struct store *store, struct arena *arena, enum meta_table 
 enum status store_find(struct store *store, struct arena *arena, enum meta_table table,
     uint64_t scope, struct bytes name, struct meta_row *out)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_find(table));
+    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->find);
 
     sql_bind_u64(stmt, 0, scope);
     sql_bind_bytes(stmt, 1, name);
     return row_take(stmt, arena, table, out);
 }
 
+enum status store_node(
+    struct store *store, struct arena *arena, struct uuid uuid, struct meta_row *out)
+{
+    return store_find(store, arena, META_TABLE_NODE, 0, bytes_make(uuid.bytes, sizeof(uuid)), out);
+}
+
 enum status store_each(struct store *store, enum meta_table table, uint64_t *a, uint64_t *b,
     store_visit visit, void *context, bool *is_done)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, store_schema_from(table));
+    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->from);
     enum status status;
     bool goes_on = true;
 
@@ -459,7 +541,7 @@ enum status store_each(struct store *store, enum meta_table table, uint64_t *a, 
         status = row_read(&in, table, &row);
         if (status != STATUS_OK)
             break;
-        struct store_schema_key key = store_schema_key(&row);
+        struct key key = key_of(&row);
         *a = key.a;
         *b = key.b + 1;
         goes_on = visit(context, &row, encoded);
@@ -469,8 +551,41 @@ enum status store_each(struct store *store, enum meta_table table, uint64_t *a, 
     return status == STATUS_END ? STATUS_OK : status;
 }
 
-/* ---- counters and answers -----------------------------------------------------------------------
- */
+struct walk {
+    uint64_t shard; /* 0: any row */
+    store_row_visit visit;
+    void *context;
+};
+
+static bool walk_visit(void *context, const struct meta_row *row, UNUSED struct bytes encoded)
+{
+    const struct walk *walk = (const struct walk *)context;
+
+    return (walk->shard == 0 || row->segment.id.shard.value == walk->shard) &&
+           walk->visit(walk->context, row);
+}
+
+static MUST_USE enum status walk_over(struct store *store, enum meta_table table, struct walk walk)
+{
+    uint64_t a = walk.shard, b = 0;
+    bool is_done;
+
+    return store_each(store, table, &a, &b, walk_visit, &walk, &is_done);
+}
+
+enum status store_all(
+    struct store *store, enum meta_table table, store_row_visit visit, void *context)
+{
+    return walk_over(store, table, (struct walk){ 0, visit, context });
+}
+
+enum status store_segments(
+    struct store *store, struct shard_id shard, store_row_visit visit, void *context)
+{
+    return walk_over(store, META_TABLE_SEGMENT, (struct walk){ shard.value, visit, context });
+}
+
+/* ---- counters and answers -------------------------------------------------------------------- */
 
 enum status store_count(struct store *store, struct bytes name, uint64_t add, uint64_t *out)
 {

@@ -45,7 +45,6 @@ uint64_t store_hash(const struct store *store);
 uint32_t store_format(const struct store *store);  /* the cluster's: what may be written */
 uint64_t store_time_ms(const struct store *store); /* of the last command */
 void store_set_time_ms(struct store *store, uint64_t time_ms);
-const char *store_error_text(const struct store *store);
 
 MUST_USE enum status store_begin(struct store *store);
 MUST_USE enum status store_commit(struct store *store, uint64_t index, uint64_t term);
@@ -61,8 +60,7 @@ MUST_USE enum status store_reload(struct store *store);
 struct store_changes *store_changes(struct store *store);
 void store_changes_reset(struct store *store);
 
-/* ---- rows -------------------------------------------------------------------------------------
- */
+/* ---- rows ------------------------------------------------------------------------------------ */
 
 /* Inserts or replaces by key; row->deleted removes it. Remembered in store_changes(). */
 MUST_USE enum status store_put(struct store *store, const struct meta_row *row);
@@ -74,6 +72,8 @@ MUST_USE enum status store_get(struct store *store, struct arena *arena, enum me
  * and name. NOT_FOUND. */
 MUST_USE enum status store_find(struct store *store, struct arena *arena, enum meta_table table,
     uint64_t scope, struct bytes name, struct meta_row *out);
+MUST_USE enum status store_node(
+    struct store *store, struct arena *arena, struct uuid uuid, struct meta_row *out);
 
 /* In order of key, from (a, b) on; the visitor may not write. *is_done: the table ended. A visitor
  * that returns false stops after its row; *a and *b are then the key after the last row visited. */
@@ -81,11 +81,17 @@ typedef bool (*store_visit)(void *context, const struct meta_row *row, struct by
 MUST_USE enum status store_each(struct store *store, enum meta_table table, uint64_t *a,
     uint64_t *b, store_visit visit, void *context, bool *is_done);
 
+/* The same from the beginning: of a table, or of one shard's segments. */
+typedef bool (*store_row_visit)(void *context, const struct meta_row *row);
+MUST_USE enum status store_all(
+    struct store *store, enum meta_table table, store_row_visit visit, void *context);
+MUST_USE enum status store_segments(
+    struct store *store, struct shard_id shard, store_row_visit visit, void *context);
+
 /* The bill's rows, see store_ledger.h. */
 struct store_ledger *store_ledger(struct store *store);
 
-/* ---- counters and remembered answers ------------------------------------------------------------
- */
+/* ---- counters and remembered answers --------------------------------------------------------- */
 
 /* Adds and answers the sum; a counter begins at 0. Never reused: ids come from here. */
 MUST_USE enum status store_count(

@@ -1,6 +1,6 @@
 /* Goal: the limit on an instance's storage, and how it is kept. Method: a table for the rule;
  * commands to a state machine. cluster-tests/sim/test_tenants.c has the whole way. */
-#include "meta/space_rule.h"
+#include "meta/space.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 #include "net/proto/space.h"

@@ -73,8 +73,7 @@ static MUST_USE enum status flag_decode(struct reader *in, bool *out)
     return STATUS_OK;
 }
 
-/* ---- commands ---------------------------------------------------------------------------------
- */
+/* ---- commands -------------------------------------------------------------------------------- */
 
 static bool is_known(enum meta_command_type type)
 {
@@ -267,8 +266,7 @@ enum status meta_command_decode(struct reader *in, struct meta_command *out)
     return STATUS_OK;
 }
 
-/* ---- answers and watch ------------------------------------------------------------------------
- */
+/* ---- answers and watch ----------------------------------------------------------------------- */
 
 /* All rows are there, each is well formed, and nothing is behind them. */
 static MUST_USE enum status rows_verify(struct reader rows, uint32_t row_count)
@@ -357,8 +355,7 @@ enum status meta_watch_decode(struct bytes in, struct meta_watch *out)
     return STATUS_OK;
 }
 
-/* ---- renew and status -------------------------------------------------------------------------
- */
+/* ---- renew and status ------------------------------------------------------------------------ */
 
 void meta_renew_encode(struct writer *out, const struct meta_renew *renew)
 {

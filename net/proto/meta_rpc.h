@@ -27,8 +27,7 @@ enum meta_method {
     META_LEDGER = 0x0111,  /* rows of the ledger, see bill.h. Leader only */
 };
 
-/* ---- rows -------------------------------------------------------------------------------------
- */
+/* ---- rows ------------------------------------------------------------------------------------ */
 
 enum meta_table {
     META_TABLE_CLUSTER = 1,
@@ -85,7 +84,7 @@ struct meta_cluster {
     uint32_t nodes_wanted;           /* 0: one */
     struct pool_names nodes_desired; /* these should run; empty without a provisioner */
     struct bytes node_history;
-    uint64_t uptime_ms; /* grows while it runs and an instance sleeps, see fsm_cluster_uptime.c */
+    uint64_t uptime_ms; /* grows while it runs and an instance sleeps, see fsm_cluster.c */
 };
 #define META_REGION_DEFAULT "local"
 
@@ -257,8 +256,7 @@ const char *meta_row_table_name(enum meta_table table);
 /* "topic id=7 name=orders ..." for people, without secrets; cut off at out_bytes. */
 void meta_row_text(const struct meta_row *row, char *out, size_t out_bytes);
 
-/* ---- commands ---------------------------------------------------------------------------------
- */
+/* ---- commands -------------------------------------------------------------------------------- */
 
 enum meta_command_type {
 #define META_COMMAND(number, NAME, ...) META_##NAME = number,
@@ -300,8 +298,7 @@ uint32_t meta_command_format(const struct meta_command *command);
 #define META_BATCH_SHARDS_MAX  480u                         /* they fit a command */
 const char *meta_command_name(enum meta_command_type type); /* "topic_create"; "unknown" */
 
-/* ---- answers ----------------------------------------------------------------------------------
- */
+/* ---- answers --------------------------------------------------------------------------------- */
 
 #define META_TEXT_BYTES_MAX  512  /* a sentence for a person */
 #define META_ANSWER_ROWS_MAX 4097 /* a shard and 4,096 segments: an ACQUIRE names all live ones */
@@ -319,8 +316,7 @@ void meta_answer_encode_begin(
     struct writer *out, uint64_t index, struct bytes text, uint32_t row_count);
 MUST_USE enum status meta_answer_decode(struct bytes in, struct meta_answer *out);
 
-/* ---- watch ------------------------------------------------------------------------------------
- */
+/* ---- watch ----------------------------------------------------------------------------------- */
 
 struct meta_watch_request {
     uint64_t from_index; /* 0: snapshot; else deltas after it if still known, else snapshot again */
@@ -349,8 +345,7 @@ MUST_USE enum status meta_watch_request_decode(struct reader *in, struct meta_wa
 void meta_watch_encode_begin(struct writer *out, const struct meta_watch *item);
 MUST_USE enum status meta_watch_decode(struct bytes in, struct meta_watch *out);
 
-/* ---- renew, barrier, status ---------------------------------------------------------------------
- */
+/* ---- renew, barrier, status ------------------------------------------------------------------ */
 
 struct meta_renew {
     struct owner_id node;

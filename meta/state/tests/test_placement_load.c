@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "base/prng.h"
-#include "meta/state/placement_plan.h"
+#include "meta/state/placement.h"
 
 #define NODES_MAX  6
 #define SHARDS_MAX 40

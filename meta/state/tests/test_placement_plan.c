@@ -1,6 +1,6 @@
 /* Goal: every shard ends at a node that stays, evenly, and by a standby where its owner serves.
  * Method: plans for rows that are made up, applied as the state machine would. */
-#include "meta/state/placement_plan.h"
+#include "meta/state/placement.h"
 
 #include <criterion/criterion.h>
 
