@@ -150,7 +150,7 @@ bool model_receive(struct model *model, uint32_t index, uint32_t units, uint32_t
     node->is_urgent |= throttle_block(&node->throttle, units, model->now_ms) &&
                        !throttle_is_over(&node->throttle, model->now_ms);
     uint32_t retry_ms = throttle_refusal(&node->throttle, units, model->now_ms).retry_ms;
-    *rest_ms = (uint32_t)u64_min(u32_max(retry_ms, 4), 50); /* as compute/rest.c */
+    *rest_ms = (uint32_t)u64_min(u32_max(retry_ms, 4), 50); /* as a throttled poll */
     return false;
 }
 
