@@ -23,7 +23,7 @@ void rpc_peers_node(struct rpc_peers *peers, struct uuid node, const struct env_
 /* It left, and its uuid may never come back: no further attempts, as if nobody had told of it. Also
  * inside on_state. */
 void rpc_peers_forget(struct rpc_peers *peers, struct uuid node);
-/* A node that nobody told of: the call ends UNAVAILABLE. */
+/* The payload is copied. A call to a node that nobody told of ends UNAVAILABLE. */
 void rpc_peers_call(struct rpc_peers *peers, struct uuid node, struct rpc_call *call);
 void rpc_peers_cancel(struct rpc_peers *peers, struct rpc_call *call);
 bool rpc_peers_is_up(const struct rpc_peers *peers, struct uuid node);

@@ -4,27 +4,12 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "storage/journal_space.h"
-#include "storage/journal_write.h"
-#include "storage/volumes_return.h"
 
 static void journal_step(struct journal *journal);
 static void journal_kick(struct journal *journal);
 
 #define JOURNAL_STALL_MS     100u
 #define JOURNAL_KEEP_BACK_MS 2000u /* between two tries, and before the first of a new node */
-
-void journal_init(struct journal *journal, const struct journal_options *options)
-{
-    *journal = (struct journal){
-        .env = options->env,
-        .volumes = options->volumes,
-        .table = options->table,
-        .incarnation = options->incarnation,
-        .queue_bytes_limit = options->queue_bytes_limit,
-        .on_failed = options->on_failed,
-        .context = options->context,
-    };
-}
 
 void journal_deinit(struct journal *journal)
 {
@@ -55,7 +40,6 @@ static void item_finish(struct journal *journal, struct journal_item *item, enum
     if (journal->moving == item)
         journal->moving = NULL;
     journal->queue_bytes -= item->blocks.size_bytes + JOURNAL_SMALL_ENTRY_BYTES;
-    journal->item_count--;
     item->status = status;
     item->done(item);
 }
@@ -77,7 +61,7 @@ static void journal_forget_queued(struct journal *journal)
         segment_unqueue(segment);
 }
 
-/* The disk failed: nobody knows what the write left, so nothing is tried again (ATC'20). */
+/* The disk failed: nobody knows what the write left, so nothing is tried again. */
 static void journal_fail(struct journal *journal, enum status status)
 {
     ASSERT(!journal->is_failed);
@@ -118,21 +102,20 @@ static void journal_refuse_appends(struct journal *journal)
             continue;
         DL_DELETE(journal->items, item);
         DL_APPEND(refused, item);
-        journal->stats.appends_refused++;
     }
     items_finish(journal, &refused, STATUS_FULL);
 }
 
 static void journal_finish_close(struct journal *journal)
 {
-    void (*closed)(struct journal *, void *) = journal->closed;
+    void (*closed)(struct journal *) = journal->closed;
 
     if (closed == NULL || journal->is_writing || volumes_is_preparing(journal->volumes))
         return;
     if (journal->items != NULL || journal->is_kicked)
         return;
     journal->closed = NULL;
-    closed(journal, journal->closed_context);
+    closed(journal);
 }
 
 /* ---- writing --------------------------------------------------------------------------------- */
@@ -160,7 +143,7 @@ static void journal_on_kept(struct volumes *volumes, void *context)
 {
     struct journal *journal = (struct journal *)context;
 
-    if (volumes->kept_back_count > journal->kept_back_count)
+    if (volumes->set.kept_back_count > journal->kept_back_count)
         journal->keep_back_at_ns = 0; /* the next one at once */
     journal_on_prepared(volumes, context);
 }
@@ -182,12 +165,12 @@ static void journal_prepare(struct journal *journal, bool is_urgent)
  * On a small disk that is all there is for appends: so the next one is, although there is space. */
 static void journal_free_newest(struct journal *journal)
 {
-    const struct volume *newest = journal->volumes->newest_full;
+    const struct volume *newest = journal->volumes->set.newest_full;
     uint32_t needed = journal->is_control_only ? 1 : 2; /* one stays for what is no append */
 
     if (!journal_space_is_full(journal) || journal->needs_table ||
         journal_space_has_next(journal) || newest == NULL || newest->live_count > 0 ||
-        journal->volumes->kept_back_count < needed)
+        journal->volumes->set.kept_back_count < needed)
         return;
     /* One of the reserve is nothing for appends, but the current one may be: it is emptied then. */
     if (newest->is_for_control &&
@@ -246,7 +229,7 @@ void journal_keep_back(struct journal *journal, uint64_t free_bytes)
         now_ns < journal->keep_back_at_ns)
         return;
     journal->keep_back_at_ns = now_ns + JOURNAL_KEEP_BACK_MS * 1000000u;
-    journal->kept_back_count = volumes->kept_back_count;
+    journal->kept_back_count = volumes->set.kept_back_count;
     volumes_prepare_kept(volumes, journal_on_kept, journal);
 }
 
@@ -267,7 +250,7 @@ static void journal_switch(struct journal *journal)
     journal->is_control_only =
         journal->is_emergency ||
         (journal_space_is_low(journal) && !volumes_has_reserve(journal->volumes) &&
-            volumes_usable(journal->volumes) == 0);
+            journal->volumes->set.usable_count == 0);
     journal->is_emergency = false;
     journal->stats.volumes_switched++;
 }
@@ -382,7 +365,7 @@ static void journal_on_written(struct env_req *req)
     journal->is_writing_footer = false;
     if (was_footer)
         journal_switch(journal);
-    items_finish(journal, &journal->inflight, STATUS_OK);
+    items_finish(journal, &journal->inflight, STATUS_OK); /* durable before answered */
     if (!journal->needs_table) /* the current volume's table is durable */
         volumes_collect(journal->volumes);
     journal_step(journal);
@@ -415,7 +398,7 @@ static bool journal_roll_full(struct journal *journal)
 {
     if (!journal->is_emergency_tried) {
         journal->is_emergency_tried = journal->is_emergency = true;
-        (void)volume_use_kept(journal->volumes);
+        (void)volume_use_kept(&journal->volumes->set);
         volumes_prepare(journal->volumes, true, true, journal_on_prepared, journal);
         return false;
     }
@@ -439,7 +422,7 @@ static bool journal_roll(struct journal *journal)
     }
     if (item != NULL && item->type == JOURNAL_ITEM_MOVE && !journal->must_switch &&
         !journal->needs_table && journal_space_is_low(journal) &&
-        !volumes_is_preparing(journal->volumes) && volumes_usable(journal->volumes) == 0) {
+        !volumes_is_preparing(journal->volumes) && journal->volumes->set.usable_count == 0) {
         struct journal_item *moving = journal->items; /* worth no volume of the reserve */
 
         DL_DELETE(journal->items, moving);
@@ -534,7 +517,6 @@ void journal_submit(struct journal *journal, struct journal_item *item)
     if (item->segment != NULL)
         item->segment->pending_count++;
     journal->queue_bytes += item->blocks.size_bytes + JOURNAL_SMALL_ENTRY_BYTES;
-    journal->item_count++;
     DL_APPEND(journal->items, item);
     journal_kick(journal);
 }
@@ -566,13 +548,11 @@ void journal_start(struct journal *journal, const struct journal_tail *tail)
     journal_kick(journal);
 }
 
-void journal_close(
-    struct journal *journal, void (*closed)(struct journal *journal, void *context), void *context)
+void journal_close(struct journal *journal, void (*closed)(struct journal *journal))
 {
     ASSERT(!journal->is_closing);
     journal->is_closing = true;
     journal->closed = closed;
-    journal->closed_context = context;
     volumes_cancel(journal->volumes);
     if (!journal->is_started)
         items_finish(journal, &journal->items, STATUS_CANCELLED);

@@ -2,7 +2,7 @@
  *
  * A commit takes what was queued when the previous write returned: whole blocks, at least one
  * thing, else up to 256 KiB. One write is in flight; there is no timer. An item's
- * done() fires after the write that covers all of it returned OK: "durable, then answered". After
+ * done() fires after the write that covers all of it returned OK (durable before answered). After
  * the first failed write the disk is FAILED: everything queued and everything later ends IO,
  * nothing is retried.
  *
@@ -17,6 +17,7 @@
 #pragma once
 
 #include "storage/core/segment_table.h"
+#include "storage/volumes.h"
 
 /* Appends that wait for so long hold up a quorum: the node is no place for new segments. */
 #define JOURNAL_SLOW_NS           2000000000u
@@ -56,8 +57,8 @@ struct journal_item {
 };
 
 struct journal_stats {
-    uint64_t commits, commit_bytes, blocks, block_bytes, entries;
-    uint64_t volumes_switched, appends_refused, moved_bytes;
+    uint64_t commits, commit_bytes, blocks, block_bytes;
+    uint64_t volumes_switched, moved_bytes;
     struct metric_histogram commit_ns;
 };
 
@@ -71,17 +72,6 @@ struct journal_tail {
     uint32_t run_count, block_count; /* in it, for its footer */
 };
 
-struct journal;
-struct journal_options {
-    struct env *env;
-    struct volumes *volumes;     /* borrowed */
-    struct segment_table *table; /* borrowed */
-    uint64_t incarnation;
-    uint64_t queue_bytes_limit;
-    void (*on_failed)(void *context); /* once, when the disk failed */
-    void *context;
-};
-
 struct journal_placement {
     struct segment *segment;
     uint64_t first;
@@ -90,20 +80,25 @@ struct journal_placement {
 };
 
 struct journal {
-    struct env *env;
-    struct volumes *volumes;
-    struct segment_table *table;
+    struct env *env;                  /* in; what is not "in" is zero at first */
+    struct volumes *volumes;          /* in: borrowed */
+    struct segment_table *table;      /* in: borrowed */
+    uint64_t incarnation;             /* in */
+    uint64_t queue_bytes_limit;       /* in */
+    void (*on_failed)(void *context); /* in: once, when the disk failed */
+    void *context;                    /* in */
+
     struct volume *current;
     uint64_t position;
-    uint64_t seq, last_durable_seq, incarnation;
+    uint64_t seq, last_durable_seq;
     uint32_t run_count, block_count; /* in the current volume */
-    uint64_t queue_bytes, queue_bytes_limit;
+    uint64_t queue_bytes;
     struct journal_item *items;    /* waiting */
     struct journal_item *inflight; /* in the commit that is being written */
     struct journal_item *moving;   /* the MOVE among them */
-    uint32_t item_count;
     uint8_t *buffer;
-    uint64_t buffer_bytes, commit_bytes, footer_bytes;
+    uint64_t buffer_bytes, commit_bytes;
+    uint32_t entry_count; /* of the commit in the buffer */
     uint64_t write_at_ns, write_bytes;
     uint64_t slow_at_ns;      /* when a write ended that took JOURNAL_SLOW_NS; 0: none did */
     uint64_t keep_back_at_ns; /* not before */
@@ -121,14 +116,10 @@ struct journal {
     bool is_control_only;    /* the current volume is kept for what is not an append */
     struct env_req write_req, kick_req;
     struct env_timer stall_timer;
-    void (*on_failed)(void *context);
-    void *context;
-    void (*closed)(struct journal *journal, void *context);
-    void *closed_context;
+    void (*closed)(struct journal *journal);
     struct journal_stats stats;
 };
 
-void journal_init(struct journal *journal, const struct journal_options *options);
 void journal_deinit(struct journal *journal);
 /* From here on it writes. tail->volume NULL: nothing is there yet, the first volume is a spare. */
 void journal_start(struct journal *journal, const struct journal_tail *tail);
@@ -143,5 +134,11 @@ uint32_t journal_block_bytes_max(const struct journal *journal);
 /* It will be closed soon: what waits for space ends CANCELLED. */
 void journal_stop_waiting(struct journal *journal);
 /* Commits what is queued, then `closed`; files stay open. */
-void journal_close(
-    struct journal *journal, void (*closed)(struct journal *journal, void *context), void *context);
+void journal_close(struct journal *journal, void (*closed)(struct journal *journal));
+
+/* For journal.c: these put the next commit together in the buffer (journal_write.c). */
+
+/* From what is queued: true if there is something to write now; its items moved to `inflight`.
+ * False: the first item does not fit the volume. */
+bool journal_write_commit(struct journal *journal);
+void journal_write_footer(struct journal *journal, const struct volume *next);

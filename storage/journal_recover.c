@@ -1,5 +1,5 @@
-/* LIST -> (OPEN -> SIZE -> HEAD | UNLINK)* -> DIR_SYNC -> FIND* -> APPLY* -> (FOOTER | FILL)* ->
- * SYNC
+/* LIST -> (OPEN -> SIZE -> HEAD | UNLINK)* -> DIR_SYNC
+ *      -> FIND* -> APPLY* -> (FOOTER | FILL)* -> SYNC -> DONE
  *
  * FIND goes down from the highest generation to the first volume whose TABLE is whole (the base);
  * APPLY follows the log from there; the other volumes are only asked where their blocks lie. */
@@ -11,8 +11,6 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "storage/journal_fill.h"
-#include "storage/volume_file.h"
 
 #define RECOVER_READ_BYTES     MIB(4)
 #define RECOVER_UNREADABLE_MAX 256u /* pages; a disk with more is not to be served from */
@@ -33,19 +31,19 @@ static void recover_choose_spare(struct journal_recover *op)
     struct volume *volume, *next = NULL;
     uint64_t generation = 0;
 
-    DL_FOREACH(op->volumes->list, volume)
+    DL_FOREACH(op->volumes->set.list, volume)
     {
         if (volume->state == VOLUME_FULL)
             generation = u64_max(generation, volume->generation);
     }
-    DL_FOREACH(op->volumes->list, volume)
+    DL_FOREACH(op->volumes->set.list, volume)
     {
         if (volume->state == VOLUME_SPARE && volume->generation > generation) {
             generation = volume->generation;
             next = volume;
         }
     }
-    DL_FOREACH(op->volumes->list, volume)
+    DL_FOREACH(op->volumes->set.list, volume)
     {
         /* Without a file it has to be opened before it is written. */
         if (volume->state == VOLUME_SPARE && (volume != next || volume->file == NULL))
@@ -122,7 +120,7 @@ static bool recover_spare_file(struct journal_recover *op)
     bool is_opening = op->is_opening || op->step == RECOVER_OPEN;
 
     if (op->req.status != STATUS_OVERLOAD || !is_opening ||
-        (op->volumes->closing_count == 0 && !volume_file_spare(op->volumes)))
+        (op->volumes->closing_count == 0 && !volumes_file_spare(op->volumes)))
         return false;
     env_timer_after_ms(op->env, &op->timer, 1, recover_on_timer);
     return true;
@@ -139,7 +137,6 @@ static void recover_next_name(struct journal_recover *op)
 
         if (!parse_name(name, &number, &is_new)) {
             LOG_EVENT(op->env, LOG_WARN, "file.unknown", "name=%s", name);
-            op->unknown_files++;
             continue;
         }
         volumes_path(op->volumes, number, is_new ? "new" : "vol", path);
@@ -185,7 +182,6 @@ static bool recover_take_head(struct journal_recover *op)
     }
     volume->has_head = true;
     volumes_identify(volume, head.volume, head.generation);
-    op->volumes->next_generation = u64_max(op->volumes->next_generation, head.generation + 1);
     op->head_count++;
     return true;
 }
@@ -288,7 +284,7 @@ static struct bytes recover_bytes(const struct journal_recover *op)
 /* Volumes are sorted by generation; those without a head that anybody knows stand first. */
 static struct volume *next_below(const struct journal_recover *op, const struct volume *from)
 {
-    struct volume *first = op->volumes->list;
+    struct volume *first = op->volumes->set.list;
 
     if (first == NULL || from == first)
         return NULL;
@@ -351,7 +347,7 @@ static void recover_fresh(struct journal_recover *op)
             op->volumes->dir);
         return;
     }
-    DL_FOREACH(op->volumes->list, volume)
+    DL_FOREACH(op->volumes->set.list, volume)
     volume_set_state(volume, volume->has_head ? VOLUME_SPARE : VOLUME_FREE);
     op->table->is_unverified |= op->unreadable > 0;
     recover_finish(op, STATUS_OK);
@@ -390,15 +386,7 @@ static void recover_found(struct journal_recover *op)
     }
 }
 
-static void recover_heads_done(struct journal_recover *op)
-{
-    volumes_sort(op->volumes);
-    op->volume = NULL;
-    recover_next_find(op);
-}
-
-/* The tail so far: every volume that is applied has a valid commit, or is looked at for a torn one.
- */
+/* The tail so far: a volume that is applied has a valid commit, or perhaps a torn one. */
 static void recover_applied(struct journal_recover *op)
 {
     struct journal_scan *scan = &op->scan;
@@ -438,8 +426,6 @@ static void recover_applied(struct journal_recover *op)
             LOG_EVENT(op->env, LOG_WARN, "volume.head_lost", "volume=%u", named->number);
             volumes_identify(named, scan->footer.next_volume, scan->footer.next_generation);
             named->has_head = true;
-            op->volumes->next_generation =
-                u64_max(op->volumes->next_generation, named->generation + 1);
         }
     }
     volumes_sort(op->volumes); /* the table and the footer may have named some */
@@ -456,7 +442,7 @@ static void recover_applied(struct journal_recover *op)
  * behind the others. */
 static void recover_next_fill(struct journal_recover *op)
 {
-    struct volume *next = op->step == RECOVER_APPLY ? op->volumes->list : op->volume->next;
+    struct volume *next = op->step == RECOVER_APPLY ? op->volumes->set.list : op->volume->next;
 
     while (next != NULL && (next->state != VOLUME_FULL || next->is_applied))
         next = next->next;
@@ -520,7 +506,7 @@ static void recover_step(struct journal_recover *op)
             recover_refuse_io(op);
             return;
         }
-        volume_file_adopt(op->volume);
+        volumes_file_adopt(op->volume);
         recover_use_file(op);
         return;
     }
@@ -535,7 +521,7 @@ static void recover_step(struct journal_recover *op)
         recover_next_name(op);
         return;
     case RECOVER_OPEN:
-        volume_file_adopt(op->volume);
+        volumes_file_adopt(op->volume);
         op->step = RECOVER_SIZE;
         env_file_size(op->env, &op->req, op->volume->file, recover_on_io);
         return;
@@ -547,7 +533,9 @@ static void recover_step(struct journal_recover *op)
             recover_next_name(op);
         return;
     case RECOVER_DIR_SYNC:
-        recover_heads_done(op);
+        volumes_sort(op->volumes);
+        op->volume = NULL;
+        recover_next_find(op);
         return;
     case RECOVER_FIND:
         if (recover_is_loaded(op))

@@ -29,13 +29,11 @@ struct journal_recover {
     struct volumes *volumes;     /* in: empty */
     struct segment_table *table; /* in: empty */
     journal_recover_cb done;     /* in: last touch */
-    void *context;
     enum status status;       /* out: OK, CORRUPT, DENIED (another disk's), VERSION, IO ... */
     char error[256];          /* out: for a person, beside a status != OK */
     struct journal_tail tail; /* out */
     bool is_tail_lost;        /* out: the volume that the log went on in is not there */
     bool is_torn;             /* out: a tail was there that is not valid and not proven */
-    uint32_t unknown_files;   /* out */
     uint32_t unreadable;      /* out: pages that the disk did not give */
     struct journal_scan scan; /* out: counters */
 

@@ -2,7 +2,44 @@
 #include "storage/journal_space.h"
 
 #include "base/list.h"
-#include "storage/journal_write.h"
+
+uint64_t journal_space_footer_bytes(const struct journal *journal, uint32_t runs, uint32_t blocks)
+{
+    return journal_format_commit_bytes(
+        JOURNAL_FOOTER_FIXED_BYTES + (uint64_t)(journal->run_count + runs) * JOURNAL_RUN_BYTES +
+        (uint64_t)(journal->block_count + blocks) * VOLUME_ROW_BYTES);
+}
+
+uint64_t journal_space_control_bytes(const struct journal *journal)
+{
+    return u64_align_up(
+        u64_min(journal->current->bytes / 16, JOURNAL_CONTROL_BYTES_MAX), JOURNAL_PAGE_BYTES);
+}
+
+uint64_t journal_space_table_bytes(const struct journal *journal)
+{
+    return JOURNAL_TABLE_FIXED_BYTES +
+           (uint64_t)journal->volumes->count * JOURNAL_VOLUME_ROW_BYTES +
+           segment_table_row_bytes(journal->table);
+}
+
+uint32_t journal_space_segments_max(const struct journal *journal)
+{
+    uint64_t part =
+        volumes_smallest_bytes(journal->volumes) / 16; /* the rest is for what a commit brings */
+    uint64_t volumes = (uint64_t)journal->volumes->count * JOURNAL_VOLUME_ROW_BYTES;
+    uint64_t fences = (uint64_t)journal->table->fence_count * JOURNAL_FENCE_ROW_BYTES;
+    uint64_t rows_bytes = u64_min(7 * part, 15 * part - u64_min(15 * part, volumes));
+
+    rows_bytes -= u64_min(rows_bytes, fences);
+    return (uint32_t)u64_min(SEGMENTS_MAX, rows_bytes / JOURNAL_SEGMENT_ROW_BYTES);
+}
+
+bool journal_space_table_can_grow(const struct journal *journal)
+{
+    return journal->table->segment_count < journal_space_segments_max(journal) &&
+           journal->table->fence_count < FENCES_MAX;
+}
 
 bool journal_space_is_low(const struct journal *journal)
 {
@@ -11,7 +48,7 @@ bool journal_space_is_low(const struct journal *journal)
 
 bool journal_space_has_next(const struct journal *journal)
 {
-    uint32_t usable = volumes_usable(journal->volumes);
+    uint32_t usable = journal->volumes->set.usable_count;
 
     if (!journal_space_is_low(journal))
         return usable > 0;
@@ -32,13 +69,13 @@ uint64_t journal_space_bytes(const struct journal *journal)
 {
     const struct volume *spare = volumes_spare(journal->volumes);
     const struct volume *next = spare != NULL ? spare : volumes_free_one(journal->volumes);
-    uint64_t used = journal->position + journal_write_footer_space(journal, 0, 0) +
-                    journal_write_control_bytes(journal);
-    uint64_t space = used < journal->current->bytes ? journal->current->bytes - used : 0;
+    uint64_t used = journal->position + journal_space_footer_bytes(journal, 0, 0) +
+                    journal_space_control_bytes(journal);
+    uint64_t left = used < journal->current->bytes ? journal->current->bytes - used : 0;
 
     if (journal->is_control_only)
-        space = 0;
-    return space + (next == NULL || !journal_space_has_next(journal) ? 0 : next->bytes);
+        left = 0;
+    return left + (next == NULL || !journal_space_has_next(journal) ? 0 : next->bytes);
 }
 
 bool journal_space_is_full(const struct journal *journal)
@@ -61,7 +98,8 @@ static uint32_t control_volumes(const struct journal *journal)
     return volumes_reserve_count(journal->volumes) + is_one_ready;
 }
 
-uint32_t journal_space_reserve_count(const struct journal *journal)
+/* Volumes for what is no append on a full disk, the current one among them if it is empty. */
+static uint32_t reserve_count(const struct journal *journal)
 {
     return control_volumes(journal) +
            (journal->is_control_only && journal->current->live_count == 0);
@@ -73,7 +111,7 @@ static uint32_t returning_count(const struct journal *journal)
     const struct volume *volume;
     uint32_t count = 0;
 
-    DL_FOREACH(journal->volumes->list, volume)
+    DL_FOREACH(journal->volumes->set.list, volume)
     {
         count += volume->state == VOLUME_FULL && volume->live_count > 0 &&
                  volume_is_small(volume) &&
@@ -98,7 +136,7 @@ void journal_space_find_reserve(struct journal *journal)
                                volumes_reserve_count(volumes) < VOLUMES_KEPT_BACK;
     uint32_t returning = returning_count(journal);
     bool has_more = true;
-    while (has_more && journal_space_reserve_count(journal) + returning < VOLUMES_FOR_CONTROL)
+    while (has_more && reserve_count(journal) + returning < VOLUMES_FOR_CONTROL)
         has_more = volumes_keep_another(volumes);
     if (is_nearly_empty && volumes_reserve_count(volumes) + returning < VOLUMES_FOR_CONTROL)
         journal->is_control_only = true;
@@ -107,7 +145,7 @@ void journal_space_find_reserve(struct journal *journal)
 
 bool journal_space_has_volume_for_copies(const struct journal *journal)
 {
-    return journal_space_reserve_count(journal) > VOLUMES_FOR_CONTROL;
+    return reserve_count(journal) > VOLUMES_FOR_CONTROL;
 }
 
 bool journal_space_takes_copies(const struct journal *journal)
@@ -137,16 +175,15 @@ bool journal_space_takes_moved(const struct journal *journal, uint64_t size_byte
 bool journal_space_for_moving(
     struct journal *journal, const struct volume *from, uint64_t size_bytes)
 {
-    uint64_t space_bytes = size_bytes + journal_write_footer_space(journal, 0, 0);
-    uint64_t next_bytes = JOURNAL_PAGE_BYTES + journal_write_table_bytes(journal) + space_bytes +
-                          journal_write_control_bytes(journal);
+    uint64_t needed_bytes = size_bytes + journal_space_footer_bytes(journal, 0, 0);
+    uint64_t next_bytes = JOURNAL_PAGE_BYTES + journal_space_table_bytes(journal) + needed_bytes +
+                          journal_space_control_bytes(journal);
 
     if (journal_space_takes_moved(journal, from->live_bytes) &&
-        journal->position + space_bytes <= journal->current->bytes)
+        journal->position + needed_bytes <= journal->current->bytes)
         return true;
     /* What the reserve holds itself waits for the next one: else two could take turns for ever. */
-    if (!volume_is_of_reserve(from) &&
-        journal_space_reserve_count(journal) >= VOLUMES_FOR_CONTROL &&
+    if (!volume_is_of_reserve(from) && reserve_count(journal) >= VOLUMES_FOR_CONTROL &&
         next_bytes <= volumes_smallest_bytes(journal->volumes))
         journal->wants_next = true; /* journal_retry_space() begins it */
     return false;

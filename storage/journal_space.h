@@ -1,7 +1,17 @@
-/* What space the journal has for blocks. */
+/* How much the journal can still take, and who may use the reserve of a full disk. */
 #pragma once
 
 #include "storage/journal.h"
+
+/* Bytes kept at the end of the current volume for its footer, with so many more runs and blocks. */
+uint64_t journal_space_footer_bytes(const struct journal *journal, uint32_t runs, uint32_t blocks);
+/* Kept behind the appends of the last volume for fences and trims. */
+uint64_t journal_space_control_bytes(const struct journal *journal);
+uint64_t journal_space_table_bytes(const struct journal *journal);
+/* Every volume begins with a TABLE of all segments and fences: it may fill seven sixteenths of the
+ * smallest one, which leaves the larger part to what is appended. */
+uint32_t journal_space_segments_max(const struct journal *journal);
+bool journal_space_table_can_grow(const struct journal *journal);
 
 /* What appends could still be given without a further file: of the current volume and the next. */
 uint64_t journal_space_bytes(const struct journal *journal);
@@ -13,8 +23,6 @@ bool journal_space_is_low(const struct journal *journal);
 bool journal_space_is_over(const struct journal *journal);
 bool journal_space_is_full(const struct journal *journal);
 
-/* Volumes for what is no append on a full disk, the current one among them if it is empty. */
-uint32_t journal_space_reserve_count(const struct journal *journal);
 /* A life begins: finds what an earlier one kept for a full disk, and completes it. */
 void journal_space_find_reserve(struct journal *journal);
 /* The current volume takes so much that is moved, and control does not miss it: it has others, or

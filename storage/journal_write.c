@@ -1,34 +1,19 @@
 /* A commit: the TABLE if the volume begins, then items in their order. An append may be split
  * between blocks; everything else is whole. */
-#include "storage/journal_write.h"
-
 #include "base/assert.h"
 #include "base/list.h"
 #include "storage/journal_space.h"
 
-uint64_t journal_write_footer_space(const struct journal *journal, uint32_t runs, uint32_t blocks)
-{
-    return journal_format_commit_bytes(
-        JOURNAL_FOOTER_FIXED_BYTES + (uint64_t)(journal->run_count + runs) * JOURNAL_RUN_BYTES +
-        (uint64_t)(journal->block_count + blocks) * JOURNAL_RUN_ITEM_BYTES);
-}
-
-uint64_t journal_write_control_bytes(const struct journal *journal)
-{
-    return u64_align_up(
-        u64_min(journal->current->bytes / 16, JOURNAL_CONTROL_BYTES_MAX), JOURNAL_PAGE_BYTES);
-}
-
 /* Would a commit with that much body, and so many placements and blocks, leave space for the
- * footer?  */
+ * footer? */
 static bool journal_fits(const struct journal *journal, uint64_t body_bytes, uint32_t runs,
     uint32_t blocks, bool is_append)
 {
     uint64_t end = journal->position + journal_format_commit_bytes(body_bytes) +
-                   journal_write_footer_space(journal, runs, blocks);
+                   journal_space_footer_bytes(journal, runs, blocks);
 
     if (is_append && volumes_spare(journal->volumes) == NULL)
-        end += journal_write_control_bytes(journal);
+        end += journal_space_control_bytes(journal);
     return end <= journal->current->bytes;
 }
 
@@ -48,42 +33,26 @@ static void journal_reserve(struct journal *journal, uint64_t size_bytes)
     journal->buffer_bytes = wanted;
 }
 
+/* A commit begins. */
 static struct writer journal_body(struct journal *journal)
 {
+    journal->entry_count = 0;
     return writer_make(journal->buffer + JOURNAL_COMMIT_HEADER_BYTES,
         journal->buffer_bytes - JOURNAL_COMMIT_HEADER_BYTES);
 }
 
-uint64_t journal_write_table_bytes(const struct journal *journal)
+static void encode_entry(
+    struct journal *journal, struct writer *out, const struct journal_entry *entry)
 {
-    return JOURNAL_TABLE_FIXED_BYTES +
-           (uint64_t)journal->volumes->count * JOURNAL_VOLUME_ROW_BYTES +
-           segment_table_row_bytes(journal->table);
-}
-
-uint32_t journal_write_segments_max(const struct journal *journal)
-{
-    uint64_t part =
-        volumes_smallest_bytes(journal->volumes) / 16; /* the rest is for what a commit brings */
-    uint64_t volumes = (uint64_t)journal->volumes->count * JOURNAL_VOLUME_ROW_BYTES;
-    uint64_t fences = (uint64_t)journal->table->fence_count * JOURNAL_FENCE_ROW_BYTES;
-    uint64_t space = u64_min(7 * part, 15 * part - u64_min(15 * part, volumes));
-
-    space -= u64_min(space, fences);
-    return (uint32_t)u64_min(SEGMENTS_MAX, space / JOURNAL_SEGMENT_ROW_BYTES);
-}
-
-bool journal_write_has_table_space(const struct journal *journal)
-{
-    return journal->table->segment_count < journal_write_segments_max(journal) &&
-           journal->table->fence_count < FENCES_MAX;
+    journal_format_entry_encode(out, journal->current->seed, entry);
+    journal->entry_count++;
 }
 
 static void encode_volume_rows(const struct journal *journal, struct writer *out)
 {
     struct volume *volume;
 
-    DL_FOREACH(journal->volumes->list, volume)
+    DL_FOREACH(journal->volumes->set.list, volume)
     {
         struct journal_volume_row row = {
             .number = volume->number,
@@ -110,11 +79,12 @@ static void encode_table(struct journal *journal, struct writer *out)
     size_t start = journal_format_big_begin(out, JOURNAL_TABLE);
     struct volume *volume;
 
-    DL_FOREACH(journal->volumes->list, volume)
+    DL_FOREACH(journal->volumes->set.list, volume)
     {
         if (volume->state == VOLUME_FULL)
             counts.volume_count++;
     }
+    /* Fence holds: the volumes with the FENCE entries may be used again. */
     if (BUG(journal->env, table_forgotten))
         counts.fence_count = 0;
     journal_rows_table_encode(out, &counts);
@@ -136,27 +106,24 @@ static void encode_table(struct journal *journal, struct writer *out)
         segment->is_seal_recorded = true;
     }
     journal_format_big_end(out, journal->current->seed, start);
+    journal->entry_count++;
 }
 
-static void encode_fence(struct writer *out, uint32_t seed, struct fence *fence, uint32_t *entries)
+static void encode_fence(struct journal *journal, struct writer *out, struct fence *fence)
 {
     struct journal_entry entry = {
         .type = JOURNAL_FENCE,
-        .shard = fence->shard,
-        .epoch = fence->epoch,
-        .owner = fence->owner,
+        .fence = { fence->shard, fence->epoch, fence->owner },
     };
 
     if (fence->is_recorded)
         return;
-    journal_format_entry_encode(out, seed, &entry);
+    encode_entry(journal, out, &entry);
     fence->is_recorded = true;
-    (*entries)++;
 }
 
 /* `segment` NULL: the whole node. */
-static void encode_mark(
-    struct journal *journal, struct writer *out, const struct segment *segment, uint32_t *entries)
+static void encode_mark(struct journal *journal, struct writer *out, const struct segment *segment)
 {
     struct journal_entry entry = { .type = JOURNAL_MARK };
 
@@ -175,13 +142,11 @@ static void encode_mark(
         entry.health = (uint8_t)segment->health;
         entry.is_cut = segment->is_cut;
     }
-    journal_format_entry_encode(out, journal->current->seed, &entry);
-    (*entries)++;
+    encode_entry(journal, out, &entry);
 }
 
-/* One that begins unverified has its MARK behind it. */
-static void encode_segment(
-    struct journal *journal, struct writer *out, struct segment *segment, uint32_t *entries)
+/* One that does not begin clean has its MARK behind it. */
+static void encode_segment(struct journal *journal, struct writer *out, struct segment *segment)
 {
     struct journal_entry entry = {
         .type = JOURNAL_SEGMENT,
@@ -193,11 +158,10 @@ static void encode_segment(
     if (segment->is_recorded)
         return;
     memcpy(entry.replicas, segment->replicas, sizeof(entry.replicas));
-    journal_format_entry_encode(out, journal->current->seed, &entry);
+    encode_entry(journal, out, &entry);
     segment->is_recorded = true;
-    (*entries)++;
     if (segment->health != STORAGE_CLEAN || segment->is_cut)
-        encode_mark(journal, out, segment, entries);
+        encode_mark(journal, out, segment);
 }
 
 static void journal_place(struct journal *journal, const struct journal_placement *placement)
@@ -240,20 +204,19 @@ static uint32_t chunk_count(const struct journal *journal, const struct journal_
 }
 
 /* Blocks, or an announcement. True: the item is in it as a whole. */
-static bool encode_append(struct journal *journal, struct writer *out, struct journal_item *item,
-    uint32_t *entries, bool is_first)
+static bool encode_append(
+    struct journal *journal, struct writer *out, struct journal_item *item, bool is_first)
 {
     uint64_t bytes = 0;
     uint32_t count = 0;
-    uint32_t seed = journal->current->seed;
 
     if (item->count > 0) {
         count = chunk_count(journal, item, out->used_bytes, is_first, &bytes);
         if (count == 0)
             return false;
     }
-    encode_fence(out, seed, item->fence, entries);
-    encode_segment(journal, out, item->segment, entries);
+    encode_fence(journal, out, item->fence);
+    encode_segment(journal, out, item->segment);
     struct journal_entry entry = {
         .type = JOURNAL_APPEND,
         .segment = item->segment->id,
@@ -264,8 +227,7 @@ static bool encode_append(struct journal *journal, struct writer *out, struct jo
         .count = count,
         .blocks = bytes_make(bytes_after(item->blocks, item->written_bytes).base, bytes),
     };
-    journal_format_entry_encode(out, seed, &entry);
-    (*entries)++;
+    encode_entry(journal, out, &entry);
     if (count == 0)
         return true;
     struct journal_placement placement = {
@@ -287,14 +249,13 @@ static bool encode_append(struct journal *journal, struct writer *out, struct jo
 /* What is written again says that it was durable before: `durable upto` is not below its end. Each
  * block has an entry of its own, so that damage to one costs no other: the old place may be gone
  * soon. One that was deleted meanwhile stays deleted, and what was cut is not brought back. */
-static void encode_move(
-    struct journal *journal, struct writer *out, struct journal_item *item, uint32_t *entries)
+static void encode_move(struct journal *journal, struct writer *out, struct journal_item *item)
 {
     const struct segment *segment = item->segment;
     struct journal_entry entry = {
         .type = JOURNAL_APPEND,
         .segment = segment->id,
-        .durable_upto = segment_valid_length(segment), /* what is unverified is not said again */
+        .durable_upto = segment_valid_length(segment), /* nothing behind damage */
         .lac = segment->lac,
         .first = item->first,
         .base = segment->base,
@@ -313,26 +274,23 @@ static void encode_move(
         ASSERT(status == STATUS_OK); /* it was read and proven a moment ago */
         entry.blocks = bytes_make(rest.base, BLOCK_HEADER_BYTES + (size_t)header.payload_bytes);
         rest = bytes_after(rest, entry.blocks.size_bytes);
-        journal_format_entry_encode(out, journal->current->seed, &entry);
+        encode_entry(journal, out, &entry);
     }
-    *entries += item->count;
     journal->block_count += item->count;
 }
 
-static void encode_small(
-    struct journal *journal, struct writer *out, struct journal_item *item, uint32_t *entries)
+static void encode_small(struct journal *journal, struct writer *out, struct journal_item *item)
 {
     struct segment *segment = item->segment;
-    uint32_t seed = journal->current->seed;
     struct journal_entry entry = { .type = JOURNAL_SEALED };
 
     if (segment != NULL)
         entry.segment = segment->id;
     switch (item->type) {
     case JOURNAL_ITEM_FENCE:
-        encode_fence(out, seed, item->fence, entries);
+        encode_fence(journal, out, item->fence);
         if (segment != NULL)
-            encode_segment(journal, out, segment, entries);
+            encode_segment(journal, out, segment);
         return;
     case JOURNAL_ITEM_SEALED:
         entry.length = segment->sealed_length;
@@ -345,22 +303,21 @@ static void encode_small(
         break;
     case JOURNAL_ITEM_MARK:
         if (segment != NULL)
-            encode_segment(journal, out, segment, entries);
-        encode_mark(journal, out, segment, entries);
+            encode_segment(journal, out, segment);
+        encode_mark(journal, out, segment);
         return;
     case JOURNAL_ITEM_MOVE:
-        encode_move(journal, out, item, entries);
+        encode_move(journal, out, item);
         return;
     case JOURNAL_ITEM_WAIT:
         return;
     case JOURNAL_ITEM_APPEND:
         ASSERT(false && "not small");
     }
-    journal_format_entry_encode(out, seed, &entry);
-    (*entries)++;
+    encode_entry(journal, out, &entry);
 }
 
-static void journal_seal(struct journal *journal, uint32_t entries, size_t body_bytes)
+static void journal_seal(struct journal *journal, size_t body_bytes)
 {
     struct journal_commit commit = {
         .seq = journal->seq + 1,
@@ -369,13 +326,12 @@ static void journal_seal(struct journal *journal, uint32_t entries, size_t body_
         .generation = journal->current->generation,
         .incarnation = journal->incarnation,
         .position = journal->position,
-        .entry_count = entries,
+        .entry_count = journal->entry_count,
         .body_bytes = (uint32_t)body_bytes,
     };
 
     journal->seq++;
     journal->commit_bytes = journal_format_commit_bytes(body_bytes);
-    journal->stats.entries += entries;
     journal_format_commit_seal(journal->buffer, journal->current->seed, &commit);
 }
 
@@ -385,11 +341,11 @@ static uint64_t move_bytes(const struct journal_item *item)
 }
 
 /* True: the item went in as a whole. */
-static bool journal_take(struct journal *journal, struct writer *out, struct journal_item *item,
-    uint32_t *entries, bool is_first)
+static bool journal_take(
+    struct journal *journal, struct writer *out, struct journal_item *item, bool is_first)
 {
     if (item->type == JOURNAL_ITEM_APPEND && item->count > 0)
-        return encode_append(journal, out, item, entries, is_first);
+        return encode_append(journal, out, item, is_first);
     bool is_move = item->type == JOURNAL_ITEM_MOVE;
     if (is_move && journal->is_control_only &&
         (journal_space_has_next(journal) ||
@@ -403,15 +359,14 @@ static bool journal_take(struct journal *journal, struct writer *out, struct jou
             is_move ? item->count : 0, false))
         return false;
     if (item->type == JOURNAL_ITEM_APPEND)
-        return encode_append(journal, out, item, entries, is_first);
-    encode_small(journal, out, item, entries);
+        return encode_append(journal, out, item, is_first);
+    encode_small(journal, out, item);
     return true;
 }
 
 bool journal_write_commit(struct journal *journal)
 {
     struct journal_item *item;
-    uint32_t entries = 0;
     uint64_t bytes = COMMIT_BYTES_TARGET;
 
     ASSERT(journal->placement_count == 0);
@@ -423,17 +378,15 @@ bool journal_write_commit(struct journal *journal)
         bytes += segment_tail_bytes(item->segment, item->first + item->written_count);
     }
     if (journal->needs_table)
-        bytes += journal_write_table_bytes(journal);
+        bytes += journal_space_table_bytes(journal);
     journal_reserve(journal, bytes + 4 * JOURNAL_SMALL_ENTRY_BYTES);
     struct writer out = journal_body(journal);
-    if (journal->needs_table) {
+    if (journal->needs_table)
         encode_table(journal, &out);
-        entries++;
-    }
     bool is_first = true;
     while ((item = journal->items) != NULL) {
         uint32_t before = journal->placement_count;
-        bool is_whole = journal_take(journal, &out, item, &entries, is_first);
+        bool is_whole = journal_take(journal, &out, item, is_first);
 
         if (!is_whole) {
             if (journal->placement_count > before)
@@ -448,22 +401,11 @@ bool journal_write_commit(struct journal *journal)
     if (is_first && !journal->needs_table)
         return false;
     journal->needs_table = false;
-    journal_seal(journal, entries, out.used_bytes);
+    journal_seal(journal, out.used_bytes);
     return true;
 }
 
-/* One run of the footer: its rows are found there from now on. */
-static void encode_run(
-    struct writer *out, struct segment_id id, const struct segment_run *run, uint32_t *rows_at)
-{
-    struct journal_run row = { id, run->first, run->count };
-    uint32_t from = run->rows_at;
-
-    journal_rows_run_encode(out, &row);
-    *rows_at = (uint32_t)(JOURNAL_COMMIT_HEADER_BYTES + out->used_bytes);
-    writer_copy(out, run->volume->rows + from, (size_t)run->count * VOLUME_ROW_BYTES);
-}
-
+/* The runs of the footer: their rows are found there from now on. */
 static uint32_t encode_runs(struct journal *journal, struct writer *out)
 {
     uint32_t count = 0;
@@ -475,7 +417,11 @@ static uint32_t encode_runs(struct journal *journal, struct writer *out)
 
             if (run->volume != journal->current)
                 continue;
-            encode_run(out, segment->id, run, &run->rows_at);
+            const uint8_t *rows = run->volume->rows + run->rows_at;
+            journal_rows_run_encode(
+                out, &(struct journal_run){ segment->id, run->first, run->count });
+            run->rows_at = (uint32_t)(JOURNAL_COMMIT_HEADER_BYTES + out->used_bytes);
+            writer_copy(out, rows, (size_t)run->count * VOLUME_ROW_BYTES);
             count++;
         }
     }
@@ -500,7 +446,7 @@ void journal_write_footer(struct journal *journal, const struct volume *next)
         .next_volume = next->uuid,
     };
 
-    journal_reserve(journal, journal_write_footer_space(journal, 0, 0));
+    journal_reserve(journal, journal_space_footer_bytes(journal, 0, 0));
     segment_table_fold(journal->table);
     struct writer out = journal_body(journal);
     size_t start = journal_format_big_begin(&out, JOURNAL_FOOTER);
@@ -511,9 +457,10 @@ void journal_write_footer(struct journal *journal, const struct volume *next)
         footer.run_count = 0;
     journal_rows_footer_encode(&head, &footer); /* now with the count */
     journal_format_big_end(&out, journal->current->seed, start);
+    journal->entry_count++;
     ASSERT(!out.failed);
     journal->is_writing_footer = true;
-    journal_seal(journal, 1, out.used_bytes);
+    journal_seal(journal, out.used_bytes);
     keep_footer(journal);
     ASSERT(journal->position + journal->commit_bytes <= journal->current->bytes);
 }

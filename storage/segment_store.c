@@ -4,8 +4,6 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "storage/journal_write.h"
-#include "storage/volumes_return.h"
 
 #define SEGMENT_STORE_NEARLY_FULL_VOLUMES 2
 
@@ -29,7 +27,7 @@ struct segment_store *segment_store_create(const struct segment_store_options *o
     store->options = *options;
     volumes_init(&store->volumes, &volumes);
     segment_table_init(&store->table, options->env->mem);
-    struct journal_options journal = {
+    store->journal = (struct journal){
         .env = options->env,
         .volumes = &store->volumes,
         .table = &store->table,
@@ -38,7 +36,6 @@ struct segment_store *segment_store_create(const struct segment_store_options *o
         .on_failed = options->on_failed,
         .context = options->context,
     };
-    journal_init(&store->journal, &journal);
     return store;
 }
 
@@ -64,8 +61,7 @@ static void segment_store_report(struct segment_store *store, enum status status
 
 static void segment_store_on_changed(struct journal_item *item)
 {
-    struct segment_store_part *part = CONTAINER_OF(item, struct segment_store_part, item);
-    struct segment_store *store = part->store;
+    struct segment_store *store = (struct segment_store *)item->context;
     struct segment *segment = item->segment;
 
     if (item->status == STATUS_OK && item->type == JOURNAL_ITEM_TRIM) {
@@ -76,127 +72,32 @@ static void segment_store_on_changed(struct journal_item *item)
         store->move.is_due = true;
     }
     if (item->status == STATUS_OK && item->type == JOURNAL_ITEM_SEALED) {
-        store->move.round++; /* it may be verified now, and no volume is filled on a full disk */
+        store->move.round++; /* it may be clean now, and no volume is filled on a full disk */
         store->move.is_due = true;
     }
-    ASSERT(store->change_count > 0);
-    store->change_count--;
-    mem_free(store->env->mem, part);
+    mem_free(store->env->mem, item);
 }
 
-struct segment_store_part *segment_store_change(
-    struct segment_store *store, enum journal_item_type type, struct segment *segment)
+void segment_store_change(struct segment_store *store, enum journal_item_type type,
+    struct segment *segment, uint64_t first)
 {
-    struct segment_store_part *part =
-        (struct segment_store_part *)mem_alloc(store->env->mem, sizeof(struct segment_store_part));
+    struct journal_item *item = (struct journal_item *)mem_alloc(store->env->mem, sizeof(*item));
 
-    part->store = store;
-    part->item.type = type;
-    part->item.segment = segment;
-    part->item.done = segment_store_on_changed;
-    store->change_count++;
-    return part;
-}
-
-/* Before start nothing is written; what was found is marked when it starts. */
-static bool segment_store_can_write(const struct segment_store *store)
-{
-    return store->state == SEGMENT_STORE_SERVING && !store->journal.is_failed;
+    item->type = type;
+    item->segment = segment;
+    item->first = first;
+    item->done = segment_store_on_changed;
+    item->context = store;
+    journal_submit(&store->journal, item);
 }
 
 void segment_store_mark(struct segment_store *store, struct segment *segment)
 {
     if (segment_store_can_write(store))
-        journal_submit(
-            &store->journal, &segment_store_change(store, JOURNAL_ITEM_MARK, segment)->item);
+        segment_store_change(store, JOURNAL_ITEM_MARK, segment, 0);
 }
 
-/* ---- what meta knows ------------------------------------------------------------------------- */
-
-void segment_store_floor(
-    struct segment_store *store, struct shard_id shard, uint64_t epoch, struct owner_id owner)
-{
-    if (epoch == 0 ||
-        (store->state != SEGMENT_STORE_RECOVERED && !segment_store_unverified_is_open(store)))
-        return;
-    if (segment_table_fence(&store->table, shard) == NULL && store->table.fence_count >= FENCES_MAX)
-        return;
-    segment_table_raise(&store->table, shard, epoch, owner);
-}
-
-void segment_store_seal(
-    struct segment_store *store, struct segment_id id, uint64_t length, uint64_t index)
-{
-    struct segment *segment = segment_table_find(&store->table, id);
-    bool is_short;
-
-    if (segment == NULL || segment->is_deleted || store->state >= SEGMENT_STORE_CLOSING)
-        return;
-    if (!segment_rules_seal(segment, length, index, &is_short)) {
-        if (is_short) {
-            store->stats.seals_ignored++;
-            LOG_EVENT(store->env, LOG_ERROR, "seal.ignored",
-                "shard=%llu epoch=%llu seq=%u length=%llu lac=%llu",
-                (unsigned long long)id.shard.value, (unsigned long long)id.epoch, id.seq,
-                (unsigned long long)length, (unsigned long long)segment->lac);
-        }
-        return;
-    }
-    /* The only replica, sealed at more than is here: it was here. */
-    if (segment->replica_count == 1 && length > segment->durable && !segment->is_expected &&
-        segment->stored == segment->durable && segment->health == STORAGE_CLEAN) {
-        segment_unverified(segment, segment->durable);
-        segment->suspect_length = u64_max(segment->suspect_length, length);
-        segment->corrupt_at = SEGMENT_NOT_CORRUPT;
-        store->tail.must_switch = true;
-        LOG_EVENT(store->env, LOG_WARN, "segment.corrupt",
-            "shard=%llu epoch=%llu seq=%u index=%llu", (unsigned long long)id.shard.value,
-            (unsigned long long)id.epoch, id.seq, (unsigned long long)segment->durable);
-        segment_store_mark(store, segment);
-    }
-    if (segment_store_can_write(store))
-        journal_submit(
-            &store->journal, &segment_store_change(store, JOURNAL_ITEM_SEALED, segment)->item);
-}
-
-void segment_store_trim(struct segment_store *store, struct shard_id shard, uint64_t position)
-{
-    struct fence *fence = segment_table_fence(&store->table, shard);
-
-    if (store->state >= SEGMENT_STORE_CLOSING || fence == NULL || position <= fence->trim)
-        return;
-    fence->trim = position;
-    segment_store_names_trim(store, shard, position);
-}
-
-/* Not let go before that is durable: a volume that was used again and a table that still counts on
- * its blocks would look like a loss. */
-void segment_store_trim_segment(
-    struct segment_store *store, struct segment *segment, uint64_t first)
-{
-    if (BUG(store->env, trim_not_durable) && first != JOURNAL_TRIM_ALL) {
-        segment_trim(&store->table, segment, u64_min(first, segment->durable));
-        return;
-    }
-    if (segment_store_can_write(store)) {
-        struct segment_store_part *part = segment_store_change(store, JOURNAL_ITEM_TRIM, segment);
-
-        part->item.first = first;
-        journal_submit(&store->journal, &part->item);
-    } else if (first != JOURNAL_TRIM_ALL) {
-        segment->trim_wanted = u64_max(segment->trim_wanted, first);
-    }
-}
-
-void segment_store_delete(struct segment_store *store, struct segment_id id)
-{
-    struct segment *segment = segment_table_find(&store->table, id);
-
-    if (segment == NULL || segment->is_deleted || store->state >= SEGMENT_STORE_CLOSING)
-        return;
-    segment->is_deleted = true;
-    segment_store_trim_segment(store, segment, JOURNAL_TRIM_ALL);
-}
+/* ---- limits ---------------------------------------------------------------------------------- */
 
 /* As a full disk: no new blocks until some are trimmed. Only what stays until then counts. `part`
  * in eighths of the limit. */
@@ -209,23 +110,21 @@ static bool index_is_full(const struct segment_store *store, unsigned part)
 
 bool segment_store_has_segment_space(const struct segment_store *store)
 {
-    uint32_t most = journal_write_segments_max(&store->journal);
+    uint32_t most = journal_space_segments_max(&store->journal);
 
-    return journal_write_has_table_space(&store->journal) &&
+    return journal_space_table_can_grow(&store->journal) &&
            store->table.segment_count < most - most / 32;
 }
 
 void segment_store_limits(const struct segment_store *store, struct segment_limits *out)
 {
-    bool is_serving = store->state == SEGMENT_STORE_SERVING;
-
     *out = (struct segment_limits){
-        .is_failed = store->journal.is_failed || !is_serving,
+        .is_failed = !segment_store_can_write(store),
         .is_full = segment_store_is_full(store),
         .has_copy_space = journal_space_for_copies(&store->journal),
         .has_queue_space = journal_has_queue_space(&store->journal),
         .has_segment_space = segment_store_has_segment_space(store),
-        .has_table_space = journal_write_has_table_space(&store->journal),
+        .has_table_space = journal_space_table_can_grow(&store->journal),
         .block_bytes_max = journal_block_bytes_max(&store->journal),
     };
 }
@@ -254,9 +153,9 @@ static void segment_store_on_recovered(struct journal_recover *op)
 
     store->state = SEGMENT_STORE_RECOVERED;
     store->tail = op->tail;
-    store->stats.unreadable_at_boot = op->unreadable;
+    store->stats.unreadable_pages = op->unreadable;
     if (op->is_tail_lost) /* of any segment */
-        segment_store_unverified(store);
+        segment_store_set_unverified(store);
     if (op->status != STATUS_OK)
         (void)text_copy(store->error, sizeof(store->error), bytes_from_text(op->error));
     if (op->status != STATUS_OK || op->tail.volume != NULL ||
@@ -344,11 +243,11 @@ static void segment_store_on_space(struct env_req *req)
     if (is_crowded != store->is_crowded)
         LOG_EVENT(store->env, is_crowded ? LOG_ERROR : LOG_WARN,
             is_crowded ? "journal.crowded" : "journal.not_crowded", "segments=%u most=%u",
-            store->table.segment_count, journal_write_segments_max(&store->journal));
+            store->table.segment_count, journal_space_segments_max(&store->journal));
     store->is_crowded = is_crowded;
     /* Before it comes to that, new segments go elsewhere. */
     uint64_t parts = (uint64_t)store->table.segment_count * 16;
-    uint64_t most = journal_write_segments_max(&store->journal);
+    uint64_t most = journal_space_segments_max(&store->journal);
     store->is_nearly_crowded = parts >= most * (store->is_nearly_crowded ? 14 : 15);
     env_timer_after_ms(store->env, &store->space_timer, store->options.space_interval_ms,
         segment_store_on_space_timer);
@@ -394,24 +293,20 @@ bool segment_store_is_nearly_full(const struct segment_store *store)
 
 static void segment_store_on_started(struct journal_item *item)
 {
-    struct segment_store_part *part = CONTAINER_OF(item, struct segment_store_part, item);
-    struct segment_store *store = part->store;
-    enum status status = item->status;
+    struct segment_store *store = CONTAINER_OF(item, struct segment_store, started);
 
-    store->change_count--;
-    mem_free(store->env->mem, part);
-    if (status != STATUS_OK)
+    if (item->status != STATUS_OK)
         (void)text_format(store->error, sizeof(store->error),
-            "the journal in %s cannot be written: %s", store->volumes.dir, status_text(status));
-    segment_store_report(store, status);
+            "the journal in %s cannot be written: %s", store->volumes.dir,
+            status_text(item->status));
+    segment_store_report(store, item->status);
 }
 
 static void segment_store_begin(struct segment_store *store)
 {
-    struct segment_store_part *part;
     struct volume *volume;
 
-    DL_FOREACH(store->volumes.list, volume)
+    DL_FOREACH(store->volumes.set.list, volume)
     {
         bool is_next = volume->state == VOLUME_SPARE && store->tail.volume == NULL;
 
@@ -425,9 +320,9 @@ static void segment_store_begin(struct segment_store *store)
     store->move.is_due = true; /* what was trimmed before the restart comes to no end by itself */
     journal_start(&store->journal, &store->tail);
     segment_store_unverified_begin(store);
-    part = segment_store_change(store, JOURNAL_ITEM_WAIT, NULL);
-    part->item.done = segment_store_on_started;
-    journal_submit(&store->journal, &part->item);
+    store->started =
+        (struct journal_item){ .type = JOURNAL_ITEM_WAIT, .done = segment_store_on_started };
+    journal_submit(&store->journal, &store->started);
     if (store->options.space_interval_ms > 0)
         segment_store_on_space_timer(&store->space_timer);
 }
@@ -466,11 +361,6 @@ void segment_store_start(struct segment_store *store, segment_store_cb done, voi
         segment_store_begin(store);
 }
 
-void segment_store_stop_waiting(struct segment_store *store)
-{
-    journal_stop_waiting(&store->journal);
-}
-
 /* ---- close ----------------------------------------------------------------------------------- */
 
 static void segment_store_close_next(struct segment_store *store);
@@ -498,17 +388,16 @@ static void segment_store_close_next(struct segment_store *store)
     }
     if (volume != NULL) {
         env_file_close(
-            store->env, &store->req, volume_file_take(volume), segment_store_on_file_closed);
+            store->env, &store->req, volumes_file_take(volume), segment_store_on_file_closed);
         return;
     }
     store->state = SEGMENT_STORE_CLOSED;
     segment_store_report(store, STATUS_OK);
 }
 
-static void segment_store_on_journal_closed(struct journal *journal, void *context)
+static void segment_store_on_journal_closed(struct journal *journal)
 {
-    (void)journal;
-    segment_store_close_next((struct segment_store *)context);
+    segment_store_close_next(CONTAINER_OF(journal, struct segment_store, journal));
 }
 
 void segment_store_close(struct segment_store *store, segment_store_cb done, void *context)
@@ -520,30 +409,10 @@ void segment_store_close(struct segment_store *store, segment_store_cb done, voi
     store->context = context;
     env_timer_stop(store->env, &store->space_timer);
     env_timer_stop(store->env, &store->move.timer);
-    journal_close(&store->journal, segment_store_on_journal_closed, store);
+    journal_close(&store->journal, segment_store_on_journal_closed);
 }
 
 /* ---- to look at ------------------------------------------------------------------------------ */
-
-const char *segment_store_error(const struct segment_store *store)
-{
-    return store->error;
-}
-
-const struct segment_store_stats *segment_store_stats(const struct segment_store *store)
-{
-    return &store->stats;
-}
-
-const struct journal_stats *segment_store_journal_stats(const struct segment_store *store)
-{
-    return &store->journal.stats;
-}
-
-bool segment_store_is_nearly_crowded(const struct segment_store *store)
-{
-    return store->is_nearly_crowded;
-}
 
 bool segment_store_is_slow(const struct segment_store *store)
 {
@@ -555,51 +424,39 @@ bool segment_store_is_slow(const struct segment_store *store)
     return journal->slow_at_ns != 0 && now_ns - journal->slow_at_ns < JOURNAL_SLOW_NS;
 }
 
-bool segment_store_is_failed(const struct segment_store *store)
-{
-    return store->journal.is_failed;
-}
-
-struct segment_table *segment_store_table(struct segment_store *store)
-{
-    return &store->table;
-}
-
-const struct journal_scan *segment_store_scan(const struct segment_store *store)
-{
-    return &store->recover.scan;
-}
-
 uint64_t segment_store_journal_seq(const struct segment_store *store)
 {
     return store->journal.is_started ? store->journal.last_durable_seq : store->tail.last_seq;
 }
 
-bool segment_store_was_torn(const struct segment_store *store)
+void segment_store_metrics(const struct segment_store *store, struct storage_metrics *out)
 {
-    return store->recover.is_torn;
-}
+    const struct journal *journal = &store->journal;
+    const struct volumes *volumes = &store->volumes;
 
-void segment_store_gauges(const struct segment_store *store, struct segment_store_gauges *out)
-{
-    const struct segment *segment;
-
-    *out = (struct segment_store_gauges){
-        .segments_max = journal_write_segments_max(&store->journal),
-        .volumes = store->volumes.count,
-        .queue_bytes = store->journal.queue_bytes,
-        .segments = store->table.segment_count,
-        .journal_bytes = store->volumes.bytes,
-        .index_bytes =
-            store->table.index_bytes + store->volumes.rows_bytes + store->volumes.rows_kept_bytes,
-        .free_bytes = store->space.free_bytes,
-        .filled_bytes = store->volumes.filled_bytes,
-        .recycled = store->volumes.recycled_count,
-        .returned = store->volumes.returned_count,
-    };
-    for (segment = store->table.segments; segment != NULL;
+    *out = store->stats;
+    out->commits = journal->stats.commits;
+    out->commit_bytes = journal->stats.commit_bytes;
+    out->commit_ns = journal->stats.commit_ns;
+    out->blocks = journal->stats.blocks;
+    out->block_bytes = journal->stats.block_bytes;
+    out->volumes_switched = journal->stats.volumes_switched;
+    out->queue_bytes = journal->queue_bytes;
+    out->disk_failed = journal->is_failed;
+    out->disk_full = segment_store_is_full(store);
+    out->free_bytes = store->space.free_bytes;
+    out->volumes = volumes->count;
+    out->journal_bytes = volumes->set.bytes;
+    out->filled_bytes = volumes->filled_bytes;
+    out->volumes_recycled = volumes->recycled_count;
+    out->volumes_returned = volumes->returned_count;
+    out->segments = store->table.segment_count;
+    out->segments_limit = journal_space_segments_max(journal);
+    out->index_bytes =
+        store->table.index_bytes + volumes->set.rows_bytes + volumes->set.rows_kept_bytes;
+    for (const struct segment *segment = store->table.segments; segment != NULL;
          segment = (const struct segment *)segment->hh.next) {
-        out->blocks += segment->durable - segment->first;
+        out->live_blocks += segment->durable - segment->first;
         out->corrupt_segments += segment->health == STORAGE_CORRUPT || segment->has_bad;
     }
 }

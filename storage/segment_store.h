@@ -1,15 +1,15 @@
 /* What a storage node does, without its network: append, fence, read, seal, trim over the journal.
  * Everything is answered when it is durable.
  *
- * Life: create -> recover (reads the disk, writes nothing) -> what meta knows (seals, trims,
- * epochs)
- * -> start (journals what recovery found; from here on it serves) -> close. */
+ *   create -> recover -> what meta knows -> start -> close
+ *
+ * Recover reads the disk and writes nothing. Start journals what recovery found; from then on the
+ * store serves. */
 #pragma once
 
-#include "storage/journal.h"
-#include "storage/journal_recover.h"
 #include "storage/core/segment_rules.h"
-#include "storage/volume_file.h"
+#include "storage/journal_recover.h"
+#include "storage/storage_metrics.h"
 
 struct segment_store_options {
     struct env *env;
@@ -29,42 +29,32 @@ struct segment_store_options {
     void *context;
 };
 
-struct segment_store_stats {
-    uint64_t appends, appends_refused, fences, reads, read_bytes, reads_corrupt, reads_failed;
-    uint64_t seals_ignored, cut_at_boot, corrupt_at_boot, unreadable_at_boot;
-    uint64_t moved_bytes, recovered_bytes; /* written: by repair; for an owner that recovers */
-    struct metric_histogram append_ns;
-};
-
 struct segment_store;
 typedef void (*segment_store_cb)(struct segment_store *store, enum status status, void *context);
 
 struct segment_store *segment_store_create(const struct segment_store_options *options);
 /* Of a segment store that is closed, or that was never recovered. */
 void segment_store_destroy(struct segment_store *store);
-/* CORRUPT, DENIED, VERSION, IO: segment_store_error() says it in a sentence. */
+/* CORRUPT, DENIED, VERSION, IO: `error` says it in a sentence. */
 void segment_store_recover(struct segment_store *store, segment_store_cb done, void *context);
-const char *segment_store_error(const struct segment_store *store);
 void segment_store_start(struct segment_store *store, segment_store_cb done, void *context);
-/* It is to be closed when it has started: a start that waits for space ends CANCELLED. */
-void segment_store_stop_waiting(struct segment_store *store);
 /* Commits what is queued (what cannot be any more ends CANCELLED), closes the files. */
 void segment_store_close(struct segment_store *store, segment_store_cb done, void *context);
 
 /* ---- what meta knows: any time after recover ------------------------------------------------- */
 
-/* The fence of a shard is max(journal, meta's epoch) at a boot, and as long as the
- * unverified state is open. */
-void segment_store_floor(
+/* Meta's epoch is the minimum for the shard's fence (fence holds): at a boot, and as long as
+ * segment_store_awaits_meta(). */
+void segment_store_raise_epoch(
     struct segment_store *store, struct shard_id shard, uint64_t epoch, struct owner_id owner);
 void segment_store_seal(
     struct segment_store *store, struct segment_id id, uint64_t length, uint64_t index);
 /* Log positions below it are not needed; volumes that hold nothing else are used again. */
 void segment_store_trim(struct segment_store *store, struct shard_id shard, uint64_t position);
-/* A tombstone: the segment is deleted (I10). */
+/* A tombstone: the segment is deleted. */
 void segment_store_delete(struct segment_store *store, struct segment_id id);
 /* While the cluster's format is the first, a version may come back that would take a moved block
- * for one that was written again after the unverified state: nothing moves until then. */
+ * for one that was written again after damage: nothing moves until then. */
 void segment_store_move_hold(struct segment_store *store, bool is_held);
 /* A snapshot of metadata: what it has, between begin and end. What it does not name any more is
  * deleted at its end. */
@@ -73,7 +63,7 @@ void segment_store_names_shard(
     struct segment_store *store, struct shard_id shard, uint64_t epoch, uint32_t next_seq);
 void segment_store_names_segment(struct segment_store *store, struct segment_id id);
 void segment_store_names_end(struct segment_store *store);
-/* Shards of deleted instances (segment_store_shards.c): one that is gone, the highest id of such a
+/* Shards of deleted instances: one that is gone, the highest id of such a
  * shard, and that all changes of an index were told. Their segments are deleted then, and who
  * writes to them is FENCED. */
 void segment_store_shards_remove(struct segment_store *store, struct shard_id id);
@@ -92,11 +82,11 @@ void segment_store_unverified_expect(
     struct segment_store *store, const struct segment_store_expected *what);
 /* The node cannot prove what it holds (restored disk, failed disk): all it has and all it does not
  * know is LIMBO. Between recover and start. */
-void segment_store_unverified(struct segment_store *store);
+void segment_store_set_unverified(struct segment_store *store);
 /* Meta has named all of them: what is still unknown was never here. */
 void segment_store_unverified_settle(struct segment_store *store);
-/* Unverified, and meta has not: who appends or fences has to wait. */
-bool segment_store_unverified_is_open(const struct segment_store *store);
+/* It is unverified, and meta has not named them all: who appends or fences has to wait. */
+bool segment_store_awaits_meta(const struct segment_store *store);
 
 /* ---- serving --------------------------------------------------------------------------------- */
 
@@ -140,7 +130,7 @@ struct segment_store_fence {
 
 void segment_store_fence(struct segment_store *store, struct segment_store_fence *op);
 
-/* The rows of a volume, brought into memory (volume_rows.h). */
+/* The rows of a volume, brought into memory (volume.h). */
 struct segment_store_rows;
 typedef void (*segment_store_rows_cb)(struct segment_store_rows *op);
 
@@ -184,7 +174,6 @@ struct segment_store_read {
 
     /* private */
     struct segment_store *store;
-    struct segment_id segment;
     struct volume *volume;
     uint64_t position, span_bytes;
     uint32_t count;
@@ -243,26 +232,76 @@ struct segment_store_repair {
 
 void segment_store_repair(struct segment_store *store, struct segment_store_repair *op);
 
-const struct segment_store_stats *segment_store_stats(const struct segment_store *store);
-const struct journal_stats *segment_store_journal_stats(const struct segment_store *store);
-bool segment_store_is_failed(const struct segment_store *store);
+/* ---- to look at ------------------------------------------------------------------------------ */
+
+enum segment_store_state {
+    SEGMENT_STORE_NEW,
+    SEGMENT_STORE_RECOVERED,
+    SEGMENT_STORE_SERVING,
+    SEGMENT_STORE_CLOSING,
+    SEGMENT_STORE_CLOSED
+};
+
+/* See segment_store_move.c. */
+struct segment_store_move {
+    bool is_busy, is_due, is_waiting, is_held;
+    uint64_t budget_bytes, seen_switched;
+    uint64_t round;          /* of volumes filled and segments sealed: what was stuck may move */
+    uint64_t round_since_ns; /* another one comes after minutes */
+    uint64_t still_since_ns; /* no volume was filled since then */
+    bool is_still;           /* for volume_idle_ms */
+    struct volume *victim;
+    struct segment_id segment; /* where to go on */
+    struct segment_store_read read;
+    struct journal_item item;
+    uint8_t *blocks; /* of `item` */
+    struct env_timer timer;
+};
+
+struct segment_store {
+    /* to be read by others */
+    struct volumes volumes;
+    struct segment_table table;
+    struct journal journal;
+    struct journal_recover recover;
+    char error[256];                       /* why recover or start failed, for a person */
+    bool is_nearly_crowded;                /* it holds nearly as many segments as it may */
+    struct storage_metrics stats;          /* its own counters; all: segment_store_metrics() */
+    uint64_t cut_at_boot, corrupt_at_boot; /* segments */
+
+    /* private */
+    struct env *env;
+    struct segment_store_options options;
+    enum segment_store_state state;
+    struct journal_tail tail;
+    struct journal_item started;
+    struct segment_store_move move;
+    uint64_t reading_bytes;
+    uint32_t reading_count;
+    bool is_scanning; /* a whole volume, for its rows: one at a time */
+    struct env_space space;
+    bool is_space_asked;
+    bool is_crowded;                    /* no space for a further segment: told once */
+    uint64_t snapshot;                  /* of metadata: counts them */
+    bool is_naming;                     /* one is being read */
+    bool is_settled;                    /* meta has named all that was ever given to this node */
+    bool is_unlisted;                   /* the table had no space for all that meta named */
+    struct segment_store_shard *shards; /* that meta has */
+    uint64_t deleted_shard_max;
+    bool are_shards_changed;
+    struct env_timer space_timer;
+    struct env_req req, space_req;
+    segment_store_cb done;
+    void *context;
+};
+
 bool segment_store_is_full(const struct segment_store *store);
+bool segment_store_is_nearly_full(const struct segment_store *store);
 /* A write takes, or just took, JOURNAL_SLOW_NS. */
 bool segment_store_is_slow(const struct segment_store *store);
-/* It holds nearly as many segments as it may. */
-bool segment_store_is_nearly_crowded(const struct segment_store *store);
-bool segment_store_is_nearly_full(const struct segment_store *store);
 /* What new blocks may take, in volumes and beside them. UINT64_MAX: not known. */
 uint64_t segment_store_space_bytes(const struct segment_store *store);
-struct segment_store_gauges {
-    uint32_t segments_max;
-    uint64_t volumes, journal_bytes, queue_bytes, segments, blocks, corrupt_segments, free_bytes;
-    uint64_t filled_bytes, recycled, returned, index_bytes;
-};
-void segment_store_gauges(const struct segment_store *store, struct segment_store_gauges *out);
-/* Simulation compares it with what it knows. */
-struct segment_table *segment_store_table(struct segment_store *store);
-const struct journal_scan *segment_store_scan(const struct segment_store *store);
 /* Its journal's last durable commit; 0: none. */
 uint64_t segment_store_journal_seq(const struct segment_store *store);
-bool segment_store_was_torn(const struct segment_store *store);
+/* What the node knows itself is left zero: counts of requests, limits that are settings. */
+void segment_store_metrics(const struct segment_store *store, struct storage_metrics *out);

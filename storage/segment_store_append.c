@@ -1,4 +1,5 @@
-/* APPEND: each part is judged at once, journaled if it is accepted, answered when it is durable. */
+/* APPEND: each part is judged at once, and journaled if it is accepted. The answer waits for the
+ * journal (durable before answered). */
 #include "base/assert.h"
 #include "storage/segment_store_private.h"
 
@@ -72,7 +73,7 @@ static void append_on_item(struct journal_item *item)
     if (status == STATUS_OK && item->segment->durable < part->needed &&
         item->segment->health == STORAGE_CLEAN)
         status = STATUS_FULL;
-    /* A later owner ended the log below it meanwhile: it is no part of it. */
+    /* Seal covers acks: a later owner has ended the segment below it meanwhile. */
     if (status == STATUS_OK && item->segment->sealed_length < part->needed)
         status = STATUS_SEALED;
     append_result(op, part->index, status, item->segment, item->fence);
@@ -121,7 +122,6 @@ void segment_store_append(struct segment_store *store, struct segment_store_appe
             continue;
         }
         own->index = i;
-        own->store = store;
         own->needed = part->first + part->count;
         own->item = (struct journal_item){
             .type = is_question || (accepted.count == 0 && part->count > 0) ? JOURNAL_ITEM_WAIT

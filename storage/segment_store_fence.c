@@ -1,5 +1,5 @@
-/* FENCE: a barrier. The journal keeps order, so what was queued before it is durable or given back
- * when its own record is, and only then it is answered. */
+/* FENCE: a barrier (fence holds). The journal keeps order, so what was queued before it is durable
+ * or given back when its own record is, and only then it is answered. */
 #include "base/assert.h"
 #include "storage/segment_store_private.h"
 
@@ -38,7 +38,7 @@ static void fence_on_rows(struct segment_store_rows *rows)
     struct segment_store_fence *op = (struct segment_store_fence *)part->item.context;
 
     /* It may have been deleted while they were read. */
-    part->item.segment = segment_table_find(&part->store->table, op->parts[part->index].segment);
+    part->item.segment = segment_table_find(&op->store->table, op->parts[part->index].segment);
     if (rows->status != STATUS_OK)
         part->item.status = rows->status; /* to be asked again: no chain is another chain */
     else if (part->item.segment == NULL)
@@ -81,7 +81,7 @@ static void fence_on_item(struct journal_item *item)
 
     if (fence_needs_rows(part)) {
         part->rows.done = fence_on_rows;
-        segment_store_rows_load(part->store, &part->rows);
+        segment_store_rows_load(op->store, &part->rows);
         return;
     }
     if (fence_lacks_chain(part))
@@ -125,7 +125,6 @@ void segment_store_fence(struct segment_store *store, struct segment_store_fence
             continue;
         }
         own->index = i;
-        own->store = store;
         own->item = (struct journal_item){
             .type = BUG(store->env, fence_not_synced) ? JOURNAL_ITEM_WAIT : JOURNAL_ITEM_FENCE,
             .segment = accepted.segment,

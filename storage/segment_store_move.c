@@ -8,7 +8,6 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "storage/segment_store_private.h"
-#include "storage/journal_write.h"
 
 #define MOVE_SHARE       4u /* of a volume: may move for each one written, may live in a victim */
 #define MOVE_AGE_VOLUMES 4u /* younger ones mostly empty themselves */
@@ -17,6 +16,7 @@
 #define MOVE_ROUND_NS    300000000000u
 
 static void move_next(struct segment_store *store);
+static void move_on_timer(struct env_timer *timer);
 
 struct move_rules {
     bool is_full;        /* nothing goes round by itself */
@@ -35,7 +35,7 @@ static struct move_rules move_rules(const struct segment_store *store)
     return (struct move_rules){
         .is_full = is_full,
         .is_reserve_low = is_full && volumes_reserve_count(&store->volumes) < VOLUMES_FOR_CONTROL,
-        .little_bytes = moves_little ? journal_write_control_bytes(journal) / 2 : 0,
+        .little_bytes = moves_little ? journal_space_control_bytes(journal) / 2 : 0,
         .carried_bytes = journal_space_carried_max(journal),
     };
 }
@@ -49,7 +49,7 @@ static uint64_t move_live_max(
 
     if (rules->is_reserve_low && volume_is_of_reserve(volume))
         return rules->carried_bytes; /* so that it is empty when its turn comes */
-    if (volume == store->volumes.newest_full && !rules->is_full)
+    if (volume == store->volumes.set.newest_full && !rules->is_full)
         return 0; /* it stays in any case. On a full disk it goes when it is empty: journal.c */
     /* One of the reserve takes what is left in some others: volumes_return_for_reserve() makes up
      * for it. */
@@ -66,7 +66,7 @@ static struct volume *move_victim(struct segment_store *store)
     const struct move_rules rules = move_rules(store);
     struct volume *volume, *victim = NULL;
 
-    DL_FOREACH(store->volumes.list, volume)
+    DL_FOREACH(store->volumes.set.list, volume)
     {
         if (volume->state != VOLUME_FULL || volume->live_count == 0 ||
             volume->live_bytes > move_live_max(store, volume, &rules) ||
@@ -92,7 +92,7 @@ static void move_later(struct segment_store *store, uint64_t wait_ms)
     if (store->move.is_waiting)
         return;
     store->move.is_waiting = true;
-    env_timer_after_ms(store->env, &store->move.timer, wait_ms, segment_store_move_on_timer);
+    env_timer_after_ms(store->env, &store->move.timer, wait_ms, move_on_timer);
 }
 
 /* What is left cannot be moved now: once more in the next round. */
@@ -111,7 +111,7 @@ static void move_on_written(struct journal_item *item)
     const struct segment *segment = segment_table_find(&store->table, store->move.segment);
     if (item->status == STATUS_OK && item->position == 0 && segment != NULL &&
         !segment->is_deleted) {
-        move_give_up(store); /* it is unverified since it was read: nothing was written */
+        move_give_up(store); /* it was found damaged since it was read: nothing was written */
         return;
     }
     if (item->status == STATUS_OK) {
@@ -146,7 +146,7 @@ static void move_on_read(struct segment_store_read *read)
     struct segment_store *store = (struct segment_store *)read->context;
     struct segment *segment = segment_table_find(&store->table, read->request.segment);
 
-    if (store->state != SEGMENT_STORE_SERVING || store->journal.is_failed) {
+    if (!segment_store_can_write(store)) {
         move_pause(store);
     } else if (read->status == STATUS_OK && segment != NULL && !segment->is_deleted &&
                read->volume == store->move.victim) {
@@ -192,8 +192,7 @@ static void move_next(struct segment_store *store)
     struct segment_store_move *move = &store->move;
     struct segment *segment = segment_table_find(&store->table, move->segment);
 
-    if (store->state != SEGMENT_STORE_SERVING || store->journal.is_failed ||
-        store->journal.is_closing) {
+    if (!segment_store_can_write(store)) {
         move_pause(store);
         return;
     }
@@ -220,7 +219,7 @@ static void move_next(struct segment_store *store)
     move_later(store, 1);
 }
 
-void segment_store_move_on_timer(struct env_timer *timer)
+static void move_on_timer(struct env_timer *timer)
 {
     struct segment_store *store = CONTAINER_OF(timer, struct segment_store, move.timer);
 
@@ -248,7 +247,7 @@ static uint64_t move_bytes(struct segment_store *store, const struct volume *vic
 
             if (run->volume == victim)
                 bytes += run->bytes + JOURNAL_RUN_BYTES +
-                         run->count * (uint64_t)(JOURNAL_APPEND_BYTES + JOURNAL_RUN_ITEM_BYTES) +
+                         run->count * (uint64_t)(JOURNAL_APPEND_BYTES + VOLUME_ROW_BYTES) +
                          u64_min(run->count, pieces) * JOURNAL_PAGE_BYTES;
         }
     }
@@ -300,8 +299,7 @@ void segment_store_move_begin(struct segment_store *store)
         move->still_since_ns = 0;
     }
     move_look_at_time(store);
-    if (!move->is_due || move->is_busy || move->is_held || store->state != SEGMENT_STORE_SERVING ||
-        store->journal.is_failed || store->journal.is_closing)
+    if (!move->is_due || move->is_busy || move->is_held || !segment_store_can_write(store))
         return;
     move->is_due = false;
     move->victim = move_victim(store);

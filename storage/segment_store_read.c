@@ -1,6 +1,5 @@
 /* READ: the blocks of a segment from `index` on that one aligned read of one volume covers. Each is
- * verified each time; the first that fails twice is the unverified state about its segment, never
- * an absence. */
+ * verified each time; one that fails twice is reported as damaged (unknown is not absent). */
 #include "storage/segment_store_private.h"
 
 #include "base/assert.h"
@@ -83,7 +82,7 @@ static void read_on_opened(struct volume_open *open)
         return;
     }
     volume_unpin(op->volume);
-    read_finish(op, open->status == STATUS_OVERLOAD ? STATUS_OVERLOAD : STATUS_IO);
+    read_finish(op, open->status);
 }
 
 static void read_blocks(
@@ -105,13 +104,9 @@ static void read_blocks(
     volume_rows_touch(op->volume);
     op->buffer =
         (uint8_t *)mem_alloc_aligned_raw(store->env->mem, op->span_bytes, JOURNAL_PAGE_BYTES);
-    if (op->volume->file != NULL) {
-        volume_file_touch(op->volume);
-        read_submit(op);
-        return;
-    }
     op->open = (struct volume_open){ .volume = op->volume, .done = read_on_opened };
-    volume_file_open(&op->open);
+    if (volumes_file_open(&op->open))
+        read_submit(op);
 }
 
 static void read_begin(struct segment_store_read *op);
@@ -144,8 +139,8 @@ static void read_bad(struct segment_store_read *op, struct segment *segment)
         segment->has_bad = true;
         segment->bad_at = index;
     } else if (index < segment_valid_length(segment)) {
-        segment_unverified(segment, index);
-        segment_settle_unverified(segment);
+        segment_mark_damaged(segment, index);
+        segment_settle_damage(segment);
         segment_store_mark(store, segment);
     }
 }
@@ -162,7 +157,7 @@ static void read_begin(struct segment_store_read *op)
         return;
     }
     if (segment == NULL && store->table.is_unverified) {
-        read_refuse(op, STATUS_CORRUPT); /* "no" would be a guess: I11 */
+        read_refuse(op, STATUS_CORRUPT); /* unknown is not absent */
         return;
     }
     if (segment == NULL || segment->is_deleted || index < segment->first) {

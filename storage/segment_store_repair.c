@@ -93,8 +93,7 @@ bool segment_store_repair_next(struct segment_store *store, struct segment_store
 {
     struct segment *segment = segment_table_find(&store->table, missing->id);
 
-    if (store->state != SEGMENT_STORE_SERVING || store->journal.is_failed ||
-        store->journal.is_closing || segment_store_is_nearly_full(store))
+    if (!segment_store_can_write(store) || segment_store_is_nearly_full(store))
         return false;
     if (segment != NULL && is_due(store, segment, missing))
         return true;
@@ -281,8 +280,7 @@ void segment_store_repair(struct segment_store *store, struct segment_store_repa
     take_wanted(op, &first);
     if (op->count == 0)
         repair_refuse(op, STATUS_CORRUPT);
-    else if (store->state != SEGMENT_STORE_SERVING || store->journal.is_failed ||
-             store->journal.is_closing || segment == NULL || !find_missing(segment, &now) ||
+    else if (!segment_store_can_write(store) || segment == NULL || !find_missing(segment, &now) ||
              now.index != op->what.index)
         repair_refuse(op, STATUS_AGAIN); /* it has changed meanwhile */
     else if (op->what.index < segment->durable)

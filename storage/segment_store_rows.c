@@ -11,7 +11,6 @@
  * lost. */
 #include "base/assert.h"
 #include "storage/segment_store_private.h"
-#include "storage/journal_fill.h"
 
 #define SCAN_READ_BYTES MIB(1)
 #define LOST_BYTES_MAX  MIB(1) /* at once; or a quarter */
@@ -278,7 +277,7 @@ static void rows_on_opened(struct volume_open *open)
     if (open->status == STATUS_OK)
         rows_first(op);
     else
-        rows_finish(op, open->status == STATUS_OVERLOAD ? STATUS_OVERLOAD : STATUS_IO);
+        rows_finish(op, open->status);
 }
 
 void segment_store_rows_load(struct segment_store *store, struct segment_store_rows *op)
@@ -291,13 +290,9 @@ void segment_store_rows_load(struct segment_store *store, struct segment_store_r
     op->step = SEGMENT_STORE_ROWS_FOOTER;
     store->reading_count++;
     volume_pin(volume);
-    if (volume->file != NULL) {
-        volume_file_touch(volume);
-        rows_first(op);
-        return;
-    }
     op->open = (struct volume_open){ .volume = volume, .done = rows_on_opened };
-    volume_file_open(&op->open);
+    if (volumes_file_open(&op->open))
+        rows_first(op);
 }
 
 static void rows_on_wanted(struct segment_store_rows *op)

@@ -1,12 +1,11 @@
-/* What this node cannot say "no" to, and how that ends.  A boot that lost something, or a disk that
- * may be an old one, puts the whole node that is unverified: what it does not know is LIMBO, not
- * absent (I11). Meta names every segment that was ever given to this node; once it has named all of
- * before this life, the unverified state is theirs one by one and the node's is over: what is still
- * unknown was opened since. A segment's own unverified state is about its tail, and ends when a
- * seal says that nothing is missing. */
+/* Unknown is not absent: what a node says when it may have lost data, and how that ends.
+ *
+ * A boot that lost something, or a disk that may be an old one, makes the whole node *unverified*:
+ * it answers STORAGE_LIMBO also for segments that it does not know. Meta names every segment that
+ * was ever given to this node. Once it has named all from before this life, only these stay LIMBO,
+ * each until a seal shows that nothing is missing. What is still unknown then was opened since. */
 #include "base/assert.h"
 #include "storage/segment_store_private.h"
-#include "storage/journal_write.h"
 
 void segment_store_unverified_expect(
     struct segment_store *store, const struct segment_store_expected *what)
@@ -19,7 +18,7 @@ void segment_store_unverified_expect(
         return;
     if (!is_boot && !store->table.is_unverified)
         return;
-    if (!journal_write_has_table_space(&store->journal)) {
+    if (!journal_space_table_can_grow(&store->journal)) {
         store->is_unlisted = true;
         return;
     }
@@ -34,7 +33,7 @@ void segment_store_unverified_expect(
     segment_store_mark(store, segment);
 }
 
-void segment_store_unverified(struct segment_store *store)
+void segment_store_set_unverified(struct segment_store *store)
 {
     ASSERT(store->state == SEGMENT_STORE_RECOVERED);
     store->table.is_unverified = true;
@@ -64,17 +63,16 @@ static void forget_expected(struct segment_store *store)
             segment_table_remove(&store->table, segment);
             continue;
         }
-        if (is_owed &&
-            !store->table.is_unverified) /* it was away all the time: segment_store_repair.c */
-            segment->suspect_length = 0;
         if (store->table.is_unverified)
             segment->health = STORAGE_LIMBO;
+        else if (is_owed) /* it was away all the time: segment_store_repair.c */
+            segment->suspect_length = 0;
         segment->is_expected = false;
     }
 }
 
 /* What the boot found is durable before anything is served: cuts are remembered until the segment
- * is sealed, unverified ones until they are settled. */
+ * is sealed, and so is a health that is not clean. */
 static void mark_all(struct segment_store *store)
 {
     struct segment *segment;
@@ -87,15 +85,14 @@ static void mark_all(struct segment_store *store)
         segment_settle_seal(segment);
         if (is_cut && segment->sealed_length == SEGMENT_OPEN) {
             segment->is_cut = true;
-            store->stats.cut_at_boot++;
+            store->cut_at_boot++;
         }
         if (segment->health == STORAGE_CORRUPT)
-            store->stats.corrupt_at_boot++;
+            store->corrupt_at_boot++;
         if (segment->is_cut || segment->health != STORAGE_CLEAN)
             segment_store_mark(store, segment);
         if (segment->sealed_length != SEGMENT_OPEN && !segment->is_seal_recorded)
-            journal_submit(
-                &store->journal, &segment_store_change(store, JOURNAL_ITEM_SEALED, segment)->item);
+            segment_store_change(store, JOURNAL_ITEM_SEALED, segment, 0);
         if (segment->is_deleted || segment->trim_wanted > 0)
             segment_store_trim_segment(
                 store, segment, segment->is_deleted ? JOURNAL_TRIM_ALL : segment->trim_wanted);
@@ -110,7 +107,7 @@ void segment_store_unverified_begin(struct segment_store *store)
     mark_all(store);
 }
 
-bool segment_store_unverified_is_open(const struct segment_store *store)
+bool segment_store_awaits_meta(const struct segment_store *store)
 {
     return store->table.is_unverified && !store->is_settled;
 }

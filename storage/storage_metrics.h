@@ -2,7 +2,6 @@
 #pragma once
 
 #include "base/metrics.h"
-#include "storage/storage_service.h"
 
 struct storage_metrics {
 #define METRIC_COUNTER_(field)          uint64_t field;
@@ -15,8 +14,3 @@ struct storage_metrics {
 #undef METRIC_GAUGE_
 #undef METRIC_HISTOGRAM_
 };
-
-void storage_metrics_register(struct storage_metrics *metrics, struct metrics *registry);
-/* `segment store` may be NULL: not open yet. */
-void storage_metrics_refresh(struct storage_metrics *metrics, const struct segment_store *store,
-    const struct storage_service *service);

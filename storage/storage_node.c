@@ -1,5 +1,5 @@
 /* See storage_node.h. One boot step is in flight at a time (`is_busy`); a stop waits for it, then
- * closes rpc, line to meta and segment store side by side, last the lock. */
+ * closes the server, the client of meta and the segment store side by side, last the lock. */
 #include "storage/storage_node.h"
 
 #include <stdarg.h>
@@ -17,7 +17,7 @@ struct storage_node {
     struct node_identity_op identity;
     struct env_file *lock, *flag;
     struct segment_store *store;
-    struct meta_link *link;
+    struct storage_meta_client *meta;
     struct rpc_server *server;
     struct storage_service service;
     struct storage_metrics metrics;
@@ -77,7 +77,7 @@ void storage_node_stop(struct storage_node *node)
     if (!node->is_busy)
         node_close(node);
     else if (node->store != NULL)
-        segment_store_stop_waiting(node->store); /* a full disk may keep the start for ever */
+        journal_stop_waiting(&node->store->journal); /* a full disk may keep the start for ever */
 }
 
 /* ---- serving --------------------------------------------------------------------------------- */
@@ -164,8 +164,8 @@ static void node_listen(struct storage_node *node)
     node->service = (struct storage_service){ .env = node->env, .store = node->store };
     storage_service_attach(&node->service, node->server);
     node_format_address(node);
-    meta_link_register(
-        node->link, node->identity.identity.incarnation, node->address, node->config->http);
+    storage_meta_client_register(
+        node->meta, node->identity.identity.incarnation, node->address, node->config->http);
 }
 
 /* ---- boot, last step first ------------------------------------------------------------------- */
@@ -183,20 +183,18 @@ static void node_on_started(struct segment_store *store, enum status status, voi
     if (!node_goes_on(node))
         return;
     if (status != STATUS_OK) {
-        node_refuse(node, status, "--data: %s", segment_store_error(store));
+        node_refuse(node, status, "--data: %s", store->error);
         return;
     }
     LOG_EVENT(node->env, LOG_INFO, "journal.open",
-        "segments=%u cut=%llu corrupt=%llu gaps=%llu torn=%d",
-        segment_store_table(store)->segment_count,
-        (unsigned long long)segment_store_stats(store)->cut_at_boot,
-        (unsigned long long)segment_store_stats(store)->corrupt_at_boot,
-        (unsigned long long)segment_store_scan(store)->gap_count, segment_store_was_torn(store));
+        "segments=%u cut=%llu corrupt=%llu gaps=%llu torn=%d", store->table.segment_count,
+        (unsigned long long)store->cut_at_boot, (unsigned long long)store->corrupt_at_boot,
+        (unsigned long long)store->recover.scan.gap_count, store->recover.is_torn);
     if (!node->has_failed_before) {
         node_listen(node);
         return;
     }
-    /* The unverified state is in the journal now; the mark of the failed disk has done its work. */
+    /* The journal says now that the node is unverified: the mark of the failed disk can go. */
     (void)text_format(node->path, sizeof(node->path), "%s/" DISK_FAILED_NAME, node->config->data);
     node->is_busy = true;
     env_path_unlink(node->env, &node->req, node->path, node_on_flag_gone);
@@ -205,7 +203,7 @@ static void node_on_started(struct segment_store *store, enum status status, voi
 static void node_start_store(struct storage_node *node)
 {
     if (node->has_failed_before)
-        segment_store_unverified(node->store);
+        segment_store_set_unverified(node->store);
     node->is_busy = true;
     segment_store_start(node->store, node_on_started, node);
 }
@@ -224,13 +222,11 @@ static void node_on_later_life(struct node_identity_op *op, enum status status)
 }
 
 /* Meta knows a later life of this node than its disk does, or a longer journal: an old copy was put
- * back. What it holds is true, what it lacks is unknown (LIMBO). */
-static void node_on_snapshot(void *context)
+ * back. What it holds is true, what it lacks is unknown: the node is unverified. */
+static void node_on_snapshot(void *context, uint64_t known, uint64_t known_journal)
 {
     struct storage_node *node = (struct storage_node *)context;
-    uint64_t known = meta_link_known_incarnation(node->link);
     uint64_t journal = segment_store_journal_seq(node->store);
-    uint64_t known_journal = meta_link_known_journal(node->link);
     bool is_old = known >= node->identity.identity.incarnation;
 
     if (node->is_stopping)
@@ -243,7 +239,7 @@ static void node_on_snapshot(void *context)
         "incarnation=%llu known=%llu journal=%llu known_journal=%llu",
         (unsigned long long)node->identity.identity.incarnation, (unsigned long long)known,
         (unsigned long long)journal, (unsigned long long)known_journal);
-    segment_store_unverified(node->store);
+    segment_store_set_unverified(node->store);
     if (!is_old) {
         node_start_store(node);
         return;
@@ -256,7 +252,7 @@ static void node_on_snapshot(void *context)
 static void node_on_recovered(struct segment_store *store, enum status status, void *context)
 {
     struct storage_node *node = (struct storage_node *)context;
-    struct meta_link_options options = {
+    struct storage_meta_client_options options = {
         .env = node->env,
         .addresses = node->config->meta,
         .tls = node->options.tls,
@@ -275,8 +271,8 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
     if (!node_goes_on(node))
         return;
     if (status != STATUS_OK)
-        node_refuse(node, status, "--data: %s", segment_store_error(store));
-    else if (meta_link_create(&options, &node->link) != STATUS_OK)
+        node_refuse(node, status, "--data: %s", store->error);
+    else if (storage_meta_client_create(&options, &node->meta) != STATUS_OK)
         node_refuse(
             node, STATUS_INVALID, "--meta: %s is not host:port[,host:port]", node->config->meta);
 }
@@ -490,11 +486,11 @@ static void node_on_server_closed(void *context)
     node_closed_one(node);
 }
 
-static void node_on_link_closed(void *context)
+static void node_on_meta_closed(void *context)
 {
     struct storage_node *node = (struct storage_node *)context;
 
-    node->link = NULL;
+    node->meta = NULL;
     node_closed_one(node);
 }
 
@@ -520,9 +516,9 @@ static void node_close(struct storage_node *node)
         node->closing_count++;
         rpc_server_close(node->server, node_on_server_closed, node);
     }
-    if (node->link != NULL) {
+    if (node->meta != NULL) {
         node->closing_count++;
-        meta_link_close(node->link, node_on_link_closed, node);
+        storage_meta_client_close(node->meta, node_on_meta_closed, node);
     }
     if (node->store != NULL) {
         node->closing_count++;
@@ -542,6 +538,23 @@ static void node_close(struct storage_node *node)
 }
 
 /* ---- life, and to look at -------------------------------------------------------------------- */
+
+static void storage_metrics_register(struct storage_metrics *metrics, struct metrics *registry)
+{
+#define METRIC_COUNTER_(field, text, about)                                                        \
+    { .name = text, .help = about, .kind = METRIC_COUNTER, .value = &metrics->field },
+#define METRIC_GAUGE_(field, text, about)                                                          \
+    { .name = text, .help = about, .kind = METRIC_GAUGE, .value = &metrics->field },
+#define METRIC_HISTOGRAM_(field, text, about)                                                      \
+    { .name = text, .help = about, .kind = METRIC_HISTOGRAM, .histogram = &metrics->field },
+#define METRIC(kind, field, text, about) METRIC_##kind##_(field, text, about)
+    const struct metric all[] = {
+#include "storage/metrics.def"
+    };
+#undef METRIC
+    for (unsigned i = 0; i < ARRAY_COUNT(all); i++)
+        metrics_register(registry, &all[i]);
+}
 
 struct storage_node *storage_node_create(const struct storage_node_options *options)
 {
@@ -568,32 +581,31 @@ const char *storage_node_not_ready(const struct storage_node *node)
 {
     if (node->is_stopping)
         return "stopping";
-    if (node->store == NULL || node->link == NULL)
+    if (node->store == NULL || node->meta == NULL)
         return "reading the journal";
     if (node->server == NULL && !node->is_busy)
         return "waiting for the metadata service";
-    if (segment_store_is_failed(node->store))
+    if (node->store->journal.is_failed)
         return "the disk failed: replace it";
     if (node->server == NULL)
         return segment_store_is_full(node->store) ? "waiting for space on the disk"
                                                   : "starting the journal";
     if (segment_store_is_full(node->store))
         return "it is full: no space for new blocks";
-    if (!meta_link_is_active(node->link))
+    if (!storage_meta_client_is_active(node->meta))
         return "not registered at the metadata service";
     return NULL;
 }
 
 void storage_node_on_scrape(struct storage_node *node)
 {
-    storage_metrics_refresh(&node->metrics, node->store, &node->service);
+    node->metrics.segments_limit = SEGMENTS_MAX;
+    if (node->store != NULL)
+        segment_store_metrics(node->store, &node->metrics);
+    node->metrics.requests = node->service.requests;
+    node->metrics.requests_refused = node->service.refused;
     node->metrics.queue_limit = node->config->queue_bytes;
     node->metrics.index_limit = node->config->index_bytes;
-}
-
-const char *storage_node_address(const struct storage_node *node)
-{
-    return node->address;
 }
 
 struct segment_store *storage_node_store(struct storage_node *node)

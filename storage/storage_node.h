@@ -1,13 +1,13 @@
-/* One storage node: its directory, the segment store in it, its rpc and its line to meta.
- * Everything through the env; the program adds the event loop and the admin pages.  Boot: lock ->
- * node.id, incarnation + 1 durable -> recover the journal -> what meta knows: epochs, seals, trims
- * -> start the journal -> listen -> register -> activate -> serving. */
+/* One storage node: its directory, the segment store in it, its server and its client of meta.
+ * Everything goes through the env; the program adds the event loop and the admin pages. It boots:
+ *
+ *   lock -> node.id, incarnation + 1 -> recover the journal -> what meta knows
+ *        -> start the journal -> listen -> register -> activate -> serving */
 #pragma once
 
 #include "net/node_identity.h"
 #include "net/rpc_server.h"
-#include "storage/meta_link.h"
-#include "storage/storage_metrics.h"
+#include "storage/storage_meta_client.h"
 #include "storage/storage_service.h"
 
 #define CONFIG_NAME storage_config
@@ -35,6 +35,4 @@ void storage_node_destroy(struct storage_node *node);
 /* NULL: it serves; else why not, static text. */
 const char *storage_node_not_ready(const struct storage_node *node);
 void storage_node_on_scrape(struct storage_node *node);
-/* Where it serves; valid when it is ready. */
-const char *storage_node_address(const struct storage_node *node);
 struct segment_store *storage_node_store(struct storage_node *node);

@@ -16,10 +16,8 @@ struct service_request {
         struct segment_store_fence fence;
         struct segment_store_read read;
     };
-    struct storage_append_part *append_parts;
-    struct storage_append_result *append_results;
-    struct storage_fence_part *fence_parts;
-    struct storage_fence_result *fence_results;
+    bool is_append;
+    void *parts, *results; /* of APPEND, or else of FENCE */
 };
 
 static struct service_request *service_take(
@@ -38,10 +36,8 @@ static void service_free(struct service_request *own)
 {
     struct mem *mem = own->service->env->mem;
 
-    mem_free(mem, own->append_parts);
-    mem_free(mem, own->append_results);
-    mem_free(mem, own->fence_parts);
-    mem_free(mem, own->fence_results);
+    mem_free(mem, own->parts);
+    mem_free(mem, own->results);
     mem_free(mem, own);
 }
 
@@ -59,7 +55,7 @@ static void service_refuse(struct service_request *own, enum status status)
     service_free(own);
 }
 
-/* An epoch belongs to one node: who speaks must be the owner it names. Clear connections (tests)
+/* One owner per epoch: who speaks must be the owner that it names. Clear connections (tests)
  * have no certificate to compare. */
 static bool service_is_owner(const struct rpc_request *request, const struct owner_id *owner)
 {
@@ -67,136 +63,95 @@ static bool service_is_owner(const struct rpc_request *request, const struct own
            memcmp(request->peer.node_uuid, owner->node.bytes, sizeof(owner->node.bytes)) == 0;
 }
 
-/* OK, or why no part of an append or a fence can be taken. */
-static enum status service_begin(
-    const struct storage_service *service, struct reader *in, uint16_t *part_count)
-{
-    if (segment_store_unverified_is_open(service->store))
-        return STATUS_UNAVAILABLE;
-    return storage_parts_decode_begin(in, part_count);
-}
+/* ---- APPEND and FENCE ------------------------------------------------------------------------ */
 
-/* ---- APPEND ---------------------------------------------------------------------------------- */
+static void service_answer_parts(struct service_request *own)
+{
+    struct mem *mem = own->service->env->mem;
+    size_t size_bytes = 2 + (size_t)own->part_count * STORAGE_RESULT_BYTES;
+    uint8_t *answer = (uint8_t *)mem_alloc(mem, size_bytes);
+    struct writer out = writer_make(answer, size_bytes);
+
+    storage_parts_encode_begin(&out, own->part_count);
+    for (uint16_t i = 0; i < own->part_count; i++) {
+        if (own->is_append)
+            storage_append_result_encode(&out, &own->append.results[i]);
+        else
+            storage_fence_result_encode(&out, &own->fence.results[i]);
+    }
+    ASSERT(!out.failed);
+    rpc_request_answer(own->request, STATUS_OK, writer_slice(&out));
+    mem_free(mem, answer);
+    service_free(own);
+}
 
 static void service_on_appended(struct segment_store_append *op)
 {
-    struct service_request *own = (struct service_request *)op->context;
-    struct mem *mem = own->service->env->mem;
-    size_t size_bytes = 2 + (size_t)own->part_count * STORAGE_RESULT_BYTES;
-    uint8_t *answer = (uint8_t *)mem_alloc(mem, size_bytes);
-    struct writer out = writer_make(answer, size_bytes);
-
-    storage_parts_encode_begin(&out, own->part_count);
-    for (uint16_t i = 0; i < own->part_count; i++)
-        storage_append_result_encode(&out, &own->append_results[i]);
-    ASSERT(!out.failed);
-    rpc_request_answer(own->request, STATUS_OK, writer_slice(&out));
-    mem_free(mem, answer);
-    service_free(own);
+    service_answer_parts(CONTAINER_OF(op, struct service_request, append));
 }
-
-static void service_append(struct rpc_request *request, void *context)
-{
-    struct storage_service *service = (struct storage_service *)context;
-    struct service_request *own = service_take(service, request);
-    struct reader in = { request->payload };
-
-    enum status begun = service_begin(service, &in, &own->part_count);
-    if (begun != STATUS_OK) {
-        service_refuse(own, begun);
-        return;
-    }
-    own->append_parts = (struct storage_append_part *)mem_alloc(
-        service->env->mem, own->part_count * sizeof(struct storage_append_part));
-    own->append_results = (struct storage_append_result *)mem_alloc(
-        service->env->mem, own->part_count * sizeof(struct storage_append_result));
-    for (uint16_t i = 0; i < own->part_count; i++) {
-        enum status status = storage_append_decode_part(&in, &own->append_parts[i]);
-
-        if (status == STATUS_OK && !service_is_owner(request, &own->append_parts[i].owner))
-            status = STATUS_DENIED;
-        if (status != STATUS_OK) {
-            service_refuse(own, status);
-            return;
-        }
-    }
-    if (reader_left(&in) != 0) {
-        service_refuse(own, STATUS_INVALID);
-        return;
-    }
-    own->append = (struct segment_store_append){
-        .parts = own->append_parts,
-        .part_count = own->part_count,
-        .results = own->append_results,
-        .done = service_on_appended,
-        .context = own,
-    };
-    segment_store_append(service->store, &own->append);
-}
-
-/* ---- FENCE ----------------------------------------------------------------------------------- */
 
 static void service_on_fenced(struct segment_store_fence *op)
 {
-    struct service_request *own = (struct service_request *)op->context;
-    struct mem *mem = own->service->env->mem;
-    size_t size_bytes = 2 + (size_t)own->part_count * STORAGE_RESULT_BYTES;
-    uint8_t *answer = (uint8_t *)mem_alloc(mem, size_bytes);
-    struct writer out = writer_make(answer, size_bytes);
-
-    storage_parts_encode_begin(&out, own->part_count);
-    for (uint16_t i = 0; i < own->part_count; i++)
-        storage_fence_result_encode(&out, &own->fence_results[i]);
-    ASSERT(!out.failed);
-    rpc_request_answer(own->request, STATUS_OK, writer_slice(&out));
-    mem_free(mem, answer);
-    service_free(own);
+    service_answer_parts(CONTAINER_OF(op, struct service_request, fence));
 }
 
-static void service_fence(struct rpc_request *request, void *context)
+/* OK, or why no part of the request is taken. */
+static enum status service_decode_parts(struct service_request *own)
+{
+    struct mem *mem = own->service->env->mem;
+    struct reader in = { own->request->payload };
+
+    if (segment_store_awaits_meta(own->service->store))
+        return STATUS_UNAVAILABLE;
+    TRY(storage_parts_decode_begin(&in, &own->part_count));
+    own->parts = mem_alloc(mem, own->part_count * (own->is_append ? sizeof(*own->append.parts)
+                                                                  : sizeof(*own->fence.parts)));
+    struct storage_append_part *appends = (struct storage_append_part *)own->parts;
+    struct storage_fence_part *fences = (struct storage_fence_part *)own->parts;
+    for (uint16_t i = 0; i < own->part_count; i++) {
+        TRY(own->is_append ? storage_append_decode_part(&in, &appends[i])
+                           : storage_fence_decode_part(&in, &fences[i]));
+        if (!service_is_owner(own->request, own->is_append ? &appends[i].owner : &fences[i].owner))
+            return STATUS_DENIED;
+    }
+    return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static void service_parts(struct rpc_request *request, void *context)
 {
     struct storage_service *service = (struct storage_service *)context;
     struct service_request *own = service_take(service, request);
-    struct reader in = { request->payload };
 
-    enum status begun = service_begin(service, &in, &own->part_count);
-    if (begun != STATUS_OK) {
-        service_refuse(own, begun);
-        return;
+    own->is_append = request->method == STORAGE_APPEND;
+    enum status status = service_decode_parts(own);
+    if (status != STATUS_OK) {
+        service_refuse(own, status);
+    } else if (own->is_append) {
+        own->results = mem_alloc(service->env->mem, own->part_count * sizeof(*own->append.results));
+        own->append = (struct segment_store_append){
+            .parts = (const struct storage_append_part *)own->parts,
+            .part_count = own->part_count,
+            .results = (struct storage_append_result *)own->results,
+            .done = service_on_appended,
+        };
+        segment_store_append(service->store, &own->append);
+    } else {
+        own->results = mem_alloc(service->env->mem, own->part_count * sizeof(*own->fence.results));
+        own->fence = (struct segment_store_fence){
+            .parts = (const struct storage_fence_part *)own->parts,
+            .part_count = own->part_count,
+            .results = (struct storage_fence_result *)own->results,
+            .done = service_on_fenced,
+        };
+        segment_store_fence(service->store, &own->fence);
     }
-    own->fence_parts = (struct storage_fence_part *)mem_alloc(
-        service->env->mem, own->part_count * sizeof(struct storage_fence_part));
-    own->fence_results = (struct storage_fence_result *)mem_alloc(
-        service->env->mem, own->part_count * sizeof(struct storage_fence_result));
-    for (uint16_t i = 0; i < own->part_count; i++) {
-        enum status status = storage_fence_decode_part(&in, &own->fence_parts[i]);
-
-        if (status == STATUS_OK && !service_is_owner(request, &own->fence_parts[i].owner))
-            status = STATUS_DENIED;
-        if (status != STATUS_OK) {
-            service_refuse(own, status);
-            return;
-        }
-    }
-    if (reader_left(&in) != 0) {
-        service_refuse(own, STATUS_INVALID);
-        return;
-    }
-    own->fence = (struct segment_store_fence){
-        .parts = own->fence_parts,
-        .part_count = own->part_count,
-        .results = own->fence_results,
-        .done = service_on_fenced,
-        .context = own,
-    };
-    segment_store_fence(service->store, &own->fence);
 }
 
 /* ---- READ ------------------------------------------------------------------------------------ */
 
 static void service_on_read(struct segment_store_read *op)
 {
-    struct service_request *own = (struct service_request *)op->context;
+    struct service_request *own = CONTAINER_OF(op, struct service_request, read);
     struct mem *mem = own->service->env->mem;
     struct bytes answer = BYTES_NONE;
     uint8_t *buffer = NULL;
@@ -219,23 +174,18 @@ static void service_read(struct rpc_request *request, void *context)
     struct storage_service *service = (struct storage_service *)context;
     struct service_request *own = service_take(service, request);
     struct reader in = { request->payload };
-    struct storage_read_request wanted;
 
-    if (storage_read_decode(&in, &wanted) != STATUS_OK || reader_left(&in) != 0) {
+    if (storage_read_decode(&in, &own->read.request) != STATUS_OK || reader_left(&in) != 0) {
         service_refuse(own, STATUS_INVALID);
         return;
     }
-    own->read = (struct segment_store_read){
-        .request = wanted,
-        .done = service_on_read,
-        .context = own,
-    };
+    own->read.done = service_on_read;
     segment_store_read(service->store, &own->read);
 }
 
 void storage_service_attach(struct storage_service *service, struct rpc_server *server)
 {
-    rpc_server_handle(server, STORAGE_APPEND, ROLES_OWNERS, service_append, service);
-    rpc_server_handle(server, STORAGE_FENCE, ROLES_OWNERS, service_fence, service);
+    rpc_server_handle(server, STORAGE_APPEND, ROLES_OWNERS, service_parts, service);
+    rpc_server_handle(server, STORAGE_FENCE, ROLES_OWNERS, service_parts, service);
     rpc_server_handle(server, STORAGE_READ, ROLES_READERS, service_read, service);
 }

@@ -3,27 +3,17 @@
  * durable (NNNNNNNN.new), then renamed to NNNNNNNN.vol. A volume that holds nothing any more is
  * used again: a new head with a new uuid and the next generation, durable before its first commit.
  *
- *   (file) -> SPARE -> CURRENT -> FULL -> FREE -> SPARE ...
- *                                          |--> RETURNING -> (no file)
- *                                  DAMAGED: its head could not be read, and nobody named it
- *
- * A few small free ones are kept back: when the disk is full to its last byte they take, in turns,
- * what is no append. Free ones that nobody needed for long go back to the file system. */
+ * Files that are written stay open, and of the others as many as were used last: descriptors do not
+ * grow with the disk. Free volumes that nobody needed for long go back to the file system: load
+ * moves from node to node, and what a node once held for a busy shard is space for others. */
 #pragma once
 
 #include "base/env.h"
-#include "base/hash.h"
-#include "net/proto/ids.h"
-#include "storage/core/journal_format.h"
+#include "storage/core/volume.h"
 
-#define VOLUME_NAME_BYTES      16
-#define VOLUME_FILL_STEP_BYTES KIB(256)
 #define VOLUME_ROWS_BYTES_MAX  MIB(16)
-/* One is written, the one before it is kept, one becomes free: they go round without a further one.
- */
-#define VOLUMES_FOR_CONTROL 3u
-/* One more takes what a recovery copies. */
-#define VOLUMES_KEPT_BACK (VOLUMES_FOR_CONTROL + 1u)
+#define VOLUME_FILE_FLAGS                                                                          \
+    (ENV_FILE_READ | ENV_FILE_WRITE | ENV_FILE_DIRECT | ENV_FILE_DSYNC | ENV_FILE_PROMPT)
 
 enum volume_step {
     VOLUME_IDLE,
@@ -38,53 +28,6 @@ enum volume_step {
     VOLUME_UNLINKING,
 };
 
-enum volume_state {
-    VOLUME_PREPARING,
-    VOLUME_SPARE,
-    VOLUME_CURRENT,
-    VOLUME_FULL,
-    VOLUME_FREE,
-    VOLUME_RETURNING, /* volumes_return.h */
-};
-
-struct volumes;
-
-struct volume {
-    uint32_t number;
-    enum volume_state state; /* by volume_set_state() */
-    uint64_t generation;
-    struct uuid uuid;
-    uint32_t seed;
-    uint64_t bytes;
-    uint64_t footer_position; /* 0: none */
-    uint32_t footer_bytes;
-    uint32_t live_count; /* blocks that a segment's index points at: volume_hold(), _release() */
-    uint64_t live_bytes; /* of them, about */
-    uint32_t pin_count;  /* readers: volume_pin(), volume_unpin() */
-    uint64_t stuck_at; /* segment_store_move.c: something in it could not be moved then; 0: never */
-    bool has_head;     /* recovery: the head was read */
-    bool is_applied;   /* recovery: all that it says counts, not only where blocks lie */
-    bool is_dirty;     /* pieces of a torn commit may lie where the next one goes */
-    bool is_kept_back; /* FREE, and for a full disk */
-    bool is_for_control; /* it was: it is again when it is empty */
-    struct env_file *file;
-    struct volume *prev, *next;
-
-    /* private */
-    struct volumes *volumes; /* borrowed; NULL: of a test, in no list */
-    struct volume **group;   /* the list of volumes.h that it is in, or NULL */
-    struct volume *group_prev, *group_next;
-    uint8_t *rows; /* volume_rows.h */
-    uint32_t rows_used, rows_capacity;
-    bool is_rows_kept;
-    bool has_lost_rows; /* some blocks were not found when its rows were made again */
-    uint8_t *missed; /* pages that the disk did not give then (segment_store_rows.c); NULL: none */
-    uint64_t missed_at_ns;
-    struct volume *loaded_prev, *loaded_next;
-    struct volume *opened_prev, *opened_next; /* volume_file.h */
-    UT_hash_handle hh;                        /* by number */
-};
-
 struct volume_options {
     struct env *env;
     const char *dir; /* copied */
@@ -95,32 +38,19 @@ struct volume_options {
     uint64_t rows_bytes_limit; /* of rows that can be loaded again; 0: VOLUME_ROWS_BYTES_MAX */
 };
 
+struct volumes;
 typedef void (*volumes_cb)(struct volumes *volumes, void *context);
 
 struct volumes {
     struct env *env;
     struct volume_options options;
     char dir[ENV_PATH_BYTES_MAX];
-    struct volume *list; /* in the order in which they came */
+    struct volume_set set;
     uint32_t count;
-    uint64_t bytes; /* of all */
-
-    /* A commit asks these, so nobody walks the list for it. */
-    struct volume *by_number;      /* hash */
-    struct volume *spares, *frees; /* that nobody reads */
-    struct volume *kept_back;
-    uint32_t kept_back_count;
-    struct volume *empties; /* FULL without a live block */
-    struct volume *newest_full;
-    uint32_t usable_count; /* spares and frees */
-    uint64_t usable_bytes;
+    struct volume *by_number; /* hash */
 
     struct volume *opened; /* those with an open file, used last at the end */
     uint32_t opened_count, closing_count;
-
-    struct volume *loaded;    /* those with rows that can be loaded again, used last at the end */
-    uint64_t rows_bytes;      /* of these */
-    uint64_t rows_kept_bytes; /* of the others */
 
     uint32_t next_number;
     uint64_t next_generation;
@@ -147,7 +77,7 @@ struct volumes {
     volumes_cb done;
     void *context;
 
-    /* volumes_return.h, private */
+    /* the one that is given back, private */
     struct volume *returning;
     struct env_req return_req;
     uint64_t counted_at_ns;
@@ -157,25 +87,21 @@ struct volumes {
 };
 
 void volumes_init(struct volumes *volumes, const struct volume_options *options);
-/* Files are closed by volumes_close(); frees the list. */
+/* Its files are closed. */
 void volumes_deinit(struct volumes *volumes);
 /* "<dir>/0000002a.vol"; `out` has ENV_PATH_BYTES_MAX. */
 void volumes_path(const struct volumes *volumes, uint32_t number, const char *suffix, char *out);
 struct volume *volumes_add(struct volumes *volumes, uint32_t number);
-/* Its file is closed, and nobody points at it. */
-void volumes_remove(struct volumes *volumes, struct volume *volume);
-void volume_set_bytes(struct volume *volume, uint64_t bytes);
-void volume_set_state(struct volume *volume, enum volume_state state);
-/* `count` blocks of a segment's index lie in it, or no longer. */
-void volume_hold(struct volume *volume, uint32_t count, uint32_t bytes);
-void volume_release(struct volume *volume, uint32_t count, uint32_t bytes);
-/* While somebody reads it, it is not used again. */
-void volume_pin(struct volume *volume);
-void volume_unpin(struct volume *volume);
 struct volume *volumes_by_number(const struct volumes *volumes, uint32_t number);
 struct volume *volumes_find(const struct volumes *volumes, uint32_t number, uint64_t generation);
-struct volume *volumes_spare(const struct volumes *volumes);
-struct volume *volumes_free_one(const struct volumes *volumes);
+static inline struct volume *volumes_spare(const struct volumes *volumes)
+{
+    return volumes->set.spares;
+}
+static inline struct volume *volumes_free_one(const struct volumes *volumes)
+{
+    return volumes->set.frees;
+}
 /* Of what can be used without a further file, behind the next one. */
 uint64_t volumes_more_space(const struct volumes *volumes);
 /* FULL ones that hold nothing become FREE; not the newest of them: should the current one's TABLE
@@ -184,19 +110,13 @@ void volumes_collect(struct volumes *volumes);
 /* What is no append has somewhere to go on a full disk. */
 static inline bool volumes_has_reserve(const struct volumes *volumes)
 {
-    return volumes->kept_back_count > 0 || !volumes->is_reserve_gone;
+    return volumes->set.kept_back_count > 0 || !volumes->is_reserve_gone;
 }
-/* If it is free, and fewer than VOLUMES_KEPT_BACK are kept. */
-void volume_keep_back(struct volume *volume);
-/* It is kept no longer. */
-void volume_let_go(struct volume *volume);
 /* As many are kept as there should be, and all are small. */
 bool volumes_is_reserve_whole(const struct volumes *volumes);
 /* A boot: one more of those that hold nothing is of the reserve, the smallest. False: there is
  * none. */
 bool volumes_keep_another(struct volumes *volumes);
-/* One of these is as free as others now. False: there is none. */
-bool volume_use_kept(struct volumes *volumes);
 /* Volumes for what is no append on a full disk: kept back, or in use for that until now, and empty.
  */
 uint32_t volumes_reserve_count(const struct volumes *volumes);
@@ -205,14 +125,16 @@ static inline bool volumes_is_space_low(const struct volumes *volumes)
 {
     return volumes->space_bytes < volumes->options.volume_bytes;
 }
-/* Those that can take over without a further file. */
-uint32_t volumes_usable(const struct volumes *volumes);
 /* Of all that may be made: those of the reserve, which are smaller than others, so that a restart
  * knows them. Where there was no space for small ones it has others, too. */
 uint64_t volumes_smallest_bytes(const struct volumes *volumes);
+static inline struct volumes *volumes_of(const struct volume *volume)
+{
+    return CONTAINER_OF(volume->set, struct volumes, set);
+}
 static inline bool volume_is_small(const struct volume *volume)
 {
-    return volume->bytes <= volumes_smallest_bytes(volume->volumes);
+    return volume->bytes <= volumes_smallest_bytes(volumes_of(volume));
 }
 /* Empty, it goes back into the reserve. */
 static inline bool volume_is_of_reserve(const struct volume *volume)
@@ -240,4 +162,43 @@ void volumes_hurry(struct volumes *volumes);
 void volumes_cancel(struct volumes *volumes);
 /* By generation, as recovery reads them. */
 void volumes_sort(struct volumes *volumes);
+/* A life of the volume, new or read from the disk. New ones get a later generation. */
 void volumes_identify(struct volume *volume, struct uuid uuid, uint64_t generation);
+
+/* ---- open files ------------------------------------------------------------------------------ */
+
+struct volume_open;
+typedef void (*volume_open_cb)(struct volume_open *op);
+
+struct volume_open {
+    struct volume *volume; /* in: pinned by the caller */
+    volume_open_cb done;   /* in: last touch */
+    enum status status;    /* out: OK, OVERLOAD (no descriptor), IO */
+
+    /* private */
+    struct env_file *file;
+    struct env_req req;
+};
+
+/* True: the file is open. False: it is being opened, and done comes. */
+bool volumes_file_open(struct volume_open *op);
+/* volume->file was opened: it counts, and another may be closed for it. */
+void volumes_file_adopt(struct volume *volume);
+/* The process may open no more files: fewer of these stay open from now on. False: none can be
+ * spared. */
+bool volumes_file_spare(struct volumes *volumes);
+/* The file is the caller's, to be closed. */
+struct env_file *volumes_file_take(struct volume *volume);
+
+/* ---- back to the file system ----------------------------------------------------------------- */
+
+/* Unlinks a FREE one, while no other is RETURNING. */
+void volumes_return(struct volumes *volumes, struct volume *volume);
+/* To be called all the time. As many volumes as were free throughout `idle_ns`, but for one, are
+ * unlinked, one at a time; none while space is low, or if it is 0. A power cut may bring a file
+ * back: it is free then, too. */
+void volumes_return_idle(struct volumes *volumes, uint64_t idle_ns);
+/* Volumes of the reserve hold blocks that were moved, and the file system has no space for further
+ * ones: a free volume is given back for them. If others take its space four times, larger ones are
+ * kept back. */
+void volumes_return_for_reserve(struct volumes *volumes);

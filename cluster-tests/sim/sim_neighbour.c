@@ -180,8 +180,7 @@ static const char *left_at(struct sim_neighbour *neighbour, struct sim_node *nod
     }
     if (storage_node_not_ready(node->storage) != NULL)
         return NULL;
-    for (const struct segment *segment =
-             segment_store_table(storage_node_store(node->storage))->segments;
+    for (const struct segment *segment = storage_node_store(node->storage)->table.segments;
          segment != NULL; segment = (const struct segment *)segment->hh.next) {
         if (segment->id.shard.value > count)
             return "a segment";

@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 
 #include "cluster-tests/sim/sim_client.h"
-#include "storage/stored.h"
+#include "storage/core/segment.h"
 
 #define MS          UINT64_C(1000000)
 #define SHARD_COUNT 2u
@@ -98,10 +98,10 @@ static uint64_t stored(void)
 {
     uint64_t sum = 0;
 
-    for (const struct segment *segment = segment_store_table(segment_store_of(1))->segments;
-         segment != NULL; segment = (const struct segment *)segment->hh.next) {
+    for (const struct segment *segment = segment_store_of(1)->table.segments; segment != NULL;
+         segment = (const struct segment *)segment->hh.next) {
         if (!segment->is_deleted && segment->id.shard.value <= SHARD_COUNT)
-            sum += stored_bytes(segment);
+            sum += segment_stored_bytes(segment);
     }
     return sum;
 }
@@ -318,7 +318,7 @@ Test(tenants, copies_are_counted_over_restarts_and_moves_of_shards_are_none)
     leave_behind(2); /* a quorum needs the third one */
     row_read(3);
     cr_expect_gt(row.recovered_bytes, 0);
-    cr_expect_eq(row.recovered_bytes, segment_store_stats(segment_store_of(3))->recovered_bytes);
-    cr_expect_eq(row.moved_bytes, moved + segment_store_stats(segment_store_of(3))->moved_bytes);
+    cr_expect_eq(row.recovered_bytes, segment_store_of(3)->stats.recovered_bytes);
+    cr_expect_eq(row.moved_bytes, moved + segment_store_of(3)->stats.moved_bytes);
     end();
 }

@@ -1,44 +1,17 @@
-/* Requests are a count u16 and that many parts; answers are the same count and results in order.
- * A bool is one byte, 0 or 1; a status is its number as u32, and one we do not know is refused. */
+/* The bytes of storage_rpc.h. A status is its number as u32; one that we do not know is refused. */
 #include "net/proto/storage_rpc.h"
 
 #include "base/assert.h"
 
-static void segment_encode(struct writer *out, struct segment_id id)
-{
-    writer_u64_le(out, id.shard.value);
-    writer_u64_le(out, id.epoch);
-    writer_u32_le(out, id.seq);
-}
-
-static MUST_USE enum status segment_decode(struct reader *in, struct segment_id *out)
-{
-    TRY(reader_u64_le(in, &out->shard.value));
-    TRY(reader_u64_le(in, &out->epoch));
-    return reader_u32_le(in, &out->seq);
-}
-
-static void owner_encode(struct writer *out, const struct owner_id *owner)
-{
-    writer_copy(out, owner->node.bytes, sizeof(owner->node.bytes));
-    writer_u64_le(out, owner->incarnation);
-}
-
-static MUST_USE enum status owner_decode(struct reader *in, struct owner_id *out)
-{
-    TRY(reader_copy(in, out->node.bytes, sizeof(out->node.bytes)));
-    return reader_u64_le(in, &out->incarnation);
-}
-
-static void replicas_encode(struct writer *out, uint8_t count, const struct uuid *replicas)
+void storage_replicas_encode(struct writer *out, uint8_t count, const struct uuid *replicas)
 {
     ASSERT(count <= REPLICAS_MAX);
     writer_u8(out, count);
     for (unsigned i = 0; i < count; i++)
-        writer_copy(out, replicas[i].bytes, sizeof(replicas[i].bytes));
+        writer_uuid(out, replicas[i]);
 }
 
-static MUST_USE enum status replicas_decode(
+enum status storage_replicas_decode(
     struct reader *in, uint8_t *count, struct uuid replicas[REPLICAS_MAX])
 {
     uint8_t given;
@@ -47,19 +20,8 @@ static MUST_USE enum status replicas_decode(
     if (given > REPLICAS_MAX)
         return STATUS_INVALID;
     for (unsigned i = 0; i < given; i++)
-        TRY(reader_copy(in, replicas[i].bytes, sizeof(replicas[i].bytes)));
+        TRY(reader_uuid(in, &replicas[i]));
     *count = given;
-    return STATUS_OK;
-}
-
-static MUST_USE enum status bool_decode(struct reader *in, bool *out)
-{
-    uint8_t value;
-
-    TRY(reader_u8(in, &value));
-    if (value > 1)
-        return STATUS_INVALID;
-    *out = value == 1;
     return STATUS_OK;
 }
 
@@ -74,7 +36,7 @@ static MUST_USE enum status status_decode(struct reader *in, enum status *out)
     return STATUS_OK;
 }
 
-static MUST_USE enum status health_decode(struct reader *in, uint8_t *out)
+enum status storage_health_decode(struct reader *in, uint8_t *out)
 {
     uint8_t value;
 
@@ -103,15 +65,15 @@ enum status storage_parts_decode_begin(struct reader *in, uint16_t *part_count)
 
 void storage_append_encode_part(struct writer *out, const struct storage_append_part *part)
 {
-    segment_encode(out, part->segment);
-    owner_encode(out, &part->owner);
+    writer_segment(out, part->segment);
+    writer_owner(out, part->owner);
     writer_u64_le(out, part->epoch);
     writer_u64_le(out, part->first);
     writer_u32_le(out, part->count);
     writer_u64_le(out, part->lac);
     writer_u64_le(out, part->base);
     writer_u32_le(out, part->chain_prev);
-    replicas_encode(out, part->replica_count, part->replicas);
+    storage_replicas_encode(out, part->replica_count, part->replicas);
     writer_u32_le(out, (uint32_t)part->blocks.size_bytes);
     writer_bytes(out, part->blocks);
 }
@@ -122,15 +84,15 @@ enum status storage_append_decode_part(struct reader *in, struct storage_append_
     struct storage_append_part part = { 0 };
     uint32_t blocks_bytes;
 
-    TRY(segment_decode(&probe, &part.segment));
-    TRY(owner_decode(&probe, &part.owner));
+    TRY(reader_segment(&probe, &part.segment));
+    TRY(reader_owner(&probe, &part.owner));
     TRY(reader_u64_le(&probe, &part.epoch));
     TRY(reader_u64_le(&probe, &part.first));
     TRY(reader_u32_le(&probe, &part.count));
     TRY(reader_u64_le(&probe, &part.lac));
     TRY(reader_u64_le(&probe, &part.base));
     TRY(reader_u32_le(&probe, &part.chain_prev));
-    TRY(replicas_decode(&probe, &part.replica_count, part.replicas));
+    TRY(storage_replicas_decode(&probe, &part.replica_count, part.replicas));
     TRY(reader_u32_le(&probe, &blocks_bytes));
     if (blocks_bytes > APPEND_BYTES_MAX)
         return STATUS_TOO_LARGE;
@@ -148,7 +110,7 @@ enum status storage_append_decode_part(struct reader *in, struct storage_append_
 void storage_append_result_encode(struct writer *out, const struct storage_append_result *result)
 {
     writer_u32_le(out, (uint32_t)result->status);
-    segment_encode(out, result->segment);
+    writer_segment(out, result->segment);
     writer_u64_le(out, result->durable_length);
     writer_u64_le(out, result->epoch);
     writer_u8(out, result->health);
@@ -161,11 +123,11 @@ enum status storage_append_result_decode(struct reader *in, struct storage_appen
     struct storage_append_result result;
 
     TRY(status_decode(&probe, &result.status));
-    TRY(segment_decode(&probe, &result.segment));
+    TRY(reader_segment(&probe, &result.segment));
     TRY(reader_u64_le(&probe, &result.durable_length));
     TRY(reader_u64_le(&probe, &result.epoch));
-    TRY(health_decode(&probe, &result.health));
-    TRY(bool_decode(&probe, &result.is_nearly_full));
+    TRY(storage_health_decode(&probe, &result.health));
+    TRY(reader_flag(&probe, &result.is_nearly_full));
     *out = result;
     *in = probe;
     return STATUS_OK;
@@ -175,11 +137,11 @@ void storage_fence_encode_part(struct writer *out, const struct storage_fence_pa
 {
     writer_u64_le(out, part->shard.value);
     writer_u64_le(out, part->epoch);
-    owner_encode(out, &part->owner);
+    writer_owner(out, part->owner);
     writer_u8(out, part->has_segment);
-    segment_encode(out, part->segment);
+    writer_segment(out, part->segment);
     writer_u64_le(out, part->base);
-    replicas_encode(out, part->replica_count, part->replicas);
+    storage_replicas_encode(out, part->replica_count, part->replicas);
 }
 
 enum status storage_fence_decode_part(struct reader *in, struct storage_fence_part *out)
@@ -189,11 +151,11 @@ enum status storage_fence_decode_part(struct reader *in, struct storage_fence_pa
 
     TRY(reader_u64_le(&probe, &part.shard.value));
     TRY(reader_u64_le(&probe, &part.epoch));
-    TRY(owner_decode(&probe, &part.owner));
-    TRY(bool_decode(&probe, &part.has_segment));
-    TRY(segment_decode(&probe, &part.segment));
+    TRY(reader_owner(&probe, &part.owner));
+    TRY(reader_flag(&probe, &part.has_segment));
+    TRY(reader_segment(&probe, &part.segment));
     TRY(reader_u64_le(&probe, &part.base));
-    TRY(replicas_decode(&probe, &part.replica_count, part.replicas));
+    TRY(storage_replicas_decode(&probe, &part.replica_count, part.replicas));
     if (part.has_segment && part.segment.shard.value != part.shard.value)
         return STATUS_INVALID;
     *out = part;
@@ -226,8 +188,8 @@ enum status storage_fence_result_decode(struct reader *in, struct storage_fence_
     TRY(reader_u64_le(&probe, &result.suspect_length));
     TRY(reader_u32_le(&probe, &result.chain));
     TRY(reader_u64_le(&probe, &result.lac_hint));
-    TRY(health_decode(&probe, &result.health));
-    TRY(bool_decode(&probe, &result.cut_at_boot));
+    TRY(storage_health_decode(&probe, &result.health));
+    TRY(reader_flag(&probe, &result.cut_at_boot));
     if (result.suspect_length < result.durable_length)
         return STATUS_INVALID;
     *out = result;
@@ -237,7 +199,7 @@ enum status storage_fence_result_decode(struct reader *in, struct storage_fence_
 
 void storage_read_encode(struct writer *out, const struct storage_read_request *request)
 {
-    segment_encode(out, request->segment);
+    writer_segment(out, request->segment);
     writer_u64_le(out, request->index);
     writer_u32_le(out, request->bytes_max);
 }
@@ -247,7 +209,7 @@ enum status storage_read_decode(struct reader *in, struct storage_read_request *
     struct reader probe = *in;
     struct storage_read_request request;
 
-    TRY(segment_decode(&probe, &request.segment));
+    TRY(reader_segment(&probe, &request.segment));
     TRY(reader_u64_le(&probe, &request.index));
     TRY(reader_u32_le(&probe, &request.bytes_max));
     *out = request;

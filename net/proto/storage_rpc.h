@@ -3,33 +3,35 @@
  * parts are one write and one commit. */
 #pragma once
 
-#include "base/reader.h"
-#include "base/writer.h"
 #include "net/proto/block.h"
-#include "net/proto/ids.h"
+#include "net/proto/ids_codec.h"
 
 enum storage_method {
     STORAGE_APPEND = 0x0201, /* from compute */
     STORAGE_FENCE = 0x0202,  /* from compute */
     STORAGE_READ = 0x0203,   /* from compute, storage, operator */
-    STORAGE_STATUS = 0x0204, /* from operator, meta */
 };
 
-enum storage_health { STORAGE_CLEAN = 0, STORAGE_LIMBO = 1, STORAGE_CORRUPT = 2 };
+/* What a replica's length is worth. Only clean replicas count for a quorum. */
+enum storage_health {
+    STORAGE_CLEAN = 0,   /* it is all that the replica ever acknowledged */
+    STORAGE_LIMBO = 1,   /* unverified: what it has is true, but it may have had more */
+    STORAGE_CORRUPT = 2, /* blocks behind it are damaged */
+};
 
 #define STORAGE_PARTS_MAX 256
 
 /* ---- APPEND ---------------------------------------------------------------------------------
  * Accepted iff epoch >= fence, first == stored length, and the chain matches. count 0 carries only
  * lac, and is a journaled commit too. A segment nobody knows is created durably by
- * the first append, which names the replicas (P2). */
+ * the first append, which names the replicas. */
 struct storage_append_part {
     struct segment_id segment;
     struct owner_id owner;
-    uint64_t epoch; /* the owner's; above segment.epoch when it recovers a segment (R6) */
+    uint64_t epoch; /* the owner's; above segment.epoch when it recovers a segment */
     uint64_t first; /* index of the first block */
     uint32_t count;
-    uint64_t lac;
+    uint64_t lac;          /* "last add confirmed": so many blocks are on an ack quorum */
     uint64_t base;         /* log position of index 0 */
     uint32_t chain_prev;   /* chain at first - 1; 0 for the first */
     uint8_t replica_count; /* 0: not the first append */
@@ -70,7 +72,7 @@ struct storage_fence_result {
     uint32_t chain;          /* at durable_length - 1 */
     uint64_t lac_hint;       /* highest lac seen of that segment */
     uint8_t health;
-    bool cut_at_boot; /* a tail was cut at a boot since the segment was opened (1.10 c) */
+    bool cut_at_boot; /* a tail was cut at a boot since the segment was opened */
 };
 
 /* ---- READ ------------------------------------------------------------------------------------ */
@@ -80,15 +82,15 @@ struct storage_read_request {
     uint32_t bytes_max; /* at least one whole block is answered */
 };
 
-/* Call status: OK with >= 1 block; AGAIN (at or beyond what is durable here: NOT_YET); CORRUPT
- * (UNKNOWN: ask another replica); NOT_FOUND (no such segment); IO. */
+/* Call status: OK with >= 1 block; AGAIN (at or beyond what is durable here); CORRUPT (it cannot
+ * say: ask another replica); NOT_FOUND (no such segment); IO. */
 struct storage_read_result {
     uint32_t count;
     uint64_t durable_length;
     struct bytes blocks;
 };
 
-/* Encoders write one part (the request is: count u16, then parts); decoders iterate. */
+/* A request or an answer of APPEND and FENCE is a count u16, then so many parts or results. */
 void storage_parts_encode_begin(struct writer *out, uint16_t part_count);
 void storage_append_encode_part(struct writer *out, const struct storage_append_part *part);
 MUST_USE enum status storage_parts_decode_begin(struct reader *in, uint16_t *part_count);
@@ -108,3 +110,9 @@ MUST_USE enum status storage_read_result_decode(struct reader *in, struct storag
 /* Upper bound of the encoded size of one append part without its blocks. */
 #define STORAGE_APPEND_PART_BYTES 192
 #define STORAGE_RESULT_BYTES      96
+
+/* The journal has these two as the wire has them. Replicas are a count u8 and so many uuids. */
+void storage_replicas_encode(struct writer *out, uint8_t count, const struct uuid *replicas);
+MUST_USE enum status storage_replicas_decode(
+    struct reader *in, uint8_t *count, struct uuid replicas[REPLICAS_MAX]);
+MUST_USE enum status storage_health_decode(struct reader *in, uint8_t *out);

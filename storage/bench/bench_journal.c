@@ -61,7 +61,7 @@ static int by_value(const void *a, const void *b)
 
 static void bench_report(struct bench *bench)
 {
-    const struct journal_stats *now = segment_store_journal_stats(bench->store);
+    const struct journal_stats *now = &bench->store->journal.stats;
     uint64_t ns = bench->end_ns - bench->start_ns, count = bench->sample_count;
     uint64_t commits = now->commits - bench->before.commits;
 
@@ -164,7 +164,7 @@ static void bench_next(struct bench *bench)
     bench->depth = bench->inflight = cases[bench->case_index].depth;
     bench->epoch++;
     bench->sample_count = 0;
-    bench->before = *segment_store_journal_stats(bench->store);
+    bench->before = bench->store->journal.stats;
     bench->start_ns = env_now_ns(bench->env);
     for (uint32_t i = 0; i < bench->depth; i++)
         lane_open(bench, &bench->lanes[i], i);
@@ -173,7 +173,7 @@ static void bench_next(struct bench *bench)
 static void bench_on_started(struct segment_store *store, enum status status, void *context)
 {
     if (status != STATUS_OK) {
-        printf("%s\n", segment_store_error(store));
+        printf("%s\n", store->error);
         exit(1);
     }
     bench_next((struct bench *)context);

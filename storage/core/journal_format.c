@@ -3,66 +3,20 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "net/proto/storage_rpc.h"
 
 #define HEAD_MAGIC     0x56514D54u /* "TMQV" */
 #define COMMIT_MAGIC   0x43514D54u /* "TMQC" */
 #define FORMAT_VERSION 1
 #define HEAD_CRC_AT    (JOURNAL_PAGE_BYTES - 4)
 #define COMMIT_CRC_AT  76
-#define HEALTH_MAX     2
-
-static void uuid_encode(struct writer *out, const struct uuid *uuid)
-{
-    writer_copy(out, uuid->bytes, sizeof(uuid->bytes));
-}
-
-static MUST_USE enum status uuid_decode(struct reader *in, struct uuid *out)
-{
-    return reader_copy(in, out->bytes, sizeof(out->bytes));
-}
-
-static void segment_encode(struct writer *out, struct segment_id id)
-{
-    writer_u64_le(out, id.shard.value);
-    writer_u64_le(out, id.epoch);
-    writer_u32_le(out, id.seq);
-}
-
-static MUST_USE enum status segment_decode(struct reader *in, struct segment_id *out)
-{
-    TRY(reader_u64_le(in, &out->shard.value));
-    TRY(reader_u64_le(in, &out->epoch));
-    return reader_u32_le(in, &out->seq);
-}
-
-static MUST_USE enum status flag_decode(struct reader *in, bool *out)
-{
-    uint8_t value;
-
-    TRY(reader_u8(in, &value));
-    if (value > 1)
-        return STATUS_INVALID;
-    *out = value == 1;
-    return STATUS_OK;
-}
-
-static MUST_USE enum status health_decode(struct reader *in, uint8_t *out)
-{
-    uint8_t value;
-
-    TRY(reader_u8(in, &value));
-    if (value > HEALTH_MAX)
-        return STATUS_INVALID;
-    *out = value;
-    return STATUS_OK;
-}
 
 uint32_t journal_format_seed(struct uuid volume, uint64_t generation)
 {
     uint8_t text[24];
     struct writer out = writer_make(text, sizeof(text));
 
-    uuid_encode(&out, &volume);
+    writer_uuid(&out, volume);
     writer_u64_le(&out, generation);
     return crc32c(0, text, sizeof(text));
 }
@@ -77,10 +31,10 @@ void journal_format_head_encode(const struct journal_head *head, uint8_t out[JOU
     writer_u32_le(&writer, HEAD_MAGIC);
     writer_u16_le(&writer, FORMAT_VERSION);
     writer_u16_le(&writer, 0);
-    uuid_encode(&writer, &head->cluster);
-    uuid_encode(&writer, &head->node);
-    uuid_encode(&writer, &head->disk);
-    uuid_encode(&writer, &head->volume);
+    writer_uuid(&writer, head->cluster);
+    writer_uuid(&writer, head->node);
+    writer_uuid(&writer, head->disk);
+    writer_uuid(&writer, head->volume);
     writer_u32_le(&writer, head->number);
     writer_u32_le(&writer, 0);
     writer_u64_le(&writer, head->generation);
@@ -111,10 +65,10 @@ enum status journal_format_head_decode(struct bytes in, struct journal_head *out
         return STATUS_CORRUPT;
     if (version != FORMAT_VERSION)
         return STATUS_VERSION;
-    TRY(uuid_decode(&reader, &head.cluster));
-    TRY(uuid_decode(&reader, &head.node));
-    TRY(uuid_decode(&reader, &head.disk));
-    TRY(uuid_decode(&reader, &head.volume));
+    TRY(reader_uuid(&reader, &head.cluster));
+    TRY(reader_uuid(&reader, &head.node));
+    TRY(reader_uuid(&reader, &head.disk));
+    TRY(reader_uuid(&reader, &head.volume));
     TRY(reader_u32_le(&reader, &head.number));
     TRY(reader_u32_le(&reader, &zero));
     TRY(reader_u64_le(&reader, &head.generation));
@@ -256,7 +210,7 @@ void journal_format_entry_encode(
     size_t start = journal_format_big_begin(out, entry->type);
 
     if (entry->type != JOURNAL_FENCE)
-        segment_encode(out, entry->segment);
+        writer_segment(out, entry->segment);
     switch (entry->type) {
     case JOURNAL_APPEND:
         writer_u64_le(out, entry->durable_upto);
@@ -267,15 +221,10 @@ void journal_format_entry_encode(
         break;
     case JOURNAL_SEGMENT:
         writer_u64_le(out, entry->base);
-        writer_u8(out, entry->replica_count);
-        for (unsigned i = 0; i < entry->replica_count; i++)
-            uuid_encode(out, &entry->replicas[i]);
+        storage_replicas_encode(out, entry->replica_count, entry->replicas);
         break;
     case JOURNAL_FENCE:
-        writer_u64_le(out, entry->shard.value);
-        writer_u64_le(out, entry->epoch);
-        uuid_encode(out, &entry->owner.node);
-        writer_u64_le(out, entry->owner.incarnation);
+        journal_rows_fence_encode(out, &entry->fence);
         break;
     case JOURNAL_SEALED:
         writer_u64_le(out, entry->length);
@@ -298,17 +247,6 @@ void journal_format_entry_encode(
     writer_bytes(out, entry->blocks);
 }
 
-static MUST_USE enum status segment_fields(struct reader *in, struct journal_entry *out)
-{
-    TRY(reader_u64_le(in, &out->base));
-    TRY(reader_u8(in, &out->replica_count));
-    if (out->replica_count > REPLICAS_MAX)
-        return STATUS_INVALID;
-    for (unsigned i = 0; i < out->replica_count; i++)
-        TRY(uuid_decode(in, &out->replicas[i]));
-    return STATUS_OK;
-}
-
 static MUST_USE enum status append_fields(struct reader *in, struct journal_entry *out)
 {
     TRY(reader_u64_le(in, &out->durable_upto));
@@ -319,34 +257,27 @@ static MUST_USE enum status append_fields(struct reader *in, struct journal_entr
     return out->first > UINT64_MAX - out->count ? STATUS_INVALID : STATUS_OK; /* tail: below */
 }
 
-static MUST_USE enum status fence_fields(struct reader *in, struct journal_entry *out)
-{
-    TRY(reader_u64_le(in, &out->shard.value));
-    TRY(reader_u64_le(in, &out->epoch));
-    TRY(uuid_decode(in, &out->owner.node));
-    return reader_u64_le(in, &out->owner.incarnation);
-}
-
 static MUST_USE enum status mark_fields(struct reader *in, struct journal_entry *out)
 {
     TRY(reader_u64_le(in, &out->length));
     TRY(reader_u64_le(in, &out->suspect_length));
-    TRY(health_decode(in, &out->health));
-    return flag_decode(in, &out->is_cut);
+    TRY(storage_health_decode(in, &out->health));
+    return reader_flag(in, &out->is_cut);
 }
 
 static MUST_USE enum status entry_fields(
     struct reader *in, uint16_t type, struct journal_entry *out)
 {
     if (type >= JOURNAL_APPEND && type <= JOURNAL_MARK && type != JOURNAL_FENCE)
-        TRY(segment_decode(in, &out->segment));
+        TRY(reader_segment(in, &out->segment));
     switch (type) {
     case JOURNAL_APPEND:
         return append_fields(in, out);
     case JOURNAL_SEGMENT:
-        return segment_fields(in, out);
+        TRY(reader_u64_le(in, &out->base));
+        return storage_replicas_decode(in, &out->replica_count, out->replicas);
     case JOURNAL_FENCE:
-        return fence_fields(in, out);
+        return journal_rows_fence_decode(in, &out->fence);
     case JOURNAL_SEALED:
         TRY(reader_u64_le(in, &out->length));
         return reader_u64_le(in, &out->seal_index);
@@ -396,8 +327,7 @@ enum status journal_format_entry_decode(struct reader *in, uint32_t seed, struct
     return STATUS_OK;
 }
 
-/* ---- pages that cannot be read ----------------------------------------------------------------
- */
+/* ---- pages that cannot be read --------------------------------------------------------------- */
 
 void journal_format_lose(uint8_t *page, uint32_t seed)
 {
@@ -417,4 +347,150 @@ bool journal_format_has_lost(struct bytes bytes, uint32_t seed)
             return true;
     }
     return false;
+}
+
+/* ---- rows of TABLE and FOOTER ---------------------------------------------------------------- */
+
+void journal_rows_table_encode(struct writer *out, const struct journal_table *table)
+{
+    writer_u8(out, table->is_unverified);
+    writer_u32_le(out, table->volume_count);
+    writer_u32_le(out, table->fence_count);
+    writer_u32_le(out, table->segment_count);
+}
+
+enum status journal_rows_table_decode(struct reader *in, struct journal_table *out)
+{
+    TRY(reader_flag(in, &out->is_unverified));
+    TRY(reader_u32_le(in, &out->volume_count));
+    TRY(reader_u32_le(in, &out->fence_count));
+    TRY(reader_u32_le(in, &out->segment_count));
+    uint64_t wanted = (uint64_t)out->volume_count * JOURNAL_VOLUME_ROW_BYTES +
+                      (uint64_t)out->fence_count * JOURNAL_FENCE_ROW_BYTES +
+                      (uint64_t)out->segment_count * JOURNAL_SEGMENT_ROW_BYTES;
+    return wanted == reader_left(in) ? STATUS_OK : STATUS_INVALID;
+}
+
+void journal_rows_volume_encode(struct writer *out, const struct journal_volume_row *row)
+{
+    writer_u32_le(out, row->number);
+    writer_u64_le(out, row->generation);
+    writer_uuid(out, row->volume);
+    writer_u64_le(out, row->bytes);
+    writer_u64_le(out, row->footer_position);
+    writer_u32_le(out, row->footer_bytes);
+}
+
+enum status journal_rows_volume_decode(struct reader *in, struct journal_volume_row *out)
+{
+    TRY(reader_u32_le(in, &out->number));
+    TRY(reader_u64_le(in, &out->generation));
+    TRY(reader_uuid(in, &out->volume));
+    TRY(reader_u64_le(in, &out->bytes));
+    TRY(reader_u64_le(in, &out->footer_position));
+    return reader_u32_le(in, &out->footer_bytes);
+}
+
+void journal_rows_fence_encode(struct writer *out, const struct journal_fence_row *row)
+{
+    writer_u64_le(out, row->shard.value);
+    writer_u64_le(out, row->epoch);
+    writer_owner(out, row->owner);
+}
+
+enum status journal_rows_fence_decode(struct reader *in, struct journal_fence_row *out)
+{
+    TRY(reader_u64_le(in, &out->shard.value));
+    TRY(reader_u64_le(in, &out->epoch));
+    return reader_owner(in, &out->owner);
+}
+
+void journal_rows_segment_encode(struct writer *out, const struct journal_segment_row *row)
+{
+    writer_segment(out, row->segment);
+    writer_u64_le(out, row->base);
+    writer_u8(out, row->replica_count);
+    for (unsigned i = 0; i < REPLICAS_MAX; i++)
+        writer_uuid(out, row->replicas[i]);
+    writer_u64_le(out, row->first);
+    writer_u32_le(out, row->first_chain);
+    writer_u64_le(out, row->length);
+    writer_u32_le(out, row->chain);
+    writer_u64_le(out, row->suspect_length);
+    writer_u64_le(out, row->lac);
+    writer_u64_le(out, row->sealed_length);
+    writer_u64_le(out, row->seal_index);
+    writer_u8(out, row->health);
+    writer_u8(out, row->is_cut);
+}
+
+enum status journal_rows_segment_decode(struct reader *in, struct journal_segment_row *out)
+{
+    TRY(reader_segment(in, &out->segment));
+    TRY(reader_u64_le(in, &out->base));
+    TRY(reader_u8(in, &out->replica_count));
+    for (unsigned i = 0; i < REPLICAS_MAX; i++)
+        TRY(reader_uuid(in, &out->replicas[i]));
+    TRY(reader_u64_le(in, &out->first));
+    TRY(reader_u32_le(in, &out->first_chain));
+    TRY(reader_u64_le(in, &out->length));
+    TRY(reader_u32_le(in, &out->chain));
+    TRY(reader_u64_le(in, &out->suspect_length));
+    TRY(reader_u64_le(in, &out->lac));
+    TRY(reader_u64_le(in, &out->sealed_length));
+    TRY(reader_u64_le(in, &out->seal_index));
+    TRY(reader_u8(in, &out->health));
+    TRY(reader_flag(in, &out->is_cut));
+    if (out->replica_count > REPLICAS_MAX || out->health > STORAGE_CORRUPT ||
+        out->first > out->length)
+        return STATUS_INVALID;
+    return STATUS_OK;
+}
+
+void journal_rows_footer_encode(struct writer *out, const struct journal_footer *footer)
+{
+    writer_u32_le(out, footer->next_number);
+    writer_u64_le(out, footer->next_generation);
+    writer_uuid(out, footer->next_volume);
+    writer_u32_le(out, footer->run_count);
+}
+
+enum status journal_rows_footer_decode(struct reader *in, struct journal_footer *out)
+{
+    TRY(reader_u32_le(in, &out->next_number));
+    TRY(reader_u64_le(in, &out->next_generation));
+    TRY(reader_uuid(in, &out->next_volume));
+    TRY(reader_u32_le(in, &out->run_count));
+    return out->run_count > reader_left(in) / JOURNAL_RUN_BYTES ? STATUS_INVALID : STATUS_OK;
+}
+
+void journal_rows_run_encode(struct writer *out, const struct journal_run *run)
+{
+    writer_segment(out, run->segment);
+    writer_u64_le(out, run->first);
+    writer_u32_le(out, run->count);
+}
+
+enum status journal_rows_run_decode(struct reader *in, struct journal_run *out)
+{
+    TRY(reader_segment(in, &out->segment));
+    TRY(reader_u64_le(in, &out->first));
+    TRY(reader_u32_le(in, &out->count));
+    if (out->count > reader_left(in) / VOLUME_ROW_BYTES)
+        return STATUS_INVALID;
+    return out->first > UINT64_MAX - out->count ? STATUS_INVALID : STATUS_OK;
+}
+
+void journal_rows_block_encode(struct writer *out, const struct volume_row *item)
+{
+    writer_u32_le(out, item->position);
+    writer_u32_le(out, item->bytes);
+    writer_u32_le(out, item->chain);
+}
+
+enum status journal_rows_block_decode(struct reader *in, struct volume_row *out)
+{
+    TRY(reader_u32_le(in, &out->position));
+    TRY(reader_u32_le(in, &out->bytes));
+    return reader_u32_le(in, &out->chain);
 }

@@ -1,33 +1,44 @@
-/* The journal's bytes. Little endian. A journal is a set of volume files; a volume is a head block
- * and commits behind it, each at a multiple of 4 KiB. One home of the layout:  Head, the first 4
- * KiB of a volume, durable before its first commit:    0 magic u32 "TMQV"  4 version u16 = 1  6
- * zero u16  8 cluster 16  24 node 16  40 disk 16  56 volume uuid 16    72 number u32 (the file's)
- * 76 zero u32   80 generation u64  88 bytes u64         96 zeroes                    4092 crc32c
- * over the 4,092 bytes before  A file that is used again gets a new uuid and the next generation of
- * the whole journal: generations order the volumes, and both are the *seed* of every crc behind the
- * head, so that bytes of an earlier life never validate.  Commit, one write, padded with zeroes to
- * 4 KiB:    0 magic u32 "TMQC"  4 version u16 = 1  6 zero u16  8 seq u64  16 previous seq u64  24
- * last durable seq u64: known durable when this was written, it proves that one  32 generation u64
- * 40 incarnation u64 (of the node)  48 position u64 (its own)  56 entry count u32  60 body bytes
- * u32  64 zeroes 8  72 zero u32  76 crc32c, seeded, over everything, padding included, this field
- * as zero  80 entries  Entry: type u16, zero u16, fields bytes u32 (with these 16), tail bytes u32,
- * crc32c, seeded, over the 12 bytes before and the fields behind; fields; tail. So an entry of a
- * damaged commit can still be told from noise, and says whom the damage hit; the tail is blocks,
- * which carry crcs of their own.    APPEND   segment, durable upto u64, lac u64, first u64, base
- * u64, count u32            tail: `count` blocks; count 0 is an announcement of lac. Blocks that
- * stand wholly            below `durable upto` were durable before: copies out of an old volume,
- * which from here            on lie where this entry is. Others begin at the segment's end; one
- * that begins below            it was written again after the unverified state, and what was behind
- * it is no longer there    SEGMENT  segment, base u64, replica count u8, uuids    FENCE    shard
- * u64, epoch u64, owner 16, incarnation u64    SEALED   segment, length u64, seal index u64 (meta's
- * log)    TRIM     segment, first u64: indexes below are not needed; all ones: the segment is
- * deleted    MARK     segment, length u64, suspect length u64, health u8, cut u8: what a boot or a
- * read            found; segment of zeroes: unverified state about the whole node    TABLE    full
- * copy of what is known, first entry of every volume: unverified state u8, counts u32 of
- * volumes, fences, segments, then their rows    FOOTER   the last commit of a full volume: the next
- * volume's number u32, generation u64, uuid;            count u32 of runs: segment, first u64,
- * count u32, so many times (position u32,            bytes u32, chain u32)  A segment is shard u64,
- * epoch u64, seq u32. */
+/* The journal's bytes; this is the one home of their layout. Little endian. A journal is a set of
+ * volume files. A volume is a head and commits behind it, each at a multiple of 4 KiB.
+ *
+ * Head, the first 4 KiB of a volume, durable before its first commit:
+ *    0 magic u32 "TMQV"    4 version u16 = 1    6 zero u16
+ *    8 cluster uuid       24 node uuid         40 disk uuid        56 volume uuid
+ *   72 number u32         76 zero u32          80 generation u64   88 bytes u64
+ *   96 zeroes           4092 crc32c over the 4,092 bytes before
+ * A file that is used again keeps its number, and gets a new uuid and the next generation of the
+ * whole journal. Generations order the volumes. Both are the *seed* of every crc behind the head,
+ * so that bytes of an earlier life never validate.
+ *
+ * Commit, one write, padded with zeroes to 4 KiB:
+ *    0 magic u32 "TMQC"    4 version u16 = 1    6 zero u16
+ *    8 seq u64            16 previous seq u64  24 last durable seq u64: it proves that commit
+ *   32 generation u64     40 incarnation u64   48 position u64 (its own)
+ *   56 entry count u32    60 body bytes u32    64 zeroes, 12 bytes
+ *   76 crc32c, seeded, over everything with the padding, this field as zero
+ *   80 entries
+ *
+ * Entry:
+ *    0 type u16            2 zero u16           4 fields bytes u32, with these 16
+ *    8 tail bytes u32     12 crc32c, seeded, over the 12 bytes before and the fields
+ *   16 fields, then the tail
+ * So an entry of a damaged commit can still be told from noise, and says whom the damage hit. The
+ * tail is blocks, which carry crcs of their own. Ids are as in net/proto/ids_codec.h. The fields:
+ *   APPEND   segment, durable upto u64, lac u64, first u64, base u64, count u32; the tail is
+ *            `count` blocks, and without any the entry announces lac. Blocks wholly below `durable
+ *            upto` are copies out of an old volume, and lie here from now on. Others begin at the
+ *            segment's end, or below it after damage: then what was behind is no longer there
+ *   SEGMENT  segment, base u64, replica count u8, so many uuids
+ *   FENCE    shard u64, epoch u64, owner
+ *   SEALED   segment, length u64, seal index u64 (in the metadata's log)
+ *   TRIM     segment, first u64: indexes below are not needed; all ones: the segment is deleted
+ *   MARK     segment, length u64, suspect length u64, health u8, cut u8: what a boot or a read
+ *            found. With a segment of zeroes: the whole node is unverified
+ *   TABLE    all that is known, the first entry of every volume: unverified u8, counts u32 of
+ *            volumes, fences and segments, then their rows, field by field as the structs below
+ *   FOOTER   the last commit of a full volume: the next volume's number u32, generation u64 and
+ *            uuid; a count u32 of runs, each of them: segment, first u64, count u32, and so many
+ *            times position u32, bytes u32, chain u32 */
 #pragma once
 
 #include "base/reader.h"
@@ -45,7 +56,7 @@
 #define JOURNAL_FENCE_ROW_BYTES     40u
 #define JOURNAL_SEGMENT_ROW_BYTES   135u
 #define JOURNAL_RUN_BYTES           32u
-#define JOURNAL_RUN_ITEM_BYTES      12u
+#define VOLUME_ROW_BYTES            12u
 #define JOURNAL_FOOTER_FIXED_BYTES  (JOURNAL_ENTRY_HEADER_BYTES + 28 + 4)
 #define JOURNAL_TABLE_FIXED_BYTES   (JOURNAL_ENTRY_HEADER_BYTES + 1 + 12)
 #define JOURNAL_VOLUME_BYTES_MIN    (64u << 10)
@@ -108,6 +119,12 @@ enum journal_entry_type {
     JOURNAL_FOOTER,
 };
 
+struct journal_fence_row {
+    struct shard_id shard;
+    uint64_t epoch;
+    struct owner_id owner;
+};
+
 struct journal_entry {
     enum journal_entry_type type;
     struct segment_id segment; /* all but FENCE, TABLE, FOOTER */
@@ -118,9 +135,7 @@ struct journal_entry {
     uint32_t count;            /* APPEND */
     uint8_t replica_count;     /* SEGMENT */
     struct uuid replicas[REPLICAS_MAX];
-    struct shard_id shard; /* FENCE */
-    uint64_t epoch;
-    struct owner_id owner;
+    struct journal_fence_row fence; /* FENCE */
     uint64_t length;         /* SEALED, MARK */
     uint64_t seal_index;     /* SEALED */
     uint64_t suspect_length; /* MARK */
@@ -152,12 +167,6 @@ struct journal_volume_row {
     uint64_t bytes;
     uint64_t footer_position; /* 0: none */
     uint32_t footer_bytes;
-};
-
-struct journal_fence_row {
-    struct shard_id shard;
-    uint64_t epoch;
-    struct owner_id owner;
 };
 
 struct journal_segment_row {
@@ -197,21 +206,24 @@ struct journal_footer {
 struct journal_run {
     struct segment_id segment;
     uint64_t first;
-    uint32_t count; /* items that follow */
+    uint32_t count; /* rows of blocks that follow */
 };
 
-struct journal_run_item {
-    uint32_t position;
+/* Where one block lies in its volume; the same in memory. */
+struct volume_row {
+    uint32_t position; /* 0: not known */
     uint32_t bytes;
     uint32_t chain;
 };
+
+static_assert(sizeof(struct volume_row) == VOLUME_ROW_BYTES, "a row is as large as on disk");
 
 void journal_rows_footer_encode(struct writer *out, const struct journal_footer *footer);
 MUST_USE enum status journal_rows_footer_decode(struct reader *in, struct journal_footer *out);
 void journal_rows_run_encode(struct writer *out, const struct journal_run *run);
 MUST_USE enum status journal_rows_run_decode(struct reader *in, struct journal_run *out);
-void journal_rows_run_item_encode(struct writer *out, const struct journal_run_item *item);
-MUST_USE enum status journal_rows_run_item_decode(struct reader *in, struct journal_run_item *out);
+void journal_rows_block_encode(struct writer *out, const struct volume_row *item);
+MUST_USE enum status journal_rows_block_decode(struct reader *in, struct volume_row *out);
 
 /* What stands in memory for a page that the disk did not give. The seed is a secret of one life of
  * the volume: nobody can send what looks like it. */

@@ -29,8 +29,7 @@ enum status segment_find(const struct segment *segment, uint64_t index, struct s
     out->volume = run->volume;
     if (!volume_has_rows(run->volume))
         return STATUS_AGAIN;
-    out->row = volume_rows_get(
-        run->volume, run->rows_at + (uint32_t)(index - run->first) * VOLUME_ROW_BYTES);
+    out->row = volume_rows_get(run->volume, segment_run_row_at(run, index));
     return out->row.position == 0 ? STATUS_CORRUPT : STATUS_OK;
 }
 
@@ -63,9 +62,7 @@ enum status segment_find_chain(
     *volume = run->volume;
     if (!volume_has_rows(run->volume))
         return STATUS_AGAIN;
-    *chain = volume_rows_get(
-        run->volume, run->rows_at + (uint32_t)(length - 1 - run->first) * VOLUME_ROW_BYTES)
-                 .chain;
+    *chain = volume_rows_get(run->volume, segment_run_row_at(run, length - 1)).chain;
     return *chain == 0 ? STATUS_CORRUPT : STATUS_OK;
 }
 
@@ -87,10 +84,8 @@ static uint64_t run_first_lost(const struct segment_run *run, uint64_t at)
 {
     if (!run->volume->has_lost_rows)
         return segment_run_end(run);
-    while (
-        at < segment_run_end(run) &&
-        volume_rows_get(run->volume, run->rows_at + (uint32_t)(at - run->first) * VOLUME_ROW_BYTES)
-                .position != 0)
+    while (at < segment_run_end(run) &&
+           volume_rows_get(run->volume, segment_run_row_at(run, at)).position != 0)
         at++;
     return at;
 }
@@ -178,16 +173,16 @@ static void tail_release(struct segment *segment, uint64_t from, uint64_t to)
     }
 }
 
-void segment_fold(struct segment_table *table, struct segment *segment, uint32_t rows_at)
+void segment_fold(struct segment_table *table, struct segment *segment)
 {
     uint64_t count = segment->durable - segment->tail_first;
-    struct segment_run run = { .first = segment->tail_first,
-        .volume = segment->tail_volume,
-        .count = (uint32_t)count,
-        .rows_at = rows_at };
+    struct segment_run run = {
+        .first = segment->tail_first, .volume = segment->tail_volume, .count = (uint32_t)count
+    };
 
     if (count == 0)
         return;
+    run.rows_at = volume_rows_add(run.volume, segment->tail, run.count);
     for (uint64_t i = 0; i < count; i++)
         run.bytes += segment->tail[i].bytes;
     run.chain = segment->tail[count - 1].chain;
@@ -247,7 +242,7 @@ void segment_trim(struct segment_table *table, struct segment *segment, uint64_t
         segment->corrupt_at = SEGMENT_NOT_CORRUPT;
 }
 
-void segment_unverified(struct segment *segment, uint64_t index)
+void segment_mark_damaged(struct segment *segment, uint64_t index)
 {
     ASSERT(index >= segment->first);
     segment->health = STORAGE_CORRUPT;
@@ -268,7 +263,7 @@ static uint64_t placed_end(const struct segment *segment)
     return runs->count == 0 ? segment->first : segment_run_end(&runs->items[runs->count - 1]);
 }
 
-void segment_settle_unverified(struct segment *segment)
+void segment_settle_damage(struct segment *segment)
 {
     uint64_t end = placed_end(segment);
 
@@ -287,7 +282,7 @@ void segment_settle_seal(struct segment *segment)
     if (segment->sealed_length == SEGMENT_OPEN)
         return;
     if (segment->durable < segment->sealed_length)
-        segment_settle_unverified(segment);
+        segment_settle_damage(segment);
     if (segment->corrupt_at < segment->sealed_length) {
         segment->has_bad = true;
         segment->bad_at = segment->corrupt_at;
@@ -307,6 +302,24 @@ uint64_t segment_valid_length(const struct segment *segment)
 uint64_t segment_effective_length(const struct segment *segment)
 {
     return u64_min(segment_valid_length(segment), segment->sealed_length);
+}
+
+uint64_t segment_stored_bytes(const struct segment *segment)
+{
+    uint64_t first = u64_max(segment->first, segment->trim_wanted);
+    uint64_t end = u64_min(segment->durable, segment->sealed_length);
+    uint64_t size_bytes = 0;
+
+    for (uint32_t i = 0; i < segment->runs.count; i++) {
+        const struct segment_run *run = &segment->runs.items[i];
+        uint64_t from = u64_max(first, run->first), to = u64_min(end, segment_run_end(run));
+
+        if (from < to)
+            size_bytes += run->bytes * (to - from) / run->count;
+    }
+    for (uint64_t index = u64_max(first, segment->tail_first); index < end; index++)
+        size_bytes += segment_tail_bytes(segment, index);
+    return size_bytes;
 }
 
 void segment_row(const struct segment *segment, struct journal_segment_row *row)

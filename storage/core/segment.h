@@ -1,8 +1,8 @@
 /* One segment as this node has it. Lengths, all counts of blocks from index 0:
  *   first <= durable <= stored
- *   stored   accepted, its last blocks may still be in the journal's queue (`vlen`)
+ *   stored   accepted, its last blocks may still be in the journal's queue
  *   durable  covered by commits that returned OK
- * A segment that is unverified has corrupt_at < durable: the valid prefix ends there.
+ * A damaged segment has corrupt_at < durable: the valid prefix ends there.
  *
  * Where its blocks lie is kept in two parts, so that memory does not grow with the blocks that are
  * kept (ADR 0016):
@@ -93,8 +93,8 @@ void segment_push(
 /* Its place is known: durable, or found by recovery. All of a tail lies in one volume. */
 void segment_place(
     struct segment *segment, uint64_t index, struct volume *volume, uint32_t position);
-/* The durable part of the tail becomes a run, whose rows begin at `rows_at`. */
-void segment_fold(struct segment_table *table, struct segment *segment, uint32_t rows_at);
+/* The durable part of the tail becomes a run; its volume keeps the rows. */
+void segment_fold(struct segment_table *table, struct segment *segment);
 /* What was queued will not be written. */
 void segment_unqueue(struct segment *segment);
 /* Blocks from `length` on are no longer its; `chain` at length - 1. Nothing is queued. */
@@ -108,17 +108,19 @@ void segment_trim(struct segment_table *table, struct segment *segment, uint64_t
 uint64_t segment_first_lost(const struct segment *segment, uint64_t from);
 /* The block at `index` could not be validated: the valid prefix ends there. What is behind it stays
  * until the seal says whether it counts. */
-void segment_unverified(struct segment *segment, uint64_t index);
-/* With nothing queued: where nothing valid is behind it, the unverified state becomes the length,
+void segment_mark_damaged(struct segment *segment, uint64_t index);
+/* With nothing queued: where nothing valid is behind it, the damage becomes the segment's end,
  * and the next append goes on there. */
-void segment_settle_unverified(struct segment *segment);
-/* Only a tail is unverified: a seal that is no longer than what is here ends that. What is
- * sealed is
+void segment_settle_damage(struct segment *segment);
+/* Health is about the tail: a segment that has all up to its seal is clean again. What is sealed is
  * given block by block, whatever is bad before. */
 void segment_settle_seal(struct segment *segment);
 /* Valid and durable, seal or not. */
 uint64_t segment_valid_length(const struct segment *segment);
 /* min(valid, SEALED): truncation is logical. */
 uint64_t segment_effective_length(const struct segment *segment);
+/* Of its durable blocks that are not trimmed, with their headers. Where a trim or a seal falls into
+ * the blocks of a full volume, they are taken to be of one size. */
+uint64_t segment_stored_bytes(const struct segment *segment);
 void segment_row(const struct segment *segment, struct journal_segment_row *row);
 void segment_invariants(const struct segment *segment);

@@ -1,11 +1,11 @@
-/* The fence is asked before the segment: a zombie of a deleted segment hears FENCED, not NOT_FOUND.
- */
+/* The fence is asked before the segment: an old owner of a deleted one hears FENCED. */
 #include "storage/core/segment_rules.h"
 
 #include "base/assert.h"
 
 #define BLOCKS_MAX (APPEND_BYTES_MAX / BLOCK_HEADER_BYTES)
 
+/* Fence holds; one owner per epoch. */
 static enum status fence_check(
     const struct fence *fence, uint64_t epoch, const struct owner_id *owner)
 {
@@ -39,7 +39,7 @@ static enum status blocks_check(const struct storage_append_part *part, uint32_t
             return STATUS_INVALID;
         if (block_bytes > bytes_max)
             return STATUS_TOO_LARGE;
-        rest = bytes_make(rest.base + block_bytes, rest.size_bytes - block_bytes);
+        rest = bytes_after(rest, block_bytes);
     }
     return rest.size_bytes == 0 ? STATUS_OK : STATUS_INVALID;
 }
@@ -71,7 +71,7 @@ static enum status overlap_check(const struct segment *segment,
                 *wanted = NULL;
         }
         size_t block_bytes = BLOCK_HEADER_BYTES + (size_t)header.payload_bytes;
-        *rest = bytes_make(rest->base + block_bytes, rest->size_bytes - block_bytes);
+        *rest = bytes_after(*rest, block_bytes);
         (*skip)++;
     }
     return *wanted == NULL ? STATUS_OK : STATUS_OVERLOAD;
@@ -92,7 +92,7 @@ static void blocks_push(
         ASSERT(status == STATUS_OK); /* blocks_check() saw them a moment ago */
         size_t block_bytes = BLOCK_HEADER_BYTES + (size_t)header.payload_bytes;
         segment_push(table, segment, (uint32_t)block_bytes, header.chain);
-        rest = bytes_make(rest.base + block_bytes, rest.size_bytes - block_bytes);
+        rest = bytes_after(rest, block_bytes);
     }
 }
 
@@ -106,7 +106,8 @@ static struct segment *segment_create(struct segment_table *table, struct segmen
     return segment;
 }
 
-/* Where the part stands against what is stored here. */
+/* Where the part stands against what is stored here. One history: a block is taken only behind the
+ * one that it is chained to. */
 static enum status place_check(struct segment *segment, const struct storage_append_part *part,
     struct segment_accepted *accepted)
 {
@@ -163,7 +164,7 @@ enum status segment_rules_append(struct segment_table *table,
         return STATUS_IO;
     TRY(blocks_check(part, limits->block_bytes_max));
     if (segment != NULL)
-        segment_settle_unverified(segment);
+        segment_settle_damage(segment);
     TRY(place_check(segment, part, accepted));
     if (accepted->count > 0 &&
         (segment_rules_is_copy(part) ? !limits->has_copy_space : limits->is_full))
@@ -210,7 +211,7 @@ enum status segment_rules_fence(struct segment_table *table, const struct storag
         segment =
             segment_create(table, part->segment, part->base, part->replica_count, part->replicas);
         if (table->is_unverified)
-            segment->health = STORAGE_LIMBO; /* "no" would be a guess: I11 */
+            segment->health = STORAGE_LIMBO; /* unknown is not absent */
     }
     accepted->segment = segment;
     accepted->fence = segment_table_raise(table, part->shard, part->epoch, part->owner);
@@ -222,7 +223,7 @@ bool segment_rules_seal(struct segment *segment, uint64_t length, uint64_t index
     *is_short = false;
     if (segment->sealed_length != SEGMENT_OPEN && index <= segment->seal_index)
         return false;
-    if (length < segment->lac) {
+    if (length < segment->lac) { /* deleted only by trim */
         *is_short = true;
         return false;
     }

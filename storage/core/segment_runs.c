@@ -55,7 +55,7 @@ static void run_release(const struct segment_run *run)
     volume_release(run->volume, run->count, run->bytes);
 }
 
-/* Runs [at, at + gone) make space for `count` others. */
+/* Runs [at, at + gone) are replaced by `count` others. */
 static void runs_splice(struct mem *mem, struct segment_runs *runs, uint32_t at, uint32_t gone,
     const struct segment_run *with, uint32_t count)
 {

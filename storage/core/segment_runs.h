@@ -1,11 +1,11 @@
 /* Where the older blocks of a segment lie: runs, in the order of their indexes, none over another.
  * A run is all that one volume has of the segment one behind the other; where each single block
- * lies stands in the volume's rows (volume_rows.h). Of two places of one block the one in the later
- * volume counts: it was written again after the unverified state, or moved. */
+ * lies stands in the volume's rows (volume.h). Of two places of one block the one in the later
+ * volume counts: it was written again after damage, or moved. */
 #pragma once
 
 #include "base/mem.h"
-#include "storage/core/volume_rows.h"
+#include "storage/core/volume.h"
 
 struct segment_run {
     uint64_t first;
@@ -27,6 +27,11 @@ struct segment_runs {
 static inline uint64_t segment_run_end(const struct segment_run *run)
 {
     return run->first + run->count;
+}
+/* The place of a block's row in the rows of the run's volume. */
+static inline uint32_t segment_run_row_at(const struct segment_run *run, uint64_t index)
+{
+    return run->rows_at + (uint32_t)(index - run->first) * VOLUME_ROW_BYTES;
 }
 /* NULL: it lies nowhere. */
 const struct segment_run *segment_runs_find(const struct segment_runs *runs, uint64_t index);

@@ -111,20 +111,11 @@ void segment_table_shrink(struct segment_table *table, struct segment *segment)
     table->runs_bytes -= less;
 }
 
-void segment_table_fold_one(struct segment_table *table, struct segment *segment)
-{
-    uint64_t count = segment->durable - segment->tail_first;
-
-    if (count > 0)
-        segment_fold(
-            table, segment, volume_rows_add(segment->tail_volume, segment->tail, (uint32_t)count));
-}
-
 void segment_table_fold(struct segment_table *table)
 {
     for (struct segment *segment = table->segments; segment != NULL;
          segment = (struct segment *)segment->hh.next)
-        segment_table_fold_one(table, segment);
+        segment_fold(table, segment);
 }
 
 static void segment_release(struct segment_table *table, struct segment *segment)

@@ -14,7 +14,7 @@ struct fence {
     struct owner_id owner; /* zero uuid: only the epoch is known (meta's, at boot) */
     bool is_recorded;
     uint64_t trim;        /* log positions below it are not needed, says meta */
-    uint64_t snapshot;    /* segment_store_names.c: the last one that named the shard */
+    uint64_t snapshot;    /* of metadata: the last one that named the shard */
     uint64_t named_epoch; /* as it said */
     uint32_t next_seq;
 
@@ -30,7 +30,7 @@ struct segment_table {
     uint32_t segment_count, fence_count;
     uint64_t index_bytes; /* of memory, for the places of blocks: runs and tails */
     uint64_t runs_bytes;  /* of it, what stays until retention */
-    bool is_unverified;   /* this node cannot say "no": an unknown segment is LIMBO (I11) */
+    bool is_unverified;   /* the node may have lost data: see segment_store_unverified.c */
 };
 
 void segment_table_init(struct segment_table *table, struct mem *mem);
@@ -41,7 +41,7 @@ struct segment *segment_table_add(struct segment_table *table, struct segment_id
 /* Nothing of it is queued any more. */
 void segment_table_remove(struct segment_table *table, struct segment *segment);
 struct fence *segment_table_fence(struct segment_table *table, struct shard_id shard);
-/* Raises to (epoch, owner), never lowers; *out as it is now. */
+/* Raises to (epoch, owner), never lowers. Returns the fence as it is now. */
 struct fence *segment_table_raise(
     struct segment_table *table, struct shard_id shard, uint64_t epoch, struct owner_id owner);
 /* Of a deleted shard. Nothing points at it any more. */
@@ -63,7 +63,6 @@ void segment_table_lose(
 void segment_table_shrink(struct segment_table *table, struct segment *segment);
 /* The volume is full and has no footer: its rows are kept in memory. */
 void segment_table_fold(struct segment_table *table);
-void segment_table_fold_one(struct segment_table *table, struct segment *segment);
 
 /* As a TABLE had it: nobody knows where its blocks lie. No segment of that id is there. */
 struct segment *segment_table_restore(

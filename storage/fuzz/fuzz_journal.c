@@ -3,7 +3,6 @@
  * is read as an older one. Whatever comes, the table stays true to its invariants. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "storage/journal_fill.h"
 #include "storage/journal_scan.h"
 
 #define VOLUME_BYTES JOURNAL_VOLUME_BYTES_MIN
@@ -60,7 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     static uint8_t bytes[VOLUME_BYTES];
     struct env env = { 0 }; /* no log, nothing else is asked for */
     struct mem mem;
-    struct volumes volumes = { .env = &env };
+    struct volumes volumes = { .env = &env, .set.mem = &mem };
     struct segment_table table;
     struct uuid uuid = { { 1 } };
 

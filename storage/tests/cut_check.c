@@ -16,9 +16,9 @@ static bool is_excused(const struct cut_run *run, const struct model_segment *se
         return false;
     if (found == NULL) /* an open one is known, unverified or as cut: meta names it at the boot */
         return segment->sealed_length != SEGMENT_OPEN &&
-               (run->rot_in_tail || segment_store_table(run->store)->is_unverified);
+               (run->rot_in_tail || run->store->table.is_unverified);
     if (found->health == STORAGE_LIMBO)
-        return segment_store_table(run->store)->is_unverified;
+        return run->store->table.is_unverified;
     if (found->health == STORAGE_CORRUPT && index < found->suspect_length)
         return true;
     /* A sealed one of several replicas is plainly short: the seal says so to everybody. */
@@ -62,7 +62,7 @@ static void read_segment(struct cut_run *run, struct model_segment *segment, str
 
 static void compare_segment(struct cut_run *run, struct model_segment *segment)
 {
-    struct segment *found = segment_table_find(segment_store_table(run->store), segment->id);
+    struct segment *found = segment_table_find(&run->store->table, segment->id);
 
     if (segment->is_deleted)
         return;
@@ -106,7 +106,7 @@ void cut_check(struct cut_run *run)
 {
     for (unsigned s = 0; s < MODEL_SHARDS && !cut_has_failed(run); s++) {
         struct model_shard *shard = &run->model.shards[s];
-        struct fence *fence = segment_table_fence(segment_store_table(run->store), shard->id);
+        struct fence *fence = segment_table_fence(&run->store->table, shard->id);
         uint64_t epoch = fence == NULL ? 0 : fence->epoch;
 
         if (epoch < shard->fence_acked || epoch > shard->epoch)

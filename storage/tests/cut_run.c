@@ -67,7 +67,7 @@ static void tell_meta(struct cut_run *run)
         struct model_shard *shard = &run->model.shards[s];
 
         if (run->has_rot)
-            segment_store_floor(run->store, shard->id, shard->epoch, shard->owner);
+            segment_store_raise_epoch(run->store, shard->id, shard->epoch, shard->owner);
         for (uint32_t i = 0; i < shard->segment_count; i++) {
             struct model_segment *segment = &shard->segments[i];
 
@@ -122,23 +122,22 @@ static bool boot(struct cut_run *run)
         return false;
     if (run->status != STATUS_OK) {
         if (!run->has_rot || !run->may_refuse)
-            cut_fail(
-                run, "recover: %s: %s", status_name(run->status), segment_store_error(run->store));
+            cut_fail(run, "recover: %s: %s", status_name(run->status), run->store->error);
         return false;
     }
-    if (segment_store_was_torn(run->store))
+    if (run->store->recover.is_torn)
         run->result->torn++;
-    if (segment_store_was_torn(run->store) && was_closed && !run->has_rot)
+    if (run->store->recover.is_torn && was_closed && !run->has_rot)
         cut_fail(run, "a torn tail after an orderly stop");
-    run->result->gaps += segment_store_scan(run->store)->gap_count;
+    run->result->gaps += run->store->recover.scan.gap_count;
     tell_meta(run);
     run->is_done = false;
     segment_store_start(run->store, on_store, run);
     if (!cut_wait_done(run))
         return false;
     if (run->status != STATUS_OK)
-        cut_fail(run, "start: %s: %s", status_name(run->status), segment_store_error(run->store));
-    run->result->cut_marks += segment_store_stats(run->store)->cut_at_boot;
+        cut_fail(run, "start: %s: %s", status_name(run->status), run->store->error);
+    run->result->cut_marks += run->store->cut_at_boot;
     return !cut_has_failed(run);
 }
 
@@ -159,13 +158,13 @@ static void power_off(struct cut_run *run)
 
     if (env_sim_node_is_up(run->node)) {
         if (run->store != NULL) {
-            struct segment_store_gauges gauges;
+            struct storage_metrics gauges;
 
-            segment_store_gauges(run->store, &gauges);
-            run->result->switched += segment_store_journal_stats(run->store)->volumes_switched;
-            run->result->recycled += gauges.recycled;
-            run->result->returned += gauges.returned;
-            run->result->moved_bytes += segment_store_journal_stats(run->store)->moved_bytes;
+            segment_store_metrics(run->store, &gauges);
+            run->result->switched += run->store->journal.stats.volumes_switched;
+            run->result->recycled += gauges.volumes_recycled;
+            run->result->returned += gauges.volumes_returned;
+            run->result->moved_bytes += run->store->journal.stats.moved_bytes;
         }
         env_sim_node_crash(run->node);
     }
@@ -231,7 +230,7 @@ static void work(struct cut_run *run)
     env_sim_crash_at_disk_op(run->node, 0);
     env_sim_disk_fail(run->node, 0);
     if (env_sim_node_is_up(run->node) && !cut_has_failed(run) && cut_chance(run, 500)) {
-        bool is_failed = segment_store_is_failed(run->store);
+        bool is_failed = run->store->journal.is_failed;
 
         run->was_closed = close_store(run) && !is_failed;
     }

@@ -277,8 +277,7 @@ void segment_store_fixture_fail_reads(struct segment_store_fixture *fixture, boo
 struct segment_place segment_store_fixture_place(
     struct segment_store_fixture *fixture, const struct fixture_append *what, uint64_t index)
 {
-    struct segment *segment =
-        segment_table_find(segment_store_table(fixture->store), what->segment);
+    struct segment *segment = segment_table_find(&fixture->store->table, what->segment);
     struct segment_place place;
 
     cr_assert_not_null(segment);

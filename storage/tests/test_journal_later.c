@@ -99,7 +99,7 @@ Test(journal_later, is_left_alone)
             env_sim_disk_read(fixture.node, VOLUME, &mem, &before, &before_bytes), STATUS_OK);
         cr_assert_not(segment_store_fixture_recover(&fixture));
         cr_expect_eq(fixture.status, STATUS_VERSION);
-        cr_expect_not_null(strstr(segment_store_error(fixture.store), "start that version here"));
+        cr_expect_not_null(strstr(fixture.store->error, "start that version here"));
         segment_store_fixture_close(&fixture);
         cr_assert_eq(
             env_sim_disk_read(fixture.node, VOLUME, &mem, &after, &after_bytes), STATUS_OK);

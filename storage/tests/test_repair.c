@@ -132,8 +132,7 @@ static struct repair *open_short(
     segment_store_fixture_open(fixture, seed);
     cr_assert(segment_store_fixture_boot(fixture));
     segment_store_fixture_append_some(fixture, what, 4);
-    struct segment *segment =
-        segment_table_find(segment_store_table(fixture->store), what->segment);
+    struct segment *segment = segment_table_find(&fixture->store->table, what->segment);
     memcpy(segment->replicas, replicas, sizeof(replicas));
     const struct repair_options options = {
         .env = fixture->env, .node = replicas[0], .store = fixture->store
@@ -158,8 +157,7 @@ Test(repair, takes_it_from_who_has_it)
         };
         bool is_closed = false;
         struct repair *repair = open_short(&fixture, &what, 1 + i);
-        struct segment *segment =
-            segment_table_find(segment_store_table(fixture.store), what.segment);
+        struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
 
         if (i == 1)
             peers.status[0] = STATUS_CORRUPT;
@@ -193,7 +191,7 @@ Test(repair, goes_on_when_the_others_are_back)
     };
     bool is_closed = false;
     struct repair *repair = open_short(&fixture, &what, 50);
-    struct segment *segment = segment_table_find(segment_store_table(fixture.store), what.segment);
+    struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
 
     peers.is_up[0] = peers.is_up[1] = false;
     run_ms(&fixture, 43200000);
@@ -215,7 +213,7 @@ Test(repair, goes_on_when_the_one_that_has_it_is_back)
     };
     bool is_closed = false;
     struct repair *repair = open_short(&fixture, &what, 52);
-    struct segment *segment = segment_table_find(segment_store_table(fixture.store), what.segment);
+    struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
 
     peers.status[0] = STATUS_AGAIN;
     peers.is_up[1] = false;
@@ -243,8 +241,7 @@ Test(repair, goes_on_when_the_one_that_has_it_answers)
         };
         bool is_closed = false;
         struct repair *repair = open_short(&fixture, &what, 53 + i);
-        struct segment *segment =
-            segment_table_find(segment_store_table(fixture.store), what.segment);
+        struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
 
         peers.status[0] = STATUS_AGAIN;
         peers.status[1] = statuses[i];
@@ -282,7 +279,7 @@ Test(repair, each_segment_has_its_turn)
     }
     what.segment.seq = 299;
     run_ms(&fixture, 30000);
-    cr_assert_eq(segment_table_find(segment_store_table(fixture.store), what.segment)->durable, 3);
+    cr_assert_eq(segment_table_find(&fixture.store->table, what.segment)->durable, 3);
     repair_close(repair, on_repair_closed, &is_closed);
     cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
     segment_store_fixture_free(&fixture);

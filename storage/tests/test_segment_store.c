@@ -25,7 +25,7 @@ Test(store, a_boot_finds_everything)
         cr_assert(segment_store_fixture_boot(&fixture));
         segment_store_fixture_read_all(&fixture, &small, 0, small.first);
         segment_store_fixture_read_all(&fixture, &big, 0, big.first);
-        cr_assert_eq(segment_store_scan(fixture.store)->gap_count, 0);
+        cr_assert_eq(fixture.store->recover.scan.gap_count, 0);
     }
     segment_store_fixture_close(&fixture);
     segment_store_fixture_free(&fixture);
@@ -39,24 +39,24 @@ Test(store, keeps_what_meta_says)
     struct fixture_append what = {
         .segment = fixture_segment(1, 1, 1), .count = 1, .block_bytes = 30000, .replica_count = 3
     };
-    struct segment_store_gauges gauges;
+    struct storage_metrics gauges;
     uint32_t count;
 
     segment_store_fixture_open(&fixture, 2);
     cr_assert(segment_store_fixture_boot(&fixture));
     segment_store_fixture_append_some(&fixture, &what, 40);
-    segment_store_gauges(fixture.store, &gauges);
+    segment_store_metrics(fixture.store, &gauges);
     uint64_t before = gauges.volumes;
     segment_store_trim(fixture.store, what.segment.shard, 35);
     segment_store_fixture_append_some(&fixture, &what, 60);
-    segment_store_gauges(fixture.store, &gauges);
+    segment_store_metrics(fixture.store, &gauges);
     cr_assert_leq(gauges.volumes, before + 8);
-    cr_assert_gt(gauges.recycled, 0);
+    cr_assert_gt(gauges.volumes_recycled, 0);
     cr_assert_eq(segment_store_fixture_read(&fixture, &what, 3, &count), STATUS_NOT_FOUND);
 
     segment_store_seal(
         fixture.store, what.segment, 98, 7); /* below a LAC seen (99): not believed */
-    cr_assert_eq(segment_store_stats(fixture.store)->seals_ignored, 1);
+    cr_assert_eq(fixture.store->stats.seals_ignored, 1);
     struct fixture_append other = { .segment = fixture_segment(2, 1, 1), .count = 5 };
     cr_assert_eq(segment_store_fixture_append(&fixture, &other).status, STATUS_OK);
     segment_store_seal(fixture.store, other.segment, 3, 8);
@@ -76,7 +76,7 @@ Test(store, keeps_what_meta_says)
     cr_assert_eq(segment_store_fixture_fence(&fixture, 3, 1, &what).status, STATUS_OK);
     segment_store_fixture_power_cut(&fixture);
     cr_assert(segment_store_fixture_boot(&fixture));
-    cr_assert_null(segment_table_find(segment_store_table(fixture.store), other.segment));
+    cr_assert_null(segment_table_find(&fixture.store->table, other.segment));
     segment_store_fixture_free(&fixture);
 }
 
@@ -178,7 +178,7 @@ Test(store, identity_unverified_answers_limbo)
     cr_assert_eq(segment_store_fixture_fence(&fixture, 1, 0, &unknown).health, STORAGE_CLEAN);
     segment_store_fixture_power_cut(&fixture);
     cr_assert(segment_store_fixture_recover(&fixture));
-    segment_store_unverified(fixture.store);
+    segment_store_set_unverified(fixture.store);
     cr_assert(segment_store_fixture_start(&fixture));
     unknown.segment.shard.value = 3;
     for (unsigned i = 0; i < 2; i++) {
@@ -202,7 +202,7 @@ Test(store, floor_of_the_fence)
 
     segment_store_fixture_open(&fixture, 6);
     cr_assert(segment_store_fixture_recover(&fixture));
-    segment_store_floor(fixture.store, what.segment.shard, 5, nobody);
+    segment_store_raise_epoch(fixture.store, what.segment.shard, 5, nobody);
     cr_assert(segment_store_fixture_start(&fixture));
     struct storage_append_result result = segment_store_fixture_append(&fixture, &what);
     cr_assert_eq(result.status, STATUS_FENCED);
@@ -240,7 +240,7 @@ Test(store, a_failing_disk_is_given_up)
             what.first++;
         }
         cr_assert_lt(what.first, 40);
-        cr_assert(segment_store_is_failed(fixture.store));
+        cr_assert(fixture.store->journal.is_failed);
         cr_assert_eq(fixture.failed_count, 1);
         env_sim_disk_fail(fixture.node, 0);
         cr_assert_eq(
@@ -288,7 +288,7 @@ Test(store, a_disk_that_fails_in_a_boot)
         env_sim_disk_fail(fixture.node, nth);
         if (!segment_store_fixture_boot(&fixture)) {
             cr_assert_eq(fixture.status, STATUS_IO);
-            cr_assert_str_not_empty(segment_store_error(fixture.store));
+            cr_assert_str_not_empty(fixture.store->error);
             refused++;
         }
         env_sim_disk_fail(fixture.node, 0);
@@ -311,14 +311,14 @@ Test(store, refuses_what_is_not_its_own)
     fixture.options.disk.bytes[3]++;
     cr_assert_not(segment_store_fixture_recover(&fixture));
     cr_assert_eq(fixture.status, STATUS_DENIED);
-    cr_assert(strstr(segment_store_error(fixture.store), "another") != NULL);
+    cr_assert(strstr(fixture.store->error, "another") != NULL);
     segment_store_fixture_close(&fixture);
     fixture.options.disk.bytes[3]--;
     env_sim_node_crash(fixture.node);
     cr_assert_eq(env_sim_disk_rot(fixture.node, "journal/00000001.vol", 0, 96, 1), STATUS_OK);
     cr_assert_not(segment_store_fixture_recover(&fixture));
     cr_assert_eq(fixture.status, STATUS_CORRUPT);
-    cr_assert(strstr(segment_store_error(fixture.store), "replace the node") != NULL);
+    cr_assert(strstr(fixture.store->error, "replace the node") != NULL);
     segment_store_fixture_close(&fixture);
     segment_store_fixture_free(&fixture);
 }
@@ -347,14 +347,12 @@ Test(store, a_snapshot_trims)
         segment_store_fixture_pass(&fixture, 100);
         for (size_t i = 0; i < ARRAY_COUNT(shards); i++)
             cr_assert_eq(
-                segment_table_find(segment_store_table(fixture.store), shards[i].segment)->first,
-                3 + i);
-        cr_assert(snapshot == 0 || segment_store_journal_stats(fixture.store)->commits == commits);
-        commits = segment_store_journal_stats(fixture.store)->commits;
+                segment_table_find(&fixture.store->table, shards[i].segment)->first, 3 + i);
+        cr_assert(snapshot == 0 || fixture.store->journal.stats.commits == commits);
+        commits = fixture.store->journal.stats.commits;
     }
     segment_store_trim(fixture.store, shards[0].segment.shard, 7);
     segment_store_fixture_pass(&fixture, 100);
-    cr_assert_eq(
-        segment_table_find(segment_store_table(fixture.store), shards[0].segment)->first, 7);
+    cr_assert_eq(segment_table_find(&fixture.store->table, shards[0].segment)->first, 7);
     segment_store_fixture_free(&fixture);
 }

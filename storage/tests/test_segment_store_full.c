@@ -37,13 +37,12 @@ Test(store, a_full_disk_refuses_and_returns)
     idle.count = question.count = 0;
     idle.lac = what.first;
     for (unsigned i = 0; i < 3; i++) {
-        uint64_t commits = segment_store_journal_stats(fixture.store)->commits;
+        uint64_t commits = fixture.store->journal.stats.commits;
         struct storage_append_result result = segment_store_fixture_append(&fixture, &question);
 
         cr_assert_eq(result.status, STATUS_OK);
         cr_assert(result.is_nearly_full);
-        cr_assert_eq(segment_store_journal_stats(fixture.store)->commits, commits,
-            "a question is not written");
+        cr_assert_eq(fixture.store->journal.stats.commits, commits, "a question is not written");
         cr_assert_eq(segment_store_fixture_append(&fixture, &what).status, STATUS_FULL);
         cr_assert_eq(segment_store_fixture_append(&fixture, &idle).status, STATUS_OK);
         cr_assert_eq(segment_store_fixture_fence(&fixture, 1, 0, &what).status, STATUS_OK);
@@ -124,7 +123,7 @@ Test(store, a_trim_ends_a_full_disk)
 Test(store, a_full_disk_takes_fences_for_ever)
 {
     struct segment_store_fixture fixture;
-    struct segment_store_gauges gauges;
+    struct storage_metrics gauges;
     struct fixture_append what = {
         .segment = fixture_segment(1, 1, 1), .count = 1, .block_bytes = 20000
     };
@@ -145,9 +144,9 @@ Test(store, a_full_disk_takes_fences_for_ever)
             what.first++; /* what becomes free is not kept from them, but for the last of it */
     }
     cr_assert(segment_store_is_full(fixture.store));
-    segment_store_gauges(fixture.store, &gauges);
+    segment_store_metrics(fixture.store, &gauges);
     cr_assert_leq(gauges.journal_bytes, MIB(2));
-    cr_assert_gt(gauges.recycled, 1);
+    cr_assert_gt(gauges.volumes_recycled, 1);
     segment_store_trim(fixture.store, what.segment.shard, what.first);
     (void)env_sim_run_while_not(fixture.world, &never, 500000000u);
     what.segment = fixture_segment(1, epoch, 1);
@@ -172,8 +171,8 @@ Test(store, no_space_at_a_boot_is_said)
     env_sim_disk_limit(fixture.node, KIB(200));
     cr_assert(!segment_store_fixture_recover(&fixture));
     cr_assert_eq(fixture.status, STATUS_FULL);
-    cr_assert_not_null(strstr(segment_store_error(fixture.store), "256 KiB"));
-    cr_assert_not_null(strstr(segment_store_error(fixture.store), "200 KiB are free"));
+    cr_assert_not_null(strstr(fixture.store->error, "256 KiB"));
+    cr_assert_not_null(strstr(fixture.store->error, "200 KiB are free"));
     segment_store_fixture_close(&fixture);
     env_sim_disk_limit(fixture.node, KIB(300));
     cr_assert(segment_store_fixture_boot(&fixture));
@@ -186,7 +185,7 @@ Test(store, no_space_at_a_boot_is_said)
     cr_assert_eq(segment_store_fixture_start(&fixture), !must_switch);
     cr_assert(must_switch);
     cr_assert_eq(fixture.status, STATUS_FULL);
-    cr_assert_not_null(strstr(segment_store_error(fixture.store), "cannot be written"));
+    cr_assert_not_null(strstr(fixture.store->error, "cannot be written"));
     env_sim_disk_limit(fixture.node, MIB(2));
     segment_store_fixture_close(&fixture);
     cr_assert(segment_store_fixture_boot(&fixture), "it goes on when there is space");
@@ -202,7 +201,7 @@ Test(store, a_disk_full_to_the_last_byte_takes_any_number_of_damaged_starts)
     struct fixture_append what = {
         .segment = fixture_segment(1, 1, 1), .count = 1, .block_bytes = 20000, .replica_count = 3
     };
-    struct segment_store_gauges gauges;
+    struct storage_metrics gauges;
     bool never = false;
     uint64_t length;
 
@@ -212,7 +211,7 @@ Test(store, a_disk_full_to_the_last_byte_takes_any_number_of_damaged_starts)
     cr_assert(segment_store_fixture_boot(&fixture));
     segment_store_fixture_append_some(&fixture, &what, 1);
     (void)env_sim_run_while_not(fixture.world, &never, 5000000000u);
-    segment_store_gauges(fixture.store, &gauges);
+    segment_store_metrics(fixture.store, &gauges);
     env_sim_disk_limit(fixture.node, gauges.journal_bytes);
     while (segment_store_fixture_append(&fixture, &what).status == STATUS_OK)
         what.first++;
@@ -226,8 +225,7 @@ Test(store, a_disk_full_to_the_last_byte_takes_any_number_of_damaged_starts)
         volumes_path(journal->volumes, journal->current->number, "vol", path);
         segment_store_fixture_power_cut(&fixture);
         cr_assert_eq(env_sim_disk_rot(fixture.node, path, JOURNAL_PAGE_BYTES, 100, 3), STATUS_OK);
-        cr_assert(segment_store_fixture_boot(&fixture), "boot %u: %s", boot,
-            segment_store_error(fixture.store));
+        cr_assert(segment_store_fixture_boot(&fixture), "boot %u: %s", boot, fixture.store->error);
         (void)env_sim_run_while_not(fixture.world, &never, 200000000u);
         cr_assert(segment_store_is_full(fixture.store));
     }
@@ -245,7 +243,7 @@ Test(store, free_volumes_go_back_after_a_while)
     struct fixture_append what = {
         .segment = fixture_segment(1, 1, 1), .count = 1, .block_bytes = 20000, .replica_count = 3
     };
-    struct segment_store_gauges before, after;
+    struct storage_metrics before, after;
     bool never = false;
 
     segment_store_fixture_open(&fixture, 17);
@@ -254,19 +252,19 @@ Test(store, free_volumes_go_back_after_a_while)
     fixture.options.volume_idle_ms = 5000;
     cr_assert(segment_store_fixture_boot(&fixture));
     segment_store_fixture_append_some(&fixture, &what, 300);
-    segment_store_gauges(fixture.store, &before);
+    segment_store_metrics(fixture.store, &before);
     segment_store_trim(fixture.store, what.segment.shard, what.first - 5);
     (void)env_sim_run_while_not(fixture.world, &never, 3000000000u);
-    segment_store_gauges(fixture.store, &after);
-    cr_assert_eq(after.returned, 0, "not at once: more may come");
+    segment_store_metrics(fixture.store, &after);
+    cr_assert_eq(after.volumes_returned, 0, "not at once: more may come");
     (void)env_sim_run_while_not(fixture.world, &never, 8000000000u);
-    segment_store_gauges(fixture.store, &after);
-    cr_assert_gt(after.returned, 5);
+    segment_store_metrics(fixture.store, &after);
+    cr_assert_gt(after.volumes_returned, 5);
     cr_assert_gt(before.journal_bytes, 12 * KIB(512));
     cr_assert_leq(after.journal_bytes, 3 * KIB(512) + VOLUMES_KEPT_BACK * KIB(256));
     for (unsigned boot = 0; boot < 2; boot++) {
         segment_store_fixture_power_cut(&fixture);
-        cr_assert(segment_store_fixture_boot(&fixture), "%s", segment_store_error(fixture.store));
+        cr_assert(segment_store_fixture_boot(&fixture), "%s", fixture.store->error);
         segment_store_fixture_read_all(&fixture, &what, what.first - 5, what.first);
         cr_assert_eq(segment_store_fixture_fence(&fixture, 1, 0, &what).health, STORAGE_CLEAN);
         segment_store_fixture_append_some(&fixture, &what, 60);
@@ -370,7 +368,7 @@ Test(store, a_process_with_few_descriptors)
             }
         }
         segment_store_fixture_close(&fixture);
-        cr_assert(segment_store_fixture_boot(&fixture), "%s", segment_store_error(fixture.store));
+        cr_assert(segment_store_fixture_boot(&fixture), "%s", fixture.store->error);
     }
     segment_store_fixture_free(&fixture);
 }
@@ -394,7 +392,7 @@ Test(store, no_space_for_an_overwrite_is_a_full_disk)
         (void)env_sim_run_while_not(fixture.world, &never, 1000000000u);
         cr_assert_gt(faults.count, 3, "it is tried again");
         cr_assert(segment_store_is_full(fixture.store));
-        cr_assert_not(segment_store_is_failed(fixture.store));
+        cr_assert_not(fixture.store->journal.is_failed);
         struct fixture_append next = what;
         next.first++;
         cr_assert_eq(segment_store_fixture_append(&fixture, &next).status, STATUS_FULL);
@@ -450,7 +448,7 @@ Test(store, descriptors_do_not_grow_with_volumes)
     while ((result = segment_store_fixture_append(&fixture, &what)).status == STATUS_OK)
         what.first++;
     cr_assert_eq(result.status, STATUS_FULL);
-    cr_assert_not(segment_store_is_failed(fixture.store));
+    cr_assert_not(fixture.store->journal.is_failed);
     faults.status = STATUS_OK;
     (void)env_sim_run_while_not(fixture.world, &never, 1000000000u);
     segment_store_fixture_append_some(&fixture, &what, 20);
@@ -469,7 +467,7 @@ Test(store, as_many_segments_as_fit)
         .segment = fixture_segment(1, 1, 1), .count = 1, .block_bytes = 20000
     };
     uint64_t shards = 1;
-    struct segment_store_gauges gauges;
+    struct storage_metrics gauges;
 
     segment_store_fixture_open(&fixture, 12);
     fixture.options.space_interval_ms = 100;
@@ -480,14 +478,14 @@ Test(store, as_many_segments_as_fit)
     } while (segment_store_fixture_append(&fixture, &what).status == STATUS_OK);
     cr_expect_eq(segment_store_fixture_append(&fixture, &what).status, STATUS_FULL);
     cr_expect_gt(shards, 600);
-    segment_store_gauges(fixture.store, &gauges);
-    cr_expect_gt(gauges.segments_max, shards + 10);
+    segment_store_metrics(fixture.store, &gauges);
+    cr_expect_gt(gauges.segments_limit, shards + 10);
     what.segment = fixture_segment(2, 2, 1);
     cr_expect_eq(segment_store_fixture_fence(&fixture, 2, 1, &what).status, STATUS_OK);
     what.segment = fixture_segment(shards, 1, 1);
     bool never = false;
     (void)env_sim_run_while_not(fixture.world, &never, 1000000000u);
-    cr_expect(segment_store_is_nearly_crowded(fixture.store));
+    cr_expect(fixture.store->is_nearly_crowded);
     segment_store_fixture_append_some(&fixture, &long_one, 100);
     segment_store_fixture_power_cut(&fixture);
     cr_assert(segment_store_fixture_boot(&fixture));
@@ -522,8 +520,9 @@ Test(segment_store_full, what_the_version_before_kept_back)
     while (segment_store_fixture_append(&fixture, &busy).status == STATUS_OK)
         busy.first++;
     segment_store_fixture_pass(&fixture, 500);
-    cr_assert_geq(fixture.store->volumes.kept_back_count, 3);
-    env_sim_disk_limit(fixture.node, fixture.store->volumes.bytes); /* others take the last byte */
+    cr_assert_geq(fixture.store->volumes.set.kept_back_count, 3);
+    env_sim_disk_limit(
+        fixture.node, fixture.store->volumes.set.bytes); /* others take the last byte */
     segment_store_fixture_power_cut(&fixture);
     fixture.options.volume_bytes = KIB(512);
     cr_assert(segment_store_fixture_boot(&fixture));
@@ -564,7 +563,7 @@ Test(segment_store_full, what_was_in_use_then)
         segment_store_fixture_pass(&fixture, 10000);
         while (segment_store_fixture_append(&fixture, &busy).status == STATUS_OK)
             busy.first++;
-        env_sim_disk_limit(fixture.node, fixture.store->volumes.bytes);
+        env_sim_disk_limit(fixture.node, fixture.store->volumes.set.bytes);
         for (; epoch < 2 + 25 * i; epoch++)
             cr_assert_eq(segment_store_fixture_fence(&fixture, epoch, 0, &other).status, STATUS_OK);
         fixture.options.volume_bytes = KIB(size[0]);

@@ -98,7 +98,7 @@ Test(segment_store_goes_on, restarted_while_it_is_emptied)
     open_full(&full, 7);
     fill(&full);
     const struct segment *segment =
-        segment_table_find(segment_store_table(full.fixture.store), full.busy.segment);
+        segment_table_find(&full.fixture.store->table, full.busy.segment);
     segment_store_trim(full.fixture.store, full.busy.segment.shard, full.busy.first - 1);
     while (segment->first == 0)
         cr_assert(env_sim_step(full.fixture.world));
@@ -282,10 +282,10 @@ Test(segment_store_goes_on, a_deletion_waits_for_space)
     cr_assert(segment_store_fixture_boot(&fixture));
     segment_store_delete(fixture.store, what.segment);
     segment_store_fixture_pass(&fixture, 1000);
-    cr_assert_not_null(segment_table_find(segment_store_table(fixture.store), what.segment));
+    cr_assert_not_null(segment_table_find(&fixture.store->table, what.segment));
     env_sim_disk_limit(fixture.node, MIB(4));
     segment_store_fixture_pass(&fixture, 5000);
-    cr_assert_null(segment_table_find(segment_store_table(fixture.store), what.segment));
+    cr_assert_null(segment_table_find(&fixture.store->table, what.segment));
     segment_store_fixture_free(&fixture);
 }
 
@@ -354,13 +354,12 @@ Test(segment_store_goes_on, blocks_that_come_after_their_trim)
     segment_store_trim(fixture.store, what.segment.shard, 8);
     segment_store_fixture_append_some(&fixture, &what, 6);
     segment_store_fixture_pass(&fixture, 100);
-    const struct segment *segment =
-        segment_table_find(segment_store_table(fixture.store), what.segment);
+    const struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
     cr_expect_eq(segment->first, 8);
     segment_store_fixture_read_all(&fixture, &what, 8, 10);
     segment_store_fixture_power_cut(&fixture);
     cr_assert(segment_store_fixture_boot(&fixture));
-    segment = segment_table_find(segment_store_table(fixture.store), what.segment);
+    segment = segment_table_find(&fixture.store->table, what.segment);
     cr_expect_eq(segment->first, 8);
     segment_store_fixture_read_all(&fixture, &what, 8, 10);
     segment_store_fixture_free(&fixture);
@@ -549,8 +548,7 @@ Test(segment_store_goes_on, copies_of_a_recovery_on_a_full_disk)
             cr_assert_eq(
                 segment_store_fixture_fence(&full.fixture, ++epoch, 0, &other).status, STATUS_OK);
         segment_store_fixture_power_cut(&full.fixture);
-        cr_assert(segment_store_fixture_boot(&full.fixture), "%s",
-            segment_store_error(full.fixture.store));
+        cr_assert(segment_store_fixture_boot(&full.fixture), "%s", full.fixture.store->error);
     }
     for (size_t i = 0; i < ARRAY_COUNT(shards); i++)
         segment_store_fixture_read_all(&full.fixture, &shards[i], 0, shards[i].first);

@@ -38,9 +38,9 @@ static void kill_end_of_first(struct segment_store_fixture *fixture)
 
 static uint64_t index_bytes(struct segment_store_fixture *fixture)
 {
-    struct segment_store_gauges gauges;
+    struct storage_metrics gauges;
 
-    segment_store_gauges(fixture->store, &gauges);
+    segment_store_metrics(fixture->store, &gauges);
     return gauges.index_bytes;
 }
 
@@ -202,7 +202,7 @@ Test(segment_store_index, old_rows_are_loaded_when_asked)
     }
     cr_assert_gt(retries, 0);
 
-    struct segment *segment = segment_table_find(segment_store_table(fixture.store), what.segment);
+    struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
     segment->lac = 0; /* the seal is believed */
     segment_store_seal(fixture.store, what.segment, 137, 7);
     segment_store_fixture_fail_reads(&fixture, true);
@@ -289,8 +289,7 @@ Test(segment_store_index, a_row_that_lies_costs_its_block)
         segment_store_seal(fixture.store, what.segment, what.first, 7);
         segment_store_fixture_power_cut(&fixture);
         cr_assert(segment_store_fixture_boot(&fixture));
-        struct segment *segment =
-            segment_table_find(segment_store_table(fixture.store), what.segment);
+        struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
         cr_assert_eq(segment_store_fixture_read(&fixture, &what, 20, &count), STATUS_OK);
         cr_assert_eq(segment_find(segment, 20, &place), STATUS_OK);
         const struct segment_run *run = segment_runs_find(&segment->runs, 20);
@@ -303,7 +302,7 @@ Test(segment_store_index, a_row_that_lies_costs_its_block)
             segment_store_fixture_read(&fixture, &what, 20, &count), STATUS_CORRUPT, "case %zu", i);
         segment_store_fixture_read_all(&fixture, &what, 0, 20);
         segment_store_fixture_read_all(&fixture, &what, 21, what.first);
-        cr_assert_eq(segment_store_stats(fixture.store)->reads_corrupt, 1, "case %zu", i);
+        cr_assert_eq(fixture.store->stats.reads_corrupt, 1, "case %zu", i);
         volume_unpin(place.volume);
         segment_store_fixture_free(&fixture);
     }

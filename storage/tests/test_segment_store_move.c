@@ -42,7 +42,7 @@ Test(segment_store_move, a_quiet_shard_keeps_no_volume)
     for (unsigned boot = 0; boot < 3; boot++) {
         write_both(&fixture, &busy, &quiet, 15);
         segment_store_fixture_pass(&fixture, 100);
-        cr_assert_gt(segment_store_journal_stats(fixture.store)->moved_bytes, 0);
+        cr_assert_gt(fixture.store->journal.stats.moved_bytes, 0);
         cr_assert_leq(fixture.store->volumes.count, 10 + VOLUMES_KEPT_BACK, "%u volumes",
             fixture.store->volumes.count);
         segment_store_fixture_read_all(&fixture, &quiet, 0, quiet.first);
@@ -71,7 +71,7 @@ Test(segment_store_move, a_still_node_keeps_few_volumes)
         struct fixture_append quiet = {
             .segment = fixture_segment(2, 1, 1), .count = 1, .replica_count = 3
         };
-        struct segment_store_gauges gauges;
+        struct storage_metrics gauges;
 
         open_fixture(&fixture, 5);
         fixture.options.volume_idle_ms = 5000;
@@ -86,7 +86,7 @@ Test(segment_store_move, a_still_node_keeps_few_volumes)
         segment_store_fixture_pass(&fixture, 4000);
         cr_assert_gt(fixture.store->volumes.count, 6, "not at once: more may come");
         segment_store_fixture_pass(&fixture, 30000);
-        segment_store_gauges(fixture.store, &gauges);
+        segment_store_metrics(fixture.store, &gauges);
         cr_assert_leq(gauges.journal_bytes, (3 + VOLUMES_KEPT_BACK) * KIB(128), "%u volumes",
             fixture.store->volumes.count);
         segment_store_fixture_read_all(&fixture, &quiet, 0, quiet.first);
@@ -218,7 +218,7 @@ Test(segment_store_move, late_blocks_of_what_is_gone)
     segment_store_fixture_append_some(&fixture, &other, 3);
     segment_store_trim(fixture.store, late.segment.shard, 5);
     cr_assert_eq(segment_store_fixture_append(&fixture, &late).status, STATUS_NOT_FOUND);
-    cr_assert_null(segment_table_find(segment_store_table(fixture.store), late.segment));
+    cr_assert_null(segment_table_find(&fixture.store->table, late.segment));
     late.segment.seq = 3;
     late.base = 1; /* one of its blocks is still wanted */
     segment_store_fixture_append_some(&fixture, &late, 1);

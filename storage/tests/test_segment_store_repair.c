@@ -291,7 +291,7 @@ Test(segment_store_repair, a_dead_region_is_filled_again)
     fixture.options.index_bytes_limit = KIB(4);
     cr_assert(segment_store_fixture_boot(&fixture));
     segment_store_fixture_append_some(&fixture, &what, 60);
-    struct segment *segment = segment_table_find(segment_store_table(fixture.store), what.segment);
+    struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
     cr_assert_eq(segment->runs.items[0].volume->number, 1);
     uint64_t length = segment_run_end(&segment->runs.items[0]) - 2;
     segment->lac = 0; /* the seal is believed */

@@ -7,7 +7,6 @@
 #include "base/prng.h"
 #include "storage/segment_store_private.h"
 #include "storage/tests/segment_store_fixture.h"
-#include "storage/volumes_return.h"
 
 /* KiB: volumes, small ones. */
 static const uint32_t sizes[][2] = { { 512, 512 }, { 512, 256 }, { 1024, 256 } };
@@ -45,8 +44,7 @@ static void open_fixture(struct reserve_space *own, const uint32_t size[2], uint
 static void restart(struct reserve_space *own)
 {
     segment_store_fixture_power_cut(&own->fixture);
-    cr_assert(
-        segment_store_fixture_boot(&own->fixture), "%s", segment_store_error(own->fixture.store));
+    cr_assert(segment_store_fixture_boot(&own->fixture), "%s", own->fixture.store->error);
 }
 
 /* `quiet_every`: so many blocks of the busy shard for one of the quiet one; 0: none of it. */
@@ -117,15 +115,15 @@ Test(segment_store_reserve, fixture_that_others_take)
 
         open_fixture(&own, sizes[i], MIB(10));
         fill(&own, 0);
-        uint64_t bytes = own.fixture.store->volumes.bytes;
+        uint64_t bytes = own.fixture.store->volumes.set.bytes;
         env_sim_disk_limit(own.fixture.node, bytes);
         trim(&own, &own.busy, own.busy.first);
         for (unsigned look = 0; look < 1000; look++) {
             segment_store_fixture_pass(&own.fixture, 10);
-            env_sim_disk_limit(own.fixture.node, own.fixture.store->volumes.bytes);
+            env_sim_disk_limit(own.fixture.node, own.fixture.store->volumes.set.bytes);
         }
         cr_expect_geq(
-            own.fixture.store->volumes.bytes, bytes - 4 * KIB(sizes[i][0]), "case %zu", i);
+            own.fixture.store->volumes.set.bytes, bytes - 4 * KIB(sizes[i][0]), "case %zu", i);
         fence(&own, 1000);
         segment_store_fixture_free(&own.fixture);
     }
@@ -231,7 +229,8 @@ Test(segment_store_reserve, emptied_also_after_copies)
         open_fixture(&own, sizes[2], MIB(10));
         segment_store_fixture_pass(&own.fixture, 10000);
         fill(&own, 4);
-        env_sim_disk_limit(own.fixture.node, own.fixture.store->volumes.bytes); /* by others, too */
+        env_sim_disk_limit(
+            own.fixture.node, own.fixture.store->volumes.set.bytes); /* by others, too */
         fence(&own, 100); /* owners came and went: the rest of the current volume is used */
         cr_assert_eq(copy(&own, copies), copies);
         trim(&own, &own.busy, own.busy.first);
@@ -251,11 +250,11 @@ static void keep_only(struct reserve_space *own, uint32_t count)
 {
     struct volumes *volumes = &own->fixture.store->volumes;
 
-    while (volumes->kept_back_count > count) {
-        volumes_return(volumes, volumes->kept_back);
+    while (volumes->set.kept_back_count > count) {
+        volumes_return(volumes, volumes->set.kept_back);
         while (volumes->returning != NULL)
             cr_assert(env_sim_step(own->fixture.world));
-        env_sim_disk_limit(own->fixture.node, volumes->bytes);
+        env_sim_disk_limit(own->fixture.node, volumes->set.bytes);
     }
 }
 
@@ -270,7 +269,7 @@ Test(segment_store_reserve, emptied_whatever_it_holds)
         own.moved.block_bytes = 4000;
         segment_store_fixture_pass(&own.fixture, 10000);
         fill(&own, 4);
-        env_sim_disk_limit(own.fixture.node, own.fixture.store->volumes.bytes);
+        env_sim_disk_limit(own.fixture.node, own.fixture.store->volumes.set.bytes);
         keep_only(&own, i % 4 < 2 ? 4 : 3);
         fence(&own, 40 * (i % 5));
         (void)copy(&own, i % 3 == 0 ? 1000 : 10);
@@ -293,7 +292,7 @@ static uint32_t count_for_appends(const struct reserve_space *own)
     const struct volume *volume;
     uint32_t count = 0;
 
-    DL_FOREACH(own->fixture.store->volumes.list, volume)
+    DL_FOREACH(own->fixture.store->volumes.set.list, volume)
     {
         bool is_empty = volume->live_count == 0 && volume->state != VOLUME_CURRENT;
 
@@ -312,7 +311,7 @@ Test(segment_store_reserve, a_restart_leaves_appends_their_volumes)
     segment_store_fixture_append_some(&own.fixture, &own.quiet, 40);
     segment_store_fixture_pass(&own.fixture, 10000);
     fill(&own, 0);
-    env_sim_disk_limit(own.fixture.node, own.fixture.store->volumes.bytes);
+    env_sim_disk_limit(own.fixture.node, own.fixture.store->volumes.set.bytes);
     trim(&own, &own.busy, own.busy.first / 2);
     segment_store_fixture_pass(&own.fixture, 500);
     keep_only(&own, 2);
@@ -320,7 +319,7 @@ Test(segment_store_reserve, a_restart_leaves_appends_their_volumes)
         cr_assert_eq(segment_store_fixture_append(&own.fixture, &own.busy).status, STATUS_OK);
         own.busy.first++;
     }
-    cr_assert_eq(own.fixture.store->volumes.kept_back_count, 2);
+    cr_assert_eq(own.fixture.store->volumes.set.kept_back_count, 2);
     for (uint32_t i = 0; i < 3; i++) {
         segment_store_fixture_close(&own.fixture);
         cr_assert(segment_store_fixture_boot(&own.fixture));
@@ -369,7 +368,7 @@ static void open_kept(
     segment_store_fixture_power_cut(fixture);
     fixture->options.volume_bytes = KIB(512);
     cr_assert(segment_store_fixture_boot(fixture));
-    for (struct volume *volume = fixture->store->volumes.list; volume != NULL && is_old;
+    for (struct volume *volume = fixture->store->volumes.set.list; volume != NULL && is_old;
          volume = volume->next) {
         if (volume->state == VOLUME_FREE)
             volume_set_state(volume, VOLUME_SPARE);
@@ -412,7 +411,7 @@ Test(segment_store_reserve, an_old_log_with_a_damaged_table)
 
         open_kept(&fixture, &what, count, true);
         volumes_path(
-            &fixture.store->volumes, fixture.store->volumes.newest_full->number, "vol", path);
+            &fixture.store->volumes, fixture.store->volumes.set.newest_full->number, "vol", path);
         segment_store_fixture_power_cut(&fixture);
         cr_assert_eq(env_sim_disk_rot(fixture.node, path, JOURNAL_PAGE_BYTES, 100, 3), STATUS_OK);
         cr_assert(segment_store_fixture_boot(&fixture));
@@ -448,7 +447,7 @@ Test(segment_store_reserve, cut_again_while_an_old_log_goes_on)
         }
         segment_store_fixture_power_cut(&fixture);
         cr_assert(segment_store_fixture_recover(&fixture));
-        if (!segment_store_was_torn(fixture.store)) {
+        if (!fixture.store->recover.is_torn) {
             segment_store_start(fixture.store, fixture_on_nothing, NULL);
             while (
                 fixture.store->volumes.step != VOLUME_SYNCING && !fixture.store->journal.is_writing)
@@ -456,7 +455,7 @@ Test(segment_store_reserve, cut_again_while_an_old_log_goes_on)
             bool is_written = fixture.store->journal.is_writing;
             env_sim_node_kill(fixture.node);
             cr_assert(segment_store_fixture_boot(&fixture));
-            cr_expect(is_written || !segment_store_was_torn(fixture.store), "case %u", i);
+            cr_expect(is_written || !fixture.store->recover.is_torn, "case %u", i);
         } else {
             cr_assert(segment_store_fixture_start(&fixture));
         }

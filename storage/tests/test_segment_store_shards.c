@@ -48,7 +48,7 @@ static void expect_second_is_gone(void)
 
     cr_assert_eq(segment_store_fixture_append(&fixture, &again).status, STATUS_FENCED);
     cr_assert_eq(segment_store_fixture_fence(&fixture, 9, 0, &again).status, STATUS_FENCED);
-    cr_assert_null(segment_table_find(segment_store_table(fixture.store), shards[1].segment));
+    cr_assert_null(segment_table_find(&fixture.store->table, shards[1].segment));
     segment_store_fixture_read_all(&fixture, &shards[0], 0, 5);
     segment_store_fixture_read_all(&fixture, &shards[2], 0, 5);
 }
@@ -70,10 +70,9 @@ Test(segment_store_shards, while_the_node_was_down, .init = open_fixture)
     segment_store_fixture_read_all(&fixture, &shards[1], 0, 5);
     restart(2, 1); /* ... nor the third, which it has not come to yet */
     expect_second_is_gone();
-    cr_assert_eq(segment_store_table(fixture.store)->fence_count, 3);
+    cr_assert_eq(fixture.store->table.fence_count, 3);
     restart(2, 5);
-    cr_assert_eq(
-        segment_store_table(fixture.store)->fence_count, 2, "its fence goes at the next start");
+    cr_assert_eq(fixture.store->table.fence_count, 2, "its fence goes at the next start");
     expect_second_is_gone();
     restart(2, 5);
     expect_second_is_gone();

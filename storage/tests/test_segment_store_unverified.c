@@ -21,15 +21,14 @@ Test(segment_store_unverified, a_fence_keeps_blocks_of_its_commit)
     segment_store_fixture_append_some(&fixture, &what, 1);
     segment_store_fixture_power_cut(&fixture);
     cr_assert(segment_store_fixture_recover(&fixture));
-    segment_store_unverified(fixture.store);
+    segment_store_set_unverified(fixture.store);
     cr_assert(segment_store_fixture_start(&fixture));
-    uint64_t commits = segment_store_journal_stats(fixture.store)->commits;
+    uint64_t commits = fixture.store->journal.stats.commits;
     segment_store_fixture_append_begin(&fixture, &what, &appending);
     struct storage_fence_result fence = segment_store_fixture_fence(&fixture, 2, 1, &what);
     cr_assert_eq(fence.durable_length, 8);
     cr_assert_eq(segment_store_fixture_append_end(&fixture, &appending).durable_length, 8);
-    cr_assert_eq(
-        segment_store_journal_stats(fixture.store)->commits, commits + 1, "one commit for both");
+    cr_assert_eq(fixture.store->journal.stats.commits, commits + 1, "one commit for both");
     for (unsigned boot = 0; boot < 2; boot++) {
         segment_store_fixture_power_cut(&fixture);
         cr_assert(segment_store_fixture_boot(&fixture));
@@ -206,9 +205,8 @@ Test(segment_store_unverified, an_unreadable_page_is_no_end)
                          position - position % JOURNAL_PAGE_BYTES, JOURNAL_PAGE_BYTES),
             STATUS_OK);
         for (uint64_t boot = 0; boot < 3; boot++) {
-            cr_assert(
-                segment_store_fixture_boot(&fixture), "%s", segment_store_error(fixture.store));
-            cr_assert_eq(segment_store_stats(fixture.store)->unreadable_at_boot > 0, true);
+            cr_assert(segment_store_fixture_boot(&fixture), "%s", fixture.store->error);
+            cr_assert_eq(fixture.store->stats.unreadable_pages > 0, true);
             struct storage_fence_result result =
                 segment_store_fixture_fence(&fixture, 2 + boot, 1, &what);
             cr_assert_eq(result.status, STATUS_OK);
@@ -241,7 +239,7 @@ Test(segment_store_unverified, earlier_lives_of_a_volume_are_no_cut)
 
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct segment_store_fixture fixture;
-        struct segment_store_gauges gauges;
+        struct storage_metrics gauges;
         struct fixture_append what = { .segment = fixture_segment(1, 1, 1),
             .count = 1,
             .block_bytes = 12000,
@@ -256,8 +254,8 @@ Test(segment_store_unverified, earlier_lives_of_a_volume_are_no_cut)
             segment_store_trim(fixture.store, what.segment.shard, what.first - 1);
             (void)env_sim_run_while_not(fixture.world, &never, 100000000u);
         }
-        segment_store_gauges(fixture.store, &gauges);
-        cr_assert_gt(gauges.recycled, 2);
+        segment_store_metrics(fixture.store, &gauges);
+        cr_assert_gt(gauges.volumes_recycled, 2);
         segment_store_fixture_append_some(&fixture, &what, 1);
         struct segment_place place = segment_store_fixture_place(&fixture, &what, what.first - 1);
         cr_assert_eq(place.row.position % JOURNAL_PAGE_BYTES,
@@ -272,8 +270,8 @@ Test(segment_store_unverified, earlier_lives_of_a_volume_are_no_cut)
                     cases[i].size_bytes, cases[i].bits),
                 STATUS_OK);
         cr_assert(segment_store_fixture_boot(&fixture));
-        cr_assert_eq(segment_store_was_torn(fixture.store), cases[i].is_torn, "case %zu", i);
-        cr_assert_eq(segment_store_stats(fixture.store)->cut_at_boot, cases[i].is_torn);
+        cr_assert_eq(fixture.store->recover.is_torn, cases[i].is_torn, "case %zu", i);
+        cr_assert_eq(fixture.store->cut_at_boot, cases[i].is_torn);
         struct storage_fence_result fence = segment_store_fixture_fence(&fixture, 2, 1, &what);
         cr_assert_eq(fence.cut_at_boot, cases[i].is_torn);
         cr_assert_eq(fence.durable_length, what.first - cases[i].is_torn);
@@ -321,12 +319,11 @@ Test(segment_store_unverified, an_expected_segment_is_not_nothing)
             fixture.store, &(struct segment_store_expected){
                                .id = what.segment, .replica_count = 3, .replicas = replicas });
         if (cases[i].is_unverified)
-            segment_store_unverified(fixture.store);
+            segment_store_set_unverified(fixture.store);
         if (cases[i].is_deleted)
             segment_store_delete(fixture.store, what.segment);
         cr_assert(segment_store_fixture_start(&fixture));
-        struct segment *segment =
-            segment_table_find(segment_store_table(fixture.store), what.segment);
+        struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
         cr_assert_eq(segment != NULL, cases[i].is_there, "case %zu", i);
         for (unsigned boot = 0; boot < 2 && segment != NULL; boot++) { /* it outlasts a boot */
             cr_assert_eq(segment->is_cut, cases[i].is_cut, "case %zu", i);
@@ -334,7 +331,7 @@ Test(segment_store_unverified, an_expected_segment_is_not_nothing)
             cr_assert_eq(segment->durable, 0);
             segment_store_fixture_power_cut(&fixture);
             cr_assert(segment_store_fixture_boot(&fixture));
-            segment = segment_table_find(segment_store_table(fixture.store), what.segment);
+            segment = segment_table_find(&fixture.store->table, what.segment);
             cr_assert_not_null(segment);
         }
         segment_store_fixture_free(&fixture);

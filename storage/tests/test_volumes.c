@@ -215,9 +215,8 @@ Test(volumes, as_many_as_there_may_be_is_said_once)
     bench_open(&bench, 6);
     (void)fill_up(&bench);
     segment_table_init(&table, bench.env->mem);
-    journal_init(&journal,
-        &(struct journal_options){ .env = bench.env, .volumes = &bench.volumes, .table = &table });
-    journal.current = bench.volumes.newest_full;
+    journal = (struct journal){ .env = bench.env, .volumes = &bench.volumes, .table = &table };
+    journal.current = bench.volumes.set.newest_full;
     journal.is_started = true;
     uint64_t warnings = log_count(bench.env->log, LOG_WARN);
     uint64_t errors = log_count(bench.env->log, LOG_ERROR);

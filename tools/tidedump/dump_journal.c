@@ -144,7 +144,7 @@ static void print_entry(struct dump *dump, const struct journal_entry *entry)
         return;
     case JOURNAL_FENCE:
         (void)fprintf(out, "  FENCE shard=%llu epoch=%llu\n",
-            (unsigned long long)entry->shard.value, (unsigned long long)entry->epoch);
+            (unsigned long long)entry->fence.shard.value, (unsigned long long)entry->fence.epoch);
         return;
     case JOURNAL_SEALED:
         print_segment(dump, "SEALED", entry->segment);

@@ -184,7 +184,7 @@ static void measure(struct bench *bench, uint32_t batch, uint32_t messages)
     shard_core_init(&bench->core, bench->env->mem, &limits);
     shard_core_start(&bench->core, 0);
     shard_core_time(&bench->core, 1790000000000u);
-    block_pack_pool_init(&bench->pool, bench->env->mem);
+    bench->pool = (struct block_pack_pool){ .mem = bench->env->mem };
     bench->send_ns = bench->pack_ns = bench->receive_ns = bench->ack_ns = 0;
     bench->raw_bytes = bench->payload_bytes = bench->blocks = bench->kept_count = 0;
     for (; done < messages; done += batch)

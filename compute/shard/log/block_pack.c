@@ -6,11 +6,6 @@
 
 #define COMPRESS_BYTES_MIN 128 /* below it nothing is gained */
 
-void block_pack_pool_init(struct block_pack_pool *pool, struct mem *mem)
-{
-    *pool = (struct block_pack_pool){ .mem = mem };
-}
-
 void block_pack_pool_deinit(struct block_pack_pool *pool)
 {
     while (pool->count > 0)
@@ -93,7 +88,7 @@ static enum status unpack_one(struct block_unpack *unpack, struct bytes *rest)
         return status;
     }
     *out = (struct block_unpacked){ header, raw };
-    *rest = bytes_make(rest->base + block_bytes, rest->size_bytes - block_bytes);
+    *rest = bytes_after(*rest, block_bytes);
     return STATUS_OK;
 }
 

@@ -6,12 +6,11 @@
 #include "net/proto/block.h"
 
 struct block_pack_pool {
-    struct mem *mem;
+    struct mem *mem; /* in; the rest is zero at first */
     uint32_t count;
     struct compress *free[4]; /* more are made and given back */
 };
 
-void block_pack_pool_init(struct block_pack_pool *pool, struct mem *mem);
 void block_pack_pool_deinit(struct block_pack_pool *pool);
 struct compress *block_pack_take(struct block_pack_pool *pool);
 void block_pack_return(struct block_pack_pool *pool, struct compress *compress);

@@ -29,8 +29,8 @@ struct log_block {
 /* Its place is known: what the block itself knows is added to `header`, and it has its frame.
  * Returns the chain up to it. */
 uint32_t log_block_seal(struct log_block *block, struct block_header *header, uint32_t chain);
-/* Of `first` and those behind it in its list, up to one without a frame: as many as there is space
- * for, at least one. */
+/* Of `first` and those behind it in its list, up to one without a frame: as many as fit into
+ * `bytes_max`, at least one. */
 uint32_t log_block_count(const struct log_block *first, size_t bytes_max, size_t *size_bytes);
 /* Their frames, one behind the other: the caller's memory. */
 uint8_t *log_block_join(

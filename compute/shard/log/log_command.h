@@ -1,8 +1,11 @@
 /* Operation: one command of the shard's owner to meta (ACQUIRE, ROLL, TRIM, RELEASE), asked again
- * with the same request id until it is answered, because a lost answer is not a refusal.
+ * with the same request id until it is answered, because a lost answer is not a refusal: the same
+ * command gets the same answer (sealed once).
  *
- *   IDLE --submit--> CALLING <--> WAITING
- *                       '--answered, refused or cancelled--> IDLE
+ *   IDLE --submit--> CALLING --answered, refused or cancelled--> IDLE
+ *                     |   ^
+ *           no answer v   | 100 ms
+ *                    WAITING --cancelled--> SETTLING --> IDLE
  */
 #pragma once
 
@@ -35,7 +38,7 @@ struct log_command {
     struct env_req deferred;
 };
 
-/* For now: there is no space, or no leader. */
+/* For now only: metadata is full or busy, or has no leader. */
 MUST_USE bool log_command_is_refusal(enum status status);
 void log_command_init(struct log_command *op);
 void log_command_submit(struct log_command *op);

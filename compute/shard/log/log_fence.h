@@ -4,7 +4,6 @@
 #pragma once
 
 #include "base/env.h"
-#include "compute/shard/log/log_copy.h"
 #include "compute/shard/log/core/log_recover.h"
 #include "compute/shard/log/storage_link.h"
 
@@ -13,10 +12,17 @@ typedef void (*log_fence_cb)(struct log_fence *op);
 
 struct log_fence_call {
     struct rpc_call call;
-    struct log_fence *op;
     uint8_t replica;
     bool is_inflight;
-    uint8_t request[256];
+};
+
+struct log_fence_copy {
+    uint8_t source, target; /* replicas */
+    uint64_t at;            /* the target's next index */
+    uint32_t chain;         /* before it */
+    uint32_t sent_count, sent_chain;
+    uint64_t copied_bytes;
+    struct rpc_call call;
 };
 
 struct log_fence {
@@ -28,7 +34,7 @@ struct log_fence {
     struct meta_segment segment; /* in: the open one */
     bool is_quiet;               /* in: what it finds was found, and told, before */
     log_fence_cb done;           /* in: never inside submit */
-    /* out: OK with `length`; FENCED, COLLISION: DEPOSED; CORRUPT: DATA_SUSPECT or frozen */
+    /* out: OK with `length`; FENCED, COLLISION: deposed; CORRUPT: the shard stays closed */
     enum status status;
     uint64_t length;
 
@@ -36,7 +42,7 @@ struct log_fence {
     bool is_done, is_copying;
     bool is_said; /* that it waits for a person */
     uint64_t started_ns;
-    struct log_copy copy;
+    struct log_fence_copy copy; /* with is_copying: its call is in flight */
     uint64_t quorum_at_ns; /* when enough had answered; 0: not yet */
     struct log_recover recover;
     struct log_fence_call calls[REPLICAS_MAX];

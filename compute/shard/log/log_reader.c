@@ -239,7 +239,8 @@ static void read_call(struct log_reader *reader)
     struct storage_read_request request = { .segment = reader->segment.id,
         .index = reader->position - reader->segment.base,
         .bytes_max = reader->bytes_max };
-    struct writer out = writer_make(reader->request, sizeof(reader->request));
+    uint8_t payload[64];
+    struct writer out = writer_make(payload, sizeof(payload));
 
     sm_move(&reader->sm, CALLING);
     choose_replica(reader);

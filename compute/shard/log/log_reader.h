@@ -2,8 +2,12 @@
  * verified, decompressed (in a worker above a size), ready for the fold or the cache. Another
  * replica, later, after a failure; for ever, or a few times.
  *
- *   IDLE --read--> CALLING --answer--> UNPACKING --> IDLE
- *                     ^  failure: WAITING --> CALLING
+ *   IDLE --read--> CALLING --answer--> UNPACKING --blocks--> IDLE
+ *                   ^   | failure          | none is good
+ *                   |   v                  |
+ *                  WAITING <---------------'
+ *
+ * An end without blocks (given up, cancelled, no segment) passes SETTLING: done is deferred.
  */
 #pragma once
 
@@ -44,7 +48,6 @@ struct log_reader {
     uint32_t corrupt; /* replicas whose copy is bad, as bits */
     uint8_t replica;
     struct meta_segment segment;
-    uint8_t request[64];
     struct rpc_call call;
     struct env_timer timer;
     struct env_req work;

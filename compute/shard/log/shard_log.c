@@ -248,7 +248,7 @@ static void part_ok(struct shard_log *log, uint8_t i, const struct storage_appen
     uint64_t before = log->tail.lac_count;
 
     if (result->health != STORAGE_CLEAN || result->durable_length > log->tail.sent_count) {
-        replica_lost(log, i, STATUS_CORRUPT); /* its word does not count in this segment (P9) */
+        replica_lost(log, i, STATUS_CORRUPT); /* only clean replicas count */
         return;
     }
     log->replicas[i].failure_count = 0;
@@ -288,6 +288,7 @@ static void part_refused(
     case STATUS_CLASS_FATAL:
         break;
     }
+    /* One owner per epoch, one history: somebody else writes here. */
     if (result->status == STATUS_COLLISION || result->status == STATUS_CONFLICT) {
         LOG_EVENT(log->options.env, LOG_ERROR, "log.conflict", "shard=%llu epoch=%llu status=%s",
             (unsigned long long)log->segment.id.shard.value,
@@ -313,6 +314,7 @@ static void on_part(struct storage_link_part *link_part)
     log->inflight_count--;
     if (is_current)
         log->replicas[i].inflight_count--;
+    /* Seal covers acks: an answer about a segment that was left counts no more. */
     if (!log->is_over && (is_current || BUG(log->options.env, late_answers_count)) &&
         !log->replicas[i].is_lost) {
         if (link_part->status != STATUS_OK)
@@ -493,8 +495,7 @@ static void pack_done(struct log_block *block)
 {
     struct shard_log *log = block->log;
 
-    if (block->pack.compress != NULL)
-        block_pack_return(&log->options.link->pool, block->pack.compress);
+    block_pack_return(&log->options.link->pool, block->pack.compress);
     block->pack.compress = NULL;
     block->is_packed = true;
 }

@@ -1,13 +1,15 @@
 /* The owner's side of one shard's log: closed blocks in, the durable position out. Blocks are
- * packed (in a worker above a size), chained and sent in order to each replica of the open segment,
- * several in flight; each is kept until all replicas have it, and is sent again after a failure
- * from where the replica says it is. What a replica acknowledges goes through log_tail.  Idle: 10
- * ms after the durable position moved and nothing else told a replica, an empty APPEND does: a
- * journaled commit, which proves the tail to a later owner.  A replica that is nearly full says so
- * with its answers, and takes what comes all the same: the owner decides no more messages, and what
- * is left is for blocks on their way, deliveries and acknowledgements. One that is FULL wrote
- * nothing of the part; the same blocks are tried again until there is space. on_full: the ack
- * quorum has no space for messages any more, or has it again; idle, the replicas are asked. */
+ * packed (by a worker above a size), chained and sent in order to each replica of the open segment,
+ * several in flight. Each is kept until all replicas have it, and is sent again after a failure
+ * from where the replica says it is. What a replica acknowledges goes through log_tail.
+ *
+ * Idle: 10 ms after the durable position moved, an empty APPEND tells the replicas that nothing
+ * else has told. They journal it, which proves the tail to a later owner.
+ *
+ * Full: a replica that is nearly full says so with its answers, and takes what comes all the same.
+ * The owner accepts no more messages then, and what is left is for blocks on their way, deliveries
+ * and acknowledgements. One that answers FULL wrote nothing of the part: the same blocks are tried
+ * again until there is space. While the log is idle, the replicas are asked whether there is. */
 #pragma once
 
 #include "base/env.h"
@@ -28,9 +30,9 @@ struct shard_log_options {
     uint8_t ack_quorum;
     uint32_t compress_inline_bytes;
     uint64_t ring_bytes_max; /* of blocks that only slow replicas lack, sealed segments' too */
-    /* Everything below log position `durable` is on the ack quorum; `raw_bytes` more than before.
-     */
+    /* Everything below log position `durable` is on the ack quorum; `raw_bytes` are new. */
     void (*on_durable)(struct shard_log *log, uint64_t durable, uint64_t raw_bytes);
+    /* The ack quorum has no space for messages any more, or has it again. */
     void (*on_full)(struct shard_log *log, bool is_full);
     /* A replica does not follow any more: its trouble_ns is set. */
     void (*on_trouble)(struct shard_log *log);

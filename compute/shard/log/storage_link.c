@@ -17,14 +17,12 @@ struct link_append {
     struct link_node *node;          /* borrowed */
     struct storage_link_part *parts; /* in the order of the request */
     uint16_t part_count;
-    struct link_append *prev, *next;
 };
 
 struct link_node {
     struct uuid uuid;
     struct storage_link *link; /* borrowed */
     struct storage_link_part *waiting;
-    struct link_append *inflight;
     uint32_t inflight_count;
     struct link_node *prev, *next;
 };
@@ -35,7 +33,7 @@ struct storage_link *storage_link_create(struct env *env, struct rpc_peers *peer
 
     link->env = env;
     link->peers = peers;
-    block_pack_pool_init(&link->pool, env->mem);
+    link->pool = (struct block_pack_pool){ .mem = env->mem };
     return link;
 }
 
@@ -118,7 +116,6 @@ static void append_on_done(struct rpc_call *call)
             node->uuid.bytes[2], node->uuid.bytes[3], call->answer.size_bytes);
         status = STATUS_DISCONNECTED; /* whatever it was, the outcome is not known */
     }
-    DL_DELETE(node->inflight, append);
     node->inflight_count--;
     if (node->waiting != NULL)
         flush_later(node->link);
@@ -189,7 +186,6 @@ static void append_send(struct link_node *node)
     append->call.payload = writer_slice(&out);
     append->call.deadline_ns = env_now_ns(link->env) + APPEND_DEADLINE_MS * 1000000ull;
     append->call.done = append_on_done;
-    DL_APPEND(node->inflight, append);
     node->inflight_count++;
     rpc_peers_call(link->peers, node->uuid, &append->call);
 }
@@ -251,7 +247,7 @@ void storage_link_packed(struct storage_link *link)
         flush_later(link);
 }
 
-/* ---- the append rounds ---- */
+/* ---- the append rounds ----------------------------------------------------------------------- */
 
 static void on_timer(struct env_timer *timer);
 

@@ -17,7 +17,6 @@ struct storage_link_part {
     struct uuid node;                    /* in */
     struct storage_append_part append;   /* in; blocks borrowed until done */
     storage_link_cb done;                /* in: last touch, never inside submit */
-    void *context;                       /* in */
     enum status status;                  /* out: of the call; OK: see result */
     struct storage_append_result result; /* out: result.status is the part's own */
 

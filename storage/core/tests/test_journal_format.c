@@ -56,7 +56,7 @@ static const struct journal_entry entries[] = {
         .base = 4,
         .replica_count = 2,
         .replicas = { { { 5 } }, { { 6 } } } },
-    { .type = JOURNAL_FENCE, .shard = { 7 }, .epoch = 8, .owner = { { { 9 } }, 10 } },
+    { .type = JOURNAL_FENCE, .fence = { .shard = { 7 }, .epoch = 8, .owner = { { { 9 } }, 10 } } },
     { .type = JOURNAL_APPEND,
         .segment = { { 1 }, 2, 3 },
         .durable_upto = 11,
@@ -108,11 +108,12 @@ Test(journal_format, entries)
         cr_assert_eq(journal_format_entry_decode(&in, 99, &got), STATUS_OK, "entry %zu", i);
         cr_assert_eq(got.type, want->type);
         cr_assert(segment_equal(got.segment, want->segment));
-        cr_assert(owner_equal(got.owner, want->owner));
+        cr_assert(owner_equal(got.fence.owner, want->fence.owner));
         cr_assert(bytes_equal(got.blocks, want->blocks));
         cr_assert(got.first == want->first && got.lac == want->lac && got.base == want->base);
         cr_assert(got.count == want->count && got.durable_upto == want->durable_upto);
-        cr_assert(got.epoch == want->epoch && got.shard.value == want->shard.value);
+        cr_assert(got.fence.epoch == want->fence.epoch &&
+                  got.fence.shard.value == want->fence.shard.value);
         cr_assert(got.length == want->length && got.seal_index == want->seal_index);
         cr_assert(got.suspect_length == want->suspect_length && got.health == want->health);
         cr_assert(got.is_cut == want->is_cut && got.replica_count == want->replica_count);
@@ -251,18 +252,18 @@ Test(journal_format, footer)
     struct writer out = writer_make(bytes, sizeof(bytes));
     struct journal_footer footer = { 2, 3, id, 1 }, footer_got;
     struct journal_run run = { { { 1 }, 2, 3 }, 4, 2 }, run_got;
-    struct journal_run_item item = { 5, 6, 7 }, item_got;
+    struct volume_row item = { 5, 6, 7 }, item_got;
 
     journal_rows_footer_encode(&out, &footer);
     journal_rows_run_encode(&out, &run);
-    journal_rows_run_item_encode(&out, &item);
-    journal_rows_run_item_encode(&out, &item);
+    journal_rows_block_encode(&out, &item);
+    journal_rows_block_encode(&out, &item);
     struct reader in = { writer_slice(&out) };
     cr_assert_eq(journal_rows_footer_decode(&in, &footer_got), STATUS_OK);
     cr_assert_eq(journal_rows_run_decode(&in, &run_got), STATUS_OK);
-    cr_assert_eq(journal_rows_run_item_decode(&in, &item_got), STATUS_OK);
+    cr_assert_eq(journal_rows_block_decode(&in, &item_got), STATUS_OK);
     cr_assert(footer_got.next_generation == 3 && run_got.first == 4 && item_got.chain == 7);
-    in.rest = bytes_make(bytes, out.used_bytes - JOURNAL_RUN_ITEM_BYTES);
+    in.rest = bytes_make(bytes, out.used_bytes - VOLUME_ROW_BYTES);
     cr_assert_eq(journal_rows_footer_decode(&in, &footer_got), STATUS_OK);
     cr_assert_eq(journal_rows_run_decode(&in, &run_got), STATUS_INVALID, "fewer items than said");
     in.rest = bytes_make(bytes, 33);

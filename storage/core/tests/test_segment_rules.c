@@ -290,19 +290,19 @@ Test(segment_rules, unverified_and_writing_again)
 
     for (uint64_t i = 0; i < 3; i++)
         segment_place(segment, i, &volume, (uint32_t)(4096 * (i + 1)));
-    segment_unverified(segment, 3);
-    segment_settle_unverified(segment);
+    segment_mark_damaged(segment, 3);
+    segment_settle_damage(segment);
     cr_assert_eq(segment->stored, 4, "one is queued");
     cr_assert_eq(segment_valid_length(segment), 3);
     segment->durable = 4;
     segment_place(segment, 3, &volume, 16384);
-    segment_settle_unverified(segment);
+    segment_settle_damage(segment);
     cr_assert_eq(segment->stored, 3);
     cr_assert_eq(segment->durable, 3);
     cr_assert_eq(segment->suspect_length, 4);
     cr_assert_eq(volume.live_count, 3, "what is not its any more holds no volume");
-    segment_unverified(segment, 1);
-    segment_settle_unverified(segment);
+    segment_mark_damaged(segment, 1);
+    segment_settle_damage(segment);
     cr_assert_eq(segment_valid_length(segment), 1);
     cr_assert_eq(segment->stored, 3, "block 2 is whole");
     segment_push(&table, segment, 10, 5);
@@ -326,7 +326,7 @@ Test(segment_rules, a_seal_ends_being_unverified)
     segment->durable = 4;
     for (uint64_t i = 0; i < 4; i++)
         segment_place(segment, i, &volume, (uint32_t)(4096 * (i + 1)));
-    segment_unverified(segment, 1);
+    segment_mark_damaged(segment, 1);
     cr_assert(segment_rules_seal(segment, 5, 10, &is_short));
     cr_assert_eq(segment_effective_length(segment), 4);
     cr_assert_eq(segment->health, STORAGE_CORRUPT, "one is missing");

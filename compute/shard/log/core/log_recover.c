@@ -1,4 +1,5 @@
-/* A function of the replies. */
+/* The rules are those of docs/REPLICATION.md, "Recover". Seal covers acks: the length is the
+ * longest answer of a fence quorum, which meets every ack quorum. */
 #include "compute/shard/log/core/log_recover.h"
 
 #include "base/assert.h"
@@ -30,8 +31,7 @@ static struct counts count_replies(const struct log_recover *recover)
     return counts;
 }
 
-/* Two that are as long as each other end in the same chain, or somebody's bytes are wrong (I4, I5).
- */
+/* One history: two that are equally long end in the same chain, or somebody's bytes are wrong. */
 static bool chains_agree(const struct log_recover *recover)
 {
     for (uint8_t i = 0; i < recover->replica_count; i++) {
@@ -47,6 +47,7 @@ static bool chains_agree(const struct log_recover *recover)
     return true;
 }
 
+/* Only clean replicas count. */
 static uint32_t copies_of(const struct log_recover *recover, uint64_t length)
 {
     uint32_t copies = 0;
@@ -153,40 +154,42 @@ static enum log_recover_verdict decide_accepted(
 }
 
 static enum log_recover_verdict decide(
-    const struct log_recover *recover, uint64_t *length, bool *is_unverified)
+    const struct log_recover *recover, uint64_t *length, bool *is_unproven)
 {
     struct counts counts = count_replies(recover);
     uint32_t fence_quorum = recover->replica_count - recover->ack_quorum + 1u;
 
-    *is_unverified = false;
+    *is_unproven = false;
     if (should_wait(recover, &counts))
         return LOG_RECOVER_WAIT;
     if (!chains_agree(recover))
         return LOG_RECOVER_FROZEN;
     if (counts.length < counts.lac_hint)
-        return LOG_RECOVER_SUSPECT; /* 1.10 d: never below what was acknowledged */
+        return LOG_RECOVER_SUSPECT; /* seal covers acks */
     if (counts.was_cut && counts.open > 0)
         return LOG_RECOVER_SUSPECT;
     if (counts.clean < fence_quorum) {
-        /* The full-ensemble rule: no other copy can exist. Not below a suspect_length (P10). */
+        /* The full-ensemble rule: when all have answered, no other copy can exist. But not below
+         * damaged blocks: unknown is not absent. */
         if (counts.there < recover->replica_count || counts.length < counts.suspect_length)
             return counts.there < recover->replica_count ? LOG_RECOVER_WAIT : LOG_RECOVER_SUSPECT;
-        *is_unverified = true;
+        *is_unproven = true;
     }
     *length = counts.length;
-    if (counts.length > 0 && !*is_unverified &&
+    /* Quorum at seal. */
+    if (counts.length > 0 && !*is_unproven &&
         copies_of(recover, counts.length) < recover->ack_quorum)
         return has_target(recover, counts.length) ? LOG_RECOVER_COPY
                                                   : decide_without_space(recover, &counts, length);
-    /* Two faults on one range, if what was cut was more than torn (1.10 f). */
-    *is_unverified |= counts.was_cut && counts.there < recover->replica_count;
+    /* Two faults on one range, if what was cut was more than torn. */
+    *is_unproven |= counts.was_cut && counts.there < recover->replica_count;
     return LOG_RECOVER_SEAL;
 }
 
 enum log_recover_verdict log_recover_decide(
-    const struct log_recover *recover, uint64_t *length, bool *is_unverified)
+    const struct log_recover *recover, uint64_t *length, bool *is_unproven)
 {
-    enum log_recover_verdict verdict = decide(recover, length, is_unverified);
+    enum log_recover_verdict verdict = decide(recover, length, is_unproven);
 
     if (recover->is_accepted && (verdict == LOG_RECOVER_WAIT || verdict == LOG_RECOVER_SUSPECT))
         return decide_accepted(recover, verdict, length);

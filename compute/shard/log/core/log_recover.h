@@ -5,8 +5,7 @@
 #include "net/proto/storage_rpc.h"
 
 struct log_recover_reply {
-    bool
-        is_there; /* answered OK; taken back later: what it said of acknowledgements still counts */
+    bool is_there; /* answered OK; when that is taken back, its lac_hint still counts */
     bool is_known_dead;
     bool is_given_up; /* a person does not wait for it, though it may have more */
     bool is_full;     /* it had no space for a copy */
@@ -27,15 +26,15 @@ enum log_recover_verdict {
     LOG_RECOVER_WAIT,    /* for more replies */
     LOG_RECOVER_SEAL,    /* at *length */
     LOG_RECOVER_COPY,    /* *length is on too few nodes, and another one has space */
-    LOG_RECOVER_SUSPECT, /* DATA_SUSPECT: what was acknowledged may be missing; no open */
+    LOG_RECOVER_SUSPECT, /* what was acknowledged may be missing: the shard stays closed */
     LOG_RECOVER_FROZEN,  /* two replicas hold different bytes */
     LOG_RECOVER_GIVE_UP, /* as SEAL; what was behind *length is lost, and that was accepted */
 };
 
-/* *is_unverified beside SEAL: the full-ensemble rule decided, or a tail was cut and another node is
+/* *is_unproven beside SEAL: the full-ensemble rule decided, or a tail was cut and another node is
  * dead for ever; an operator has to know. */
 enum log_recover_verdict log_recover_decide(
-    const struct log_recover *recover, uint64_t *length, bool *is_unverified);
+    const struct log_recover *recover, uint64_t *length, bool *is_unproven);
 
 /* It can take a copy up to this length. */
 bool log_recover_is_target(const struct log_recover_reply *reply, uint64_t length);

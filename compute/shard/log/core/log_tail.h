@@ -1,7 +1,7 @@
 /* Core. How far the open segment is durable: the ack_quorum-th longest prefix that its replicas
- * vouch for. A replica that is LIMBO or CORRUPT vouches for nothing (the segment was opened before
- * the unverified state), and what it vouched for before counts no more. After a stop (rolled,
- * deposed) late answers count no more. */
+ * vouch for. Nothing is answered above it (durable before answered). A replica that is not clean
+ * vouches for nothing, and what it vouched for before counts no more (only clean replicas count).
+ * After a stop, for a roll or a later owner, late answers count no more (seal covers acks). */
 #pragma once
 
 #include "net/proto/storage_rpc.h"

@@ -12,7 +12,7 @@ static uint32_t chain; /* of the block that was made last */
 static void setup(void)
 {
     mem_init(&mem, 0);
-    block_pack_pool_init(&pool, &mem);
+    pool = (struct block_pack_pool){ .mem = &mem };
     chain = 0;
 }
 

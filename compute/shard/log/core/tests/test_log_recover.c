@@ -56,7 +56,7 @@ static const struct {
     struct log_recover recover;
     enum log_recover_verdict want;
     uint64_t length;
-    bool is_unverified;
+    bool is_unproven;
 } cases[] = {
     { "one, nothing yet", { 1, 1, false, false, .replies = { SILENT } }, LOG_RECOVER_WAIT, 0,
         false },
@@ -140,15 +140,15 @@ Test(log_recover, verdicts)
 {
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         uint64_t length = 0;
-        bool is_unverified = false;
+        bool is_unproven = false;
         enum log_recover_verdict verdict =
-            log_recover_decide(&cases[i].recover, &length, &is_unverified);
+            log_recover_decide(&cases[i].recover, &length, &is_unproven);
 
         cr_expect_eq(verdict, cases[i].want, "%s: %d", cases[i].name, (int)verdict);
         if (verdict != cases[i].want || verdict != LOG_RECOVER_SEAL)
             continue;
         cr_expect_eq(length, cases[i].length, "%s", cases[i].name);
-        cr_expect_eq(is_unverified, cases[i].is_unverified, "%s", cases[i].name);
+        cr_expect_eq(is_unproven, cases[i].is_unproven, "%s", cases[i].name);
     }
 }
 
@@ -157,10 +157,10 @@ Test(log_recover, equal_lengths_with_different_chains_freeze)
     struct log_recover recover = { 3, 2, true, true,
         .replies = { CLEAN(5, 5), CLEAN(5, 5), CLEAN(4, 4) } };
     uint64_t length;
-    bool is_unverified;
+    bool is_unproven;
 
     recover.replies[1].result.chain = 99;
-    cr_expect_eq(log_recover_decide(&recover, &length, &is_unverified), LOG_RECOVER_FROZEN);
+    cr_expect_eq(log_recover_decide(&recover, &length, &is_unproven), LOG_RECOVER_FROZEN);
 }
 
 #define DOWN                                                                                       \
@@ -221,14 +221,14 @@ Test(log_recover, accepted_losses)
     for (size_t i = 0; i < ARRAY_COUNT(losses); i++) {
         struct log_recover recover = losses[i].recover;
         uint64_t length = 0;
-        bool is_unverified;
-        enum log_recover_verdict verdict = log_recover_decide(&recover, &length, &is_unverified);
+        bool is_unproven;
+        enum log_recover_verdict verdict = log_recover_decide(&recover, &length, &is_unproven);
 
         cr_expect_eq(verdict, losses[i].without, "%s: %d", losses[i].name, (int)verdict);
         recover.is_accepted = true;
         recover.accepted_length = 5;
         length = 0;
-        verdict = log_recover_decide(&recover, &length, &is_unverified);
+        verdict = log_recover_decide(&recover, &length, &is_unproven);
         cr_expect_eq(verdict, losses[i].want, "%s: %d", losses[i].name, (int)verdict);
         cr_expect_eq(length, losses[i].length, "%s: %d", losses[i].name, (int)length);
     }
@@ -239,10 +239,10 @@ Test(log_recover, an_accepted_loss_chooses_no_side)
     struct log_recover recover = { 3, 2, true, true, .replies = { CLEAN(5, 6), CLEAN(5, 6), DEAD },
         true, 5 };
     uint64_t length;
-    bool is_unverified;
+    bool is_unproven;
 
     recover.replies[1].result.chain = 99;
-    cr_expect_eq(log_recover_decide(&recover, &length, &is_unverified), LOG_RECOVER_FROZEN);
+    cr_expect_eq(log_recover_decide(&recover, &length, &is_unproven), LOG_RECOVER_FROZEN);
 }
 
 Test(log_recover, what_a_person_has_to_know)
@@ -296,7 +296,7 @@ Test(log_recover, no_end_below_what_was_acknowledged)
         uint64_t acknowledged = u64_max(low, u64_min(high, had[2])), length = 0;
         uint64_t lac = n / 2048 % 2 == 0 ? 0 : acknowledged;
         struct log_recover recover = { 3, 2, true, true, .replies = { { 0 } } };
-        bool is_unverified;
+        bool is_unproven;
         uint32_t faults = 0;
 
         for (unsigned i = 0; i < 3; i++) {
@@ -306,9 +306,8 @@ Test(log_recover, no_end_below_what_was_acknowledged)
             recover.replies[i] = reply_of(fate[i], (full >> i & 1) != 0, had[i],
                 is_faulty ? u64_min(n / 64 % 4, had[i]) : 0, lac);
         }
-        if (faults > 1 ||
-            log_recover_decide(&recover, &length, &is_unverified) != LOG_RECOVER_SEAL ||
-            is_unverified)
+        if (faults > 1 || log_recover_decide(&recover, &length, &is_unproven) != LOG_RECOVER_SEAL ||
+            is_unproven)
             continue;
         sealed++;
         without_space += length < u64_max(high, had[2]);

@@ -5,7 +5,7 @@
 #include "storage/tests/node_fixture.h"
 
 /* Meta believed the node lost: it says that it lives; another's row changes nothing. */
-Test(meta_link, a_lost_node_that_lives_says_so)
+Test(storage_meta_client, a_lost_node_that_lives_says_so)
 {
     static struct node_fixture fixture;
     struct meta_row row = { .table = META_TABLE_NODE,
@@ -37,7 +37,7 @@ Test(meta_link, a_lost_node_that_lives_says_so)
 /* A segment was deleted while the node was away: the snapshot says so by its absence, but only of
  * one that it must have known. The last rows: a segment that took the place of an empty one after
  * the snapshot was taken, under a later epoch or by the owner that had just come. */
-Test(meta_link, a_snapshot_deletes_what_it_should_have)
+Test(storage_meta_client, a_snapshot_deletes_what_it_should_have)
 {
     static const struct {
         uint64_t epoch; /* of the shard, and the number of its next segment, in the snapshot */
@@ -54,7 +54,7 @@ Test(meta_link, a_snapshot_deletes_what_it_should_have)
 
         node_fixture_open(&fixture, i + 1);
         cr_assert(node_fixture_start(&fixture));
-        struct segment_table *table = segment_store_table(storage_node_store(fixture.node));
+        struct segment_table *table = &storage_node_store(fixture.node)->table;
         segment_table_raise(table, id.shard, cases[i].held_epoch, fixture_owner(0));
         cr_assert_not_null(segment_table_add(table, id, 0));
         fixture.rows[0] = (struct meta_row){ .table = META_TABLE_SHARD,

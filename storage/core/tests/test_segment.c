@@ -2,9 +2,9 @@
  * run of a full volume and a tail, made by hand. */
 #include <criterion/criterion.h>
 
-#include "storage/stored.h"
+#include "storage/core/segment.h"
 
-Test(stored, between_trim_and_seal)
+Test(segment, stored_bytes_between_trim_and_seal)
 {
     struct segment_run run = { .first = 0, .count = 10, .bytes = 10000 };
     struct volume_row tail[] = { { .bytes = 200 }, { .bytes = 30 }, { .bytes = 4 } };
@@ -16,11 +16,11 @@ Test(stored, between_trim_and_seal)
         .tail_capacity = 3,
         .tail = tail };
 
-    cr_assert_eq(stored_bytes(&segment), 10230);
+    cr_assert_eq(segment_stored_bytes(&segment), 10230);
     segment.sealed_length = 11;
-    cr_assert_eq(stored_bytes(&segment), 10200);
+    cr_assert_eq(segment_stored_bytes(&segment), 10200);
     segment.trim_wanted = 4;
-    cr_assert_eq(stored_bytes(&segment), 6200);
+    cr_assert_eq(segment_stored_bytes(&segment), 6200);
     segment.trim_wanted = 20;
-    cr_assert_eq(stored_bytes(&segment), 0);
+    cr_assert_eq(segment_stored_bytes(&segment), 0);
 }

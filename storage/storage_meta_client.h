@@ -1,0 +1,38 @@
+/* A storage node as a client of the metadata service. It follows the Watch (seals, trims,
+ * tombstones; at a boot also epochs), registers this life of the node, tells every 100 ms that it
+ * lives, and reports what it holds. A metadata service that is silent later stops nothing here. */
+#pragma once
+
+#include "net/meta_client.h"
+#include "net/tls_context.h"
+#include "storage/segment_store.h"
+
+struct storage_meta_client;
+
+struct storage_meta_client_options {
+    struct env *env;
+    const char *addresses; /* "host:port[,host:port]" */
+    struct tls_context *tls;
+    struct uuid cluster, node, disk;
+    const char *name; /* borrowed while it lives, like all texts here */
+    struct segment_store *store;
+    uint64_t renew_ms;
+    /* Once: the segment store knows what meta knows. With the node's last incarnation and how far
+     * its journal had come, as meta has them; 0: it has none. */
+    void (*on_snapshot)(void *context, uint64_t known_incarnation, uint64_t known_journal);
+    void (*on_serving)(void *context); /* registered and active, each time */
+    /* Another process has this identity, or meta does not want this node. */
+    void (*on_refused)(void *context, enum status status, const char *text);
+    void *context;
+};
+
+/* INVALID: the addresses. Watching begins at once. */
+MUST_USE enum status storage_meta_client_create(
+    const struct storage_meta_client_options *options, struct storage_meta_client **out);
+/* Calls no callback any more; `closed` is the last. */
+void storage_meta_client_close(
+    struct storage_meta_client *client, void (*closed)(void *context), void *context);
+/* From here on, for as long as it lives. `rpc`, `http` as others reach them. */
+void storage_meta_client_register(
+    struct storage_meta_client *client, uint64_t incarnation, const char *rpc, const char *http);
+bool storage_meta_client_is_active(const struct storage_meta_client *client);
