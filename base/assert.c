@@ -1,4 +1,4 @@
-/* The crash report: the expression, where, a back trace, the last log lines; then abort(). */
+/* The crash report: the expression, where, a back trace, what was registered; then abort(). */
 #include "base/assert.h"
 
 #include <execinfo.h>
@@ -9,7 +9,7 @@
 #define STDERR_DESCRIPTOR     2
 
 /* The one mutable static of this floor: a crash belongs to the process, and assert_failed() has
- * nothing in its hands that leads to a log. It is read only on the way to abort(). */
+ * nothing in its hands that leads to the env. It is read only on the way to abort(). */
 static struct {
     void (*begin)(void);
     void (*print)(void *context);
@@ -27,11 +27,6 @@ void assert_begin_with(void (*begin)(void))
     crash_report.begin = begin;
 }
 
-void *assert_report_context(void)
-{
-    return crash_report.context;
-}
-
 void assert_failed(const char *expression, const char *file, int line, const char *function)
 {
     void *frames[BACK_TRACE_FRAMES_MAX];
@@ -46,7 +41,6 @@ void assert_failed(const char *expression, const char *file, int line, const cha
     int frame_count = backtrace(frames, BACK_TRACE_FRAMES_MAX);
     backtrace_symbols_fd(frames, frame_count, STDERR_DESCRIPTOR);
     if (print != NULL) {
-        (void)fprintf(stderr, "last log lines:\n");
         print(crash_report.context);
         (void)fflush(stderr);
     }

@@ -1,6 +1,6 @@
 /* Assertions for our own mistakes; on in every build, release too. Bytes from a client, a peer or a
  * disk are never asserted: they are checked and refused. A failed one prints a crash report (the
- * expression, where, a back trace, the last log lines) and aborts. */
+ * expression, where, a back trace) and aborts. */
 #pragma once
 
 #include "base/base.h"
@@ -25,9 +25,7 @@
 NO_RETURN void assert_failed(
     const char *expression, const char *file, int line, const char *function);
 
-/* Once, by the production backend: `print` writes the last log lines to stderr in a crash report.
- * NULL takes it away. */
+/* `print` adds to a crash report on stderr: a test says what it was doing. NULL takes it away. */
 void assert_report_with(void (*print)(void *context), void *context);
 /* `begin` runs before the first word of a report, which may wait where nobody reads it. */
 void assert_begin_with(void (*begin)(void));
-void *assert_report_context(void); /* what was given last */

@@ -64,11 +64,6 @@ void compress_destroy(struct compress *compress)
     mem_free(compress->mem, compress);
 }
 
-size_t compress_bound(size_t raw_bytes)
-{
-    return ZSTD_compressBound(raw_bytes);
-}
-
 enum status compress_encode(
     struct compress *compress, struct bytes raw, void *out, size_t *out_bytes)
 {

@@ -1,5 +1,5 @@
 /* zstd frames with reused contexts and bounded output. A frame carries its content size; decoding
- * refuses windowLog > 22, a wrong or missing size, and more than `limit_bytes`. Contexts are not
+ * refuses windowLog > 22 and a wrong or missing size. Contexts are not
  * shared between threads: a worker owns one, made and freed by it. */
 #pragma once
 
@@ -11,11 +11,9 @@ struct compress; /* one compression and one decompression context */
 
 struct compress *compress_create(struct mem *mem);
 void compress_destroy(struct compress *compress);
-/* Most bytes that `raw_bytes` can become. */
-size_t compress_bound(size_t raw_bytes);
-/* Level 1. out_bytes: space in, used out. TOO_LARGE if it does not fit. */
+/* Level 1. out_bytes: capacity in, used out. TOO_LARGE if it does not fit. */
 MUST_USE enum status compress_encode(
     struct compress *compress, struct bytes raw, void *out, size_t *out_bytes);
-/* `out` has space for exactly raw_bytes, which the frame must match. CORRUPT otherwise. */
+/* `out` has exactly raw_bytes, which the frame must match. CORRUPT otherwise. */
 MUST_USE enum status compress_decode(
     struct compress *compress, struct bytes frame, void *out, size_t raw_bytes);

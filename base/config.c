@@ -371,11 +371,6 @@ enum status config_parse_args(const struct config_table *table, void *target, in
 
 /* ---- lines of a file ------------------------------------------------------------------------- */
 
-static struct bytes skip(struct bytes text, size_t size_bytes)
-{
-    return bytes_make(text.base + size_bytes, text.size_bytes - size_bytes);
-}
-
 /* Bytes of the quotation mark that `text` begins with, or 0; those of word processors too. `kind`:
  * one that opens is closed by its own kind. */
 static size_t quote_size(struct bytes text, char *kind)
@@ -402,21 +397,20 @@ static bool is_rest(struct bytes text)
 {
     text = text_trim(text);
     while (text.size_bytes > 0 && text.base[0] == ',')
-        text = text_trim(skip(text, 1));
+        text = text_trim(bytes_after(text, 1));
     return text.size_bytes == 0 || text.base[0] == '#' || text.base[0] == ';';
 }
 
-/* What stands between quotes, `text` beginning with one: up to the first that only a rest follows.
- */
+/* What stands between quotes, `text` beginning with one: up to the first that a rest follows. */
 static MUST_USE enum status unquote(struct bytes text, struct bytes *out)
 {
     char opened = 0, kind = 0;
-    struct bytes inner = skip(text, quote_size(text, &opened));
+    struct bytes inner = bytes_after(text, quote_size(text, &opened));
 
     for (size_t i = 0; i < inner.size_bytes; i++) {
-        size_t size_bytes = quote_size(skip(inner, i), &kind);
+        size_t size_bytes = quote_size(bytes_after(inner, i), &kind);
 
-        if (size_bytes == 0 || kind != opened || !is_rest(skip(inner, i + size_bytes)))
+        if (size_bytes == 0 || kind != opened || !is_rest(bytes_after(inner, i + size_bytes)))
             continue;
         *out = bytes_make(inner.base, i);
         return STATUS_OK;
@@ -465,7 +459,7 @@ static struct bytes line_of_cell(struct bytes line)
     if (quote_size(line, &kind) == 0 || unquote(line, &inner) != STATUS_OK)
         return line;
     for (size_t i = 0; i < inner.size_bytes && inner.base[i] != '='; i++) {
-        if (quote_size(skip(inner, i), &kind) > 0)
+        if (quote_size(bytes_after(inner, i), &kind) > 0)
             return line;
     }
     return inner;
@@ -483,7 +477,7 @@ enum status config_split_line(struct bytes line, struct bytes *name, struct byte
         return STATUS_INVALID;
     size_t name_bytes = (size_t)(equals - line.base);
     TRY(value_of(bytes_make(line.base, name_bytes), name));
-    TRY(value_of(skip(line, name_bytes + 1), value));
+    TRY(value_of(bytes_after(line, name_bytes + 1), value));
     return name->size_bytes == 0 ? STATUS_INVALID : STATUS_OK;
 }
 
@@ -525,29 +519,20 @@ enum status config_parse_text(
 
 static void help_line(const struct config_entry *entry, char *out)
 {
-    char value[CONFIG_NUMBER_BYTES];
-    char low[CONFIG_NUMBER_BYTES];
-    char high[CONFIG_NUMBER_BYTES];
-    bool fits = false;
+    char value[CONFIG_NUMBER_BYTES], low[CONFIG_NUMBER_BYTES], high[CONFIG_NUMBER_BYTES];
+    char range[4 * CONFIG_NUMBER_BYTES];
+    const char *said = range;
 
     format_number(entry, entry->default_number, value);
     format_number(entry, entry->minimum, low);
     format_number(entry, entry->maximum, high);
-    switch (entry->type) {
-    case CONFIG_TYPE_U64:
-    case CONFIG_TYPE_DURATION:
-        fits = text_format(out, HELP_LINE_BYTES_MAX, "  --%-26s %s (%s; %s to %s)\n", entry->name,
-            entry->help, value, low, high);
-        break;
-    case CONFIG_TYPE_BOOL:
-        fits = text_format(out, HELP_LINE_BYTES_MAX, "  --%-26s %s (%s)\n", entry->name,
-            entry->help, entry->default_number != 0 ? "true" : "false");
-        break;
-    case CONFIG_TYPE_TEXT:
-        fits = text_format(out, HELP_LINE_BYTES_MAX, "  --%-26s %s (%s)\n", entry->name,
-            entry->help, *entry->default_text == '\0' ? "empty" : entry->default_text);
-        break;
-    }
+    (void)text_format(range, sizeof(range), "%s; %s to %s", value, low, high);
+    if (entry->type == CONFIG_TYPE_BOOL)
+        said = entry->default_number != 0 ? "true" : "false";
+    if (entry->type == CONFIG_TYPE_TEXT)
+        said = *entry->default_text == '\0' ? "empty" : entry->default_text;
+    bool fits = text_format(
+        out, HELP_LINE_BYTES_MAX, "  --%-26s %s (%s)\n", entry->name, entry->help, said);
     ASSERT(fits);
 }
 

@@ -20,8 +20,6 @@ struct log {
     struct mem *mem; /* borrowed */
     struct log_options options;
     uint64_t counts[LEVEL_COUNT];
-    char **ring; /* ring_lines of them; NULL where nothing was written yet */
-    uint64_t ring_next;
 };
 
 struct line {
@@ -33,12 +31,12 @@ struct line {
 static const char *const level_names[] = { "DEBUG", "INFO", "WARN", "ERROR" };
 _Static_assert(ARRAY_COUNT(level_names) == LEVEL_COUNT, "a name for each level");
 
-/* Space is kept for the mark, the newline and the NUL. */
+/* Bytes are kept for the mark, the newline and the NUL. */
 static bool line_add(struct line *line, const void *base, size_t size_bytes)
 {
-    size_t space_bytes = LINE_BYTES_MAX - sizeof(CUT_MARK) - 1 - line->used_bytes;
+    size_t left_bytes = LINE_BYTES_MAX - sizeof(CUT_MARK) - 1 - line->used_bytes;
 
-    if (line->is_cut || size_bytes > space_bytes) {
+    if (line->is_cut || size_bytes > left_bytes) {
         line->is_cut = true;
         return false;
     }
@@ -92,16 +90,6 @@ static void line_end(struct line *line)
     ASSERT(line->used_bytes < LINE_BYTES_MAX);
 }
 
-static void ring_keep(struct log *log, const char *line)
-{
-    if (log->options.ring_lines == 0)
-        return;
-    char **slot = &log->ring[log->ring_next % log->options.ring_lines];
-    mem_free(log->mem, *slot);
-    *slot = mem_copy_text(log->mem, line);
-    log->ring_next++;
-}
-
 struct log *log_create(struct mem *mem, const struct log_options *options)
 {
     struct log *log = (struct log *)mem_alloc(mem, sizeof(*log));
@@ -110,21 +98,13 @@ struct log *log_create(struct mem *mem, const struct log_options *options)
     ASSERT(options->wall_ms != NULL);
     log->mem = mem;
     log->options = *options;
-    if (options->ring_lines > 0)
-        log->ring = (char **)mem_alloc(mem, options->ring_lines * sizeof(char *));
     return log;
 }
 
 void log_destroy(struct log *log)
 {
-    if (log == NULL)
-        return;
-    if (assert_report_context() == log)
-        assert_report_with(NULL, NULL);
-    for (uint32_t i = 0; i < log->options.ring_lines; i++)
-        mem_free(log->mem, log->ring[i]);
-    mem_free(log->mem, log->ring);
-    mem_free(log->mem, log);
+    if (log != NULL)
+        mem_free(log->mem, log);
 }
 
 void log_event(struct log *log, enum log_level level, const char *event, const char *format, ...)
@@ -156,7 +136,6 @@ void log_event(struct log *log, enum log_level level, const char *event, const c
     }
     line_end(&line);
     log->counts[level]++;
-    ring_keep(log, line.text);
     log->options.write(log->options.context, level, line.text, line.used_bytes);
 }
 
@@ -164,32 +143,4 @@ uint64_t log_count(const struct log *log, enum log_level level)
 {
     ASSERT((unsigned)level < LEVEL_COUNT);
     return log->counts[level];
-}
-
-void log_ring_each(
-    const struct log *log, void (*visit)(void *context, const char *line), void *context)
-{
-    uint32_t ring_lines = log->options.ring_lines;
-
-    for (uint32_t i = 0; i < ring_lines; i++) {
-        const char *line = log->ring[(log->ring_next + i) % ring_lines];
-
-        if (line != NULL)
-            visit(context, line);
-    }
-}
-
-static void line_to_stderr(UNUSED void *context, const char *line)
-{
-    (void)fputs(line, stderr);
-}
-
-static void ring_to_stderr(void *context)
-{
-    log_ring_each((const struct log *)context, line_to_stderr, NULL);
-}
-
-void log_report_on_crash(struct log *log)
-{
-    assert_report_with(ring_to_stderr, log);
 }

@@ -1,5 +1,4 @@
-/* xoshiro256** by Blackman and Vigna, seeded through splitmix64 so that near seeds differ widely.
- */
+/* xoshiro256** by Blackman and Vigna, seeded through splitmix64: near seeds differ widely. */
 #include "base/prng.h"
 
 #include <string.h>

@@ -158,9 +158,8 @@ static enum status wal_begin(struct sql *sql)
 }
 
 /* Behind each commit, instead of SQLite's own. What it answers is the commit's result. */
-static int on_wal(void *context, sqlite3 *db, const char *name, int page_count)
+static int on_wal(UNUSED void *context, sqlite3 *db, const char *name, int page_count)
 {
-    (void)context;
     if (page_count < WAL_PAGES)
         return SQLITE_OK;
     int code = sqlite3_wal_checkpoint_v2(db, name, SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);

@@ -30,7 +30,7 @@ void text_time(uint64_t wall_ms, char *out);
 MUST_USE enum status text_parse_address(
     struct bytes text, char *host, size_t host_bytes, uint16_t *port);
 /* Base64 in its URL form without padding. The text is NUL-terminated; TOO_LARGE if it does not fit.
- * *out_bytes: space in, used out. INVALID also for a form that encoding would not give. */
+ * *out_bytes: capacity in, used out. INVALID also for a form that encoding would not give. */
 MUST_USE enum status text_base64_url(struct bytes in, char *out, size_t out_bytes);
 MUST_USE enum status text_parse_base64_url(struct bytes in, uint8_t *out, size_t *out_bytes);
 /* 16 bytes as 32 hex digits. */

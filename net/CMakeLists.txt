@@ -29,7 +29,7 @@ tide_test(meta_client_tests
 # gRPC: sessions over nghttp2, and messages in an arena. tide_pb: C made from the schemas.
 add_subdirectory(pb)
 tide_library(tide_grpc
-    SOURCES grpc*.c h2*.c pb.c
+    SOURCES grpc*.c h2*.c
     USES tide_net tide_pb PkgConfig::libnghttp2 PkgConfig::libprotobuf_c PkgConfig::zlib)
 
 tide_test(net_tests

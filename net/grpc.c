@@ -1,6 +1,7 @@
-/* gRPC's own encodings: see grpc.h. */
+/* What a gRPC call carries: see grpc.h. */
 #include "net/grpc.h"
 
+#include <protobuf-c/protobuf-c.h>
 #include <zlib.h>
 
 #include "base/assert.h"
@@ -11,6 +12,9 @@
 #define GZIP_WINDOW_BITS (15 + 16)   /* gzip only */
 #define TIMEOUT_DIGITS   8
 #define TIMEOUT_NS_MAX   (UINT64_MAX / 4)
+#define UNKNOWN_BYTES_MAX (64 * 1024)
+#define VARINT_BYTES_MAX  10
+#define FIELD_NUMBER_MAX  0x1FFFFFFF
 
 /* ---- messages ------------------------------------------------------------------------------- */
 
@@ -24,7 +28,7 @@ void grpc_reader_deinit(struct grpc_reader *reader)
 {
     mem_free(reader->mem, reader->buffer);
     reader->buffer = NULL;
-    reader->space_bytes = 0;
+    reader->capacity = 0;
     reader->used_bytes = 0;
 }
 
@@ -41,7 +45,7 @@ uint8_t *grpc_reader_give(struct grpc_reader *reader, struct bytes message)
         return NULL;
     reader->is_taken = false;
     reader->buffer = NULL;
-    reader->space_bytes = 0;
+    reader->capacity = 0;
     reader->used_bytes = 0;
     return buffer;
 }
@@ -88,19 +92,19 @@ static enum status reader_keep(struct grpc_reader *reader, struct bytes *input)
     size_t take = u64_min(input->size_bytes, left);
     size_t needed = reader->used_bytes + take;
 
-    if (needed > reader->space_bytes) {
-        size_t space = reader->declared_bytes;
-        if (space > EXACT_BYTES_MAX)
-            space =
-                u64_min(space, u64_max(EXACT_BYTES_MAX, u64_max(needed, 2 * reader->space_bytes)));
-        uint8_t *buffer = (uint8_t *)mem_try_alloc(reader->mem, space);
+    if (needed > reader->capacity) {
+        size_t capacity = reader->declared_bytes;
+        if (capacity > EXACT_BYTES_MAX)
+            capacity =
+                u64_min(capacity, u64_max(EXACT_BYTES_MAX, u64_max(needed, 2 * reader->capacity)));
+        uint8_t *buffer = (uint8_t *)mem_try_alloc(reader->mem, capacity);
         if (buffer == NULL)
             return STATUS_OVERLOAD;
         if (reader->used_bytes > 0)
             memcpy(buffer, reader->buffer, reader->used_bytes);
         mem_free(reader->mem, reader->buffer);
         reader->buffer = buffer;
-        reader->space_bytes = space;
+        reader->capacity = capacity;
     }
     if (take > 0)
         memcpy(reader->buffer + reader->used_bytes, input->base, take);
@@ -146,19 +150,20 @@ static void gzip_free(voidpf mem, voidpf pointer)
     mem_free((struct mem *)mem, pointer);
 }
 
-/* Inflates until the end of the member, in steps that double the space. */
+/* Inflates until the end of the member, in steps that double the capacity. */
 static enum status gunzip_run(
     z_stream *stream, struct mem *mem, size_t limit_bytes, uint8_t **out, size_t *out_bytes)
 {
-    size_t space = u64_min(limit_bytes, u64_max(4096, 4 * (size_t)stream->avail_in));
+    size_t capacity = u64_min(limit_bytes, u64_max(4096, 4 * (size_t)stream->avail_in));
     size_t used = 0;
-    uint8_t *base = (uint8_t *)mem_try_alloc(mem, space + 1); /* one more: to see what is above */
+    uint8_t *base =
+        (uint8_t *)mem_try_alloc(mem, capacity + 1); /* one more: to see what is above */
 
     while (base != NULL) {
         stream->next_out = base + used;
-        stream->avail_out = (uInt)(space + 1 - used);
+        stream->avail_out = (uInt)(capacity + 1 - used);
         int code = inflate(stream, Z_NO_FLUSH);
-        used = space + 1 - stream->avail_out;
+        used = capacity + 1 - stream->avail_out;
         enum status status = STATUS_OK;
         if (code != Z_STREAM_END && code != Z_OK && code != Z_BUF_ERROR)
             status = code == Z_MEM_ERROR ? STATUS_OVERLOAD : STATUS_INVALID;
@@ -177,8 +182,8 @@ static enum status gunzip_run(
             *out_bytes = used;
             return STATUS_OK;
         }
-        space = u64_min(limit_bytes, space * 2);
-        uint8_t *larger = (uint8_t *)mem_try_alloc(mem, space + 1);
+        capacity = u64_min(limit_bytes, capacity * 2);
+        uint8_t *larger = (uint8_t *)mem_try_alloc(mem, capacity + 1);
         if (larger != NULL)
             memcpy(larger, base, used);
         mem_free(mem, base);
@@ -207,35 +212,180 @@ enum status grpc_gunzip(
     return status;
 }
 
-/* ---- texts ---------------------------------------------------------------------------------- */
+/* ---- protobuf -------------------------------------------------------------------------------- */
 
-static uint64_t timeout_unit_ns(uint8_t unit)
+enum wire_type {
+    WIRE_VARINT = 0,
+    WIRE_FIXED64 = 1,
+    WIRE_LENGTH = 2,
+    WIRE_FIXED32 = 5,
+};
+
+struct allocator {
+    struct arena *arena;
+    bool is_full;
+};
+
+static bool cut_varint(struct bytes *in, uint64_t *out)
 {
-    switch (unit) {
-    case 'H':
-        return 3600 * UINT64_C(1000000000);
-    case 'M':
-        return 60 * UINT64_C(1000000000);
-    case 'S':
-        return UINT64_C(1000000000);
-    case 'm':
-        return 1000000;
-    case 'u':
-        return 1000;
-    case 'n':
-        return 1;
-    default:
-        return 0;
+    uint64_t value = 0;
+
+    for (unsigned i = 0; i < VARINT_BYTES_MAX && i < in->size_bytes; i++) {
+        value |= (uint64_t)(in->base[i] & 0x7F) << (7 * i);
+        if (in->base[i] < 0x80) {
+            *in = bytes_make(in->base + i + 1, in->size_bytes - i - 1);
+            *out = value;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool cut_bytes(struct bytes *in, uint64_t size_bytes, struct bytes *out)
+{
+    if (size_bytes > in->size_bytes)
+        return false;
+    *out = bytes_make(in->base, (size_t)size_bytes);
+    *in = bytes_after(*in, (size_t)size_bytes);
+    return true;
+}
+
+/* The value of one field; for LENGTH without its length. */
+static bool cut_value(struct bytes *in, unsigned wire, struct bytes *value)
+{
+    struct bytes before = *in;
+    uint64_t number;
+
+    switch (wire) {
+    case WIRE_VARINT:
+        if (!cut_varint(in, &number))
+            return false;
+        *value = bytes_make(before.base, before.size_bytes - in->size_bytes);
+        return true;
+    case WIRE_FIXED64:
+        return cut_bytes(in, 8, value);
+    case WIRE_LENGTH:
+        return cut_varint(in, &number) && cut_bytes(in, number, value);
+    case WIRE_FIXED32:
+        return cut_bytes(in, 4, value);
+    default: /* groups */
+        return false;
     }
 }
 
+/* Fields come in the order of their numbers nearly always: *hint is where the last one was. */
+static const ProtobufCFieldDescriptor *field_find(
+    const ProtobufCMessageDescriptor *descriptor, uint64_t number, unsigned *hint)
+{
+    for (unsigned i = *hint; i < descriptor->n_fields && i < *hint + 2; i++) {
+        if (descriptor->fields[i].id == number) {
+            *hint = i;
+            return &descriptor->fields[i];
+        }
+    }
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field(descriptor, (unsigned)number);
+    if (field != NULL)
+        *hint = (unsigned)(field - descriptor->fields);
+    return field;
+}
+
+/* Before the library unpacks, one walk over the bytes with the descriptor
+ * refuses what it would take: too deep, too many unknown bytes, strings that are not UTF-8 or have
+ * a NUL inside, groups, lengths beyond the end. */
+static enum status walk_message(size_t *unknown_bytes, const ProtobufCMessageDescriptor *descriptor,
+    struct bytes in, unsigned depth)
+{
+    unsigned hint = 0;
+
+    if (depth > GRPC_DEPTH_MAX)
+        return STATUS_INVALID;
+    while (in.size_bytes > 0) {
+        size_t left_bytes = in.size_bytes;
+        uint64_t tag;
+        struct bytes value;
+
+        if (!cut_varint(&in, &tag) || tag >> 3 == 0 || tag >> 3 > FIELD_NUMBER_MAX)
+            return STATUS_INVALID;
+        if (!cut_value(&in, (unsigned)tag & 7, &value))
+            return STATUS_INVALID;
+        const ProtobufCFieldDescriptor *field = field_find(descriptor, tag >> 3, &hint);
+        if (field == NULL) {
+            *unknown_bytes += left_bytes - in.size_bytes;
+            if (*unknown_bytes > UNKNOWN_BYTES_MAX)
+                return STATUS_INVALID;
+        } else if (field->type == PROTOBUF_C_TYPE_STRING) {
+            if (((unsigned)tag & 7) != WIRE_LENGTH || !text_is_utf8(value) ||
+                (value.size_bytes > 0 && memchr(value.base, 0, value.size_bytes) != NULL))
+                return STATUS_INVALID;
+        } else if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
+            if (((unsigned)tag & 7) != WIRE_LENGTH)
+                return STATUS_INVALID;
+            TRY(walk_message(unknown_bytes, (const ProtobufCMessageDescriptor *)field->descriptor,
+                value, depth + 1));
+        }
+    }
+    return STATUS_OK;
+}
+
+static void *allocator_alloc(void *data, size_t size_bytes)
+{
+    struct allocator *allocator = (struct allocator *)data;
+    void *pointer = arena_space(allocator->arena, size_bytes);
+
+    if (pointer == NULL)
+        allocator->is_full = true;
+    return pointer;
+}
+
+static void allocator_free(UNUSED void *data, UNUSED void *pointer)
+{
+}
+
+enum status grpc_unpack(const struct ProtobufCMessageDescriptor *descriptor, struct arena *arena,
+    struct bytes message, struct ProtobufCMessage **out)
+{
+    size_t unknown_bytes = 0;
+    struct allocator own = { arena, false };
+    ProtobufCAllocator allocator = { allocator_alloc, allocator_free, &own };
+
+    TRY(walk_message(&unknown_bytes, descriptor, message, 1));
+    ProtobufCMessage *unpacked =
+        protobuf_c_message_unpack(descriptor, &allocator, message.size_bytes, message.base);
+    if (unpacked == NULL)
+        return own.is_full ? STATUS_OVERLOAD : STATUS_INVALID;
+    *out = unpacked;
+    return STATUS_OK;
+}
+
+size_t grpc_packed_bytes(const struct ProtobufCMessage *message)
+{
+    return protobuf_c_message_get_packed_size(message);
+}
+
+size_t grpc_pack(const struct ProtobufCMessage *message, void *out)
+{
+    return protobuf_c_message_pack(message, (uint8_t *)out);
+}
+
+/* ---- texts ---------------------------------------------------------------------------------- */
+
+static const struct {
+    char letter;
+    uint64_t ns;
+} timeout_units[] = { { 'n', 1 }, { 'u', 1000 }, { 'm', 1000000 }, { 'S', 1000000000 },
+    { 'M', 60000000000 }, { 'H', 3600000000000 } };
+
 enum status grpc_timeout_parse(struct bytes text, uint64_t *out_ns)
 {
-    uint64_t value;
+    uint64_t value, unit_ns = 0;
 
     if (text.size_bytes < 2 || text.size_bytes > TIMEOUT_DIGITS + 1)
         return STATUS_INVALID;
-    uint64_t unit_ns = timeout_unit_ns(text.base[text.size_bytes - 1]);
+    for (unsigned i = 0; i < ARRAY_COUNT(timeout_units); i++) {
+        if (timeout_units[i].letter == (char)text.base[text.size_bytes - 1])
+            unit_ns = timeout_units[i].ns;
+    }
     if (unit_ns == 0)
         return STATUS_INVALID;
     TRY(text_parse_u64(bytes_make(text.base, text.size_bytes - 1), &value));
@@ -245,18 +395,15 @@ enum status grpc_timeout_parse(struct bytes text, uint64_t *out_ns)
 
 void grpc_timeout_format(uint64_t timeout_ns, char *out)
 {
-    static const char units[] = "numSMH";
-    static const uint64_t step[] = { 1, 1000, 1000, 1000, 60, 60 };
     unsigned unit = 0;
     uint64_t value = timeout_ns;
 
-    while (value > 99999999 && unit < 5) {
+    while (value > 99999999) { /* 64 bits of nanoseconds are fewer hours than that */
         unit++;
-        value = value / step[unit] + (value % step[unit] != 0);
+        value = (timeout_ns - 1) / timeout_units[unit].ns + 1;
     }
-    if (value > 99999999)
-        value = 99999999;
-    (void)text_format(out, GRPC_TIMEOUT_BYTES, "%llu%c", (unsigned long long)value, units[unit]);
+    (void)text_format(
+        out, GRPC_TIMEOUT_BYTES, "%llu%c", (unsigned long long)value, timeout_units[unit].letter);
 }
 
 size_t grpc_percent_encode(struct bytes text, char *out)

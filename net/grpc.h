@@ -1,9 +1,10 @@
-/* gRPC's own encodings, without a session: messages in a byte stream, gzip, grpc-timeout,
- * grpc-message. A message is {flag: 1 = compressed, length: u32 big endian, bytes}. */
+/* What a gRPC call carries, without a session: messages in a byte stream, gzip, protobuf,
+ * grpc-timeout, grpc-message. A message is {flag: 1 = compressed, length: u32 big endian, bytes}.
+ * The `*.pb-c.h` of net/pb are generated into the build tree; only compute/gateway/grpc_*.c, tools
+ * and tests include them. */
 #pragma once
 
-#include "base/bytes.h"
-#include "base/mem.h"
+#include "base/arena.h"
 #include "base/status.h"
 
 #define GRPC_PREFIX_BYTES    5
@@ -11,6 +12,10 @@
 #define GRPC_TIMEOUT_BYTES   16
 #define GRPC_GZIP_RATIO_MAX  100
 #define GRPC_GZIP_BYTES_FREE (64 * 1024) /* below it the ratio does not matter */
+#define GRPC_DEPTH_MAX       32
+
+struct ProtobufCMessageDescriptor;
+struct ProtobufCMessage;
 
 /* Cuts a stream into messages. A message that lies whole in one piece of input is not copied. */
 struct grpc_reader {
@@ -20,7 +25,7 @@ struct grpc_reader {
     struct mem *mem; /* borrowed */
     size_t limit_bytes;
     uint8_t *buffer;
-    size_t space_bytes, used_bytes;
+    size_t capacity, used_bytes;
     uint8_t prefix[GRPC_PREFIX_BYTES];
     uint8_t prefix_used_bytes;
     bool is_taken; /* the message in `buffer` was given out */
@@ -46,12 +51,20 @@ size_t grpc_message_write(uint8_t *out, struct bytes message);
 MUST_USE enum status grpc_gunzip(
     struct mem *mem, struct bytes data, size_t limit_bytes, uint8_t **out, size_t *out_bytes);
 
+/* Unpacks into the arena: nothing to free. Depth, length of unknown fields (64 KiB), and UTF-8 of
+ * strings are checked first. INVALID, OVERLOAD (arena full). */
+MUST_USE enum status grpc_unpack(const struct ProtobufCMessageDescriptor *descriptor,
+    struct arena *arena, struct bytes message, struct ProtobufCMessage **out);
+size_t grpc_packed_bytes(const struct ProtobufCMessage *message);
+/* `out` has grpc_packed_bytes(), which is also the result. */
+size_t grpc_pack(const struct ProtobufCMessage *message, void *out);
+
 /* "250m", "31535999M": 1 to 8 digits and one of H M S m u n. Far times saturate. */
 MUST_USE enum status grpc_timeout_parse(struct bytes text, uint64_t *out_ns);
 /* `out` has GRPC_TIMEOUT_BYTES. Rounds up. */
 void grpc_timeout_format(uint64_t timeout_ns, char *out);
 
-/* `out` has space for 3 * GRPC_TEXT_BYTES_MAX; returns what was used. */
+/* `out` has 3 * GRPC_TEXT_BYTES_MAX; returns what was used. */
 size_t grpc_percent_encode(struct bytes text, char *out);
 /* `out` has text.size_bytes. What is no escape stays as it is. */
 size_t grpc_percent_decode(struct bytes text, char *out);

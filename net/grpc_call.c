@@ -14,7 +14,6 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "net/grpc_private.h"
-#include "net/pb.h"
 
 #define NS_PER_S            UINT64_C(1000000000)
 #define DEADLINE_NS_DEFAULT (30 * NS_PER_S)
@@ -175,7 +174,7 @@ static void unfinished_unlink(struct grpc_call_state *state)
 
 static size_t unfinished_bytes(const struct grpc_call_state *state)
 {
-    size_t size_bytes = state->reader.is_taken ? 0 : state->reader.space_bytes;
+    size_t size_bytes = state->reader.is_taken ? 0 : state->reader.capacity;
 
     if (state->is_finished)
         return 0;
@@ -357,13 +356,13 @@ bool grpc_call_send_all(struct grpc_call *call, const struct ProtobufCMessage *c
     size_t size_bytes = 0;
 
     for (unsigned i = 0; i < count; i++)
-        size_bytes += pb_packed_bytes(messages[i]);
+        size_bytes += grpc_packed_bytes(messages[i]);
     size_t framed_bytes = size_bytes + (size_t)count * GRPC_PREFIX_BYTES;
     uint8_t *at = state_reserve(state_of(call), framed_bytes);
     if (at == NULL)
         return false;
     for (unsigned i = 0; i < count; i++) {
-        size_t packed_bytes = pb_pack(messages[i], at + GRPC_PREFIX_BYTES);
+        size_t packed_bytes = grpc_pack(messages[i], at + GRPC_PREFIX_BYTES);
 
         grpc_prefix_write(at, packed_bytes);
         at += GRPC_PREFIX_BYTES + packed_bytes;
@@ -434,12 +433,6 @@ void grpc_call_blame(struct grpc_call *call)
 {
     h2_blame(call->session->h2);
     grpc_session_flush_later(call->session);
-}
-
-void grpc_call_clear_deadline(struct grpc_call *call)
-{
-    call->deadline_ns = 0;
-    env_timer_stop(call->session->env, &state_of(call)->deadline);
 }
 
 /* ---- messages in ---------------------------------------------------------------------------- */

@@ -520,11 +520,6 @@ uint32_t grpc_server_session_count(const struct grpc_server *server)
     return server->session_count;
 }
 
-uint32_t grpc_server_call_count(const struct grpc_server *server)
-{
-    return server->call_count;
-}
-
 uint64_t grpc_server_shed_count(const struct grpc_server *server)
 {
     return server->shed_count;

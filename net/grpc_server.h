@@ -7,12 +7,11 @@
  * touches it no more, except that on_end still comes. */
 #pragma once
 
-#include "base/arena.h"
 #include "net/conn.h"
+#include "net/grpc.h"
 
 struct grpc_server;
 struct grpc_call;
-struct ProtobufCMessage;
 
 enum grpc_kind { GRPC_UNARY, GRPC_SERVER_STREAM, GRPC_BIDI };
 
@@ -89,8 +88,6 @@ struct bytes grpc_call_keep(struct grpc_call *call);
 void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *text);
 /* The caller is not who it says: a connection with many such calls is sent away. */
 void grpc_call_blame(struct grpc_call *call);
-/* More time than the client's header says is not given; this clears it (Telemetry). */
-void grpc_call_clear_deadline(struct grpc_call *call);
 
 /* Whether an answer reached the client: on_end's OK only says that it left us. */
 struct grpc_arrival {
@@ -137,6 +134,5 @@ bool grpc_server_drop_idle(struct grpc_server *server, const char *host);
 bool grpc_server_drop_idle_of(struct grpc_server *server,
     bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);
 uint32_t grpc_server_session_count(const struct grpc_server *server);
-uint32_t grpc_server_call_count(const struct grpc_server *server);
 /* Requests shed and readers cut off for the memory of all. */
 uint64_t grpc_server_shed_count(const struct grpc_server *server);

@@ -9,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "base/text.h"
 
 #define ADMIN_CONNECTION_LIMIT        32
 #define ADMIN_SECURE_CONNECTION_LIMIT 96 /* browsers keep theirs open */
@@ -105,10 +106,7 @@ static enum MHD_Result admin_send_ready(struct http_admin *admin, struct MHD_Con
     if (reason == NULL)
         return admin_send_text(connection, MHD_HTTP_OK, "ready\n");
     char line[256];
-    size_t size = (size_t)u64_min(strlen(reason), sizeof(line) - 2);
-    memcpy(line, reason, size);
-    line[size] = '\n';
-    line[size + 1] = '\0';
+    (void)text_format(line, sizeof(line), "%.254s\n", reason);
     return admin_send_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 
@@ -191,13 +189,11 @@ static void page_resume(struct admin_page *page)
     MHD_resume_connection(page->connection);
 }
 
-static void page_on_completed(void *context, struct MHD_Connection *connection, void **state,
-    enum MHD_RequestTerminationCode why)
+static void page_on_completed(void *context, UNUSED struct MHD_Connection *connection, void **state,
+    UNUSED enum MHD_RequestTerminationCode why)
 {
     struct admin_page *page = (struct admin_page *)*state;
 
-    (void)connection;
-    (void)why;
     if (page == NULL)
         return;
     ASSERT(!page->is_waiting);
@@ -235,13 +231,11 @@ void http_admin_answer(struct http_admin_request *request, unsigned code, const 
 }
 
 static enum MHD_Result admin_on_request(void *context, struct MHD_Connection *connection,
-    const char *url, const char *method, const char *version, const char *upload,
+    const char *url, const char *method, UNUSED const char *version, UNUSED const char *upload,
     size_t *upload_bytes, void **state)
 {
     struct http_admin *admin = (struct http_admin *)context;
 
-    (void)version;
-    (void)upload;
     if (*upload_bytes > 0) /* of a GET */
         return MHD_NO;
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
@@ -385,15 +379,10 @@ static void admin_on_asked(struct env_req *req)
     mem_free(question->env->mem, question);
 }
 
-static void admin_on_accept(struct env_listener *listener, struct env_stream *stream, void *context)
+static void admin_on_accept(
+    UNUSED struct env_listener *listener, UNUSED struct env_stream *stream, UNUSED void *context)
 {
-    struct env *env = (struct env *)context;
-    struct admin_question *question =
-        (struct admin_question *)mem_alloc(env->mem, sizeof(*question));
-
-    (void)listener;
-    question->env = env;
-    env_stream_close(env, stream, &question->req, admin_on_asked);
+    ASSERT(false && "it is closed in the turn in which it was opened");
 }
 
 /* The env knows who holds a port: it says so when it is refused. Should the port be free by now,
@@ -405,7 +394,6 @@ static void admin_ask_holder(
         .address = *address,
         .backlog = 1,
         .on_accept = admin_on_accept,
-        .context = env,
     };
     struct env_listener *listener;
 

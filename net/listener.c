@@ -110,12 +110,11 @@ static void listener_count_peer(struct listener *listener, const char *host)
 }
 
 static void listener_on_accept(
-    struct env_listener *env_listener, struct env_stream *stream, void *context)
+    UNUSED struct env_listener *env_listener, struct env_stream *stream, void *context)
 {
     struct listener *listener = (struct listener *)context;
     struct env_address peer;
 
-    (void)env_listener;
     env_stream_peer(listener->env, stream, &peer);
     const char *why = listener_refusal_of(listener, &peer);
     if (why != NULL) {

@@ -63,11 +63,10 @@ static void attempt_begin(struct meta_client_call *call);
 /* ---- life ------------------------------------------------------------------------------------ */
 
 static void client_on_state(
-    struct rpc_client *client, bool is_up, enum status reason, void *context)
+    struct rpc_client *client, bool is_up, UNUSED enum status reason, void *context)
 {
     struct meta_client *meta = (struct meta_client *)context;
 
-    (void)reason;
     for (uint32_t i = 0; i < meta->options.address_count; i++) {
         if (meta->clients[i] == client)
             meta->is_down[i] = !is_up;

@@ -561,9 +561,8 @@ static void client_on_secured(struct conn *conn, void *context)
     client_up(client);
 }
 
-static void client_on_drain(struct conn *conn, void *context)
+static void client_on_drain(UNUSED struct conn *conn, void *context)
 {
-    (void)conn;
     client_write_queued((struct rpc_client *)context);
 }
 

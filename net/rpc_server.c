@@ -183,12 +183,11 @@ static void session_cancel_all(struct rpc_session *session)
         session_cancel(session, session->waiting);
 }
 
-static void session_on_close(struct conn *conn, enum status reason, void *context)
+static void session_on_close(struct conn *conn, UNUSED enum status reason, void *context)
 {
     struct rpc_session *session = (struct rpc_session *)context;
     struct rpc_server *server = session->server;
 
-    (void)reason;
     ASSERT(session->conn == conn);
     if (server->listener != NULL)
         listener_released(server->listener, &session->peer_address);
@@ -242,9 +241,8 @@ static void session_pace(struct rpc_session *session)
     }
 }
 
-static void session_on_drain(struct conn *conn, void *context)
+static void session_on_drain(UNUSED struct conn *conn, void *context)
 {
-    (void)conn;
     session_pace((struct rpc_session *)context);
 }
 
@@ -459,7 +457,8 @@ static const struct conn_handlers session_handlers = {
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-static void server_on_stream(struct listener *listener, struct env_stream *stream, void *context)
+static void server_on_stream(
+    UNUSED struct listener *listener, struct env_stream *stream, void *context)
 {
     struct rpc_server *server = (struct rpc_server *)context;
     struct rpc_session *session =
@@ -473,7 +472,6 @@ static void server_on_stream(struct listener *listener, struct env_stream *strea
         .write_limit_bytes = FRAME_WRITE_LIMIT_BYTES,
     };
 
-    (void)listener;
     session->server = server;
     frame_reader_init(&session->reader, server->env->mem);
     session->conn = conn_create(&options);

@@ -1,6 +1,5 @@
 /* What the first bytes of a connection want, by a table of beginnings. Never more than 16 bytes are
- * needed. Beginnings that share a prefix ("P" of PRI, PROXY, PUT) are told apart by the next bytes.
- */
+ * needed. Beginnings that share a prefix ("P" of PRI, PROXY, PUT) are told apart by what follows. */
 #include "net/sniff.h"
 
 #define REMOTING_FRAME_BYTES_MIN 25u /* header length, then the smallest binary header (21) */
@@ -11,25 +10,22 @@ struct sniff_beginning {
     enum sniff_result result;
 };
 
-#define BEGINNING(text, result)                                                                    \
-    {                                                                                              \
-        text, sizeof(text) - 1, result                                                             \
-    }
+#define BEGINNING(text) text, sizeof(text) - 1
 
 static const struct sniff_beginning beginnings[] = {
-    BEGINNING("\x16\x03", SNIFF_TLS),
-    BEGINNING("PRI * HTTP/2.0", SNIFF_HTTP2),
-    BEGINNING("PROXY ", SNIFF_PROXY),
-    BEGINNING("\r\n\r\n\0\r\nQUIT\n", SNIFF_PROXY),
-    BEGINNING("GET ", SNIFF_HTTP1),
-    BEGINNING("HEAD ", SNIFF_HTTP1),
-    BEGINNING("POST ", SNIFF_HTTP1),
-    BEGINNING("PUT ", SNIFF_HTTP1),
-    BEGINNING("DELETE ", SNIFF_HTTP1),
-    BEGINNING("OPTIONS ", SNIFF_HTTP1),
-    BEGINNING("CONNECT ", SNIFF_HTTP1),
-    BEGINNING("TRACE ", SNIFF_HTTP1),
-    BEGINNING("PATCH ", SNIFF_HTTP1),
+    { BEGINNING("\x16\x03"), SNIFF_TLS },
+    { BEGINNING("PRI * HTTP/2.0"), SNIFF_HTTP2 },
+    { BEGINNING("PROXY "), SNIFF_PROXY },
+    { BEGINNING("\r\n\r\n\0\r\nQUIT\n"), SNIFF_PROXY },
+    { BEGINNING("GET "), SNIFF_HTTP1 },
+    { BEGINNING("HEAD "), SNIFF_HTTP1 },
+    { BEGINNING("POST "), SNIFF_HTTP1 },
+    { BEGINNING("PUT "), SNIFF_HTTP1 },
+    { BEGINNING("DELETE "), SNIFF_HTTP1 },
+    { BEGINNING("OPTIONS "), SNIFF_HTTP1 },
+    { BEGINNING("CONNECT "), SNIFF_HTTP1 },
+    { BEGINNING("TRACE "), SNIFF_HTTP1 },
+    { BEGINNING("PATCH "), SNIFF_HTTP1 },
 };
 
 /* A big-endian length below 16 MiB. */

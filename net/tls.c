@@ -98,18 +98,9 @@ static int tls_bio_write(BIO *bio, const char *base, int size)
     return size;
 }
 
-static long tls_bio_ctrl(BIO *bio, int command, long number, void *pointer)
+static long tls_bio_ctrl(UNUSED BIO *bio, int command, UNUSED long number, UNUSED void *pointer)
 {
-    (void)bio;
-    (void)number;
-    (void)pointer;
     return command == BIO_CTRL_FLUSH ? 1 : 0;
-}
-
-static int tls_bio_create(BIO *bio)
-{
-    BIO_set_init(bio, 1);
-    return 1;
 }
 
 struct bio_method_st *tls_bio_method_create(void)
@@ -120,7 +111,6 @@ struct bio_method_st *tls_bio_method_create(void)
     BIO_meth_set_read(method, tls_bio_read);
     BIO_meth_set_write(method, tls_bio_write);
     BIO_meth_set_ctrl(method, tls_bio_ctrl);
-    BIO_meth_set_create(method, tls_bio_create);
     return method;
 }
 
@@ -204,6 +194,7 @@ struct tls *tls_create(
     BIO *bio = BIO_new(context->bio);
     ASSERT(bio != NULL);
     BIO_set_data(bio, tls);
+    BIO_set_init(bio, 1);
     SSL_set_bio(tls->ssl, bio, bio);
     return tls;
 }

@@ -67,11 +67,9 @@ static int tls_on_verify(X509_STORE_CTX *store, void *argument)
 }
 
 /* The client offered protocols: h2 or nothing. Without an offer this is not called. */
-static int tls_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_bytes,
-    const unsigned char *in, unsigned in_bytes, void *argument)
+static int tls_on_alpn(UNUSED SSL *ssl, const unsigned char **out, unsigned char *out_bytes,
+    const unsigned char *in, unsigned in_bytes, UNUSED void *argument)
 {
-    (void)ssl;
-    (void)argument;
     for (unsigned at = 0; at < in_bytes; at += 1u + in[at]) {
         if (in_bytes - at >= 3 && in[at] == 2 && memcmp(in + at + 1, "h2", 2) == 0) {
             *out = in + at + 1;
@@ -96,7 +94,8 @@ static enum status tls_say(char *error, const char *sentence)
     return STATUS_INVALID;
 }
 
-static enum status tls_load_chain(SSL_CTX *ssl, struct bytes pem, char *error)
+/* Our own chain, leaf first, or the certificates of the CA. */
+static enum status tls_load_certificates(SSL_CTX *ssl, struct bytes pem, bool is_ca, char *error)
 {
     BIO *bio = tls_pem_open(pem);
     X509 *certificate;
@@ -104,16 +103,22 @@ static enum status tls_load_chain(SSL_CTX *ssl, struct bytes pem, char *error)
     int loaded = 1;
 
     while (loaded == 1 && (certificate = tls_pem_next(bio)) != NULL) {
-        loaded = count == 0 ? SSL_CTX_use_certificate(ssl, certificate)
-                            : (int)SSL_CTX_add1_chain_cert(ssl, certificate);
+        if (is_ca)
+            loaded = X509_STORE_add_cert(SSL_CTX_get_cert_store(ssl), certificate);
+        else if (count == 0)
+            loaded = SSL_CTX_use_certificate(ssl, certificate);
+        else
+            loaded = (int)SSL_CTX_add1_chain_cert(ssl, certificate);
         X509_free(certificate);
         count++;
     }
     BIO_free(bio);
     if (loaded != 1)
-        return tls_say(error, "The certificate cannot be used");
+        return tls_say(error, is_ca ? "A certificate of the CA file cannot be used"
+                                    : "The certificate cannot be used");
     if (count == 0)
-        return tls_say(error, "The certificate file holds no PEM certificate");
+        return tls_say(error, is_ca ? "The CA file holds no PEM certificate"
+                                    : "The certificate file holds no PEM certificate");
     ERR_clear_error(); /* the end of the file is an error to PEM_read */
     return STATUS_OK;
 }
@@ -131,28 +136,6 @@ static enum status tls_load_key(SSL_CTX *ssl, struct bytes pem, char *error)
     return STATUS_OK;
 }
 
-static enum status tls_load_ca(SSL_CTX *ssl, struct bytes pem, char *error)
-{
-    X509_STORE *store = SSL_CTX_get_cert_store(ssl);
-    BIO *bio = tls_pem_open(pem);
-    X509 *certificate;
-    int count = 0;
-    int loaded = 1;
-
-    while (loaded == 1 && (certificate = tls_pem_next(bio)) != NULL) {
-        loaded = X509_STORE_add_cert(store, certificate);
-        X509_free(certificate);
-        count++;
-    }
-    BIO_free(bio);
-    if (loaded != 1)
-        return tls_say(error, "A certificate of the CA file cannot be used");
-    if (count == 0)
-        return tls_say(error, "The CA file holds no PEM certificate");
-    ERR_clear_error();
-    return STATUS_OK;
-}
-
 static enum status tls_load(const struct tls_context *context, SSL_CTX *ssl,
     const struct tls_context_options *options, char *error)
 {
@@ -162,11 +145,11 @@ static enum status tls_load(const struct tls_context *context, SSL_CTX *ssl,
         options->certificate_pem.size_bytes == 0)
         return tls_say(error, "A certificate is needed and none was given");
     if (options->certificate_pem.size_bytes > 0) {
-        TRY(tls_load_chain(ssl, options->certificate_pem, error));
+        TRY(tls_load_certificates(ssl, options->certificate_pem, false, error));
         TRY(tls_load_key(ssl, options->key_pem, error));
     }
     if (context->verify_peer)
-        TRY(tls_load_ca(ssl, options->ca_pem, error));
+        TRY(tls_load_certificates(ssl, options->ca_pem, true, error));
     return STATUS_OK;
 }
 

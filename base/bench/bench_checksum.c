@@ -9,6 +9,7 @@
 #include "base/env_uv/env_uv.h"
 #include "base/prng.h"
 
+#define FRAME_BYTES_MAX(raw_bytes) ((raw_bytes) + (raw_bytes) / 256 + 64) /* zstd's bound */
 #define BODY_BYTES_MAX (256 * 1024)
 
 struct bench {
@@ -36,7 +37,7 @@ static void run_xxh3(struct bench *bench)
 
 static void run_encode(struct bench *bench)
 {
-    bench->frame_bytes = compress_bound(BODY_BYTES_MAX);
+    bench->frame_bytes = FRAME_BYTES_MAX(BODY_BYTES_MAX);
     enum status status = compress_encode(bench->compress,
         bytes_make(bench->body, bench->body_bytes), bench->frame, &bench->frame_bytes);
 
@@ -90,7 +91,7 @@ int main(int argc, char **argv)
     bench.compress = compress_create(mem);
     bench.body = (uint8_t *)mem_alloc(mem, BODY_BYTES_MAX);
     bench.back = (uint8_t *)mem_alloc(mem, BODY_BYTES_MAX);
-    bench.frame = (uint8_t *)mem_alloc(mem, compress_bound(BODY_BYTES_MAX));
+    bench.frame = (uint8_t *)mem_alloc(mem, FRAME_BYTES_MAX(BODY_BYTES_MAX));
     prng_init(&prng, 1);
     for (size_t i = 0; i < BODY_BYTES_MAX; i += 128)
         prng_fill(&prng, bench.body + i, 64);

@@ -7,7 +7,6 @@
 
 #include "base/assert.h"
 
-#define LOG_RING_LINES 128
 #define MILLION        1000000
 #define WORK_US_MIN    5
 #define WORK_US_MAX    200
@@ -291,8 +290,7 @@ struct env *env_sim_node_start(struct env_sim_node *node)
     struct log_options options = { .level = node->world->options.log_level,
         .write = node_log,
         .wall_ms = node_log_wall_ms,
-        .context = node,
-        .ring_lines = LOG_RING_LINES };
+        .context = node };
     struct sim_env *backend = (struct sim_env *)mem_alloc(&node->mem, sizeof(*backend));
     backend->node = node;
     backend->env.ops = &node->world->ops;

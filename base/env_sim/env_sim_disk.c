@@ -279,21 +279,12 @@ static void replay_load(struct replay *replay, uint64_t position, uint64_t size_
 
 static enum fate draw_fate(struct sim_disk *disk, enum sim_cut cut)
 {
+    static const enum fate fates[] = { FATE_KEEP, FATE_KEEP, FATE_DROP, FATE_HEAD, FATE_TAIL,
+        FATE_COINS };
+
     if (cut != SIM_CUT_MIXED)
         return cut == SIM_CUT_KEEP ? FATE_KEEP : FATE_DROP;
-    switch (prng_below(&disk->prng, 6)) {
-    case 0:
-    case 1:
-        return FATE_KEEP;
-    case 2:
-        return FATE_DROP;
-    case 3:
-        return FATE_HEAD;
-    case 4:
-        return FATE_TAIL;
-    default:
-        return FATE_COINS;
-    }
+    return fates[prng_below(&disk->prng, ARRAY_COUNT(fates))];
 }
 
 static void replay_sectors(struct replay *replay, uint64_t first, uint64_t last)
@@ -711,18 +702,10 @@ enum status env_sim_disk_read(
 void env_sim_disk_wipe(struct env_sim_node *node)
 {
     struct sim_disk *disk = &node->disk;
-    struct sim_disk old = *disk;
 
     ASSERT(!node->is_up);
     env_sim_disk_deinit(disk);
     ASSERT(disk->used_bytes == 0);
-    *disk = (struct sim_disk){ .mem = old.mem,
-        .prng = old.prng,
-        .limit_bytes = old.limit_bytes,
-        .sequence = old.sequence,
-        .op_count = old.op_count,
-        .crash_at = old.crash_at,
-        .fail_in = old.fail_in };
     disk->root = env_sim_disk_inode_create(disk, true);
     env_sim_disk_inode_ref(disk, disk->root, true);
 }

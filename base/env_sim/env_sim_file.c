@@ -67,7 +67,6 @@ static void submit_path(struct env *env, struct env_req *req, enum sim_kind kind
     sim->path.from = path_copy(node, from);
     sim->path.to = to == NULL ? NULL : path_copy(node, to);
     sim->path.out = out;
-    sim->path.flags = 0;
 }
 
 static void op_file_open(
@@ -84,40 +83,32 @@ static void op_file_close(struct env *env, struct env_req *req, struct env_file 
     (void)submit_io(env, req, SIM_FILE_CLOSE, file);
 }
 
-static void check_direct(
-    const struct env_file *file, const void *buffer, size_t size_bytes, uint64_t position)
+static void submit_transfer(struct env *env, struct env_req *req, enum sim_kind kind,
+    struct env_file *file, const void *buffer, size_t size_bytes, uint64_t position)
 {
-    if ((file->flags & ENV_FILE_DIRECT) == 0)
+    ASSERT((file->flags & (kind == SIM_FILE_READ ? ENV_FILE_READ : ENV_FILE_WRITE)) != 0);
+    if ((file->flags & ENV_FILE_DIRECT) != 0) {
+        ASSERT((uintptr_t)buffer % ENV_DIRECT_ALIGN_BYTES == 0);
+        ASSERT(size_bytes % ENV_DIRECT_ALIGN_BYTES == 0);
+        ASSERT(position % ENV_DIRECT_ALIGN_BYTES == 0);
+    }
+    if (!submit_io(env, req, kind, file))
         return;
-    ASSERT((uintptr_t)buffer % ENV_DIRECT_ALIGN_BYTES == 0);
-    ASSERT(size_bytes % ENV_DIRECT_ALIGN_BYTES == 0);
-    ASSERT(position % ENV_DIRECT_ALIGN_BYTES == 0);
+    sim_req(req)->io.buffer = (void *)(uintptr_t)buffer; /* a write only reads it */
+    sim_req(req)->io.size_bytes = size_bytes;
+    sim_req(req)->io.position = position;
 }
 
 static void op_file_read(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
     size_t size_bytes, uint64_t position)
 {
-    check_direct(file, buffer, size_bytes, position);
-    ASSERT((file->flags & ENV_FILE_READ) != 0);
-    if (!submit_io(env, req, SIM_FILE_READ, file))
-        return;
-    struct sim_req *sim = sim_req(req);
-    sim->io.buffer = buffer;
-    sim->io.size_bytes = size_bytes;
-    sim->io.position = position;
+    submit_transfer(env, req, SIM_FILE_READ, file, buffer, size_bytes, position);
 }
 
 static void op_file_write(struct env *env, struct env_req *req, struct env_file *file,
     const void *buffer, size_t size_bytes, uint64_t position)
 {
-    check_direct(file, buffer, size_bytes, position);
-    ASSERT((file->flags & ENV_FILE_WRITE) != 0);
-    if (!submit_io(env, req, SIM_FILE_WRITE, file))
-        return;
-    struct sim_req *sim = sim_req(req);
-    sim->io.source = buffer;
-    sim->io.size_bytes = size_bytes;
-    sim->io.position = position;
+    submit_transfer(env, req, SIM_FILE_WRITE, file, buffer, size_bytes, position);
 }
 
 /* What completes between submit and callback may or may not be covered: here it is not. */
@@ -175,17 +166,13 @@ static void op_path_space(
 /* ---- effect --------------------------------------------------------------------------------- */
 
 static enum status open_inode(
-    struct sim_disk *disk, const struct sim_req *sim, bool *is_made, struct sim_inode **out)
+    struct sim_disk *disk, const struct sim_req *sim, struct sim_inode **out)
 {
     unsigned flags = sim->path.flags;
     enum status status = env_sim_names_find(disk, sim->path.from, false, out);
 
-    *is_made = false;
-    if (status == STATUS_NOT_FOUND && (flags & ENV_FILE_CREATE) != 0) {
-        TRY(env_sim_names_create(disk, sim->path.from, false, out));
-        *is_made = true;
-        return STATUS_OK;
-    }
+    if (status == STATUS_NOT_FOUND && (flags & ENV_FILE_CREATE) != 0)
+        return env_sim_names_create(disk, sim->path.from, false, out);
     TRY(status);
     if ((flags & ENV_FILE_CREATE) != 0 && (flags & ENV_FILE_EXCLUSIVE) != 0)
         return STATUS_EXISTS;
@@ -199,9 +186,8 @@ static enum status open_inode(
 static enum status open_execute(struct env_sim_node *node, struct sim_req *sim)
 {
     struct sim_inode *inode;
-    bool is_made;
 
-    TRY(open_inode(&node->disk, sim, &is_made, &inode));
+    TRY(open_inode(&node->disk, sim, &inode));
     struct env_file *file = env_sim_file_handle(node, inode, sim->path.flags);
     if ((sim->path.flags & ENV_FILE_LOCK) != 0)
         inode->lock = file;
@@ -261,7 +247,7 @@ static enum status io_execute(struct env_sim_node *node, struct env_req *req, en
             file->inode, sim->io.position, sim->io.buffer, sim->io.size_bytes);
         return STATUS_OK;
     case SIM_FILE_WRITE:
-        status = env_sim_disk_content_write(disk, file->inode, sim->io.position, sim->io.source,
+        status = env_sim_disk_content_write(disk, file->inode, sim->io.position, sim->io.buffer,
             sim->io.size_bytes, (file->flags & ENV_FILE_DSYNC) != 0);
         req->result = status == STATUS_OK ? sim->io.size_bytes : 0;
         return status;
@@ -313,7 +299,7 @@ static void trace(struct env_sim_node *node, const struct sim_req *sim, uint64_t
     if (is_by_path(kind))
         content = bytes_from_text(sim->path.from);
     else if (kind == SIM_FILE_WRITE)
-        content = bytes_make(sim->io.source, sim->io.size_bytes);
+        content = bytes_make(sim->io.buffer, sim->io.size_bytes);
     /* What is read was written, and rots by the seed: the size is enough. */
     env_sim_trace(node, (enum sim_kind)kind, result, content);
 }
@@ -359,45 +345,25 @@ static void settle_write(struct sim_disk *disk, const struct sim_req *sim, bool 
             size_bytes = (size_t)prng_below(&disk->prng, size_bytes + 1);
     }
     env_sim_disk_content_inflight(
-        disk, sim->io.file->inode, sim->io.position, sim->io.source, size_bytes);
+        disk, sim->io.file->inode, sim->io.position, sim->io.buffer, size_bytes);
 }
 
-static void settle(struct sim_disk *disk, struct sim_req *sim, bool is_cut)
+/* What it answers, nobody hears any more. */
+static void settle(struct env_sim_node *node, struct sim_req *sim, bool is_cut)
 {
+    enum sim_kind kind = (enum sim_kind)sim->event.kind;
     struct sim_inode *inode;
 
-    if (sim->event.kind == SIM_FILE_WRITE) {
-        settle_write(disk, sim, is_cut);
+    if (kind == SIM_FILE_WRITE)
+        settle_write(&node->disk, sim, is_cut);
+    else if (prng_below(&node->disk.prng, 2) == 0)
         return;
-    }
-    if (prng_below(&disk->prng, 2) == 0)
-        return;
-    /* What these answer, nobody hears any more. */
-    switch (sim->event.kind) {
-    case SIM_FILE_SYNC:
-        (void)env_sim_disk_content_sync(disk, sim->io.file->inode, sim->io.sequence);
-        break;
-    case SIM_FILE_TRUNCATE:
-        (void)env_sim_disk_content_truncate(disk, sim->io.file->inode, sim->io.position);
-        break;
-    case SIM_PATH_RENAME:
-        (void)env_sim_names_rename(disk, sim->path.from, sim->path.to);
-        break;
-    case SIM_PATH_UNLINK:
-        (void)env_sim_names_unlink(disk, sim->path.from);
-        break;
-    case SIM_DIR_MAKE:
-        (void)env_sim_names_create(disk, sim->path.from, true, &inode);
-        break;
-    case SIM_DIR_SYNC:
-        (void)env_sim_names_sync(disk, sim->path.from);
-        break;
-    case SIM_FILE_OPEN:
-        (void)env_sim_names_create(disk, sim->path.from, false, &inode);
-        break;
-    default:
-        ASSERT(false && "changes nothing");
-    }
+    else if (kind == SIM_FILE_OPEN)
+        (void)env_sim_names_create(&node->disk, sim->path.from, false, &inode);
+    else if (is_by_path(kind))
+        (void)path_execute(node, sim_req_of(&sim->event), kind);
+    else
+        (void)io_execute(node, sim_req_of(&sim->event), kind);
 }
 
 void env_sim_file_stop(struct env_sim_node *node, bool is_cut)
@@ -423,7 +389,7 @@ void env_sim_file_stop(struct env_sim_node *node, bool is_cut)
         reqs[other] = swap;
     }
     for (size_t i = 0; i < count; i++)
-        settle(disk, reqs[i], is_cut);
+        settle(node, reqs[i], is_cut);
     mem_free(disk->mem, reqs);
     while (node->files != NULL)
         env_sim_file_drop(node, node->files);

@@ -53,7 +53,6 @@ enum sim_kind {
     SIM_VFS,   /* in the trace only */
     SIM_CRASH, /* in the trace only */
     SIM_KILL,  /* in the trace only */
-    SIM_KIND_COUNT
 };
 
 /* In a timer's or a request's impl, or in a stream. */
@@ -73,7 +72,6 @@ struct sim_req {
         struct {
             struct env_file *file;
             void *buffer;
-            const void *source;
             size_t size_bytes;
             uint64_t position;
             uint64_t sequence; /* sync: changes up to this one are covered */

@@ -59,12 +59,6 @@ static bool is_alive(const struct sim_sql_file *file)
     return file->node->is_up && file->generation == file->node->generation;
 }
 
-/* Counts the operation; true: the power goes in the midst of this one. */
-static bool power_goes(struct env_sim_node *node)
-{
-    return env_sim_disk_op(&node->disk);
-}
-
 static bool is_coin(struct env_sim_node *node)
 {
     return prng_below(&node->disk.prng, 2) == 0;
@@ -108,7 +102,7 @@ static int file_write(
     if (!is_alive(file))
         return SQLITE_IOERR_WRITE;
     env_sim_trace(node, SIM_VFS, (uint64_t)size_bytes, BYTES_NONE);
-    if (!file->is_temp && power_goes(node)) {
+    if (!file->is_temp && env_sim_disk_op(&node->disk)) {
         env_sim_disk_content_inflight(
             &node->disk, file->handle->inode, (uint64_t)position, source, (size_t)size_bytes);
         env_sim_doom(node);
@@ -129,7 +123,7 @@ static int file_truncate(sqlite3_file *base, sqlite3_int64 size_bytes)
     if (!is_alive(file))
         return SQLITE_IOERR_TRUNCATE;
     env_sim_trace(node, SIM_VFS, (uint64_t)size_bytes, BYTES_NONE);
-    bool is_last = !file->is_temp && power_goes(node);
+    bool is_last = !file->is_temp && env_sim_disk_op(&node->disk);
     enum status status = STATUS_OK;
     if (!is_last || is_coin(node))
         status =
@@ -139,21 +133,13 @@ static int file_truncate(sqlite3_file *base, sqlite3_int64 size_bytes)
     return status == STATUS_OK && !is_last ? SQLITE_OK : SQLITE_IOERR_TRUNCATE;
 }
 
-/* The directory of a path, as a path. */
-static void dir_of(const char *path, char *out)
-{
-    const char *slash = strrchr(path, '/');
-    size_t size_bytes = slash == NULL ? 0 : (size_t)(slash - path);
-
-    memcpy(out, path, size_bytes);
-    out[size_bytes] = '\0';
-}
-
+/* Of the directory that `path` is in. */
 static enum status sync_dir(struct env_sim_node *node, const char *path)
 {
+    const char *slash = strrchr(path, '/');
     char dir[ENV_PATH_BYTES_MAX];
 
-    dir_of(path, dir);
+    (void)snprintf(dir, sizeof(dir), "%.*s", slash == NULL ? 0 : (int)(slash - path), path);
     return env_sim_names_sync(&node->disk, dir);
 }
 
@@ -167,7 +153,7 @@ static int file_sync(sqlite3_file *base, UNUSED int flags)
     if (file->is_temp)
         return SQLITE_OK;
     env_sim_trace(node, SIM_VFS, 0, BYTES_NONE);
-    bool is_last = power_goes(node);
+    bool is_last = env_sim_disk_op(&node->disk);
     enum status status = STATUS_OK;
     if (!is_last || is_coin(node))
         status = env_sim_disk_content_sync(&node->disk, file->handle->inode, node->disk.sequence);
@@ -178,7 +164,7 @@ static int file_sync(sqlite3_file *base, UNUSED int flags)
     if (!file->syncs_dir)
         return SQLITE_OK;
     file->syncs_dir = false;
-    if (power_goes(node)) {
+    if (env_sim_disk_op(&node->disk)) {
         if (is_coin(node))
             (void)sync_dir(node, file->path);
         env_sim_doom(node);
@@ -257,7 +243,7 @@ static int inode_open(
     if ((flags & SQLITE_OPEN_CREATE) == 0)
         return SQLITE_CANTOPEN;
     env_sim_trace(node, SIM_VFS, 0, bytes_from_text(path));
-    bool is_last = power_goes(node);
+    bool is_last = env_sim_disk_op(&node->disk);
     if (!is_last || is_coin(node))
         status = env_sim_names_create(disk, path, false, out);
     if (is_last)
@@ -310,7 +296,7 @@ static int vfs_delete(sqlite3_vfs *vfs, const char *path, int is_dir_synced)
     if (env_sim_names_find(&node->disk, path, false, &inode) != STATUS_OK)
         return SQLITE_IOERR_DELETE_NOENT;
     env_sim_trace(node, SIM_VFS, 0, bytes_from_text(path));
-    bool is_last = power_goes(node);
+    bool is_last = env_sim_disk_op(&node->disk);
     enum status status = STATUS_OK;
     if (!is_last || is_coin(node))
         status = env_sim_names_unlink(&node->disk, path);
@@ -320,7 +306,7 @@ static int vfs_delete(sqlite3_vfs *vfs, const char *path, int is_dir_synced)
         return SQLITE_IOERR_DELETE;
     if (is_dir_synced == 0)
         return SQLITE_OK;
-    if (power_goes(node)) {
+    if (env_sim_disk_op(&node->disk)) {
         env_sim_doom(node);
         return SQLITE_IOERR_DIR_FSYNC;
     }
@@ -435,8 +421,7 @@ void env_sim_sql_stop(struct env_sim_node *node)
 
 void env_sim_sql_seed(uint64_t seed)
 {
-    /* Takes effect when SQLite's generator is reset, which this call does. 0: from the VFS again.
-     */
+    /* Takes effect when SQLite's generator is reset, which this call does. 0: from the VFS. */
     (void)sqlite3_test_control(SQLITE_TESTCTRL_PRNG_SEED, (int)(seed & 0x7FFFFFFF), NULL);
     sqlite3_randomness(0, NULL);
 }

@@ -18,7 +18,6 @@
 
 #define NS_PER_S             1000000000u
 #define NS_PER_MS            1000000u
-#define LOG_RING_LINES       4096
 #define THREAD_COUNT         "4"
 #define CRASH_REPORT_SECONDS 3
 
@@ -28,57 +27,33 @@ static_assert(sizeof(struct heap_node) <= ENV_TIMER_IMPL_BYTES, "a timer is a he
 
 enum status env_uv_status(int code)
 {
-    switch (code < 0 ? -code : code) {
-    case 0:
+    static const struct {
+        enum status status;
+        int errors[7];
+    } rows[] = {
+        { STATUS_FULL, { ENOSPC, EDQUOT, EFBIG } },
+        { STATUS_DENIED, { EACCES, EPERM, EROFS, EISDIR } },
+        { STATUS_NOT_FOUND, { ENOENT, ENOTDIR } },
+        { STATUS_EXISTS, { EEXIST, ENOTEMPTY } },
+        { STATUS_IN_USE, { EWOULDBLOCK /* of flock */, EADDRINUSE, EBUSY, ETXTBSY } },
+        { STATUS_UNAVAILABLE, { ECONNREFUSED, EHOSTUNREACH, EHOSTDOWN, ENETUNREACH, ENETDOWN,
+                                  EADDRNOTAVAIL, ETIMEDOUT } },
+        { STATUS_DISCONNECTED, { ECONNRESET, ECONNABORTED, EPIPE, ENOTCONN } },
+        { STATUS_CANCELLED, { ECANCELED } },
+        { STATUS_OVERLOAD, { EMFILE, ENFILE, ENOBUFS } },
+        { STATUS_NO_MEMORY, { ENOMEM } },
+        { STATUS_INVALID, { ENAMETOOLONG, ELOOP, EAFNOSUPPORT } },
+    };
+
+    if (code == 0)
         return STATUS_OK;
-    case ENOSPC:
-    case EDQUOT:
-    case EFBIG:
-        return STATUS_FULL;
-    case EACCES:
-    case EPERM:
-    case EROFS:
-    case EISDIR:
-        return STATUS_DENIED;
-    case ENOENT:
-    case ENOTDIR:
-        return STATUS_NOT_FOUND;
-    case EEXIST:
-    case ENOTEMPTY:
-        return STATUS_EXISTS;
-    case EWOULDBLOCK: /* of flock */
-    case EADDRINUSE:
-    case EBUSY:
-    case ETXTBSY:
-        return STATUS_IN_USE;
-    case ECONNREFUSED:
-    case EHOSTUNREACH:
-    case EHOSTDOWN:
-    case ENETUNREACH:
-    case ENETDOWN:
-    case EADDRNOTAVAIL:
-    case ETIMEDOUT:
-        return STATUS_UNAVAILABLE;
-    case ECONNRESET:
-    case ECONNABORTED:
-    case EPIPE:
-    case ENOTCONN:
-        return STATUS_DISCONNECTED;
-    case ECANCELED:
-        return STATUS_CANCELLED;
-    case EMFILE:
-    case ENFILE:
-    case ENOBUFS:
-        return STATUS_OVERLOAD;
-    case ENOMEM:
-        return STATUS_NO_MEMORY;
-    case ENAMETOOLONG:
-    case ELOOP:
-    case EAFNOSUPPORT:
-        return STATUS_INVALID;
-    default:
-        return STATUS_IO;
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        for (size_t j = 0; j < ARRAY_COUNT(rows[i].errors); j++) {
+            if (rows[i].errors[j] == abs(code))
+                return rows[i].status;
+        }
     }
+    return STATUS_IO;
 }
 
 static uint64_t clock_ns(clockid_t clock)
@@ -90,15 +65,13 @@ static uint64_t clock_ns(clockid_t clock)
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
 }
 
-uint64_t env_uv_now_ns(struct env *env)
+uint64_t env_uv_now_ns(UNUSED struct env *env)
 {
-    (void)env;
     return clock_ns(CLOCK_BOOTTIME);
 }
 
-static uint64_t wall_ms(struct env *env)
+static uint64_t wall_ms(UNUSED struct env *env)
 {
-    (void)env;
     return clock_ns(CLOCK_REALTIME) / NS_PER_MS;
 }
 
@@ -112,11 +85,10 @@ static uint64_t random_next(struct env *env)
     return prng_next(&env_uv_of(env)->prng);
 }
 
-static void secret(struct env *env, void *out, size_t size_bytes)
+static void secret(UNUSED struct env *env, void *out, size_t size_bytes)
 {
     size_t done_bytes = 0;
 
-    (void)env;
     while (done_bytes < size_bytes) {
         ssize_t got = getrandom((uint8_t *)out + done_bytes, size_bytes - done_bytes, 0);
         ASSERT(got > 0 || (got < 0 && errno == EINTR));
@@ -245,9 +217,8 @@ static void wait_bound(struct env_uv *uv)
     uv_timer_start(&uv->timer, timer_on_wake, u64_min(wait_ms, ENV_UV_WAIT_MS_MAX), 0);
 }
 
-static void idle_on_turn(uv_idle_t *idle)
+static void idle_on_turn(UNUSED uv_idle_t *idle)
 {
-    (void)idle;
 }
 
 /* The end of a turn, right before libuv waits. */
@@ -342,14 +313,14 @@ static const struct env_ops loop_ops = {
     .poll_stop = poll_stop,
 };
 
-/* Whole or not at all, but for a terminal or a disk that had space for a part. */
+/* Whole or not at all, but for a terminal or a disk that took only a part. */
 static bool log_put(struct env_uv *uv, const char *text, size_t size_bytes)
 {
-    struct pollfd space = { uv->log_descriptor, POLLOUT, 0 };
+    struct pollfd output = { uv->log_descriptor, POLLOUT, 0 };
     ssize_t wrote;
 
     do {
-        if (poll(&space, 1, 0) <= 0)
+        if (poll(&output, 1, 0) <= 0)
             return false;
         wrote = write(uv->log_descriptor, text, size_bytes);
     } while (wrote < 0 && errno == EINTR);
@@ -359,12 +330,12 @@ static bool log_put(struct env_uv *uv, const char *text, size_t size_bytes)
 
 /* A log that cannot be written must not stop the node, nor may one that nobody reads: what does not
  * go out at once is dropped and counted, and the count goes out before the next line that does. */
-static void log_write(void *context, enum log_level level, const char *line, size_t size_bytes)
+static void log_write(
+    void *context, UNUSED enum log_level level, const char *line, size_t size_bytes)
 {
     struct env_uv *uv = (struct env_uv *)context;
     char note[128], at[TEXT_TIME_BYTES];
 
-    (void)level;
     if (uv->log_dropped_count > uv->log_dropped_said) {
         text_time(log_wall_ms(NULL), at);
         (void)text_format(note, sizeof(note), "%s%s WARN log.dropped lines=%llu\n",
@@ -448,8 +419,7 @@ static void loop_handles_init(struct env_uv *uv)
     uv_prepare_init(&uv->loop, &uv->prepare);
     uv_idle_init(&uv->loop, &uv->idle);
     uv_timer_init(&uv->loop, &uv->timer);
-    uv_prepare_start(
-        &uv->prepare, turn_on_prepare); /* active: uv_run() goes on with nothing else */
+    uv_prepare_start(&uv->prepare, turn_on_prepare); /* so uv_run() goes on with nothing else */
     env_uv_work_init(uv);
     for (size_t i = 0; i < ENV_UV_SIGNAL_COUNT; i++) {
         int code = uv_signal_init(&uv->loop, &uv->signals[i]);
@@ -494,7 +464,6 @@ enum status env_uv_create(const struct env_uv_options *options, struct env **out
                                            .write = log_write,
                                            .wall_ms = log_wall_ms,
                                            .context = uv,
-                                           .ring_lines = LOG_RING_LINES,
                                        });
     uv->env.metrics = metrics_create(&uv->mem);
     metrics_register_own(uv);
@@ -563,8 +532,6 @@ void env_uv_destroy(struct env *env)
     ASSERT(uv->port_locks == NULL);
     env_uv_work_deinit(uv);
 
-    while (heap_first(&uv->timers) != NULL)
-        heap_remove(&uv->timers, heap_first(&uv->timers));
     heap_deinit(&uv->timers);
     mem_free(&uv->mem, uv->read_buffer);
     metrics_destroy(uv->env.metrics);

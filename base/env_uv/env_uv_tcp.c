@@ -201,11 +201,10 @@ static void op_stream_read_stop(struct env_stream *stream)
     stream->is_reading = false;
 }
 
-static void read_on_alloc(uv_handle_t *handle, size_t suggested_bytes, uv_buf_t *buffer)
+static void read_on_alloc(uv_handle_t *handle, UNUSED size_t suggested_bytes, uv_buf_t *buffer)
 {
     struct env_stream *stream = CONTAINER_OF(handle, struct env_stream, tcp);
 
-    (void)suggested_bytes;
     stream->uv->env.turn_ns = env_uv_now_ns(&stream->uv->env);
     if (read_order_waits(&stream->uv->order, &stream->order, stream->uv->env.turn_ns)) {
         *buffer = uv_buf_init(NULL, 0); /* libuv leaves it, and epoll tells of it again */
@@ -795,12 +794,10 @@ static bool listener_accept_one(struct env_listener *listener)
     return true;
 }
 
-static void listener_on_ready(uv_poll_t *handle, int code, int events)
+static void listener_on_ready(uv_poll_t *handle, UNUSED int code, UNUSED int events)
 {
     struct env_listener *listener = CONTAINER_OF(handle, struct env_listener, handle);
 
-    (void)code;
-    (void)events;
     for (unsigned i = 0; i < ENV_UV_ACCEPTS_A_TURN_MAX && !listener->is_closing; i++)
         if (!listener_accept_one(listener))
             return;

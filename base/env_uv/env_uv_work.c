@@ -179,9 +179,8 @@ static void op_sql(struct env *env, struct env_req *req, struct env_sql_thread *
     sql_submit(env, req, thread, run, argument);
 }
 
-static const char *op_sql_vfs(struct env *env)
+static const char *op_sql_vfs(UNUSED struct env *env)
 {
-    (void)env;
     return NULL;
 }
 

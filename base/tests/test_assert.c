@@ -48,7 +48,6 @@ Test(assert, a_failure_prints_the_registered_report, .exit_code = 7)
     cr_assert_geq(mkstemp(report_path), 0);
     cr_assert_neq(freopen(report_path, "w", stderr), NULL);
     assert_report_with(leave, report_path);
-    cr_expect_eq(assert_report_context(), report_path);
     ASSERT(report_path[0] == 'x');
 }
 

@@ -4,6 +4,7 @@
 #include "base/compress.h"
 #include "base/prng.h"
 
+#define FRAME_BYTES_MAX(raw_bytes) ((raw_bytes) + (raw_bytes) / 256 + 64) /* zstd's bound */
 #define RAW_BYTES_MAX (256 * 1024)
 
 static struct mem mem;
@@ -27,13 +28,13 @@ Test(compress, round_trip_of_any_size)
 {
     uint8_t *raw = (uint8_t *)mem_alloc(&mem, RAW_BYTES_MAX);
     uint8_t *back = (uint8_t *)mem_alloc(&mem, RAW_BYTES_MAX + 1);
-    uint8_t *frame = (uint8_t *)mem_alloc(&mem, compress_bound(RAW_BYTES_MAX));
+    uint8_t *frame = (uint8_t *)mem_alloc(&mem, FRAME_BYTES_MAX(RAW_BYTES_MAX));
     struct prng prng;
 
     prng_init(&prng, 6);
     for (unsigned round = 0; round < 60; round++) {
         size_t raw_bytes = (size_t)(prng_below(&prng, RAW_BYTES_MAX + 1) >> prng_below(&prng, 19));
-        size_t frame_bytes = compress_bound(raw_bytes);
+        size_t frame_bytes = FRAME_BYTES_MAX(raw_bytes);
         bool is_text = prng_chance(&prng, 500);
 
         if (round == 0)

@@ -28,9 +28,9 @@ static uint64_t wall_ms(UNUSED void *context)
     return 1795663578123u;
 }
 
-static void start(enum log_level level, uint32_t ring_lines)
+static void start(enum log_level level)
 {
-    struct log_options options = { level, keep, wall_ms, NULL, ring_lines };
+    struct log_options options = { level, keep, wall_ms, NULL };
 
     mem_init(&mem, 0);
     event_log = log_create(&mem, &options);
@@ -46,7 +46,7 @@ static void stop(void)
 
 Test(log, one_line_an_event)
 {
-    start(LOG_INFO, 0);
+    start(LOG_INFO);
     log_event(event_log, LOG_INFO, "segment.sealed", "shard=%d len=%d", 3, 17);
     cr_expect_str_eq(last, AT "INFO segment.sealed shard=3 len=17\n");
     log_event(event_log, LOG_ERROR, "disk.failed", "%s", "");
@@ -76,7 +76,7 @@ Test(log, foreign_text_is_escaped)
         { "\xFF\xC3", "\\xff\\xc3" },          /* no UTF-8 */
     };
 
-    start(LOG_DEBUG, 0);
+    start(LOG_DEBUG);
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
         char expected[256];
 
@@ -92,7 +92,7 @@ Test(log, a_line_is_bounded)
 {
     static char text[5000];
 
-    start(LOG_DEBUG, 2);
+    start(LOG_DEBUG);
     for (size_t size_bytes = 1900; size_bytes < 2100; size_bytes++) {
         memset(text, 'x', size_bytes);
         text[size_bytes] = '\0';
@@ -111,36 +111,4 @@ Test(log, a_line_is_bounded)
     cr_expect_lt(last_bytes, 2048);
     cr_expect_str_eq(last + last_bytes - 8, "\\x01...\n");
     stop();
-}
-
-#define JOIN_BYTES 256
-
-static void join(void *context, const char *line)
-{
-    char *all = (char *)context; /* of JOIN_BYTES */
-    size_t used_bytes = strlen(all);
-
-    (void)snprintf(all + used_bytes, JOIN_BYTES - used_bytes, "%s", strstr(line, "n="));
-}
-
-Test(log, the_ring_keeps_the_last_lines_oldest_first)
-{
-    char all[JOIN_BYTES] = "";
-
-    start(LOG_DEBUG, 3);
-    log_ring_each(event_log, join, all);
-    cr_expect_str_eq(all, "");
-    log_event(event_log, LOG_INFO, "a.b", "n=%d", 1);
-    log_event(event_log, LOG_INFO, "a.b", "n=%d", 2);
-    log_ring_each(event_log, join, all);
-    cr_expect_str_eq(all, "n=1\nn=2\n");
-    for (int i = 3; i <= 7; i++)
-        log_event(event_log, LOG_INFO, "a.b", "n=%d", i);
-    all[0] = '\0';
-    log_ring_each(event_log, join, all);
-    cr_expect_str_eq(all, "n=5\nn=6\nn=7\n");
-    log_report_on_crash(event_log);
-    cr_expect_eq(assert_report_context(), event_log);
-    stop();
-    cr_expect_null(assert_report_context()); /* a log that is gone is not printed */
 }

@@ -10,7 +10,7 @@
 #include "cluster-tests/sim/sim_client.h"
 #include "compute/compute_node.h"
 #include "net/hmac.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define MESSAGE_COUNT  2048u /* `instructions` divides by it */
 #define BODY_BYTES     1024u
@@ -67,8 +67,8 @@ static size_t request_pack(struct bench *bench, uint32_t number, uint8_t *out)
     message.body = (ProtobufCBinaryData){ BODY_BYTES, bench->body };
     request.n_messages = 1;
     request.messages = messages;
-    pb_pack(&request.base, out);
-    return pb_packed_bytes(&request.base);
+    grpc_pack(&request.base, out);
+    return grpc_packed_bytes(&request.base);
 }
 
 static void send_next(struct bench *bench);

@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_isolation.h"
 #include "net/hmac.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define ARENA_BYTES   (8u << 20)
 #define ROUTE_NS      5000000000u /* QueryRoute again */
@@ -166,7 +166,7 @@ bool sim_client_call(struct sim_process *process, const char *method,
 {
     struct sim_machine *machine = process->machine;
     char path[128];
-    size_t size_bytes = pb_packed_bytes(request);
+    size_t size_bytes = grpc_packed_bytes(request);
     void *message = mem_alloc(machine->env->mem, size_bytes + 1);
     const struct h2_header metadata[] = {
         { BYTES_LITERAL("x-mq-client-id"), bytes_from_text(machine->client_id) },
@@ -175,7 +175,7 @@ bool sim_client_call(struct sim_process *process, const char *method,
     };
 
     (void)text_format(path, sizeof(path), SERVICE "%s", method);
-    pb_pack(request, message);
+    grpc_pack(request, message);
     process->on_message = on_message;
     process->on_end = on_end;
     const struct grpc_client_request start = { .path = path,
@@ -204,7 +204,7 @@ static void route_on_message(struct grpc_client_call *call, struct bytes bytes, 
 
     (void)call;
     arena_reset(&process->arena);
-    if (pb_unpack(&apache__rocketmq__v2__query_route_response__descriptor, &process->arena, bytes,
+    if (grpc_unpack(&apache__rocketmq__v2__query_route_response__descriptor, &process->arena, bytes,
             &decoded) != STATUS_OK)
         return;
     const V2(QueryRouteResponse) *answer = (const V2(QueryRouteResponse) *)(const void *)decoded;

@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_sleep.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define ANSWER_MS    4000u
 #define POLL_MS_MAX  5000u
@@ -114,7 +114,7 @@ static void receive_on_message(struct grpc_client_call *call, struct bytes bytes
 
     (void)call;
     arena_reset(&process->arena);
-    if (pb_unpack(&apache__rocketmq__v2__receive_message_response__descriptor, &process->arena,
+    if (grpc_unpack(&apache__rocketmq__v2__receive_message_response__descriptor, &process->arena,
             bytes, &decoded) != STATUS_OK)
         return;
     const V2(ReceiveMessageResponse) *answer =
@@ -217,7 +217,7 @@ static void answer_on_ack(struct grpc_client_call *call, struct bytes bytes, voi
 
     (void)call;
     arena_reset(&process->arena);
-    if (pb_unpack(&apache__rocketmq__v2__ack_message_response__descriptor, &process->arena, bytes,
+    if (grpc_unpack(&apache__rocketmq__v2__ack_message_response__descriptor, &process->arena, bytes,
             &decoded) != STATUS_OK)
         return;
     const V2(AckMessageResponse) *answer = (const V2(AckMessageResponse) *)(const void *)decoded;
@@ -233,7 +233,7 @@ static void answer_on_hide(struct grpc_client_call *call, struct bytes bytes, vo
 
     (void)call;
     arena_reset(&process->arena);
-    if (pb_unpack(&apache__rocketmq__v2__change_invisible_duration_response__descriptor,
+    if (grpc_unpack(&apache__rocketmq__v2__change_invisible_duration_response__descriptor,
             &process->arena, bytes, &decoded) != STATUS_OK)
         return;
     const V2(ChangeInvisibleDurationResponse) *answer =

@@ -2,7 +2,7 @@
 #include "cluster-tests/sim/sim_isolation.h"
 
 #include "base/text.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define PROBE_MS 2000u
 #define PAUSE_MS 20u
@@ -64,8 +64,8 @@ static void probe_on_message(struct grpc_client_call *call, struct bytes bytes, 
     (void)call;
     arena_reset(&probe->arena);
     if (question == ASK_TOPIC) {
-        if (pb_unpack(&apache__rocketmq__v2__query_route_response__descriptor, &probe->arena, bytes,
-                &decoded) != STATUS_OK)
+        if (grpc_unpack(&apache__rocketmq__v2__query_route_response__descriptor, &probe->arena,
+                bytes, &decoded) != STATUS_OK)
             return;
         const V2(Status) *status = ((const V2(QueryRouteResponse) *)(const void *)decoded)->status;
         /* To be forbidden it is to hear of it. */
@@ -73,7 +73,7 @@ static void probe_on_message(struct grpc_client_call *call, struct bytes bytes, 
             leak(clients, "that there is a topic");
         return;
     }
-    if (pb_unpack(&apache__rocketmq__v2__query_offset_response__descriptor, &probe->arena, bytes,
+    if (grpc_unpack(&apache__rocketmq__v2__query_offset_response__descriptor, &probe->arena, bytes,
             &decoded) != STATUS_OK) /* GetOffset's is the same */
         return;
     const V2(QueryOffsetResponse) *answer = (const V2(QueryOffsetResponse) *)(const void *)decoded;

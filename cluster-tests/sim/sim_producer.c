@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_isolation.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define SEND_MS   4000u
 #define TRIES_MAX 3u
@@ -16,8 +16,8 @@ static void send_on_message(struct grpc_client_call *call, struct bytes bytes, v
 
     (void)call;
     arena_reset(&process->arena);
-    if (pb_unpack(&apache__rocketmq__v2__send_message_response__descriptor, &process->arena, bytes,
-            &decoded) != STATUS_OK)
+    if (grpc_unpack(&apache__rocketmq__v2__send_message_response__descriptor, &process->arena,
+            bytes, &decoded) != STATUS_OK)
         return;
     const V2(SendMessageResponse) *answer = (const V2(SendMessageResponse) *)(const void *)decoded;
     process->code = answer->status == NULL ? 0 : (int)answer->status->code;

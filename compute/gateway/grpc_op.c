@@ -24,7 +24,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/metering.h"
 #include "net/meta_client.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 #include "net/proto/group_defaults.h"
 
 #define OP_SPARES_MAX      1024 /* each with up to ARENA_KEPT_BYTES */
@@ -442,7 +442,7 @@ static char *receipt_asked_about(struct grpc_op *op)
     bool is_invisible = op->rpc->request == PB_DESCRIPTOR(change_invisible_duration_request);
 
     if (is_invisible && op->request == NULL && /* refused before anybody looked into it */
-        pb_unpack(op->rpc->request, &op->arena, op->message, &op->request) != STATUS_OK)
+        grpc_unpack(op->rpc->request, &op->arena, op->message, &op->request) != STATUS_OK)
         op->request = NULL;
     return is_invisible && op->request != NULL
                ? ((const PB(ChangeInvisibleDurationRequest) *)op->request)->receipt_handle
@@ -517,7 +517,7 @@ void *grpc_op_alloc(struct grpc_op *op, size_t size_bytes)
 static void op_run(struct grpc_op *op)
 {
     if (op->rpc->request != NULL) {
-        enum status status = pb_unpack(op->rpc->request, &op->arena, op->message, &op->request);
+        enum status status = grpc_unpack(op->rpc->request, &op->arena, op->message, &op->request);
 
         if (status != STATUS_OK) {
             grpc_op_finish(op,

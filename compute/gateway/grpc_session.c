@@ -17,7 +17,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/grpc_settings.h"
 #include "compute/renewal.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define TELEMETRY_BYTES_MAX   (256u << 10) /* of one command: 900 topics with filters */
 #define TELEMETRY_AGAIN_MS    1500
@@ -147,9 +147,9 @@ static void telemetry_answer(struct telemetry *telemetry)
 
     command->status = &ok;
     mem_free(mem, telemetry->answer);
-    telemetry->answer_bytes = pb_packed_bytes(&command->base);
+    telemetry->answer_bytes = grpc_packed_bytes(&command->base);
     telemetry->answer = (uint8_t *)mem_alloc(mem, telemetry->answer_bytes);
-    pb_pack(&command->base, telemetry->answer);
+    grpc_pack(&command->base, telemetry->answer);
     command->status = NULL;
     grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
     if (!telemetry->was_answered && grpc_settings_is_node_js(command->settings))
@@ -296,7 +296,7 @@ static void telemetry_take(struct telemetry *telemetry, struct bytes message)
     struct ProtobufCMessage *command;
 
     arena_reset(&op->arena);
-    if (pb_unpack(PB_DESCRIPTOR(telemetry_command), &op->arena, message, &command) != STATUS_OK) {
+    if (grpc_unpack(PB_DESCRIPTOR(telemetry_command), &op->arena, message, &command) != STATUS_OK) {
         grpc_op_finish(op, GRPC_INVALID_ARGUMENT, "the command is not a valid protobuf message");
         return;
     }

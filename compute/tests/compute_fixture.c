@@ -7,7 +7,7 @@
 #include "base/env_sim/env_sim.h"
 #include "base/text.h"
 #include "net/hmac.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 extern const struct config_table compute_config_table;
 
@@ -382,11 +382,11 @@ static void start(struct compute_fixture *r, struct asked *asked, const char *rp
 void ask_start(struct compute_fixture *r, struct asked *asked, const char *rpc,
     const struct ProtobufCMessage *request, const struct caller *caller, uint64_t timeout_ms)
 {
-    size_t size_bytes = pb_packed_bytes(request);
+    size_t size_bytes = grpc_packed_bytes(request);
     void *packed = arena_alloc(&r->arena, size_bytes + 1);
 
     cr_assert_not_null(packed);
-    pb_pack(request, packed);
+    grpc_pack(request, packed);
     start(r, asked, rpc, bytes_make(packed, size_bytes), caller, timeout_ms, false);
 }
 
@@ -415,7 +415,7 @@ struct ProtobufCMessage *asked_unpack(
     struct ProtobufCMessage *message = NULL;
 
     cr_assert_lt(i, asked->frame_count, "frame %u of %u", i, asked->frame_count);
-    cr_assert_eq(pb_unpack(descriptor, &asked->r->arena, asked->frames[i], &message), STATUS_OK);
+    cr_assert_eq(grpc_unpack(descriptor, &asked->r->arena, asked->frames[i], &message), STATUS_OK);
     return message;
 }
 

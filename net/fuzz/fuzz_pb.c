@@ -4,7 +4,7 @@
 
 #include "apache/rocketmq/v2/service.pb-c.h"
 #include "base/assert.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define ARENA_BYTES (4 * 1024 * 1024)
 #define V2(name)    &apache__rocketmq__v2__##name##__descriptor
@@ -37,18 +37,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     mem_init(&mem, 0);
     arena_init(&arena, &mem, ARENA_BYTES);
     const ProtobufCMessageDescriptor *type = types[data[0] % ARRAY_COUNT(types)];
-    if (pb_unpack(type, &arena, bytes_make(data + 1, size_bytes - 1), &first) == STATUS_OK) {
-        size_t packed_bytes = pb_packed_bytes(first);
+    if (grpc_unpack(type, &arena, bytes_make(data + 1, size_bytes - 1), &first) == STATUS_OK) {
+        size_t packed_bytes = grpc_packed_bytes(first);
         uint8_t *packed = (uint8_t *)mem_alloc(&mem, packed_bytes);
 
-        pb_pack(first, packed);
-        enum status status = pb_unpack(type, &arena, bytes_make(packed, packed_bytes), &second);
+        grpc_pack(first, packed);
+        enum status status = grpc_unpack(type, &arena, bytes_make(packed, packed_bytes), &second);
         ASSERT(status == STATUS_OK || status == STATUS_OVERLOAD);
         if (status == STATUS_OK) {
             uint8_t *again = (uint8_t *)mem_alloc(&mem, packed_bytes);
 
-            ASSERT(pb_packed_bytes(second) == packed_bytes);
-            pb_pack(second, again);
+            ASSERT(grpc_packed_bytes(second) == packed_bytes);
+            grpc_pack(second, again);
             ASSERT(packed_bytes == 0 || memcmp(packed, again, packed_bytes) == 0);
             mem_free(&mem, again);
         }

@@ -184,7 +184,6 @@ static void chat_on_open(struct grpc_call *call, void *context)
 {
     (void)service_begin(call, BYTES_NONE, context);
     cr_assert_eq(call->deadline_ns == 0, grpc_call_metadata(call, "grpc-timeout").base == NULL);
-    grpc_call_clear_deadline(call);
 }
 
 static void chat_on_message(struct grpc_call *call, struct bytes message, UNUSED void *context)

@@ -50,7 +50,7 @@ static void crowd_close(struct crowd *crowd)
 {
     for (unsigned i = 0; i < CROWD; i++)
         raw_close(&crowd->raw[i]);
-    while (grpc_server_call_count(crowd->g.server) > 0)
+    while (crowd->g.server->call_count > 0)
         fixture_pause(crowd->g.fixture);
     cr_assert_eq(crowd->g.server->unfinished_bytes, 0);
     cr_assert_eq(crowd->g.server->hold_bytes, 0);
@@ -203,7 +203,7 @@ NET_SCENARIO(grpc_untaken_answers_share_a_budget)
 
 static void wait_gone(struct grpc_fixture *g)
 {
-    while (grpc_server_call_count(g->server) > 0)
+    while (g->server->call_count > 0)
         fixture_pause(g->fixture);
 }
 

@@ -123,7 +123,7 @@ NET_SCENARIO(client_streams_have_a_limit)
     cr_assert_eq(started, 1024);
     while (g.begun_count < 1 + started)
         fixture_pause(fixture);
-    cr_assert_eq(grpc_server_call_count(g.server), 1024);
+    cr_assert_eq(g.server->call_count, 1024);
     grpc_client_close(g.client);
     fixture_run(fixture, &g.is_client_closed);
     cr_assert_eq(ended, 1024);

@@ -50,7 +50,7 @@ static void calls_of_each_kind(struct grpc_fixture *g)
     cr_assert_eq(g->ends.ok, 105);
     wait_for(g, &g->arrived_count, 105);
     cr_assert_eq(g->lost_count, 0);
-    cr_assert_eq(grpc_server_call_count(g->server), 0);
+    cr_assert_eq(g->server->call_count, 0);
 }
 
 NET_SCENARIO(grpc_clear)
@@ -145,7 +145,7 @@ NET_SCENARIO(grpc_ends)
     wait_for(&g, &g.ends.disconnected, 2);
     wait_for(&g, &g.closed_count, 1);
     cr_assert_eq(grpc_server_session_count(g.server), 0);
-    cr_assert_eq(grpc_server_call_count(g.server), 0);
+    cr_assert_eq(g.server->call_count, 0);
     grpc_fixture_close(&g);
 }
 
@@ -339,7 +339,7 @@ NET_SCENARIO(grpc_floods)
     fixture_run(fixture, &raw.is_closed);
     wait_for(&g, &g.closed_count, 2);
     cr_assert_lt(g.begun_count, 160);
-    cr_assert_eq(grpc_server_call_count(g.server), 0);
+    cr_assert_eq(g.server->call_count, 0);
     grpc_fixture_call(&g, &a, "Echo", BYTES_LITERAL("still here"), 3000);
     cr_assert_eq(a.code, GRPC_OK);
     grpc_fixture_close(&g);
@@ -408,7 +408,7 @@ SIM_SCENARIO(stuck_stream_ends_with_its_deadline)
     }
     cr_assert_eq(g.ends.timeout, 1);
     cr_assert_eq(g.closed_count, 0);
-    cr_assert_eq(grpc_server_call_count(g.server), 0);
+    cr_assert_eq(g.server->call_count, 0);
     raw_close(&raw);
     grpc_fixture_close(&g);
 }

@@ -7,7 +7,7 @@
 
 #include "apache/rocketmq/v2/service.pb-c.h"
 #include "base/prng.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define V2(name) apache__rocketmq__v2__##name##__descriptor
 
@@ -42,21 +42,21 @@ Test(pb, golden_bytes)
     uint8_t back[64];
 
     cr_assert_eq(
-        pb_unpack(&V2(status), &arena, bytes_make(status, sizeof(status)), &out), STATUS_OK);
+        grpc_unpack(&V2(status), &arena, bytes_make(status, sizeof(status)), &out), STATUS_OK);
     Apache__Rocketmq__V2__Status *s = (Apache__Rocketmq__V2__Status *)out;
     cr_assert_eq(s->code, APACHE__ROCKETMQ__V2__CODE__OK);
     cr_assert_str_eq(s->message, "OK");
-    cr_assert_eq(pb_packed_bytes(out), sizeof(status));
-    pb_pack(out, back);
+    cr_assert_eq(grpc_packed_bytes(out), sizeof(status));
+    grpc_pack(out, back);
     cr_assert_arr_eq(back, status, sizeof(status));
 
-    cr_assert_eq(
-        pb_unpack(&V2(resource), &arena, bytes_make(resource, sizeof(resource)), &out), STATUS_OK);
+    cr_assert_eq(grpc_unpack(&V2(resource), &arena, bytes_make(resource, sizeof(resource)), &out),
+        STATUS_OK);
     cr_assert_str_eq(((Apache__Rocketmq__V2__Resource *)out)->name, "t1");
 
     /* Presence: an empty tag is there, an attempt of 1, a queue offset of 0; no receipt. */
-    cr_assert_eq(
-        pb_unpack(&V2(system_properties), &arena, bytes_make(properties, sizeof(properties)), &out),
+    cr_assert_eq(grpc_unpack(&V2(system_properties), &arena,
+                     bytes_make(properties, sizeof(properties)), &out),
         STATUS_OK);
     Apache__Rocketmq__V2__SystemProperties *p = (Apache__Rocketmq__V2__SystemProperties *)out;
     cr_assert_neq(p->has_tag_case, 0);
@@ -69,12 +69,12 @@ Test(pb, golden_bytes)
     cr_assert_eq(p->born_timestamp->nanos, 7);
     cr_assert_null(p->store_timestamp);
     cr_assert_str_eq(p->message_id, "");
-    pb_pack(out, back);
-    cr_assert_eq(pb_packed_bytes(out), sizeof(properties));
+    grpc_pack(out, back);
+    cr_assert_eq(grpc_packed_bytes(out), sizeof(properties));
     cr_assert_arr_eq(back, properties, sizeof(properties));
 
     cr_assert_eq(
-        pb_unpack(&V2(message), &arena, bytes_make(message, sizeof(message)), &out), STATUS_OK);
+        grpc_unpack(&V2(message), &arena, bytes_make(message, sizeof(message)), &out), STATUS_OK);
     Apache__Rocketmq__V2__Message *m = (Apache__Rocketmq__V2__Message *)out;
     cr_assert_eq(m->n_user_properties, 1);
     cr_assert_str_eq(m->user_properties[0]->key, "a");
@@ -83,13 +83,13 @@ Test(pb, golden_bytes)
 
     /* id -1 takes ten bytes; accepted types are packed, and understood unpacked. */
     cr_assert_eq(
-        pb_unpack(&V2(message_queue), &arena, bytes_make(queue, sizeof(queue)), &out), STATUS_OK);
+        grpc_unpack(&V2(message_queue), &arena, bytes_make(queue, sizeof(queue)), &out), STATUS_OK);
     Apache__Rocketmq__V2__MessageQueue *q = (Apache__Rocketmq__V2__MessageQueue *)out;
     cr_assert_eq(q->id, -1);
     cr_assert_eq(q->n_accept_message_types, 2);
-    pb_pack(out, back);
+    grpc_pack(out, back);
     cr_assert_arr_eq(back, queue, sizeof(queue));
-    cr_assert_eq(pb_unpack(&V2(message_queue), &arena,
+    cr_assert_eq(grpc_unpack(&V2(message_queue), &arena,
                      bytes_make((const uint8_t[]){ 0x28, 1, 0x28, 3 }, 4), &out),
         STATUS_OK);
     cr_assert_eq(((Apache__Rocketmq__V2__MessageQueue *)out)->n_accept_message_types, 2);
@@ -240,17 +240,17 @@ Test(pb, each_type_comes_back_with_equal_bytes)
             size_t size = (size_t)(put_fields(wire, types[t], &prng, 0) - wire);
 
             arena_reset(&arena);
-            cr_assert_eq(pb_unpack(types[t], &arena, bytes_make(wire, size), &out), STATUS_OK);
-            cr_assert_eq(pb_packed_bytes(out), size, "%s", types[t]->name);
-            pb_pack(out, back);
+            cr_assert_eq(grpc_unpack(types[t], &arena, bytes_make(wire, size), &out), STATUS_OK);
+            cr_assert_eq(grpc_packed_bytes(out), size, "%s", types[t]->name);
+            grpc_pack(out, back);
             cr_assert_eq(memcmp(back, wire, size), 0, "%s", types[t]->name);
             /* cut off anywhere: an answer, whatever it is; a byte changed: the same */
             size_t cut = size > 0 ? (size_t)prng_below(&prng, size) : 0;
             arena_reset(&arena);
-            enum status status = pb_unpack(types[t], &arena, bytes_make(wire, cut), &out);
+            enum status status = grpc_unpack(types[t], &arena, bytes_make(wire, cut), &out);
             cr_assert(status == STATUS_OK || status == STATUS_INVALID);
             wire[cut] ^= (uint8_t)(1 + prng_below(&prng, 255));
-            status = pb_unpack(types[t], &arena, bytes_make(wire, size), &out);
+            status = grpc_unpack(types[t], &arena, bytes_make(wire, size), &out);
             cr_assert(status == STATUS_OK || status == STATUS_INVALID || status == STATUS_OVERLOAD);
         }
     }
@@ -294,7 +294,7 @@ Test(pb, what_is_no_message_is_refused)
     for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         ProtobufCMessage *out = NULL;
         enum status status =
-            pb_unpack(&V2(resource), &arena, bytes_make(cases[i].bytes, cases[i].size), &out);
+            grpc_unpack(&V2(resource), &arena, bytes_make(cases[i].bytes, cases[i].size), &out);
 
         cr_assert_eq(status, cases[i].status, "case %u: %s", i, status_name(status));
         cr_assert_eq(out == NULL, status != STATUS_OK);
@@ -329,9 +329,9 @@ Test(pb, depth_ends_at_32)
         .field_ranges = ranges };
     for (unsigned depth = 1; depth <= 40; depth++) { /* each round wraps what was there */
         ProtobufCMessage *out;
-        enum status status = pb_unpack(&nested, &arena, bytes_make(wire, size), &out);
+        enum status status = grpc_unpack(&nested, &arena, bytes_make(wire, size), &out);
 
-        cr_assert_eq(status, depth <= PB_DEPTH_MAX ? STATUS_OK : STATUS_INVALID, "%u", depth);
+        cr_assert_eq(status, depth <= GRPC_DEPTH_MAX ? STATUS_OK : STATUS_INVALID, "%u", depth);
         memmove(wire + 2, wire, size);
         wire[0] = 0x0A;
         wire[1] = (uint8_t)size;
@@ -347,16 +347,17 @@ Test(pb, unknown_bytes_and_memory_are_bounded)
 
     end = put_varint(end, 60000); /* field 9 of Resource: no such */
     size_t size = (size_t)(end - wire) + 60000;
-    cr_assert_eq(pb_unpack(&V2(resource), &arena, bytes_make(wire, size), &out), STATUS_OK);
+    cr_assert_eq(grpc_unpack(&V2(resource), &arena, bytes_make(wire, size), &out), STATUS_OK);
     end = put_varint(put_varint(wire + size, 10 << 3 | 2), 6000);
     size = (size_t)(end - wire) + 6000;
-    cr_assert_eq(pb_unpack(&V2(resource), &arena, bytes_make(wire, size), &out), STATUS_INVALID);
+    cr_assert_eq(grpc_unpack(&V2(resource), &arena, bytes_make(wire, size), &out), STATUS_INVALID);
     /* A million empty messages in 2 MiB would be 100 MiB of structs. */
     for (size_t i = 0; i < sizeof(wire); i += 2) {
         wire[i] = 0x0A;
         wire[i + 1] = 0;
     }
-    cr_assert_eq(pb_unpack(&V2(send_message_request), &arena, bytes_make(wire, sizeof(wire)), &out),
+    cr_assert_eq(
+        grpc_unpack(&V2(send_message_request), &arena, bytes_make(wire, sizeof(wire)), &out),
         STATUS_OVERLOAD);
     cr_assert_leq(mem.peak_bytes, 9 << 20);
 }

@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/prng.h"
 #include "base/text.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define CORPUS_SEED 20251124u
 #define BATCH_MAX   32
@@ -82,9 +82,9 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
     }
     request.messages = messages;
     request.n_messages = batch;
-    corpus->request_bytes[index] = pb_packed_bytes(&request.base);
+    corpus->request_bytes[index] = grpc_packed_bytes(&request.base);
     corpus->requests[index] = (uint8_t *)mem_alloc(corpus->mem, corpus->request_bytes[index]);
-    pb_pack(&request.base, corpus->requests[index]);
+    grpc_pack(&request.base, corpus->requests[index]);
     corpus->id_at[index] = corpus_find(corpus->requests[index], corpus->request_bytes[index]);
     if (batch > 1) /* messages of one size, one behind the other */
         corpus->id_stride =

@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "net/grpc_client.h"
 #include "net/hmac.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 #include "tools/tidebench/bench_private.h"
 
 #define SEND_PATH     "/apache.rocketmq.v2.MessagingService/SendMessage"
@@ -16,7 +16,7 @@ int bench_grpc_sent_code(struct bench_load *load, struct bytes message, struct b
     ProtobufCMessage *decoded = NULL;
 
     arena_reset(load->arena);
-    if (pb_unpack(&apache__rocketmq__v2__send_message_response__descriptor, load->arena, message,
+    if (grpc_unpack(&apache__rocketmq__v2__send_message_response__descriptor, load->arena, message,
             &decoded) != STATUS_OK)
         return 0;
     const Apache__Rocketmq__V2__SendMessageResponse *answer =

@@ -10,7 +10,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/grpc_client.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 #include "tools/tidebench/bench_private.h"
 
 #define ROUTE_PATH    "/apache.rocketmq.v2.MessagingService/QueryRoute"
@@ -218,7 +218,7 @@ static void on_route(struct grpc_client_call *grpc, struct bytes message, void *
 
     (void)grpc;
     arena_reset(load->arena);
-    if (pb_unpack(&apache__rocketmq__v2__query_route_response__descriptor, load->arena, message,
+    if (grpc_unpack(&apache__rocketmq__v2__query_route_response__descriptor, load->arena, message,
             &decoded) != STATUS_OK)
         return;
     const Apache__Rocketmq__V2__QueryRouteResponse *answer =
@@ -265,12 +265,12 @@ static void ask_route(struct endpoint *endpoint)
     endpoints.addresses = addresses;
     request.topic = &topic;
     request.endpoints = &endpoints;
-    ASSERT(pb_packed_bytes(&request.base) <= sizeof(packed));
-    pb_pack(&request.base, packed);
+    ASSERT(grpc_packed_bytes(&request.base) <= sizeof(packed));
+    grpc_pack(&request.base, packed);
     producer->route.connection = producer->connection;
     producer->route.state = producer;
     bool is_out = bench_grpc_call(endpoint->grpc, &producer->route, ROUTE_PATH,
-        bytes_make(packed, pb_packed_bytes(&request.base)), ATTEMPT_MS, on_route, on_route_end);
+        bytes_make(packed, grpc_packed_bytes(&request.base)), ATTEMPT_MS, on_route, on_route_end);
     ASSERT(is_out); /* the connection's first call */
 }
 

@@ -3,7 +3,7 @@
 
 #include "base/arena.h"
 #include "base/text.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 #include "tools/tidebench/bench_private.h"
 
 #define SERVICE        "/apache.rocketmq.v2.MessagingService/"
@@ -30,12 +30,12 @@ static struct received *received_of(struct bench_call *call)
 
 static struct bytes packed(struct bench_load *load, const ProtobufCMessage *message)
 {
-    size_t size_bytes = pb_packed_bytes(message);
+    size_t size_bytes = grpc_packed_bytes(message);
     void *out = arena_alloc(load->arena, size_bytes);
 
     if (out == NULL)
         return BYTES_NONE;
-    pb_pack(message, out);
+    grpc_pack(message, out);
     return bytes_make(out, size_bytes);
 }
 
@@ -50,7 +50,7 @@ static void on_ack_message(struct grpc_client_call *grpc, struct bytes message, 
 
     (void)grpc;
     arena_reset(load->arena);
-    if (pb_unpack(&apache__rocketmq__v2__ack_message_response__descriptor, load->arena, message,
+    if (grpc_unpack(&apache__rocketmq__v2__ack_message_response__descriptor, load->arena, message,
             &decoded) != STATUS_OK)
         return;
     const Apache__Rocketmq__V2__AckMessageResponse *answer =
@@ -125,8 +125,8 @@ static void on_poll_message(struct grpc_client_call *grpc, struct bytes message,
 
     (void)grpc;
     arena_reset(load->arena);
-    if (pb_unpack(&apache__rocketmq__v2__receive_message_response__descriptor, load->arena, message,
-            &decoded) != STATUS_OK)
+    if (grpc_unpack(&apache__rocketmq__v2__receive_message_response__descriptor, load->arena,
+            message, &decoded) != STATUS_OK)
         return;
     const Apache__Rocketmq__V2__ReceiveMessageResponse *answer =
         (const Apache__Rocketmq__V2__ReceiveMessageResponse *)decoded;

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "net/hmac.h"
 #include "net/json.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 #include "net/tls_context.h"
 #include "tools/tidectl/tool_context.h"
 
@@ -229,7 +229,7 @@ static void call_on_message(struct grpc_client_call *grpc, struct bytes message,
 
     (void)grpc;
     arena_reset(&call->client->arena);
-    if (pb_unpack(call->answer, &call->client->arena, message, &decoded) == STATUS_OK)
+    if (grpc_unpack(call->answer, &call->client->arena, message, &decoded) == STATUS_OK)
         call->on_message(call->context, decoded);
 }
 
@@ -263,7 +263,7 @@ bool tool_client_start(struct tool_client *client, struct tool_client_call *call
 {
     struct tool *tool = client->tool;
     char date[TEXT_TIME_BYTES], authorization[512], path[128], request_id[40];
-    size_t size_bytes = pb_packed_bytes(call->request);
+    size_t size_bytes = grpc_packed_bytes(call->request);
     void *message = mem_alloc(tool->mem, size_bytes + 1);
 
     text_time(env_wall_ms(tool->env), date);
@@ -282,7 +282,7 @@ bool tool_client_start(struct tool_client *client, struct tool_client_call *call
         { BYTES_LITERAL("authorization"), bytes_from_text(authorization) },
     };
 
-    pb_pack(call->request, message);
+    grpc_pack(call->request, message);
     struct grpc_client_request request = { .path = path,
         .metadata = metadata,
         .metadata_count = ARRAY_COUNT(metadata),

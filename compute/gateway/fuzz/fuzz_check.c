@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "compute/gateway/grpc_check.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 #define ARENA_BYTES (4 * 1024 * 1024)
 #define V2(name)    &apache__rocketmq__v2__##name##__descriptor
@@ -76,7 +76,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     mem_init(&mem, 0);
     arena_init(&arena, &mem, ARENA_BYTES);
     unsigned kind = data[0] % ARRAY_COUNT(types);
-    if (pb_unpack(types[kind], &arena, bytes_make(data + 1, size_bytes - 1), &message) ==
+    if (grpc_unpack(types[kind], &arena, bytes_make(data + 1, size_bytes - 1), &message) ==
         STATUS_OK) {
         if (kind == 0)
             check_send((struct Apache__Rocketmq__V2__SendMessageRequest *)(void *)message);

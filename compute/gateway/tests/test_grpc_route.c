@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "compute/tests/compute_fixture.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 static struct compute_fixture r;
 static struct asked asked;
@@ -363,9 +363,9 @@ static void start_simple_consumer(struct asked *stream, const struct caller *cal
     subscription.group = make_resource(&r, "g");
     command.command_case = V2_ENUM(TELEMETRY_COMMAND__COMMAND_SETTINGS);
     command.settings = &settings;
-    size_t size_bytes = pb_packed_bytes(&command.base);
+    size_t size_bytes = grpc_packed_bytes(&command.base);
     void *packed = arena_alloc(&r.arena, size_bytes);
-    pb_pack(&command.base, packed);
+    grpc_pack(&command.base, packed);
     ask_stream(&r, stream, "Telemetry", caller);
     grpc_client_send(stream->call, bytes_make(packed, size_bytes));
     compute_fixture_run_ms(&r, 100);

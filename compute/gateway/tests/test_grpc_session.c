@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "compute/tests/compute_fixture.h"
-#include "net/pb.h"
+#include "net/grpc.h"
 
 static struct compute_fixture r;
 
@@ -55,10 +55,10 @@ static V2(TelemetryCommand) * make_settings(bool is_producer, const char *topic,
 
 static void say(struct asked *stream, V2(TelemetryCommand) * command)
 {
-    size_t size_bytes = pb_packed_bytes(&command->base);
+    size_t size_bytes = grpc_packed_bytes(&command->base);
     void *packed = arena_alloc(&r.arena, size_bytes + 1);
 
-    pb_pack(&command->base, packed);
+    grpc_pack(&command->base, packed);
     grpc_client_send(stream->call, bytes_make(packed, size_bytes));
 }
 
