@@ -1,4 +1,4 @@
-/* See raft_check.h; the traps are numbered as in the design's page on libraft. */
+/* See raft_check.h; the traps are numbered as in docs/adr/0002-libraft-by-step.md. */
 #include "meta/raft/raft_check.h"
 
 #include "base/assert.h"

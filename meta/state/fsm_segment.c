@@ -1,6 +1,7 @@
 /* Segments. A roll seals one and opens the next in one command. The seal of a segment is
- * decided once (I3); at most one segment of a shard is OPEN, and it is the last one; bases are
- * contiguous (I9). The answer carries the rows as they are stored: the owner opens those,
+ * decided once; at most one segment of a shard is OPEN, and it is the last one; bases are
+ * contiguous (docs/REPLICATION.md: "sealed once", "one open segment").
+ * The answer carries the rows as they are stored: the owner opens those,
  * for a repeated request may name another set than the one that was applied.
  *
  * A new epoch that finds the last segment empty and names that segment's set takes its place: the
@@ -303,7 +304,7 @@ static MUST_USE enum status roll_seal(struct roll *roll)
     ASSERT(roll->has_last);
     if (segment.segment.state != META_SEGMENT_OPEN)
         return roll_again(roll, &segment);
-    ASSERT(segment_equal(segment.segment.id, roll->last.segment.id)); /* I9 */
+    ASSERT(segment_equal(segment.segment.id, roll->last.segment.id)); /* one open segment */
     segment.segment.state = META_SEGMENT_SEALED;
     segment.segment.length = roll->asked->length;
     segment.segment.seal_index = call->index;

@@ -179,7 +179,7 @@ struct meta_segment {
     uint64_t base; /* log position of its index 0 */
     uint8_t state;
     uint64_t length;     /* SEALED: count of entries */
-    uint64_t seal_index; /* meta's log index of the seal: newer wins (P12) */
+    uint64_t seal_index; /* meta's log index of the seal: newer wins */
     uint8_t replica_count;
     struct uuid replicas[REPLICAS_MAX];
     /* Blocks [lost_first, lost_end) that a person gave up, as far as no replica has them. Of an

@@ -18,7 +18,7 @@ struct model_segment {
     struct segment_id id;
     uint64_t base;
     uint8_t replica_count;
-    struct model_block *blocks; /* as many as were made: each index has one content (I4) */
+    struct model_block *blocks; /* as many as were made: each index has one content */
     uint64_t made, acked, lac_acked;
     uint64_t sealed_length, seal_index; /* all ones: open */
     uint64_t trim;                      /* indexes below may be gone */

@@ -98,7 +98,7 @@ static bool shard_visit(void *context, const struct meta_row *row, struct bytes 
 
     (void)encoded;
     cr_assert_lt(seen->shard_count, SHARDS_MAX);
-    cr_assert(row->shard.epoch > 0 || uuid_is_zero(row->shard.owner.node)); /* I8 */
+    cr_assert(row->shard.epoch > 0 || uuid_is_zero(row->shard.owner.node));
     seen->shards[seen->shard_count++] = row->shard;
     return true;
 }
@@ -125,7 +125,7 @@ static bool segment_visit(void *context, const struct meta_row *row, struct byte
     cr_assert_leq(segment->id.epoch, shard->epoch);
     cr_assert_gt(segment->replica_count, 0);
     cr_assert_eq(segment->state == META_SEGMENT_SEALED, segment->seal_index > 0);
-    if (segment->state == META_SEGMENT_OPEN) /* I9: it is the last one */
+    if (segment->state == META_SEGMENT_OPEN) /* it is the last one */
         cr_assert_eq(segment->id.seq + 1, shard->next_seq);
     if (seen->last.id.shard.value == segment->id.shard.value) {
         cr_assert_gt(segment->id.seq, seen->last.id.seq); /* empty ones go from between */

@@ -372,7 +372,7 @@ Test(fsm, rolls_decide_a_seal_once)
     cr_assert_eq(heard.rows[2].segment.state, META_SEGMENT_OPEN);
     cr_assert_eq(apply(&fixture, roll(1, 1, 1, 1, 40, true)), STATUS_OK);
     cr_assert_eq(heard.rows[2].segment.base, 40);
-    cr_assert_eq(apply(&fixture, roll(1, 1, 1, 1, 41, true)), STATUS_CONFLICT); /* I3 */
+    cr_assert_eq(apply(&fixture, roll(1, 1, 1, 1, 41, true)), STATUS_CONFLICT);
     cr_assert_eq(apply(&fixture, roll(1, 1, 2, 2, 7, true)), STATUS_NOT_FOUND); /* wrong epoch */
 
     /* Seal only, then the same seal opens the next; a successor that moved on is a conflict. */
@@ -591,8 +591,8 @@ static struct meta_command draw(struct prng *prng)
     }
 }
 
-/* Goal: the same commands give the same state, byte for byte of the hash, and I3, I8, I9 hold after
- * each. Method: 8 seeds of 400 commands, each run twice; a reopened store proves its hash in
+/* Goal: the same commands give the same state, byte for byte of the hash, and the invariants hold
+ * after each. Method: 8 seeds of 400 commands, each run twice; a reopened store proves its hash in
  * between. */
 Test(fsm, the_same_commands_make_the_same_state)
 {

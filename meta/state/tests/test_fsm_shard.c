@@ -89,7 +89,7 @@ Test(fsm_shard, an_old_life_is_fenced)
     fsm_fixture_deinit(&fixture);
 }
 
-/* Goal: I3: the first seal decides, whatever comes later; I9: bases are contiguous, however the
+/* Goal: the first seal decides, whatever comes later; bases are contiguous, however the
  * next segment comes to be opened. */
 Test(fsm_shard, a_seal_is_decided_once_and_the_next_begins_at_its_end)
 {

@@ -89,7 +89,7 @@ Test(block, no_damage_passes)
     cr_assert_eq(block_verify(bytes_make(bytes, size_bytes), &header, &block_bytes), STATUS_OK);
 }
 
-/* The chain covers what all replicas share, and nothing that differs between them (P1). */
+/* The chain covers what all replicas share, and nothing that differs between them. */
 Test(block, chain_covers_what_is_shared)
 {
     struct block_header other = example;

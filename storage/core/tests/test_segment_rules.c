@@ -264,7 +264,7 @@ Test(segment_rules, fence_decisions)
     cr_assert_eq(segment_table_fence(&table, segment_id.shard)->epoch, 7);
 }
 
-/* P12: newer, and not below a LAC seen. */
+/* A seal counts if it is newer, and not below a LAC seen. */
 Test(segment_rules, seals)
 {
     struct segment *segment = segment_table_find(&table, segment_id);
