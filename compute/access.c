@@ -261,10 +261,9 @@ enum status access_authenticate(struct access *access, const struct access_reque
     return STATUS_OK;
 }
 
-enum status access_authorize(struct access *access, const struct access_grant *grant,
-    enum access_action action, const struct view_topic *topic, const struct view_group *group)
+enum status access_authorize(const struct access_grant *grant, enum access_action action,
+    const struct view_topic *topic, const struct view_group *group)
 {
-    (void)access;
     if (topic != NULL && topic->instance.value != grant->instance.value)
         return STATUS_DENIED;
     if (group != NULL && group->instance.value != grant->instance.value)

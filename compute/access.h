@@ -10,8 +10,7 @@ enum access_action { ACCESS_PUBLISH, ACCESS_SUBSCRIBE, ACCESS_SESSION, ACCESS_RO
 
 /* Headers of one request as a gateway found them; empty when absent. */
 struct access_request {
-    struct bytes
-        authorization;      /* MQv2-HMAC-SHA1 Credential=..., SignedHeaders=..., Signature=... */
+    struct bytes authorization; /* MQv2-HMAC-SHA1 Credential=..., Signature=... */
     struct bytes date_time; /* raw x-mq-date-time: signed as it came, never parsed */
     bool is_secure;         /* TLS */
     bool is_loopback;
@@ -39,5 +38,5 @@ bool access_holds(const struct access *access, const struct access_grant *grant)
 MUST_USE enum status access_authenticate(struct access *access,
     const struct access_request *request, struct access_grant *out, bool *unknown_user, char *text);
 /* May this grant do `action` on `topic` or `group` (either may be NULL) of its instance? */
-MUST_USE enum status access_authorize(struct access *access, const struct access_grant *grant,
-    enum access_action action, const struct view_topic *topic, const struct view_group *group);
+MUST_USE enum status access_authorize(const struct access_grant *grant, enum access_action action,
+    const struct view_topic *topic, const struct view_group *group);

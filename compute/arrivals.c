@@ -4,8 +4,8 @@
 #include "base/assert.h"
 #include "base/list.h"
 
-#define LIFE_SHIFT                                                                                 \
-    40 /* numbers of one life: a million a second for 12 days; then the next begins */
+/* Numbers of one life: a million a second for 12 days; then the next begins. */
+#define LIFE_SHIFT 40
 
 /* What was given before is not known to have arrived any more, and comes again at worst. */
 static void new_life(struct arrivals *arrivals, struct env *env)

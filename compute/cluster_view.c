@@ -62,7 +62,7 @@ struct cluster_view {
     struct meta_client_watch_handlers watch; /* the client borrows it */
     struct view_row *by_id, *by_name, *by_number;
     struct view_row *storages; /* nodes: asked for in turns of shards, where topics are many */
-    bool is_ready, in_snapshot;
+    bool is_ready;
     uint64_t index;
     uint64_t time_ms, time_at_ns;
     bool has_time;        /* from a leader */
@@ -263,7 +263,6 @@ static void view_on_snapshot_begin(void *context)
 {
     struct cluster_view *view = (struct cluster_view *)context;
 
-    view->in_snapshot = true;
     for (struct view_row *row = view->by_id; row != NULL; row = (struct view_row *)row->hh_id.next)
         row->is_marked = true;
 }
@@ -341,7 +340,6 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
             if (row->is_marked)
                 row_drop(view, row);
         }
-        view->in_snapshot = false;
     }
     view->index = index;
     if (!view->has_time) /* a voter that follows may be late, or not know that it was set back */
@@ -403,6 +401,11 @@ uint64_t cluster_view_time_ms(struct cluster_view *view)
     if (BUG(view->env, wall_clock_is_time))
         return env_wall_ms(view->env);
     return view->time_ms + (now_ns - view->time_at_ns) / 1000000u;
+}
+
+uint64_t cluster_view_clock(void *view)
+{
+    return cluster_view_time_ms((struct cluster_view *)view);
 }
 
 void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms)

@@ -81,6 +81,7 @@ bool cluster_view_is_ready(const struct cluster_view *view);
 /* Cluster time in ms: the leader's word, and from then on our monotonic clock. It falls only where
  * a person has set it back. Before a leader speaks it is what the watch says. */
 uint64_t cluster_view_time_ms(struct cluster_view *view);
+uint64_t cluster_view_clock(void *view); /* the same for shards, which know no view */
 void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms); /* a renew's answer */
 /* The leader's own: ours does not follow it back by less than 30 s. */
 uint64_t cluster_view_leader_ms(struct cluster_view *view);

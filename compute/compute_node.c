@@ -2,8 +2,7 @@
  * acquired as soon as meta desires them here.
  *
  * Stop: it leaves (membership.h) -> shards that are left are sealed and released -> GOAWAY, calls
- * end
- * -> port, http, internal rpc -> the last report of quotas -> clients -> on_stopped. */
+ * end -> port, http, internal rpc -> the last report of quotas -> clients -> on_stopped. */
 #include "compute/compute_node.h"
 
 #include "base/assert.h"

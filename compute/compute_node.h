@@ -19,20 +19,6 @@
 #define CONFIG_DEF  "compute/config.def"
 #include "base/config_table.h"
 
-struct admission;
-struct receive_op;
-struct router_wait;
-struct grpc_gateway;
-struct port;
-struct http_admin;
-struct membership;
-struct forwarder;
-struct forward_service;
-struct meta_client;
-struct rpc_peers;
-struct tls_context;
-struct ownership;
-
 struct compute_metrics {
     uint64_t send_count, send_message_count, send_failed_count, send_again_count;
     uint64_t receive_count, receive_message_count, ack_count, invisible_count, dead_count;

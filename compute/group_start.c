@@ -11,6 +11,9 @@
  * is asked again for some seconds, as long as a shard takes to find an owner. Either way the next
  * poll looks again, and a queue that was left out begins where the others did: by itself it would
  * begin at the group's creation, with days of history. */
+#define uthash_malloc(size)    mem_alloc(starts->node->env->mem, size)
+#define uthash_free(ptr, size) mem_free(starts->node->env->mem, ptr)
+
 #include "compute/group_start.h"
 
 #include "base/assert.h"
@@ -26,11 +29,6 @@
 #define START_TRIES_MS  2500   /* clients give up 3 s after the time that they wait for messages */
 #define START_CALLS     16u    /* of a run at once */
 #define START_KNOWN_MAX 65536u /* then all are forgotten, and asked for again */
-
-#undef uthash_malloc
-#undef uthash_free
-#define uthash_malloc(size)    mem_alloc(starts->node->env->mem, size)
-#define uthash_free(ptr, size) mem_free(starts->node->env->mem, ptr)
 
 struct start_key {
     uint64_t group, topic;

@@ -83,11 +83,6 @@ void ownership_destroy(struct ownership *ownership)
 
 static void ownership_open(struct owned_shard *owned);
 
-static uint64_t ownership_time(void *context)
-{
-    return cluster_view_time_ms((struct cluster_view *)context);
-}
-
 static void ownership_on_stopped(struct env_req *req)
 {
     struct ownership *ownership = CONTAINER_OF(req, struct ownership, deferred);
@@ -333,7 +328,7 @@ static void ownership_open(struct owned_shard *owned)
         .retention_ms = instance->retention_ms,
         .meta = node->meta,
         .link = node->link,
-        .time = ownership_time,
+        .time = cluster_view_clock,
         .time_context = node->view,
         .format = cluster_view_format(node->view),
         .limits = { .pending_bytes_max = node->config->pending_bytes,

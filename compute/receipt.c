@@ -15,7 +15,7 @@
 #define RECEIPT_BODY_BYTES (2 + 4 * 8 + 4 + 8 + 4 + 8 + 8)
 #define RECEIPT_BYTES      (RECEIPT_BODY_BYTES + RECEIPT_MAC_BYTES)
 
-static_assert((RECEIPT_BYTES * 4 + 2) / 3 < RECEIPT_TEXT_BYTES, "the text has space");
+static_assert((RECEIPT_BYTES * 4 + 2) / 3 < RECEIPT_TEXT_BYTES, "the text fits");
 
 void receipt_encode(const struct receipt *receipt, const struct meta_receipt_key keys[2], char *out)
 {

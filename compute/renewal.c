@@ -216,7 +216,7 @@ void renewal_tell(struct renewal *renewal)
 
     renewal->count = 0;
     session_each(node->sessions, add_session, renewal);
-    session_each(node->sessions, add_receiver, renewal); /* as far as there is space */
+    session_each(node->sessions, add_receiver, renewal); /* as many as fit */
     list_clients(renewal, &clients);
     clients.told.period_ms = node->config->invisible_push_ms;
     bool is_due = arrivals_tell(&node->arrivals, node->env, &clients.told);

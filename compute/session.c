@@ -1,5 +1,4 @@
-/* Two indexes would be one too many: a map by (instance, client id). Sessions die by silence only,
- * or when their client says goodbye. */
+/* A map by (instance, client id). Sessions die by silence, or when their client says goodbye. */
 #define uthash_malloc(size)    mem_alloc(table->env->mem, size)
 #define uthash_free(ptr, size) mem_free(table->env->mem, ptr)
 
@@ -12,14 +11,13 @@
 
 #define SESSION_SILENCE_NS 120000000000u
 
-struct session_key {
-    uint64_t instance;
-    char client_id[NAME_BYTES_MAX + 1];
-};
+/* A session's key is what it begins with: its instance, and its client's id padded with zeros. */
+#define KEY_BYTES (offsetof(struct session, client_id) + NAME_BYTES_MAX + 1)
+
+static_assert(offsetof(struct session, client_id) == sizeof(struct instance_id), "no padding");
 
 struct session_entry {
     struct session session; /* first: the caller's pointer is the entry's */
-    struct session_key key;
     UT_hash_handle hh;
 };
 
@@ -32,7 +30,7 @@ struct session_tally {
 
 struct session_table {
     struct env *env;
-    uint32_t count, limit;
+    uint32_t limit;
     uint64_t number;
     struct session_entry *entries;
     struct session_tally *tallies;
@@ -55,7 +53,6 @@ void session_table_destroy(struct session_table *table)
     {
         session_remove(table, &entry->session);
     }
-    ASSERT(table->count == 0);
     mem_free(table->env->mem, table);
 }
 
@@ -90,22 +87,15 @@ static void tally_remove(struct session_table *table, struct instance_id instanc
     mem_free(table->env->mem, tally);
 }
 
-static bool key_make(struct session_key *key, struct instance_id instance, struct bytes client_id)
-{
-    memset(key, 0, sizeof(*key));
-    key->instance = instance.value;
-    return client_id.size_bytes > 0 && text_copy(key->client_id, sizeof(key->client_id), client_id);
-}
-
 struct session *session_find(
     struct session_table *table, struct instance_id instance, struct bytes client_id)
 {
-    struct session_key key;
+    struct session key = { .instance = instance };
     struct session_entry *entry;
 
-    if (!key_make(&key, instance, client_id))
+    if (!text_copy(key.client_id, sizeof(key.client_id), client_id))
         return NULL;
-    HASH_FIND(hh, table->entries, &key, sizeof(key), entry);
+    HASH_FIND(hh, table->entries, &key, KEY_BYTES, entry);
     return entry == NULL ? NULL : &entry->session;
 }
 
@@ -113,24 +103,22 @@ struct session *session_touch(
     struct session_table *table, struct instance_id instance, struct bytes client_id)
 {
     struct session *session = session_find(table, instance, client_id);
-    struct session_entry *entry;
 
     if (session == NULL) {
-        if (table->count >= table->limit)
+        struct session made = {
+            .instance = instance, .number = table->number + 1, .request_timeout_ms = 3000
+        };
+
+        if (session_count(table) >= table->limit || client_id.size_bytes == 0 ||
+            !text_copy(made.client_id, sizeof(made.client_id), client_id))
             return NULL;
-        entry = (struct session_entry *)mem_alloc(table->env->mem, sizeof(*entry));
-        if (!key_make(&entry->key, instance, client_id)) {
-            mem_free(table->env->mem, entry);
-            return NULL;
-        }
-        HASH_ADD(hh, table->entries, key, sizeof(entry->key), entry);
-        table->count++;
-        tally_add(table, instance);
+        struct session_entry *entry =
+            (struct session_entry *)mem_alloc(table->env->mem, sizeof(*entry));
         session = &entry->session;
-        session->instance = instance;
-        session->number = ++table->number;
-        memcpy(session->client_id, entry->key.client_id, sizeof(session->client_id));
-        session->request_timeout_ms = 3000;
+        *session = made;
+        table->number++;
+        HASH_ADD(hh, table->entries, session, KEY_BYTES, entry);
+        tally_add(table, instance);
     }
     session->seen_ns = env_now_ns(table->env);
     return session;
@@ -141,8 +129,6 @@ void session_remove(struct session_table *table, struct session *session)
     struct session_entry *entry = CONTAINER_OF(session, struct session_entry, session);
 
     HASH_DELETE(hh, table->entries, entry);
-    ASSERT(table->count > 0);
-    table->count--;
     tally_remove(table, session->instance);
     mem_free(table->env->mem, entry);
 }
@@ -173,7 +159,7 @@ void session_each(struct session_table *table,
 
 uint32_t session_count(const struct session_table *table)
 {
-    return table->count;
+    return HASH_COUNT(table->entries);
 }
 
 uint32_t session_count_of(struct session_table *table, struct instance_id instance)

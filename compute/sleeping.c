@@ -178,9 +178,9 @@ static void report_on_timer(struct env_timer *timer)
     if (sleeping->report.base != NULL || !node->is_registered ||
         *cluster_view_format(node->view) < SLEEP_FORMAT)
         return;
-    size_t space_bytes =
+    size_t size_bytes =
         u64_min(ownership_count(node->ownership) + 1, SLEEP_IDLES_MAX) * SLEEP_IDLE_BYTES;
-    sleeping->report = writer_make(mem_alloc(node->env->mem, space_bytes), space_bytes);
+    sleeping->report = writer_make(mem_alloc(node->env->mem, size_bytes), size_bytes);
     if (sleeping->rules.after_ms != 0)
         cluster_view_shards(node->view, report_visit, sleeping);
     sleeping->call = (struct meta_client_call){ .method = META_IDLE,

@@ -26,8 +26,8 @@ struct throttle {
     uint64_t largest_ms, active_ms;
     uint64_t heard_ms;         /* of the leader; at first, when it began */
     uint64_t over_until_ms;    /* so long the leader's proof holds */
-    uint64_t blocked_until_ms; /* so long a receive that found no space wants more */
-    uint64_t slowed_ms;        /* when one last found none in a quota that is over; 0: never */
+    uint64_t blocked_until_ms; /* so long a receive that did not fit wants more */
+    uint64_t slowed_ms;        /* when one last did not fit a quota that is over; 0: never */
     uint64_t paced;            /* units admitted since */
     struct window used, offered;
 };
@@ -44,7 +44,7 @@ bool throttle_fits_soon(struct throttle *throttle, uint64_t ahead, uint32_t unit
 bool throttle_may_wait(struct throttle *throttle, uint64_t ahead, uint32_t units, uint64_t now_ms);
 void throttle_take(struct throttle *throttle, uint32_t units, uint64_t now_ms);
 /* A receive found a message that does not fit. If the quota is over, the next second's messages go
- * at an even pace, not in one burst. False: there is space, and it only came too early for that. */
+ * at an even pace, not in one burst. False: it fits, and only came too early for that. */
 bool throttle_block(struct throttle *throttle, uint32_t units, uint64_t now_ms);
 /* True for the first caller since something was taken: a message that has to wait is throttled
  * once, however often it is asked for. */

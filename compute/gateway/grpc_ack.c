@@ -68,8 +68,7 @@ static void ack_finish(struct grpc_op *op)
     uint32_t settled_count = 0;
 
     if (op->language == CLIENT_DOTNET || !knows_invalid(op, state))
-        session =
-            session_find(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+        session = grpc_op_find_session(op);
     /* After a restart of this node nobody is known for seconds. A simple consumer that hears OK
      * then gets its message again all the same; a push consumer may never recover from a refusal.
      */
@@ -136,8 +135,7 @@ static uint64_t ack_invisible_ms(const struct ack_entry *entry)
 {
     const struct grpc_op *op = entry->op;
     uint64_t wanted_ms = ((const struct ack_state *)op->state)->invisible_ms;
-    const struct session *session =
-        session_find(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    const struct session *session = grpc_op_find_session(op);
     const struct view_group *group = cluster_view_group_by_id(op->node->view, entry->receipt.group);
 
     if (session == NULL || session->kind != SESSION_PUSH || group == NULL)
@@ -215,9 +213,8 @@ static void ack_on_topic(struct grpc_op *op, const struct view_topic *topic)
     const struct view_instance *instance = cluster_view_instance(node->view, op->grant.instance);
     const struct view_group *group =
         cluster_view_group(node->view, op->grant.instance, state->group_name);
-    bool is_allowed =
-        topic != NULL && group != NULL &&
-        access_authorize(node->access, &op->grant, ACCESS_SESSION, topic, group) == STATUS_OK;
+    bool is_allowed = topic != NULL && group != NULL &&
+                      access_authorize(&op->grant, ACCESS_SESSION, topic, group) == STATUS_OK;
     struct router_target target = { .place = ROUTER_NOWHERE };
 
     if (state->kind == SHARD_OP_INVISIBLE)
@@ -339,13 +336,14 @@ static void ack_run(struct grpc_op *op)
     for (size_t i = 0; i < request->n_entries; i++)
         state->entries[i].handle = request->entries[i]->receipt_handle;
     state->answer = ack_answer;
-    grpc_op_topic_or_none(op, state->topic_name, ack_on_topic);
+    grpc_op_topic(op, state->topic_name, ack_on_topic);
 }
 
 const struct grpc_op_rpc grpc_ack_rpc = { .request = PB_DESCRIPTOR(ack_message_request),
     .run = ack_run,
     .cancel = ack_cancel,
-    .is_preferred = true };
+    .is_preferred = true,
+    .takes_no_topic = true };
 
 /* ---- ChangeInvisibleDuration ----------------------------------------------------------------- */
 
@@ -353,8 +351,7 @@ static void invisible_answer(struct grpc_op *op)
 {
     struct ack_state *state = (struct ack_state *)op->state;
     struct ack_entry *entry = &state->entries[0];
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
     PB(ChangeInvisibleDurationResponse) answer = PB_INIT(CHANGE_INVISIBLE_DURATION_RESPONSE);
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     char handle[RECEIPT_TEXT_BYTES];
@@ -388,14 +385,15 @@ static void invisible_run(struct grpc_op *op)
     }
     state->entries[0].handle = request->receipt_handle;
     state->answer = invisible_answer;
-    grpc_op_topic_or_none(op, state->topic_name, ack_on_topic);
+    grpc_op_topic(op, state->topic_name, ack_on_topic);
 }
 
 const struct grpc_op_rpc grpc_ack_invisible_rpc = { .request = PB_DESCRIPTOR(
                                                         change_invisible_duration_request),
     .run = invisible_run,
     .cancel = ack_cancel,
-    .is_preferred = true };
+    .is_preferred = true,
+    .takes_no_topic = true };
 
 /* ---- ForwardMessageToDeadLetterQueue --------------------------------------------------------- */
 
@@ -419,11 +417,12 @@ static void dead_run(struct grpc_op *op)
         return;
     state->entries[0].handle = request->receipt_handle;
     state->answer = dead_answer;
-    grpc_op_topic_or_none(op, state->topic_name, ack_on_topic);
+    grpc_op_topic(op, state->topic_name, ack_on_topic);
 }
 
 const struct grpc_op_rpc grpc_ack_dead_rpc = { .request = PB_DESCRIPTOR(
                                                    forward_message_to_dead_letter_queue_request),
     .run = dead_run,
     .cancel = ack_cancel,
-    .is_preferred = true };
+    .is_preferred = true,
+    .takes_no_topic = true };

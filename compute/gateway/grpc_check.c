@@ -86,8 +86,7 @@ uint32_t grpc_check_shard_number(const PB(MessageQueue) * queue)
     return (uint32_t)number;
 }
 
-/* ---- filters -----------------------------------------------------------------------------------
- */
+/* ---- filters --------------------------------------------------------------------------------- */
 
 static struct bytes filter_trim(struct bytes text)
 {
@@ -171,8 +170,7 @@ bool grpc_check_filter(const PB(FilterExpression) * filter, struct arena *arena,
     return filter_split(text, arena, tags, count, out);
 }
 
-/* ---- times -------------------------------------------------------------------------------------
- */
+/* ---- times ----------------------------------------------------------------------------------- */
 
 uint64_t grpc_check_duration_ms(const Google__Protobuf__Duration *duration)
 {
@@ -199,8 +197,7 @@ bool grpc_check_invisible(const Google__Protobuf__Duration *duration, uint64_t l
     return true;
 }
 
-/* ---- settings ----------------------------------------------------------------------------------
- */
+/* ---- settings -------------------------------------------------------------------------------- */
 
 static bool is_property_key(const char *key)
 {

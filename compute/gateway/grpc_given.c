@@ -209,8 +209,7 @@ struct grpc_given *grpc_given_create(struct grpc_op *op, struct receive_op *poll
 void grpc_given_sent(struct grpc_op *op)
 {
     struct grpc_given *given = op->given;
-    struct session *session =
-        session_find(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    struct session *session = grpc_op_find_session(op);
 
     given->is_whole = true;
     if (session == NULL)
@@ -242,8 +241,7 @@ void grpc_given_end(struct grpc_given *given, struct grpc_call *call, enum statu
  * may go to another node: nothing is counted. */
 uint64_t grpc_given_allowance(struct grpc_op *op, struct session *session)
 {
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
     uint64_t now_ns = env_now_ns(op->gateway->env);
 
     if (op->language != CLIENT_DOTNET || session->kind != SESSION_PUSH || instance == NULL ||

@@ -82,8 +82,7 @@ static bool is_refused(const struct grpc_op *op, uint64_t used, uint64_t limit)
 static void say_half(
     const struct grpc_op *op, const char *what, uint64_t limit, char *out, size_t out_bytes)
 {
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
 
     (void)text_format(out, out_bytes,
         "instance \"%.64s\" has half of this node's %s of %llu; the rest is kept for other "
@@ -245,6 +244,11 @@ static void tenant_leave(struct grpc_op *op)
 
 /* ---- an instance's clients ------------------------------------------------------------------- */
 
+struct session *grpc_op_find_session(const struct grpc_op *op)
+{
+    return session_find(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+}
+
 static bool sessions_are_at_half(const struct grpc_op *op)
 {
     return is_at_half(op, session_count_of(op->node->sessions, op->grant.instance),
@@ -253,12 +257,9 @@ static bool sessions_are_at_half(const struct grpc_op *op)
 
 struct session *grpc_op_session(struct grpc_op *op)
 {
-    struct session_table *table = op->node->sessions;
-    struct bytes client_id = bytes_from_text(op->client_id);
-
-    if (sessions_are_at_half(op) && session_find(table, op->grant.instance, client_id) == NULL)
+    if (sessions_are_at_half(op) && grpc_op_find_session(op) == NULL)
         return NULL;
-    return session_touch(table, op->grant.instance, client_id);
+    return session_touch(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
 }
 
 void grpc_op_refuse_session(struct grpc_op *op)
@@ -505,11 +506,11 @@ void grpc_op_fail(struct grpc_op *op, enum status status, enum answer_kind kind)
 
 void *grpc_op_alloc(struct grpc_op *op, size_t size_bytes)
 {
-    void *space = arena_alloc(&op->arena, size_bytes);
+    void *memory = arena_alloc(&op->arena, size_bytes);
 
-    if (space == NULL)
+    if (memory == NULL)
         grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "out of memory for this request");
-    return space;
+    return memory;
 }
 
 /* ---- begin ----------------------------------------------------------------------------------- */
@@ -703,7 +704,7 @@ static void op_find_topic(struct grpc_op *op)
         op->on_topic(op, topic);
     } else if (!op->is_confirmed) {
         op_confirm(op, op_find_topic);
-    } else if (op->can_be_none) {
+    } else if (op->rpc->takes_no_topic) {
         op->on_topic(op, NULL);
     } else {
         grpc_op_refuse_topic(op);
@@ -719,21 +720,12 @@ void grpc_op_topic(struct grpc_op *op, struct bytes name, grpc_op_topic_next nex
 {
     op->name = name;
     op->on_topic = next;
-    op->can_be_none = false;
-    op_find_topic(op);
-}
-
-void grpc_op_topic_or_none(struct grpc_op *op, struct bytes name, grpc_op_topic_next next)
-{
-    op->name = name;
-    op->on_topic = next;
-    op->can_be_none = true;
     op_find_topic(op);
 }
 
 bool grpc_op_may_read(struct grpc_op *op, const struct view_topic *topic)
 {
-    if (access_authorize(op->node->access, &op->grant, ACCESS_SUBSCRIBE, topic, NULL) == STATUS_OK)
+    if (access_authorize(&op->grant, ACCESS_SUBSCRIBE, topic, NULL) == STATUS_OK)
         return true;
     grpc_op_refuse_with(
         op, CODE_FORBIDDEN, "no readable queue: topic \"%s\" may not be read", topic->name);

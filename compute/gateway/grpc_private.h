@@ -20,7 +20,6 @@
 #define GATEWAY_MARGIN_SEND_MS 200   /* an answer leaves this long before the client gives up */
 #define GATEWAY_MARGIN_POLL_MS 500
 
-PB(Message);
 PB(Resource);
 PB(Status);
 struct ProtobufCMessage;
@@ -62,6 +61,7 @@ struct grpc_op_rpc {
     /* Taken up to three quarters of a limit of the node, not half: some clients never finish a
      * start whose Telemetry was refused, and what is not acknowledged is delivered again. */
     bool is_preferred;
+    bool takes_no_topic; /* it goes on with NULL, and may call grpc_op_refuse_topic() itself */
 };
 
 typedef void (*grpc_op_next)(struct grpc_op *op);
@@ -97,7 +97,6 @@ struct grpc_op {
     struct cluster_view_confirm confirm;
     grpc_op_next on_confirmed;
     struct bytes name; /* looked up */
-    bool can_be_none;  /* the topic */
     grpc_op_topic_next on_topic;
     grpc_op_group_next on_group;
     struct meta_client_call *create;
@@ -121,6 +120,12 @@ struct grpc_gateway {
     struct env_req done_req;
 };
 
+/* NULL: it was deleted meanwhile. */
+static inline const struct view_instance *grpc_op_instance(const struct grpc_op *op)
+{
+    return cluster_view_instance(op->node->view, op->grant.instance);
+}
+
 /* ---- grpc_op.c ------------------------------------------------------------------------------- */
 
 /* For struct grpc_method, whose `data` is the rpc. A whole request: authenticates, then runs. */
@@ -134,10 +139,8 @@ MUST_USE bool grpc_op_resume(struct grpc_op *op);
 /* In `cancel` only: something was taken back, its callback will not come. */
 void grpc_op_unhold(struct grpc_op *op);
 /* Looks up; what is not there is confirmed at the leader, then refused (a group is made, if the
- * node may). `next` runs only with a row. */
+ * node may). `next` runs only with a row, but see `takes_no_topic`. */
 void grpc_op_topic(struct grpc_op *op, struct bytes name, grpc_op_topic_next next);
-/* The same, but `next` runs with NULL where there is none: grpc_op_refuse_topic() says so. */
-void grpc_op_topic_or_none(struct grpc_op *op, struct bytes name, grpc_op_topic_next next);
 void grpc_op_refuse_topic(struct grpc_op *op);
 void grpc_op_group(struct grpc_op *op, struct bytes name, grpc_op_group_next next);
 void grpc_op_refuse_ordered(struct grpc_op *op, const struct view_group *group);
@@ -162,7 +165,8 @@ void grpc_op_refuse_with(struct grpc_op *op, enum client_code code, const char *
 void grpc_op_fail(struct grpc_op *op, enum status status, enum answer_kind kind);
 /* NULL: above its limit; the op was refused. Zeroed. */
 void *grpc_op_alloc(struct grpc_op *op, size_t size_bytes);
-/* session_touch() of the op's client. NULL: there is no space, and grpc_op_refuse_session()
+struct session *grpc_op_find_session(const struct grpc_op *op); /* of its client; NULL: none */
+/* session_touch() of the op's client. NULL: there are too many, and grpc_op_refuse_session()
  * says which. */
 struct session *grpc_op_session(struct grpc_op *op);
 void grpc_op_refuse_session(struct grpc_op *op);
@@ -195,11 +199,12 @@ extern const struct grpc_op_rpc grpc_queue_pull_rpc, grpc_route_rpc, grpc_route_
 extern const struct grpc_op_rpc grpc_session_telemetry_rpc, grpc_session_heartbeat_rpc;
 extern const struct grpc_op_rpc grpc_session_goodbye_rpc;
 
-/* `count` messages as a client gets them, in the op's arena. With `receipt` they are deliveries:
- * it has what their receipts have in common. False: there is no memory. */
-MUST_USE bool receive_convert(struct grpc_op *op, PB(Resource) * topic,
-    const struct record_message *from, uint32_t count, const struct receipt *receipt,
-    PB(Message) * *out);
+/* A status and then each message as a frame, in one go; those of a pull have the same fields. With
+ * `receipt` they are deliveries: it has what their receipts have in common. Nothing was sent with
+ * TOO_LARGE (for the op's arena) and OVERLOAD (of the connection). */
+MUST_USE enum status receive_send_messages(struct grpc_op *op, PB(Status) * first,
+    PB(Resource) * topic, const struct record_message *messages, uint32_t count,
+    const struct receipt *receipt);
 /* The last frame of each answer to a receive, also of a refusal: when it was sent. */
 void receive_send_time(struct grpc_op *op);
 /* The client ended, or so it seems: its parked polls are answered empty. One that lives after all

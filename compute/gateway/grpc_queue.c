@@ -78,8 +78,7 @@ static bool queue_locate(struct queue_state *state, const struct view_topic *top
 {
     struct grpc_op *op = state->op;
     const PB(MessageQueue) *queue = state->named;
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
     uint32_t number = grpc_check_shard_number(queue);
     uint32_t count = instance == NULL ? 0 : instance->shard_count;
     const struct view_shard *row =
@@ -348,31 +347,18 @@ static bool pull_send_frames(struct queue_state *state, PB(Status) status)
     const struct shard_pull *pull = &state->pull;
     struct grpc_op *op = state->op;
     uint32_t count = status.code == PB_ENUM(CODE__OK) ? pull->message_count : 0;
-    PB(Message) * messages[RECEIVE_MESSAGES_MAX];
-    PB(PullMessageResponse) frames[1 + RECEIVE_MESSAGES_MAX + 1];
-    const struct ProtobufCMessage *list[ARRAY_COUNT(frames)];
+    PB(PullMessageResponse) last = PB_INIT(PULL_MESSAGE_RESPONSE);
+    const struct ProtobufCMessage *frame = &last.base;
 
-    if (!receive_convert(op, state->named->topic, pull->messages, count, NULL, messages))
+    if (receive_send_messages(op, &status, state->named->topic, pull->messages, count, NULL) !=
+        STATUS_OK)
         return false;
-    for (uint32_t i = 0; i < count + 2; i++) {
-        frames[i] = (PB(PullMessageResponse))PB_INIT(PULL_MESSAGE_RESPONSE);
-        list[i] = &frames[i].base;
-    }
-    frames[0].content_case = PB_ENUM(PULL_MESSAGE_RESPONSE__CONTENT_STATUS);
-    frames[0].status = &status;
-    for (uint32_t i = 0; i < count; i++) {
-        frames[1 + i].content_case = PB_ENUM(PULL_MESSAGE_RESPONSE__CONTENT_MESSAGE);
-        frames[1 + i].message = messages[i];
-    }
-    frames[1 + count].content_case = PB_ENUM(PULL_MESSAGE_RESPONSE__CONTENT_NEXT_OFFSET);
-    frames[1 + count].next_offset = (int64_t)pull->next_offset;
-    if (!grpc_op_send_all(op, list, count + 2))
-        return false;
-    op->node->metrics.receive_message_count += count;
     if (count > 0)
         metering_received(
             op->node->metering, pull->topic, (struct group_id){ 0 }, pull->messages, count);
-    return true;
+    last.content_case = PB_ENUM(PULL_MESSAGE_RESPONSE__CONTENT_NEXT_OFFSET);
+    last.next_offset = (int64_t)pull->next_offset;
+    return grpc_op_send_all(op, &frame, 1);
 }
 
 static void pull_answer(struct router_request *route, enum status status)

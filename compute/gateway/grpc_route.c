@@ -260,8 +260,7 @@ static PB(Endpoints) *
 /* What a C++ client said that it is, before it asked for anything. */
 static enum session_kind route_kind(const struct grpc_op *op)
 {
-    const struct session *session =
-        session_find(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    const struct session *session = grpc_op_find_session(op);
 
     return session == NULL ? SESSION_UNKNOWN : session->kind;
 }
@@ -282,8 +281,7 @@ bool grpc_route_must_last(const struct grpc_op *op)
 
 bool grpc_route_is_followed(const struct grpc_op *op)
 {
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
 
     return instance != NULL && instance->route == META_ROUTE_DIRECT && op->language != CLIENT_ANY &&
            !grpc_route_must_last(op);
@@ -293,8 +291,7 @@ bool grpc_route_is_followed(const struct grpc_op *op)
 static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(Endpoints) * asked,
     bool is_assignment, struct route *route)
 {
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
 
     memset(route, 0, sizeof(*route));
     if (instance == NULL || instance->shard_count == 0) {
@@ -381,7 +378,7 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     struct route route;
 
-    if (access_authorize(op->node->access, &op->grant, ACCESS_ROUTE, topic, NULL) != STATUS_OK) {
+    if (access_authorize(&op->grant, ACCESS_ROUTE, topic, NULL) != STATUS_OK) {
         grpc_op_refuse_with(op, CODE_FORBIDDEN, "topic \"%s\" is not yours", topic->name);
         return;
     }
@@ -441,8 +438,7 @@ const struct grpc_op_rpc grpc_route_rpc = { .request = PB_DESCRIPTOR(query_route
 static void assignment_broker(const struct grpc_op *op, const struct route *route,
     struct route_endpoint *endpoint, struct route_broker *to)
 {
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
     uint64_t hash = checksum_xxh3(bytes_from_text(endpoint->text));
 
     to->broker = (PB(Broker))PB_INIT(BROKER);

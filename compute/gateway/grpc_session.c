@@ -12,6 +12,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/assert.h"
+#include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
@@ -45,8 +46,7 @@ static void telemetry_take(struct telemetry *telemetry, struct bytes message);
 static struct session *telemetry_session(const struct telemetry *telemetry)
 {
     const struct grpc_op *op = telemetry->op;
-    struct session *session =
-        session_find(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    struct session *session = grpc_op_find_session(op);
 
     return session != NULL && session->number == telemetry->session_number ? session : NULL;
 }
@@ -54,15 +54,12 @@ static struct session *telemetry_session(const struct telemetry *telemetry)
 static void telemetry_leave(struct telemetry *telemetry)
 {
     struct session *session = telemetry_session(telemetry);
-    struct telemetry *older = session == NULL ? NULL : (struct telemetry *)session->telemetry;
 
-    if (older == telemetry) {
-        session->telemetry = telemetry->next;
-    } else {
-        while (older != NULL && older->next != telemetry)
-            older = older->next;
-        if (older != NULL)
-            older->next = telemetry->next;
+    if (session != NULL) {
+        struct telemetry *streams = (struct telemetry *)session->telemetry;
+
+        LL_DELETE(streams, telemetry);
+        session->telemetry = streams;
     }
     telemetry->next = NULL;
     telemetry->session_number = 0;
@@ -86,25 +83,10 @@ static void telemetry_join(struct telemetry *telemetry, struct session *session)
     }
 }
 
-/* Its client said goodbye: its streams stay, but stand for nobody. */
-static void session_gone(struct session *session)
-{
-    struct telemetry *stream = (struct telemetry *)session->telemetry;
-
-    session->telemetry = NULL;
-    while (stream != NULL) {
-        struct telemetry *older = stream->next;
-
-        stream->next = NULL;
-        stream->session_number = 0;
-        stream = older;
-    }
-}
-
+/* Its streams stay, but stand for nobody: no later session has its number. */
 static void session_end(struct session_table *table, struct session *session)
 {
     receive_end_polls(session);
-    session_gone(session);
     session_remove(table, session);
 }
 
@@ -129,6 +111,18 @@ void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instan
 }
 
 /* ---- settings -------------------------------------------------------------------------------- */
+
+/* The command that came while none could be looked at. */
+static void telemetry_take_waiting(struct telemetry *telemetry)
+{
+    uint8_t *waiting = telemetry->waiting;
+
+    if (waiting == NULL)
+        return;
+    telemetry->waiting = NULL;
+    telemetry_take(telemetry, bytes_make(waiting, telemetry->waiting_bytes));
+    mem_free(telemetry->op->gateway->env->mem, waiting);
+}
 
 static void telemetry_on_again(struct env_timer *timer)
 {
@@ -200,8 +194,7 @@ static void telemetry_accept(struct telemetry *telemetry, const struct view_grou
 {
     struct grpc_op *op = telemetry->op;
     struct session *session = grpc_op_session(op);
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
 
     telemetry->is_busy = false;
     op->on_refuse = NULL;
@@ -218,13 +211,8 @@ static void telemetry_accept(struct telemetry *telemetry, const struct view_grou
         return;
     }
     telemetry_answer(telemetry);
-    if (telemetry->waiting != NULL && !op->is_answered) {
-        uint8_t *waiting = telemetry->waiting;
-
-        telemetry->waiting = NULL;
-        telemetry_take(telemetry, bytes_make(waiting, telemetry->waiting_bytes));
-        mem_free(op->gateway->env->mem, waiting);
-    }
+    if (!op->is_answered)
+        telemetry_take_waiting(telemetry);
 }
 
 /* The group that refused settings name, where it is known and the client's: one of its filters may
@@ -239,8 +227,7 @@ static const struct view_group *telemetry_named_group(const struct telemetry *te
         return NULL;
     const struct view_group *group = cluster_view_group(
         op->node->view, op->grant.instance, bytes_from_text(settings->subscription->group->name));
-    return group != NULL && access_authorize(op->node->access, &op->grant, ACCESS_SESSION, NULL,
-                                group) == STATUS_OK
+    return group != NULL && access_authorize(&op->grant, ACCESS_SESSION, NULL, group) == STATUS_OK
                ? group
                : NULL;
 }
@@ -258,7 +245,7 @@ static void telemetry_on_group(struct grpc_op *op, const struct view_group *grou
     struct telemetry *telemetry = (struct telemetry *)op->state;
     bool is_push = grpc_settings_kind(telemetry->command->settings) == SESSION_PUSH;
 
-    if (access_authorize(op->node->access, &op->grant, ACCESS_SESSION, NULL, group) != STATUS_OK)
+    if (access_authorize(&op->grant, ACCESS_SESSION, NULL, group) != STATUS_OK)
         grpc_op_refuse_with(op, CODE_FORBIDDEN, "group \"%s\" is not yours", group->name);
     else if (group->fifo && is_push && telemetry_can_fail(op))
         grpc_op_refuse_ordered(op, group);
@@ -307,22 +294,22 @@ static void telemetry_take(struct telemetry *telemetry, struct bytes message)
 
 /* ---- the stream ------------------------------------------------------------------------------ */
 
-/* Authenticated: what came meanwhile is looked at now. */
+/* It is made by whatever comes first: the client's first command, or its authentication. */
+static struct telemetry *telemetry_of(struct grpc_op *op)
+{
+    if (op->state == NULL) {
+        op->state = mem_alloc(op->gateway->env->mem, sizeof(struct telemetry));
+        ((struct telemetry *)op->state)->op = op;
+    }
+    return (struct telemetry *)op->state;
+}
+
 static void telemetry_run(struct grpc_op *op)
 {
-    struct telemetry *telemetry =
-        (struct telemetry *)mem_alloc(op->gateway->env->mem, sizeof(*telemetry));
-    struct telemetry *early = (struct telemetry *)op->state;
+    struct telemetry *telemetry = telemetry_of(op);
 
-    telemetry->op = op;
     telemetry->is_ready = true;
-    op->state = telemetry;
-    if (early == NULL)
-        return;
-    uint8_t *waiting = early->waiting;
-    telemetry_take(telemetry, bytes_make(waiting, early->waiting_bytes));
-    mem_free(op->gateway->env->mem, waiting);
-    mem_free(op->gateway->env->mem, early);
+    telemetry_take_waiting(telemetry);
 }
 
 static void telemetry_release(struct grpc_op *op)
@@ -354,16 +341,10 @@ const struct grpc_op_rpc grpc_session_telemetry_rpc = {
     .run = telemetry_run, .stop = telemetry_stop, .release = telemetry_release, .is_preferred = true
 };
 
-static void telemetry_keep(struct grpc_op *op, struct bytes message)
+static void telemetry_keep(struct telemetry *telemetry, struct bytes message)
 {
-    struct mem *mem = op->gateway->env->mem;
-    struct telemetry *telemetry = (struct telemetry *)op->state;
+    struct mem *mem = telemetry->op->gateway->env->mem;
 
-    if (telemetry == NULL) { /* its client is not known yet */
-        telemetry = (struct telemetry *)mem_alloc(mem, sizeof(*telemetry));
-        telemetry->op = op;
-        op->state = telemetry;
-    }
     mem_free(mem, telemetry->waiting);
     telemetry->waiting = (uint8_t *)mem_alloc(mem, message.size_bytes + 1);
     memcpy(telemetry->waiting, message.base, message.size_bytes);
@@ -383,9 +364,9 @@ void grpc_session_on_message(struct grpc_call *call, struct bytes message, void 
             op, CODE_BAD_REQUEST, "a command may have %u bytes", TELEMETRY_BYTES_MAX);
         return;
     }
-    struct telemetry *telemetry = (struct telemetry *)op->state;
-    if (telemetry == NULL || !telemetry->is_ready || telemetry->is_busy)
-        telemetry_keep(op, message);
+    struct telemetry *telemetry = telemetry_of(op);
+    if (!telemetry->is_ready || telemetry->is_busy)
+        telemetry_keep(telemetry, message);
     else
         telemetry_take(telemetry, message);
 }

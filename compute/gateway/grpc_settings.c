@@ -12,8 +12,7 @@
 
 #define PRODUCER_ATTEMPTS 3
 #define PRODUCER_WAIT_MS  10
-#define THROTTLED_WAIT_MS                                                                          \
-    200 /* clients wait twice and four times that: more than a quota's second */
+#define THROTTLED_WAIT_MS 200 /* clients wait twice and four times that: over a quota's second */
 #define LITE_QUOTA        2000
 #define LITE_NAME_BYTES   64
 

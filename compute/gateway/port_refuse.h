@@ -5,9 +5,7 @@
 #include "base/status.h"
 
 #define PORT_REFUSE_BYTES_MAX 1024
-#define PORT_REFUSE_FRAME_BYTES_MAX                                                                \
-    (64u << 10) /* a classic request's header that is waited for                                   \
-                 */
+#define PORT_REFUSE_FRAME_BYTES_MAX (64u << 10) /* of a classic request's header */
 
 /* Plain HTTP/1.1. */
 struct bytes port_refuse_http(void);

@@ -56,12 +56,7 @@
 
 struct receive_state {
     const PB(ReceiveMessageRequest) * request;
-    struct receive_op poll;
-    struct bytes *tags;
-    uint32_t tag_count;
-    uint64_t invisible_ms;
-    struct topic_id topic;
-    struct group_id group;
+    struct receive_op poll; /* filled in step by step; submitted when it has its `done` */
     uint64_t session_number;           /* 0: not counted */
     struct receive_state *prev, *next; /* the same client's that wait */
     struct grpc_op *op;
@@ -106,8 +101,7 @@ static void receive_on_drain(struct grpc_call *call)
 static void receive_on_group(struct grpc_op *op, const struct view_group *group)
 {
     struct receive_state *state = (struct receive_state *)op->state;
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
 
     if (group->fifo) {
         grpc_op_refuse_ordered(op, group);
@@ -117,7 +111,7 @@ static void receive_on_group(struct grpc_op *op, const struct view_group *group)
         grpc_op_fail(op, STATUS_UNAVAILABLE, ANSWER_RECEIVE);
         return;
     }
-    state->group = group->id;
+    state->poll.group = group->id;
     /* Who does not read what he was given already gets no more on top of it. */
     if (grpc_call_is_writable(op->call))
         receive_start(op);
@@ -131,13 +125,14 @@ static void receive_on_topic(struct grpc_op *op, const struct view_topic *topic)
 
     if (!grpc_op_may_read(op, topic))
         return;
-    state->topic = topic->id;
+    state->poll.topic = topic->id;
     grpc_op_group(op, bytes_from_text(state->request->group->name), receive_on_group);
 }
 
 static bool receive_check(struct grpc_op *op, struct receive_state *state, struct refusal *refusal)
 {
     const PB(ReceiveMessageRequest) *request = state->request;
+    struct bytes *tags;
 
     if (!grpc_check_group(request->group, refusal))
         return false;
@@ -145,11 +140,12 @@ static bool receive_check(struct grpc_op *op, struct receive_state *state, struc
             request->message_queue == NULL ? NULL : request->message_queue->topic, refusal))
         return false;
     if (!grpc_check_filter(
-            request->filter_expression, &op->arena, &state->tags, &state->tag_count, refusal))
+            request->filter_expression, &op->arena, &tags, &state->poll.tag_count, refusal))
         return false;
-    state->invisible_ms = op->node->config->invisible_push_ms;
+    state->poll.tags = tags;
+    state->poll.invisible_ms = op->node->config->invisible_push_ms;
     return request->auto_renew || grpc_check_invisible(request->invisible_duration,
-                                      CHECK_INVISIBLE_MS_MIN, &state->invisible_ms, refusal);
+                                      CHECK_INVISIBLE_MS_MIN, &state->poll.invisible_ms, refusal);
 }
 
 static void receive_run(struct grpc_op *op)
@@ -276,8 +272,7 @@ static void receive_count(struct receive_state *state, struct session *session)
 static void receive_uncount(struct grpc_op *op)
 {
     struct receive_state *state = (struct receive_state *)op->state;
-    struct session *session =
-        session_find(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    struct session *session = grpc_op_find_session(op);
 
     if (session == NULL || session->number != state->session_number)
         return; /* and its list went with it */
@@ -300,6 +295,7 @@ void receive_end_polls(struct session *session)
 static void receive_start(struct grpc_op *op)
 {
     struct receive_state *state = (struct receive_state *)op->state;
+    struct receive_op *poll = &state->poll;
     struct session *session = grpc_op_session(op);
     int32_t batch = state->request->batch_size;
 
@@ -316,20 +312,15 @@ static void receive_start(struct grpc_op *op)
         return;
     }
     receive_count(state, session);
-    state->poll = (struct receive_op){ .instance = op->grant.instance,
-        .topic = state->topic,
-        .group = state->group,
-        .message_max = batch < 1 ? 1 : (uint32_t)u64_min(allowance, (uint64_t)batch),
-        .invisible_ms = state->invisible_ms,
-        .client = state->request->auto_renew ? receive_client(op) : 0,
-        .poll_until_ns = receive_poll_until_ns(op, session),
-        .deadline_ns = op->until_ns,
-        .tags = state->tags,
-        .tag_count = state->tag_count,
-        .done = receive_on_done,
-        .context = op };
+    poll->instance = op->grant.instance;
+    poll->message_max = batch < 1 ? 1 : (uint32_t)u64_min(allowance, (uint64_t)batch);
+    poll->client = state->request->auto_renew ? receive_client(op) : 0;
+    poll->poll_until_ns = receive_poll_until_ns(op, session);
+    poll->deadline_ns = op->until_ns;
+    poll->done = receive_on_done;
+    poll->context = op;
     grpc_op_hold(op);
-    receive_submit(op->node, &state->poll);
+    receive_submit(op->node, poll);
 }
 
 /* ---- 3. before the first shard is asked ------------------------------------------------------ */
@@ -376,22 +367,9 @@ void receive_submit(struct compute_node *node, struct receive_op *poll)
     ASSERT(poll->message_max <= RECEIVE_MESSAGES_MAX);
     node->used_ns = env_turn_ns(node->env);
     poll->node = node;
-    poll->interests = NULL;
-    poll->taken.number = 0;
     poll->shard_count = instance == NULL ? 0 : instance->shard_count;
+    poll->begun_ns = node->used_ns;
     poll_take_turn(poll);
-    poll->asks_all = false;
-    poll->is_asking = false;
-    poll->is_told = poll->is_throttled_here = false;
-    poll->backoff.count = NULL;
-    poll->throttled.kind = 0;
-    poll->begun_ns = env_turn_ns(node->env);
-    poll->tried = 0;
-    poll->is_cancelled = false;
-    poll->failure = STATUS_OK;
-    poll->messages = NULL;
-    poll->message_count = 0;
-    memset(&poll->timer, 0, sizeof(poll->timer));
     sm_init(&poll->sm, poll_states, ARRAY_COUNT(poll_states), ASKING);
     env_defer(node->env, &poll->deferred, poll_on_deferred);
 }
@@ -894,37 +872,55 @@ static void frame_fill_delivery(struct frame *frame, const struct record_message
     system->delivery_attempt = (int32_t)from->attempt;
 }
 
-bool receive_convert(struct grpc_op *op, PB(Resource) * topic, const struct record_message *from,
-    uint32_t count, const struct receipt *receipt, PB(Message) * *out)
+/* NULL: there is no memory. */
+static PB(Message) * frame_make(struct grpc_op *op, const struct record_message *from,
+                         const struct receipt *receipt, const struct view_instance *instance,
+                         uint64_t now_ms)
 {
-    /* NULL: deleted meanwhile, and the call has its refusal already. */
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    struct frame *frame = (struct frame *)arena_alloc(&op->arena, sizeof(*frame));
+
+    if (frame == NULL)
+        return NULL;
+    frame->arena = &op->arena;
+    frame->message = (PB(Message))PB_INIT(MESSAGE);
+    frame->system = (PB(SystemProperties))PB_INIT(SYSTEM_PROPERTIES);
+    frame->system.store_host = op->node->advertise;
+    frame->message.system_properties = &frame->system;
+    frame->message.body.data = (uint8_t *)(uintptr_t)from->body.base;
+    frame->message.body.len = from->body.size_bytes;
+    frame_fill_digest(frame, from);
+    frame_fill_system(frame, from);
+    if (receipt != NULL && instance != NULL) /* deleted meanwhile: the call has its refusal */
+        frame_fill_delivery(frame, from, *receipt, instance, now_ms);
+    frame_fill_lists(frame, from);
+    return frame->is_short ? NULL : &frame->message;
+}
+
+enum status receive_send_messages(struct grpc_op *op, PB(Status) * first, PB(Resource) * topic,
+    const struct record_message *messages, uint32_t count, const struct receipt *receipt)
+{
+    const struct view_instance *instance = grpc_op_instance(op);
     uint64_t now_ms = cluster_view_time_ms(op->node->view);
+    PB(ReceiveMessageResponse) frames[1 + RECEIVE_MESSAGES_MAX];
+    const struct ProtobufCMessage *list[ARRAY_COUNT(frames)] = { &frames[0].base };
 
-    for (uint32_t i = 0; i < count; i++) {
-        struct frame *frame = (struct frame *)arena_alloc(&op->arena, sizeof(*frame));
-
-        if (frame == NULL)
-            return false;
-        frame->arena = &op->arena;
-        frame->message = (PB(Message))PB_INIT(MESSAGE);
-        frame->system = (PB(SystemProperties))PB_INIT(SYSTEM_PROPERTIES);
-        frame->system.store_host = op->node->advertise;
-        frame->message.topic = topic;
-        frame->message.system_properties = &frame->system;
-        frame->message.body.data = (uint8_t *)(uintptr_t)from[i].body.base;
-        frame->message.body.len = from[i].body.size_bytes;
-        frame_fill_digest(frame, &from[i]);
-        frame_fill_system(frame, &from[i]);
-        if (receipt != NULL && instance != NULL)
-            frame_fill_delivery(frame, &from[i], *receipt, instance, now_ms);
-        frame_fill_lists(frame, &from[i]);
-        if (frame->is_short)
-            return false;
-        out[i] = &frame->message;
+    ASSERT(count <= RECEIVE_MESSAGES_MAX);
+    frames[0] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
+    frames[0].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_STATUS);
+    frames[0].status = first;
+    for (uint32_t i = 1; i <= count; i++) {
+        frames[i] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
+        frames[i].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE);
+        frames[i].message = frame_make(op, &messages[i - 1], receipt, instance, now_ms);
+        if (frames[i].message == NULL)
+            return STATUS_TOO_LARGE;
+        frames[i].message->topic = topic;
+        list[i] = &frames[i].base;
     }
-    return true;
+    if (!grpc_op_send_all(op, list, 1 + count))
+        return STATUS_OVERLOAD;
+    op->node->metrics.receive_message_count += count;
+    return STATUS_OK;
 }
 
 void receive_send_time(struct grpc_op *op)
@@ -947,36 +943,19 @@ static void receive_answer(struct grpc_op *op, struct receive_op *poll)
         .shard = poll->shard,
         .epoch = poll->epoch };
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
-    PB(Message) * messages[RECEIVE_MESSAGES_MAX];
-    PB(ReceiveMessageResponse) frames[1 + RECEIVE_MESSAGES_MAX];
-    const struct ProtobufCMessage *list[1 + RECEIVE_MESSAGES_MAX];
     uint32_t count = poll->message_count;
 
     ASSERT(count >= 1);
-    ASSERT(count <= RECEIVE_MESSAGES_MAX);
     if (poll->client != 0)
         op->given = grpc_given_create(op, poll);
-    if (!receive_convert(
-            op, state->request->message_queue->topic, poll->messages, count, &receipt, messages)) {
-        /* What was taken comes back after its invisible time. */
+    enum status status = receive_send_messages(
+        op, &ok, state->request->message_queue->topic, poll->messages, count, &receipt);
+    if (status == STATUS_TOO_LARGE) /* what was taken comes back after its invisible time */
         grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "out of memory for this answer");
-        return;
-    }
-    for (uint32_t i = 0; i <= count; i++) {
-        frames[i] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
-        list[i] = &frames[i].base;
-    }
-    frames[0].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_STATUS);
-    frames[0].status = &ok;
-    for (uint32_t i = 0; i < count; i++) {
-        frames[1 + i].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE);
-        frames[1 + i].message = messages[i];
-    }
-    if (!grpc_op_send_all(op, list, 1 + count)) {
+    else if (status != STATUS_OK)
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
+    if (status != STATUS_OK)
         return;
-    }
-    op->node->metrics.receive_message_count += count;
     metering_received(op->node->metering, poll->topic, poll->group, poll->messages, count);
     if (poll->client != 0)
         grpc_given_sent(op);

@@ -11,6 +11,7 @@
 
 struct receive_interest;
 
+/* Zeroed but for what is `in`. */
 struct receive_op {
     struct instance_id instance; /* in */
     struct topic_id topic;       /* in */

@@ -198,7 +198,7 @@ static void send_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     struct send_state *state = (struct send_state *)op->state;
 
-    if (access_authorize(op->node->access, &op->grant, ACCESS_PUBLISH, topic, NULL) != STATUS_OK) {
+    if (access_authorize(&op->grant, ACCESS_PUBLISH, topic, NULL) != STATUS_OK) {
         grpc_op_refuse_with(
             op, CODE_FORBIDDEN, "no writable queue: topic \"%s\" may not be written", topic->name);
         return;
@@ -334,11 +334,10 @@ void send_submit(struct compute_node *node, struct send_op *send)
     ASSERT(send->message_count <= SEND_MESSAGES_MAX);
     node->used_ns = env_turn_ns(node->env);
     send->node = node;
-    send->uncertain = STATUS_OK;
     send->again_ns_max =
         u64_min(send->deadline_ns, node->used_ns + SEND_AGAIN_MS * UINT64_C(1000000));
-    send->is_at_shard = send->is_instance_full = false;
-    send->route = (struct router_request){ .steps = &send_steps, .until_ns = send->deadline_ns };
+    send->route.steps = &send_steps;
+    send->route.until_ns = send->deadline_ns;
     router_request_start(node, &send->route, NULL);
 }
 
@@ -477,8 +476,7 @@ static struct send_repeat *repeat_slot(struct grpc_op *op, const char *message_i
 
 static uint32_t repeat_begin(struct grpc_op *op, const char *message_id)
 {
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
     uint64_t key;
 
     /* A proxy may repeat it on a connection of its own that stands. */

@@ -5,6 +5,7 @@
 #include "compute/compute_node.h"
 #include "compute/router/router.h"
 
+/* Zeroed but for what is `in`. */
 struct send_op {
     struct instance_id instance;           /* in */
     struct topic_id topic;                 /* in */

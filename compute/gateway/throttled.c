@@ -68,8 +68,7 @@ void throttled_refuse(
  * much half of the space is, would tell of other instances. */
 void throttled_refuse_full(struct grpc_op *op)
 {
-    const struct view_instance *instance =
-        cluster_view_instance(op->node->view, op->grant.instance);
+    const struct view_instance *instance = grpc_op_instance(op);
     char limit[CONFIG_NUMBER_BYTES] = "half of the cluster's space";
 
     if (instance == NULL) {

@@ -58,7 +58,7 @@ struct forward_interest {
     struct shard_id shard;    /* in */
     struct shard_interest at; /* in: group, topic, tags (borrowed while added) */
     void (*ready)(struct forward_interest *interest); /* in */
-    bool is_refused; /* out, when ready: nothing may be there, its owner has no space for it */
+    bool is_refused; /* out, when ready: nothing may be there, its owner keeps no more interests */
 
     /* private */
     struct forwarder *forwarder; /* NULL: not added */

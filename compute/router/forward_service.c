@@ -9,13 +9,11 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/compute_node.h"
-#include "compute/membership.h"
 #include "compute/metering.h"
 #include "compute/ownership.h"
 #include "compute/renewal.h"
 #include "compute/router/router.h"
 #include "compute/router/forward_codec.h"
-#include "compute/shard_reports.h"
 #include "net/rpc_server.h"
 
 #define SEND_HOLD_MS            250u
@@ -177,6 +175,29 @@ static void service_on_clients(struct rpc_request *request, void *context)
     rpc_request_answer(request, status, BYTES_NONE);
 }
 
+/* Tells an operator why a shard of this node is not served. */
+static void service_on_report(struct rpc_request *request, void *context)
+{
+    struct compute_node *node = ((struct forward_service *)context)->node;
+    struct reader in = { request->payload };
+    uint8_t bytes[SHARD_REPORT_BYTES_MAX];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct shard_report report;
+    struct shard_id id;
+
+    if (reader_u64_le(&in, &id.value) != STATUS_OK) {
+        rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
+        return;
+    }
+    if (!ownership_report(node->ownership, id, &report)) {
+        rpc_request_answer(request, STATUS_NOT_OWNER, BYTES_NONE);
+        return;
+    }
+    shard_report_encode(&out, &report);
+    ASSERT(!out.failed);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+}
+
 /* As at the public port, an instance gets half while there are others. */
 static enum status op_count_interest(struct forward_op *op)
 {
@@ -249,7 +270,8 @@ enum status forward_service_open(struct compute_node *node, const struct env_add
     for (uint16_t method = FORWARD_SEND; method <= FORWARD_CLIENTS; method++)
         rpc_server_handle(service->server, method, 1u << TLS_ROLE_COMPUTE,
             method == FORWARD_CLIENTS ? service_on_clients : service_on_request, service);
-    shard_reports_serve(service->server, node);
+    rpc_server_handle(
+        service->server, SHARD_REPORT, 1u << TLS_ROLE_OPERATOR, service_on_report, service);
     metering_serve(node->metering, service->server);
     *out = service;
     return STATUS_OK;

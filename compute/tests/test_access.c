@@ -265,9 +265,9 @@ Test(access, permissions, .init = make, .fini = done)
             .permission = cases[i].permission };
         const struct view_group group = { .instance = { cases[i].instance } };
 
-        cr_assert_eq(access_authorize(access_, &mine, cases[i].action, &topic, NULL),
-            cases[i].status, "case %u", i);
-        cr_assert_eq(access_authorize(access_, &mine, ACCESS_SESSION, NULL, &group),
+        cr_assert_eq(
+            access_authorize(&mine, cases[i].action, &topic, NULL), cases[i].status, "case %u", i);
+        cr_assert_eq(access_authorize(&mine, ACCESS_SESSION, NULL, &group),
             cases[i].instance == 9 ? STATUS_OK : STATUS_DENIED);
     }
 }

@@ -1,7 +1,7 @@
 /* Goal: an operator hears why a shard is not served, also between two tries of its owner, and an
  * accepted loss makes the owner try at once. Method: a compute node over shards that do not begin.
  */
-#include "compute/shard_reports.h"
+#include "net/proto/shard_report.h"
 
 #include <criterion/criterion.h>
 

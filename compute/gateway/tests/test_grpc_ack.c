@@ -276,6 +276,23 @@ Test(grpc_ack, held, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+/* Goal: the first receipt is given up at once; the second is not valid, which this client is told
+ * is fine. Each has its own result, and the second goes to no shard. */
+Test(grpc_ack, given_up_before_a_bad_receipt, .init = open_fixture)
+{
+    const struct caller rust = { .language = "RUST" };
+
+    deliver(2);
+    snprintf(handles[1], sizeof(handles[1]), "an invented one");
+    fake_shard.is_held = true;
+    fake_shard_depose((struct shard_id){ 12 });
+    compute_fixture_run_ms(&r, 50);
+    ask_start(&r, &asked, "AckMessage", &make_ack("one", "g", 2)->base, &rust, 150);
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 30000);
+    compute_fixture_close(&r);
+}
+
 /* One attempt's answer was lost, and then there was nobody to ask again: it may have taken effect,
  * whatever the last attempt says. */
 Test(grpc_ack, uncertain_stays, .init = open_fixture)

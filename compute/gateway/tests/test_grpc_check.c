@@ -9,10 +9,6 @@
 
 #include "base/bytes.h"
 
-#define V2(name)      Apache__Rocketmq__V2__##name
-#define V2_INIT(name) APACHE__ROCKETMQ__V2__##name##__INIT
-#define V2_ENUM(name) APACHE__ROCKETMQ__V2__##name
-
 static struct refusal refusal;
 static char long_name[400];
 
@@ -25,7 +21,7 @@ static const char *name_of(unsigned size)
 
 static bool topic_is_good(const char *name, bool is_send)
 {
-    V2(Resource) resource = V2_INIT(RESOURCE);
+    PB(Resource) resource = PB_INIT(RESOURCE);
 
     resource.name = (char *)(uintptr_t)name;
     return is_send ? grpc_check_send_topic(&resource, &refusal)
@@ -57,7 +53,7 @@ Test(grpc_check, topics)
 
 Test(grpc_check, groups)
 {
-    V2(Resource) group = V2_INIT(RESOURCE);
+    PB(Resource) group = PB_INIT(RESOURCE);
 
     group.name = (char *)(uintptr_t) "my-group_1";
     cr_assert(grpc_check_group(&group, &refusal));
@@ -100,9 +96,9 @@ Test(grpc_check, filters)
     mem_init(&mem, 0);
     arena_init(&arena, &mem, MIB(1));
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
-        V2(FilterExpression) filter = V2_INIT(FILTER_EXPRESSION);
+        PB(FilterExpression) filter = PB_INIT(FILTER_EXPRESSION);
 
-        filter.type = (V2(FilterType))cases[i].type;
+        filter.type = (Apache__Rocketmq__V2__FilterType)cases[i].type;
         filter.expression = (char *)(uintptr_t)cases[i].text;
         bool is_good = grpc_check_filter(&filter, &arena, &tags, &count, &refusal);
         cr_assert_eq(is_good, cases[i].count >= 0, "case %u", i);
@@ -127,7 +123,7 @@ Test(grpc_check, filters_have_limits)
     struct arena arena;
     struct bytes *tags;
     uint32_t count;
-    V2(FilterExpression) filter = V2_INIT(FILTER_EXPRESSION);
+    PB(FilterExpression) filter = PB_INIT(FILTER_EXPRESSION);
 
     mem_init(&mem, 0);
     arena_init(&arena, &mem, MIB(1));
@@ -192,23 +188,23 @@ Test(grpc_check, durations)
 
 /* ---- settings -------------------------------------------------------------------------------- */
 
-static V2(Settings) settings;
-static V2(Publishing) publishing;
-static V2(Subscription) subscription;
-static V2(Resource) topic, group;
-static V2(Resource) * topics[1];
-static V2(SubscriptionEntry) entry;
-static V2(SubscriptionEntry) * entries[1];
-static V2(FilterExpression) filter;
+static PB(Settings) settings;
+static PB(Publishing) publishing;
+static PB(Subscription) subscription;
+static PB(Resource) topic, group;
+static PB(Resource) * topics[1];
+static PB(SubscriptionEntry) entry;
+static PB(SubscriptionEntry) * entries[1];
+static PB(FilterExpression) filter;
 
 static void settings_make(bool is_producer, int type)
 {
     apache__rocketmq__v2__settings__init(&settings);
-    publishing = (V2(Publishing))V2_INIT(PUBLISHING);
-    subscription = (V2(Subscription))V2_INIT(SUBSCRIPTION);
-    topic = group = (V2(Resource))V2_INIT(RESOURCE);
-    entry = (V2(SubscriptionEntry))V2_INIT(SUBSCRIPTION_ENTRY);
-    filter = (V2(FilterExpression))V2_INIT(FILTER_EXPRESSION);
+    publishing = (PB(Publishing))PB_INIT(PUBLISHING);
+    subscription = (PB(Subscription))PB_INIT(SUBSCRIPTION);
+    topic = group = (PB(Resource))PB_INIT(RESOURCE);
+    entry = (PB(SubscriptionEntry))PB_INIT(SUBSCRIPTION_ENTRY);
+    filter = (PB(FilterExpression))PB_INIT(FILTER_EXPRESSION);
     topic.name = (char *)(uintptr_t) "t";
     group.name = (char *)(uintptr_t) "g";
     topics[0] = &topic;
@@ -221,15 +217,15 @@ static void settings_make(bool is_producer, int type)
     subscription.n_subscriptions = 1;
     subscription.subscriptions = entries;
     if (is_producer) {
-        settings.pub_sub_case = V2_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
+        settings.pub_sub_case = PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
         settings.publishing = &publishing;
     } else {
-        settings.pub_sub_case = V2_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION);
+        settings.pub_sub_case = PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION);
         settings.subscription = &subscription;
     }
     if (type >= 0) {
-        settings.has_client_type_case = V2_ENUM(SETTINGS__HAS_CLIENT_TYPE_CLIENT_TYPE);
-        settings.client_type = (V2(ClientType))type;
+        settings.has_client_type_case = PB_ENUM(SETTINGS__HAS_CLIENT_TYPE_CLIENT_TYPE);
+        settings.client_type = (Apache__Rocketmq__V2__ClientType)type;
     }
 }
 
@@ -260,7 +256,7 @@ Test(grpc_check, settings)
     }
     settings_make(true, -1);
     cr_assert_eq(settings_code(), 20000);
-    settings.pub_sub_case = V2_ENUM(SETTINGS__PUB_SUB__NOT_SET);
+    settings.pub_sub_case = PB_ENUM(SETTINGS__PUB_SUB__NOT_SET);
     cr_assert_eq(settings_code(), 40015);
     settings_make(true, 1);
     topic.name = (char *)(uintptr_t) "no good";
@@ -272,7 +268,7 @@ Test(grpc_check, settings)
     subscription.group = NULL;
     cr_assert_eq(settings_code(), 40003);
     settings_make(false, 2);
-    filter.type = V2_ENUM(FILTER_TYPE__SQL);
+    filter.type = PB_ENUM(FILTER_TYPE__SQL);
     cr_assert_eq(settings_code(), 50500);
 }
 
@@ -292,14 +288,14 @@ Test(grpc_check, client_properties)
         { "rocketmq.x", 1, 40021 },
         { "a", 257, 40021 },
     };
-    V2(Settings__ClientPropertiesEntry) one;
-    V2(Settings__ClientPropertiesEntry) * list[40];
+    PB(Settings__ClientPropertiesEntry) one;
+    PB(Settings__ClientPropertiesEntry) * list[40];
 
     for (unsigned i = 0; i < 40; i++)
         list[i] = &one;
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         settings_make(true, 1);
-        one = (V2(Settings__ClientPropertiesEntry))V2_INIT(SETTINGS__CLIENT_PROPERTIES_ENTRY);
+        one = (PB(Settings__ClientPropertiesEntry))PB_INIT(SETTINGS__CLIENT_PROPERTIES_ENTRY);
         one.key = (char *)(uintptr_t)cases[i].key;
         one.value = (char *)(uintptr_t)name_of(cases[i].value_bytes);
         settings.client_properties = list;

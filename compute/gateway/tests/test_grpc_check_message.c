@@ -10,19 +10,16 @@
 #include "compute/gateway/grpc_check.h"
 #include "net/proto/limits.h"
 
-#define V2(name)      Apache__Rocketmq__V2__##name
-#define V2_INIT(name) APACHE__ROCKETMQ__V2__##name##__INIT
-#define V2_ENUM(name) APACHE__ROCKETMQ__V2__##name
 #define ENTRIES_MAX   160
 
-static V2(SendMessageRequest) request;
-static V2(Message) message, second;
-static V2(Message) * messages[64];
-static V2(SystemProperties) properties_of; /* the system's */
-static V2(Resource) topic, other_topic;
-static V2(Message__UserPropertiesEntry) entries[ENTRIES_MAX];
-static V2(Message__UserPropertiesEntry) * entry_list[ENTRIES_MAX];
-static V2(Digest) digest;
+static PB(SendMessageRequest) request;
+static PB(Message) message, second;
+static PB(Message) * messages[64];
+static PB(SystemProperties) properties_of; /* the system's */
+static PB(Resource) topic, other_topic;
+static PB(Message__UserPropertiesEntry) entries[ENTRIES_MAX];
+static PB(Message__UserPropertiesEntry) * entry_list[ENTRIES_MAX];
+static PB(Digest) digest;
 static Google__Protobuf__Timestamp due;
 static Google__Protobuf__Duration recovery;
 static char *keys[4];
@@ -44,14 +41,14 @@ static char *big_text(unsigned size)
 
 static void make(void)
 {
-    request = (V2(SendMessageRequest))V2_INIT(SEND_MESSAGE_REQUEST);
-    message = (V2(Message))V2_INIT(MESSAGE);
-    properties_of = (V2(SystemProperties))V2_INIT(SYSTEM_PROPERTIES);
-    topic = other_topic = (V2(Resource))V2_INIT(RESOURCE);
+    request = (PB(SendMessageRequest))PB_INIT(SEND_MESSAGE_REQUEST);
+    message = (PB(Message))PB_INIT(MESSAGE);
+    properties_of = (PB(SystemProperties))PB_INIT(SYSTEM_PROPERTIES);
+    topic = other_topic = (PB(Resource))PB_INIT(RESOURCE);
     topic.name = text_of("orders");
     other_topic.name = text_of("orders2");
     for (unsigned i = 0; i < ENTRIES_MAX; i++) {
-        entries[i] = (V2(Message__UserPropertiesEntry))V2_INIT(MESSAGE__USER_PROPERTIES_ENTRY);
+        entries[i] = (PB(Message__UserPropertiesEntry))PB_INIT(MESSAGE__USER_PROPERTIES_ENTRY);
         entries[i].key = text_of("k");
         entries[i].value = text_of("v");
         entry_list[i] = &entries[i];
@@ -170,7 +167,7 @@ Test(grpc_check_message, tags_and_keys, .init = make)
 
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         make();
-        properties_of.has_tag_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_TAG_TAG);
+        properties_of.has_tag_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_TAG_TAG);
         properties_of.tag = text_of(cases[i].text);
         cr_assert_eq(code(), cases[i].tag_code, "tag %u", i);
         make();
@@ -183,7 +180,7 @@ Test(grpc_check_message, tags_and_keys, .init = make)
     properties_of.n_keys = 1;
     keys[0] = big_text(PROPERTIES_BYTES_MAX);
     cr_assert_eq(code(), 20000);
-    properties_of.has_tag_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_TAG_TAG);
+    properties_of.has_tag_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_TAG_TAG);
     properties_of.tag = text_of("t"); /* together they are too much */
     cr_assert_eq(code(), 43101);
 }
@@ -203,7 +200,7 @@ Test(grpc_check_message, system_properties, .init = make)
 
     make();
     properties_of.has_message_group_case =
-        V2_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
+        PB_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
     properties_of.message_group = big_text(63);
     cr_assert_eq(code(), 20000);
     properties_of.message_group = big_text(64);
@@ -228,7 +225,7 @@ Test(grpc_check_message, system_properties, .init = make)
     cr_assert_eq(code(), 43101);
     make();
     properties_of.has_trace_context_case =
-        V2_ENUM(SYSTEM_PROPERTIES__HAS_TRACE_CONTEXT_TRACE_CONTEXT);
+        PB_ENUM(SYSTEM_PROPERTIES__HAS_TRACE_CONTEXT_TRACE_CONTEXT);
     properties_of.trace_context = big_text(16385);
     cr_assert_eq(code(), 43101);
 }
@@ -252,8 +249,8 @@ Test(grpc_check_message, digests, .init = make)
 
     body[0] = 'a';
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
-        digest = (V2(Digest))V2_INIT(DIGEST);
-        digest.type = (V2(DigestType))cases[i].type;
+        digest = (PB(Digest))PB_INIT(DIGEST);
+        digest.type = (Apache__Rocketmq__V2__DigestType)cases[i].type;
         digest.checksum = text_of(cases[i].text);
         properties_of.body_digest = &digest;
         cr_assert_eq(code(), cases[i].code, "case %u", i);
@@ -270,19 +267,19 @@ Test(grpc_check_message, order, .init = make)
     message.n_user_properties = CHECK_PROPERTIES_MAX + 1;
     cr_assert_eq(code(), 41302);
     message.body.len = 1;
-    properties_of.has_tag_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_TAG_TAG);
+    properties_of.has_tag_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_TAG_TAG);
     properties_of.tag = text_of("|");
     cr_assert_eq(code(), 43101);
     message.n_user_properties = 0;
     properties_of.n_keys = 1;
     keys[0] = text_of(" ");
     cr_assert_eq(code(), 40004);
-    properties_of.has_tag_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_TAG__NOT_SET);
+    properties_of.has_tag_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_TAG__NOT_SET);
     properties_of.message_id = text_of("");
     cr_assert_eq(code(), 40005);
     properties_of.n_keys = 0;
     properties_of.has_message_group_case =
-        V2_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
+        PB_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
     properties_of.message_group = text_of(" ");
     cr_assert_eq(code(), 40009);
     properties_of.message_id = text_of("1");
@@ -293,20 +290,20 @@ Test(grpc_check_message, types, .init = make)
 {
     cr_assert_eq(grpc_check_message_type(&message), 1);
     properties_of.message_type =
-        V2_ENUM(MESSAGE_TYPE__FIFO); /* declared only: it does not matter */
+        PB_ENUM(MESSAGE_TYPE__FIFO); /* declared only: it does not matter */
     cr_assert_eq(grpc_check_message_type(&message), 1);
-    properties_of.has_lite_topic_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_LITE_TOPIC_LITE_TOPIC);
+    properties_of.has_lite_topic_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_LITE_TOPIC_LITE_TOPIC);
     properties_of.lite_topic = text_of("l");
     cr_assert_eq(grpc_check_message_type(&message), 5);
-    properties_of.has_priority_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY);
+    properties_of.has_priority_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY);
     cr_assert_eq(grpc_check_message_type(&message), 6);
     properties_of.has_message_group_case =
-        V2_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
+        PB_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
     properties_of.message_group = text_of("g");
     cr_assert_eq(grpc_check_message_type(&message), 2);
     properties_of.delivery_timestamp = &due;
     cr_assert_eq(grpc_check_message_type(&message), 3);
-    properties_of.message_type = V2_ENUM(MESSAGE_TYPE__TRANSACTION);
+    properties_of.message_type = PB_ENUM(MESSAGE_TYPE__TRANSACTION);
     cr_assert_eq(grpc_check_message_type(&message), 4);
     cr_assert_str_eq(grpc_check_message_type_name(4), "TRANSACTION");
     cr_assert_str_eq(grpc_check_message_type_name(-1), "UNKNOWN");

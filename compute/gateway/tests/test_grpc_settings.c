@@ -6,16 +6,12 @@
 
 #include <apache/rocketmq/v2/service.pb-c.h>
 
-#define V2(name)      Apache__Rocketmq__V2__##name
-#define V2_INIT(name) APACHE__ROCKETMQ__V2__##name##__INIT
-#define V2_ENUM(name) APACHE__ROCKETMQ__V2__##name
-
 static struct mem mem;
 static struct arena arena;
-static V2(Settings) settings;
-static V2(Publishing) publishing;
-static V2(Subscription) subscription;
-static V2(UA) agent;
+static PB(Settings) settings;
+static PB(Publishing) publishing;
+static PB(Subscription) subscription;
+static PB(UA) agent;
 static struct view_group group;
 
 static void make(void)
@@ -23,15 +19,15 @@ static void make(void)
     mem_init(&mem, 0);
     arena_init(&arena, &mem, MIB(1));
     apache__rocketmq__v2__settings__init(&settings);
-    publishing = (V2(Publishing))V2_INIT(PUBLISHING);
-    subscription = (V2(Subscription))V2_INIT(SUBSCRIPTION);
-    agent = (V2(UA))V2_INIT(UA);
+    publishing = (PB(Publishing))PB_INIT(PUBLISHING);
+    subscription = (PB(Subscription))PB_INIT(SUBSCRIPTION);
+    agent = (PB(UA))PB_INIT(UA);
     settings.user_agent = &agent;
     group = (struct view_group){ .max_attempts = 16 };
-    settings.pub_sub_case = V2_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION);
+    settings.pub_sub_case = PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION);
     settings.subscription = &subscription;
-    settings.has_client_type_case = V2_ENUM(SETTINGS__HAS_CLIENT_TYPE_CLIENT_TYPE);
-    settings.client_type = V2_ENUM(CLIENT_TYPE__PUSH_CONSUMER);
+    settings.has_client_type_case = PB_ENUM(SETTINGS__HAS_CLIENT_TYPE_CLIENT_TYPE);
+    settings.client_type = PB_ENUM(CLIENT_TYPE__PUSH_CONSUMER);
 }
 
 static void done(void)
@@ -42,7 +38,7 @@ static void done(void)
 
 Test(grpc_settings, producer, .init = make, .fini = done)
 {
-    settings.pub_sub_case = V2_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
+    settings.pub_sub_case = PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
     settings.publishing = &publishing;
     cr_assert(grpc_settings_merge(&settings, NULL, false, &arena));
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_PRODUCER);
@@ -50,8 +46,8 @@ Test(grpc_settings, producer, .init = make, .fini = done)
     cr_assert_eq(publishing.validate_message_type, 1);
     cr_assert_eq(settings.backoff_policy->max_attempts, 3);
     cr_assert_eq((int)settings.backoff_policy->strategy_case,
-        (int)V2_ENUM(RETRY_POLICY__STRATEGY_EXPONENTIAL_BACKOFF));
-    V2(ExponentialBackoff) *backoff = settings.backoff_policy->exponential_backoff;
+        (int)PB_ENUM(RETRY_POLICY__STRATEGY_EXPONENTIAL_BACKOFF));
+    PB(ExponentialBackoff) *backoff = settings.backoff_policy->exponential_backoff;
     cr_assert_eq(backoff->initial->nanos, 10000000);
     cr_assert_eq(backoff->max->seconds, 1);
     cr_assert_float_eq(backoff->multiplier, 2, 0.001);
@@ -61,11 +57,11 @@ Test(grpc_settings, producer, .init = make, .fini = done)
 
 Test(grpc_settings, retries_outlast_the_second_of_a_quota, .init = make, .fini = done)
 {
-    V2(RetryPolicy) own = V2_INIT(RETRY_POLICY);
+    PB(RetryPolicy) own = PB_INIT(RETRY_POLICY);
 
     own.max_attempts = 10;
     settings.backoff_policy = &own;
-    settings.pub_sub_case = V2_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
+    settings.pub_sub_case = PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
     settings.publishing = &publishing;
     cr_assert(grpc_settings_merge(&settings, NULL, true, &arena));
     cr_assert_eq(settings.backoff_policy->max_attempts, 10);
@@ -84,15 +80,15 @@ Test(grpc_settings, consumer, .init = make, .fini = done)
     cr_assert_eq(subscription.lite_subscription_quota, 2000);
     cr_assert_eq(settings.backoff_policy->max_attempts, 16);
     cr_assert_eq((int)settings.backoff_policy->strategy_case,
-        (int)V2_ENUM(RETRY_POLICY__STRATEGY_CUSTOMIZED_BACKOFF));
-    V2(CustomizedBackoff) *ladder = settings.backoff_policy->customized_backoff;
+        (int)PB_ENUM(RETRY_POLICY__STRATEGY_CUSTOMIZED_BACKOFF));
+    PB(CustomizedBackoff) *ladder = settings.backoff_policy->customized_backoff;
     cr_assert_eq(ladder->n_next, 16);
     cr_assert_eq(ladder->next[0]->seconds, 10);
     cr_assert_eq(ladder->next[1]->seconds, 30);
     cr_assert_eq(ladder->next[15]->seconds, 7200);
     cr_assert_eq(settings.metric->on, 0);
     group.fifo = true;
-    settings.client_type = V2_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER);
+    settings.client_type = PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER);
     cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
     cr_assert_eq(subscription.fifo, 1);
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_SIMPLE);
@@ -107,22 +103,22 @@ Test(grpc_settings, retry_by_group_and_language, .init = make, .fini = done)
         bool is_exponential;
         uint64_t first_ms, steps_or_max_s;
     } cases[] = {
-        { META_RETRY_LADDER, 0, V2_ENUM(LANGUAGE__JAVA), false, 10000, 16 },
-        { META_RETRY_LADDER, 0, V2_ENUM(LANGUAGE__NODE_JS), true, 10000, 7200 },
-        { META_RETRY_EXPONENTIAL, 0, V2_ENUM(LANGUAGE__JAVA), true, 10000, 7200 },
-        { META_RETRY_FIXED, 2500, V2_ENUM(LANGUAGE__GOLANG), false, 2500, 1 },
-        { META_RETRY_FIXED, 10000, V2_ENUM(LANGUAGE__NODE_JS), true, 10000, 10 },
-        { META_RETRY_FIXED, 0, V2_ENUM(LANGUAGE__JAVA), false, 10000, 16 },
+        { META_RETRY_LADDER, 0, PB_ENUM(LANGUAGE__JAVA), false, 10000, 16 },
+        { META_RETRY_LADDER, 0, PB_ENUM(LANGUAGE__NODE_JS), true, 10000, 7200 },
+        { META_RETRY_EXPONENTIAL, 0, PB_ENUM(LANGUAGE__JAVA), true, 10000, 7200 },
+        { META_RETRY_FIXED, 2500, PB_ENUM(LANGUAGE__GOLANG), false, 2500, 1 },
+        { META_RETRY_FIXED, 10000, PB_ENUM(LANGUAGE__NODE_JS), true, 10000, 10 },
+        { META_RETRY_FIXED, 0, PB_ENUM(LANGUAGE__JAVA), false, 10000, 16 },
     };
 
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         group.retry = cases[i].retry;
         group.retry_fixed_ms = cases[i].fixed_ms;
-        agent.language = (V2(Language))cases[i].language;
+        agent.language = (Apache__Rocketmq__V2__Language)cases[i].language;
         cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
-        const V2(RetryPolicy) *policy = settings.backoff_policy;
+        const PB(RetryPolicy) *policy = settings.backoff_policy;
         bool is_exponential =
-            policy->strategy_case == V2_ENUM(RETRY_POLICY__STRATEGY_EXPONENTIAL_BACKOFF);
+            policy->strategy_case == PB_ENUM(RETRY_POLICY__STRATEGY_EXPONENTIAL_BACKOFF);
         cr_assert_eq(is_exponential, cases[i].is_exponential, "case %u", i);
         const Google__Protobuf__Duration *first = is_exponential
                                                       ? policy->exponential_backoff->initial
