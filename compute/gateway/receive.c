@@ -79,9 +79,10 @@ struct receive_interest {
     struct receive_op *poll;
 };
 
+static void receive_on_topic(struct grpc_op *op, const struct view_topic *topic);
+static void receive_on_group(struct grpc_op *op, const struct view_group *group);
 static void receive_start(struct grpc_op *op);
 static void receive_hold(struct grpc_op *op, const struct session *session);
-static void receive_on_late(struct env_timer *timer);
 static void receive_on_refuse(struct grpc_op *op, const struct refusal *refusal);
 static void receive_on_done(struct receive_op *poll);
 static void poll_begin(struct receive_op *poll);
@@ -91,43 +92,6 @@ static void poll_back_off(struct receive_op *poll);
 static void poll_finish(struct receive_op *poll, enum status status);
 
 /* ---- 1. the request, its topic and its group ------------------------------------------------- */
-
-static void receive_on_drain(struct grpc_call *call)
-{
-    call->on_drain = NULL;
-    receive_start((struct grpc_op *)call->context);
-}
-
-static void receive_on_group(struct grpc_op *op, const struct view_group *group)
-{
-    struct receive_state *state = (struct receive_state *)op->state;
-    const struct view_instance *instance = grpc_op_instance(op);
-
-    if (group->fifo) {
-        grpc_op_refuse_ordered(op, group);
-        return;
-    }
-    if (instance == NULL || instance->receipt_keys[0].id == 0) {
-        grpc_op_fail(op, STATUS_UNAVAILABLE, ANSWER_RECEIVE);
-        return;
-    }
-    state->poll.group = group->id;
-    /* Who does not read what he was given already gets no more on top of it. */
-    if (grpc_call_is_writable(op->call))
-        receive_start(op);
-    else
-        op->call->on_drain = receive_on_drain;
-}
-
-static void receive_on_topic(struct grpc_op *op, const struct view_topic *topic)
-{
-    struct receive_state *state = (struct receive_state *)op->state;
-
-    if (!grpc_op_may_read(op, topic))
-        return;
-    state->poll.topic = topic->id;
-    grpc_op_group(op, bytes_from_text(state->request->group->name), receive_on_group);
-}
 
 static bool receive_check(struct grpc_op *op, struct receive_state *state, struct refusal *refusal)
 {
@@ -168,27 +132,42 @@ static void receive_run(struct grpc_op *op)
         op, bytes_from_text(state->request->message_queue->topic->name), receive_on_topic);
 }
 
-static void receive_on_cancel(struct grpc_op *op)
+static void receive_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     struct receive_state *state = (struct receive_state *)op->state;
 
-    if (state == NULL)
+    if (!grpc_op_may_read(op, topic))
         return;
-    if (state->is_late && op->call != NULL) { /* the node stops */
-        env_timer_start(op->gateway->env, &state->late, 0, receive_on_late);
-    } else if (state->is_late) {
-        state->is_late = false;
-        env_timer_stop(op->gateway->env, &state->late);
-        grpc_op_unhold(op);
-    } else if (state->poll.done != NULL) {
-        receive_cancel(&state->poll);
-    }
+    state->poll.topic = topic->id;
+    grpc_op_group(op, bytes_from_text(state->request->group->name), receive_on_group);
 }
 
-const struct grpc_op_rpc receive_rpc = { .request = PB_DESCRIPTOR(receive_message_request),
-    .run = receive_run,
-    .cancel = receive_on_cancel,
-    .stop = receive_on_cancel };
+static void receive_on_drain(struct grpc_call *call)
+{
+    call->on_drain = NULL;
+    receive_start((struct grpc_op *)call->context);
+}
+
+static void receive_on_group(struct grpc_op *op, const struct view_group *group)
+{
+    struct receive_state *state = (struct receive_state *)op->state;
+    const struct view_instance *instance = grpc_op_instance(op);
+
+    if (group->fifo) {
+        grpc_op_refuse_ordered(op, group);
+        return;
+    }
+    if (instance == NULL || instance->receipt_keys[0].id == 0) {
+        grpc_op_fail(op, STATUS_UNAVAILABLE, ANSWER_RECEIVE);
+        return;
+    }
+    state->poll.group = group->id;
+    /* A client that does not read what it was given already gets no more. */
+    if (grpc_call_is_writable(op->call))
+        receive_start(op);
+    else
+        op->call->on_drain = receive_on_drain;
+}
 
 /* ---- 2. a poll among its client's ------------------------------------------------------------ */
 
@@ -1066,3 +1045,28 @@ bool receive_refuse_later(struct grpc_op *op, const char *text)
         u64_min(env_now_ns(env) + RECEIVE_LATE_MS * NS_PER_MS, op->until_ns), receive_on_late);
     return true;
 }
+
+/* ---- the method ------------------------------------------------------------------------------ */
+
+/* The call is over, or the node stops. */
+static void receive_on_cancel(struct grpc_op *op)
+{
+    struct receive_state *state = (struct receive_state *)op->state;
+
+    if (state == NULL)
+        return;
+    if (state->is_late && op->call != NULL) { /* the node stops */
+        env_timer_start(op->gateway->env, &state->late, 0, receive_on_late);
+    } else if (state->is_late) {
+        state->is_late = false;
+        env_timer_stop(op->gateway->env, &state->late);
+        grpc_op_unhold(op);
+    } else if (state->poll.done != NULL) {
+        receive_cancel(&state->poll);
+    }
+}
+
+const struct grpc_op_rpc receive_rpc = { .request = PB_DESCRIPTOR(receive_message_request),
+    .run = receive_run,
+    .cancel = receive_on_cancel,
+    .stop = receive_on_cancel };

@@ -155,19 +155,6 @@ static void send_run(struct grpc_op *op)
     grpc_op_topic(op, bytes_from_text(request->messages[0]->topic->name), send_on_topic);
 }
 
-/* The client went away: what is only held is not stored behind its back. */
-static void send_on_cancel(struct grpc_op *op)
-{
-    struct send_state *state = (struct send_state *)op->state;
-
-    if (state != NULL && state->send.done != NULL)
-        send_cancel(&state->send);
-}
-
-const struct grpc_op_rpc send_rpc = {
-    .request = PB_DESCRIPTOR(send_message_request), .run = send_run, .cancel = send_on_cancel
-};
-
 /* ---- 2. the topic ---------------------------------------------------------------------------- */
 
 /* Types are compared with the topic's; what is not built is said in words. */
@@ -501,3 +488,18 @@ static void repeat_succeeded(struct grpc_op *op, const char *message_id)
     slot->connection = grpc_call_connection(op->call);
     slot->has_succeeded = deadline_ns == 0 || now_ns + REPEAT_MS * UINT64_C(1000000) <= deadline_ns;
 }
+
+/* ---- the method ------------------------------------------------------------------------------ */
+
+/* The client went away: what is only held is not stored behind its back. */
+static void send_on_cancel(struct grpc_op *op)
+{
+    struct send_state *state = (struct send_state *)op->state;
+
+    if (state != NULL && state->send.done != NULL)
+        send_cancel(&state->send);
+}
+
+const struct grpc_op_rpc send_rpc = {
+    .request = PB_DESCRIPTOR(send_message_request), .run = send_run, .cancel = send_on_cancel
+};
