@@ -31,7 +31,7 @@ void shard_retain(struct shard *shard, uint64_t retention_ms)
 void shard_cache(struct shard *shard, uint64_t bytes_max)
 {
     shard->core.limits.cache_bytes_max = bytes_max;
-    block_cache_limit(&shard->core.cache, bytes_max);
+    raw_cache_limit(&shard->core.cache, bytes_max);
     shard->log.options.ring_bytes_max = shard_life_ring_bytes(shard);
 }
 
@@ -487,7 +487,7 @@ static void cache_loaded(struct shard *shard, struct log_reader *reader)
             core_receive_unreadable(&shard->core, reader->position + i, STATUS_CORRUPT);
             continue;
         }
-        block_cache_add(&shard->core.cache, block, true);
+        raw_cache_add(&shard->core.cache, block, true);
         raw_block_unref(block);
     }
 }

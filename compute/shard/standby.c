@@ -241,7 +241,7 @@ struct standby *standby_create(const struct standby_options *options)
 void standby_give(struct standby *standby, struct shard_core *core, struct log_prefix *out)
 {
     const struct shard_state state = core->state;
-    const struct block_cache cache = core->cache;
+    const struct raw_cache cache = core->cache;
 
     if (!standby->has_prefix)
         return;
@@ -250,7 +250,7 @@ void standby_give(struct standby *standby, struct shard_core *core, struct log_p
     core->cache = standby->core.cache;
     standby->core.state = state;
     standby->core.cache = cache;
-    block_cache_limit(&core->cache, core->limits.cache_bytes_max);
+    raw_cache_limit(&core->cache, core->limits.cache_bytes_max);
     *out = standby->replay.prefix;
 }
 

@@ -8,6 +8,7 @@
 #define FIELDS_MAX        7
 #define VARINT_BYTES_MAX  10
 #define BLOB_LENGTH_BYTES 5 /* at most */
+#define MESSAGE_FIXED_BYTES (RECORD_HEADER_BYTES + 7 * VARINT_BYTES_MAX + 3 + sizeof(uint64_t))
 
 #define FLAG_TAG    (1u << 0)
 #define FLAG_TRACE  (1u << 1)
@@ -36,18 +37,14 @@ static enum status read_u32(struct reader *in, uint32_t *out)
 /* *text_bits: the sizes of all its texts, OR-ed. */
 static size_t message_measure(const struct record_message *message, size_t *text_bits)
 {
-    const size_t sizes[] = { message->message_id.size_bytes, message->tag.size_bytes,
-        message->born_host.size_bytes, message->trace_context.size_bytes,
-        message->message_group.size_bytes, message->origin_topic.size_bytes };
-    size_t blob_count =
-        ARRAY_COUNT(sizes) + 1 + message->key_count + 2 * (size_t)message->property_count;
-    size_t size_bytes = RECORD_HEADER_BYTES + 7 * VARINT_BYTES_MAX + 3 + sizeof(uint64_t);
-    size_t bits = 0;
+    size_t blob_count = 7 + message->key_count + 2 * (size_t)message->property_count;
+    size_t size_bytes = message->message_id.size_bytes + message->tag.size_bytes +
+                        message->born_host.size_bytes + message->trace_context.size_bytes +
+                        message->message_group.size_bytes + message->origin_topic.size_bytes;
+    size_t bits = message->message_id.size_bytes | message->tag.size_bytes |
+                  message->born_host.size_bytes | message->trace_context.size_bytes |
+                  message->message_group.size_bytes | message->origin_topic.size_bytes;
 
-    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
-        size_bytes += sizes[i];
-        bits |= sizes[i];
-    }
     for (uint32_t i = 0; i < message->key_count; i++) {
         size_bytes += message->keys[i].size_bytes;
         bits |= message->keys[i].size_bytes;
@@ -59,7 +56,8 @@ static size_t message_measure(const struct record_message *message, size_t *text
         bits |= property->key.size_bytes | property->value.size_bytes;
     }
     *text_bits = bits;
-    return size_bytes + message->body.size_bytes + blob_count * BLOB_LENGTH_BYTES;
+    return MESSAGE_FIXED_BYTES + size_bytes + message->body.size_bytes +
+           blob_count * BLOB_LENGTH_BYTES;
 }
 
 size_t record_message_bytes(const struct record_message *message)

@@ -1,7 +1,7 @@
-/* Core. The raw bytes of one block, while it is filled, until it is durable, and as long as readers
- * want it: counted references. A directory names the messages in it, so that a receive finds one
- * without decoding its neighbours. Bytes move while a block is open: whoever keeps a message keeps
- * the block and an index, and looks at bytes once it is closed. */
+/* Core. Blocks in memory, and the cache of them. A block is there while it is filled, until it is
+ * durable, and as long as readers want it: counted references. A directory names the messages in
+ * it, so that a receive finds one without decoding its neighbours. Bytes move while a block is
+ * open: who keeps a message keeps the block and an index, and looks at bytes when it is closed. */
 #pragma once
 
 #include "net/proto/record.h"
@@ -52,3 +52,28 @@ int64_t raw_block_find(const struct raw_block *block, uint32_t from, struct topi
     uint32_t queue, uint64_t offset);
 struct bytes raw_block_body(const struct raw_block *block, uint32_t message);
 uint64_t raw_block_memory_bytes(const struct raw_block *block);
+
+/* Recent blocks by log position, bounded by bytes. Blocks that the owner appended and blocks that
+ * were loaded for a late reader have budgets of their own: a consumer that starts three days back
+ * does not push the tail out. A block that somebody else holds too stays. First in, first out. */
+struct raw_cache {
+    uint64_t hot_bytes, cold_bytes;
+    uint32_t count;
+
+    /* private */
+    struct mem *mem;
+    uint64_t hot_bytes_max, cold_bytes_max;
+    struct raw_block *hot, *cold; /* oldest first */
+    struct raw_block **slots;     /* open addressing by position */
+    uint32_t slot_count;
+};
+
+void raw_cache_init(struct raw_cache *cache, struct mem *mem, uint64_t bytes_max);
+/* From now on; what is above it goes. */
+void raw_cache_limit(struct raw_cache *cache, uint64_t bytes_max);
+void raw_cache_deinit(struct raw_cache *cache);
+/* NULL: not there. Borrowed: raw_block_ref() to keep it. */
+struct raw_block *raw_cache_find(const struct raw_cache *cache, uint64_t position);
+/* A sealed block; the cache takes a reference of its own. Nothing happens if the position is there.
+ */
+void raw_cache_add(struct raw_cache *cache, struct raw_block *block, bool is_cold);

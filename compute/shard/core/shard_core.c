@@ -47,7 +47,7 @@ void shard_core_init(struct shard_core *core, struct mem *mem, const struct shar
 {
     *core = (struct shard_core){ .mem = mem, .limits = *limits };
     shard_state_init(&core->state, mem, false);
-    block_cache_init(&core->cache, mem, limits->cache_bytes_max);
+    raw_cache_init(&core->cache, mem, limits->cache_bytes_max);
 }
 
 void shard_core_deinit(struct shard_core *core)
@@ -58,7 +58,7 @@ void shard_core_deinit(struct shard_core *core)
         raw_block_unref(block);
     if (core->open != NULL)
         raw_block_unref(core->open);
-    block_cache_deinit(&core->cache);
+    raw_cache_deinit(&core->cache);
     shard_state_deinit(&core->state);
     mem_free(core->mem, core->part);
     core_renew_deinit(core);
@@ -244,9 +244,10 @@ static void close_second(struct shard_core *core)
 static uint64_t write_meter(struct shard_core *core, struct record_units pulled)
 {
     const struct meter *meter = &core->state.meter;
-    struct record record = { .type = RECORD_METER,
-        .meter = { core->rules, meter->sent, meter->delivered, pulled } };
+    struct record record; /* not zeroed: most of it is other types' */
 
+    record.type = RECORD_METER;
+    record.meter = (struct record_meter){ core->rules, meter->sent, meter->delivered, pulled };
     core->metered_block = core->open->position + 1;
     return append(core, &record, RECORD_METER_BYTES_MAX);
 }
@@ -339,7 +340,7 @@ void shard_core_close(struct shard_core *core)
     core->next_position++;
     core->usual_bytes = block->raw_bytes + block->raw_bytes / 8;
     raw_block_seal(block);
-    block_cache_add(&core->cache, block, false);
+    raw_cache_add(&core->cache, block, false);
     if (core->closed_last != NULL)
         core->closed_last->next_closed = block;
     else
@@ -376,7 +377,7 @@ struct raw_block *shard_core_block(struct shard_core *core, uint64_t position)
 {
     if (core->open != NULL && core->open->position == position)
         return core->open;
-    return block_cache_find(&core->cache, position);
+    return raw_cache_find(&core->cache, position);
 }
 
 enum status shard_core_unreadable(const struct shard_core *core, uint64_t position)

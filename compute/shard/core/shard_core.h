@@ -8,7 +8,7 @@
  * change. */
 #pragma once
 
-#include "compute/shard/core/block_cache.h"
+#include "compute/shard/core/raw_block.h"
 #include "compute/shard/core/checkpoint.h"
 #include "compute/shard/core/operation.h"
 
@@ -49,7 +49,7 @@ struct shard_core {
     const char *bug;            /* base/bug.h */
     struct shard_limits limits; /* resolved: no zero */
     struct shard_state state;
-    struct block_cache cache;
+    struct raw_cache cache;
     uint64_t now_ms;        /* the log's time: never falls, but by shard_core_set_back() */
     uint64_t ahead_ms;      /* it is so far ahead of cluster time */
     uint64_t clock_ms;      /* cluster time when `ahead_ms` was looked at last; 0: not yet */

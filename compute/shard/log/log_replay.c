@@ -13,8 +13,8 @@ static void drop_prefix(struct log_replay *op)
     op->prefix.end = 0;
     shard_state_deinit(&core->state);
     shard_state_init(&core->state, core->mem, false);
-    block_cache_deinit(&core->cache);
-    block_cache_init(&core->cache, core->mem, core->limits.cache_bytes_max);
+    raw_cache_deinit(&core->cache);
+    raw_cache_init(&core->cache, core->mem, core->limits.cache_bytes_max);
 }
 
 static void finish(struct log_replay *op)
@@ -101,7 +101,7 @@ static enum status fold_one(struct log_replay *op, struct block_unpacked *unpack
     if (status == STATUS_OK)
         status = op->is_whole ? fold_whole(op, block) : fold_raw(op, block);
     if (status == STATUS_OK)
-        block_cache_add(&op->core->cache, block, false);
+        raw_cache_add(&op->core->cache, block, false);
     raw_block_unref(block);
     op->position++;
     op->prefix = (struct log_prefix){ op->position, header->segment, header->checkpoint };

@@ -77,7 +77,7 @@ void harness_load(struct harness *harness, uint64_t position)
     cr_assert_eq(
         raw_block_load(&harness->mem, position, raw, kept->raw_bytes, kept->record_count, &block),
         STATUS_OK);
-    block_cache_add(&harness->core.cache, block, true);
+    raw_cache_add(&harness->core.cache, block, true);
     raw_block_unref(block);
     harness->load_count++;
 }
