@@ -42,8 +42,8 @@ static_assert(SEND_AGAIN_MS < SENT_IDS_MS, "a repetition comes while the first i
 
 struct send_state {
     const PB(SendMessageRequest) * request;
-    struct record_message *messages;
     struct send_op send;
+    struct record_message messages[];
 };
 
 static void send_on_topic(struct grpc_op *op, const struct view_topic *topic);
@@ -65,31 +65,24 @@ static uint64_t send_time_ms(const Google__Protobuf__Timestamp *time)
 static bool send_fill_lists(struct grpc_op *op, const PB(Message) * from, struct record_message *to)
 {
     const PB(SystemProperties) *system = from->system_properties;
+    size_t size_bytes = system->n_keys * sizeof(struct bytes) +
+                        from->n_user_properties * sizeof(struct record_property);
 
-    if (system->n_keys > 0) {
-        struct bytes *keys =
-            (struct bytes *)grpc_op_alloc(op, system->n_keys * sizeof(struct bytes));
-
-        if (keys == NULL)
-            return false;
-        for (size_t i = 0; i < system->n_keys; i++)
-            keys[i] = bytes_from_text(system->keys[i]);
-        to->keys = keys;
-        to->key_count = (uint32_t)system->n_keys;
-    }
-    if (from->n_user_properties > 0) {
-        struct record_property *properties = (struct record_property *)grpc_op_alloc(
-            op, from->n_user_properties * sizeof(struct record_property));
-
-        if (properties == NULL)
-            return false;
-        for (size_t i = 0; i < from->n_user_properties; i++)
-            properties[i] =
-                (struct record_property){ bytes_from_text(from->user_properties[i]->key),
-                    bytes_from_text(from->user_properties[i]->value) };
-        to->properties = properties;
-        to->property_count = (uint32_t)from->n_user_properties;
-    }
+    if (size_bytes == 0)
+        return true;
+    struct bytes *keys = (struct bytes *)grpc_op_alloc(op, size_bytes);
+    if (keys == NULL)
+        return false;
+    struct record_property *properties = (struct record_property *)(keys + system->n_keys);
+    for (size_t i = 0; i < system->n_keys; i++)
+        keys[i] = bytes_from_text(system->keys[i]);
+    for (size_t i = 0; i < from->n_user_properties; i++)
+        properties[i] = (struct record_property){ bytes_from_text(from->user_properties[i]->key),
+            bytes_from_text(from->user_properties[i]->value) };
+    to->keys = keys;
+    to->key_count = (uint32_t)system->n_keys;
+    to->properties = properties;
+    to->property_count = (uint32_t)from->n_user_properties;
     return true;
 }
 
@@ -133,20 +126,17 @@ static bool send_fill(struct grpc_op *op, const PB(Message) * from, struct recor
 static void send_run(struct grpc_op *op)
 {
     const PB(SendMessageRequest) *request = (const PB(SendMessageRequest) *)op->request;
-    struct send_state *state = (struct send_state *)grpc_op_alloc(op, sizeof(*state));
     struct refusal refusal;
 
-    if (state == NULL)
-        return;
     if (!grpc_check_message_send(request, &refusal)) {
         grpc_op_refuse(op, &refusal);
         return;
     }
-    state->request = request;
-    state->messages =
-        (struct record_message *)grpc_op_alloc(op, request->n_messages * sizeof(*state->messages));
-    if (state->messages == NULL)
+    struct send_state *state = (struct send_state *)grpc_op_alloc(
+        op, sizeof(*state) + request->n_messages * sizeof(state->messages[0]));
+    if (state == NULL)
         return;
+    state->request = request;
     for (size_t i = 0; i < request->n_messages; i++) {
         if (!send_fill(op, request->messages[i], &state->messages[i]))
             return;
