@@ -318,7 +318,7 @@ static bool is_reserved_key(const char *key)
         "DLQ_ORIGIN_MESSAGE_ID", "__CRC32#", "_SYS_MSG_PRIORITY_" };
 
     for (unsigned i = 0; i < ARRAY_COUNT(reserved); i++) {
-        if (strcmp(key, reserved[i]) == 0)
+        if (key[0] == reserved[i][0] && strcmp(key, reserved[i]) == 0) /* most differ at once */
             return true;
     }
     return false;
