@@ -204,9 +204,7 @@ static void open_state_and_raft(struct metadata_node *node)
         status = STATUS_VERSION;
     if (status == STATUS_CORRUPT)
         metadata_node_fail(node, status,
-            "%s: state.db is damaged: its rows are not what its hash says. Restore the whole"
-            " directory from a backup, or start over with an empty directory and --bootstrap"
-            " (topics, groups and users are lost)",
+            "%s: state.db is damaged: its rows are not what its hash says." RAFT_LOG_ADVICE,
             node->config->data);
     else if (status == STATUS_VERSION)
         metadata_node_fail(node, status,

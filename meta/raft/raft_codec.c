@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "meta/raft/raft_check.h"
+#include "net/proto/fields.h"
 
 #define VERSION        1
 #define ENVELOPE_BYTES 66
@@ -36,15 +37,72 @@ enum {
     TIMEOUT_NOW_VERSION = 0,
 };
 
+static const struct fields_entry envelope_fields[] = {
+    FIXED_FIELD(raft_envelope, from_id, 8),
+    FIXED_FIELD(raft_envelope, from_disk, 16),
+    FIXED_FIELD(raft_envelope, incarnation, 8),
+    FIXED_FIELD(raft_envelope, sequence, 8),
+    FIXED_FIELD(raft_envelope, to_id, 8),
+    FIXED_FIELD(raft_envelope, to_disk, 16),
+};
+
+static const struct fields_entry append_fields[] = {
+    FIXED_FIELD(raft_append_entries, term, 8),
+    FIXED_FIELD(raft_append_entries, prev_log_index, 8),
+    FIXED_FIELD(raft_append_entries, prev_log_term, 8),
+    FIXED_FIELD(raft_append_entries, leader_commit, 8),
+};
+
+static const struct fields_entry append_result_fields[] = {
+    FIXED_FIELD(raft_append_entries_result, term, 8),
+    FIXED_FIELD(raft_append_entries_result, rejected, 8),
+    FIXED_FIELD(raft_append_entries_result, last_log_index, 8),
+    FIXED_FIELD(raft_append_entries_result, features, 2),
+    FIXED_FIELD(raft_append_entries_result, capacity, 2),
+};
+
+static const struct fields_entry vote_fields[] = {
+    FIXED_FIELD(raft_request_vote, term, 8),
+    FIXED_FIELD(raft_request_vote, candidate_id, 8),
+    FIXED_FIELD(raft_request_vote, last_log_index, 8),
+    FIXED_FIELD(raft_request_vote, last_log_term, 8),
+    FLAG_FIELD(raft_request_vote, disrupt_leader),
+    FLAG_FIELD(raft_request_vote, pre_vote),
+};
+
+static const struct fields_entry vote_result_fields[] = {
+    FIXED_FIELD(raft_request_vote_result, term, 8),
+    FLAG_FIELD(raft_request_vote_result, vote_granted),
+    FLAG_FIELD(raft_request_vote_result, pre_vote),
+    FIXED_FIELD(raft_request_vote_result, features, 2),
+    FIXED_FIELD(raft_request_vote_result, capacity, 2),
+};
+
+static const struct fields_entry install_fields[] = {
+    FIXED_FIELD(raft_install_snapshot, term, 8),
+    FIXED_FIELD(raft_install_snapshot, last_index, 8),
+    FIXED_FIELD(raft_install_snapshot, last_term, 8),
+    FIXED_FIELD(raft_install_snapshot, conf_index, 8),
+};
+
+static const struct fields_entry ticket_fields[] = {
+    FIXED_FIELD(raft_ticket, chain, 4),
+    FIXED_FIELD(raft_ticket, size_bytes, 8),
+    FIXED_FIELD(raft_ticket, state_hash, 8),
+};
+
+static const struct fields_entry timeout_now_fields[] = {
+    FIXED_FIELD(raft_timeout_now, term, 8),
+    FIXED_FIELD(raft_timeout_now, last_log_index, 8),
+    FIXED_FIELD(raft_timeout_now, last_log_term, 8),
+};
+
 /* ---- out ------------------------------------------------------------------------------------- */
 
 static void encode_append(
     struct writer *out, const struct raft_append_entries *append, const struct raft_log *log)
 {
-    writer_u64_le(out, append->term);
-    writer_u64_le(out, append->prev_log_index);
-    writer_u64_le(out, append->prev_log_term);
-    writer_u64_le(out, append->leader_commit);
+    fields_encode(out, FIELDS(append_fields), append);
     writer_u32_le(out, raft_log_chain(log, append->prev_log_index));
     writer_u32_le(out, append->n_entries);
     for (unsigned i = 0; i < append->n_entries; i++) {
@@ -57,109 +115,44 @@ static void encode_append(
     }
 }
 
-static void encode_append_result(
-    struct writer *out, const struct raft_append_entries_result *result)
-{
-    writer_u64_le(out, result->term);
-    writer_u64_le(out, result->rejected);
-    writer_u64_le(out, result->last_log_index);
-    writer_u16_le(out, result->features);
-    writer_u16_le(out, result->capacity);
-}
-
-static void encode_vote(struct writer *out, const struct raft_request_vote *vote)
-{
-    writer_u64_le(out, vote->term);
-    writer_u64_le(out, vote->candidate_id);
-    writer_u64_le(out, vote->last_log_index);
-    writer_u64_le(out, vote->last_log_term);
-    writer_u8(out, vote->disrupt_leader);
-    writer_u8(out, vote->pre_vote);
-}
-
-static void encode_vote_result(struct writer *out, const struct raft_request_vote_result *result)
-{
-    writer_u64_le(out, result->term);
-    writer_u8(out, result->vote_granted);
-    writer_u8(out, result->pre_vote);
-    writer_u16_le(out, result->features);
-    writer_u16_le(out, result->capacity);
-}
-
-static void encode_install(struct writer *out, const struct raft_install_snapshot *install,
-    const struct raft_record_snapshot *snapshot, const struct raft_ticket *ticket)
-{
-    writer_u64_le(out, install->term);
-    writer_u64_le(out, snapshot->index);
-    writer_u64_le(out, snapshot->term);
-    writer_u64_le(out, snapshot->configuration_index);
-    writer_blob(out, snapshot->configuration);
-    writer_u32_le(out, ticket->chain);
-    writer_u64_le(out, ticket->size_bytes);
-    writer_u64_le(out, ticket->state_hash);
-}
-
 void raft_codec_encode(struct writer *out, const struct raft_envelope *envelope,
     const struct raft_message *message, const struct raft_log *log,
     const struct raft_record_snapshot *snapshot, const struct raft_ticket *ticket)
 {
     writer_u8(out, VERSION);
     writer_u8(out, (uint8_t)message->type);
-    writer_u64_le(out, envelope->from_id);
-    writer_copy(out, envelope->from_disk.bytes, sizeof(struct uuid));
-    writer_u64_le(out, envelope->incarnation);
-    writer_u64_le(out, envelope->sequence);
-    writer_u64_le(out, envelope->to_id);
-    writer_copy(out, envelope->to_disk.bytes, sizeof(struct uuid));
+    fields_encode(out, FIELDS(envelope_fields), envelope);
     switch (message->type) {
     case RAFT_APPEND_ENTRIES:
         encode_append(out, &message->append_entries, log);
         return;
     case RAFT_APPEND_ENTRIES_RESULT:
-        encode_append_result(out, &message->append_entries_result);
+        fields_encode(out, FIELDS(append_result_fields), &message->append_entries_result);
         return;
     case RAFT_REQUEST_VOTE:
-        encode_vote(out, &message->request_vote);
+        fields_encode(out, FIELDS(vote_fields), &message->request_vote);
         return;
     case RAFT_REQUEST_VOTE_RESULT:
-        encode_vote_result(out, &message->request_vote_result);
+        fields_encode(out, FIELDS(vote_result_fields), &message->request_vote_result);
         return;
     case RAFT_INSTALL_SNAPSHOT:
-        encode_install(out, &message->install_snapshot, snapshot, ticket);
+        /* Of the copy that there is, which may be newer than what the core has named. */
+        fields_encode(out, FIELDS(install_fields),
+            &(struct raft_install_snapshot){ .term = message->install_snapshot.term,
+                .last_index = snapshot->index,
+                .last_term = snapshot->term,
+                .conf_index = snapshot->configuration_index });
+        writer_blob(out, snapshot->configuration);
+        fields_encode(out, FIELDS(ticket_fields), ticket);
         return;
     case RAFT_TIMEOUT_NOW:
-        writer_u64_le(out, message->timeout_now.term);
-        writer_u64_le(out, message->timeout_now.last_log_index);
-        writer_u64_le(out, message->timeout_now.last_log_term);
+        fields_encode(out, FIELDS(timeout_now_fields), &message->timeout_now);
         return;
     }
     ASSERT(false && "a message of no kind");
 }
 
 /* ---- in -------------------------------------------------------------------------------------- */
-
-static MUST_USE enum status read_flag(struct reader *in, bool *out)
-{
-    uint8_t byte;
-
-    TRY(reader_u8(in, &byte));
-    if (byte > 1)
-        return STATUS_INVALID;
-    *out = byte == 1;
-    return STATUS_OK;
-}
-
-static MUST_USE enum status read_numbers(
-    struct reader *in, unsigned long long *const *out, unsigned count)
-{
-    for (unsigned i = 0; i < count; i++) {
-        uint64_t value;
-
-        TRY(reader_u64_le(in, &value));
-        *out[i] = value;
-    }
-    return STATUS_OK;
-}
 
 static MUST_USE enum status decode_envelope(
     struct reader *in, struct raft_envelope *out, uint8_t *kind)
@@ -170,12 +163,7 @@ static MUST_USE enum status decode_envelope(
     if (version != VERSION)
         return STATUS_VERSION;
     TRY(reader_u8(in, kind));
-    TRY(reader_u64_le(in, &out->from_id));
-    TRY(reader_copy(in, out->from_disk.bytes, sizeof(struct uuid)));
-    TRY(reader_u64_le(in, &out->incarnation));
-    TRY(reader_u64_le(in, &out->sequence));
-    TRY(reader_u64_le(in, &out->to_id));
-    TRY(reader_copy(in, out->to_disk.bytes, sizeof(struct uuid)));
+    TRY(fields_decode(in, FIELDS(envelope_fields), out));
     return out->from_id > 0 && out->to_id > 0 && out->incarnation > 0 && out->sequence > 0
                ? STATUS_OK
                : STATUS_INVALID;
@@ -219,11 +207,9 @@ static MUST_USE enum status decode_append(
     struct mem *mem, struct reader *in, struct raft_received *out)
 {
     struct raft_append_entries *append = &out->message.append_entries;
-    unsigned long long *const numbers[] = { &append->term, &append->prev_log_index,
-        &append->prev_log_term, &append->leader_commit };
     uint32_t count;
 
-    TRY(read_numbers(in, numbers, ARRAY_COUNT(numbers)));
+    TRY(fields_decode(in, FIELDS(append_fields), append));
     TRY(reader_u32_le(in, &out->prev_chain));
     TRY(reader_u32_le(in, &count));
     if (append->term == 0 || (append->prev_log_index == 0) != (append->prev_log_term == 0) ||
@@ -236,12 +222,8 @@ static MUST_USE enum status decode_append(
 static MUST_USE enum status decode_append_result(struct reader *in, struct raft_received *out)
 {
     struct raft_append_entries_result *result = &out->message.append_entries_result;
-    unsigned long long *const numbers[] = { &result->term, &result->rejected,
-        &result->last_log_index };
 
-    TRY(read_numbers(in, numbers, ARRAY_COUNT(numbers)));
-    TRY(reader_u16_le(in, &result->features));
-    TRY(reader_u16_le(in, &result->capacity));
+    TRY(fields_decode(in, FIELDS(append_result_fields), result));
     result->version = APPEND_RESULT_VERSION;
     return result->term > 0 ? STATUS_OK : STATUS_INVALID;
 }
@@ -249,12 +231,8 @@ static MUST_USE enum status decode_append_result(struct reader *in, struct raft_
 static MUST_USE enum status decode_vote(struct reader *in, struct raft_received *out)
 {
     struct raft_request_vote *vote = &out->message.request_vote;
-    unsigned long long *const numbers[] = { &vote->term, &vote->candidate_id, &vote->last_log_index,
-        &vote->last_log_term };
 
-    TRY(read_numbers(in, numbers, ARRAY_COUNT(numbers)));
-    TRY(read_flag(in, &vote->disrupt_leader));
-    TRY(read_flag(in, &vote->pre_vote));
+    TRY(fields_decode(in, FIELDS(vote_fields), vote));
     vote->version = VOTE_VERSION;
     /* Nobody asks for another's sake. */
     return vote->term > 0 && vote->candidate_id == out->envelope.from_id ? STATUS_OK
@@ -264,13 +242,8 @@ static MUST_USE enum status decode_vote(struct reader *in, struct raft_received 
 static MUST_USE enum status decode_vote_result(struct reader *in, struct raft_received *out)
 {
     struct raft_request_vote_result *result = &out->message.request_vote_result;
-    unsigned long long *const numbers[] = { &result->term };
 
-    TRY(read_numbers(in, numbers, ARRAY_COUNT(numbers)));
-    TRY(read_flag(in, &result->vote_granted));
-    TRY(read_flag(in, &result->pre_vote));
-    TRY(reader_u16_le(in, &result->features));
-    TRY(reader_u16_le(in, &result->capacity));
+    TRY(fields_decode(in, FIELDS(vote_result_fields), result));
     result->version = VOTE_RESULT_VERSION;
     return STATUS_OK;
 }
@@ -278,14 +251,10 @@ static MUST_USE enum status decode_vote_result(struct reader *in, struct raft_re
 static MUST_USE enum status decode_install(struct reader *in, struct raft_received *out)
 {
     struct raft_install_snapshot *install = &out->message.install_snapshot;
-    unsigned long long *const numbers[] = { &install->term, &install->last_index,
-        &install->last_term, &install->conf_index };
 
-    TRY(read_numbers(in, numbers, ARRAY_COUNT(numbers)));
+    TRY(fields_decode(in, FIELDS(install_fields), install));
     TRY(reader_blob(in, RAFT_CONFIGURATION_BYTES, &out->configuration));
-    TRY(reader_u32_le(in, &out->ticket.chain));
-    TRY(reader_u64_le(in, &out->ticket.size_bytes));
-    TRY(reader_u64_le(in, &out->ticket.state_hash));
+    TRY(fields_decode(in, FIELDS(ticket_fields), &out->ticket));
     install->version = INSTALL_VERSION;
     if (install->term == 0 || install->last_index == 0 || install->last_term == 0 ||
         install->last_term > install->term || install->conf_index == 0 ||
@@ -297,46 +266,42 @@ static MUST_USE enum status decode_install(struct reader *in, struct raft_receiv
 static MUST_USE enum status decode_timeout_now(struct reader *in, struct raft_received *out)
 {
     struct raft_timeout_now *now = &out->message.timeout_now;
-    unsigned long long *const numbers[] = { &now->term, &now->last_log_index, &now->last_log_term };
 
-    TRY(read_numbers(in, numbers, ARRAY_COUNT(numbers)));
+    TRY(fields_decode(in, FIELDS(timeout_now_fields), now));
     now->version = TIMEOUT_NOW_VERSION;
     return now->term > 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static MUST_USE enum status decode_message(
+    struct mem *mem, struct reader *in, uint8_t kind, struct raft_received *out)
+{
+    switch (kind) {
+    case RAFT_APPEND_ENTRIES:
+        return decode_append(mem, in, out);
+    case RAFT_APPEND_ENTRIES_RESULT:
+        return decode_append_result(in, out);
+    case RAFT_REQUEST_VOTE:
+        return decode_vote(in, out);
+    case RAFT_REQUEST_VOTE_RESULT:
+        return decode_vote_result(in, out);
+    case RAFT_INSTALL_SNAPSHOT:
+        return decode_install(in, out);
+    case RAFT_TIMEOUT_NOW:
+        return decode_timeout_now(in, out);
+    default:
+        return STATUS_INVALID;
+    }
 }
 
 static MUST_USE enum status decode_all(
     struct mem *mem, struct reader *in, struct raft_received *out)
 {
-    enum status status = STATUS_INVALID;
     uint8_t kind;
 
     TRY(decode_envelope(in, &out->envelope, &kind));
     out->message.server_id = out->envelope.from_id;
     out->message.type = (enum raft_message_type)kind;
-    switch (kind) {
-    case RAFT_APPEND_ENTRIES:
-        status = decode_append(mem, in, out);
-        break;
-    case RAFT_APPEND_ENTRIES_RESULT:
-        status = decode_append_result(in, out);
-        break;
-    case RAFT_REQUEST_VOTE:
-        status = decode_vote(in, out);
-        break;
-    case RAFT_REQUEST_VOTE_RESULT:
-        status = decode_vote_result(in, out);
-        break;
-    case RAFT_INSTALL_SNAPSHOT:
-        status = decode_install(in, out);
-        break;
-    case RAFT_TIMEOUT_NOW:
-        status = decode_timeout_now(in, out);
-        break;
-    default:
-        break;
-    }
-    if (status != STATUS_OK)
-        return STATUS_INVALID; /* an end that comes too early, too */
+    TRY(decode_message(mem, in, kind, out));
     return reader_left(in) == 0 ? STATUS_OK : STATUS_INVALID;
 }
 

@@ -2,9 +2,10 @@
  * file says up to which transaction the database has been. Two slots of 4 KiB, written in turn with
  * O_DIRECT|O_DSYNC after each commit of raft.db and before anything that was promised on it leaves.
  *
- *   0 magic u64 "TIDEHEAD"   8 version u32 = 1   12 reserved u32 = 0   16 generation u64
- *  24 term u64  32 vote u64  40 last index u64   48 chain u32   52 crc32c u32 over the 52 bytes
- * before 56 zero up to 4096
+ *    0 magic u64 "TIDEHEAD"    8 version u32 = 1   12 reserved u32 = 0
+ *   16 generation u64         24 term u64          32 vote u64
+ *   40 last index u64         48 chain u32         52 crc32c u32 of the 52 bytes before
+ *   56 zero up to 4096
  *
  * Slot = generation % 2, and the log numbers so that it is not the newest one's: a torn write
  * leaves that. The newest slot that is whole counts.

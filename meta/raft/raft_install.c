@@ -1,9 +1,8 @@
-/* See raft_install.h. */
-#include "meta/raft/raft_install.h"
+/* See raft_snapshot.h. Here: the follower's side. */
+#include "meta/raft/raft_snapshot.h"
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/raft/raft_apply.h"
 
 #define FETCH_MS     1000
 #define AGAIN_MS     100
@@ -113,24 +112,6 @@ static void prove(struct raft_install *install)
     raft_log_flush(&node->log);
 }
 
-static void core_tell(struct raft_install *install)
-{
-    struct raft_node *node = install->node;
-    struct raft_event event = { .type = RAFT_PERSISTED_SNAPSHOT };
-    struct raft_snapshot_metadata *metadata = &event.persisted_snapshot.metadata;
-    struct raft_buffer bytes = { install->configuration, install->record.configuration.size_bytes };
-
-    metadata->index = install->record.index;
-    metadata->term = install->record.term;
-    metadata->configuration_index = install->record.configuration_index;
-    event.persisted_snapshot.last = true;
-    raft_node_heap_enter(node);
-    int code = raft_configuration_decode(&bytes, &metadata->configuration);
-    raft_node_heap_leave();
-    ASSERT(code == 0); /* checked when it came */
-    raft_node_step(node, &event);
-}
-
 void raft_install_written(struct raft_install *install)
 {
     struct raft_node *node = install->node;
@@ -150,12 +131,16 @@ void raft_install_written(struct raft_install *install)
     node->is_installing = false;
     node->install_count++;
     install->installing = NOTHING;
-    if (!raft_apply_remember(
+    if (!raft_node_remember(
             node, install->record.configuration_index, install->record.configuration))
         return;
     if (raft_voters_read(install->record.configuration, &node->voters) == STATUS_OK)
         raft_peers_set(node->peers, &node->voters, &node->options.voters);
-    core_tell(install);
+    struct raft_event event = { .type = RAFT_PERSISTED_SNAPSHOT };
+    if (!raft_node_metadata(node, &install->record, &event.persisted_snapshot.metadata))
+        return;
+    event.persisted_snapshot.last = true;
+    raft_node_step(node, &event);
     raft_node_turn(node);
 }
 

@@ -220,13 +220,8 @@ static void batch_take_rows(struct raft_log *log, struct raft_log_batch *batch)
 
 void raft_log_flush(struct raft_log *log)
 {
-    bool has_entries = log->pending_first <= log->state.last_index;
-
     ASSERT(!log->closing);
-    if (log->failed || log->batch != NULL)
-        return;
-    if (!has_entries && log->pending_cut == 0 && log->pending_trim == 0 && !log->pending_vote &&
-        !log->pending_snapshot)
+    if (log->failed || log->batch != NULL || raft_log_is_idle(log))
         return;
     struct raft_log_batch *batch =
         (struct raft_log_batch *)mem_alloc(log->env->mem, sizeof(*batch));
@@ -376,9 +371,7 @@ static enum status open_compare(struct raft_log *log, const struct raft_log_batc
             "raft.db is behind its head file: it ends with transaction %llu, the head has seen "
             "%llu."
             " It was restored from an older copy or lost its tail, and the only voter of a cluster"
-            " must not forget what it has answered. Restore the whole directory from a backup, or"
-            " start over with an empty directory and --bootstrap (topics, groups and users are"
-            " lost)",
+            " must not forget what it has answered." RAFT_LOG_ADVICE,
             (unsigned long long)state->generation, (unsigned long long)head->generation);
         return STATUS_CORRUPT;
     }
@@ -387,8 +380,7 @@ static enum status open_compare(struct raft_log *log, const struct raft_log_batc
             state->last_index != head->last_index || state->last_chain != head->chain)) {
         (void)text_format(log->reason, sizeof(log->reason),
             "raft.db and its head file disagree about transaction %llu: one of them is from"
-            " another copy. Restore the whole directory from a backup, or start over with an empty"
-            " directory and --bootstrap (topics, groups and users are lost)",
+            " another copy." RAFT_LOG_ADVICE,
             (unsigned long long)state->generation);
         return STATUS_CORRUPT;
     }
@@ -432,9 +424,7 @@ static void open_on_head(struct raft_head_file *head, enum status status)
     if (status != STATUS_OK) {
         (void)text_format(log->reason, sizeof(log->reason),
             "the head file beside raft.db cannot be read (%s): nothing proves that the log is "
-            "whole."
-            " Restore the whole directory from a backup, or start over with an empty directory and"
-            " --bootstrap (topics, groups and users are lost)",
+            "whole." RAFT_LOG_ADVICE,
             status_text(status));
         open_report(log, status);
         return;
@@ -446,10 +436,7 @@ static void open_on_head(struct raft_head_file *head, enum status status)
     if (batch->status == STATUS_OK)
         batch->status = open_compare(log, batch);
     else
-        (void)text_format(log->reason, sizeof(log->reason),
-            "%s. Restore the whole directory from a backup, or start over with an empty directory"
-            " and --bootstrap (topics, groups and users are lost)",
-            batch->reason);
+        (void)text_format(log->reason, sizeof(log->reason), "%s." RAFT_LOG_ADVICE, batch->reason);
     if (batch->status == STATUS_OK)
         open_adopt(log, batch);
     open_report(log, batch->status);

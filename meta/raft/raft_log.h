@@ -14,6 +14,10 @@
 #include "meta/raft/raft_record.h"
 
 #define RAFT_LOG_REASON_BYTES 640
+/* Ends the sentences on a directory that cannot be used. */
+#define RAFT_LOG_ADVICE                                                                            \
+    " Restore the whole directory from a backup, or start over with an empty directory and"        \
+    " --bootstrap (topics, groups and users are lost)"
 
 struct raft_log_entry { /* all that is kept on disk is cached */
     uint64_t index;

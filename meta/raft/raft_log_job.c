@@ -133,10 +133,10 @@ static MUST_USE enum status job_load_entries(struct raft_log_batch *batch, struc
     return STATUS_OK;
 }
 
-/* The record's bytes, copied into `space`. The statement ends here: one that is left open is a
+/* The record's bytes, copied into `buffer`. The statement ends here: one that is left open is a
  * reader, and while it reads the WAL cannot begin anew and grows without end. NOT_FOUND. */
 static MUST_USE enum status job_get_record(
-    struct sql *sql, struct bytes name, uint8_t space[RAFT_RECORD_BYTES_MAX], struct bytes *out)
+    struct sql *sql, struct bytes name, uint8_t buffer[RAFT_RECORD_BYTES_MAX], struct bytes *out)
 {
     struct sql_stmt *stmt = sql_prepare(sql, "SELECT row FROM record WHERE name = ? ORDER BY name");
 
@@ -148,8 +148,8 @@ static MUST_USE enum status job_get_record(
         struct bytes row = sql_column_bytes(stmt, 0);
 
         if (row.size_bytes <= RAFT_RECORD_BYTES_MAX) {
-            memcpy(space, row.base, row.size_bytes);
-            *out = bytes_make(space, row.size_bytes);
+            memcpy(buffer, row.base, row.size_bytes);
+            *out = bytes_make(buffer, row.size_bytes);
         } else {
             status = STATUS_CORRUPT;
         }
@@ -160,10 +160,10 @@ static MUST_USE enum status job_get_record(
 
 static MUST_USE enum status job_load_snapshot(struct raft_log_batch *batch, struct sql *sql)
 {
-    uint8_t space[RAFT_RECORD_BYTES_MAX];
+    uint8_t buffer[RAFT_RECORD_BYTES_MAX];
     struct bytes row;
     struct raft_record_snapshot snapshot;
-    enum status status = job_get_record(sql, BYTES_LITERAL("snapshot"), space, &row);
+    enum status status = job_get_record(sql, BYTES_LITERAL("snapshot"), buffer, &row);
 
     if (status == STATUS_NOT_FOUND)
         return batch->state.base_index == 0 ? STATUS_OK : STATUS_CORRUPT;
@@ -185,19 +185,17 @@ static MUST_USE enum status job_load_all(struct raft_log_batch *batch)
     struct sql_options options = {
         .vfs = env_sql_vfs(log->env), .sync = SQL_SYNC_FULL, .cache_kib = CACHE_KIB
     };
-    uint8_t space[RAFT_RECORD_BYTES_MAX];
+    uint8_t buffer[RAFT_RECORD_BYTES_MAX];
     struct bytes row;
 
     TRY(sql_open(log->env->mem, log->path, &options, &log->sql));
     TRY(sql_schema(log->sql, RAFT_RECORD_SCHEMA));
-    enum status status = job_get_record(log->sql, BYTES_LITERAL("state"), space, &row);
-    if (status == STATUS_NOT_FOUND)
-        return status;
-    TRY(status);
+    TRY(job_get_record(log->sql, BYTES_LITERAL("state"), buffer, &row));
     TRY(raft_record_state_decode(row, &batch->state));
     TRY(job_load_snapshot(batch, log->sql));
     TRY(job_load_entries(batch, log->sql));
-    status = sql_verify(log->sql); /* free pages too: a damaged list of them gives away used ones */
+    /* Free pages too: a damaged list of them gives away used ones. */
+    enum status status = sql_verify(log->sql);
     if (status == STATUS_CORRUPT)
         (void)text_format(batch->reason, sizeof(batch->reason), "raft.db is damaged");
     return status;

@@ -2,12 +2,10 @@
  * that its memory is counted and goes with the node. */
 #include "base/assert.h"
 #include "base/list.h"
-#include "meta/raft/raft_apply.h"
-#include "meta/raft/raft_bootstrap.h"
-#include "meta/raft/raft_receive.h"
 #include "meta/raft/raft_snapshot.h"
-#include "meta/raft/raft_submit.h"
 
+#define SUBMIT_ENTRIES_MAX 128
+#define APPLY_ENTRIES_TURN 128
 #define CAPACITY_KIB UINT16_MAX
 
 /* ---- libraft's heap -------------------------------------------------------------------------- */
@@ -54,7 +52,29 @@ void raft_node_heap_leave(void)
     raft_heap_set_default();
 }
 
-/* ---- proposals ------------------------------------------------------------------------------- */
+bool raft_node_decode(
+    struct raft_node *node, struct bytes configuration, struct raft_configuration *out)
+{
+    struct raft_buffer bytes = { (void *)(uintptr_t)configuration.base, configuration.size_bytes };
+
+    raft_node_heap_enter(node);
+    int code = raft_configuration_decode(&bytes, out);
+    raft_node_heap_leave();
+    if (code != 0)
+        raft_node_fail(node, STATUS_CORRUPT, raft_strerror(code));
+    return code == 0;
+}
+
+bool raft_node_metadata(struct raft_node *node, const struct raft_record_snapshot *snapshot,
+    struct raft_snapshot_metadata *out)
+{
+    out->index = snapshot->index;
+    out->term = snapshot->term;
+    out->configuration_index = snapshot->configuration_index;
+    return raft_node_decode(node, snapshot->configuration, &out->configuration);
+}
+
+/* ---- proposals: staged, then submitted, then waiting for their commit ------------------------ */
 
 void raft_node_propose(struct raft_node *node, struct raft_proposal *proposal)
 {
@@ -68,6 +88,246 @@ void raft_node_propose(struct raft_node *node, struct raft_proposal *proposal)
     node->proposal_count++;
     DL_APPEND(node->staged, proposal);
     raft_node_turn(node);
+}
+
+static void proposal_end(struct raft_node *node, struct raft_proposal **list,
+    struct raft_proposal *proposal, enum status status)
+{
+    DL_DELETE(*list, proposal);
+    ASSERT(node->proposal_count > 0);
+    node->proposal_count--;
+    proposal->status = status;
+    proposal->done(proposal);
+}
+
+/* What was submitted is uncertain; what was not has not happened. A callback may propose again:
+ * that waits for the next turn. */
+static void proposals_end(struct raft_node *node, enum status submitted, enum status staged)
+{
+    struct raft_proposal *waiting = node->waiting, *pending = node->staged;
+
+    node->waiting = node->staged = NULL;
+    while (waiting != NULL)
+        proposal_end(node, &waiting, waiting, submitted);
+    while (pending != NULL)
+        proposal_end(node, &pending, pending, staged);
+}
+
+/* Ends what must not be submitted; the rest of `staged` may be. */
+static void proposals_refuse(struct raft_node *node)
+{
+    struct raft_proposal *proposal, *next;
+
+    DL_FOREACH_SAFE(node->staged, proposal, next)
+    {
+        enum status status = proposal->status;
+
+        if (status == STATUS_OK && (node->phase != RUNNING || !node->is_leader))
+            status = STATUS_NOT_LEADER;
+        if (status != STATUS_OK)
+            proposal_end(node, &node->staged, proposal, status);
+    }
+}
+
+/* All that was proposed in this turn goes as one event (T14). */
+static void proposals_submit(struct raft_node *node)
+{
+    static const uint64_t barrier = 0;
+    struct raft_entry entries[SUBMIT_ENTRIES_MAX];
+    struct raft_event event = { .type = RAFT_SUBMIT };
+    unsigned count = 0;
+    struct raft_proposal *proposal, *next;
+
+    proposals_refuse(node);
+    DL_FOREACH(node->staged, proposal)
+    {
+        bool is_barrier = proposal->command.size_bytes == 0;
+        const void *base = is_barrier ? (const void *)&barrier : proposal->command.base;
+
+        if (count == SUBMIT_ENTRIES_MAX)
+            break;
+        entries[count] = (struct raft_entry){ .term = raft_current_term(&node->raft),
+            .type = is_barrier ? RAFT_BARRIER : RAFT_COMMAND,
+            .buf = { (void *)(uintptr_t)base, is_barrier ? 8 : proposal->command.size_bytes } };
+        entries[count].batch = entries[count].buf.base; /* copied by us, not touched by libraft */
+        count++;
+    }
+    if (count == 0)
+        return;
+    uint64_t first = raft_log_last(&node->log) + 1;
+    event.submit.entries = entries;
+    event.submit.n = count;
+    int code = raft_node_step_code(node, &event);
+    if (code != 0 && code != RAFT_NOTLEADER && code != RAFT_NOSPACE) {
+        raft_node_fail(node, STATUS_CORRUPT, raft_strerror(code));
+        return;
+    }
+    DL_FOREACH_SAFE(node->staged, proposal, next)
+    {
+        if (count-- == 0)
+            break;
+        if (code != 0) {
+            proposal_end(node, &node->staged, proposal,
+                code == RAFT_NOSPACE ? STATUS_FULL : STATUS_NOT_LEADER);
+            continue;
+        }
+        DL_DELETE(node->staged, proposal);
+        proposal->index = first++;
+        proposal->term = raft_current_term(&node->raft);
+        DL_APPEND(node->waiting, proposal);
+    }
+}
+
+/* ---- what is committed and durable here is applied, in order, once --------------------------- */
+
+bool raft_node_remember(struct raft_node *node, uint64_t index, struct bytes configuration)
+{
+    if (raft_check_configuration(configuration) != STATUS_OK ||
+        configuration.size_bytes > sizeof(node->conf)) {
+        raft_node_fail(node, STATUS_CORRUPT, "a configuration in raft.db cannot be read");
+        return false;
+    }
+    memcpy(node->conf, configuration.base, configuration.size_bytes);
+    node->conf_bytes = configuration.size_bytes;
+    node->conf_index = index;
+    return true;
+}
+
+/* A committed configuration goes back in. */
+static void take_change(struct raft_node *node, const struct raft_log_entry *entry)
+{
+    struct raft_event event = { .type = RAFT_CONFIGURATION };
+
+    if (!raft_node_remember(node, entry->index, entry->payload) ||
+        !raft_node_decode(node, entry->payload, &event.configuration.conf))
+        return;
+    event.configuration.index = entry->index;
+    raft_node_step(node, &event);
+}
+
+static struct raft_proposal *waiting_for(struct raft_node *node, uint64_t index, uint64_t term)
+{
+    struct raft_proposal *proposal = node->waiting; /* sorted: it can only be the first */
+
+    if (proposal == NULL || proposal->index != index || proposal->term != term)
+        return NULL;
+    return proposal;
+}
+
+/* Gives [first, last] to the state machine; who waits for one of them moves to *ready. */
+static enum status apply_entries(
+    struct raft_node *node, uint64_t first, uint64_t last, struct raft_proposal **ready)
+{
+    const struct raft_node_options *options = &node->options;
+    uint64_t term = 0;
+
+    TRY(options->apply_begin(options->context));
+    for (uint64_t i = first; i <= last; i++) {
+        const struct raft_log_entry *entry = raft_log_at(&node->log, i);
+
+        ASSERT(entry != NULL);
+        ASSERT(entry->term >= term);
+        term = entry->term;
+        struct raft_proposal *proposal = waiting_for(node, i, term);
+        if (proposal != NULL) {
+            DL_DELETE(node->waiting, proposal);
+            DL_APPEND(*ready, proposal);
+        }
+        if (entry->type == RAFT_RECORD_COMMAND)
+            TRY(options->apply(options->context, i, term, entry->payload, proposal));
+    }
+    return options->apply_end(options->context, last, term);
+}
+
+/* One transaction of the state machine, then the answers. */
+static enum status apply_group(struct raft_node *node, uint64_t first, uint64_t last)
+{
+    struct raft_proposal *ready = NULL;
+    enum status status = apply_entries(node, first, last, &ready);
+
+    if (status == STATUS_OK)
+        node->applied_index = last;
+    while (ready != NULL)
+        proposal_end(node, &ready, ready, status == STATUS_OK ? STATUS_OK : STATUS_DEPOSED);
+    return status;
+}
+
+/* Configurations up to what is both committed and applied; after a start the state machine may be
+ * ahead of what is known to be committed. */
+static void take_changes(struct raft_node *node, uint64_t upto)
+{
+    uint64_t last = u64_min(upto, node->applied_index);
+
+    if (last > node->conf_seen)
+        node->conf_seen = u64_max(node->conf_seen, raft_log_first(&node->log) - 1);
+    while (node->conf_seen < last && node->phase == RUNNING && !node->is_voting) {
+        const struct raft_log_entry *entry = raft_log_at(&node->log, ++node->conf_seen);
+
+        ASSERT(entry != NULL);
+        if (entry->type == RAFT_RECORD_CHANGE && entry->index > node->conf_index)
+            take_change(node, entry);
+    }
+}
+
+/* Some entries; asks for another turn if there are more. */
+static void apply_some(struct raft_node *node)
+{
+    uint64_t upto = u64_min(raft_commit_index(&node->raft), node->log.durable_index);
+    uint64_t first = node->applied_index + 1;
+    uint64_t last = u64_min(upto, node->applied_index + APPLY_ENTRIES_TURN);
+
+    if (node->is_installing) /* commits may run ahead of the snapshot */
+        return;
+    if (first <= upto) {
+        enum status status = apply_group(node, first, last);
+
+        if (status != STATUS_OK) {
+            raft_node_fail(node, status, "state.db could not be written");
+            return;
+        }
+    }
+    take_changes(node, upto);
+    if (node->applied_index < upto)
+        raft_node_turn(node);
+}
+
+/* ---- snapshots ------------------------------------------------------------------------------- */
+
+void raft_node_snapshot(struct raft_node *node, uint64_t index)
+{
+    const struct raft_log_entry *entry = raft_log_at(&node->log, index);
+
+    ASSERT(index <= node->applied_index);
+    if (node->phase != RUNNING || node->is_snapshotting || node->is_installing || node->is_voting ||
+        node->conf_index > index || node->conf_seen < index ||
+        index > raft_commit_index(&node->raft) || node->raft.configuration_uncommitted_index != 0)
+        return;
+    if (index <= node->log.snapshot.index || entry == NULL)
+        return;
+    struct raft_record_snapshot snapshot = { .index = index,
+        .term = entry->term,
+        .configuration_index = node->conf_index,
+        .configuration = bytes_make(node->conf, node->conf_bytes) };
+    node->is_snapshotting = true;
+    raft_log_snapshot(&node->log, &snapshot);
+    raft_log_flush(&node->log);
+}
+
+/* The snapshot's row is durable: the core may forget, then the log. */
+static void snapshot_written(struct raft_node *node)
+{
+    struct raft_event event = { .type = RAFT_SNAPSHOT };
+    const struct raft_record_snapshot *snapshot = &node->log.snapshot;
+    uint64_t trailing = node->options.trailing_entries;
+
+    if (!raft_node_metadata(node, snapshot, &event.snapshot.metadata))
+        return;
+    event.snapshot.trailing = (unsigned)trailing;
+    raft_node_step(node, &event);
+    if (node->phase != RUNNING || snapshot->index <= trailing)
+        return;
+    raft_log_trim(&node->log, snapshot->index - trailing + 1);
+    raft_log_flush(&node->log);
 }
 
 /* ---- failure --------------------------------------------------------------------------------- */
@@ -87,7 +347,7 @@ void raft_node_fail(struct raft_node *node, enum status status, const char *reas
         node->options.on_open(node->options.context, status, reason);
         return;
     }
-    raft_submit_end_all(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
+    proposals_end(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
     node->options.on_failed(node->options.context, status, reason);
 }
 
@@ -114,7 +374,7 @@ static void node_take_state(struct raft_node *node)
     LOG_EVENT(node->env, LOG_INFO, is_leader ? "raft.leading" : "raft.deposed", "id=%llu term=%llu",
         (unsigned long long)node->options.id, (unsigned long long)raft_current_term(&node->raft));
     if (!is_leader)
-        raft_submit_end_all(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
+        proposals_end(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
     node->options.on_state(node->options.context, is_leader, raft_current_term(&node->raft));
 }
 
@@ -276,12 +536,12 @@ static void turn_run(struct raft_node *node)
         node->has_snapshot_row = false;
         node->is_snapshotting = false;
         if (!node->is_installing)
-            raft_apply_snapshot_written(node);
+            snapshot_written(node);
     }
     if (node->phase == RUNNING)
         raft_receive_some(node);
     if (node->phase == RUNNING && !node->is_voting)
-        raft_apply_some(node);
+        apply_some(node);
 }
 
 static void turn(struct env_req *req)
@@ -301,9 +561,9 @@ static void turn(struct env_req *req)
         node->options.on_ready(node->options.context);
     }
     if (node->phase == RUNNING && !node->is_voting)
-        raft_submit_staged(node);
+        proposals_submit(node);
     else if (node->phase != RUNNING)
-        raft_submit_refuse(node);
+        proposals_refuse(node);
     if ((node->staged != NULL && !node->is_voting) || node->phase == CLOSING)
         raft_node_turn(node);
 }
@@ -314,11 +574,6 @@ void raft_node_turn(struct raft_node *node)
         return;
     node->has_turn = true;
     env_defer(node->env, &node->turn, turn);
-}
-
-void raft_node_snapshot(struct raft_node *node, uint64_t index)
-{
-    raft_apply_snapshot(node, index);
 }
 
 /* ---- the log's callbacks, opening, closing --------------------------------------------------- */
@@ -506,7 +761,7 @@ static void close_begin(struct raft_node *node)
     if (node->is_closing)
         return;
     node->is_closing = true;
-    raft_submit_end_all(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
+    proposals_end(node, STATUS_DEPOSED, STATUS_NOT_LEADER);
     ASSERT(node->staged == NULL); /* a closing node is not proposed to */
     raft_receive_clear(node);
     if (node->peers != NULL)

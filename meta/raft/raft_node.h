@@ -68,9 +68,8 @@ struct raft_proposal {
     struct bytes command; /* in, borrowed until done; empty: a read barrier */
     void (*done)(struct raft_proposal *proposal); /* in */
     void *context;                                /* in */
-    enum status
-        status;     /* out: OK; NOT_LEADER, OVERLOAD, TOO_LARGE (nothing happened); DEPOSED (outcome
-                         * unknown: it may be applied after a restart) */
+    /* out: OK; NOT_LEADER, OVERLOAD, TOO_LARGE (nothing happened); DEPOSED (outcome unknown) */
+    enum status status;
     uint64_t index; /* out, once submitted */
     uint64_t term;
 

@@ -16,7 +16,7 @@ enum raft_node_phase {
     OPENING,
     PREPARING,     /* a sole voter's term and vote, or a first entry, is on its way to disk */
     OPEN,          /* told; waits for raft_node_start() */
-    BOOTSTRAPPING, /* a blank voter learns who is there, see raft_bootstrap.h */
+    BOOTSTRAPPING, /* a blank voter learns who is there, see raft_bootstrap.c */
     RUNNING,
     FAILED,
     CLOSING,
@@ -70,6 +70,14 @@ struct raft_node {
 /* libraft's heap is process-wide: this node's, for the calls between. */
 void raft_node_heap_enter(struct raft_node *node);
 void raft_node_heap_leave(void);
+/* A configuration that counts, for the next snapshot. false: it cannot be read, the node failed. */
+MUST_USE bool raft_node_remember(
+    struct raft_node *node, uint64_t index, struct bytes configuration);
+/* Into memory of the core, after raft_check_configuration(). false: as above. */
+MUST_USE bool raft_node_decode(
+    struct raft_node *node, struct bytes configuration, struct raft_configuration *out);
+MUST_USE bool raft_node_metadata(struct raft_node *node,
+    const struct raft_record_snapshot *snapshot, struct raft_snapshot_metadata *out);
 /* Stops the node; on_open or on_failed tells. */
 void raft_node_fail(struct raft_node *node, enum status status, const char *reason);
 /* One event in, its consequences out: libraft's code of a refusal, 0: done. */
@@ -84,3 +92,13 @@ void raft_node_turn(struct raft_node *node); /* at the end of this turn: apply, 
 void raft_start_on_open(void *context, enum status status);
 void raft_start_on_written(struct raft_node *node); /* what PREPARING or BOOTSTRAPPING waits for */
 void raft_start_run(struct raft_node *node);        /* RAFT_START with what is on disk */
+
+/* raft_bootstrap.c */
+void raft_bootstrap_begin(struct raft_node *node);                        /* phase BOOTSTRAPPING */
+void raft_bootstrap_stop(struct raft_node *node);                         /* safe at any time */
+void raft_bootstrap_on_hello(struct rpc_request *request, void *context); /* the node */
+
+/* raft_receive.c */
+bool raft_receive_on_message(void *context, struct raft_received *received); /* the node */
+void raft_receive_some(struct raft_node *node);
+void raft_receive_clear(struct raft_node *node);

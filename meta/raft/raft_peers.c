@@ -5,7 +5,6 @@
 #include "base/text.h"
 
 #define MESSAGE_MS    2000
-#define WHY_BYTES_MAX 256
 #define OF_VOTERS     (1u << TLS_ROLE_META)
 
 struct raft_peers_out { /* one message on its way */
@@ -22,7 +21,6 @@ struct raft_peer {
     struct rpc_client *client; /* NULL: it is us */
     uint32_t inflight_count;
     size_t inflight_bytes;
-    uint64_t heard_at_ns;
     uint64_t incarnation; /* of the last message believed, and */
     uint64_t sequence;    /* its sequence */
     bool is_gone;         /* left the configuration: freed when its client is closed */
@@ -217,10 +215,10 @@ void raft_peers_stage(struct raft_peers *peers, const struct raft_message *messa
         peers->counts.dropped++;
         return;
     }
-    size_t space = raft_codec_bytes(message, log);
+    size_t size_bytes = raft_codec_bytes(message, log);
     struct raft_peers_out *out =
-        (struct raft_peers_out *)mem_alloc(peers->env->mem, sizeof(*out) + space);
-    struct writer writer = writer_make(out->bytes, space);
+        (struct raft_peers_out *)mem_alloc(peers->env->mem, sizeof(*out) + size_bytes);
+    struct writer writer = writer_make(out->bytes, size_bytes);
     envelope.sequence = ++peers->sequence;
     envelope.to_id = peer->voter.id;
     envelope.to_disk = peer->voter.disk;
@@ -336,7 +334,6 @@ static void on_message(struct rpc_request *request, void *context)
     }
     peers->is_refusal_told = false;
     peers->counts.received++;
-    peer->heard_at_ns = env_now_ns(peers->env);
     peer->incarnation = received->envelope.incarnation;
     peer->sequence = received->envelope.sequence;
     received->message.server_address = peer->voter.address;
@@ -366,14 +363,6 @@ enum status raft_peers_listen(struct raft_peers *peers, uint32_t *holder_pid)
 struct rpc_server *raft_peers_server(struct raft_peers *peers)
 {
     return peers->server;
-}
-
-bool raft_peers_is_heard(struct raft_peers *peers, uint64_t id, uint64_t within_ns)
-{
-    const struct raft_peer *peer = find(peers, id);
-
-    return peer != NULL && peer->heard_at_ns > 0 &&
-           env_now_ns(peers->env) - peer->heard_at_ns <= within_ns;
 }
 
 void raft_peers_counts(const struct raft_peers *peers, struct raft_peers_counts *out)

@@ -18,7 +18,7 @@
 
 enum raft_method {
     RAFT_METHOD_MESSAGE = 0x0181, /* raft_codec.h; the answer is the verdict, a sentence with it */
-    RAFT_METHOD_HELLO = 0x0182,   /* raft_bootstrap.h */
+    RAFT_METHOD_HELLO = 0x0182,   /* raft_bootstrap.c */
     RAFT_METHOD_FETCH = 0x0183,   /* raft_snapshot.h */
 };
 
@@ -32,7 +32,7 @@ struct raft_peers_options {
     struct uuid disk;
     uint64_t incarnation;
     const char *listen; /* "host:port" */
-    /* A message that is believed; it is the callee's. false: no space now. */
+    /* A message that is believed; it is the callee's. false: no room now. */
     bool (*on_message)(void *context, struct raft_received *received);
     /* NULL: this node of this life may speak for that disk; else why not, static text. */
     const char *(*why_not)(
@@ -61,8 +61,6 @@ void raft_peers_stage(struct raft_peers *peers, const struct raft_message *messa
     const struct raft_log *log, const struct raft_record_snapshot *snapshot,
     const struct raft_ticket *ticket);
 void raft_peers_release(struct raft_peers *peers);
-/* Heard of it within `within_ns`. */
-bool raft_peers_is_heard(struct raft_peers *peers, uint64_t id, uint64_t within_ns);
 void raft_peers_counts(const struct raft_peers *peers, struct raft_peers_counts *out);
 /* Everything of it ends; `closed` fires last. */
 void raft_peers_close(struct raft_peers *peers, void (*closed)(void *context));

@@ -1,9 +1,12 @@
-/* See raft_receive.h. */
-#include "meta/raft/raft_receive.h"
-
+/* Messages of peers become events: in order, while no vote is on its way to disk. An append is cut
+ * into parts so that each configuration is the first entry of its RECEIVE (T1), and what we have is
+ * not said again. */
 #include "base/assert.h"
+#include "meta/raft/raft_node_private.h"
 
 #define MESSAGES_TURN 64
+#define RAFT_RECEIVE_COUNT_MAX 1024
+#define RAFT_RECEIVE_BYTES_MAX (32u << 20)
 
 static size_t received_bytes(const struct raft_received *received)
 {
@@ -200,12 +203,10 @@ static void feed_install(struct raft_node *node, const struct raft_received *rec
     struct raft_message message = received->message;
     struct raft_install_snapshot *install = &message.install_snapshot;
     struct raft_event event = { .type = RAFT_RECEIVE, .receive = { &message } };
-    struct raft_buffer bytes = { (void *)(uintptr_t)received->configuration.base,
-        received->configuration.size_bytes };
 
+    if (!raft_node_decode(node, received->configuration, &install->conf))
+        return;
     raft_node_heap_enter(node);
-    int code = raft_configuration_decode(&bytes, &install->conf);
-    ASSERT(code == 0); /* raft_check_configuration() has passed it */
     install->data.len = sizeof(received->ticket);
     install->data.base = raft_malloc(sizeof(received->ticket));
     memcpy(install->data.base, &received->ticket, sizeof(received->ticket));

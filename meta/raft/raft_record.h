@@ -5,8 +5,8 @@
  *   entry     index u64, term u64, type u8, payload blob, chain u32
  *   state     version u8 = 1, generation u64, term u64, vote u64, base index u64, base chain u32,
  *             last index u64, last chain u32, crc u32
- *   snapshot  version u8 = 1, index u64, term u64, configuration index u64, configuration blob, crc
- * u32
+ *   snapshot  version u8 = 1, index u64, term u64, configuration index u64, configuration blob,
+ *             crc u32
  *
  * The base is the entry before the first one kept (0 and chain 0: nothing was trimmed yet). */
 #pragma once
@@ -50,7 +50,6 @@ struct raft_record_snapshot {
     struct bytes configuration;
 };
 
-size_t raft_record_entry_bytes(size_t payload_bytes); /* upper bound */
 /* Fills entry->chain from the chain before it. */
 void raft_record_entry_encode(
     struct writer *out, uint32_t chain_before, struct raft_record_entry *entry);

@@ -3,7 +3,6 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/raft/raft_install.h"
 
 #define KEEP_NS     10000000000ull /* a copy that somebody fetches is not replaced */
 #define FETCHES_MAX 8

@@ -9,10 +9,10 @@
  *
  *   fetch   index u64, offset u64        answer   the bytes at that offset, 256 KiB at most
  *
- *   leader:    IDLE -> CLEARING -> COPYING -> OPENING_FILE -> MEASURING -> READY -> CLOSING_FILE ->
- * IDLE follower:  NOTHING -> CLEARING -> MAKING -> FETCHING -> SYNCING -> NAMING -> WRITING ->
- * NOTHING
- */
+ *   leader:    IDLE -> CLEARING -> COPYING -> OPENING_FILE -> MEASURING -> READY
+ *              READY -> CLOSING_FILE -> CLEARING (for a newer copy) or IDLE (stopped)
+ *   follower:  NOTHING -> CLEARING -> MAKING -> FETCHING <-> WRITING_CHUNK -> SYNCING -> SHUTTING
+ *              -> NAMING -> WRITING -> NOTHING */
 #pragma once
 
 #include "meta/raft/raft_node_private.h"
@@ -32,3 +32,14 @@ void raft_snapshot_on_fetch(struct rpc_request *request, struct raft_snapshots *
 /* Nothing new begins; raft_node_turn() is asked for when it is idle. */
 void raft_snapshot_stop(struct raft_snapshots *snapshot);
 bool raft_snapshot_is_idle(const struct raft_snapshots *snapshot);
+
+/* The follower's side, raft_install.c. */
+#define RAFT_INSTALL_CHUNK_BYTES (256u << 10)
+#define RAFT_INSTALL_NAME        "install.db"
+
+struct raft_install *raft_install_create(struct raft_node *node);
+void raft_install_destroy(struct raft_install *install); /* idle */
+void raft_install_begin(struct raft_install *install, struct raft_update *update);
+void raft_install_written(struct raft_install *install);
+void raft_install_stop(struct raft_install *install);
+bool raft_install_is_idle(const struct raft_install *install);

@@ -1,12 +1,9 @@
 /* How a node starts: what the disk says is verified; an empty log gets its first entry (alone) or
- * waits for it (raft_bootstrap.h); a sole voter makes term + 1 and its own vote durable before the
+ * waits for it (raft_bootstrap.c); a sole voter makes term + 1 and its own vote durable before the
  * core sees anything (T3). */
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/raft/raft_apply.h"
-#include "meta/raft/raft_bootstrap.h"
-#include "meta/raft/raft_install.h"
-#include "meta/raft/raft_receive.h"
+#include "meta/raft/raft_snapshot.h"
 
 static bool is_blank(const struct raft_node *node)
 {
@@ -94,18 +91,9 @@ void raft_start_run(struct raft_node *node)
     event.start.start_index = raft_log_first(&node->log);
     node->conf_seen = raft_log_first(&node->log) - 1;
     if (snapshot->index > 0) {
-        struct raft_buffer bytes = { (void *)(uintptr_t)snapshot->configuration.base,
-            snapshot->configuration.size_bytes };
-
-        metadata.index = snapshot->index;
-        metadata.term = snapshot->term;
-        metadata.configuration_index = snapshot->configuration_index;
-        raft_node_heap_enter(node);
-        int code = raft_configuration_decode(&bytes, &metadata.configuration);
-        raft_node_heap_leave();
-        ASSERT(code == 0); /* checked by configuration_find() */
         event.start.metadata = &metadata;
-        if (!raft_apply_remember(node, snapshot->configuration_index, snapshot->configuration))
+        if (!raft_node_remember(node, snapshot->configuration_index, snapshot->configuration) ||
+            !raft_node_metadata(node, snapshot, &metadata))
             return;
     }
     struct raft_entry *entries = entries_for_start(node, &count);
@@ -180,18 +168,15 @@ static enum status open_verify(struct raft_node *node, const char **reason)
     uint64_t applied = node->applied_index;
 
     if (applied > raft_log_last(&node->log)) {
-        *reason =
-            "state.db is ahead of raft.db: one of them is from another copy of the directory."
-            " Restore the whole directory from a backup, or start over with an empty directory"
-            " and --bootstrap (topics, groups and users are lost)";
+        *reason = "state.db is ahead of raft.db: one of them is from another copy of the "
+                  "directory." RAFT_LOG_ADVICE;
         return STATUS_CORRUPT;
     }
     if (applied < node->log.state.base_index && is_several(node))
         applied = install_go_on(node);
     if (applied < u64_max(node->log.state.base_index, node->log.snapshot.index)) {
-        *reason = "state.db is older than the log goes back: it was restored or lost. Restore the"
-                  " whole directory from a backup, or start over with an empty directory and"
-                  " --bootstrap (topics, groups and users are lost)";
+        *reason =
+            "state.db is older than the log goes back: it was restored or lost." RAFT_LOG_ADVICE;
         return STATUS_CORRUPT;
     }
     if (is_blank(node) && is_several(node))

@@ -19,6 +19,7 @@
 
 #include "base/assert.h"
 #include "net/proto/bill.h"
+#include "net/proto/fields.h"
 
 #define HEAD_FIRST  1
 #define HEAD_SIZED  2
@@ -40,40 +41,30 @@ static const struct {
 #undef META_COMMAND
 };
 
-static void uuid_encode(struct writer *out, const struct uuid *uuid)
-{
-    writer_copy(out, uuid->bytes, sizeof(uuid->bytes));
-}
-
-static MUST_USE enum status uuid_decode(struct reader *in, struct uuid *out)
-{
-    return reader_copy(in, out->bytes, sizeof(out->bytes));
-}
-
-static void owner_encode(struct writer *out, const struct owner_id *owner)
-{
-    uuid_encode(out, &owner->node);
-    writer_u64_le(out, owner->incarnation);
-}
-
-static MUST_USE enum status owner_decode(struct reader *in, struct owner_id *out)
-{
-    TRY(uuid_decode(in, &out->node));
-    return reader_u64_le(in, &out->incarnation);
-}
-
-static MUST_USE enum status flag_decode(struct reader *in, bool *out)
-{
-    uint8_t value;
-
-    TRY(reader_u8(in, &value));
-    if (value > 1)
-        return STATUS_INVALID;
-    *out = value == 1;
-    return STATUS_OK;
-}
-
 /* ---- commands -------------------------------------------------------------------------------- */
+
+static const struct fields_entry body_fields[] = {
+    FIXED_FIELD(meta_command, time_ms, 8),
+    FIXED_FIELD(meta_command, request, 16),
+    FIXED_FIELD(meta_command, owner.node, 16),
+    FIXED_FIELD(meta_command, owner.incarnation, 8),
+    FIXED_FIELD(meta_command, shard, 8),
+    FIXED_FIELD(meta_command, epoch, 8),
+    FIXED_FIELD(meta_command, position, 8),
+    FIXED_FIELD(meta_command, desired, 16),
+};
+
+static const struct fields_entry roll_fields[] = {
+    FIXED_FIELD(meta_roll, segment.shard, 8),
+    FIXED_FIELD(meta_roll, segment.epoch, 8),
+    FIXED_FIELD(meta_roll, segment.seq, 4),
+    FIXED_FIELD(meta_roll, epoch, 8),
+    FIXED_FIELD(meta_roll, length, 8),
+    FLAG_FIELD(meta_roll, open_next),
+    FIXED_FIELD(meta_roll, replica_count, 1),
+    FIXED_FIELD(meta_roll, replicas, 48),
+};
+static_assert(REPLICAS_MAX == 3, "16 bytes each");
 
 static bool is_known(enum meta_command_type type)
 {
@@ -106,33 +97,10 @@ static bool roll_is_empty(const struct meta_roll *roll)
     return roll->segment.shard.value == 0;
 }
 
-static void roll_encode(struct writer *out, const struct meta_roll *roll)
-{
-    writer_u64_le(out, roll->segment.shard.value);
-    writer_u64_le(out, roll->segment.epoch);
-    writer_u32_le(out, roll->segment.seq);
-    writer_u64_le(out, roll->epoch);
-    writer_u64_le(out, roll->length);
-    writer_u8(out, roll->open_next);
-    writer_u8(out, roll->replica_count);
-    for (unsigned i = 0; i < REPLICAS_MAX; i++)
-        uuid_encode(out, &roll->replicas[i]);
-}
-
 static MUST_USE enum status roll_decode(struct reader *in, struct meta_roll *out)
 {
-    TRY(reader_u64_le(in, &out->segment.shard.value));
-    TRY(reader_u64_le(in, &out->segment.epoch));
-    TRY(reader_u32_le(in, &out->segment.seq));
-    TRY(reader_u64_le(in, &out->epoch));
-    TRY(reader_u64_le(in, &out->length));
-    TRY(flag_decode(in, &out->open_next));
-    TRY(reader_u8(in, &out->replica_count));
-    if (out->replica_count > REPLICAS_MAX || roll_is_empty(out))
-        return STATUS_INVALID;
-    for (unsigned i = 0; i < REPLICAS_MAX; i++)
-        TRY(uuid_decode(in, &out->replicas[i]));
-    return STATUS_OK;
+    TRY(fields_decode(in, FIELDS(roll_fields), out));
+    return out->replica_count > REPLICAS_MAX || roll_is_empty(out) ? STATUS_INVALID : STATUS_OK;
 }
 
 static MUST_USE enum status shards_decode(struct reader *in, struct bytes *out)
@@ -152,15 +120,9 @@ static void body_encode(struct writer *out, const struct meta_command *command)
     writer_u8(out, (uint8_t)((has_roll ? FLAG_ROLL : 0) | (has_row ? FLAG_ROW : 0) |
                              (has_rules ? FLAG_RULES : 0) | (has_shards ? FLAG_SHARDS : 0) |
                              (command->bill.size_bytes > 0 ? FLAG_BILL : 0)));
-    writer_u64_le(out, command->time_ms);
-    writer_copy(out, command->request, sizeof(command->request));
-    owner_encode(out, &command->owner);
-    writer_u64_le(out, command->shard.value);
-    writer_u64_le(out, command->epoch);
-    writer_u64_le(out, command->position);
-    uuid_encode(out, &command->desired);
+    fields_encode(out, FIELDS(body_fields), command);
     if (has_roll)
-        roll_encode(out, &command->roll);
+        fields_encode(out, FIELDS(roll_fields), &command->roll);
     if (has_rules)
         capacity_rules_encode(out, &command->rules);
     if (has_shards)
@@ -197,13 +159,7 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     TRY(reader_u8(in, &flags));
     if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES | FLAG_SHARDS | FLAG_BILL)) != 0)
         return STATUS_VERSION;
-    TRY(reader_u64_le(in, &out->time_ms));
-    TRY(reader_copy(in, out->request, sizeof(out->request)));
-    TRY(owner_decode(in, &out->owner));
-    TRY(reader_u64_le(in, &out->shard.value));
-    TRY(reader_u64_le(in, &out->epoch));
-    TRY(reader_u64_le(in, &out->position));
-    TRY(uuid_decode(in, &out->desired));
+    TRY(fields_decode(in, FIELDS(body_fields), out));
     if ((flags & FLAG_ROLL) != 0)
         TRY(roll_decode(in, &out->roll));
     if ((flags & FLAG_RULES) != 0)
@@ -304,49 +260,47 @@ enum status meta_answer_decode(struct bytes in, struct meta_answer *out)
     return STATUS_OK;
 }
 
+static const struct fields_entry watch_request_fields[] = {
+    FIXED_FIELD(meta_watch_request, from_index, 8),
+    FLAG_FIELD(meta_watch_request, with_secrets),
+    FIXED_FIELD(meta_watch_request, history, 8),
+};
+
 void meta_watch_request_encode(struct writer *out, const struct meta_watch_request *request)
 {
-    writer_u64_le(out, request->from_index);
-    writer_u8(out, request->with_secrets);
-    writer_u64_le(out, request->history);
+    fields_encode(out, FIELDS(watch_request_fields), request);
 }
 
 enum status meta_watch_request_decode(struct reader *in, struct meta_watch_request *out)
 {
-    struct reader rest = *in;
-    struct meta_watch_request request;
+    struct meta_watch_request request = { 0 };
 
-    TRY(reader_u64_le(&rest, &request.from_index));
-    TRY(flag_decode(&rest, &request.with_secrets));
-    TRY(reader_u64_le(&rest, &request.history));
+    TRY(fields_decode(in, FIELDS(watch_request_fields), &request));
     *out = request;
-    *in = rest;
     return STATUS_OK;
 }
 
+static const struct fields_entry watch_fields[] = {
+    FIXED_FIELD(meta_watch, kind, 1),
+    FIXED_FIELD(meta_watch, index, 8),
+    FIXED_FIELD(meta_watch, time_ms, 8),
+    FIXED_FIELD(meta_watch, history, 8),
+    FIXED_FIELD(meta_watch, row_count, 4),
+};
+
 void meta_watch_encode_begin(struct writer *out, const struct meta_watch *item)
 {
-    writer_u8(out, (uint8_t)item->kind);
-    writer_u64_le(out, item->index);
-    writer_u64_le(out, item->time_ms);
-    writer_u64_le(out, item->history);
-    writer_u32_le(out, item->row_count);
+    fields_encode(out, FIELDS(watch_fields), item);
 }
 
 enum status meta_watch_decode(struct bytes in, struct meta_watch *out)
 {
     struct reader rest = { in };
     struct meta_watch item;
-    uint8_t kind;
 
-    TRY(reader_u8(&rest, &kind));
-    if (kind < META_WATCH_SNAPSHOT_BEGIN || kind > META_WATCH_TIME)
+    TRY(fields_decode(&rest, FIELDS(watch_fields), &item));
+    if (item.kind < META_WATCH_SNAPSHOT_BEGIN || item.kind > META_WATCH_TIME)
         return STATUS_INVALID;
-    item.kind = (enum meta_watch_kind)kind;
-    TRY(reader_u64_le(&rest, &item.index));
-    TRY(reader_u64_le(&rest, &item.time_ms));
-    TRY(reader_u64_le(&rest, &item.history));
-    TRY(reader_u32_le(&rest, &item.row_count));
     if (item.row_count != 0 && item.kind != META_WATCH_ROWS)
         return STATUS_INVALID;
     TRY(rows_verify(rest, item.row_count));
@@ -357,99 +311,83 @@ enum status meta_watch_decode(struct bytes in, struct meta_watch *out)
 
 /* ---- renew and status ------------------------------------------------------------------------ */
 
+static const struct fields_entry renew_fields[] = {
+    FIXED_FIELD(meta_renew, node.node, 16),
+    FIXED_FIELD(meta_renew, node.incarnation, 8),
+    FIXED_FIELD(meta_renew, watch_index, 8),
+    FIXED_FIELD(meta_renew, state, 1),
+    FIXED_FIELD(meta_renew, rss_bytes, 8),
+    FIXED_FIELD(meta_renew, tps, 8),
+    FIXED_FIELD(meta_renew, cpu_in_thousand, 4),
+    FIXED_FIELD(meta_renew, wall_ms, 8),
+    LATER_FIELDS,
+    FIXED_FIELD(meta_renew, format, 4),
+    LATER_FIELDS,
+    FIXED_FIELD(meta_renew, time_ms, 8),
+    LATER_FIELDS,
+    FIXED_FIELD(meta_renew, journal, 8),
+};
+
 void meta_renew_encode(struct writer *out, const struct meta_renew *renew)
 {
-    owner_encode(out, &renew->node);
-    writer_u64_le(out, renew->watch_index);
-    writer_u8(out, renew->state);
-    writer_u64_le(out, renew->rss_bytes);
-    writer_u64_le(out, renew->tps);
-    writer_u32_le(out, renew->cpu_in_thousand);
-    writer_u64_le(out, renew->wall_ms);
-    writer_u32_le(out, renew->format);
-    writer_u64_le(out, renew->time_ms);
-    writer_u64_le(out, renew->journal);
+    fields_encode(out, FIELDS(renew_fields), renew);
 }
 
 enum status meta_renew_decode(struct reader *in, struct meta_renew *out)
 {
-    struct reader rest = *in;
     struct meta_renew renew = { 0 };
 
-    TRY(owner_decode(&rest, &renew.node));
-    TRY(reader_u64_le(&rest, &renew.watch_index));
-    TRY(reader_u8(&rest, &renew.state));
+    TRY(fields_decode(in, FIELDS(renew_fields), &renew));
     if (renew.state > META_NODE_REMOVED)
         return STATUS_INVALID;
-    TRY(reader_u64_le(&rest, &renew.rss_bytes));
-    TRY(reader_u64_le(&rest, &renew.tps));
-    TRY(reader_u32_le(&rest, &renew.cpu_in_thousand));
-    TRY(reader_u64_le(&rest, &renew.wall_ms));
-    if (reader_left(&rest) > 0)
-        TRY(reader_u32_le(&rest, &renew.format));
-    if (reader_left(&rest) > 0)
-        TRY(reader_u64_le(&rest, &renew.time_ms));
-    if (reader_left(&rest) > 0)
-        TRY(reader_u64_le(&rest, &renew.journal));
     *out = renew;
-    *in = rest;
     return STATUS_OK;
 }
 
+static const struct fields_entry renew_result_fields[] = {
+    FIXED_FIELD(meta_renew_result, time_ms, 8),
+    FIXED_FIELD(meta_renew_result, index, 8),
+    FLAG_FIELD(meta_renew_result, is_known),
+};
+
 void meta_renew_result_encode(struct writer *out, const struct meta_renew_result *result)
 {
-    writer_u64_le(out, result->time_ms);
-    writer_u64_le(out, result->index);
-    writer_u8(out, result->is_known);
+    fields_encode(out, FIELDS(renew_result_fields), result);
 }
 
 enum status meta_renew_result_decode(struct reader *in, struct meta_renew_result *out)
 {
-    struct reader rest = *in;
-    struct meta_renew_result result;
+    struct meta_renew_result result = { 0 };
 
-    TRY(reader_u64_le(&rest, &result.time_ms));
-    TRY(reader_u64_le(&rest, &result.index));
-    TRY(flag_decode(&rest, &result.is_known));
+    TRY(fields_decode(in, FIELDS(renew_result_fields), &result));
     *out = result;
-    *in = rest;
     return STATUS_OK;
 }
 
+static const struct fields_entry status_fields[] = {
+    FIXED_FIELD(meta_status_result, cluster, 16),
+    FIXED_FIELD(meta_status_result, node_id, 4),
+    FIXED_FIELD(meta_status_result, leader_id, 4),
+    FIXED_FIELD(meta_status_result, term, 8),
+    FIXED_FIELD(meta_status_result, commit_index, 8),
+    FIXED_FIELD(meta_status_result, applied_index, 8),
+    FIXED_FIELD(meta_status_result, state_hash, 8),
+    BLOB_FIELD(meta_status_result, leader_rpc, NAME_BYTES_MAX),
+    LATER_FIELDS,
+    FIXED_FIELD(meta_status_result, time_ms, 8),
+    FIXED_FIELD(meta_status_result, apart_ms, 8),
+};
+
 void meta_status_encode(struct writer *out, const struct meta_status_result *result)
 {
-    uuid_encode(out, &result->cluster);
-    writer_u32_le(out, result->node_id);
-    writer_u32_le(out, result->leader_id);
-    writer_u64_le(out, result->term);
-    writer_u64_le(out, result->commit_index);
-    writer_u64_le(out, result->applied_index);
-    writer_u64_le(out, result->state_hash);
-    writer_blob(out, result->leader_rpc);
-    writer_u64_le(out, result->time_ms);
-    writer_u64_le(out, (uint64_t)result->apart_ms);
+    fields_encode(out, FIELDS(status_fields), result);
 }
 
 enum status meta_status_decode(struct reader *in, struct meta_status_result *out)
 {
-    struct reader rest = *in;
     struct meta_status_result result = { 0 };
-    uint64_t apart_ms = 0;
 
-    TRY(uuid_decode(&rest, &result.cluster));
-    TRY(reader_u32_le(&rest, &result.node_id));
-    TRY(reader_u32_le(&rest, &result.leader_id));
-    TRY(reader_u64_le(&rest, &result.term));
-    TRY(reader_u64_le(&rest, &result.commit_index));
-    TRY(reader_u64_le(&rest, &result.applied_index));
-    TRY(reader_u64_le(&rest, &result.state_hash));
-    TRY(reader_blob(&rest, NAME_BYTES_MAX, &result.leader_rpc));
-    if (reader_left(&rest) > 0) {
-        TRY(reader_u64_le(&rest, &result.time_ms));
-        TRY(reader_u64_le(&rest, &apart_ms));
-        result.apart_ms = (int64_t)apart_ms;
-    }
+    TRY(fields_decode(in, FIELDS(status_fields), &result));
     *out = result;
-    *in = rest;
     return STATUS_OK;
 }

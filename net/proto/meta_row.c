@@ -208,125 +208,58 @@ static bool table_is_known(enum meta_table table)
     return (unsigned)table >= META_TABLE_CLUSTER && (unsigned)table < ARRAY_COUNT(tables);
 }
 
-static size_t text_bytes_max(const struct field *field)
+static bool is_slice(const struct field *field)
+{
+    return field->kind == FIELD_TEXT || field->kind == FIELD_SECRET_TEXT ||
+           field->kind == FIELD_BLOB;
+}
+
+static size_t slice_bytes_max(const struct field *field)
 {
     return field->kind == FIELD_BLOB ? field->limit : NAME_BYTES_MAX;
 }
 
-static void field_encode(struct writer *out, const struct field *field, const uint8_t *at)
+/* In memory. All but slices are written as they lie there: little endian, as all we run on. */
+static size_t field_bytes(const struct field *field)
 {
-    struct bytes text;
-    uint64_t wide;
-    uint32_t number;
-
-    switch (field->kind) {
-    case FIELD_BOOL:
-        writer_u8(out, *at != 0);
-        return;
-    case FIELD_U8:
-        writer_u8(out, *at);
-        return;
-    case FIELD_U32:
-        memcpy(&number, at, sizeof(number));
-        writer_u32_le(out, number);
-        return;
-    case FIELD_U64:
-        memcpy(&wide, at, sizeof(wide));
-        writer_u64_le(out, wide);
-        return;
-    case FIELD_FIXED:
-    case FIELD_SECRET:
-        writer_copy(out, at, field->limit);
-        return;
-    case FIELD_TEXT:
-    case FIELD_SECRET_TEXT:
-    case FIELD_BLOB:
-        memcpy(&text, at, sizeof(text));
-        if (text.size_bytes > text_bytes_max(field))
-            out->failed = true;
-        writer_blob(out, text);
-        return;
-    }
-}
-
-/* Reads a boolean or a small number: what is above `limit` is not known to this version. */
-static enum status field_decode_small(struct reader *in, uint32_t limit, uint8_t *at)
-{
-    uint8_t value;
-
-    TRY(reader_u8(in, &value));
-    if (value > limit)
-        return STATUS_VERSION;
-    *at = value;
-    return STATUS_OK;
-}
-
-static enum status field_decode(struct reader *in, const struct field *field, uint8_t *at)
-{
-    struct bytes text;
-    uint64_t wide;
-    uint32_t number;
-
-    switch (field->kind) {
-    case FIELD_BOOL:
-        return field_decode_small(in, 1, at); /* a bool of ours is one byte, 0 or 1 */
-    case FIELD_U8:
-        return field_decode_small(in, field->limit, at);
-    case FIELD_U32:
-        TRY(reader_u32_le(in, &number));
-        memcpy(at, &number, sizeof(number));
-        return STATUS_OK;
-    case FIELD_U64:
-        TRY(reader_u64_le(in, &wide));
-        memcpy(at, &wide, sizeof(wide));
-        return STATUS_OK;
-    case FIELD_FIXED:
-    case FIELD_SECRET:
-        return reader_copy(in, at, field->limit);
-    case FIELD_TEXT:
-    case FIELD_SECRET_TEXT:
-    case FIELD_BLOB:
-        TRY(reader_blob(in, text_bytes_max(field), &text));
-        memcpy(at, &text, sizeof(text));
-        return STATUS_OK;
-    }
-    return STATUS_INVALID;
+    if (is_slice(field))
+        return sizeof(struct bytes);
+    if (field->kind == FIELD_FIXED || field->kind == FIELD_SECRET)
+        return field->limit;
+    return field->kind == FIELD_U64 ? 8 : field->kind == FIELD_U32 ? 4 : 1;
 }
 static_assert(sizeof(bool) == 1, "booleans are read as one byte");
 
-static size_t field_bytes(const struct field *field)
+static void field_encode(struct writer *out, const struct field *field, const void *at)
 {
-    switch (field->kind) {
-    case FIELD_BOOL:
-    case FIELD_U8:
-        return 1;
-    case FIELD_U32:
-        return sizeof(uint32_t);
-    case FIELD_U64:
-        return sizeof(uint64_t);
-    case FIELD_FIXED:
-    case FIELD_SECRET:
-        return field->limit;
-    case FIELD_TEXT:
-    case FIELD_SECRET_TEXT:
-    case FIELD_BLOB:
-        break;
-    }
-    return sizeof(struct bytes);
+    if (!is_slice(field))
+        writer_copy(out, at, field_bytes(field));
+    else if (((const struct bytes *)at)->size_bytes > slice_bytes_max(field))
+        out->failed = true;
+    else
+        writer_blob(out, *(const struct bytes *)at);
 }
 
-static bool field_is_zero(const struct field *field, const uint8_t *at)
+static MUST_USE enum status field_decode(struct reader *in, const struct field *field, void *at)
 {
-    struct bytes text;
+    if (is_slice(field))
+        return reader_blob(in, slice_bytes_max(field), (struct bytes *)at);
+    TRY(reader_copy(in, at, field_bytes(field)));
+    if (field->kind != FIELD_BOOL && field->kind != FIELD_U8)
+        return STATUS_OK;
+    /* A choice above the limit is one that this version does not know. */
+    return *(uint8_t *)at > (field->kind == FIELD_BOOL ? 1 : field->limit) ? STATUS_VERSION
+                                                                           : STATUS_OK;
+}
+
+static bool field_is_zero(const struct field *field, const void *at)
+{
     uint8_t any = 0;
 
-    if (field->kind == FIELD_TEXT || field->kind == FIELD_SECRET_TEXT ||
-        field->kind == FIELD_BLOB) {
-        memcpy(&text, at, sizeof(text));
-        return text.size_bytes == 0;
-    }
+    if (is_slice(field))
+        return ((const struct bytes *)at)->size_bytes == 0;
     for (size_t i = 0; i < field_bytes(field); i++)
-        any |= at[i];
+        any |= ((const uint8_t *)at)[i];
     return any == 0;
 }
 
@@ -430,51 +363,23 @@ void meta_row_hide_secrets(struct meta_row *row)
         memset(row->instance.receipt_keys, 0, sizeof(row->instance.receipt_keys));
 }
 
-/* Appends to a text that may be cut off at its end, never beyond. */
-static void print(char **out, size_t *left_bytes, const char *name, const char *value)
+static void field_print(const struct field *field, const void *at, char *value, size_t value_bytes)
 {
-    size_t used;
+    unsigned long long number = 0;
 
-    (void)text_format(*out, *left_bytes, " %s=%s", name, value);
-    used = strlen(*out);
-    *out += used;
-    *left_bytes -= used;
-}
-
-static void field_print(const struct field *field, const uint8_t *at, char *value, size_t space)
-{
-    struct bytes text;
-    uint64_t wide = 0;
-
-    value[0] = 0;
-    switch (field->kind) {
-    case FIELD_BOOL:
-    case FIELD_U8:
-        (void)text_format(value, space, "%u", *at);
-        return;
-    case FIELD_U32:
-        memcpy(&wide, at, sizeof(uint32_t)); /* little endian, as all we run on */
-        (void)text_format(value, space, "%llu", (unsigned long long)wide);
-        return;
-    case FIELD_U64:
-        memcpy(&wide, at, sizeof(wide));
-        (void)text_format(value, space, "%llu", (unsigned long long)wide);
-        return;
-    case FIELD_FIXED:
+    if (field->kind == FIELD_SECRET || field->kind == FIELD_SECRET_TEXT) {
+        (void)text_copy(value, value_bytes, BYTES_LITERAL("(hidden)"));
+    } else if (field->kind == FIELD_TEXT) {
+        value[0] = 0;
+        (void)text_copy(value, value_bytes, *(const struct bytes *)at);
+    } else if (field->kind == FIELD_BLOB) {
+        (void)text_format(
+            value, value_bytes, "(%zu bytes)", ((const struct bytes *)at)->size_bytes);
+    } else if (field->kind == FIELD_FIXED) {
         text_hex(at, field->limit, false, value);
-        return;
-    case FIELD_TEXT:
-        memcpy(&text, at, sizeof(text));
-        (void)text_copy(value, space, text);
-        return;
-    case FIELD_BLOB:
-        memcpy(&text, at, sizeof(text));
-        (void)text_format(value, space, "(%zu bytes)", text.size_bytes);
-        return;
-    case FIELD_SECRET:
-    case FIELD_SECRET_TEXT:
-        (void)text_copy(value, space, BYTES_LITERAL("(hidden)"));
-        return;
+    } else {
+        memcpy(&number, at, field_bytes(field));
+        (void)text_format(value, value_bytes, "%llu", number);
     }
 }
 
@@ -492,13 +397,11 @@ void meta_row_text(const struct meta_row *row, char *out, size_t out_bytes)
         out, out_bytes, "%s%s", meta_row_table_name(row->table), row->deleted ? " deleted" : "");
     if (!table_is_known(row->table))
         return;
-    size_t used = strlen(out);
-    out += used;
-    out_bytes -= used;
     for (unsigned i = 0; i < tables[row->table].count; i++) {
         const struct field *field = &tables[row->table].fields[i];
 
         field_print(field, (const uint8_t *)row + field->offset, value, sizeof(value));
-        print(&out, &out_bytes, field->name, value);
+        size_t used = strlen(out);
+        (void)text_format(out + used, out_bytes - used, " %s=%s", field->name, value);
     }
 }

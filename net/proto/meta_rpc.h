@@ -1,5 +1,5 @@
 /* The metadata service's vocabulary: rows (what is), commands (what changes it; also the entries of
- * meta's log), and the calls. Encoded by hand, little endian, every length checked when decoded;
+ * meta's log), and the calls. Little endian, every length checked when decoded;
  * decoded slices are borrowed from the payload. */
 #pragma once
 

@@ -11,31 +11,62 @@
  *   refusal  kind u8, limit, rate, retry_ms u32 */
 #include "net/proto/quota.h"
 
+#include "net/proto/fields.h"
+
 #define CLAIM_BYTES  41u
 #define GRANT_BYTES  18u
 #define SECOND_BYTES 40u
 #define LOAD_BYTES   12u
 #define HEAD_BYTES   48u /* of any message, at most */
 
-static void key_encode(struct writer *out, const struct quota_key *key)
-{
-    writer_u8(out, (uint8_t)key->kind);
-    writer_u64_le(out, key->id);
-}
+static const struct fields_entry report_fields[] = {
+    FIXED_FIELD(quota_report, node.node, 16),
+    FIXED_FIELD(quota_report, node.incarnation, 8),
+    FIXED_FIELD(quota_report, serial, 8),
+};
 
-static MUST_USE enum status kind_decode(struct reader *in, uint8_t *out)
-{
-    TRY(reader_u8(in, out));
-    return *out >= QUOTA_INSTANCE_SEND && *out <= QUOTA_GROUP_RECEIVE ? STATUS_OK : STATUS_INVALID;
-}
+static const struct fields_entry claim_fields[] = {
+    FIXED_FIELD(quota_claim, key.kind, 1),
+    FIXED_FIELD(quota_claim, key.id, 8),
+    FIXED_FIELD(quota_claim, limit, 4),
+    FIXED_FIELD(quota_claim, share, 4),
+    FIXED_FIELD(quota_claim, used, 4),
+    FIXED_FIELD(quota_claim, wanted, 4),
+    FIXED_FIELD(quota_claim, usable, 4),
+    FIXED_FIELD(quota_claim, recent, 4),
+    FIXED_FIELD(quota_claim, largest, 4),
+    FIXED_FIELD(quota_claim, weight, 4),
+};
 
-static MUST_USE enum status key_decode(struct reader *in, struct quota_key *out)
-{
-    uint8_t kind;
+static const struct fields_entry grant_fields[] = {
+    FIXED_FIELD(quota_grant, key.kind, 1),
+    FIXED_FIELD(quota_grant, key.id, 8),
+    FIXED_FIELD(quota_grant, share, 4),
+    FIXED_FIELD(quota_grant, rate, 4),
+    NONZERO_FIELD(quota_grant, is_over),
+};
 
-    TRY(kind_decode(in, &kind));
-    out->kind = kind;
-    return reader_u64_le(in, &out->id);
+static const struct fields_entry second_fields[] = {
+    FIXED_FIELD(quota_second, instance, 8),
+    FIXED_FIELD(quota_second, second, 8),
+    FIXED_FIELD(quota_second, sent, 4),
+    FIXED_FIELD(quota_second, received, 4),
+    FIXED_FIELD(quota_second, throttled_sent, 4),
+    FIXED_FIELD(quota_second, throttled_received, 4),
+    FIXED_FIELD(quota_second, over_sent, 4),
+    FIXED_FIELD(quota_second, over_received, 4),
+};
+
+static const struct fields_entry refusal_fields[] = {
+    FIXED_FIELD(quota_refusal, kind, 1),
+    FIXED_FIELD(quota_refusal, limit, 4),
+    FIXED_FIELD(quota_refusal, rate, 4),
+    FIXED_FIELD(quota_refusal, retry_ms, 4),
+};
+
+static MUST_USE enum status kind_check(uint64_t kind)
+{
+    return kind >= QUOTA_INSTANCE_SEND && kind <= QUOTA_GROUP_RECEIVE ? STATUS_OK : STATUS_INVALID;
 }
 
 static MUST_USE enum status flag_decode(struct reader *in, bool *out)
@@ -61,16 +92,8 @@ static MUST_USE enum status list_begin(struct reader *in, struct arena *arena, u
 static void seconds_encode(struct writer *out, const struct quota_second *seconds, uint32_t count)
 {
     writer_u32_le(out, count);
-    for (uint32_t i = 0; i < count; i++) {
-        writer_u64_le(out, seconds[i].instance.value);
-        writer_u64_le(out, seconds[i].second);
-        writer_u32_le(out, seconds[i].sent);
-        writer_u32_le(out, seconds[i].received);
-        writer_u32_le(out, seconds[i].throttled_sent);
-        writer_u32_le(out, seconds[i].throttled_received);
-        writer_u32_le(out, seconds[i].over_sent);
-        writer_u32_le(out, seconds[i].over_received);
-    }
+    for (uint32_t i = 0; i < count; i++)
+        fields_encode(out, FIELDS(second_fields), &seconds[i]);
 }
 
 static MUST_USE enum status seconds_decode(
@@ -80,18 +103,8 @@ static MUST_USE enum status seconds_decode(
 
     TRY(list_begin(in, arena, QUOTA_SECONDS_MAX, SECOND_BYTES, sizeof(**out), count, &items));
     *out = (struct quota_second *)items;
-    for (uint32_t i = 0; i < *count; i++) {
-        struct quota_second *second = &(*out)[i];
-
-        TRY(reader_u64_le(in, &second->instance.value));
-        TRY(reader_u64_le(in, &second->second));
-        TRY(reader_u32_le(in, &second->sent));
-        TRY(reader_u32_le(in, &second->received));
-        TRY(reader_u32_le(in, &second->throttled_sent));
-        TRY(reader_u32_le(in, &second->throttled_received));
-        TRY(reader_u32_le(in, &second->over_sent));
-        TRY(reader_u32_le(in, &second->over_received));
-    }
+    for (uint32_t i = 0; i < *count; i++)
+        TRY(fields_decode(in, FIELDS(second_fields), &(*out)[i]));
     return STATUS_OK;
 }
 
@@ -106,23 +119,10 @@ size_t quota_report_bytes(const struct quota_report *report)
 
 void quota_report_encode(struct writer *out, const struct quota_report *report)
 {
-    writer_copy(out, report->node.node.bytes, sizeof(report->node.node.bytes));
-    writer_u64_le(out, report->node.incarnation);
-    writer_u64_le(out, report->serial);
+    fields_encode(out, FIELDS(report_fields), report);
     writer_u32_le(out, report->claim_count);
-    for (uint32_t i = 0; i < report->claim_count; i++) {
-        const struct quota_claim *claim = &report->claims[i];
-
-        key_encode(out, &claim->key);
-        writer_u32_le(out, claim->limit);
-        writer_u32_le(out, claim->share);
-        writer_u32_le(out, claim->used);
-        writer_u32_le(out, claim->wanted);
-        writer_u32_le(out, claim->usable);
-        writer_u32_le(out, claim->recent);
-        writer_u32_le(out, claim->largest);
-        writer_u32_le(out, claim->weight);
-    }
+    for (uint32_t i = 0; i < report->claim_count; i++)
+        fields_encode(out, FIELDS(claim_fields), &report->claims[i]);
     writer_u64_le(out, report->second_serial);
     seconds_encode(out, report->seconds, report->second_count);
     if (report->load_count > 0)
@@ -150,15 +150,8 @@ static MUST_USE enum status loads_decode(
 
 static MUST_USE enum status claim_decode(struct reader *in, struct quota_claim *out)
 {
-    TRY(key_decode(in, &out->key));
-    TRY(reader_u32_le(in, &out->limit));
-    TRY(reader_u32_le(in, &out->share));
-    TRY(reader_u32_le(in, &out->used));
-    TRY(reader_u32_le(in, &out->wanted));
-    TRY(reader_u32_le(in, &out->usable));
-    TRY(reader_u32_le(in, &out->recent));
-    TRY(reader_u32_le(in, &out->largest));
-    TRY(reader_u32_le(in, &out->weight));
+    TRY(fields_decode(in, FIELDS(claim_fields), out));
+    TRY(kind_check(out->key.kind));
     return out->weight <= 1000 ? STATUS_OK : STATUS_INVALID;
 }
 
@@ -168,9 +161,7 @@ enum status quota_report_decode(struct bytes in, struct arena *arena, struct quo
     struct quota_report report = { 0 };
     void *items;
 
-    TRY(reader_copy(&rest, report.node.node.bytes, sizeof(report.node.node.bytes)));
-    TRY(reader_u64_le(&rest, &report.node.incarnation));
-    TRY(reader_u64_le(&rest, &report.serial));
+    TRY(fields_decode(&rest, FIELDS(report_fields), &report));
     TRY(list_begin(&rest, arena, QUOTA_CLAIMS_MAX, CLAIM_BYTES, sizeof(*report.claims),
         &report.claim_count, &items));
     report.claims = (struct quota_claim *)items;
@@ -193,12 +184,8 @@ void quota_answer_encode(struct writer *out, const struct quota_answer *answer)
 {
     writer_u8(out, answer->is_pressed);
     writer_u32_le(out, answer->grant_count);
-    for (uint32_t i = 0; i < answer->grant_count; i++) {
-        key_encode(out, &answer->grants[i].key);
-        writer_u32_le(out, answer->grants[i].share);
-        writer_u32_le(out, answer->grants[i].rate);
-        writer_u8(out, answer->grants[i].is_over);
-    }
+    for (uint32_t i = 0; i < answer->grant_count; i++)
+        fields_encode(out, FIELDS(grant_fields), &answer->grants[i]);
     for (uint32_t i = 0; answer->has_excess && i < answer->grant_count; i++)
         writer_u8(out, answer->grants[i].may_exceed);
 }
@@ -214,10 +201,8 @@ enum status quota_answer_decode(struct bytes in, struct arena *arena, struct quo
         &answer.grant_count, &items));
     answer.grants = (struct quota_grant *)items;
     for (uint32_t i = 0; i < answer.grant_count; i++) {
-        TRY(key_decode(&rest, &answer.grants[i].key));
-        TRY(reader_u32_le(&rest, &answer.grants[i].share));
-        TRY(reader_u32_le(&rest, &answer.grants[i].rate));
-        TRY(flag_decode(&rest, &answer.grants[i].is_over));
+        TRY(fields_decode(&rest, FIELDS(grant_fields), &answer.grants[i]));
+        TRY(kind_check(answer.grants[i].key.kind));
         answer.grants[i].may_exceed = false;
     }
     answer.has_excess = reader_left(&rest) > 0;
@@ -255,10 +240,7 @@ enum status quota_usage_decode(struct bytes in, struct arena *arena, struct quot
 
 void quota_refusal_encode(struct writer *out, const struct quota_refusal *refusal)
 {
-    writer_u8(out, refusal->kind);
-    writer_u32_le(out, refusal->limit);
-    writer_u32_le(out, refusal->rate);
-    writer_u32_le(out, refusal->retry_ms);
+    fields_encode(out, FIELDS(refusal_fields), refusal);
 }
 
 enum status quota_refusal_decode(struct bytes in, struct quota_refusal *out)
@@ -266,10 +248,8 @@ enum status quota_refusal_decode(struct bytes in, struct quota_refusal *out)
     struct reader rest = { in };
     struct quota_refusal refusal;
 
-    TRY(kind_decode(&rest, &refusal.kind));
-    TRY(reader_u32_le(&rest, &refusal.limit));
-    TRY(reader_u32_le(&rest, &refusal.rate));
-    TRY(reader_u32_le(&rest, &refusal.retry_ms));
+    TRY(fields_decode(&rest, FIELDS(refusal_fields), &refusal));
+    TRY(kind_check(refusal.kind));
     *out = refusal;
     return STATUS_OK;
 }

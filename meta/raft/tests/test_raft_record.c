@@ -22,7 +22,7 @@ Test(raft_record, entries_are_chained)
             .payload = bytes_make("abcdef", i * 2) };
         raft_record_entry_encode(&out, chain, &entry);
         row[i] = writer_slice(&out);
-        cr_assert_leq(row[i].size_bytes, raft_record_entry_bytes(i * 2));
+        cr_assert_eq(row[i].size_bytes, 8 + 8 + 1 + 1 + i * 2 + 4);
         cr_assert_eq(raft_record_entry_decode(row[i], chain, &back), STATUS_OK);
         cr_assert_eq(back.index, i + 1);
         cr_assert(bytes_equal(back.payload, entry.payload));
