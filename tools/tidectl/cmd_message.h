@@ -11,6 +11,8 @@ int cmd_message_receive(struct tool *tool, const struct tool_args *args);
 int cmd_message_tail(struct tool *tool, const struct tool_args *args);
 /* A code of RocketMQ's table (20000 is OK) as an exit code; 30000 and above 20000 are refusals. */
 enum tool_exit cmd_message_exit(int code);
+
+struct Apache__Rocketmq__V2__Message;
 struct Apache__Rocketmq__V2__MessageQueue;
 
 /* Who wants to know the queues of a route; each is borrowed until return. */
@@ -23,3 +25,10 @@ struct cmd_message_reader {
  * NULL) was told the queues. Else `text` (256 bytes) says why. */
 enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, uint64_t timeout_ms,
     const struct cmd_message_reader *reader, char *text);
+
+/* One line, cut to fit; bytes that are no text are counted instead. */
+void cmd_message_body(
+    const struct Apache__Rocketmq__V2__Message *message, char *out, size_t out_bytes);
+/* `message` has system properties. A body that is no text stands in base64. */
+struct json_value *cmd_message_json(
+    struct mem *mem, const struct Apache__Rocketmq__V2__Message *message);

@@ -7,7 +7,6 @@
 #include "base/text.h"
 #include "net/proto/limits.h"
 #include "tools/tidectl/cmd_message.h"
-#include "tools/tidectl/message_text.h"
 
 #define POLL_MS_MAX    20000u
 #define GRACE_MS       3000u /* a poll's deadline behind its await time, as the SDKs have it */
@@ -36,8 +35,8 @@ static void keep(struct receiving *receiving, const Apache__Rocketmq__V2__Messag
     bool has_tag = system->has_tag_case == APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_TAG_TAG;
     char body[80];
 
-    json_append(receiving->messages, message_text_json(receiving->tool->mem, message));
-    message_text_body(message, body, sizeof(body));
+    json_append(receiving->messages, cmd_message_json(receiving->tool->mem, message));
+    cmd_message_body(message, body, sizeof(body));
     tool_table_cell(&receiving->table, "%s", system->message_id);
     tool_table_cell(&receiving->table, "%s", has_tag ? system->tag : "");
     tool_table_cell(&receiving->table, "%s", system->n_keys > 0 ? system->keys[0] : "");

@@ -13,7 +13,6 @@
 #include "net/proto/limits.h"
 #include "tools/tidectl/cmd_message.h"
 #include "tools/tidectl/message_from.h"
-#include "tools/tidectl/message_text.h"
 
 #define CODE_ILLEGAL_OFFSET 40019
 #define CODE_UNSUPPORTED    50500
@@ -95,7 +94,7 @@ static void print_line(const Apache__Rocketmq__V2__Message *message)
         text_time((uint64_t)system->store_timestamp->seconds * 1000u +
                       (uint64_t)system->store_timestamp->nanos / 1000000u,
             stored);
-    message_text_body(message, body, sizeof(body));
+    cmd_message_body(message, body, sizeof(body));
     printf("%s  %d@%" PRId64 "  %s  %s  %s\n", stored, (int)system->queue_id, system->queue_offset,
         has_tag ? system->tag : "-", system->n_keys > 0 ? system->keys[0] : "-", body);
 }
@@ -110,7 +109,7 @@ static void print_message(struct tail_queue *queue, const Apache__Rocketmq__V2__
     queue->offset = offset + 1;
     tail->last_ns = now_ns(tail);
     if (tail->tool->output == TOOL_JSON) {
-        struct json_value *object = message_text_json(tail->tool->mem, message);
+        struct json_value *object = cmd_message_json(tail->tool->mem, message);
         char *line = json_print(tail->tool->mem, object, JSON_STYLE_LINE);
 
         printf("%s\n", line);

@@ -216,11 +216,10 @@ static enum status descriptor_write(int descriptor, struct bytes text)
     return fsync(descriptor) == 0 ? STATUS_OK : status_of_errno(errno);
 }
 
-enum status tool_file_replace(struct tool *tool, const char *path, struct bytes text, unsigned mode)
+enum status tool_file_replace(const char *path, struct bytes text, unsigned mode)
 {
     char beside[TOOL_PATH_BYTES + 32];
 
-    (void)tool;
     if (!text_format(beside, sizeof(beside), "%s.%d.new", path, (int)getpid()))
         return STATUS_TOO_LARGE;
     (void)unlink(beside); /* of a process that had this pid before, or a link */

@@ -96,8 +96,7 @@ MUST_USE enum status tool_file_load(
 MUST_USE enum status tool_file_json(
     struct tool *tool, const char *path, struct json_value **out, char *error);
 /* Written beside, synced, renamed: the old text or the new one, never half. `mode` as chmod. */
-MUST_USE enum status tool_file_replace(
-    struct tool *tool, const char *path, struct bytes text, unsigned mode);
+MUST_USE enum status tool_file_replace(const char *path, struct bytes text, unsigned mode);
 /* The cluster's directory: tool->dir or ./.tidemq. */
 const char *tool_dir(const struct tool *tool);
 /* A cluster's directory says whom to talk to, and holds the keys for it. So it has to belong to the

@@ -153,7 +153,7 @@ void tool_context_write(struct tool *tool, const char *name, const struct tool_c
         return;
     char *edited = tool_context_edit(tool->mem, text == NULL ? "" : text, name, context);
     if (text == NULL || strcmp(text, edited) != 0) {
-        status = tool_file_replace(tool, path, bytes_from_text(edited), 0600);
+        status = tool_file_replace(path, bytes_from_text(edited), 0600);
         if (status != STATUS_OK)
             tool_say("note: %s could not be written: %s", path, status_text(status));
     }

@@ -89,8 +89,8 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
 static MUST_USE enum status row_copy(
     struct tool_meta *meta, const struct meta_row *row, struct meta_row *out)
 {
-    uint8_t space[META_ROW_BYTES_MAX];
-    struct writer writer = writer_make(space, sizeof(space));
+    uint8_t buffer[META_ROW_BYTES_MAX];
+    struct writer writer = writer_make(buffer, sizeof(buffer));
 
     meta_row_encode(&writer, row);
     TRY(writer_done(&writer));

@@ -9,10 +9,9 @@
 #include "base/text.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_cluster.h"
-#include "tools/tidectl/dev/dev_control.h"
 #include "tools/tidectl/dev/dev_elastic.h"
-#include "tools/tidectl/dev/dev_left.h"
 #include "tools/tidectl/dev/dev_probe.h"
+#include "tools/tidectl/dev/dev_spawn.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
 #include "tools/tidectl/dev/dev_up.h"
 #include "tools/tidectl/tool_print.h"
@@ -21,30 +20,27 @@
 #define KILL_TIMEOUT_MS 15000u
 #define FOLLOW_NS       (100u * 1000 * 1000)
 
-/* Sends an order; what it answers, or why not, is said. */
+static int not_running(const struct dev_cluster *cluster, const char *what)
+{
+    return tool_fail(TOOL_UNREACHABLE, what, "`tidectl dev up` starts it",
+        "the cluster in %s does not run", cluster->dir);
+}
+
+/* Sends an order; a refusal is said. *out is the answer or NULL; it lives until the run ends. */
 static int order(const struct dev_cluster *cluster, const char *what, const char *text,
     uint64_t timeout_ms, struct json_value **out)
 {
-    char answer[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES];
-    struct json_value *object = NULL;
-    enum status status = dev_supervisor_ask(cluster->dir, text, timeout_ms, answer);
+    enum status status;
 
+    *out = dev_supervisor_answer(cluster->dir, text, timeout_ms, &status);
     if (status == STATUS_UNAVAILABLE)
-        return tool_fail(TOOL_UNREACHABLE, what, "`tidectl dev up` starts it",
-            "the cluster in %s does not run", cluster->dir);
-    if (status == STATUS_OK)
-        status = json_parse(bytes_from_text(answer), &object, error);
+        return not_running(cluster, what);
     if (status != STATUS_OK)
         return tool_fail(TOOL_UNCERTAIN, what, "`tidectl dev status` shows what happened",
             "the supervisor gave no answer");
-    if (!json_get_bool(object, "ok", false)) {
-        int code = tool_fail(TOOL_FAILED, what, NULL, "%s",
-            json_get_text(object, "error", "the supervisor refused"));
-
-        json_release(object);
-        return code;
-    }
-    *out = object;
+    if (!json_get_bool(*out, "ok", false))
+        return tool_fail(
+            TOOL_FAILED, what, NULL, "%s", json_get_text(*out, "error", "the supervisor refused"));
     return TOOL_DONE;
 }
 
@@ -72,7 +68,7 @@ static int end_left(struct tool *tool, struct dev_cluster *cluster)
         return tool_fail(TOOL_CONFLICT, cluster->dir, "try again in a moment",
             "process %d has the directory and takes no orders yet", pid);
     tool_say("it does not run");
-    int code = dev_left_end(tool, cluster);
+    int code = dev_spawn_end_left(tool, cluster);
     (void)close(lock);
     return code;
 }
@@ -92,86 +88,76 @@ static int down(struct tool *tool, const struct tool_args *args)
     else
         code = order(&cluster, "dev down", "down",
             tool_args_number(args, "timeout", DOWN_TIMEOUT_MS), &answer);
-    json_release(answer);
     if (code != TOOL_DONE || !wipes)
         return code;
     return dev_up_wipe(cluster.dir);
 }
 
-static void status_row(struct tool_table *table, const struct dev_node *node,
-    const struct json_value *kept, const char *ready)
+/* `kept`: what the supervisor says of it, or NULL. */
+static struct json_value *node_json(
+    const struct tool *tool, const struct dev_node *node, const struct json_value *kept)
 {
-    uint64_t pid = json_get_u64(kept, "pid", 0);
-
-    tool_table_cell(table, "%s", node->name);
-    tool_table_cell(table, "%s", json_get_text(kept, "state", "stopped"));
-    tool_table_cell(table, pid > 0 ? "%" PRIu64 : "-", pid);
-    tool_table_cell(table, "%s", ready);
-    tool_table_cell(table, "%s", node->role == META_ROLE_COMPUTE ? node->grpc : node->rpc);
-    tool_table_cell(table, "http://%s/metrics", node->http);
-    tool_table_cell(table, "%" PRIu64, json_get_u64(kept, "exits", 0));
-}
-
-static void status_print(
-    struct tool *tool, const struct dev_cluster *cluster, const struct json_value *answer)
-{
-    const struct json_value *nodes = json_get(answer, "nodes");
     struct json_value *object = json_make_object();
-    struct json_value *list = json_make_array();
-    struct tool_table table;
+    char reason[256] = "stopped";
+    bool is_ready = json_get_u64(kept, "pid", 0) > 0 && dev_probe_ready(node->http, 500, reason);
 
-    tool_table_init(
-        &table, tool, 7, "NODE", "STATE", "PID", "READY", "ADDRESS", "METRICS", "EXITS");
-    json_put_text(object, "dir", cluster->dir);
-    json_put_u64(object, "supervisor", json_get_u64(answer, "supervisor", 0));
-    if (cluster->elastic.max_compute != 0)
-        json_put_u64(object, "provisioner", json_get_u64(answer, "provisioner", 0));
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        const struct dev_node *node = &cluster->nodes[i];
-        const struct json_value *kept = json_at(nodes, i);
-        struct json_value *item = json_make_object();
-        char reason[256] = "stopped";
-        bool is_ready =
-            json_get_u64(kept, "pid", 0) > 0 && dev_probe_ready(node->http, 500, reason);
-
-        json_put_text(item, "name", node->name);
-        json_put_text(item, "role", dev_role_name(node->role));
-        json_put_text(item, "state", json_get_text(kept, "state", "stopped"));
-        json_put_u64(item, "pid", json_get_u64(kept, "pid", 0));
-        json_put_bool(item, "ready", is_ready);
-        json_put_u64(item, "exits", json_get_u64(kept, "exits", 0));
-        if (node->role == META_ROLE_COMPUTE)
-            json_put_text(item, "grpc", node->grpc);
-        json_put_text(item, "rpc", node->rpc);
-        json_put_text(item, "http", node->http);
-        json_append(list, item);
-        status_row(&table, node, kept, is_ready ? "yes" : reason);
-    }
-    json_put(object, "nodes", list);
+    json_put_text(object, "name", node->name);
+    json_put_text(object, "role", dev_role_name(node->role));
+    json_put_text(object, "state", json_get_text(kept, "state", "stopped"));
+    json_put_u64(object, "pid", json_get_u64(kept, "pid", 0));
     if (tool->output == TOOL_JSON)
-        (void)tool_print_json(tool, object);
+        json_put_bool(object, "ready", is_ready);
     else
-        tool_table_print(&table);
+        json_put_text(object, "ready", is_ready ? "yes" : reason);
+    json_put_u64(object, "exits", json_get_u64(kept, "exits", 0));
+    if (node->role == META_ROLE_COMPUTE)
+        json_put_text(object, "grpc", node->grpc);
+    json_put_text(object, "rpc", node->rpc);
+    json_put_text(object, "http", node->http);
+    return object;
 }
+
+static void address_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "%s", json_get_text(row, "grpc", json_get_text(row, key, "")));
+}
+
+static void metrics_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "http://%s/metrics", json_get_text(row, key, ""));
+}
+
+static const struct tool_column columns[] = {
+    { "NODE", "name", NULL },
+    { "STATE", "state", NULL },
+    { "PID", "pid", tool_cell_limit },
+    { "READY", "ready", NULL },
+    { "ADDRESS", "rpc", address_cell },
+    { "METRICS", "http", metrics_cell },
+    { "EXITS", "exits", NULL },
+    { 0 },
+};
 
 static int status(struct tool *tool, const struct tool_args *args)
 {
     struct dev_cluster cluster;
-    struct json_value *answer = NULL;
-    char text[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES];
     int code = dev_cluster_open(tool, &cluster);
 
     (void)args;
     if (code != TOOL_DONE)
         return code;
-    bool runs = dev_supervisor_ask(cluster.dir, "status", 5000, text) == STATUS_OK &&
-                json_parse(bytes_from_text(text), &answer, error) == STATUS_OK;
-    status_print(tool, &cluster, answer);
-    json_release(answer);
-    if (runs)
-        return TOOL_DONE;
-    return tool_fail(TOOL_UNREACHABLE, "dev status", "`tidectl dev up` starts it",
-        "the cluster in %s does not run", cluster.dir);
+    struct json_value *answer = dev_supervisor_answer(cluster.dir, "status", 5000, NULL);
+    struct json_value *object = json_make_object(), *nodes = json_make_array();
+    json_put_text(object, "dir", cluster.dir);
+    json_put_u64(object, "supervisor", json_get_u64(answer, "supervisor", 0));
+    if (cluster.elastic.max_compute != 0)
+        json_put_u64(object, "provisioner", json_get_u64(answer, "provisioner", 0));
+    for (unsigned i = 0; i < cluster.node_count; i++)
+        json_append(
+            nodes, node_json(tool, &cluster.nodes[i], json_at(json_get(answer, "nodes"), i)));
+    json_put(object, "nodes", nodes);
+    code = tool_print(tool, columns, object, "nodes");
+    return answer != NULL ? code : not_running(&cluster, "dev status");
 }
 
 static int print_environment(struct tool *tool, const struct tool_args *args)
@@ -186,13 +172,8 @@ static int print_environment(struct tool *tool, const struct tool_args *args)
     if (dev_client_load(tool, &cluster, &client) != STATUS_OK)
         return tool_fail(TOOL_NOT_FOUND, "client.json", "`tidectl dev up` writes it",
             "the cluster was never ready");
-    for (unsigned i = 0; i < cluster.node_count; i++) {
-        if (cluster.nodes[i].role != META_ROLE_COMPUTE)
-            continue;
-        printf("export TIDEMQ_ENDPOINT='%s'\nexport NAMESRV_ADDR='%s'\n", cluster.nodes[i].grpc,
-            cluster.nodes[i].grpc);
-        break;
-    }
+    const char *endpoint = dev_node_endpoint(&cluster)->grpc;
+    printf("export TIDEMQ_ENDPOINT='%s'\nexport NAMESRV_ADDR='%s'\n", endpoint, endpoint);
     printf("export TIDEMQ_ACCESS_KEY='%s'\nexport TIDEMQ_SECRET_KEY='%s'\n"
            "export TIDEMQ_CA='%s/ca.pem'\nexport TIDEMQ_DIR='%s'\n",
         client.access_key, client.secret_key, cluster.dir, cluster.dir);
@@ -208,7 +189,7 @@ static int kill_node(struct tool *tool, const struct tool_args *args)
     struct dev_cluster cluster;
     struct dev_node *node;
     struct json_value *answer = NULL;
-    char text[128];
+    char text[DEV_ORDER_BYTES];
     int code = find_node(tool, name, &cluster, &node);
 
     if (code != TOOL_DONE)
@@ -225,83 +206,62 @@ static int kill_node(struct tool *tool, const struct tool_args *args)
     else if (code == TOOL_DONE)
         printf("%s %s\n", name,
             json_get_bool(answer, "unchanged", false) ? "unchanged: it did not run" : signal_name);
-    json_release(answer);
     return code;
 }
 
-static int start_node(struct tool *tool, const struct tool_args *args)
+/* Has the supervisor start a node, waits until it is ready, and says `done` with the time since
+ * `begun_ns`. */
+static int bring(struct tool *tool, const struct tool_args *args, const struct dev_cluster *cluster,
+    const struct dev_node *node, const char *text, const char *done, uint64_t begun_ns)
 {
-    const char *name = args->words[0];
-    struct dev_cluster cluster;
-    struct dev_node *node;
-    struct json_value *answer = NULL;
-    char text[128], reason[256] = "";
-    int code = find_node(tool, name, &cluster, &node);
+    struct json_value *answer;
+    char reason[256] = "";
+    int code = order(cluster, node->name, text, KILL_TIMEOUT_MS, &answer);
 
-    if (code != TOOL_DONE)
-        return code;
-    uint64_t begun_ns = env_now_ns(tool->env);
-    (void)text_format(text, sizeof(text), "start %s", node->name);
-    code = order(&cluster, name, text, KILL_TIMEOUT_MS, &answer);
-    if (code != TOOL_DONE)
-        return code;
-    bool is_unchanged = json_get_bool(answer, "unchanged", false);
-    json_release(answer);
-    if (!tool_args_has(args, "no-wait") &&
-        !dev_up_wait_ready(tool, node->http, tool_deadline_ns(tool), reason))
-        return tool_fail(TOOL_UNREACHABLE, name, "`tidectl dev logs NODE` says more",
-            "it was started and is not ready in time: %s", reason);
-    printf("%s %s %" PRIu64 " ms\n", name, is_unchanged ? "unchanged: it runs" : "started",
-        (env_now_ns(tool->env) - begun_ns) / 1000000u);
-    return TOOL_DONE;
-}
-
-/* What `dev add` may add: voters are named when a cluster is made. */
-static int add_role(const char *name, enum meta_role *role)
-{
-    if (strcmp(name, "compute") == 0)
-        *role = META_ROLE_COMPUTE;
-    else if (strcmp(name, "storage") == 0)
-        *role = META_ROLE_STORAGE;
-    else
-        return tool_fail(TOOL_USAGE, "dev add", "`dev add compute`, `dev add storage`",
-            "%s is no role that can be added", name);
-    return TOOL_DONE;
-}
-
-static int add_node(struct tool *tool, const struct tool_args *args)
-{
-    struct dev_cluster cluster;
-    struct json_value *answer = NULL;
-    enum meta_role role = META_ROLE_COMPUTE;
-    char text[128], reason[256] = "", uuid[TEXT_UUID_BYTES];
-    uint64_t begun_ns = env_now_ns(tool->env);
-    int code = add_role(args->words[0], &role);
-
-    if (code == TOOL_DONE)
-        code = dev_cluster_open(tool, &cluster);
-    if (code == TOOL_DONE && cluster.node_count == DEV_NODES_MAX)
-        code = tool_fail(TOOL_REFUSED, "dev add", NULL, "%u nodes are the limit", DEV_NODES_MAX);
-    if (code != TOOL_DONE)
-        return code;
-    struct dev_node *node = dev_node_add(tool, &cluster, role);
-    dev_cluster_place(&cluster);
-    code = dev_certificate_make(tool, &cluster, false);
-    if (code != TOOL_DONE)
-        return code;
-    dev_certificate_adopt(tool, &cluster, node);
-    text_hex(node->uuid.bytes, sizeof(node->uuid.bytes), false, uuid);
-    (void)text_format(text, sizeof(text), "add %s %s", args->words[0], uuid);
-    code = order(&cluster, node->name, text, KILL_TIMEOUT_MS, &answer);
-    json_release(answer);
     if (code != TOOL_DONE)
         return code;
     if (!tool_args_has(args, "no-wait") &&
         !dev_up_wait_ready(tool, node->http, tool_deadline_ns(tool), reason))
         return tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
             "it was started and is not ready in time: %s", reason);
-    printf("%s added %" PRIu64 " ms\n", node->name, (env_now_ns(tool->env) - begun_ns) / 1000000u);
+    printf("%s %s %" PRIu64 " ms\n", node->name,
+        json_get_bool(answer, "unchanged", false) ? "unchanged: it runs" : done,
+        (env_now_ns(tool->env) - begun_ns) / 1000000u);
     return TOOL_DONE;
+}
+
+static int start_node(struct tool *tool, const struct tool_args *args)
+{
+    struct dev_cluster cluster;
+    struct dev_node *node;
+    char text[DEV_ORDER_BYTES];
+    int code = find_node(tool, args->words[0], &cluster, &node);
+
+    if (code != TOOL_DONE)
+        return code;
+    (void)text_format(text, sizeof(text), "start %s", node->name);
+    return bring(tool, args, &cluster, node, text, "started", env_now_ns(tool->env));
+}
+
+static int add_node(struct tool *tool, const struct tool_args *args)
+{
+    struct dev_cluster cluster;
+    enum meta_role role;
+    char text[DEV_ORDER_BYTES];
+    uint64_t begun_ns = env_now_ns(tool->env);
+
+    /* Voters are named when a cluster is made. */
+    if (!dev_role_parse(args->words[0], &role) || role == META_ROLE_META)
+        return tool_fail(TOOL_USAGE, "dev add", "`dev add compute`, `dev add storage`",
+            "%s is no role that can be added", args->words[0]);
+    int code = dev_cluster_open(tool, &cluster);
+    if (code != TOOL_DONE)
+        return code;
+    if (cluster.node_count == DEV_NODES_MAX)
+        return tool_fail(TOOL_REFUSED, "dev add", NULL, "%u nodes are the limit", DEV_NODES_MAX);
+    struct dev_node *node = dev_node_add(tool, &cluster, role);
+    code = dev_certificate_join(tool, &cluster, node, text);
+    return code != TOOL_DONE ? code : bring(tool, args, &cluster, node, text, "added", begun_ns);
 }
 
 static int logs(struct tool *tool, const struct tool_args *args)

@@ -2,10 +2,7 @@
 #include "tools/tidectl/dev/dev_certificate.h"
 
 #include <arpa/inet.h>
-#include <errno.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/text.h"
 #include "net/tls_certificate.h"
@@ -22,21 +19,12 @@ struct making {
     unsigned issued_count;
 };
 
-static int make_folder(const char *path)
-{
-    if (mkdir(path, 0700) == 0 || errno == EEXIST)
-        return TOOL_DONE;
-    return tool_fail(errno == EACCES || errno == EROFS ? TOOL_DENIED : TOOL_FAILED, path,
-        "--dir names another place", "it cannot be made: %s", strerror(errno));
-}
-
-static int put(
-    struct making *making, const char *folder, const char *name, const char *text, unsigned mode)
+static int put(const char *folder, const char *name, const char *text, unsigned mode)
 {
     char path[DEV_PATH_BYTES + 32];
 
     (void)text_format(path, sizeof(path), "%s/%s", folder, name);
-    enum status status = tool_file_replace(making->tool, path, bytes_from_text(text), mode);
+    enum status status = tool_file_replace(path, bytes_from_text(text), mode);
     if (status != STATUS_OK)
         return tool_fail(
             tool_exit_of(status), path, "--dir names another place", "%s", status_text(status));
@@ -93,10 +81,10 @@ static int issue(
         return tool_fail(
             TOOL_FAILED, folder, NULL, "no certificate could be made: %s", status_text(status));
     (void)text_format(file, sizeof(file), "%s.key", name);
-    int code = put(making, folder, file, key, 0600);
+    int code = put(folder, file, key, 0600);
     (void)text_format(file, sizeof(file), "%s.pem", name);
     if (code == TOOL_DONE)
-        code = put(making, folder, file, certificate, 0644);
+        code = put(folder, file, certificate, 0644);
     mem_free(mem, certificate);
     mem_free(mem, key);
     making->issued_count++;
@@ -107,10 +95,10 @@ static int make_internal(struct making *making, const char *folder, enum tls_rol
     struct uuid uuid, const char *name)
 {
     struct tls_issue wanted = { .role = role, .common_name = name, .days = CERTIFICATE_DAYS };
-    int code = make_folder(folder);
+    int code = dev_folder_make(folder);
 
     if (code == TOOL_DONE && !text_is(making->tool, folder, "ca.pem", making->ca_pem))
-        code = put(making, folder, "ca.pem", making->ca_pem, 0644);
+        code = put(folder, "ca.pem", making->ca_pem, 0644);
     if (code != TOOL_DONE || (!making->anew && is_fresh(making, folder, "node")))
         return code;
     memcpy(wanted.cluster_uuid, making->cluster->uuid.bytes, sizeof(wanted.cluster_uuid));
@@ -144,21 +132,12 @@ static int make_public(struct making *making, const char *folder)
         wanted.dns_name_count = 1;
     }
     int code = issue(making, folder, "public", &wanted);
-    return code != TOOL_DONE ? code : put(making, folder, "names", advertise, 0644);
+    return code != TOOL_DONE ? code : put(folder, "names", advertise, 0644);
 }
 
-static enum tls_role tls_role_of(enum meta_role role)
-{
-    switch (role) {
-    case META_ROLE_META:
-        return TLS_ROLE_META;
-    case META_ROLE_STORAGE:
-        return TLS_ROLE_STORAGE;
-    case META_ROLE_COMPUTE:
-        return TLS_ROLE_COMPUTE;
-    }
-    return TLS_ROLE_NONE;
-}
+static const enum tls_role tls_roles[] = { [META_ROLE_META] = TLS_ROLE_META,
+    [META_ROLE_STORAGE] = TLS_ROLE_STORAGE,
+    [META_ROLE_COMPUTE] = TLS_ROLE_COMPUTE };
 
 static int make_node(struct making *making, const struct dev_node *node)
 {
@@ -167,12 +146,12 @@ static int make_node(struct making *making, const struct dev_node *node)
 
     for (unsigned i = 0; i < ARRAY_COUNT(folders); i++) {
         dev_path(making->cluster, path, sizeof(path), "%s%s", node->name, folders[i]);
-        int code = make_folder(path);
+        int code = dev_folder_make(path);
 
         if (code != TOOL_DONE)
             return code;
     }
-    int code = make_internal(making, path, tls_role_of(node->role), node->uuid, node->name);
+    int code = make_internal(making, path, tls_roles[node->role], node->uuid, node->name);
     if (code == TOOL_DONE && node->role != META_ROLE_STORAGE) /* clients, and the console */
         code = make_public(making, path);
     return code;
@@ -203,7 +182,7 @@ static int keep_ca(struct making *making)
     if (tls_ca_renew(making->ca) != STATUS_OK ||
         tls_ca_export(making->ca, &making->ca_pem, NULL) != STATUS_OK)
         return tool_fail(TOOL_FAILED, dir, NULL, "the CA's certificate cannot be renewed");
-    return put(making, dir, "ca.pem", making->ca_pem, 0644);
+    return put(dir, "ca.pem", making->ca_pem, 0644);
 }
 
 static int make_ca(struct making *making)
@@ -214,9 +193,9 @@ static int make_ca(struct making *making)
     if (tls_ca_create(tool->env, "TideMQ dev CA", &making->ca) != STATUS_OK ||
         tls_ca_export(making->ca, &making->ca_pem, &key) != STATUS_OK)
         return tool_fail(TOOL_FAILED, "ca.pem", NULL, "no CA could be made");
-    int code = put(making, making->cluster->dir, "ca.key", key, 0600);
+    int code = put(making->cluster->dir, "ca.key", key, 0600);
     if (code == TOOL_DONE)
-        code = put(making, making->cluster->dir, "ca.pem", making->ca_pem, 0644);
+        code = put(making->cluster->dir, "ca.pem", making->ca_pem, 0644);
     mem_free(tool->mem, key);
     return code;
 }
@@ -247,17 +226,24 @@ int dev_certificate_make(struct tool *tool, const struct dev_cluster *cluster, b
     return make_all(&making);
 }
 
-void dev_certificate_adopt(
-    struct tool *tool, const struct dev_cluster *cluster, struct dev_node *node)
+int dev_certificate_join(struct tool *tool, struct dev_cluster *cluster, struct dev_node *node,
+    char order[DEV_ORDER_BYTES])
 {
     struct tls_certificate certificate;
-    char folder[DEV_PATH_BYTES];
+    char folder[DEV_PATH_BYTES], uuid[TEXT_UUID_BYTES];
 
+    dev_cluster_place(cluster);
+    int code = dev_certificate_make(tool, cluster, false);
+    if (code != TOOL_DONE)
+        return code;
     dev_path(cluster, folder, sizeof(folder), "%s/tls", node->name);
     char *pem = load(tool, folder, "node", ".pem");
     if (pem != NULL && tls_certificate_read(bytes_from_text(pem), &certificate) == STATUS_OK)
         memcpy(node->uuid.bytes, certificate.peer.node_uuid, sizeof(node->uuid.bytes));
     mem_free(tool->mem, pem);
+    text_hex(node->uuid.bytes, sizeof(node->uuid.bytes), false, uuid);
+    (void)text_format(order, DEV_ORDER_BYTES, "add %s %s", dev_role_name(node->role), uuid);
+    return TOOL_DONE;
 }
 
 unsigned dev_certificate_renew(struct tool *tool, const struct dev_cluster *cluster)

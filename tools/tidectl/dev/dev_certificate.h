@@ -8,9 +8,9 @@
 /* Makes what is missing or old. `anew`: everything, a new CA too. An enum tool_exit; what is wrong
  * was said. Directories of the nodes are made here. */
 int dev_certificate_make(struct tool *tool, const struct dev_cluster *cluster, bool anew);
-/* A node that is about to be added is who its certificate says: that may be of an attempt
- * before. */
-void dev_certificate_adopt(
-    struct tool *tool, const struct dev_cluster *cluster, struct dev_node *node);
+/* Makes the certificate of a node from dev_node_add(), and the order that has the supervisor start
+ * it. The node is who its certificate says: that may be of an add that was interrupted. */
+int dev_certificate_join(struct tool *tool, struct dev_cluster *cluster, struct dev_node *node,
+    char order[DEV_ORDER_BYTES]);
 /* dev_certificate_make() for a cluster that runs: how many certificates were issued. */
 unsigned dev_certificate_renew(struct tool *tool, const struct dev_cluster *cluster);

@@ -2,12 +2,14 @@
 #include "tools/tidectl/dev/dev_cluster.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
+#include <sys/stat.h>
 
 #include "base/assert.h"
 #include "base/text.h"
@@ -15,17 +17,26 @@
 
 #define NODE_STRIDE 100 /* ports between node k and node k + 1 of a role */
 
+static const char *const role_names[] = {
+    [META_ROLE_META] = "meta", [META_ROLE_STORAGE] = "storage", [META_ROLE_COMPUTE] = "compute"
+};
+
 const char *dev_role_name(enum meta_role role)
 {
-    switch (role) {
-    case META_ROLE_META:
-        return "meta";
-    case META_ROLE_STORAGE:
-        return "storage";
-    case META_ROLE_COMPUTE:
-        return "compute";
+    ASSERT(role >= META_ROLE_META);
+    ASSERT(role <= META_ROLE_COMPUTE);
+    return role_names[role];
+}
+
+bool dev_role_parse(const char *name, enum meta_role *out)
+{
+    for (unsigned role = META_ROLE_META; name != NULL && role <= META_ROLE_COMPUTE; role++) {
+        if (strcmp(name, role_names[role]) == 0) {
+            *out = (enum meta_role)role;
+            return true;
+        }
     }
-    return "unknown";
+    return false;
 }
 
 void dev_path(
@@ -41,6 +52,14 @@ void dev_path(
     ASSERT(fits); /* dir was checked when it was made or loaded */
 }
 
+int dev_folder_make(const char *path)
+{
+    if (mkdir(path, 0700) == 0 || errno == EEXIST)
+        return TOOL_DONE;
+    return tool_fail(errno == EACCES || errno == EROFS ? TOOL_DENIED : TOOL_FAILED, path,
+        "--dir names another place", "it cannot be made: %s", strerror(errno));
+}
+
 struct dev_node *dev_node_find(struct dev_cluster *cluster, const char *name)
 {
     for (unsigned i = 0; i < cluster->node_count; i++) {
@@ -50,14 +69,32 @@ struct dev_node *dev_node_find(struct dev_cluster *cluster, const char *name)
     return NULL;
 }
 
+const struct dev_node *dev_node_endpoint(const struct dev_cluster *cluster)
+{
+    static const struct dev_node none = { .listen = ":0" };
+
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (cluster->nodes[i].role == META_ROLE_COMPUTE)
+            return &cluster->nodes[i];
+    }
+    return &none;
+}
+
+unsigned dev_role_count(const struct dev_cluster *cluster, enum meta_role role)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < cluster->node_count; i++)
+        count += cluster->nodes[i].role == role;
+    return count;
+}
+
 struct dev_node *dev_node_add(struct tool *tool, struct dev_cluster *cluster, enum meta_role role)
 {
     struct dev_node *node = &cluster->nodes[cluster->node_count];
-    unsigned number = 1;
+    unsigned number = dev_role_count(cluster, role) + 1;
 
     ASSERT(cluster->node_count < DEV_NODES_MAX);
-    for (unsigned i = 0; i < cluster->node_count; i++)
-        number += cluster->nodes[i].role == role;
     memset(node, 0, sizeof(*node));
     node->role = role;
     node->uuid = tool_secret_uuid(tool);
@@ -166,6 +203,19 @@ void dev_cluster_place(struct dev_cluster *cluster)
 
 /* ---- cluster.json ---------------------------------------------------------------------------- */
 
+/* Releases `object`. */
+static MUST_USE enum status save(struct tool *tool, const struct dev_cluster *cluster,
+    const char *name, struct json_value *object, enum json_style style, unsigned mode)
+{
+    char path[DEV_PATH_BYTES], *text = json_print(tool->mem, object, style);
+
+    dev_path(cluster, path, sizeof(path), "%s", name);
+    enum status status = tool_file_replace(path, bytes_from_text(text), mode);
+    mem_free(tool->mem, text);
+    json_release(object);
+    return status;
+}
+
 static struct json_value *node_json(const struct dev_node *node)
 {
     struct json_value *object = json_make_object();
@@ -193,7 +243,7 @@ enum status dev_cluster_save(struct tool *tool, const struct dev_cluster *cluste
     struct json_value *object = json_make_object();
     struct json_value *meta = json_make_array();
     struct json_value *nodes = json_make_array();
-    char uuid[TEXT_UUID_BYTES], path[DEV_PATH_BYTES];
+    char uuid[TEXT_UUID_BYTES];
 
     text_hex(cluster->uuid.bytes, sizeof(cluster->uuid.bytes), false, uuid);
     json_put_text(object, "clusterId", uuid);
@@ -212,12 +262,8 @@ enum status dev_cluster_save(struct tool *tool, const struct dev_cluster *cluste
     json_put_u64(object, "minCompute", cluster->elastic.min_compute);
     json_put_u64(object, "maxCompute", cluster->elastic.max_compute);
     json_put_u64(object, "nodeTps", cluster->elastic.node_tps);
-    char *text = json_print(tool->mem, object, JSON_STYLE_LINE); /* shell scripts like lines */
-    dev_path(cluster, path, sizeof(path), "cluster.json");
-    enum status status = tool_file_replace(tool, path, bytes_from_text(text), 0644);
-    mem_free(tool->mem, text);
-    json_release(object);
-    return status;
+    return save(
+        tool, cluster, "cluster.json", object, JSON_STYLE_LINE, 0644); /* for sed and grep */
 }
 
 static MUST_USE enum status node_read(const struct json_value *object, struct dev_node *out)
@@ -226,15 +272,7 @@ static MUST_USE enum status node_read(const struct json_value *object, struct de
     const char *name = json_get_text(object, "name", "");
 
     memset(out, 0, sizeof(*out));
-    if (strcmp(role, "meta") == 0)
-        out->role = META_ROLE_META;
-    else if (strcmp(role, "storage") == 0)
-        out->role = META_ROLE_STORAGE;
-    else if (strcmp(role, "compute") == 0)
-        out->role = META_ROLE_COMPUTE;
-    else
-        return STATUS_CORRUPT;
-    if (name[0] == 0 || strchr(name, '/') != NULL ||
+    if (!dev_role_parse(role, &out->role) || name[0] == 0 || strchr(name, '/') != NULL ||
         !text_copy(out->name, sizeof(out->name), bytes_from_text(name)) ||
         text_parse_hex(bytes_from_text(json_get_text(object, "uuid", "")), out->uuid.bytes,
             sizeof(out->uuid.bytes)) != STATUS_OK)
@@ -277,8 +315,6 @@ enum status dev_cluster_load(
 {
     struct json_value *object = NULL;
     char path[DEV_PATH_BYTES], absolute[PATH_MAX];
-    char *text = NULL;
-    size_t text_bytes = 0;
 
     memset(out, 0, sizeof(*out));
     if (realpath(dir, absolute) == NULL)
@@ -288,11 +324,9 @@ enum status dev_cluster_load(
         return STATUS_CORRUPT;
     }
     dev_path(out, path, sizeof(path), "cluster.json");
-    TRY(tool_file_load(tool, path, &text, &text_bytes));
-    enum status status = json_parse(bytes_make(text, text_bytes), &object, error);
-    mem_free(tool->mem, text);
+    enum status status = tool_file_json(tool, path, &object, error);
     if (status != STATUS_OK)
-        return STATUS_CORRUPT;
+        return status == STATUS_INVALID ? STATUS_CORRUPT : status;
     status = cluster_read(object, out, error);
     json_release(object);
     return status;
@@ -323,14 +357,9 @@ enum status dev_client_load(
 {
     char path[DEV_PATH_BYTES], error[JSON_ERROR_BYTES];
     struct json_value *object = NULL;
-    char *text = NULL;
-    size_t text_bytes = 0;
 
     dev_path(cluster, path, sizeof(path), "client.json");
-    TRY(tool_file_load(tool, path, &text, &text_bytes));
-    enum status status = json_parse(bytes_make(text, text_bytes), &object, error);
-    mem_free(tool->mem, text);
-    TRY(status);
+    TRY(tool_file_json(tool, path, &object, error));
     (void)text_copy(out->access_key, sizeof(out->access_key),
         bytes_from_text(json_get_text(object, "accessKey", "")));
     (void)text_copy(out->secret_key, sizeof(out->secret_key),
@@ -343,13 +372,8 @@ enum status dev_client_save(
     struct tool *tool, const struct dev_cluster *cluster, const struct dev_client *client)
 {
     struct json_value *object = json_make_object();
-    char path[DEV_PATH_BYTES];
-    const char *endpoint = "";
+    const char *endpoint = dev_node_endpoint(cluster)->grpc;
 
-    for (unsigned i = 0; i < cluster->node_count && endpoint[0] == 0; i++) {
-        if (cluster->nodes[i].role == META_ROLE_COMPUTE)
-            endpoint = cluster->nodes[i].grpc;
-    }
     json_put_text(object, "endpoint", endpoint);
     json_put_text(object, "namesrv", endpoint); /* one port speaks both protocols */
     json_put_text(object, "instance", "default");
@@ -359,10 +383,5 @@ enum status dev_client_save(
     json_put_text(object, "ca", "ca.pem");
     json_put_text(object, "topic", "demo");
     json_put_text(object, "group", "demo-group");
-    char *text = json_print(tool->mem, object, JSON_STYLE_PAGE);
-    dev_path(cluster, path, sizeof(path), "client.json");
-    enum status status = tool_file_replace(tool, path, bytes_from_text(text), 0600);
-    mem_free(tool->mem, text);
-    json_release(object);
-    return status;
+    return save(tool, cluster, "client.json", object, JSON_STYLE_PAGE, 0600);
 }

@@ -10,6 +10,7 @@
 #define DEV_NODES_MAX     16
 #define DEV_ADDRESS_BYTES 280
 #define DEV_NAME_BYTES    32
+#define DEV_ORDER_BYTES   128
 #define DEV_PATH_BYTES    (TOOL_PATH_BYTES + 64)
 
 struct dev_node {
@@ -46,9 +47,14 @@ struct dev_client {
 };
 
 const char *dev_role_name(enum meta_role role);
+bool dev_role_parse(const char *name, enum meta_role *out); /* NULL is none */
+unsigned dev_role_count(const struct dev_cluster *cluster, enum meta_role role);
 void dev_path(const struct dev_cluster *cluster, char *out, size_t out_bytes, const char *format,
     ...) PRINTF_LIKE(4, 5);
+int dev_folder_make(const char *path); /* if it is not there; an enum tool_exit */
 struct dev_node *dev_node_find(struct dev_cluster *cluster, const char *name);
+/* The compute node that clients are told first; one without an address if there is none. */
+const struct dev_node *dev_node_endpoint(const struct dev_cluster *cluster);
 /* One more node of a role: name and ports; its uuid is drawn. */
 struct dev_node *dev_node_add(struct tool *tool, struct dev_cluster *cluster, enum meta_role role);
 /* It runs only while the provisioner is asked for it. */

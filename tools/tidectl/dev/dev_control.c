@@ -1,6 +1,5 @@
-/* The control socket, its lock, and the caller's side of it; see dev_control.h and
- * dev_supervisor.h. */
-#include "tools/tidectl/dev/dev_control.h"
+/* The control socket, its lock, and the caller's side of it; see dev_supervisor.h. */
+#include "tools/tidectl/dev/dev_supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,68 +15,59 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "tools/tidectl/dev/dev_supervisor.h"
 
 #define SOCKET_NAME "control.sock"
 
-static bool address_make(int dir, struct sockaddr_un *out)
+/* A socket, and in *folder the directory by which `out` names control.sock; -1 and errno. */
+static int socket_make(const char *dir, int *folder, struct sockaddr_un *out)
 {
-    memset(out, 0, sizeof(*out));
-    out->sun_family = AF_UNIX;
-    return text_format(out->sun_path, sizeof(out->sun_path), "/proc/self/fd/%d/" SOCKET_NAME, dir);
+    *folder = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    *out = (struct sockaddr_un){ .sun_family = AF_UNIX };
+    (void)text_format(
+        out->sun_path, sizeof(out->sun_path), "/proc/self/fd/%d/" SOCKET_NAME, *folder);
+    return *folder < 0 ? -1 : socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+}
+
+/* Gives the socket if it `is_good`; else -1, and errno stays. */
+static int socket_end(int made, int folder, bool is_good)
+{
+    int code = errno;
+
+    if (!is_good && made >= 0)
+        (void)close(made);
+    if (folder >= 0)
+        (void)close(folder);
+    errno = code;
+    return is_good ? made : -1;
 }
 
 int dev_control_listen(const char *dir)
 {
     struct sockaddr_un address;
-    int folder = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int folder, made = socket_make(dir, &folder, &address);
 
-    if (folder < 0 || listener < 0 || !address_make(folder, &address))
-        goto failed;
-    (void)unlinkat(folder, SOCKET_NAME, 0); /* of a supervisor that was killed: we hold the lock */
-    if (bind(listener, (const struct sockaddr *)&address, sizeof(address)) != 0 ||
-        fchmodat(folder, SOCKET_NAME, 0600, 0) != 0 || listen(listener, 16) != 0)
-        goto failed;
-    (void)close(folder);
-    return listener;
-
-failed:;
-    int code = errno;
-    if (listener >= 0)
-        (void)close(listener);
-    if (folder >= 0)
-        (void)close(folder);
-    errno = code;
-    return -1;
+    dev_control_unlink(dir); /* of a supervisor that was killed: we hold the lock */
+    return socket_end(made, folder,
+        made >= 0 && bind(made, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
+            fchmodat(folder, SOCKET_NAME, 0600, 0) == 0 && listen(made, 16) == 0);
 }
 
-int dev_control_connect(const char *dir)
+/* -1: nobody listens. */
+static int control_connect(const char *dir)
 {
     struct sockaddr_un address;
-    int folder = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    int connection = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int folder, made = socket_make(dir, &folder, &address);
 
-    if (folder >= 0 && connection >= 0 && address_make(folder, &address) &&
-        connect(connection, (const struct sockaddr *)&address, sizeof(address)) == 0) {
-        (void)close(folder);
-        return connection;
-    }
-    if (connection >= 0)
-        (void)close(connection);
-    if (folder >= 0)
-        (void)close(folder);
-    return -1;
+    return socket_end(made, folder,
+        made >= 0 && connect(made, (const struct sockaddr *)&address, sizeof(address)) == 0);
 }
 
 void dev_control_unlink(const char *dir)
 {
-    int folder = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    char path[DEV_PATH_BYTES];
 
-    if (folder < 0)
-        return;
-    (void)unlinkat(folder, SOCKET_NAME, 0);
-    (void)close(folder);
+    if (text_format(path, sizeof(path), "%s/" SOCKET_NAME, dir))
+        (void)unlink(path);
 }
 
 static uint64_t clock_ms(void)
@@ -114,7 +104,7 @@ bool dev_control_read_line(int connection, uint64_t timeout_ms, char *out, size_
     return false;
 }
 
-bool dev_control_write(int connection, const char *line)
+static bool line_write(int connection, const char *line)
 {
     struct bytes parts[] = { bytes_from_text(line), BYTES_LITERAL("\n") };
 
@@ -133,7 +123,7 @@ bool dev_control_write(int connection, const char *line)
 
 void dev_control_answer(int connection, const char *line)
 {
-    (void)dev_control_write(connection, line); /* who left does not hear it */
+    (void)line_write(connection, line); /* who left does not hear it */
     (void)close(connection);
 }
 
@@ -184,12 +174,26 @@ bool dev_supervisor_lock(const char *dir, int *lock, int *pid)
 enum status dev_supervisor_ask(
     const char *dir, const char *order, uint64_t timeout_ms, char *answer)
 {
-    int connection = dev_control_connect(dir);
+    int connection = control_connect(dir);
 
     if (connection < 0)
         return STATUS_UNAVAILABLE;
-    bool is_answered = dev_control_write(connection, order) &&
+    bool is_answered = line_write(connection, order) &&
                        dev_control_read_line(connection, timeout_ms, answer, DEV_CONTROL_BYTES);
     (void)close(connection);
     return is_answered ? STATUS_OK : STATUS_TIMEOUT;
+}
+
+struct json_value *dev_supervisor_answer(
+    const char *dir, const char *order, uint64_t timeout_ms, enum status *status)
+{
+    char answer[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES];
+    struct json_value *object = NULL;
+    enum status found = dev_supervisor_ask(dir, order, timeout_ms, answer);
+
+    if (found == STATUS_OK)
+        found = json_parse(bytes_from_text(answer), &object, error);
+    if (status != NULL)
+        *status = found;
+    return object;
 }

@@ -5,12 +5,6 @@
 
 #include "base/text.h"
 
-static const char *const flags[] = {
-    [META_ROLE_META] = "meta",
-    [META_ROLE_STORAGE] = "storage",
-    [META_ROLE_COMPUTE] = "compute",
-};
-
 int dev_count_parse(const struct tool_args *args, struct dev_count *out)
 {
     static const unsigned replicated[] = { 0, 3, 3, 2 };
@@ -18,11 +12,12 @@ int dev_count_parse(const struct tool_args *args, struct dev_count *out)
     uint64_t total = 0;
 
     for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
-        uint64_t count = tool_args_number(args, flags[role], is_replicated ? replicated[role] : 1);
+        const char *flag = dev_role_name((enum meta_role)role);
+        uint64_t count = tool_args_number(args, flag, is_replicated ? replicated[role] : 1);
 
         if (count == 0 || count > DEV_NODES_MAX)
             return tool_fail(
-                TOOL_USAGE, flags[role], NULL, "%" PRIu64 " nodes: 1 to %u", count, DEV_NODES_MAX);
+                TOOL_USAGE, flag, NULL, "%" PRIu64 " nodes: 1 to %u", count, DEV_NODES_MAX);
         if (role == META_ROLE_META && count != 1 && count != 3 && count != 5)
             return tool_fail(TOOL_USAGE, "--meta",
                 "a majority decides, so an even number buys nothing",
@@ -46,25 +41,23 @@ void dev_count_make(struct tool *tool, const struct dev_count *count, struct dev
 
 int dev_count_compare(const struct tool_args *args, const struct dev_cluster *cluster)
 {
-    struct dev_count wanted, found = { { 0 } };
+    struct dev_count wanted = { { 0 } };
     bool is_replicated = tool_args_has(args, "replicated");
     int code = dev_count_parse(args, &wanted);
 
     if (code != TOOL_DONE)
         return code;
-    for (unsigned i = 0; i < cluster->node_count; i++)
-        found.roles[cluster->nodes[i].role]++;
     for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
+        const char *flag = dev_role_name((enum meta_role)role);
+        unsigned found = dev_role_count(cluster, (enum meta_role)role);
         bool is_minimum = role == META_ROLE_COMPUTE && tool_args_has(args, "elastic");
-        bool is_said = tool_args_has(args, flags[role]) && !is_minimum;
-        bool is_less =
-            is_replicated && found.roles[role] < wanted.roles[role]; /* some were added */
+        bool is_said = tool_args_has(args, flag) && !is_minimum;
+        bool is_less = is_replicated && found < wanted.roles[role]; /* more: some were added */
 
-        if (is_less || (is_said && wanted.roles[role] != found.roles[role]))
+        if (is_less || (is_said && wanted.roles[role] != found))
             code = tool_fail(TOOL_CONFLICT, cluster->dir,
                 "`tidectl dev up` without it resumes what is there, --reset begins anew",
-                "the cluster there has %u %s node%s, not %u", found.roles[role],
-                dev_role_name((enum meta_role)role), found.roles[role] == 1 ? "" : "s",
+                "the cluster there has %u %s node%s, not %u", found, flag, found == 1 ? "" : "s",
                 wanted.roles[role]);
     }
     return code;
@@ -86,10 +79,8 @@ void dev_count_meta(const struct dev_cluster *cluster, char *out, size_t out_byt
 
 void dev_count_replicas(const struct dev_cluster *cluster, uint8_t *replicas, uint8_t *quorum)
 {
-    unsigned storage = 0;
+    unsigned storage = dev_role_count(cluster, META_ROLE_STORAGE);
 
-    for (unsigned i = 0; i < cluster->node_count; i++)
-        storage += cluster->nodes[i].role == META_ROLE_STORAGE;
     *replicas = storage >= 3 ? 3 : 1;
     *quorum = storage >= 3 ? 2 : 1;
 }

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "net/json.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_count.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
@@ -34,7 +33,8 @@ int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
     const struct dev_elastic last = cluster->elastic;
     struct dev_elastic *out = &cluster->elastic;
     static const char *const flags[] = { "node-tps", "max-compute" };
-    uint64_t space = DEV_NODES_MAX;
+    uint64_t most =
+        DEV_NODES_MAX - (cluster->node_count - dev_role_count(cluster, META_ROLE_COMPUTE));
     struct dev_count count;
     int code = dev_count_parse(args, &count);
 
@@ -45,19 +45,17 @@ int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
     }
     if (code != TOOL_DONE || !tool_args_has(args, "elastic"))
         return code;
-    for (unsigned i = 0; i < cluster->node_count; i++)
-        space -= cluster->nodes[i].role != META_ROLE_COMPUTE;
     out->min_compute = count.roles[META_ROLE_COMPUTE];
     if (!tool_args_has(args, "compute"))
         out->min_compute = u64_max(out->min_compute, last.min_compute);
     uint64_t usual = last.max_compute != 0 ? last.max_compute : core_count();
     out->max_compute =
-        tool_args_number(args, "max-compute", u64_min(u64_max(usual, out->min_compute), space));
+        tool_args_number(args, "max-compute", u64_min(u64_max(usual, out->min_compute), most));
     out->node_tps = tool_args_number(args, "node-tps", last.node_tps);
-    if (out->max_compute < out->min_compute || out->max_compute > space)
+    if (out->max_compute < out->min_compute || out->max_compute > most)
         return tool_fail(TOOL_USAGE, "--max-compute", NULL,
             "%" PRIu64 " to %" PRIu64 " here: at least --compute, and %u nodes in all",
-            out->min_compute, space, DEV_NODES_MAX);
+            out->min_compute, most, DEV_NODES_MAX);
     if (tool_args_has(args, "node-tps") && (out->node_tps < 1 || out->node_tps > CAPACITY_TPS_MAX))
         return tool_fail(TOOL_USAGE, "--node-tps", NULL, "1 to %u", CAPACITY_TPS_MAX);
     return TOOL_DONE;
@@ -116,25 +114,12 @@ int dev_elastic_spawn(const struct tool *tool, const struct dev_cluster *cluster
     _exit(127);
 }
 
-/* NULL: no answer. */
-static struct json_value *ask(const struct provisioner *provisioner, const char *order)
+static bool order(const struct provisioner *provisioner, const char *text)
 {
-    char answer[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES];
-    struct json_value *object = NULL;
-
-    if (dev_supervisor_ask(provisioner->cluster.dir, order, ORDER_MS, answer) != STATUS_OK ||
-        json_parse(bytes_from_text(answer), &object, error) != STATUS_OK)
-        return NULL;
-    return object;
-}
-
-static bool order(const struct provisioner *provisioner, const char *verb, const char *what)
-{
-    char text[128];
-
-    (void)text_format(text, sizeof(text), "%s %s", verb, what);
-    struct json_value *answer = ask(provisioner, text);
+    struct json_value *answer =
+        dev_supervisor_answer(provisioner->cluster.dir, text, ORDER_MS, NULL);
     bool is_done = json_get_bool(answer, "ok", false);
+
     json_release(answer);
     return is_done;
 }
@@ -143,7 +128,7 @@ static bool order(const struct provisioner *provisioner, const char *verb, const
 static const char *add(struct provisioner *provisioner, const char *name)
 {
     struct dev_cluster *cluster = &provisioner->cluster;
-    char error[TOOL_ERROR_BYTES], dir[TOOL_PATH_BYTES], uuid[TEXT_UUID_BYTES];
+    char error[TOOL_ERROR_BYTES], dir[TOOL_PATH_BYTES], text[DEV_ORDER_BYTES];
 
     memcpy(dir, cluster->dir, sizeof(dir));
     enum status status = dev_cluster_load(provisioner->tool, dir, cluster, error);
@@ -155,12 +140,9 @@ static const char *add(struct provisioner *provisioner, const char *name)
     struct dev_node *node = dev_node_add(provisioner->tool, cluster, META_ROLE_COMPUTE);
     if (strcmp(node->name, name) != 0)
         return "a node with a lower number is missing here";
-    dev_cluster_place(cluster);
-    if (dev_certificate_make(provisioner->tool, cluster, false) != TOOL_DONE)
+    if (dev_certificate_join(provisioner->tool, cluster, node, text) != TOOL_DONE)
         return "its certificate cannot be made";
-    dev_certificate_adopt(provisioner->tool, cluster, node);
-    text_hex(node->uuid.bytes, sizeof(node->uuid.bytes), false, uuid);
-    return order(provisioner, "add compute", uuid) ? NULL : "the supervisor has not added it";
+    return order(provisioner, text) ? NULL : "the supervisor has not added it";
 }
 
 /* "" of a node that is not there. */
@@ -177,9 +159,10 @@ static void bring(struct provisioner *provisioner, const struct json_value *node
 {
     struct attempt *attempt = &provisioner->attempts[ordinal];
     uint64_t now_ms = env_now_ms(provisioner->tool->env);
-    char name[POOL_NAME_BYTES], at[TEXT_TIME_BYTES];
+    char name[POOL_NAME_BYTES], start[DEV_ORDER_BYTES], at[TEXT_TIME_BYTES];
 
     pool_name(ordinal, name);
+    (void)text_format(start, sizeof(start), "start %s", name);
     const char *state = state_of(nodes, name), *why = NULL;
     bool is_held = strcmp(state, "held") == 0, is_stopped = strcmp(state, "stopped") == 0;
     if ((state[0] != 0 && !is_held && !is_stopped) || now_ms < attempt->at_ms + attempt->pause_ms)
@@ -193,7 +176,7 @@ static void bring(struct provisioner *provisioner, const struct json_value *node
         why = "it was killed or drained by name, and waits for `tidectl dev start`";
     else if (!is_stopped)
         why = add(provisioner, name);
-    else if (!order(provisioner, "start", name))
+    else if (!order(provisioner, start))
         why = "the supervisor has not started it";
     text_time(env_wall_ms(provisioner->tool->env), at);
     if (why != NULL && attempt->pause_ms == PAUSE_MS_MIN)
@@ -203,7 +186,8 @@ static void bring(struct provisioner *provisioner, const struct json_value *node
 
 static void bring_all(struct provisioner *provisioner)
 {
-    struct json_value *status = ask(provisioner, "status");
+    struct json_value *status =
+        dev_supervisor_answer(provisioner->cluster.dir, "status", ORDER_MS, NULL);
 
     for (uint32_t ordinal = 1; ordinal <= POOL_NODES_MAX; ordinal++) {
         if (!pool_names_has(&provisioner->desired, ordinal))

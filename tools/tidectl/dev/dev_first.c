@@ -1,21 +1,18 @@
 /* First things of a cluster; see dev_first.h. */
 #include "tools/tidectl/dev/dev_first.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
 #include "tools/tidectl/cmd_cluster.h"
 #include "tools/tidectl/cmd_message.h"
 #include "tools/tidectl/dev/dev_count.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
-#include "tools/tidectl/tool_meta.h"
 
 #define DEV_SHARDS       4
 #define DEV_RETENTION_MS (72ull * 3600 * 1000)
 #define DEV_QUEUES       8
 #define POLL_NS          (4u * 1000 * 1000)
+#define ASK_NS           UINT64_C(3000000000)
 #define REFUSED_NS       UINT64_C(1000000000) /* no node is behind for so long */
 
 static int make_instance(struct tool_meta *meta, const struct dev_cluster *cluster,
@@ -58,65 +55,53 @@ static int make_user(struct tool_meta *meta, uint64_t deadline_ns, struct instan
     return tool_meta_report(answer.status, "user default", answer.text);
 }
 
-static int make_topic(struct tool_meta *meta, uint64_t deadline_ns, struct instance_id instance)
+static int make_demo(struct tool_meta *meta, uint64_t deadline_ns, struct instance_id instance)
 {
-    struct meta_command command = { .type = META_TOPIC_CREATE };
-    struct tool_answer answer;
+    struct meta_command topic = { .type = META_TOPIC_CREATE, .row = { .table = META_TABLE_TOPIC } };
+    struct meta_command group = { .type = META_GROUP_CREATE, .row = { .table = META_TABLE_GROUP } };
 
-    command.row.table = META_TABLE_TOPIC;
-    command.row.topic.instance = instance;
-    command.row.topic.name = BYTES_LITERAL("demo");
-    command.row.topic.type = META_TOPIC_NORMAL;
-    command.row.topic.permission = META_PERM_READ_WRITE;
-    command.row.topic.queue_count = DEV_QUEUES;
-    tool_meta_command(meta, &command, deadline_ns, &answer);
-    return tool_meta_report(answer.status, "topic demo", answer.text);
+    topic.row.topic.instance = instance;
+    topic.row.topic.name = BYTES_LITERAL("demo");
+    topic.row.topic.type = META_TOPIC_NORMAL;
+    topic.row.topic.permission = META_PERM_READ_WRITE;
+    topic.row.topic.queue_count = DEV_QUEUES;
+    group.row.group.instance = instance;
+    group.row.group.name = BYTES_LITERAL("demo-group");
+    group.row.group.max_attempts = GROUP_ATTEMPTS_DEFAULT;
+    group.row.group.retry = META_RETRY_LADDER;
+    group.row.group.max_renew_ms = GROUP_RENEW_MS_DEFAULT;
+    int code = tool_meta_submit(meta, &topic, deadline_ns, "topic demo");
+    return code != TOOL_DONE ? code
+                             : tool_meta_submit(meta, &group, deadline_ns, "group demo-group");
 }
 
-static int make_group(struct tool_meta *meta, uint64_t deadline_ns, struct instance_id instance)
+/* The one connection of `dev up`: to this cluster, whatever --meta says. It and its watch go on
+ * while the run does. */
+static int open_meta(struct dev_first *first)
 {
-    struct meta_command command = { .type = META_GROUP_CREATE };
-    struct tool_answer answer;
+    struct tool *tool = first->tool;
 
-    command.row.table = META_TABLE_GROUP;
-    command.row.group.instance = instance;
-    command.row.group.name = BYTES_LITERAL("demo-group");
-    command.row.group.max_attempts = GROUP_ATTEMPTS_DEFAULT;
-    command.row.group.retry = META_RETRY_LADDER;
-    command.row.group.max_renew_ms = GROUP_RENEW_MS_DEFAULT;
-    tool_meta_command(meta, &command, deadline_ns, &answer);
-    return tool_meta_report(answer.status, "group demo-group", answer.text);
-}
-
-/* The one connection of this run: to this cluster, whatever --meta says. */
-static int open_meta(struct tool *tool, const struct dev_cluster *cluster, struct tool_meta *meta)
-{
-    tool->dir = cluster->dir;
+    tool->dir = first->cluster->dir;
     tool->meta = tool->tls = tool->context = NULL;
-    return tool_meta_open(tool, meta);
+    return first->meta.client != NULL ? TOOL_DONE : tool_meta_open(tool, &first->meta);
 }
 
-int dev_first_make(struct tool *tool, const struct dev_cluster *cluster, uint64_t deadline_ns)
+int dev_first_make(struct dev_first *first)
 {
     struct dev_client client = { .access_key = "default" };
     struct instance_id instance = { 0 };
-    struct tool_meta meta;
-    char secret[TOOL_SECRET_BYTES];
-    int code = open_meta(tool, cluster, &meta);
+    int code = open_meta(first);
 
-    tool_secret_draw(tool, secret);
-    (void)text_copy(client.secret_key, sizeof(client.secret_key), bytes_from_text(secret));
+    tool_secret_draw(first->tool, client.secret_key);
     if (code == TOOL_DONE)
-        code = make_instance(&meta, cluster, deadline_ns, &instance);
+        code = make_instance(&first->meta, first->cluster, first->deadline_ns, &instance);
     if (code == TOOL_DONE)
-        code = make_user(&meta, deadline_ns, instance, &client);
+        code = make_user(&first->meta, first->deadline_ns, instance, &client);
     if (code == TOOL_DONE)
-        code = make_topic(&meta, deadline_ns, instance);
-    if (code == TOOL_DONE)
-        code = make_group(&meta, deadline_ns, instance);
+        code = make_demo(&first->meta, first->deadline_ns, instance);
     if (code != TOOL_DONE)
         return code;
-    enum status status = dev_client_save(tool, cluster, &client);
+    enum status status = dev_client_save(first->tool, first->cluster, &client);
     if (status != STATUS_OK)
         return tool_fail(tool_exit_of(status), "client.json", NULL, "%s", status_text(status));
     return TOOL_DONE;
@@ -140,18 +125,15 @@ static int set_region(struct tool_meta *meta, const char *name, uint64_t deadlin
     }
 }
 
-int dev_first_region(struct tool *tool, const struct tool_args *args,
-    const struct dev_cluster *cluster, bool is_running, uint64_t deadline_ns)
+int dev_first_region(struct dev_first *first, const char *name, bool is_running)
 {
-    const char *name = tool_args_text(args, "region", NULL);
+    struct tool_meta *meta = &first->meta;
 
     if (name == NULL)
         return TOOL_DONE;
-    /* Its connection and its watch go on while the run does. */
-    struct tool_meta *meta = (struct tool_meta *)mem_alloc(tool->mem, sizeof(*meta));
-    int code = open_meta(tool, cluster, meta);
+    int code = open_meta(first);
     if (code == TOOL_DONE)
-        code = tool_meta_report(tool_meta_view(meta, deadline_ns), "--region", NULL);
+        code = tool_meta_report(tool_meta_view(meta, first->deadline_ns), "--region", NULL);
     if (code != TOOL_DONE)
         return code;
     struct bytes region = tool_view_region(&meta->view);
@@ -161,25 +143,34 @@ int dev_first_region(struct tool *tool, const struct tool_args *args,
         return tool_fail(TOOL_CONFLICT, "--region", "`tidectl cluster region NAME` changes it",
             "the cluster runs with %.*s, not %s", (int)region.size_bytes, (const char *)region.base,
             name);
-    return set_region(meta, name, deadline_ns);
+    return set_region(meta, name, first->deadline_ns);
 }
 
-void dev_first_ids(struct tool *tool, const struct dev_cluster *cluster, uint64_t deadline_ns)
+bool dev_first_is_removed(struct dev_first *first, const struct dev_node *node)
+{
+    uint64_t deadline_ns = u64_min(first->deadline_ns, env_now_ns(first->tool->env) + ASK_NS);
+
+    if (open_meta(first) != TOOL_DONE || tool_meta_view(&first->meta, deadline_ns) != STATUS_OK)
+        return false;
+    const struct meta_node *known = tool_view_node(&first->meta.view, node->uuid);
+    return known != NULL && known->state == META_NODE_REMOVED;
+}
+
+void dev_first_ids(struct dev_first *first)
 {
     char order[1024] = "ids", answer[DEV_CONTROL_BYTES];
     const struct meta_row *row = NULL;
-    struct tool_meta meta;
 
-    if (open_meta(tool, cluster, &meta) != TOOL_DONE ||
-        tool_meta_view(&meta, deadline_ns) != STATUS_OK)
+    if (open_meta(first) != TOOL_DONE ||
+        tool_meta_view(&first->meta, first->deadline_ns) != STATUS_OK)
         return;
-    while ((row = tool_view_next(&meta.view, META_TABLE_NODE, row)) != NULL) {
+    while ((row = tool_view_next(&first->meta.view, META_TABLE_NODE, row)) != NULL) {
         size_t used = strlen(order);
 
         (void)text_format(order + used, sizeof(order) - used, " %.*s=%u",
             (int)row->node.name.size_bytes, (const char *)row->node.name.base, row->node.id);
     }
-    if (dev_supervisor_ask(cluster->dir, order, 2000, answer) != STATUS_OK)
+    if (dev_supervisor_ask(first->cluster->dir, order, 2000, answer) != STATUS_OK)
         tool_say("note: cluster.json has no node ids yet");
 }
 
@@ -200,32 +191,23 @@ static enum tool_exit ask_route(struct tool *tool, const struct tool_client_conf
     return outcome;
 }
 
-static void local_endpoint(const struct dev_cluster *cluster, char *out, size_t out_bytes)
+int dev_first_reach(struct dev_first *first, bool is_old)
 {
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (cluster->nodes[i].role == META_ROLE_COMPUTE) {
-            dev_node_local(&cluster->nodes[i], out, out_bytes); /* advertised may be elsewhere */
-            return;
-        }
-    }
-}
-
-int dev_first_reach(
-    struct tool *tool, const struct dev_cluster *cluster, bool is_old, uint64_t deadline_ns)
-{
+    struct tool *tool = first->tool;
     struct tool_client_config config;
     struct tool_client *client = NULL;
     char path[DEV_PATH_BYTES], text[256] = "no answer", local[DEV_ADDRESS_BYTES] = "";
     uint64_t refused_ns = 0; /* when it was first */
 
-    dev_path(cluster, path, sizeof(path), "client.json");
+    dev_path(first->cluster, path, sizeof(path), "client.json");
     int code = tool_client_load(tool, path, &config);
     if (code != TOOL_DONE)
         return code;
-    local_endpoint(cluster, local, sizeof(local));
+    /* What it advertises may be elsewhere. */
+    dev_node_local(dev_node_endpoint(first->cluster), local, sizeof(local));
     config.endpoint = local;
     for (;;) {
-        enum tool_exit outcome = ask_route(tool, &config, deadline_ns, &client, text);
+        enum tool_exit outcome = ask_route(tool, &config, first->deadline_ns, &client, text);
         uint64_t now_ns = env_now_ns(tool->env);
         bool is_refused = outcome == TOOL_NOT_FOUND || outcome == TOOL_DENIED;
 
@@ -235,7 +217,7 @@ int dev_first_reach(
             tool_say("note: client.json does not fit any more: %s", text);
             outcome = TOOL_DONE;
         }
-        if (outcome == TOOL_DONE || now_ns >= deadline_ns) {
+        if (outcome == TOOL_DONE || now_ns >= first->deadline_ns) {
             if (client != NULL)
                 tool_client_close(client);
             return outcome == TOOL_DONE

@@ -289,8 +289,7 @@ bool dev_settings_path(
     return access(out, F_OK) == 0;
 }
 
-int dev_settings_write(
-    struct tool *tool, const struct dev_settings *settings, const struct dev_cluster *cluster)
+int dev_settings_write(const struct dev_settings *settings, const struct dev_cluster *cluster)
 {
     char path[DEV_PATH_BYTES];
     bool has_ended = false;
@@ -303,7 +302,7 @@ int dev_settings_write(
             has_ended = unlink(path) == 0 || has_ended;
             continue;
         }
-        enum status status = tool_file_replace(tool, path, bytes_from_text(text), 0600);
+        enum status status = tool_file_replace(path, bytes_from_text(text), 0600);
         if (status != STATUS_OK)
             return tool_fail(tool_exit_of(status), path, NULL, "%s", status_text(status));
     }

@@ -13,8 +13,7 @@ struct dev_settings {
 
 /* An enum tool_exit; a refusal names the line. */
 int dev_settings_read(struct tool *tool, const struct tool_args *args, struct dev_settings *out);
-int dev_settings_write(
-    struct tool *tool, const struct dev_settings *settings, const struct dev_cluster *cluster);
+int dev_settings_write(const struct dev_settings *settings, const struct dev_cluster *cluster);
 /* CONFLICT with a sentence for each difference to what the cluster runs with. */
 int dev_settings_compare(
     struct tool *tool, const struct dev_settings *settings, const struct dev_cluster *cluster);

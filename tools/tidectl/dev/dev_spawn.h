@@ -1,4 +1,4 @@
-/* How a node's process is started. */
+/* The nodes' processes: how one is started, and how those end whose supervisor was killed. */
 #pragma once
 
 #include "tools/tidectl/dev/dev_cluster.h"
@@ -8,3 +8,7 @@
 int dev_spawn(struct tool *tool, const struct dev_cluster *cluster, const struct dev_node *node);
 /* Where the role's program lies, and whether it is there. */
 bool dev_spawn_program(const struct tool *tool, enum meta_role role, char *out, size_t out_bytes);
+/* Only whoever holds the directory's lock. Asks what is left to stop, waits, kills after 10 s. A
+ * process counts as left when its pid stands in cluster.json and its command line names the node's
+ * directory. An enum tool_exit. */
+int dev_spawn_end_left(struct tool *tool, struct dev_cluster *cluster);

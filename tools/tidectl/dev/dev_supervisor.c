@@ -15,9 +15,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "net/json.h"
 #include "tools/tidectl/dev/dev_certificate.h"
-#include "tools/tidectl/dev/dev_control.h"
 #include "tools/tidectl/dev/dev_elastic.h"
 #include "tools/tidectl/dev/dev_spawn.h"
 
@@ -77,6 +75,16 @@ static void note(const struct supervisor *supervisor, const char *event, const s
         detail);
 }
 
+/* Answers an order: it is done, or `why_not` (NULL: none) says why not. */
+static void answer(int connection, const char *why_not)
+{
+    char line[128] = "{\"ok\":true}";
+
+    if (why_not != NULL)
+        (void)text_format(line, sizeof(line), "{\"ok\":false,\"error\":\"%s\"}", why_not);
+    dev_control_answer(connection, line);
+}
+
 static void save(struct supervisor *supervisor)
 {
     enum status status = dev_cluster_save(supervisor->tool, &supervisor->cluster);
@@ -121,7 +129,7 @@ static void node_died(struct supervisor *supervisor, struct kept *kept, int stat
     kept->exit_count++;
     kept->exit_status = status;
     if (kept->waiter >= 0) {
-        dev_control_answer(kept->waiter, "{\"ok\":true}");
+        answer(kept->waiter, NULL);
         kept->waiter = -1;
     }
     if (supervisor->is_going_down) {
@@ -177,10 +185,10 @@ static void again_due(struct supervisor *supervisor)
             is_changed = true;
         }
         if (kept->waiter >= 0 && kept->waiter_until_ms <= now_ms(supervisor)) {
-            dev_control_answer(kept->waiter,
-                kept->is_leaving ? "{\"ok\":true,\"leaving\":true}"
-                                 : "{\"ok\":false,\"error\":\"the process has not gone "
-                                   "yet: it waits in the kernel\"}");
+            if (kept->is_leaving)
+                dev_control_answer(kept->waiter, "{\"ok\":true,\"leaving\":true}");
+            else
+                answer(kept->waiter, "the process has not gone yet: it waits in the kernel");
             kept->waiter = -1;
         }
     }
@@ -283,11 +291,9 @@ static bool down_step(struct supervisor *supervisor)
 
 static struct kept *kept_find(struct supervisor *supervisor, const char *name)
 {
-    for (unsigned i = 0; i < supervisor->cluster.node_count; i++) {
-        if (strcmp(supervisor->kept[i].node->name, name) == 0)
-            return &supervisor->kept[i];
-    }
-    return NULL;
+    const struct dev_node *node = dev_node_find(&supervisor->cluster, name);
+
+    return node == NULL ? NULL : &supervisor->kept[node - supervisor->cluster.nodes];
 }
 
 static void order_status(struct supervisor *supervisor, int connection)
@@ -330,9 +336,7 @@ static void order_kill(
     bool is_deadly = signal == SIGKILL || signal == SIGTERM;
 
     if (kept == NULL || signal == 0) {
-        dev_control_answer(connection, kept == NULL
-                                           ? "{\"ok\":false,\"error\":\"no such node\"}"
-                                           : "{\"ok\":false,\"error\":\"no such signal\"}");
+        answer(connection, kept == NULL ? "no such node" : "no such signal");
         return;
     }
     if (is_deadly)
@@ -346,16 +350,16 @@ static void order_kill(
         return;
     }
     if (kill(kept->node->pid, signal) != 0) {
-        dev_control_answer(connection, "{\"ok\":false,\"error\":\"it cannot be signalled\"}");
+        answer(connection, "it cannot be signalled");
         return;
     }
     if (!is_deadly) {
-        dev_control_answer(connection, "{\"ok\":true}");
+        answer(connection, NULL);
         return;
     }
     (void)kill(kept->node->pid, SIGCONT); /* one that was stopped by name hears it too */
     if (kept->waiter >= 0)
-        dev_control_answer(kept->waiter, "{\"ok\":true}");
+        answer(kept->waiter, NULL);
     kept->waiter = connection;
     kept->is_leaving = signal == SIGTERM;
     kept->waiter_until_ms = now_ms(supervisor) + ANSWER_AFTER_MS;
@@ -366,14 +370,14 @@ static void order_start(struct supervisor *supervisor, int connection, const cha
     struct kept *kept = kept_find(supervisor, name);
 
     if (kept == NULL) {
-        dev_control_answer(connection, "{\"ok\":false,\"error\":\"no such node\"}");
+        answer(connection, "no such node");
         return;
     }
     if (kept->node->pid > 0 && kept->node->is_held) {
         kept->node->is_held = false; /* it is leaving, and starts when it is gone */
         kept->restart_ms = 0;
         save(supervisor);
-        dev_control_answer(connection, "{\"ok\":true}");
+        answer(connection, NULL);
         return;
     }
     if (kept->node->pid > 0) {
@@ -383,9 +387,7 @@ static void order_start(struct supervisor *supervisor, int connection, const cha
     kept->restart_ms = 0;
     node_start(supervisor, kept);
     save(supervisor);
-    dev_control_answer(connection, kept->state == RUNNING
-                                       ? "{\"ok\":true}"
-                                       : "{\"ok\":false,\"error\":\"no process can be made\"}");
+    answer(connection, kept->state == RUNNING ? NULL : "no process can be made");
 }
 
 /* One more node of a role, with the certificate that the caller has made for this uuid. */
@@ -393,21 +395,18 @@ static void order_add(
     struct supervisor *supervisor, int connection, const char *role_name, const char *uuid_hex)
 {
     struct dev_cluster *cluster = &supervisor->cluster;
-    enum meta_role role = META_ROLE_META;
+    enum meta_role role;
     struct uuid uuid;
 
-    while (role <= META_ROLE_COMPUTE &&
-           (role_name == NULL || strcmp(role_name, dev_role_name(role)) != 0))
-        role = (enum meta_role)(role + 1);
-    if (role > META_ROLE_COMPUTE || uuid_hex == NULL ||
+    if (!dev_role_parse(role_name, &role) || uuid_hex == NULL ||
         text_parse_hex(bytes_from_text(uuid_hex), uuid.bytes, sizeof(uuid.bytes)) != STATUS_OK ||
         cluster->node_count == DEV_NODES_MAX) {
-        dev_control_answer(connection, "{\"ok\":false,\"error\":\"no such role, or no space\"}");
+        answer(connection, "no such role, or no space");
         return;
     }
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if (uuid_equal(cluster->nodes[i].uuid, uuid)) {
-            dev_control_answer(connection, "{\"ok\":false,\"error\":\"another was quicker\"}");
+            answer(connection, "another was quicker");
             return;
         }
     }
@@ -418,9 +417,7 @@ static void order_add(
     *kept = (struct kept){ .node = node, .waiter = -1 };
     node_start(supervisor, kept);
     save(supervisor);
-    dev_control_answer(connection, kept->state == RUNNING
-                                       ? "{\"ok\":true}"
-                                       : "{\"ok\":false,\"error\":\"no process can be made\"}");
+    answer(connection, kept->state == RUNNING ? NULL : "no process can be made");
 }
 
 static void order_ids(struct supervisor *supervisor, int connection, char *pairs)
@@ -440,7 +437,7 @@ static void order_ids(struct supervisor *supervisor, int connection, char *pairs
             kept->node->id = (uint32_t)id;
     }
     save(supervisor);
-    dev_control_answer(connection, "{\"ok\":true}");
+    answer(connection, NULL);
 }
 
 static void order_take(struct supervisor *supervisor, int connection, char *line)
@@ -459,11 +456,11 @@ static void order_take(struct supervisor *supervisor, int connection, char *line
         if (supervisor->waiter_count < DOWN_WAITERS)
             supervisor->waiters[supervisor->waiter_count++] = connection;
         else
-            dev_control_answer(connection, "{\"ok\":true}");
+            answer(connection, NULL);
         return;
     }
     if (supervisor->is_going_down) {
-        dev_control_answer(connection, "{\"ok\":false,\"error\":\"the cluster is going down\"}");
+        answer(connection, "the cluster is going down");
         return;
     }
     if (strcmp(verb, "ids") == 0) {
@@ -480,7 +477,7 @@ static void order_take(struct supervisor *supervisor, int connection, char *line
     else if (strcmp(verb, "add") == 0)
         order_add(supervisor, connection, name, strtok_r(NULL, " ", &rest));
     else
-        dev_control_answer(connection, "{\"ok\":false,\"error\":\"no such order\"}");
+        answer(connection, "no such order");
 }
 
 /* ---- loop ------------------------------------------------------------------------------------ */
@@ -585,6 +582,6 @@ int dev_supervisor_run(struct tool *tool, const char *dir, int lock, bool dies_w
     note(supervisor, "supervisor.ended", NULL, "");
     (void)close(lock); /* whoever waits for the answer may start again at once */
     for (unsigned i = 0; i < supervisor->waiter_count; i++)
-        dev_control_answer(supervisor->waiters[i], "{\"ok\":true}");
+        answer(supervisor->waiters[i], NULL);
     return TOOL_DONE;
 }

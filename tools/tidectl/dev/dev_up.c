@@ -17,23 +17,22 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "net/json.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_count.h"
 #include "tools/tidectl/dev/dev_elastic.h"
 #include "tools/tidectl/dev/dev_first.h"
-#include "tools/tidectl/dev/dev_left.h"
 #include "tools/tidectl/dev/dev_probe.h"
-#include "tools/tidectl/dev/dev_running.h"
+#include "tools/tidectl/dev/dev_settings.h"
 #include "tools/tidectl/dev/dev_spawn.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
-#include "tools/tidectl/tool_context.h"
 
 #define UP_TIMEOUT_MS   30000u
 #define STOP_TIMEOUT_MS 60000u
 #define SPACE_BYTES_MIN (256ull << 20)
 #define POLL_NS         (4u * 1000 * 1000)
-#define LOOK_EVERY      12 /* polls between two looks at the processes */
+#define JOIN_POLL_MS    20u
+#define HINT            "`tidectl dev down` first, or leave the flag out"
+#define LOOK_NS         50000000u /* between two looks at the processes */
 #define EXITS_MAX       3  /* a node that ended so often will not come */
 
 struct up {
@@ -41,10 +40,12 @@ struct up {
     const struct tool_args *args;
     struct dev_cluster cluster;
     struct dev_count count; /* of a new one */
-    uint64_t begun_ns, deadline_ns;
+    struct dev_first first;
+    uint64_t begun_ns;
     pid_t supervisor;
     int lock;
     struct dev_settings settings;
+    bool is_removed[DEV_NODES_MAX];
     bool is_new, is_detached, is_running;
 };
 
@@ -81,11 +82,9 @@ static int make_parents(const char *dir)
             continue;
         char was = *at;
         *at = 0;
-        if (mkdir(path, 0700) != 0 && errno != EEXIST)
-            return tool_fail(errno == EACCES || errno == EROFS ? TOOL_DENIED : TOOL_FAILED, path,
-                "--dir names another place", "it cannot be made: %s", strerror(errno));
-        if (was == 0)
-            return TOOL_DONE;
+        int code = dev_folder_make(path);
+        if (code != TOOL_DONE || was == 0)
+            return code;
         *at = was;
     }
 }
@@ -164,14 +163,121 @@ static int check_ports(const struct dev_cluster *cluster)
 
 static int check_programs(const struct up *up)
 {
-    static const enum meta_role roles[] = { META_ROLE_META, META_ROLE_STORAGE, META_ROLE_COMPUTE };
     char path[DEV_PATH_BYTES];
 
-    for (unsigned i = 0; i < ARRAY_COUNT(roles); i++) {
-        if (!dev_spawn_program(up->tool, roles[i], path, sizeof(path)))
+    for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
+        if (!dev_spawn_program(up->tool, (enum meta_role)role, path, sizeof(path)))
             return tool_fail(TOOL_FAILED, path, "tidectl expects the roles' programs beside itself",
                 "the program is not there");
     }
+    return TOOL_DONE;
+}
+
+/* ---- a cluster that runs: it is left alone, and the flags are compared with it --------------- */
+
+/* Until the supervisor answers and the first things are made. */
+static int wait_made(struct up *up, int pid, uint64_t *keeper)
+{
+    const char *dir = tool_dir(up->tool);
+    char error[TOOL_ERROR_BYTES];
+    struct dev_client client;
+
+    do {
+        struct json_value *status = dev_supervisor_answer(dir, "status", 1000, NULL);
+        bool is_leaving = json_get_bool(status, "goingDown", false);
+
+        *keeper = json_get_u64(status, "supervisor", *keeper);
+        json_release(status);
+        if (is_leaving)
+            return tool_fail(
+                TOOL_CONFLICT, dir, "try again in a moment", "the cluster there is going down");
+        if (*keeper != 0 && dev_cluster_load(up->tool, dir, &up->cluster, error) == STATUS_OK &&
+            dev_client_load(up->tool, &up->cluster, &client) == STATUS_OK)
+            return TOOL_DONE;
+    } while (tool_pause(up->tool, JOIN_POLL_MS, up->first.deadline_ns));
+    return tool_fail(TOOL_CONFLICT, dir, "`tidectl dev status` shows it, --dir makes another",
+        "process %d has the directory and is not ready in time", pid);
+}
+
+static int differs(const char *flag, const char *running, const char *asked)
+{
+    return tool_fail(TOOL_CONFLICT, flag, HINT, "the cluster runs with %s, not %s",
+        running[0] == 0 ? "none" : running, asked[0] == 0 ? "none" : asked);
+}
+
+/* Every difference is said. */
+static int compare(const struct tool_args *args, const struct dev_cluster *cluster)
+{
+    const char *advertise = tool_args_text(args, "advertise", cluster->advertise);
+    uint64_t port_base = tool_args_number(args, "port-base", cluster->port_base);
+    char running[32], asked[32];
+    int code = dev_count_compare(args, cluster);
+
+    (void)text_format(running, sizeof(running), "%" PRIu64, cluster->port_base);
+    (void)text_format(asked, sizeof(asked), "%" PRIu64, port_base);
+    if (tool_args_has(args, "reset"))
+        code = tool_fail(TOOL_CONFLICT, "--reset", "`tidectl dev down` first", "the cluster runs");
+    if (port_base != cluster->port_base)
+        code = differs(
+            "--port-base", cluster->port_base == 0 ? "the well-known ports" : running, asked);
+    if (strcmp(advertise, cluster->advertise) != 0)
+        code = differs("--advertise", cluster->advertise, advertise);
+    if (dev_elastic_compare(args, &cluster->elastic) != TOOL_DONE)
+        code = TOOL_CONFLICT;
+    if (tool_args_has(args, "allow-clear") && !cluster->allow_clear)
+        code = tool_fail(TOOL_CONFLICT, "--allow-clear", HINT, "the cluster runs without it");
+    if (tool_args_has(args, "insecure") && !cluster->is_insecure)
+        code = tool_fail(TOOL_CONFLICT, "--insecure", HINT, "the cluster runs without it");
+    return code;
+}
+
+/* What is open beyond the default, a line each. */
+static void say_open(const struct dev_cluster *cluster)
+{
+    if (cluster->advertise[0] != 0)
+        tool_say("advertised              %s  (kept for later starts; --advertise= takes it back)",
+            cluster->advertise);
+    if (cluster->elastic.max_compute != 0)
+        tool_say("elastic                 %" PRIu64 " to %" PRIu64 " compute nodes, by the traffic",
+            cluster->elastic.min_compute, cluster->elastic.max_compute);
+    if (cluster->elastic.max_compute > 1 && !dev_cluster_is_local(cluster))
+        tool_say(
+            "further nodes           100 ports above the one before: clients have to reach them");
+    if (cluster->allow_clear)
+        tool_say("allow-clear             credentials may cross the network in clear text");
+    if (cluster->is_insecure)
+        tool_say("insecure                no credentials are asked for");
+}
+
+/* `pid` has the directory's lock: another `dev up`, or a supervisor that may take no orders. */
+static int join(struct up *up, int pid)
+{
+    const struct dev_cluster *cluster = &up->cluster;
+    char reason[256] = "";
+    uint64_t keeper = 0;
+    int code = wait_made(up, pid, &keeper);
+
+    if (code != TOOL_DONE)
+        return code;
+    code = compare(up->args, cluster);
+    if (up->settings.is_given &&
+        dev_settings_compare(up->tool, &up->settings, cluster) != TOOL_DONE)
+        code = TOOL_CONFLICT;
+    int region = dev_first_region(&up->first, tool_args_text(up->args, "region", NULL), true);
+    if (code != TOOL_DONE || region != TOOL_DONE)
+        return code != TOOL_DONE ? code : region;
+    for (const struct dev_node *node = cluster->nodes; node < cluster->nodes + cluster->node_count;
+         node++) {
+        if (node->role == META_ROLE_COMPUTE && !node->is_held &&
+            !dev_node_is_elastic(cluster, node) &&
+            !dev_up_wait_ready(up->tool, node->http, up->first.deadline_ns, reason))
+            return tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
+                "the cluster runs, but this node is not ready: %s", reason);
+    }
+    tool_say("already running         process %" PRIu64 " keeps it; `tidectl dev down` stops it",
+        keeper);
+    say_open(cluster);
+    printf("%s\n", cluster->dir);
     return TOOL_DONE;
 }
 
@@ -232,7 +338,7 @@ static int begin_anew(struct up *up, const char *dir)
     int code = TOOL_DONE, pid = 0;
 
     if (dev_cluster_load(up->tool, dir, &up->cluster, error) == STATUS_OK)
-        code = dev_left_end(up->tool, &up->cluster);
+        code = dev_spawn_end_left(up->tool, &up->cluster);
     if (code == TOOL_DONE)
         code = dev_up_wipe(dir); /* the lock goes with it, and is taken again */
     if (code == TOOL_DONE)
@@ -266,7 +372,7 @@ static int prepare(struct up *up)
     code = take_lock(up, dir, &pid);
     up->is_running = pid > 0;
     if (up->is_running)
-        return dev_running_join(up->tool, up->args, &up->settings, pid, up->deadline_ns);
+        return join(up, pid);
     if (code != TOOL_DONE)
         return code;
     if (tool_args_has(up->args, "reset"))
@@ -274,7 +380,7 @@ static int prepare(struct up *up)
     if (code == TOOL_DONE)
         code = load_or_make(up, dir);
     if (code == TOOL_DONE)
-        code = dev_left_end(up->tool, &up->cluster);
+        code = dev_spawn_end_left(up->tool, &up->cluster);
     if (code == TOOL_DONE)
         code = apply_flags(up);
     if (code == TOOL_DONE)
@@ -284,7 +390,7 @@ static int prepare(struct up *up)
     if (code == TOOL_DONE)
         code = dev_certificate_make(up->tool, &up->cluster, up->is_new);
     if (code == TOOL_DONE)
-        code = dev_settings_write(up->tool, &up->settings, &up->cluster);
+        code = dev_settings_write(&up->settings, &up->cluster);
     if (code != TOOL_DONE)
         return code;
     enum status status = dev_cluster_save(up->tool, &up->cluster);
@@ -353,24 +459,40 @@ static void last_words(const struct up *up, const char *node, char *out, size_t 
         (void)fclose(file);
 }
 
-/* A node that ends again and again, or no supervisor at all. An enum tool_exit. */
-static int look_at_processes(const struct up *up)
+/* Metadata never takes a removed storage node back, so it ends at each start: it is held down, and
+ * the cluster starts without it. */
+static bool hold_if_removed(struct up *up, unsigned index)
 {
-    char answer[DEV_CONTROL_BYTES], error[JSON_ERROR_BYTES], words[600];
-    struct json_value *status = NULL;
+    const struct dev_node *node = &up->cluster.nodes[index];
+    char order[DEV_ORDER_BYTES];
+
+    if (up->is_removed[index] || node->role != META_ROLE_STORAGE ||
+        !dev_first_is_removed(&up->first, node))
+        return up->is_removed[index];
+    up->is_removed[index] = true;
+    (void)text_format(order, sizeof(order), "kill %s KILL", node->name);
+    json_release(dev_supervisor_answer(up->cluster.dir, order, STOP_TIMEOUT_MS, NULL));
+    tool_say("note: %s was removed and stays down; `tidectl dev add storage` makes a new node",
+        node->name);
+    return true;
+}
+
+/* A node that ends again and again, or no supervisor at all. An enum tool_exit. */
+static int look_at_processes(struct up *up)
+{
+    char words[600];
     int code = TOOL_DONE;
 
     if (waitpid(up->supervisor, NULL, WNOHANG) != 0)
         return tool_fail(
             TOOL_FAILED, up->cluster.dir, "supervisor.log there says why", "the supervisor ended");
-    if (dev_supervisor_ask(up->cluster.dir, "status", 1000, answer) != STATUS_OK ||
-        json_parse(bytes_from_text(answer), &status, error) != STATUS_OK)
-        return TOOL_DONE; /* it is still coming */
-    const struct json_value *nodes = json_get(status, "nodes");
-    for (size_t i = 0; code == TOOL_DONE && i < json_count(nodes); i++) {
-        const char *name = json_get_text(json_at(nodes, i), "name", "");
+    /* Without an answer it is still coming. */
+    struct json_value *status = dev_supervisor_answer(up->cluster.dir, "status", 1000, NULL);
+    for (unsigned i = 0; code == TOOL_DONE && i < up->cluster.node_count; i++) {
+        const char *name = up->cluster.nodes[i].name;
 
-        if (json_get_u64(json_at(nodes, i), "exits", 0) < EXITS_MAX)
+        if (json_get_u64(json_at(json_get(status, "nodes"), i), "exits", 0) < EXITS_MAX ||
+            hold_if_removed(up, i))
             continue;
         last_words(up, name, words, sizeof(words));
         code = tool_fail(TOOL_FAILED, name, "`tidectl dev logs NODE` shows all of it",
@@ -380,24 +502,23 @@ static int look_at_processes(const struct up *up)
     return code;
 }
 
-static int wait_ready(struct up *up, const char *name, const char *address)
+static int wait_ready(struct up *up, unsigned index)
 {
+    const struct dev_node *node = &up->cluster.nodes[index];
     char reason[256];
-    unsigned polls = 0;
 
-    while (!dev_probe_ready(address, 1000, reason)) {
-        if (++polls % LOOK_EVERY == 0) {
-            int code = look_at_processes(up);
+    for (;;) {
+        uint64_t look_ns = u64_min(env_now_ns(up->tool->env) + LOOK_NS, up->first.deadline_ns);
 
-            if (code != TOOL_DONE)
-                return code;
-        }
-        if (env_now_ns(up->tool->env) >= up->deadline_ns)
-            return tool_fail(TOOL_UNREACHABLE, name, "`tidectl dev logs NODE` says more",
+        if (up->is_removed[index] || dev_up_wait_ready(up->tool, node->http, look_ns, reason))
+            return TOOL_DONE;
+        int code = look_at_processes(up);
+        if (code != TOOL_DONE)
+            return code;
+        if (look_ns == up->first.deadline_ns)
+            return tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
                 "it is not ready in time: %s", reason);
-        (void)tool_wait(up->tool, env_now_ns(up->tool->env) + POLL_NS);
     }
-    return TOOL_DONE;
 }
 
 bool dev_up_wait_ready(struct tool *tool, const char *address, uint64_t deadline_ns, char *reason)
@@ -418,7 +539,7 @@ static int wait_role(struct up *up, enum meta_role role)
         const struct dev_node *node = &up->cluster.nodes[i];
 
         if (node->role == role && !dev_node_is_elastic(&up->cluster, node))
-            code = wait_ready(up, node->name, node->http);
+            code = wait_ready(up, i);
     }
     return code;
 }
@@ -443,21 +564,21 @@ static int wait_all(struct up *up)
     if (code == TOOL_DONE)
         code = wait_role(up, META_ROLE_COMPUTE);
     if (code == TOOL_DONE)
-        code = dev_first_region(up->tool, up->args, &up->cluster, false, up->deadline_ns);
+        code = dev_first_region(&up->first, tool_args_text(up->args, "region", NULL), false);
     if (code == TOOL_DONE && !is_made) { /* all are there: shards are spread over them */
         tool_say("storage, compute ready  %5" PRIu64 " ms", ms_since(up, from_ns));
         from_ns = env_now_ns(up->tool->env);
-        code = dev_first_make(up->tool, &up->cluster, up->deadline_ns);
+        code = dev_first_make(&up->first);
         if (code == TOOL_DONE)
             tool_say("instance, user, topic   %5" PRIu64 " ms", ms_since(up, from_ns));
         from_ns = env_now_ns(up->tool->env);
     }
     if (code == TOOL_DONE)
-        code = dev_first_reach(up->tool, &up->cluster, is_made, up->deadline_ns);
+        code = dev_first_reach(&up->first, is_made);
     if (code == TOOL_DONE)
         tool_say("shards are served       %5" PRIu64 " ms", ms_since(up, from_ns));
     if (code == TOOL_DONE && !is_made)
-        dev_first_ids(up->tool, &up->cluster, up->deadline_ns);
+        dev_first_ids(&up->first);
     return code;
 }
 
@@ -523,7 +644,7 @@ static int bring_up(struct up *up)
     remember_context(up);
     tool_say("ready                   %5" PRIu64 " ms", ms_since(up, up->begun_ns));
     tool_say("console                 http://%s/", up->cluster.nodes[0].http);
-    dev_running_say_open(&up->cluster);
+    say_open(&up->cluster);
     printf("%s\n", up->cluster.dir);
     (void)fflush(stdout);
     return up->is_detached ? TOOL_DONE : stay(up);
@@ -533,11 +654,13 @@ int dev_up(struct tool *tool, const struct tool_args *args)
 {
     struct up *up = (struct up *)mem_alloc(tool->mem, sizeof(*up));
 
-    up->tool = tool;
+    up->tool = up->first.tool = tool;
+    up->first.cluster = &up->cluster;
     up->args = args;
     up->begun_ns = env_now_ns(tool->env);
     up->is_detached = tool_args_has(args, "detach");
-    up->deadline_ns = up->begun_ns + tool_args_number(args, "timeout", UP_TIMEOUT_MS) * 1000000u;
+    up->first.deadline_ns =
+        up->begun_ns + tool_args_number(args, "timeout", UP_TIMEOUT_MS) * 1000000u;
     int code = bring_up(up);
     mem_free(tool->mem, up);
     return code;

@@ -5,7 +5,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tools/tidectl/dev/dev_control.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
 #include "tools/tidectl/tool.h"
 
@@ -36,9 +35,9 @@ Test(tool, file_replace)
     cr_assert_not_null(mkdtemp(dir));
     (void)snprintf(path, sizeof(path), "%s/file", dir);
     (void)snprintf(missing, sizeof(missing), "%s/none/file", dir);
-    cr_assert_eq(tool_file_replace(NULL, path, BYTES_LITERAL("old"), 0644), STATUS_OK);
-    cr_assert_eq(tool_file_replace(NULL, path, BYTES_LITERAL("new"), 0600), STATUS_OK);
-    cr_assert_eq(tool_file_replace(NULL, missing, BYTES_LITERAL("x"), 0600), STATUS_NOT_FOUND);
+    cr_assert_eq(tool_file_replace(path, BYTES_LITERAL("old"), 0644), STATUS_OK);
+    cr_assert_eq(tool_file_replace(path, BYTES_LITERAL("new"), 0600), STATUS_OK);
+    cr_assert_eq(tool_file_replace(missing, BYTES_LITERAL("x"), 0600), STATUS_NOT_FOUND);
     FILE *file = fopen(path, "r");
     cr_assert_eq(fread(text, 1, sizeof(text) - 1, file), 3);
     (void)fclose(file);
@@ -83,7 +82,7 @@ Test(tool, foreign_directories)
         cr_assert_eq(chown(inner, 0, 0), 0);
         cr_assert_eq(chmod(inner, 0777), 0);
         (void)snprintf(link, sizeof(link), "%s/cluster/cluster.json", dir);
-        cr_assert_eq(tool_file_replace(NULL, link, BYTES_LITERAL("{}"), 0644), STATUS_OK);
+        cr_assert_eq(tool_file_replace(link, BYTES_LITERAL("{}"), 0644), STATUS_OK);
         cr_assert_eq(chown(link, 65534, 65534), 0);
         cr_expect_eq(tool_dir_check(inner), TOOL_DENIED, "somebody used it");
     }
@@ -100,14 +99,14 @@ Test(tool, links_are_not_followed)
 
     cr_assert_not_null(mkdtemp(dir));
     (void)snprintf(mine, sizeof(mine), "%s/mine", dir);
-    cr_assert_eq(tool_file_replace(NULL, mine, BYTES_LITERAL("mine"), 0600), STATUS_OK);
+    cr_assert_eq(tool_file_replace(mine, BYTES_LITERAL("mine"), 0600), STATUS_OK);
     (void)snprintf(trap, sizeof(trap), "%s/tidemq.lock", dir);
     cr_assert_eq(symlink(mine, trap), 0);
     cr_expect_not(dev_supervisor_lock(dir, &lock, &pid));
     (void)snprintf(trap, sizeof(trap), "%s/other.%d.new", dir, (int)getpid());
     cr_assert_eq(symlink(mine, trap), 0);
     (void)snprintf(trap, sizeof(trap), "%s/other", dir);
-    cr_expect_eq(tool_file_replace(NULL, trap, BYTES_LITERAL("other"), 0600), STATUS_OK);
+    cr_expect_eq(tool_file_replace(trap, BYTES_LITERAL("other"), 0600), STATUS_OK);
     FILE *file = fopen(mine, "r");
     cr_assert_eq(fread(text, 1, sizeof(text) - 1, file), 4);
     (void)fclose(file);

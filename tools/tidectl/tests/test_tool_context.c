@@ -90,7 +90,7 @@ static void put(const char *name, const char *content)
     char path[128];
 
     (void)snprintf(path, sizeof(path), "%s/%s", root, name);
-    cr_assert_eq(tool_file_replace(&tool, path, bytes_from_text(content), 0600), STATUS_OK);
+    cr_assert_eq(tool_file_replace(path, bytes_from_text(content), 0600), STATUS_OK);
 }
 
 /* `here` has a cluster, `there` another one, `empty` none; the selected context is a third. */

@@ -126,3 +126,20 @@ Test(dev_certificate, files_do_not_tell_their_age)
     cr_assert_eq(system(command), 0);
     cr_assert_eq(dev_certificate_renew(&tool, &cluster), ALL);
 }
+
+/* The first add makes a certificate and ends before the supervisor hears of it. The second draws
+ * another uuid for the same name: a node with two identities would be refused by its peers. */
+Test(dev_certificate, an_interrupted_add_keeps_its_identity)
+{
+    char first[DEV_ORDER_BYTES], second[DEV_ORDER_BYTES];
+    struct dev_node *node = dev_node_add(&tool, &cluster, META_ROLE_COMPUTE);
+    const struct uuid certified = node->uuid;
+
+    cr_assert_eq(dev_certificate_join(&tool, &cluster, node, first), TOOL_DONE);
+    cluster.node_count--;
+    node = dev_node_add(&tool, &cluster, META_ROLE_COMPUTE);
+    cr_assert_not(uuid_equal(node->uuid, certified));
+    cr_assert_eq(dev_certificate_join(&tool, &cluster, node, second), TOOL_DONE);
+    cr_expect(uuid_equal(node->uuid, certified));
+    cr_expect_str_eq(second, first);
+}

@@ -157,7 +157,7 @@ Test(dev_cluster, refuses)
     for (size_t i = 0; i < ARRAY_COUNT(broken); i++) {
         char error[TOOL_ERROR_BYTES] = "";
 
-        cr_assert_eq(tool_file_replace(&tool, path, bytes_from_text(broken[i]), 0600), STATUS_OK);
+        cr_assert_eq(tool_file_replace(path, bytes_from_text(broken[i]), 0600), STATUS_OK);
         cr_expect_eq(dev_cluster_load(&tool, dir, &cluster, error), STATUS_CORRUPT, "%zu", i);
         cr_expect_neq(error[0], 0, "%zu", i);
     }

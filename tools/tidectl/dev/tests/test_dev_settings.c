@@ -45,7 +45,7 @@ static int settings_of(const char *text, struct dev_settings *out, char *said)
     int ends[2], before = dup(STDERR_FILENO);
 
     (void)snprintf(path, sizeof(path), "%.64s/file", cluster.dir);
-    cr_assert_eq(tool_file_replace(&tool, path, bytes_from_text(text), 0600), STATUS_OK);
+    cr_assert_eq(tool_file_replace(path, bytes_from_text(text), 0600), STATUS_OK);
     cr_assert_eq(tool_args_parse(&args, flags, NULL, 2, words, error), STATUS_OK);
     cr_assert_eq(pipe(ends), 0);
     cr_assert_eq(dup2(ends[1], STDERR_FILENO), STDERR_FILENO);
@@ -75,7 +75,7 @@ Test(dev_settings, each_role_gets_its_lines)
         "log-level = \"debug\"\nvolume-bytes = \"32MiB\"\nrenew = \"50ms\"\n");
     cr_expect_str_eq(settings.texts[META_ROLE_COMPUTE], "log-level = \"warn\"\nrenew = \"50ms\"\n");
     cr_expect_not(dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)));
-    cr_assert_eq(dev_settings_write(&tool, &settings, &cluster), TOOL_DONE);
+    cr_assert_eq(dev_settings_write(&settings, &cluster), TOOL_DONE);
     cr_expect(dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)));
     cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_DONE);
     dev_settings_free(&tool, &settings);
@@ -92,7 +92,7 @@ Test(dev_settings, each_role_gets_its_lines)
     cr_assert_eq(settings_of("compute.renew = 60ms\n", &settings, said), TOOL_DONE);
     cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_CONFLICT, "another");
     dev_settings_free(&tool, &settings);
-    cr_assert_eq(dev_settings_write(&tool, &settings, &cluster), TOOL_DONE);
+    cr_assert_eq(dev_settings_write(&settings, &cluster), TOOL_DONE);
     cr_expect_not(
         dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)), "ended with its start");
 }
