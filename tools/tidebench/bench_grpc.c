@@ -1,55 +1,14 @@
 /* SendMessage calls; the headers vary as an SDK's do (date, signature, request id). */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
-#include "base/arena.h"
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/grpc_client.h"
 #include "net/hmac.h"
 #include "net/grpc.h"
 #include "tools/tidebench/bench_private.h"
 
-#define SEND_PATH     "/apache.rocketmq.v2.MessagingService/SendMessage"
 #define CALL_LIMIT_MS 20000
-
-int bench_grpc_sent_code(struct bench_load *load, struct bytes message, struct bytes *text)
-{
-    ProtobufCMessage *decoded = NULL;
-
-    arena_reset(load->arena);
-    if (grpc_unpack(&apache__rocketmq__v2__send_message_response__descriptor, load->arena, message,
-            &decoded) != STATUS_OK)
-        return 0;
-    const Apache__Rocketmq__V2__SendMessageResponse *answer =
-        (const Apache__Rocketmq__V2__SendMessageResponse *)decoded;
-    if (answer->status == NULL)
-        return 0;
-    *text = bytes_from_text(answer->status->message);
-    return (int)answer->status->code;
-}
-
-static void on_message(struct grpc_client_call *grpc, struct bytes message, void *context)
-{
-    struct bench_call *call = (struct bench_call *)context;
-    struct bytes text = BYTES_NONE;
-    int code = bench_grpc_sent_code(call->connection->load, message, &text);
-
-    (void)grpc;
-    call->is_good = code == BENCH_CODE_OK;
-    if (!call->is_good)
-        bench_load_fail(call->connection->load, text, code);
-}
-
-static void on_end(struct grpc_client_call *grpc, int code, struct bytes text, void *context)
-{
-    struct bench_call *call = (struct bench_call *)context;
-
-    (void)grpc;
-    if (code != 0) {
-        call->is_good = false;
-        bench_load_fail(call->connection->load, text, code);
-    }
-    bench_load_on_answer(call, code == 0);
-}
 
 /* The date has whole seconds, so that a second's calls carry one signature. */
 static void sign(struct bench_load *load)
@@ -66,13 +25,31 @@ static void sign(struct bench_load *load)
     text_hex(mac, sizeof(mac), true, hex);
     (void)text_format(load->authorization, sizeof(load->authorization),
         "MQv2-HMAC-SHA1 Credential=%s, SignedHeaders=x-mq-date-time, Signature=%s",
-        load->options.access_key, hex);
+        load->config->access_key, hex);
 }
 
-bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call, const char *path,
-    struct bytes message, uint64_t timeout_ms,
-    void (*message_cb)(struct grpc_client_call *grpc, struct bytes message, void *context),
-    void (*end_cb)(struct grpc_client_call *grpc, int code, struct bytes text, void *context))
+static void on_message(struct grpc_client_call *grpc, struct bytes message, void *context)
+{
+    struct bench_call *call = (struct bench_call *)context;
+    struct arena *arena = &call->connection->load->arena;
+    ProtobufCMessage *decoded = NULL;
+
+    (void)grpc;
+    arena_reset(arena);
+    enum status status = grpc_unpack(call->method->answer, arena, message, &decoded);
+    call->method->on_message(call, status == STATUS_OK ? decoded : NULL);
+}
+
+static void on_end(struct grpc_client_call *grpc, int code, struct bytes text, void *context)
+{
+    struct bench_call *call = (struct bench_call *)context;
+
+    (void)grpc;
+    call->method->on_end(call, code, text);
+}
+
+static bool call_start(struct grpc_client *grpc, struct bench_call *call,
+    const struct bench_method *method, struct bytes message)
 {
     struct bench_load *load = call->connection->load;
     uint8_t random[16];
@@ -94,38 +71,82 @@ bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call, const ch
         { BYTES_LITERAL("x-mq-date-time"), bytes_from_text(load->date) },
         { BYTES_LITERAL("authorization"), bytes_from_text(load->authorization) },
     };
-    const struct grpc_client_request request = { .path = path,
+    const struct grpc_client_request request = { .path = method->path,
         .metadata = metadata,
         .metadata_count = ARRAY_COUNT(metadata),
         .message = message,
-        .timeout_ms = timeout_ms,
-        .on_message = message_cb,
-        .on_end = end_cb,
+        .timeout_ms = method->timeout_ms,
+        .on_message = on_message,
+        .on_end = on_end,
         .context = call };
 
+    call->method = method;
     return grpc_client_start(grpc, &request) != NULL;
 }
 
-bool bench_grpc_send(struct grpc_client *grpc, struct bench_call *call, uint32_t body,
-    uint64_t sequence, uint64_t timeout_ms,
-    void (*message_cb)(struct grpc_client_call *grpc, struct bytes message, void *context),
-    void (*end_cb)(struct grpc_client_call *grpc, int code, struct bytes text, void *context))
+bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call,
+    const struct bench_method *method, const ProtobufCMessage *request)
+{
+    struct arena *arena = &call->connection->load->arena;
+    size_t size_bytes = grpc_packed_bytes(request);
+
+    arena_reset(arena);
+    void *packed = arena_alloc(arena, size_bytes);
+    ASSERT(packed != NULL); /* a batch of handles at most */
+    grpc_pack(request, packed);
+    return call_start(grpc, call, method, bytes_make(packed, size_bytes));
+}
+
+bool bench_grpc_send(struct grpc_client *grpc, struct bench_call *call,
+    const struct bench_method *method, uint32_t body, uint64_t sequence)
 {
     struct bench_corpus *corpus = &call->connection->load->corpus;
 
     bench_corpus_stamp(corpus, body, sequence);
-    return bench_grpc_call(grpc, call, SEND_PATH,
-        bytes_make(corpus->requests[body], corpus->request_bytes[body]), timeout_ms, message_cb,
-        end_cb);
+    return call_start(
+        grpc, call, method, bytes_make(corpus->requests[body], corpus->request_bytes[body]));
 }
+
+int bench_grpc_sent_code(const void *message, struct bytes *text)
+{
+    const Apache__Rocketmq__V2__SendMessageResponse *answer =
+        (const Apache__Rocketmq__V2__SendMessageResponse *)message;
+
+    if (answer == NULL || answer->status == NULL)
+        return 0;
+    *text = bytes_from_text(answer->status->message);
+    return (int)answer->status->code;
+}
+
+static void on_sent(struct bench_call *call, const void *message)
+{
+    struct bytes text = BYTES_NONE;
+    int code = bench_grpc_sent_code(message, &text);
+
+    call->is_good = code == BENCH_CODE_OK;
+    if (!call->is_good)
+        bench_load_fail(call->connection->load, text, code);
+}
+
+static void on_send_end(struct bench_call *call, int code, struct bytes text)
+{
+    if (code != 0) {
+        call->is_good = false;
+        bench_load_fail(call->connection->load, text, code);
+    }
+    bench_load_on_answer(call, code == 0);
+}
+
+static const struct bench_method sending = { BENCH_SERVICE "SendMessage", CALL_LIMIT_MS,
+    &apache__rocketmq__v2__send_message_response__descriptor, on_sent, on_send_end };
 
 static bool grpc_start(struct bench_call *call, uint32_t body)
 {
     struct bench_load *load = call->connection->load;
 
-    call->message_count = load->options.batch;
-    return bench_grpc_send((struct grpc_client *)call->connection->link, call, body, load->sequence,
-        CALL_LIMIT_MS, on_message, on_end);
+    call->message_count = (uint32_t)load->config->batch;
+    return bench_grpc_send(
+        (struct grpc_client *)call->connection->link, call, &sending, body, load->sequence);
 }
 
 static void on_open(struct grpc_client *client, void *context)

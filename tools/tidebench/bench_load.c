@@ -1,5 +1,4 @@
 /* When calls start, and what is counted. The protocols are in bench_grpc.c and bench_nats.c. */
-#include "base/arena.h"
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/hmac.h"
@@ -36,7 +35,7 @@ static void call_start(struct bench_call *call)
     uint64_t sequence = load->sequence++;
 
     call->is_good = false;
-    if (load->options.rate_per_second == 0)
+    if (load->config->rate == 0)
         call->started_ns = env_now_ns(load->options.env);
     if (load->protocol->start(call, (uint32_t)(sequence % BENCH_BODIES)))
         call->connection->running++;
@@ -48,9 +47,9 @@ static void call_start(struct bench_call *call)
 
 static struct bench_call *idle_take(struct bench_load *load)
 {
-    for (uint32_t i = 0; i < load->options.connections; i++) {
+    for (uint32_t i = 0; i < load->config->connections; i++) {
         struct bench_connection *connection =
-            &load->connections[load->next_connection++ % load->options.connections];
+            &load->connections[load->next_connection++ % load->config->connections];
         struct bench_call *call = connection->idle;
 
         if (call == NULL || connection->link == NULL)
@@ -91,17 +90,17 @@ void bench_load_on_open(struct bench_connection *connection)
     struct bench_load *load = connection->load;
 
     load->open_count++;
-    for (uint32_t i = 0; i < load->options.inflight; i++) {
+    for (uint32_t i = 0; i < load->config->inflight; i++) {
         struct bench_call *call = &connection->calls[i];
 
-        if (load->options.rate_per_second == 0) {
+        if (load->config->rate == 0) {
             call_start(call);
             continue;
         }
         call->next_idle = connection->idle;
         connection->idle = call;
     }
-    if (load->options.rate_per_second == 0 || load->open_count != load->options.connections)
+    if (load->config->rate == 0 || load->open_count != load->config->connections)
         return;
     load->due_ns = env_now_ns(load->options.env);
     env_timer_start(load->options.env, &load->tick, load->due_ns, on_tick);
@@ -125,7 +124,7 @@ void bench_load_on_answer(struct bench_call *call, bool is_alive)
     if (load->is_over) {
         if (connection->running == 0 && connection->link != NULL)
             load->protocol->close(connection);
-    } else if (is_alive && load->options.rate_per_second == 0) {
+    } else if (is_alive && load->config->rate == 0) {
         call_start(call);
     } else if (is_alive) {
         call->next_idle = connection->idle;
@@ -141,7 +140,7 @@ void bench_load_on_closed(struct bench_connection *connection, enum status reaso
     if (!load->is_over)
         bench_load_fail(load, bytes_from_text(status_text(reason)), -1);
     connection->link = NULL;
-    if (++load->closed_count == load->options.connections)
+    if (++load->closed_count == load->config->connections)
         load->options.on_done(load->options.context);
 }
 
@@ -156,12 +155,12 @@ static void on_phase_end(struct env_timer *timer)
     load->options.on_phase(load->is_measuring, load->options.context);
     if (load->is_measuring) {
         load->begun_ns = now_ns;
-        env_timer_after_ms(load->options.env, &load->timer, load->options.measure_ms, on_phase_end);
+        env_timer_after_ms(load->options.env, &load->timer, load->config->seconds, on_phase_end);
         return;
     }
     load->result.measured_ns = now_ns - load->begun_ns;
     load->is_over = true;
-    for (uint32_t i = 0; i < load->options.connections; i++) {
+    for (uint32_t i = 0; i < load->config->connections; i++) {
         if (load->connections[i].link != NULL && load->connections[i].running == 0)
             load->protocol->close(&load->connections[i]);
     }
@@ -174,8 +173,8 @@ static void connection_init(struct bench_load *load, uint32_t number)
     connection->load = load;
     connection->number = number;
     connection->calls = (struct bench_call *)mem_alloc(
-        load->options.env->mem, load->options.inflight * sizeof(*connection->calls));
-    for (uint32_t i = 0; i < load->options.inflight; i++) {
+        load->options.env->mem, load->config->inflight * sizeof(*connection->calls));
+    for (uint32_t i = 0; i < load->config->inflight; i++) {
         connection->calls[i].connection = connection;
         connection->calls[i].index = i;
     }
@@ -187,20 +186,20 @@ struct bench_load *bench_load_start(const struct bench_load_options *options)
     struct mem *mem = options->env->mem;
     struct bench_load *load = (struct bench_load *)mem_alloc(mem, sizeof(*load));
 
+    const struct bench_config *config = load->config = options->config;
     load->options = *options;
     load->protocol = protocols[options->kind];
-    if (options->rate_per_second > 0)
-        load->gap_ns = UINT64_C(1000000000) * options->batch / options->rate_per_second;
-    load->key = hmac_key_create(mem, HMAC_SHA1, bytes_from_text(options->secret_key));
-    load->arena = (struct arena *)mem_alloc(mem, sizeof(*load->arena));
-    arena_init(load->arena, mem, 1u << 20);
-    bench_corpus_init(&load->corpus, mem, options->topic, options->body_bytes, options->batch,
+    if (config->rate > 0)
+        load->gap_ns = UINT64_C(1000000000) * config->batch / config->rate;
+    load->key = hmac_key_create(mem, HMAC_SHA1, bytes_from_text(config->secret_key));
+    arena_init(&load->arena, mem, 1u << 20);
+    bench_corpus_init(&load->corpus, mem, config->topic, config->size, (uint32_t)config->batch,
         env_random(options->env));
-    load->connections = (struct bench_connection *)mem_alloc(
-        mem, options->connections * sizeof(*load->connections));
-    for (uint32_t i = 0; i < options->connections; i++)
+    load->connections =
+        (struct bench_connection *)mem_alloc(mem, config->connections * sizeof(*load->connections));
+    for (uint32_t i = 0; i < config->connections; i++)
         connection_init(load, i);
-    env_timer_after_ms(options->env, &load->timer, options->warmup_ms, on_phase_end);
+    env_timer_after_ms(options->env, &load->timer, config->warmup_ms, on_phase_end);
     return load;
 }
 
@@ -215,9 +214,9 @@ void bench_load_destroy(struct bench_load *load)
 
     env_timer_stop(load->options.env, &load->timer);
     env_timer_stop(load->options.env, &load->tick);
-    for (uint32_t i = 0; i < load->options.connections; i++) {
+    for (uint32_t i = 0; i < load->config->connections; i++) {
         ASSERT(load->connections[i].link == NULL);
-        for (uint32_t k = 0; k < load->options.inflight; k++) {
+        for (uint32_t k = 0; k < load->config->inflight; k++) {
             env_timer_stop(load->options.env, &load->connections[i].calls[k].timer);
             mem_free(mem, load->connections[i].calls[k].state);
         }
@@ -225,8 +224,7 @@ void bench_load_destroy(struct bench_load *load)
     }
     mem_free(mem, load->connections);
     bench_corpus_deinit(&load->corpus);
-    arena_deinit(load->arena);
-    mem_free(mem, load->arena);
+    arena_deinit(&load->arena);
     hmac_key_destroy(load->key);
     mem_free(mem, load);
 }

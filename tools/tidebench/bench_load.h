@@ -8,6 +8,10 @@
 #include "tools/tidebench/bench_corpus.h"
 #include "tools/tidebench/bench_histogram.h"
 
+#define CONFIG_NAME bench_config
+#define CONFIG_DEF  "tools/tidebench/config.def"
+#include "base/config_table.h"
+
 struct tls_context;
 
 enum bench_kind {
@@ -22,12 +26,7 @@ struct bench_load_options {
     struct env_address address;
     struct tls_context *tls; /* NULL: clear */
     enum bench_kind kind;
-    const char *group; /* BENCH_RECEIVE */
-    const char *topic, *access_key, *secret_key;
-    uint32_t connections, inflight, batch;
-    uint64_t rate_per_second; /* 0: closed loop */
-    uint64_t warmup_ms, measure_ms;
-    size_t body_bytes;
+    const struct bench_config *config;                  /* borrowed */
     void (*on_phase)(bool is_measuring, void *context); /* begins, ends */
     void (*on_done)(void *context);
     /* Each call that ended, and the time since it began or was due. May be NULL. */

@@ -73,7 +73,7 @@ static void nats_answer(struct nats_link *link, const char *payload)
     struct bench_connection *connection = link->connection;
 
     link->payload_bytes = 0;
-    if (link->call >= connection->load->options.inflight)
+    if (link->call >= connection->load->config->inflight)
         return;
     struct bench_call *call = &connection->calls[link->call];
     call->is_good = strstr(payload, "\"seq\":") != NULL && strstr(payload, "\"error\"") == NULL;
@@ -157,7 +157,7 @@ static bool nats_start(struct bench_call *call, uint32_t body)
     char head[512];
 
     /* Without a message id nothing is compared with earlier messages: the cheaper way. */
-    (void)text_format(head, sizeof(head), "PUB %s _INBOX.tb%u.%u %zu\r\n", load->options.topic,
+    (void)text_format(head, sizeof(head), "PUB %s _INBOX.tb%u.%u %zu\r\n", load->config->topic,
         call->connection->number, call->index, load->corpus.body_bytes);
     call->message_count = 1;
     nats_write(link, head);

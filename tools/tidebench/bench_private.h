@@ -2,11 +2,13 @@
  * (bench_grpc.c, bench_nats.c: how a call goes out and what its answer is) share. */
 #pragma once
 
+#include "base/arena.h"
 #include "tools/tidebench/bench_load.h"
 
 #define BENCH_CODE_OK 20000 /* of the public protocol */
 
 struct bench_connection;
+struct bench_method;
 
 /* One message, or batch, on its way. */
 struct bench_call {
@@ -16,6 +18,7 @@ struct bench_call {
     struct env_timer timer;
     uint32_t message_count; /* that its answer stands for */
     bool is_good;
+    const struct bench_method *method; /* of gRPC */
     void *state;                  /* the protocol's, its own memory */
     struct bench_call *next_idle; /* open loop */
 };
@@ -39,13 +42,14 @@ struct bench_connection {
 
 struct bench_load {
     struct bench_load_options options;
+    const struct bench_config *config; /* that of the options */
     const struct bench_protocol *protocol;
     struct bench_corpus corpus;
     struct bench_connection *connections;
     struct hmac_key *key;
     uint64_t signed_s; /* the second that `authorization` signs, as the SDKs do */
     char date[TEXT_TIME_BYTES], authorization[256];
-    struct arena *arena;
+    struct arena arena;
     struct env_timer timer, tick;
     struct bench_result result;
     uint64_t sequence, begun_ns, due_ns, gap_ns;
@@ -56,19 +60,28 @@ struct bench_load {
 extern const struct bench_protocol bench_grpc, bench_nats, bench_receive, bench_producer;
 
 struct grpc_client;
-struct grpc_client_call;
+struct ProtobufCMessage;
+struct ProtobufCMessageDescriptor;
+
+#define BENCH_SERVICE "/apache.rocketmq.v2.MessagingService/"
+
+struct bench_method {
+    const char *path;
+    uint64_t timeout_ms;
+    const struct ProtobufCMessageDescriptor *answer;
+    /* Each message of the answer, of that type and borrowed; NULL: it cannot be read. */
+    void (*on_message)(struct bench_call *call, const void *message);
+    void (*on_end)(struct bench_call *call, int grpc_code, struct bytes text);
+};
+
 /* One signed call on `grpc`; false: no stream now. */
-bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call, const char *path,
-    struct bytes message, uint64_t timeout_ms,
-    void (*message_cb)(struct grpc_client_call *grpc, struct bytes message, void *context),
-    void (*end_cb)(struct grpc_client_call *grpc, int code, struct bytes text, void *context));
-/* A send of `body` with the ids of `sequence`, and what its answer says: a code, 0 for none that
- * can be read. */
-bool bench_grpc_send(struct grpc_client *grpc, struct bench_call *call, uint32_t body,
-    uint64_t sequence, uint64_t timeout_ms,
-    void (*message_cb)(struct grpc_client_call *grpc, struct bytes message, void *context),
-    void (*end_cb)(struct grpc_client_call *grpc, int code, struct bytes text, void *context));
-int bench_grpc_sent_code(struct bench_load *load, struct bytes message, struct bytes *text);
+bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call,
+    const struct bench_method *method, const struct ProtobufCMessage *request);
+/* The same with a send of `body`, which has the ids of `sequence`. */
+bool bench_grpc_send(struct grpc_client *grpc, struct bench_call *call,
+    const struct bench_method *method, uint32_t body, uint64_t sequence);
+/* What a send's answer says: a code, 0 for none that can be read. */
+int bench_grpc_sent_code(const void *message, struct bytes *text);
 void *bench_grpc_open(struct bench_connection *connection);
 void bench_grpc_close(struct bench_connection *connection);
 

@@ -6,14 +6,11 @@
  * All of it is one `bench_connection`; its link is a struct producer. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
-#include "base/arena.h"
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/grpc_client.h"
-#include "net/grpc.h"
 #include "tools/tidebench/bench_private.h"
 
-#define ROUTE_PATH    "/apache.rocketmq.v2.MessagingService/QueryRoute"
 #define ATTEMPT_MS    3000
 #define ATTEMPTS_MAX  3
 #define AGAIN_MS      5
@@ -60,24 +57,18 @@ static void on_again(struct env_timer *timer)
         env_timer_after_ms(load->options.env, &call->timer, AGAIN_MS, on_again);
 }
 
-static void on_sent(struct grpc_client_call *grpc, struct bytes message, void *context)
+static void on_sent(struct bench_call *call, const void *message)
 {
-    struct bench_call *call = (struct bench_call *)context;
     struct bytes text = BYTES_NONE;
 
-    (void)grpc;
-    ((struct send *)call->state)->code =
-        bench_grpc_sent_code(call->connection->load, message, &text);
+    ((struct send *)call->state)->code = bench_grpc_sent_code(message, &text);
 }
 
-static void on_send_end(
-    struct grpc_client_call *grpc, int grpc_code, struct bytes text, void *context)
+static void on_send_end(struct bench_call *call, int grpc_code, struct bytes text)
 {
-    struct bench_call *call = (struct bench_call *)context;
     struct bench_load *load = call->connection->load;
     struct send *send = (struct send *)call->state;
 
-    (void)grpc;
     call->is_good = grpc_code == 0 && send->code == BENCH_CODE_OK;
     if (call->is_good || load->is_over || send->attempt_count == ATTEMPTS_MAX) {
         if (!call->is_good)
@@ -89,6 +80,9 @@ static void on_send_end(
     if (!attempt(call))
         env_timer_after_ms(load->options.env, &call->timer, AGAIN_MS, on_again);
 }
+
+static const struct bench_method sending = { BENCH_SERVICE "SendMessage", ATTEMPT_MS,
+    &apache__rocketmq__v2__send_message_response__descriptor, on_sent, on_send_end };
 
 /* The next queue whose endpoint is not aside; if all are, simply the next. */
 static struct endpoint *choose(struct producer *producer)
@@ -112,8 +106,8 @@ static bool attempt(struct bench_call *call)
 
     send->endpoint = choose(producer);
     send->code = 0;
-    if (send->endpoint->grpc == NULL || !bench_grpc_send(send->endpoint->grpc, call, send->body,
-                                            send->sequence, ATTEMPT_MS, on_sent, on_send_end))
+    if (send->endpoint->grpc == NULL ||
+        !bench_grpc_send(send->endpoint->grpc, call, &sending, send->body, send->sequence))
         return false;
     send->attempt_count++;
     return true;
@@ -125,7 +119,7 @@ static bool producer_start(struct bench_call *call, uint32_t body)
         call->state = mem_alloc(call->connection->load->options.env->mem, sizeof(struct send));
     struct send *send = (struct send *)call->state;
 
-    call->message_count = call->connection->load->options.batch;
+    call->message_count = (uint32_t)call->connection->load->config->batch;
     send->body = body;
     send->attempt_count = 0;
     send->sequence = call->connection->load->sequence;
@@ -210,32 +204,25 @@ static void take_queue(struct producer *producer, const Apache__Rocketmq__V2__Me
         producer->queues[producer->queue_count++] = (uint8_t)(endpoint - producer->endpoints);
 }
 
-static void on_route(struct grpc_client_call *grpc, struct bytes message, void *context)
+static void on_route(struct bench_call *call, const void *message)
 {
-    struct producer *producer = (struct producer *)((struct bench_call *)context)->state;
-    struct bench_load *load = producer->connection->load;
-    ProtobufCMessage *decoded = NULL;
-
-    (void)grpc;
-    arena_reset(load->arena);
-    if (grpc_unpack(&apache__rocketmq__v2__query_route_response__descriptor, load->arena, message,
-            &decoded) != STATUS_OK)
-        return;
+    struct producer *producer = (struct producer *)call->state;
     const Apache__Rocketmq__V2__QueryRouteResponse *answer =
-        (const Apache__Rocketmq__V2__QueryRouteResponse *)decoded;
+        (const Apache__Rocketmq__V2__QueryRouteResponse *)message;
+
+    if (answer == NULL)
+        return;
     for (size_t i = 0; i < answer->n_message_queues; i++)
         take_queue(producer, answer->message_queues[i]);
 }
 
 static void producer_close(struct bench_connection *connection);
 
-static void on_route_end(
-    struct grpc_client_call *grpc, int grpc_code, struct bytes text, void *context)
+static void on_route_end(struct bench_call *call, int grpc_code, struct bytes text)
 {
-    struct producer *producer = (struct producer *)((struct bench_call *)context)->state;
+    struct producer *producer = (struct producer *)call->state;
     struct bench_connection *connection = producer->connection;
 
-    (void)grpc;
     producer->is_routed = true;
     if (producer->queue_count == 0) {
         bench_load_fail(connection->load, text, grpc_code);
@@ -244,6 +231,9 @@ static void on_route_end(
         bench_load_on_open(connection);
     }
 }
+
+static const struct bench_method routing = { BENCH_SERVICE "QueryRoute", ATTEMPT_MS,
+    &apache__rocketmq__v2__query_route_response__descriptor, on_route, on_route_end };
 
 static void ask_route(struct endpoint *endpoint)
 {
@@ -255,9 +245,8 @@ static void ask_route(struct endpoint *endpoint)
     Apache__Rocketmq__V2__Endpoints endpoints = APACHE__ROCKETMQ__V2__ENDPOINTS__INIT;
     Apache__Rocketmq__V2__Address address = APACHE__ROCKETMQ__V2__ADDRESS__INIT;
     Apache__Rocketmq__V2__Address *addresses[] = { &address };
-    uint8_t packed[1024];
 
-    topic.name = (char *)(uintptr_t)load->options.topic;
+    topic.name = (char *)(uintptr_t)load->config->topic;
     address.host = endpoint->address.host;
     address.port = endpoint->address.port;
     endpoints.scheme = APACHE__ROCKETMQ__V2__ADDRESS_SCHEME__IPv4;
@@ -265,12 +254,9 @@ static void ask_route(struct endpoint *endpoint)
     endpoints.addresses = addresses;
     request.topic = &topic;
     request.endpoints = &endpoints;
-    ASSERT(grpc_packed_bytes(&request.base) <= sizeof(packed));
-    grpc_pack(&request.base, packed);
     producer->route.connection = producer->connection;
     producer->route.state = producer;
-    bool is_out = bench_grpc_call(endpoint->grpc, &producer->route, ROUTE_PATH,
-        bytes_make(packed, grpc_packed_bytes(&request.base)), ATTEMPT_MS, on_route, on_route_end);
+    bool is_out = bench_grpc_call(endpoint->grpc, &producer->route, &routing, &request.base);
     ASSERT(is_out); /* the connection's first call */
 }
 

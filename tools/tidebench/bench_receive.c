@@ -1,12 +1,9 @@
 /* ReceiveMessage, then one AckMessage for all that came. An empty poll counts for nothing. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
-#include "base/arena.h"
 #include "base/text.h"
-#include "net/grpc.h"
 #include "tools/tidebench/bench_private.h"
 
-#define SERVICE        "/apache.rocketmq.v2.MessagingService/"
 #define BATCH_MAX      32
 #define CALL_LIMIT_MS  10000
 #define POLL_SECONDS   5
@@ -28,44 +25,25 @@ static struct received *received_of(struct bench_call *call)
     return (struct received *)call->state;
 }
 
-static struct bytes packed(struct bench_load *load, const ProtobufCMessage *message)
-{
-    size_t size_bytes = grpc_packed_bytes(message);
-    void *out = arena_alloc(load->arena, size_bytes);
-
-    if (out == NULL)
-        return BYTES_NONE;
-    grpc_pack(message, out);
-    return bytes_make(out, size_bytes);
-}
-
 /* ---- acknowledge ---------------------------------------------------------------------------- */
 
-static void on_ack_message(struct grpc_client_call *grpc, struct bytes message, void *context)
+static void on_ack_message(struct bench_call *call, const void *message)
 {
-    struct bench_call *call = (struct bench_call *)context;
-    struct bench_load *load = call->connection->load;
     struct received *received = received_of(call);
-    ProtobufCMessage *decoded = NULL;
-
-    (void)grpc;
-    arena_reset(load->arena);
-    if (grpc_unpack(&apache__rocketmq__v2__ack_message_response__descriptor, load->arena, message,
-            &decoded) != STATUS_OK)
-        return;
     const Apache__Rocketmq__V2__AckMessageResponse *answer =
-        (const Apache__Rocketmq__V2__AckMessageResponse *)decoded;
+        (const Apache__Rocketmq__V2__AckMessageResponse *)message;
+
+    if (answer == NULL)
+        return;
     for (size_t i = 0; i < answer->n_entries; i++)
         received->acked += answer->entries[i]->status != NULL &&
                            (int)answer->entries[i]->status->code == BENCH_CODE_OK;
 }
 
-static void on_ack_end(struct grpc_client_call *grpc, int code, struct bytes text, void *context)
+static void on_ack_end(struct bench_call *call, int code, struct bytes text)
 {
-    struct bench_call *call = (struct bench_call *)context;
     struct received *received = received_of(call);
 
-    (void)grpc;
     call->message_count = received->acked;
     call->is_good = received->acked == received->count;
     if (code != 0 || !call->is_good)
@@ -73,6 +51,9 @@ static void on_ack_end(struct grpc_client_call *grpc, int code, struct bytes tex
             code != 0 ? text : BYTES_LITERAL("not all were acknowledged"), code);
     bench_load_on_answer(call, code == 0);
 }
+
+static const struct bench_method acknowledging = { BENCH_SERVICE "AckMessage", CALL_LIMIT_MS,
+    &apache__rocketmq__v2__ack_message_response__descriptor, on_ack_message, on_ack_end };
 
 static void acknowledge(struct bench_call *call)
 {
@@ -91,15 +72,14 @@ static void acknowledge(struct bench_call *call)
         entries[i].receipt_handle = received->handles[i];
         list[i] = &entries[i];
     }
-    group.name = (char *)(uintptr_t)load->options.group;
-    topic.name = (char *)(uintptr_t)load->options.topic;
+    group.name = (char *)(uintptr_t)load->config->group;
+    topic.name = (char *)(uintptr_t)load->config->topic;
     request.group = &group;
     request.topic = &topic;
     request.n_entries = received->count;
     request.entries = list;
-    arena_reset(load->arena);
-    if (bench_grpc_call((struct grpc_client *)call->connection->link, call, SERVICE "AckMessage",
-            packed(load, &request.base), CALL_LIMIT_MS, on_ack_message, on_ack_end))
+    if (bench_grpc_call(
+            (struct grpc_client *)call->connection->link, call, &acknowledging, &request.base))
         return;
     bench_load_fail(load, BYTES_LITERAL("no stream for an acknowledgement"), 1);
     bench_load_on_answer(call, false);
@@ -117,19 +97,14 @@ static void keep(struct received *received, const Apache__Rocketmq__V2__SystemPr
         received->count++;
 }
 
-static void on_poll_message(struct grpc_client_call *grpc, struct bytes message, void *context)
+static void on_poll_message(struct bench_call *call, const void *message)
 {
-    struct bench_call *call = (struct bench_call *)context;
     struct bench_load *load = call->connection->load;
-    ProtobufCMessage *decoded = NULL;
-
-    (void)grpc;
-    arena_reset(load->arena);
-    if (grpc_unpack(&apache__rocketmq__v2__receive_message_response__descriptor, load->arena,
-            message, &decoded) != STATUS_OK)
-        return;
     const Apache__Rocketmq__V2__ReceiveMessageResponse *answer =
-        (const Apache__Rocketmq__V2__ReceiveMessageResponse *)decoded;
+        (const Apache__Rocketmq__V2__ReceiveMessageResponse *)message;
+
+    if (answer == NULL)
+        return;
     if (answer->content_case == APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE)
         keep(received_of(call), answer->message->system_properties);
     else if (answer->content_case ==
@@ -139,11 +114,8 @@ static void on_poll_message(struct grpc_client_call *grpc, struct bytes message,
         bench_load_fail(load, bytes_from_text(answer->status->message), (int)answer->status->code);
 }
 
-static void on_poll_end(struct grpc_client_call *grpc, int code, struct bytes text, void *context)
+static void on_poll_end(struct bench_call *call, int code, struct bytes text)
 {
-    struct bench_call *call = (struct bench_call *)context;
-
-    (void)grpc;
     if (code != 0)
         bench_load_fail(call->connection->load, text, code);
     if (code == 0 && received_of(call)->count > 0)
@@ -151,6 +123,9 @@ static void on_poll_end(struct grpc_client_call *grpc, int code, struct bytes te
     else
         bench_load_on_answer(call, code == 0);
 }
+
+static const struct bench_method receiving = { BENCH_SERVICE "ReceiveMessage", CALL_LIMIT_MS,
+    &apache__rocketmq__v2__receive_message_response__descriptor, on_poll_message, on_poll_end };
 
 static bool receive_start(struct bench_call *call, uint32_t body)
 {
@@ -169,8 +144,8 @@ static bool receive_start(struct bench_call *call, uint32_t body)
     (void)body;
     received->count = received->acked = 0;
     call->message_count = 0;
-    group.name = (char *)(uintptr_t)load->options.group;
-    topic.name = (char *)(uintptr_t)load->options.topic;
+    group.name = (char *)(uintptr_t)load->config->group;
+    topic.name = (char *)(uintptr_t)load->config->topic;
     queue.topic = &topic;
     queue.id = -1;
     filter.type = APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
@@ -180,13 +155,11 @@ static bool receive_start(struct bench_call *call, uint32_t body)
     request.group = &group;
     request.message_queue = &queue;
     request.filter_expression = &filter;
-    request.batch_size = (int32_t)load->options.batch;
+    request.batch_size = (int32_t)load->config->batch;
     request.invisible_duration = &hidden;
     request.long_polling_timeout = &polling;
-    arena_reset(load->arena);
-    return bench_grpc_call((struct grpc_client *)call->connection->link, call,
-        SERVICE "ReceiveMessage", packed(load, &request.base), CALL_LIMIT_MS, on_poll_message,
-        on_poll_end);
+    return bench_grpc_call(
+        (struct grpc_client *)call->connection->link, call, &receiving, &request.base);
 }
 
 const struct bench_protocol bench_receive = { bench_grpc_open, receive_start, bench_grpc_close };

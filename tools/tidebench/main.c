@@ -10,9 +10,6 @@
 #include "net/tls_context.h"
 #include "tools/tidebench/bench_load.h"
 
-#define CONFIG_NAME bench_config
-#define CONFIG_DEF  "tools/tidebench/config.def"
-#include "base/config_table.h"
 #define CONFIG_IMPLEMENT
 #define CONFIG_NAME bench_config
 #define CONFIG_DEF  "tools/tidebench/config.def"
@@ -203,18 +200,8 @@ int main(int argc, char **argv)
     if (program.config.tls &&
         tls_context_create(program.env, &any, &options.tls, text) != STATUS_OK)
         die("--tls", text);
-    options.topic = program.config.topic;
-    options.access_key = program.config.access_key;
-    options.secret_key = program.config.secret_key;
-    options.connections = (uint32_t)program.config.connections;
-    options.inflight = (uint32_t)program.config.inflight;
-    options.batch = (uint32_t)program.config.batch;
-    options.rate_per_second = program.config.rate;
+    options.config = &program.config;
     options.kind = kind_of(&program.config);
-    options.group = program.config.group;
-    options.body_bytes = program.config.size;
-    options.warmup_ms = program.config.warmup_ms;
-    options.measure_ms = program.config.seconds;
     options.on_phase = on_phase;
     options.on_done = on_done;
     if (program.config.history[0] != 0) {
