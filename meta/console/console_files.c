@@ -1,5 +1,6 @@
-/* See console_files.h. The build names PAGE_DIR and CHART_JS. */
-#include "meta/console/console_files.h"
+/* The page's files (tools/console) and its chart library, packed into the program by the build,
+ * which names PAGE_DIR and CHART_JS. */
+#include "meta/console/console_private.h"
 
 #define FILES(X)                                                                                   \
     X(index, "/", "text/html; charset=utf-8", PAGE_DIR "/index.html")                              \

@@ -53,21 +53,11 @@ MUST_USE enum status console_rows_instances(
 MUST_USE enum status console_rows_capacity(
     struct console *console, const struct meta_instance *instance, struct json_value **out);
 
-/* A request that waits for other nodes. */
-struct console_wait {
-    struct console *console;
-    struct http_admin_request *request; /* NULL: its port has closed */
-};
-/* False: too many wait, and the request was refused. */
-bool console_call_admit(struct console *console, struct http_admin_request *request);
-void console_call_wait(
-    struct console *console, struct http_admin_request *request, struct console_wait *wait);
-/* The request, which the caller answers now; NULL: nobody waits any more. */
-struct http_admin_request *console_call_end(struct console_wait *wait);
-/* It sets the deadline. `done` comes once, never inside this call. */
-void console_call(struct console *console, const struct meta_node *node, struct rpc_call *call);
-
+/* console_call.c: answers that need other nodes. Both end the request, now or later. */
 void console_usage(struct console *console, struct http_admin_request *request,
     const struct meta_instance *instance);
 void console_bill(struct console *console, struct http_admin_request *request,
     const struct meta_instance *instance);
+
+/* console_files.c: a file of the page. False: there is none at that path. */
+bool console_files_find(const char *path, const char **type, struct bytes *body);

@@ -37,7 +37,6 @@ bool cmd_bill_is_retained(const struct cmd_bill *bill);
 /* Its lines from the logs, its samples and its prices. */
 int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out);
 
-int cmd_bill_prices(struct tool *tool, const struct tool_args *args);
 int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices *out);
 /* "0.00033"; `out` has BILL_MONEY_BYTES. */
 #define BILL_MONEY_BYTES 32

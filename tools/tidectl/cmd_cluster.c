@@ -99,7 +99,7 @@ static struct json_value *status_json(
     const struct tool_view *view = &meta->view;
     const struct meta_node *leader = voter_find(view, status->leader_id);
     const struct meta_row *row = NULL, *cluster = tool_view_next(view, META_TABLE_CLUSTER, NULL);
-    struct json_value *object = json_make_object(), *nodes = json_make_array();
+    struct json_value *object = json_make_object(), *array = json_make_array();
     char id[TEXT_UUID_BYTES];
 
     text_hex(status->cluster.bytes, sizeof(status->cluster.bytes), false, id);
@@ -114,8 +114,8 @@ static struct json_value *status_json(
     json_put_u64(object, "term", status->term);
     json_put_u64(object, "index", status->applied_index);
     while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
-        json_append(nodes, node_json(meta, &row->node));
-    json_put(object, "nodes", nodes);
+        json_append(array, node_json(meta, &row->node));
+    json_put(object, "nodes", array);
     json_put_u64(object, "moving", moving_count(view));
     json_put_u64(object, "repairing", 0);
     copied_put(object, view);
@@ -147,19 +147,18 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
+static const struct tool_kind nodes = { "node", META_TABLE_NODE, false, NULL, columns };
+
 static int status(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
+    struct tool_meta *meta = tool->service;
     struct tool_answer answer;
-    int code = tool_meta_begin(tool, &meta);
 
     (void)args;
-    if (code != TOOL_DONE)
-        return code;
-    tool_meta_status(&meta, tool_deadline_ns(tool), &answer);
+    tool_meta_call(meta, META_STATUS, BYTES_NONE, tool_deadline_ns(tool), &answer);
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, "cluster", answer.text);
-    struct json_value *object = status_json(&meta, &answer.meta);
+    struct json_value *object = status_json(meta, &answer.meta);
     if (tool->output != TOOL_JSON)
         printf("cluster %s  leader %s  term %" PRIu64 "  index %" PRIu64 "  region %s\n",
             json_get_text(object, "clusterId", ""), json_get_text(object, "leader", "-"),
@@ -176,7 +175,7 @@ static int time_ask(struct tool_meta *meta, struct meta_status_result *out)
     struct tool_answer answer;
 
     do {
-        tool_meta_status(meta, deadline_ns, &answer);
+        tool_meta_call(meta, META_STATUS, BYTES_NONE, deadline_ns, &answer);
         const struct meta_node *leader =
             answer.status == STATUS_OK ? voter_find(&meta->view, answer.meta.leader_id) : NULL;
         if (leader != NULL)
@@ -302,11 +301,11 @@ static int region(struct tool *tool, const struct tool_args *args)
 
 const struct tool_command tool_cmd_cluster[] = {
     { "cluster", "status", "", "Shows the nodes, who leads and which shards they serve",
-        "tidectl cluster status -o json", NULL, 0, 0, false, status },
+        "tidectl cluster status -o json", NULL, 0, 0, &nodes, status },
     { "cluster", "time", "[accept]",
         "Shows cluster time; `accept`: the nodes' clocks are right where it is not",
-        "tidectl cluster time accept", NULL, 0, 1, false, time_show },
+        "tidectl cluster time accept", NULL, 0, 1, NULL, time_show },
     { "cluster", "region", "[NAME]", "Shows the cluster's region, or names it",
-        "tidectl cluster region cn-hangzhou", NULL, 0, 1, false, region },
+        "tidectl cluster region cn-hangzhou", NULL, 0, 1, NULL, region },
     { 0 },
 };

@@ -93,11 +93,6 @@ static const struct tool_column columns[] = {
 
 static const struct tool_kind nodes = { "node", META_TABLE_NODE, false, node_json, columns };
 
-static int list(struct tool *tool, const struct tool_args *args)
-{
-    return tool_kind_list(tool, args, &nodes);
-}
-
 /* ---- capacity -------------------------------------------------------------------------------- */
 
 static const struct tool_column pool_columns[] = {
@@ -111,17 +106,14 @@ static const struct tool_column pool_columns[] = {
 static int capacity(struct tool *tool, const struct tool_args *args)
 {
     const struct meta_row *row = NULL;
-    struct tool_meta meta;
+    struct tool_meta *meta = tool->service;
     char name[POOL_NAME_BYTES];
     uint32_t serving_count = 0;
-    int code = tool_meta_begin(tool, &meta);
 
     (void)args;
-    if (code != TOOL_DONE)
-        return code;
-    while ((row = tool_view_next(&meta.view, META_TABLE_NODE, row)) != NULL)
+    while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
         serving_count += api_json_is_serving(&row->node);
-    row = tool_view_next(&meta.view, META_TABLE_CLUSTER, NULL);
+    row = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     if (row == NULL)
         return tool_fail(TOOL_NOT_FOUND, "compute", NULL, "there is no cluster yet");
     struct json_value *object = api_json_pool(&row->cluster, serving_count);
@@ -255,16 +247,16 @@ static int drain(struct tool *tool, const struct tool_args *args)
 
 const struct tool_command tool_cmd_compute[] = {
     { "compute", "list", "", "Shows the compute nodes, their states and how many shards they own",
-        "tidectl compute list -o json", NULL, 0, 0, false, list },
+        "tidectl compute list -o json", NULL, 0, 0, &nodes, tool_kind_list },
     { "compute", "capacity", "",
         "Shows how many compute nodes the traffic needs, and why that changed",
-        "tidectl compute capacity", NULL, 0, 0, false, capacity },
+        "tidectl compute capacity", NULL, 0, 0, &nodes, capacity },
     { "compute", "cordon", "NODE", "Gives a node no further shards; it keeps those that it has",
-        "tidectl compute cordon compute-2", NULL, 1, 1, false, cordon },
+        "tidectl compute cordon compute-2", NULL, 1, 1, NULL, cordon },
     { "compute", "uncordon", "NODE", "Lets a node have its part of the shards again",
-        "tidectl compute uncordon compute-2", NULL, 1, 1, false, uncordon },
+        "tidectl compute uncordon compute-2", NULL, 1, 1, NULL, uncordon },
     { "compute", "drain", "NODE",
         "Moves a node's shards to the others and waits for that; the node forwards, then stops",
-        "tidectl compute drain compute-2", NULL, 1, 1, false, drain },
+        "tidectl compute drain compute-2", NULL, 1, 1, NULL, drain },
     { 0 },
 };

@@ -88,56 +88,49 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
 static int create(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_GROUP_CREATE };
-    struct tool_meta meta;
 
     command.row.group.name = bytes_from_text(args->words[0]);
     command.row.group.max_attempts = GROUP_ATTEMPTS_DEFAULT;
     command.row.group.max_renew_ms = GROUP_RENEW_MS_DEFAULT;
     int code = wanted_settings(args, &command.row.group);
     if (code == TOOL_DONE)
-        code = tool_kind_begin(tool, args, &groups, &meta);
+        code = tool_kind_begin(tool, args, &groups);
     if (code != TOOL_DONE)
         return code;
-    command.row.group.instance = meta.instance.id;
-    return tool_kind_change(&meta, &groups, &command, args->words[0], "created");
+    command.row.group.instance = tool->service->instance.id;
+    return tool_kind_change(tool->service, &groups, &command, args->words[0], "created");
 }
 
 static int update(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_GROUP_UPDATE };
-    struct tool_meta meta;
-    int code = tool_kind_find(tool, args, &groups, &meta, &command.row);
+    int code = tool_kind_find(tool, args, &command.row);
 
     if (code == TOOL_DONE)
         code = wanted_settings(args, &command.row.group);
     return code != TOOL_DONE
                ? code
-               : tool_kind_change(&meta, &groups, &command, args->words[0], "updated");
+               : tool_kind_change(tool->service, &groups, &command, args->words[0], "updated");
 }
 
 static int remove_one(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_GROUP_DELETE };
-    struct tool_meta meta;
-    int code = tool_kind_find(tool, args, &groups, &meta, &command.row);
+    int code = tool_kind_find(tool, args, &command.row);
 
     return code != TOOL_DONE
                ? code
-               : tool_kind_change(&meta, &groups, &command, args->words[0], "deleted");
-}
-
-static int list(struct tool *tool, const struct tool_args *args)
-{
-    return tool_kind_list(tool, args, &groups);
+               : tool_kind_change(tool->service, &groups, &command, args->words[0], "deleted");
 }
 
 static int show(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
     struct meta_row row;
-    int code = tool_kind_find(tool, args, &groups, &meta, &row);
+    int code = tool_kind_find(tool, args, &row);
 
-    return code != TOOL_DONE ? code : tool_print(tool, columns, group_json(&meta.view, &row), NULL);
+    return code != TOOL_DONE
+               ? code
+               : tool_print(tool, columns, group_json(&tool->service->view, &row), NULL);
 }
 
 static const struct tool_flag create_flags[] = {
@@ -153,14 +146,14 @@ static const struct tool_flag create_flags[] = {
 const struct tool_command tool_cmd_group[] = {
     { "group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
         "Makes a consumer group; an equal one is left alone",
-        "tidectl group create billing --retry fixed:10s", create_flags, 1, 1, false, create },
+        "tidectl group create billing --retry fixed:10s", create_flags, 1, 1, NULL, create },
     { "group", "list", "", "Lists the consumer groups of an instance", "tidectl group list",
-        tool_kind_flags, 0, 0, false, list },
+        tool_kind_flags, 0, 0, &groups, tool_kind_list },
     { "group", "show", "NAME", "Shows a group's settings", "tidectl group show billing -o json",
-        tool_kind_flags, 1, 1, false, show },
+        tool_kind_flags, 1, 1, &groups, show },
     { "group", "update", "NAME [--max-attempts N] [--retry HOW]", "Changes a group's settings",
-        "tidectl group update billing --max-attempts 5", create_flags, 1, 1, false, update },
+        "tidectl group update billing --max-attempts 5", create_flags, 1, 1, &groups, update },
     { "group", "delete", "NAME", "Deletes a group and where it stands",
-        "tidectl group delete billing", tool_kind_flags, 1, 1, false, remove_one },
+        "tidectl group delete billing", tool_kind_flags, 1, 1, &groups, remove_one },
     { 0 },
 };

@@ -136,11 +136,6 @@ static int update(struct tool *tool, const struct tool_args *args)
     return code != TOOL_DONE ? code : change(tool, args->words[0], &command, "updated");
 }
 
-static int list(struct tool *tool, const struct tool_args *args)
-{
-    return tool_kind_list(tool, args, &instances);
-}
-
 struct stored {
     bool is_known; /* not just after a change of the leader; the rest is worth showing without it */
     uint64_t bytes, limit_bytes; /* limit 0: none */
@@ -185,17 +180,14 @@ static void stored_print(const struct meta_instance *instance, struct stored sto
 
 static int show(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
-    struct meta_row row;
-    int code = tool_kind_find(tool, args, &instances, &meta, &row);
+    const struct meta_row row = { .instance = tool->service->instance };
+    struct stored stored = stored_ask(tool->service, row.instance.id);
+    struct json_value *object = instance_json(&tool->service->view, &row);
 
-    if (code != TOOL_DONE)
-        return code;
-    struct stored stored = stored_ask(&meta, row.instance.id);
-    struct json_value *object = instance_json(&meta.view, &row);
+    (void)args;
     put_if(object, "storedBytes", stored.bytes, stored.is_known);
     put_if(object, "storageLimitBytes", stored.limit_bytes, stored.limit_bytes != 0);
-    code = tool_print(tool, columns, object, NULL);
+    int code = tool_print(tool, columns, object, NULL);
     if (tool->output != TOOL_JSON)
         stored_print(&row.instance, stored);
     return code;
@@ -250,16 +242,14 @@ static const struct tool_column capacity_columns[] = {
 static int capacity(struct tool *tool, const struct tool_args *args)
 {
     const struct meta_row *row = NULL;
-    struct tool_meta meta;
+    struct tool_meta *meta = tool->service;
     uint32_t node_count = 0;
-    int code = tool_meta_begin_in(tool, args->words[0], &meta);
 
-    if (code != TOOL_DONE)
-        return code;
-    while ((row = tool_view_next(&meta.view, META_TABLE_NODE, row)) != NULL)
-        node_count += owns_a_shard(&meta, row->node.uuid);
+    (void)args;
+    while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
+        node_count += owns_a_shard(meta, row->node.uuid);
     return capacity_text_print(
-        tool, capacity_columns, api_json_capacity(&meta.instance, node_count));
+        tool, capacity_columns, api_json_capacity(&meta->instance, node_count));
 }
 
 static const struct tool_column usage_columns[] = {
@@ -276,24 +266,24 @@ static int usage(struct tool *tool, const struct tool_args *args)
     uint64_t wanted = tool_args_number(args, "since", SINCE_MS) / 1000;
     uint8_t request[2 * sizeof(uint64_t)];
     struct writer out = writer_make(request, sizeof(request));
-    struct tool_meta meta;
     struct tool_answer answer;
     struct quota_usage usage = { 0 };
 
     if (wanted == 0)
         return tool_fail(TOOL_USAGE, "--since", "--since 5m", "usage is counted in whole seconds");
-    int code = tool_meta_begin_in(tool, args->words[0], &meta);
+    int code = tool_kind_begin(tool, args, &instances);
     if (code != TOOL_DONE)
         return code;
-    writer_u64_le(&out, meta.instance.id.value);
+    struct tool_meta *meta = tool->service;
+    writer_u64_le(&out, meta->instance.id.value);
     writer_u64_le(&out, 0); /* the first second: our clock is not the cluster's */
-    tool_meta_call(&meta, META_USAGE, writer_slice(&out), tool_deadline_ns(tool), &answer);
+    tool_meta_call(meta, META_USAGE, writer_slice(&out), tool_deadline_ns(tool), &answer);
     if (answer.status == STATUS_OK &&
-        quota_usage_decode(answer.result, &meta.arena, &usage) != STATUS_OK)
+        quota_usage_decode(answer.result, &meta->arena, &usage) != STATUS_OK)
         answer.status = STATUS_VERSION;
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, "instance usage", answer.text);
-    struct json_value *object = api_json_usage(&meta.instance);
+    struct json_value *object = api_json_usage(&meta->instance);
     struct json_value *seconds = api_json_seconds(&usage, u64_min(wanted, QUOTA_SECONDS_MAX));
     if (json_count(seconds) < wanted)
         tool_say("note: only the last %zu s are known: the metadata leader keeps usage in "
@@ -351,16 +341,13 @@ enum status cmd_instance_wake_up(
 
 static int wake(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
-    int code = tool_meta_begin_in(tool, args->words[0], &meta);
+    struct tool_meta *meta = tool->service;
 
-    if (code != TOOL_DONE)
-        return code;
-    const char *outcome = !meta.instance.is_asleep ? "unchanged"
-                          : tool->is_dry_run       ? "would be woken"
-                                                   : "woken";
-    enum status status = meta.instance.is_asleep && !tool->is_dry_run
-                             ? cmd_instance_wake_up(&meta, meta.instance.id, tool_deadline_ns(tool))
+    const char *outcome = !meta->instance.is_asleep ? "unchanged"
+                          : tool->is_dry_run        ? "would be woken"
+                                                    : "woken";
+    enum status status = meta->instance.is_asleep && !tool->is_dry_run
+                             ? cmd_instance_wake_up(meta, meta->instance.id, tool_deadline_ns(tool))
                              : STATUS_OK;
     if (status == STATUS_UNAVAILABLE)
         return tool_fail(TOOL_UNREACHABLE, "instance", "`tidectl shard list` shows which are not",
@@ -397,19 +384,16 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_DELETE,
         .row = { .table = META_TABLE_INSTANCE } };
-    struct tool_meta meta;
+    struct tool_meta *meta = tool->service;
     char what[NAME_BYTES_MAX + 16], contents[128], question[sizeof(what) + sizeof(contents) + 48];
-    int code = tool_meta_begin_in(tool, args->words[0], &meta);
 
-    if (code != TOOL_DONE)
-        return code;
     struct json_value *object = json_make_object();
-    json_put_bytes(object, "instance", meta.instance.name);
-    api_json_put_id(object, "id", meta.instance.id.value);
-    unsigned users = count_put(&meta, META_TABLE_USER, object, "users");
-    unsigned topics = count_put(&meta, META_TABLE_TOPIC, object, "topics");
-    unsigned groups = count_put(&meta, META_TABLE_GROUP, object, "groups");
-    unsigned shards = count_put(&meta, META_TABLE_SHARD, object, "shards");
+    json_put_bytes(object, "instance", meta->instance.name);
+    api_json_put_id(object, "id", meta->instance.id.value);
+    unsigned users = count_put(meta, META_TABLE_USER, object, "users");
+    unsigned topics = count_put(meta, META_TABLE_TOPIC, object, "topics");
+    unsigned groups = count_put(meta, META_TABLE_GROUP, object, "groups");
+    unsigned shards = count_put(meta, META_TABLE_SHARD, object, "shards");
     json_put_text(object, "outcome", tool->is_dry_run ? "would be deleted" : "deleted");
     (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
     (void)text_format(contents, sizeof(contents), "users: %u, topics: %u, groups: %u, shards: %u",
@@ -417,12 +401,12 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     (void)text_format(
         question, sizeof(question), "delete %s with all its messages (%s)", what, contents);
     command.row.instance =
-        (struct meta_instance){ .id = meta.instance.id, .name = meta.instance.name };
-    if (!tool->is_dry_run)
-        code = tool_confirm(
-            args, what, "--dry-run shows what goes", "its messages are deleted", question);
+        (struct meta_instance){ .id = meta->instance.id, .name = meta->instance.name };
+    int code = tool->is_dry_run ? TOOL_DONE
+                                : tool_confirm(args, what, "--dry-run shows what goes",
+                                      "its messages are deleted", question);
     if (!tool->is_dry_run && code == TOOL_DONE)
-        code = tool_meta_submit(&meta, &command, tool_deadline_ns(tool), what);
+        code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
     if (code == TOOL_DONE && tool->output == TOOL_JSON)
         return tool_print_json(tool, object);
     if (code == TOOL_DONE)
@@ -454,20 +438,17 @@ static struct json_value *endpoints_json(const struct tool_view *view)
 /* What a client needs beside its credential. */
 static int endpoints(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
+    struct tool_meta *meta = tool->service;
     char ca_path[TOOL_PATH_BYTES + 16], *ca;
     size_t ca_bytes;
-    int code = tool_meta_begin_in(tool, args->words[0], &meta);
 
-    if (code != TOOL_DONE)
-        return code;
-    struct json_value *object = json_make_object(), *array = endpoints_json(&meta.view);
+    struct json_value *object = json_make_object(), *array = endpoints_json(&meta->view);
     json_put_text(object, "instance", args->words[0]);
-    json_put_bytes(object, "region", tool_view_region(&meta.view));
+    json_put_bytes(object, "region", tool_view_region(&meta->view));
     json_put(object, "endpoints", array);
     if (json_count(array) == 0)
         tool_say("note: no compute node serves now");
-    (void)text_format(ca_path, sizeof(ca_path), "%s/ca.pem", meta.context.tls);
+    (void)text_format(ca_path, sizeof(ca_path), "%s/ca.pem", meta->context.tls);
     if (tool->output != TOOL_JSON) {
         printf("instance  %s\nregion    %s\n", args->words[0], json_get_text(object, "region", ""));
         for (size_t i = 0; i < json_count(array); i++)
@@ -513,24 +494,24 @@ static const struct tool_flag update_flags[] = {
 const struct tool_command tool_cmd_instance[] = {
     { "instance", "create", "NAME [--mode M] [--shards N] [--replicas N]",
         "Makes a tenant with its logs", "tidectl instance create shop --replicas 1", flags, 1, 1,
-        false, create },
+        NULL, create },
     { "instance", "update", "NAME [--retention TIME] [--mode M] [--reserved TPS]",
         "Changes its capacity, its storage, or how long messages are kept",
-        "tidectl instance update shop --retention 24h", update_flags, 1, 1, false, update },
+        "tidectl instance update shop --retention 24h", update_flags, 1, 1, NULL, update },
     { "instance", "capacity", "NAME", "Shows its thresholds, and why they changed",
-        "tidectl instance capacity shop", NULL, 1, 1, false, capacity },
+        "tidectl instance capacity shop", NULL, 1, 1, &instances, capacity },
     { "instance", "usage", "NAME [--since TIME]", "Shows its traffic in units, second by second",
-        "tidectl instance usage shop --since 5m", usage_flags, 1, 1, false, usage },
-    { "instance", "list", "", "Lists the instances", "tidectl instance list", NULL, 0, 0, false,
-        list },
+        "tidectl instance usage shop --since 5m", usage_flags, 1, 1, NULL, usage },
+    { "instance", "list", "", "Lists the instances", "tidectl instance list", NULL, 0, 0,
+        &instances, tool_kind_list },
     { "instance", "show", "NAME", "Shows one instance", "tidectl instance show default -o json",
-        NULL, 1, 1, false, show },
+        NULL, 1, 1, &instances, show },
     { "instance", "wake", "NAME", "Wakes one that sleeps, as its first request would",
-        "tidectl instance wake shop", NULL, 1, 1, false, wake },
+        "tidectl instance wake shop", NULL, 1, 1, &instances, wake },
     { "instance", "delete", "NAME [--dry-run] [--yes]",
         "Deletes a tenant with its users, topics, groups and messages",
-        "tidectl instance delete shop --dry-run", NULL, 1, 1, false, remove_one },
+        "tidectl instance delete shop --dry-run", NULL, 1, 1, &instances, remove_one },
     { "instance", "endpoints", "NAME", "Shows where clients reach an instance, and the CA to trust",
-        "tidectl instance endpoints default -o json", NULL, 1, 1, false, endpoints },
+        "tidectl instance endpoints default -o json", NULL, 1, 1, &instances, endpoints },
     { 0 },
 };

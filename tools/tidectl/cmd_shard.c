@@ -128,11 +128,6 @@ static const struct tool_column segment_columns[] = {
 
 static const struct tool_kind shards = { "shard", META_TABLE_SHARD, false, shard_json, columns };
 
-static int list(struct tool *tool, const struct tool_args *args)
-{
-    return tool_kind_list(tool, args, &shards);
-}
-
 const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *wanted)
 {
     const struct meta_row *row = NULL;
@@ -149,15 +144,12 @@ const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *
 
 static int show(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
-    int code = tool_meta_begin(tool, &meta);
+    const struct tool_view *view = &tool->service->view;
+    const struct meta_row *shard = cmd_shard_find(view, args->words[0]);
 
-    if (code != TOOL_DONE)
-        return code;
-    const struct meta_row *shard = cmd_shard_find(&meta.view, args->words[0]);
     if (shard == NULL)
         return tool_meta_unknown("shard", args->words[0]);
-    return tool_print(tool, segment_columns, shard_json(&meta.view, shard), "segments");
+    return tool_print(tool, segment_columns, shard_json(view, shard), "segments");
 }
 
 static const struct tool_flag loss_flags[] = {
@@ -168,12 +160,12 @@ static const struct tool_flag loss_flags[] = {
 
 const struct tool_command tool_cmd_shard[] = {
     { "shard", "list", "", "Lists the shards: owner, where it should be, replicas",
-        "tidectl shard list", NULL, 0, 0, false, list },
+        "tidectl shard list", NULL, 0, 0, &shards, tool_kind_list },
     { "shard", "show", "NAME|ID", "Shows the segments of one shard",
-        "tidectl shard show default-s0 -o json", NULL, 1, 1, false, show },
+        "tidectl shard show default-s0 -o json", NULL, 1, 1, &shards, show },
     { "shard", "accept-loss", "NAME|ID [--dry-run] [--force] [--yes]",
         "Opens a shard that waits for records which no replica has any more, without them",
-        "tidectl shard accept-loss default-s0 --dry-run", loss_flags, 1, 1, false,
+        "tidectl shard accept-loss default-s0 --dry-run", loss_flags, 1, 1, &shards,
         cmd_shard_accept_loss },
     { 0 },
 };

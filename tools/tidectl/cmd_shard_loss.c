@@ -341,15 +341,12 @@ static const char *wait_until_served(struct look *look)
 
 int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
     struct look look = { .tool = tool,
-        .meta = &meta,
+        .meta = tool->service,
         .wanted = args->words[0],
         .is_forced = tool_args_has(args, "force") };
-    int code = tool_meta_begin(tool, &meta);
+    int code = look_at(&look);
 
-    if (code == TOOL_DONE)
-        code = look_at(&look);
     if (code != TOOL_DONE)
         return code;
     look_at_times(&look);

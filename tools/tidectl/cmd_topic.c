@@ -77,14 +77,13 @@ static int wanted_settings(const struct tool_args *args, uint32_t no_cap, struct
 static int change(
     struct tool *tool, const struct tool_args *args, struct meta_command *command, const char *done)
 {
-    struct tool_meta meta;
-    int code = tool_kind_begin(tool, args, &topics, &meta);
+    int code = tool_kind_begin(tool, args, &topics);
 
     if (code != TOOL_DONE)
         return code;
     command->row.topic.name = bytes_from_text(args->words[0]);
-    command->row.topic.instance = meta.instance.id;
-    return tool_kind_change(&meta, &topics, command, args->words[0], done);
+    command->row.topic.instance = tool->service->instance.id;
+    return tool_kind_change(tool->service, &topics, command, args->words[0], done);
 }
 
 static int create(struct tool *tool, const struct tool_args *args)
@@ -119,11 +118,6 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     struct meta_command command = { .type = META_TOPIC_DELETE };
 
     return change(tool, args, &command, "deleted");
-}
-
-static int list(struct tool *tool, const struct tool_args *args)
-{
-    return tool_kind_list(tool, args, &topics);
 }
 
 static struct json_value *queue_json(
@@ -163,15 +157,15 @@ static const struct tool_column queue_columns[] = {
 
 static int show(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta meta;
+    struct tool_meta *meta = tool->service;
     struct meta_row row;
-    int code = tool_kind_find(tool, args, &topics, &meta, &row);
+    int code = tool_kind_find(tool, args, &row);
 
     if (code != TOOL_DONE)
         return code;
-    struct json_value *object = topic_json(&meta.view, &row), *queues = json_make_array();
+    struct json_value *object = topic_json(&meta->view, &row), *queues = json_make_array();
     for (uint32_t i = 0; i < row.topic.queue_count; i++)
-        json_append(queues, queue_json(&meta, &row.topic, i));
+        json_append(queues, queue_json(meta, &row.topic, i));
     json_put(object, "owners", queues);
     if (tool->output != TOOL_JSON) {
         printf("topic %s: %s, %u queues, %s", args->words[0], json_get_text(object, "type", ""),
@@ -203,15 +197,15 @@ static const struct tool_flag update_flags[] = {
 const struct tool_command tool_cmd_topic[] = {
     { "topic", "create", "NAME [--type T] [--queues N]",
         "Makes a topic; an equal one is left alone", "tidectl topic create orders --queues 16",
-        create_flags, 1, 1, false, create },
+        create_flags, 1, 1, NULL, create },
     { "topic", "list", "", "Lists the topics of an instance", "tidectl topic list -o json",
-        tool_kind_flags, 0, 0, false, list },
+        tool_kind_flags, 0, 0, &topics, tool_kind_list },
     { "topic", "show", "NAME", "Shows a topic's queues and who owns them",
-        "tidectl topic show orders", tool_kind_flags, 1, 1, false, show },
+        "tidectl topic show orders", tool_kind_flags, 1, 1, &topics, show },
     { "topic", "update", "NAME [--queues N] [--permission P]",
         "Adds queues, opens or closes a topic", "tidectl topic update orders --permission read",
-        update_flags, 1, 1, false, update },
+        update_flags, 1, 1, NULL, update },
     { "topic", "delete", "NAME", "Deletes a topic with its messages", "tidectl topic delete orders",
-        tool_kind_flags, 1, 1, false, remove_one },
+        tool_kind_flags, 1, 1, NULL, remove_one },
     { 0 },
 };

@@ -56,23 +56,21 @@ static int change(
 {
     struct meta_command command = { .type = type, .row = { .table = META_TABLE_USER } };
     const char *key = args->words[0];
-    struct tool_meta meta;
+    struct tool_meta *meta = tool->service;
     char what[NAME_BYTES_MAX + 16], secret[TOOL_SECRET_BYTES];
-    int code = tool_kind_begin(tool, args, &users, &meta);
 
     (void)text_format(what, sizeof(what), "user %s", key);
-    if (code == TOOL_DONE)
-        code = check_owner(&meta, what, key, type);
+    int code = check_owner(meta, what, key, type);
     if (code != TOOL_DONE)
         return code;
-    command.row.user.instance = meta.instance.id;
+    command.row.user.instance = meta->instance.id;
     command.row.user.access_key = bytes_from_text(key);
     if (type == META_USER_DELETE || tool->is_dry_run)
-        return tool_kind_change(&meta, &users, &command, key, done);
+        return tool_kind_change(meta, &users, &command, key, done);
     /* Create and rotate end alike: with a new secret. */
     tool_secret_draw(tool, secret);
     command.row.user.secret_key = bytes_from_text(secret);
-    code = tool_meta_submit(&meta, &command, tool_deadline_ns(tool), what);
+    code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
     if (code != TOOL_DONE)
         return code;
     if (tool->output != TOOL_JSON) {
@@ -102,19 +100,14 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     return change(tool, args, META_USER_DELETE, "deleted");
 }
 
-static int list(struct tool *tool, const struct tool_args *args)
-{
-    return tool_kind_list(tool, args, &users);
-}
-
 const struct tool_command tool_cmd_user[] = {
     { "user", "create", "ACCESS_KEY", "Makes a user and prints the secret",
-        "tidectl user create shop", tool_kind_flags, 1, 1, false, create },
+        "tidectl user create shop", tool_kind_flags, 1, 1, &users, create },
     { "user", "list", "", "Lists the users of an instance", "tidectl user list", tool_kind_flags, 0,
-        0, false, list },
+        0, &users, tool_kind_list },
     { "user", "rotate", "ACCESS_KEY", "Gives a user a new secret and prints it",
-        "tidectl user rotate shop", tool_kind_flags, 1, 1, false, rotate },
+        "tidectl user rotate shop", tool_kind_flags, 1, 1, &users, rotate },
     { "user", "delete", "ACCESS_KEY", "Deletes a user", "tidectl user delete shop", tool_kind_flags,
-        1, 1, false, remove_one },
+        1, 1, &users, remove_one },
     { 0 },
 };

@@ -187,6 +187,6 @@ const struct tool_command tool_cmd_whatif[] = {
     { "whatif", "run", "USAGE.json [--policy P] [--mode M] [--reserved TPS] [--ratio R]",
         "Shows what another specification makes of a recorded load, and its bill",
         "tidectl whatif run usage.json --mode reserved --reserved 5000 --policy standard", flags, 1,
-        1, false, run },
+        1, NULL, run },
     { 0 },
 };

@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/tls_context.h"
-#include "tools/tidectl/tool.h"
+#include "tools/tidectl/tool_kind.h"
 
 #define TOOL_TIMEOUT_MS 10000u
 
@@ -67,10 +67,8 @@ static const char *const mqadmin[][2] = {
 
 static void noun_print(const struct tool_command *commands)
 {
-    for (; commands->noun != NULL; commands++) {
-        if (!commands->is_hidden)
-            printf("  %s %-12s %s\n", commands->noun, commands->verb, commands->about);
-    }
+    for (; commands->noun != NULL; commands++)
+        printf("  %s %-12s %s\n", commands->noun, commands->verb, commands->about);
 }
 
 static int help_noun(const char *noun)
@@ -139,10 +137,8 @@ static void help_version(void)
 
 /* ---- which command --------------------------------------------------------------------------- */
 
-static const struct tool_command *find(const char *noun, const char *verb)
+static const struct tool_command *find(const struct tool_command *command, const char *verb)
 {
-    const struct tool_command *command = noun_find(noun);
-
     while (command->noun != NULL && strcmp(command->verb, verb) != 0)
         command++;
     return command->noun != NULL ? command : NULL;
@@ -178,7 +174,7 @@ static const struct tool_command *choose(int *argc, char **argv, int *code)
         return NULL;
     }
     if (strcmp(noun, "status") == 0) /* the one everybody types first */
-        return find("cluster", "status");
+        return find(tool_cmd_cluster, "status");
     const char *verb = tool_args_take_word(global_flags, argc, argv, &stopped);
     if (strcmp(noun, "help") == 0) {
         *code = help_all(verb);
@@ -192,7 +188,9 @@ static const struct tool_command *choose(int *argc, char **argv, int *code)
         *code = help_noun(noun) == TOOL_DONE && is_help(stopped) ? TOOL_DONE : TOOL_USAGE;
         return NULL;
     }
-    const struct tool_command *command = find(noun, verb);
+    const struct tool_command *command = find(noun_find(noun), verb);
+    if (command == NULL && noun_find(noun) == tool_cmd_dev)
+        command = find(tool_cmd_hidden, verb);
     if (command == NULL) {
         char hint[64];
 
@@ -282,7 +280,10 @@ int main(int argc, char **argv)
     if (env_uv_create(&env_options, &tool.env) != STATUS_OK)
         return tool_fail(TOOL_FAILED, name, "raise ulimit -n", "no event loop can be made here");
     tool.mem = tool.env->mem;
-    code = tool.command->run(&tool, &args);
+    if (tool.command->kind != NULL)
+        code = tool_kind_begin(&tool, &args, tool.command->kind);
+    if (code == TOOL_DONE)
+        code = tool.command->run(&tool, &args);
     (void)fflush(stdout);
     _exit(code); /* connections close with the process; what was to be kept is synced */
 }

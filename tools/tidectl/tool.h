@@ -27,6 +27,8 @@ enum tool_output { TOOL_TABLE, TOOL_WIDE, TOOL_JSON };
 
 struct json_value;
 struct tool;
+struct tool_kind;
+struct tool_meta;
 
 struct tool_command {
     const char *noun;     /* "topic" */
@@ -36,7 +38,9 @@ struct tool_command {
     const char *example;
     const struct tool_flag *flags;
     unsigned word_count_min, word_count_max;
-    bool is_hidden;
+    /* What it is about: then tool_kind_begin() has been called before `run`. NULL: it needs no
+     * metadata, or looks at its flags before it connects. */
+    const struct tool_kind *kind;
     int (*run)(struct tool *tool, const struct tool_args *args); /* enum tool_exit */
 };
 
@@ -52,16 +56,17 @@ struct tool {
     const char *meta, *tls, *context, *dir;
     bool is_place_said;                /* --dir or --context stands on the command line */
     char program_dir[TOOL_PATH_BYTES]; /* where this program and the roles' programs lie */
+    struct tool_meta *service;         /* of tool_kind_begin() */
 
     /* private to tool.c */
     struct env_timer timer;
     bool timed_out;
 };
 
-extern const struct tool_command tool_cmd_bill[];
-extern const struct tool_command tool_cmd_cluster[], tool_cmd_compute[], tool_cmd_dev[],
-    tool_cmd_group[], tool_cmd_instance[], tool_cmd_message[], tool_cmd_shard[], tool_cmd_storage[],
-    tool_cmd_topic[], tool_cmd_user[], tool_cmd_whatif[];
+extern const struct tool_command tool_cmd_hidden[]; /* what `dev up` starts */
+extern const struct tool_command tool_cmd_bill[], tool_cmd_cluster[], tool_cmd_compute[],
+    tool_cmd_dev[], tool_cmd_group[], tool_cmd_instance[], tool_cmd_message[], tool_cmd_shard[],
+    tool_cmd_storage[], tool_cmd_topic[], tool_cmd_user[], tool_cmd_whatif[];
 
 /* `tidectl: WHAT: WHY (hint: NEXT STEP)` on stderr; hint may be NULL. Returns `code`. */
 int tool_fail(enum tool_exit code, const char *what, const char *hint, const char *why, ...)

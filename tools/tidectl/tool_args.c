@@ -14,18 +14,12 @@ static void table_add(struct tool_args *args, const struct tool_flag *table)
     }
 }
 
-static struct tool_flag_value *flag_find(
-    struct tool_args *args, struct bytes name, char letter, const struct tool_flag **flag)
+/* Is `word` --name, --name=VALUE or -n of this flag? */
+static bool flag_is(const struct tool_flag *flag, const char *word)
 {
-    for (unsigned i = 0; i < args->flag_count; i++) {
-        const struct tool_flag *candidate = args->flags[i];
-
-        if (letter != 0 ? candidate->letter == letter : bytes_equal_text(name, candidate->name)) {
-            *flag = candidate;
-            return &args->values[i];
-        }
-    }
-    return NULL;
+    if (word[1] == '-')
+        return bytes_equal_text(bytes_make(word + 2, strcspn(word + 2, "=")), flag->name);
+    return flag->letter == word[1] && word[2] == 0;
 }
 
 static enum status value_set(
@@ -78,27 +72,22 @@ static enum status value_set(
 static enum status flag_take(
     struct tool_args *args, const char *word, const char *next, int *step, char *error)
 {
-    const struct tool_flag *flag = NULL;
     const char *equals = word[1] == '-' ? strchr(word, '=') : NULL;
-    struct bytes name = bytes_from_text(word + 2);
-    struct tool_flag_value *value;
+    unsigned index = 0;
 
     *step = 0;
     if (strcmp(word, "-h") == 0 || strcmp(word, "--help") == 0) {
         args->wants_help = true;
         return STATUS_OK;
     }
-    if (word[1] == '-') {
-        if (equals != NULL)
-            name.size_bytes = (size_t)(equals - (word + 2));
-        value = flag_find(args, name, 0, &flag);
-    } else {
-        value = word[2] == 0 ? flag_find(args, BYTES_NONE, word[1], &flag) : NULL;
-    }
-    if (value == NULL) {
+    while (index < args->flag_count && !flag_is(args->flags[index], word))
+        index++;
+    if (index == args->flag_count) {
         (void)text_format(error, TOOL_ERROR_BYTES, "%s is not known here", word);
         return STATUS_INVALID;
     }
+    const struct tool_flag *flag = args->flags[index];
+    struct tool_flag_value *value = &args->values[index];
     if (flag->kind == TOOL_FLAG_BOOL) {
         if (equals != NULL && strcmp(equals, "=true") != 0 && strcmp(equals, "=false") != 0) {
             (void)text_format(error, TOOL_ERROR_BYTES, "--%s is true or false", flag->name);
@@ -150,16 +139,9 @@ enum status tool_args_parse(struct tool_args *args, const struct tool_flag *own,
 /* How many words a flag of `table` takes, its own counted; 0: it is none of these. */
 static int flag_words(const struct tool_flag *table, const char *word)
 {
-    const char *equals = word[1] == '-' ? strchrnul(word, '=') : NULL;
-
     for (; table->kind != TOOL_FLAG_END; table++) {
-        bool is_it =
-            equals != NULL
-                ? bytes_equal_text(bytes_make(word + 2, (size_t)(equals - word - 2)), table->name)
-                : table->letter != 0 && table->letter == word[1] && word[2] == 0;
-
-        if (is_it)
-            return table->kind == TOOL_FLAG_BOOL || (equals != NULL && *equals == '=') ? 1 : 2;
+        if (flag_is(table, word))
+            return table->kind == TOOL_FLAG_BOOL || strchr(word, '=') != NULL ? 1 : 2;
     }
     return 0;
 }

@@ -10,40 +10,47 @@ const struct tool_flag tool_kind_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
-int tool_kind_begin(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind,
-    struct tool_meta *meta)
+int tool_kind_begin(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind)
 {
-    if (!kind->is_of_instance)
-        return tool_meta_begin(tool, meta);
-    return tool_meta_begin_in(tool, tool_args_text(args, "instance", "default"), meta);
-}
+    struct tool_meta *meta = tool->service =
+        (struct tool_meta *)mem_alloc(tool->mem, sizeof(*meta));
+    const char *name = kind->table == META_TABLE_INSTANCE ? args->words[0] : NULL;
+    int code = tool_meta_begin(tool, meta);
 
-int tool_kind_find(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind,
-    struct tool_meta *meta, struct meta_row *out)
-{
-    int code = tool_kind_begin(tool, args, kind, meta);
-
-    if (code != TOOL_DONE)
+    if (kind->is_of_instance)
+        name = tool_args_text(args, "instance", "default");
+    if (code != TOOL_DONE || name == NULL)
         return code;
     const struct meta_row *row =
-        tool_view_find(&meta->view, kind->table, meta->instance.id, args->words[0]);
+        tool_view_find(&meta->view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, name);
+    if (row == NULL)
+        return tool_meta_unknown("instance", name);
+    meta->instance = row->instance;
+    return TOOL_DONE;
+}
+
+int tool_kind_find(struct tool *tool, const struct tool_args *args, struct meta_row *out)
+{
+    const struct tool_kind *kind = tool->command->kind;
+    const struct meta_row *row = tool_view_find(
+        &tool->service->view, kind->table, tool->service->instance.id, args->words[0]);
+
     if (row == NULL)
         return tool_meta_unknown(kind->name, args->words[0]);
     *out = *row;
     return TOOL_DONE;
 }
 
-int tool_kind_list(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind)
+int tool_kind_list(struct tool *tool, const struct tool_args *args)
 {
+    const struct tool_kind *kind = tool->command->kind;
+    const struct tool_meta *meta = tool->service;
     const struct meta_row *row = NULL;
-    struct tool_meta meta;
-    int code = tool_kind_begin(tool, args, kind, &meta);
-
-    if (code != TOOL_DONE)
-        return code;
     struct json_value *array = json_make_array();
-    while ((row = tool_view_next_of(&meta.view, kind->table, meta.instance.id, row)) != NULL) {
-        struct json_value *object = kind->json(&meta.view, row);
+
+    (void)args;
+    while ((row = tool_view_next_of(&meta->view, kind->table, meta->instance.id, row)) != NULL) {
+        struct json_value *object = kind->json(&meta->view, row);
 
         if (object != NULL)
             json_append(array, object);

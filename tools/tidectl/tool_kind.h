@@ -19,14 +19,13 @@ struct tool_kind {
     }
 extern const struct tool_flag tool_kind_flags[]; /* that one alone */
 
-/* Takes a view, and finds meta->instance if the kind is of one. */
-int tool_kind_begin(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind,
-    struct tool_meta *meta);
-/* The same, and finds the row that the command's first word names. */
-int tool_kind_find(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind,
-    struct tool_meta *meta, struct meta_row *out);
-/* All of `NOUN list`. */
-int tool_kind_list(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind);
+/* Makes tool->service and takes a view. Its instance is the one that the command names: by
+ * --instance if the kind is of one, by its first word if the kind is the instances. */
+int tool_kind_begin(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind);
+/* The row of the command's kind that its first word names. */
+int tool_kind_find(struct tool *tool, const struct tool_args *args, struct meta_row *out);
+/* The verb `list`. */
+int tool_kind_list(struct tool *tool, const struct tool_args *args);
 /* Sends a command about the row called `name`, and prints "topic orders created" by `done`, or the
  * answer's row as JSON. With --dry-run nothing is sent. */
 int tool_kind_change(struct tool_meta *meta, const struct tool_kind *kind,

@@ -239,17 +239,19 @@ static void on_done(struct meta_client_call *call)
     tool_wake(waiting->meta->tool);
 }
 
-static void call_run(struct tool_meta *meta, struct meta_client *client, struct waiting *waiting,
-    struct tool_answer *out)
+static void call_run(struct tool_meta *meta, struct meta_client *client,
+    struct meta_client_call call, struct tool_answer *out)
 {
+    struct waiting waiting = { .meta = meta, .out = out, .call = call };
+
     memset(out, 0, sizeof(*out));
-    waiting->meta = meta;
-    waiting->out = out;
-    waiting->call.done = on_done;
-    waiting->call.context = waiting;
-    meta_client_call(client, &waiting->call);
-    while (!waiting->is_over)
-        (void)tool_wait(meta->tool, 0);                /* the call has a deadline of its own */
+    waiting.call.done = on_done;
+    waiting.call.context = &waiting;
+    meta_client_call(client, &waiting.call);
+    while (!waiting.is_over)
+        (void)tool_wait(meta->tool, 0); /* the call has a deadline of its own */
+    out->meta.leader_rpc = BYTES_NONE;  /* borrowed from what is gone */
+    out->barrier_index = waiting.call.barrier_index;
     if (out->status != STATUS_OK && out->text[0] == 0) /* an expired certificate, say */
         (void)text_copy(
             out->text, sizeof(out->text), bytes_from_text(tls_context_refusal(meta->tls)));
@@ -258,11 +260,11 @@ static void call_run(struct tool_meta *meta, struct meta_client *client, struct 
 void tool_meta_command(struct tool_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, struct tool_answer *out)
 {
-    struct waiting waiting = {
-        .call = { .method = META_COMMAND, .command = *command, .deadline_ns = deadline_ns }
+    struct meta_client_call call = {
+        .method = META_COMMAND, .command = *command, .deadline_ns = deadline_ns
     };
 
-    call_run(meta, meta->client, &waiting, out);
+    call_run(meta, meta->client, call, out);
 }
 
 int tool_meta_submit(struct tool_meta *meta, const struct meta_command *command,
@@ -274,18 +276,10 @@ int tool_meta_submit(struct tool_meta *meta, const struct meta_command *command,
     return tool_meta_report(answer.status, what, answer.text);
 }
 
-void tool_meta_status(struct tool_meta *meta, uint64_t deadline_ns, struct tool_answer *out)
-{
-    struct waiting waiting = { .call = { .method = META_STATUS, .deadline_ns = deadline_ns } };
-
-    call_run(meta, meta->client, &waiting, out);
-    out->meta.leader_rpc = BYTES_NONE; /* borrowed from what is gone */
-}
-
 void tool_meta_status_of(
     struct tool_meta *meta, struct bytes address, uint64_t deadline_ns, struct tool_answer *out)
 {
-    struct waiting waiting = { .call = { .method = META_STATUS, .deadline_ns = deadline_ns } };
+    struct meta_client_call call = { .method = META_STATUS, .deadline_ns = deadline_ns };
     struct meta_client_options options = {
         .env = meta->tool->env, .tls = meta->tls, .address_count = 1
     };
@@ -295,18 +289,17 @@ void tool_meta_status_of(
         sizeof(options.addresses[0].host), &options.addresses[0].port);
     if (out->status != STATUS_OK)
         return;
-    call_run(meta, meta_client_create(&options), &waiting, out); /* it ends with the run */
-    out->meta.leader_rpc = BYTES_NONE;
+    call_run(meta, meta_client_create(&options), call, out); /* it ends with the run */
 }
 
 void tool_meta_call(struct tool_meta *meta, uint16_t method, struct bytes payload,
     uint64_t deadline_ns, struct tool_answer *out)
 {
-    struct waiting waiting = {
-        .call = { .method = method, .payload = payload, .deadline_ns = deadline_ns }
+    struct meta_client_call call = {
+        .method = method, .payload = payload, .deadline_ns = deadline_ns
     };
 
-    call_run(meta, meta->client, &waiting, out);
+    call_run(meta, meta->client, call, out);
 }
 
 void tool_meta_call_id(struct tool_meta *meta, uint16_t method, uint64_t id, uint64_t deadline_ns,
@@ -491,22 +484,17 @@ static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *c
         tool_wake(meta->tool);
 }
 
-static const struct meta_client_watch_handlers view_handlers = {
-    .on_snapshot_begin = on_snapshot_begin, .on_row = on_row, .on_index = on_index
-};
-
 enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns)
 {
     struct tool_answer answer;
-    struct waiting waiting = { .call = { .method = META_BARRIER, .deadline_ns = deadline_ns } };
 
-    call_run(meta, meta->client, &waiting, &answer);
+    tool_meta_call(meta, META_BARRIER, BYTES_NONE, deadline_ns, &answer);
     TRY(answer.status);
-    meta->barrier = waiting.call.barrier_index;
+    meta->barrier = answer.barrier_index;
     if (!meta->is_watching) {
         meta->is_watching = true;
-        meta->handlers = view_handlers;
-        meta->handlers.context = meta;
+        meta->handlers =
+            (struct meta_client_watch_handlers){ on_snapshot_begin, on_row, on_index, meta };
         meta_client_watch(meta->client, &meta->handlers, false);
     }
     meta->is_waiting = true;
@@ -564,18 +552,4 @@ int tool_meta_begin(struct tool *tool, struct tool_meta *meta)
     int code = tool_meta_open(tool, meta);
 
     return code != TOOL_DONE ? code : tool_meta_look(meta, tool->command->noun);
-}
-
-int tool_meta_begin_in(struct tool *tool, const char *instance, struct tool_meta *meta)
-{
-    int code = tool_meta_begin(tool, meta);
-
-    if (code != TOOL_DONE)
-        return code;
-    const struct meta_row *row =
-        tool_view_find(&meta->view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, instance);
-    if (row == NULL)
-        return tool_meta_unknown("instance", instance);
-    meta->instance = row->instance;
-    return TOOL_DONE;
 }

@@ -33,7 +33,7 @@ struct tool_meta {
     struct meta_client *client;
     struct arena arena; /* of everything that was answered */
     struct tool_view view;
-    struct meta_instance instance; /* of tool_meta_begin_in(); else its id is 0 */
+    struct meta_instance instance; /* of tool_kind_begin(); else its id is 0 */
 
     /* private */
     struct meta_client_watch_handlers handlers;
@@ -50,8 +50,9 @@ struct tool_answer {
     char text[META_TEXT_BYTES_MAX + 1]; /* the service's sentence, or empty */
     struct meta_row rows[TOOL_META_ROWS_MAX];
     unsigned row_count;
-    struct meta_status_result meta; /* of tool_meta_status() */
-    struct bytes result;            /* of tool_meta_call() */
+    struct meta_status_result meta; /* of META_STATUS */
+    uint64_t barrier_index;         /* of META_BARRIER */
+    struct bytes result;            /* of other methods */
 };
 
 /* An enum tool_exit; what is wrong was said. Nothing is sent yet. */
@@ -62,11 +63,10 @@ void tool_meta_command(struct tool_meta *meta, const struct meta_command *comman
 /* The same where only the outcome counts. An enum tool_exit, said as by tool_meta_report(). */
 int tool_meta_submit(struct tool_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, const char *what);
-void tool_meta_status(struct tool_meta *meta, uint64_t deadline_ns, struct tool_answer *out);
-/* The same of one node at "host:port". */
+/* META_STATUS of one node at "host:port". */
 void tool_meta_status_of(
     struct tool_meta *meta, struct bytes address, uint64_t deadline_ns, struct tool_answer *out);
-/* Any other method; out->result is its answer. */
+/* Any other method. */
 void tool_meta_call(struct tool_meta *meta, uint16_t method, struct bytes payload,
     uint64_t deadline_ns, struct tool_answer *out);
 /* The same of one that takes an id alone: META_STORED an instance's, META_WAKE a shard's. */
@@ -84,8 +84,6 @@ int tool_meta_report(enum status status, const char *what, const char *sentence)
 int tool_meta_look(struct tool_meta *meta, const char *what);
 /* What most commands begin with: opens, and looks. */
 int tool_meta_begin(struct tool *tool, struct tool_meta *meta);
-/* The same, and finds meta->instance by its name. */
-int tool_meta_begin_in(struct tool *tool, const char *instance, struct tool_meta *meta);
 /* Says that there is no `kind` ("topic") of that name, and gives the exit code. */
 int tool_meta_unknown(const char *kind, const char *name);
 

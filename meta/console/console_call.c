@@ -1,14 +1,137 @@
-/* The running hour's bill. It is settled on a copy of the ledger's rows, with what the shards'
- * owners say now; hours before it that are not closed yet take their part first. All that is
- * needed of the state is copied at the start, so the sum is of one moment of the ledger. */
+/* Answers that need other nodes: an instance's usage from the leader, and its running bill from the
+ * owners of its shards. */
+#include "base/assert.h"
+#include "base/text.h"
 #include "meta/billing/core/tallies.h"
 #include "meta/console/console_private.h"
+#include "meta/console/console_route.h"
 #include "meta/state/store_ledger.h"
 #include "net/proto/sleep.h"
 
+#define WAITING_MAX   64u /* requests that wait for other nodes */
+#define CALL_NS       UINT64_C(2000000000)
 #define UNSETTLED_MAX 4u
 #define ARENA_BYTES   (1u << 20)
 
+struct console_wait {
+    struct console *console;
+    struct http_admin_request *request; /* NULL: its port has closed */
+};
+
+/* False: too many wait, and the request was refused. */
+static bool wait_admit(struct console *console, struct http_admin_request *request)
+{
+    if (console->waiting_count < WAITING_MAX)
+        return true;
+    console_refuse(console, request, CONSOLE_UNAVAILABLE, "too many requests wait for other nodes");
+    return false;
+}
+
+static void wait_on_cancel(struct http_admin_request *request)
+{
+    ((struct console_wait *)request->context)->request = NULL;
+}
+
+static void wait_begin(
+    struct console *console, struct http_admin_request *request, struct console_wait *wait)
+{
+    *wait = (struct console_wait){ console, request };
+    request->context = wait;
+    request->on_cancel = wait_on_cancel;
+    console->waiting_count++;
+}
+
+/* The request, which the caller answers now; NULL: nobody waits any more. */
+static struct http_admin_request *wait_end(struct console_wait *wait)
+{
+    ASSERT(wait->console->waiting_count > 0);
+    wait->console->waiting_count--;
+    return wait->request;
+}
+
+/* It sets the deadline. `done` comes once, never inside this call. */
+static void node_call(struct console *console, const struct meta_node *node, struct rpc_call *call)
+{
+    struct rpc_peers *peers = node->role == META_ROLE_META ? console->voters : console->owners;
+    struct env_address address = { 0 };
+
+    /* Without an address the call ends UNAVAILABLE. */
+    if (text_parse_address(node->rpc, address.host, sizeof(address.host), &address.port) ==
+        STATUS_OK)
+        rpc_peers_node(peers, node->uuid, &address);
+    call->deadline_ns = env_now_ns(console->env) + CALL_NS;
+    rpc_peers_call(peers, node->uuid, call);
+}
+
+/* ---- usage: from the leader's memory; the leader calls itself, as others do ------------------ */
+
+struct usage_request {
+    struct console_wait wait;
+    struct rpc_call call;
+    uint32_t second_count; /* asked for */
+    struct json_value *object;
+};
+
+static void on_answer(struct rpc_call *call)
+{
+    struct usage_request *op = CONTAINER_OF(call, struct usage_request, call);
+    struct console *console = op->wait.console;
+    struct http_admin_request *request = wait_end(&op->wait);
+    struct quota_usage usage;
+    struct arena arena;
+
+    arena_init(&arena, console->env->mem, ARENA_BYTES);
+    if (request != NULL && call->status == STATUS_OK &&
+        quota_usage_decode(call->answer, &arena, &usage) == STATUS_OK) {
+        json_put(op->object, "seconds", api_json_seconds(&usage, op->second_count));
+        console_answer(console, request, op->object);
+        op->object = NULL;
+    } else if (request != NULL) {
+        console_refuse(console, request, CONSOLE_UNAVAILABLE,
+            call->status == STATUS_DENIED
+                ? "the metadata leader is of an earlier version, which tells no console"
+                : "the metadata leader, which counts the traffic, gives no figures now");
+    }
+    json_release(op->object);
+    arena_deinit(&arena);
+    mem_free(console->env->mem, op);
+}
+
+void console_usage(struct console *console, struct http_admin_request *request,
+    const struct meta_instance *instance)
+{
+    uint8_t payload[16];
+    struct writer out = writer_make(payload, sizeof(payload));
+    struct meta_row leader;
+    uint32_t second_count;
+
+    if (console_route_since(http_admin_argument(request, "since"), &second_count) != STATUS_OK) {
+        console_refuse(console, request, CONSOLE_BAD_REQUEST, "since is 1s to 1h, as 90s or 5m");
+        return;
+    }
+    if (console_rows_leader(console, &leader) != STATUS_OK) {
+        console_refuse(console, request, CONSOLE_UNAVAILABLE,
+            "no metadata node leads, and only a leader counts the traffic");
+        return;
+    }
+    if (!wait_admit(console, request))
+        return;
+    struct usage_request *op = (struct usage_request *)mem_alloc(console->env->mem, sizeof(*op));
+    wait_begin(console, request, &op->wait);
+    op->second_count = second_count;
+    op->object = api_json_usage(instance);
+    writer_u64_le(&out, instance->id.value);
+    writer_u64_le(&out, 0); /* all of them: only the leader knows which second it is */
+    op->call =
+        (struct rpc_call){ .method = META_USAGE, .payload = writer_slice(&out), .done = on_answer };
+    node_call(console, &leader.node, &op->call);
+}
+
+/* ---- the bill: asking the owners ------------------------------------------------------------- */
+
+/* It is settled on a copy of the ledger's rows, with what the shards'
+ * owners say now; hours before it that are not closed yet take their part first. All that is
+ * needed of the state is copied at the start, so the sum is of one moment of the ledger. */
 struct draft_shard {
     uint64_t metered;
     struct draft *draft;
@@ -42,8 +165,6 @@ static void draft_free(struct draft *draft)
     arena_deinit(&draft->arena);
     mem_free(mem, draft);
 }
-
-/* ---- asking the owners ----------------------------------------------------------------------- */
 
 static MUST_USE enum status cut_take(struct draft *draft, uint64_t shard, struct reader in)
 {
@@ -88,7 +209,7 @@ static void owners_ask(struct draft *draft)
             .method = BILL_OWNER_CUT, .payload = bill_buffer_bytes(&payload), .done = on_cut
         };
         draft->asked_count++;
-        console_call(console, &shard->node, &shard->call);
+        node_call(console, &shard->node, &shard->call);
         bill_buffer_free(&payload);
     }
 }
@@ -111,7 +232,7 @@ static void draft_step(struct draft *draft)
         if (status == STATUS_OK)
             owners_ask(draft);
     }
-    struct http_admin_request *request = console_call_end(&draft->wait);
+    struct http_admin_request *request = wait_end(&draft->wait);
     if (request != NULL && status == STATUS_OK)
         console_answer(console, request,
             api_json_bill(&draft->account, &draft->hour, &draft->bill, false, draft->silent_count));
@@ -120,7 +241,7 @@ static void draft_step(struct draft *draft)
     draft_free(draft);
 }
 
-/* ---- reading the state ----------------------------------------------------------------------- */
+/* ---- the bill: reading the state ------------------------------------------------------------- */
 
 static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
 {
@@ -167,7 +288,7 @@ void console_bill(struct console *console, struct http_admin_request *request,
 {
     struct mem *mem = console->env->mem;
 
-    if (!console_call_admit(console, request))
+    if (!wait_admit(console, request))
         return;
     struct draft *draft = (struct draft *)mem_alloc(mem, sizeof(*draft));
     draft->instance = instance->id;
@@ -175,7 +296,7 @@ void console_bill(struct console *console, struct http_admin_request *request,
     arena_init(&draft->arena, mem, ARENA_BYTES);
     enum status status = draft_read(console, draft);
     if (status == STATUS_OK) {
-        console_call_wait(console, request, &draft->wait);
+        wait_begin(console, request, &draft->wait);
         owners_ask(draft);
         draft_step(draft);
         return;
