@@ -37,26 +37,26 @@ static struct json_value *change_json(
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
-static const char *name_of(const char *const *names, size_t count, uint8_t value)
+const char *api_json_word(const char *const *words, size_t count, unsigned value)
 {
-    return value >= 1 && value <= count ? names[value - 1] : "unknown";
+    return value < count && words[value] != NULL ? words[value] : "unknown";
 }
 
 const char *api_json_role(const struct meta_node *node)
 {
-    const char *const roles[] = { "meta", "storage", "compute" };
+    const char *const roles[] = { NULL, "meta", "storage", "compute" };
 
-    return name_of(roles, ARRAY_COUNT(roles), node->role);
+    return api_json_word(roles, ARRAY_COUNT(roles), node->role);
 }
 
 void api_json_put_state(struct json_value *object, const struct meta_node *node, const char *word)
 {
-    const char *const states[] = { "joining", "serving", "draining", "lost", "removed" };
-    const char *const of_surplus[] = { "joining", "serving", API_JSON_FORWARDING, "stopped",
+    const char *const states[] = { NULL, "joining", "serving", "draining", "lost", "removed" };
+    const char *const of_surplus[] = { NULL, "joining", "serving", API_JSON_FORWARDING, "stopped",
         "removed" };
 
     if (word == NULL)
-        word = name_of(node->surplus != META_SURPLUS_NONE ? of_surplus : states,
+        word = api_json_word(node->surplus != META_SURPLUS_NONE ? of_surplus : states,
             ARRAY_COUNT(states), node->state);
     json_put_text(object, "state", word);
     json_put_bool(object, "forwarding", strcmp(word, API_JSON_FORWARDING) == 0);

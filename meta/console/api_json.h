@@ -13,6 +13,8 @@
 void api_json_put_time(struct json_value *object, const char *key, uint64_t time_ms);
 /* As a text: a script's numbers may not hold 64 bits. */
 void api_json_put_id(struct json_value *object, const char *key, uint64_t id);
+/* That of a value in a table with gaps, or "unknown": a later version may have more. */
+const char *api_json_word(const char *const *words, size_t count, unsigned value);
 
 const char *api_json_role(const struct meta_node *node);
 /* "state" as the cluster sees a node, or what `word` says (may be NULL); and "forwarding". */

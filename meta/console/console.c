@@ -27,7 +27,7 @@ static void send_body(
     http_admin_answer(request, code, type, body, headers);
 }
 
-static void send_json(struct console *console, struct http_admin_request *request,
+void console_answer(struct console *console, struct http_admin_request *request,
     enum console_code code, struct json_value *value)
 {
     char *text = json_print(console->env->mem, value, JSON_STYLE_WIRE);
@@ -37,19 +37,13 @@ static void send_json(struct console *console, struct http_admin_request *reques
     json_release(value);
 }
 
-void console_answer(
-    struct console *console, struct http_admin_request *request, struct json_value *value)
-{
-    send_json(console, request, CONSOLE_OK, value);
-}
-
 void console_refuse(struct console *console, struct http_admin_request *request,
     enum console_code code, const char *why)
 {
     struct json_value *object = json_make_object();
 
     json_put_text(object, "error", why);
-    send_json(console, request, code, object);
+    console_answer(console, request, code, object);
 }
 
 void console_refuse_unreadable(struct console *console, struct http_admin_request *request)
@@ -163,7 +157,7 @@ static void serve(struct console *console, struct http_admin_request *request,
         return;
     }
     if (status == STATUS_OK) {
-        console_answer(console, request, value);
+        console_answer(console, request, CONSOLE_OK, value);
         return;
     }
     json_release(value);

@@ -84,7 +84,7 @@ static void on_answer(struct rpc_call *call)
     if (request != NULL && call->status == STATUS_OK &&
         quota_usage_decode(call->answer, &arena, &usage) == STATUS_OK) {
         json_put(op->object, "seconds", api_json_seconds(&usage, op->second_count));
-        console_answer(console, request, op->object);
+        console_answer(console, request, CONSOLE_OK, op->object);
         op->object = NULL;
     } else if (request != NULL) {
         console_refuse(console, request, CONSOLE_UNAVAILABLE,
@@ -234,7 +234,7 @@ static void draft_step(struct draft *draft)
     }
     struct http_admin_request *request = wait_end(&draft->wait);
     if (request != NULL && status == STATUS_OK)
-        console_answer(console, request,
+        console_answer(console, request, CONSOLE_OK,
             api_json_bill(&draft->account, &draft->hour, &draft->bill, false, draft->silent_count));
     else if (request != NULL)
         console_refuse_unreadable(console, request);

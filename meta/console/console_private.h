@@ -33,8 +33,8 @@ struct console {
 };
 
 /* Both end the request. `value` is released. */
-void console_answer(
-    struct console *console, struct http_admin_request *request, struct json_value *value);
+void console_answer(struct console *console, struct http_admin_request *request,
+    enum console_code code, struct json_value *value);
 void console_refuse(struct console *console, struct http_admin_request *request,
     enum console_code code, const char *why);
 void console_refuse_unreadable(struct console *console, struct http_admin_request *request);

@@ -1,13 +1,12 @@
 /* Bodies are JSON objects padded with more fields until they have the size: field names repeat, ids
  * and amounts are random, as order events are. */
-#include "tools/tidebench/bench_corpus.h"
-
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/assert.h"
 #include "base/prng.h"
 #include "base/text.h"
 #include "net/grpc.h"
+#include "tools/tidebench/bench_private.h"
 
 #define CORPUS_SEED 20251124u
 #define BATCH_MAX   32

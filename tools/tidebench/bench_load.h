@@ -5,7 +5,6 @@
 #pragma once
 
 #include "base/env.h"
-#include "tools/tidebench/bench_corpus.h"
 #include "tools/tidebench/bench_histogram.h"
 
 #define CONFIG_NAME bench_config

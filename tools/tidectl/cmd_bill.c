@@ -123,11 +123,13 @@ static struct json_value *bill_json(const struct cmd_bill *bill, const struct ra
 
 static void ranges_print(struct cmd_bill *bill, const struct rate_bill *lines)
 {
+    static const struct tool_column heads[] = { { .head = "ITEM" }, { .head = "SHARD" },
+        { .head = "EPOCH" }, { .head = "FROM" }, { .head = "TO" }, { 0 } };
     char name[SHARD_NAME_BYTES];
     struct tool_table table;
 
     printf("\n");
-    tool_table_init(&table, bill->meta.tool, 5, "ITEM", "SHARD", "EPOCH", "FROM", "TO");
+    tool_table_init(&table, bill->meta.tool, heads);
     for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
          line++) {
         if (!is_from_log(line) || (line > lines->lines && line[-1].item == line->item))

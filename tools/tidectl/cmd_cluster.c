@@ -68,31 +68,6 @@ static struct json_value *node_json(struct tool_meta *meta, const struct meta_no
     return object;
 }
 
-/* Desired somewhere else than where it is owned. */
-static unsigned moving_count(const struct tool_view *view)
-{
-    const struct meta_row *row = NULL;
-    unsigned count = 0;
-
-    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL)
-        count += !uuid_equal(row->shard.owner.node, row->shard.desired);
-    return count;
-}
-
-/* Rows of removed nodes stay, and so do their counts. */
-static void copied_put(struct json_value *object, const struct tool_view *view)
-{
-    const struct meta_row *row = NULL;
-    uint64_t moved_bytes = 0, recovered_bytes = 0;
-
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
-        moved_bytes += row->node.moved_bytes;
-        recovered_bytes += row->node.recovered_bytes;
-    }
-    json_put_u64(object, "storageBytesMoved", moved_bytes);
-    json_put_u64(object, "recoveryBytesCopied", recovered_bytes);
-}
-
 static struct json_value *status_json(
     struct tool_meta *meta, const struct meta_status_result *status)
 {
@@ -100,6 +75,7 @@ static struct json_value *status_json(
     const struct meta_node *leader = voter_find(view, status->leader_id);
     const struct meta_row *row = NULL, *cluster = tool_view_next(view, META_TABLE_CLUSTER, NULL);
     struct json_value *object = json_make_object(), *array = json_make_array();
+    uint64_t moving_count = 0, moved_bytes = 0, recovered_bytes = 0;
     char id[TEXT_UUID_BYTES];
 
     text_hex(status->cluster.bytes, sizeof(status->cluster.bytes), false, id);
@@ -113,12 +89,18 @@ static struct json_value *status_json(
         json_put_u64(object, "format", cluster->cluster.format);
     json_put_u64(object, "term", status->term);
     json_put_u64(object, "index", status->applied_index);
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        moved_bytes += row->node.moved_bytes; /* rows of removed nodes stay, and their counts */
+        recovered_bytes += row->node.recovered_bytes;
         json_append(array, node_json(meta, &row->node));
+    }
+    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL)
+        moving_count += !uuid_equal(row->shard.owner.node, row->shard.desired);
     json_put(object, "nodes", array);
-    json_put_u64(object, "moving", moving_count(view));
+    json_put_u64(object, "moving", moving_count);
     json_put_u64(object, "repairing", 0);
-    copied_put(object, view);
+    json_put_u64(object, "storageBytesMoved", moved_bytes);
+    json_put_u64(object, "recoveryBytesCopied", recovered_bytes);
     json_put_bytes(object, "region", tool_view_region(view));
     return object;
 }

@@ -46,19 +46,6 @@ static const char *state_name(const struct meta_node *node, struct holding holdi
     return "unknown";
 }
 
-/* The instance whose own it is; empty: it is shared. */
-static struct bytes dedicated_to(const struct tool_view *view, const struct meta_node *node)
-{
-    const struct meta_row *row = NULL;
-
-    while (node->state == META_NODE_ACTIVE &&
-           (row = tool_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
-        if (row->instance.id.value == node->dedicated_to.value)
-            return row->instance.name;
-    }
-    return BYTES_LITERAL("");
-}
-
 static struct json_value *node_json(const struct tool_view *view, const struct meta_row *row)
 {
     const struct meta_node *node = &row->node;
@@ -67,6 +54,7 @@ static struct json_value *node_json(const struct tool_view *view, const struct m
         return NULL;
     struct json_value *object = json_make_object();
     struct holding holding = holding_of(view, node->uuid);
+    const struct meta_instance *owner = tool_view_instance(view, node->dedicated_to);
     json_put_bytes(object, "name", node->name);
     api_json_put_id(object, "id", node->id);
     api_json_put_state(object, node, state_name(node, holding));
@@ -74,8 +62,8 @@ static struct json_value *node_json(const struct tool_view *view, const struct m
     json_put_bytes(object, "address", node->advertise);
     json_put_bytes(object, "version", node->version);
     json_put_u64(object, "shards", holding.owned_count);
-    if (dedicated_to(view, node).size_bytes > 0)
-        json_put_bytes(object, "dedicatedTo", dedicated_to(view, node));
+    if (owner != NULL && node->state == META_NODE_ACTIVE)
+        json_put_bytes(object, "dedicatedTo", owner->name);
     else
         json_put_text(object, "dedicatedTo", NULL);
     return object;
@@ -203,8 +191,8 @@ static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mar
     tool_meta_command(&meta, &command, deadline_ns, &answer);
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, what, answer.text);
-    if (answer.row_count > 0 && answer.rows[0].table == META_TABLE_NODE)
-        node = answer.rows[0].node;
+    if (answer.row.table == META_TABLE_NODE)
+        node = answer.row.node;
     if (mark == META_MARK_DRAIN)
         code = wait_handed_over(&meta, node.uuid, what, deadline_ns);
     if (code != TOOL_DONE)

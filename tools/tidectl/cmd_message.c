@@ -133,7 +133,8 @@ struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2_
 
 struct routing {
     int code;
-    const struct cmd_message_reader *reader;
+    cmd_message_queue_cb on_queue;
+    void *context;
     char *text;
 };
 
@@ -147,12 +148,12 @@ static void on_route(void *context, const void *message)
         return;
     routing->code = (int)answer->status->code;
     (void)text_copy(routing->text, 256, bytes_from_text(answer->status->message));
-    for (size_t i = 0; routing->reader != NULL && i < answer->n_message_queues; i++)
-        routing->reader->on_queue(routing->reader->context, answer->message_queues[i]);
+    for (size_t i = 0; routing->on_queue != NULL && i < answer->n_message_queues; i++)
+        routing->on_queue(routing->context, answer->message_queues[i]);
 }
 
 enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, uint64_t timeout_ms,
-    const struct cmd_message_reader *reader, char *text)
+    cmd_message_queue_cb on_queue, void *context, char *text)
 {
     Apache__Rocketmq__V2__QueryRouteRequest request =
         APACHE__ROCKETMQ__V2__QUERY_ROUTE_REQUEST__INIT;
@@ -160,7 +161,7 @@ enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, 
     Apache__Rocketmq__V2__Endpoints endpoints = APACHE__ROCKETMQ__V2__ENDPOINTS__INIT;
     Apache__Rocketmq__V2__Address address = APACHE__ROCKETMQ__V2__ADDRESS__INIT;
     Apache__Rocketmq__V2__Address *addresses[] = { &address };
-    struct routing routing = { .reader = reader, .text = text };
+    struct routing routing = { .on_queue = on_queue, .context = context, .text = text };
     struct tool_client_call call = { .method = "QueryRoute",
         .request = &request.base,
         .timeout_ms = timeout_ms,

@@ -15,16 +15,14 @@ enum tool_exit cmd_message_exit(int code);
 struct Apache__Rocketmq__V2__Message;
 struct Apache__Rocketmq__V2__MessageQueue;
 
-/* Who wants to know the queues of a route; each is borrowed until return. */
-struct cmd_message_reader {
-    void (*on_queue)(void *context, const struct Apache__Rocketmq__V2__MessageQueue *queue);
-    void *context;
-};
+/* The queue is borrowed until return. */
+typedef void (*cmd_message_queue_cb)(
+    void *context, const struct Apache__Rocketmq__V2__MessageQueue *queue);
 
-/* Asks for a topic's route. TOOL_DONE: somebody would take a message now, and `reader` (may be
+/* Asks for a topic's route. TOOL_DONE: somebody would take a message now, and `on_queue` (may be
  * NULL) was told the queues. Else `text` (256 bytes) says why. */
 enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, uint64_t timeout_ms,
-    const struct cmd_message_reader *reader, char *text);
+    cmd_message_queue_cb on_queue, void *context, char *text);
 
 /* One line, cut to fit; bytes that are no text are counted instead. */
 void cmd_message_body(

@@ -29,6 +29,9 @@ struct receiving {
     char handles[RECEIVE_MESSAGES_MAX][1024];
 };
 
+static const struct tool_column heads[] = { { .head = "MESSAGE" }, { .head = "TAG" },
+    { .head = "KEY" }, { .head = "BODY" }, { 0 } };
+
 static void keep(struct receiving *receiving, const Apache__Rocketmq__V2__Message *message)
 {
     const Apache__Rocketmq__V2__SystemProperties *system = message->system_properties;
@@ -211,7 +214,7 @@ int cmd_message_receive(struct tool *tool, const struct tool_args *args)
     receiving->invisible_ms = tool_args_number(args, "invisible", 30000);
     receiving->is_acking = tool_args_has(args, "ack");
     receiving->messages = json_make_array();
-    tool_table_init(&receiving->table, tool, 4, "MESSAGE", "TAG", "KEY", "BODY");
+    tool_table_init(&receiving->table, tool, heads);
     code = tool_client_open(tool, &config, tool_deadline_ns(tool), false, &receiving->client);
     if (code != TOOL_DONE)
         return code;

@@ -322,7 +322,6 @@ static void queue_note(void *context, const Apache__Rocketmq__V2__MessageQueue *
 /* Connected and with a route of now, or not yet. */
 static bool tail_prepare(struct tail *tail)
 {
-    const struct cmd_message_reader reader = { queue_note, tail };
     uint64_t now = now_ns(tail);
 
     if (tail->is_lost && tail->client != NULL) {
@@ -339,7 +338,7 @@ static bool tail_prepare(struct tail *tail)
         return true;
     }
     enum tool_exit outcome =
-        cmd_message_route(tail->client, tail->topic, GRACE_MS, &reader, tail->text);
+        cmd_message_route(tail->client, tail->topic, GRACE_MS, queue_note, tail, tail->text);
     tail->is_lost = outcome == TOOL_UNREACHABLE;
     if (outcome == TOOL_DONE)
         tail->route_ns = now;

@@ -9,15 +9,11 @@
 void cmd_shard_name(
     const struct tool_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES])
 {
-    const struct meta_row *row = NULL;
+    const struct meta_instance *instance = tool_view_instance(view, shard->shard.instance);
+    struct bytes of = instance == NULL ? BYTES_LITERAL("?") : instance->name;
 
-    (void)text_format(name, SHARD_NAME_BYTES, "?-s%u", shard->shard.number);
-    while ((row = tool_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
-        if (row->instance.id.value == shard->shard.instance.value)
-            (void)text_format(name, SHARD_NAME_BYTES, "%.*s-s%u",
-                (int)row->instance.name.size_bytes, (const char *)row->instance.name.base,
-                shard->shard.number);
-    }
+    (void)text_format(name, SHARD_NAME_BYTES, "%.*s-s%u", (int)of.size_bytes, (const char *)of.base,
+        shard->shard.number);
 }
 
 static const char *shard_state(const struct meta_shard *shard)

@@ -125,12 +125,13 @@ static void look_at_times(struct look *look)
 
 /* ---- words --------------------------------------------------------------------------- */
 
+/* Null for 0. */
 static void put_time(struct json_value *object, const char *key, uint64_t time_ms)
 {
-    char text[TEXT_TIME_BYTES];
-
-    text_time(time_ms, text);
-    json_put_text(object, key, time_ms == 0 ? NULL : text);
+    if (time_ms == 0)
+        json_put_text(object, key, NULL);
+    else
+        api_json_put_time(object, key, time_ms);
 }
 
 static const char *replica_state(
@@ -183,12 +184,20 @@ static int print_json(const struct look *look, const char *outcome)
     return tool_print_json(look->tool, object);
 }
 
+static const struct tool_column replica_columns[] = {
+    { "REPLICA", "node", NULL },
+    { "STATE", "state", NULL },
+    { "ENTRIES", "entries", NULL },
+    { 0 },
+};
+
 static void print_loss(const struct look *look, uint8_t number)
 {
     const struct shard_report_loss *loss = &look->report.losses[number];
-    struct tool_table table;
+    struct json_value *object = loss_json(look, number);
+    const char *after = json_get_text(object, "storedAfter", NULL);
+    const char *before = json_get_text(object, "storedBefore", NULL);
     uint64_t from = loss->base + loss->first, count = loss->end - loss->first;
-    char after[TEXT_TIME_BYTES], before[TEXT_TIME_BYTES];
 
     printf("segment %u, from entry %" PRIu64 " on: ", loss->segment.seq, from);
     if (!loss->is_open)
@@ -197,23 +206,15 @@ static void print_loss(const struct look *look, uint8_t number)
         printf("%" PRIu64 " entries were acknowledged and are missing\n", count);
     else
         printf("nothing is known to be missing, but nodes that are gone may have had more\n");
-    text_time(look->after_ms[number], after);
-    text_time(look->before_ms[number], before);
-    if (loss->is_open && look->after_ms[number] != 0)
+    if (loss->is_open && after != NULL)
         printf("all that was stored up to %s is kept\n", after);
-    else if (look->after_ms[number] != 0 && look->before_ms[number] != 0)
+    else if (after != NULL && before != NULL)
         printf("they were stored between %s and %s\n", after, before);
-    tool_table_init(&table, look->tool, 3, "REPLICA", "STATE", "ENTRIES");
     for (uint8_t i = 0; i < loss->replica_count; i++) {
-        const struct shard_report_replica *replica = &loss->replicas[i];
-        struct bytes name = tool_view_node_name(&look->meta->view, replica->node);
-
-        tool_table_cell(&table, "%.*s", (int)name.size_bytes, (const char *)name.base);
-        tool_table_cell(&table, "%s", replica_state(loss, replica));
-        tool_table_cell(
-            &table, replica->is_there && loss->is_open ? "%" PRIu64 : "-", replica->length);
+        if (!loss->replicas[i].is_there || !loss->is_open)
+            json_put_text(json_at(json_get(object, "replicas"), i), "entries", NULL);
     }
-    tool_table_print(&table);
+    (void)tool_print(look->tool, replica_columns, object, "replicas");
 }
 
 /* Without enough storage nodes for a new segment no shard opens, whatever is accepted. */
@@ -221,12 +222,10 @@ static void print_need(const struct look *look)
 {
     const struct tool_view *view = &look->meta->view;
     const struct meta_row *row = NULL, *shard = cmd_shard_find(view, look->wanted);
-    unsigned live = 0, wanted = 0;
+    const struct meta_instance *instance =
+        shard == NULL ? NULL : tool_view_instance(view, shard->shard.instance);
+    unsigned live = 0, wanted = instance == NULL ? 0 : instance->ack_quorum;
 
-    while ((row = tool_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
-        if (shard != NULL && row->instance.id.value == shard->shard.instance.value)
-            wanted = row->instance.ack_quorum;
-    }
     while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
         live += row->node.role == META_ROLE_STORAGE && row->node.state == META_NODE_ACTIVE;
     if (live < wanted)

@@ -16,11 +16,6 @@ static const char *const permission_names[] = {
     [META_PERM_READ] = "read", [META_PERM_WRITE] = "write", [META_PERM_READ_WRITE] = "read-write"
 };
 
-static const char *name_of(const char *const *names, unsigned count, unsigned value)
-{
-    return value < count && names[value] != NULL ? names[value] : "unknown";
-}
-
 /* 0: no such word. */
 static uint8_t value_of(const char *const *names, unsigned count, const char *word)
 {
@@ -38,10 +33,11 @@ static struct json_value *topic_json(const struct tool_view *view, const struct 
     (void)view;
     json_put_bytes(object, "topic", row->topic.name);
     api_json_put_id(object, "id", row->topic.id.value);
-    json_put_text(object, "type", name_of(type_names, ARRAY_COUNT(type_names), row->topic.type));
+    json_put_text(
+        object, "type", api_json_word(type_names, ARRAY_COUNT(type_names), row->topic.type));
     json_put_u64(object, "queues", row->topic.queue_count);
     json_put_text(object, "permission",
-        name_of(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
+        api_json_word(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
     api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
     return object;

@@ -1,11 +1,9 @@
 /* tidectl: the operator's tool. NOUN VERB, tables for people, JSON for machines; a table of
  * commands per noun, one parser, one way to fail. */
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/assert.h"
 #include "base/text.h"
 #include "net/tls_context.h"
 #include "tools/tidectl/tool_kind.h"
@@ -225,16 +223,13 @@ static int configure(struct tool *tool, const struct tool_args *args)
 
     if (strcmp(output, "json") == 0)
         tool->output = TOOL_JSON;
-    else if (strcmp(output, "wide") == 0)
-        tool->output = TOOL_WIDE;
-    else if (strcmp(output, "table") != 0)
+    else if (strcmp(output, "table") != 0 && strcmp(output, "wide") != 0) /* they are the same */
         return tool_fail(TOOL_USAGE, "-o", "table, wide or json", "%s is no format", output);
     tool->dir = tool_args_text(args, "dir", NULL);
     tool->meta = tool_args_text(args, "meta", NULL);
     tool->tls = tool_args_text(args, "tls", NULL);
     tool->context = tool_args_text(args, "context", NULL);
     tool->timeout_ms = tool_args_number(args, "timeout", TOOL_TIMEOUT_MS);
-    tool->is_verbose = tool_args_has(args, "verbose");
     tool->is_dry_run = tool_args_has(args, "dry-run");
     ssize_t length = readlink("/proc/self/exe", tool->program_dir, sizeof(tool->program_dir) - 1);
     if (length > 0) {
@@ -274,8 +269,9 @@ int main(int argc, char **argv)
     code = configure(&tool, &args);
     if (code != TOOL_DONE)
         return code;
-    const struct env_uv_options env_options = { .log_level =
-                                                    tool.is_verbose ? LOG_DEBUG : LOG_ERROR };
+    const struct env_uv_options env_options = {
+        .log_level = tool_args_has(&args, "verbose") ? LOG_DEBUG : LOG_ERROR
+    };
     tls_process_init();
     if (env_uv_create(&env_options, &tool.env) != STATUS_OK)
         return tool_fail(TOOL_FAILED, name, "raise ulimit -n", "no event loop can be made here");

@@ -1,7 +1,6 @@
 /* See message_from.h. */
 #include "tools/tidectl/message_from.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <time.h>
 

@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/assert.h"
 #include "base/text.h"
 #include "net/json.h"
 
@@ -242,14 +241,9 @@ static bool owner_is_fine(const struct stat *found)
     return found->st_uid == geteuid() || found->st_uid == 0;
 }
 
-struct contents {
-    bool has_some, has_cluster;
-    bool has_strangers; /* somebody else put something there while it was open to others */
-};
-
-static struct contents dir_contents(const char *dir)
+struct tool_contents tool_dir_contents(const char *dir)
 {
-    struct contents out = { false, false, false };
+    struct tool_contents out = { false };
     DIR *folder = opendir(dir);
     const struct dirent *entry;
     struct stat found;
@@ -258,8 +252,9 @@ static struct contents dir_contents(const char *dir)
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
             continue;
         out.has_some = true;
-        out.has_cluster = out.has_cluster || strcmp(entry->d_name, "cluster.json") == 0 ||
-                          strcmp(entry->d_name, "tidemq.lock") == 0;
+        out.has_lock = out.has_lock || strcmp(entry->d_name, "tidemq.lock") == 0;
+        out.has_cluster =
+            out.has_cluster || out.has_lock || strcmp(entry->d_name, "cluster.json") == 0;
         out.has_strangers =
             out.has_strangers ||
             fstatat(dirfd(folder), entry->d_name, &found, AT_SYMLINK_NOFOLLOW) != 0 ||
@@ -283,7 +278,7 @@ int tool_dir_check(const char *dir)
             owner_is_fine(&link) ? found.st_uid : link.st_uid);
     if ((found.st_mode & (S_IWGRP | S_IWOTH)) == 0)
         return TOOL_DONE;
-    struct contents contents = dir_contents(dir);
+    struct tool_contents contents = tool_dir_contents(dir);
     if (contents.has_some && !contents.has_cluster)
         return TOOL_DONE; /* /tmp, say: no cluster, and nothing that is ours to change */
     if (found.st_uid != geteuid() || (found.st_mode & S_ISVTX) != 0 || contents.has_strangers)

@@ -23,7 +23,7 @@ enum tool_exit {
     TOOL_CHECK_FAILED = 9,
 };
 
-enum tool_output { TOOL_TABLE, TOOL_WIDE, TOOL_JSON };
+enum tool_output { TOOL_TABLE, TOOL_JSON };
 
 struct json_value;
 struct tool;
@@ -50,7 +50,7 @@ struct tool {
     const struct tool_command *command;
     enum tool_output output;
     uint64_t timeout_ms;
-    bool is_verbose, is_dry_run;
+    bool is_dry_run;
     /* Where the cluster is; NULL: not said. What the environment says about another cluster than
      * the command line is left out. */
     const char *meta, *tls, *context, *dir;
@@ -108,5 +108,10 @@ const char *tool_dir(const struct tool *tool);
  * caller or to root, and nobody else may write there; rights that others have without a use are
  * taken away. An enum tool_exit: what is wrong was said. One that is not there is fine. */
 int tool_dir_check(const char *dir);
+struct tool_contents {
+    bool has_some, has_cluster, has_lock;
+    bool has_strangers; /* somebody else put something there while it was open to others */
+};
+struct tool_contents tool_dir_contents(const char *dir);
 /* Takes places from the environment where the command line names none. */
 void tool_place_from_environment(struct tool *tool);

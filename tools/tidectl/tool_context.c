@@ -50,19 +50,12 @@ static bool line_is_context(struct bytes line, const char *name)
            memcmp(found + sizeof(before) - 1, name, name_bytes) == 0 && found[used - 1] == ']';
 }
 
-/* A number is no text: TOML has both. */
-static bool is_number(struct bytes text)
-{
-    uint64_t number;
-
-    return text_parse_u64(text, &number) == STATUS_OK;
-}
-
 bool tool_context_read(
     const char *text, const char *name, const char *key, char *out, size_t out_bytes)
 {
     bool is_inside = name == NULL;
     struct bytes line, found, value;
+    uint64_t number; /* a number is no text: TOML has both */
 
     while (line_next(&text, &line)) {
         if (line_is_section(line)) {
@@ -72,7 +65,7 @@ bool tool_context_read(
         if (is_inside && config_split_line(line, &found, &value) == STATUS_OK &&
             found.size_bytes == strlen(key) &&
             strncasecmp((const char *)found.base, key, found.size_bytes) == 0)
-            return !is_number(value) && text_copy(out, out_bytes, value);
+            return text_parse_u64(value, &number) != STATUS_OK && text_copy(out, out_bytes, value);
     }
     return false;
 }

@@ -80,7 +80,7 @@ int tool_kind_change(struct tool_meta *meta, const struct tool_kind *kind,
         return TOOL_DONE;
     }
     struct json_value *object =
-        answer.row_count > 0 ? kind->json(&meta->view, &answer.rows[0]) : json_make_object();
+        answer.row.table != 0 ? kind->json(&meta->view, &answer.row) : json_make_object();
     json_put_text(object, "outcome", outcome);
     return tool_print_json(tool, object);
 }

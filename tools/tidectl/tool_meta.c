@@ -172,6 +172,16 @@ const struct meta_row *tool_view_find(const struct tool_view *view, enum meta_ta
     return row;
 }
 
+const struct meta_instance *tool_view_instance(const struct tool_view *view, struct instance_id id)
+{
+    const struct meta_row *row = NULL;
+
+    do
+        row = tool_view_next(view, META_TABLE_INSTANCE, row);
+    while (row != NULL && row->instance.id.value != id.value);
+    return row == NULL ? NULL : &row->instance;
+}
+
 const struct meta_node *tool_view_node(const struct tool_view *view, struct uuid uuid)
 {
     const struct meta_row *row = NULL;
@@ -205,20 +215,14 @@ struct waiting {
     bool is_over;
 };
 
-static void answer_keep(struct waiting *waiting)
+static void answer_keep(struct tool_meta *meta, struct meta_answer *answer, struct tool_answer *out)
 {
-    struct tool_answer *out = waiting->out;
-    struct meta_answer *answer = &waiting->call.answer;
+    struct meta_row row, copy;
 
     (void)text_copy(out->text, sizeof(out->text), answer->text);
-    for (uint32_t i = 0; i < answer->row_count && i < TOOL_META_ROWS_MAX; i++) {
-        struct meta_row row;
-
-        if (meta_row_decode(&answer->rows, &row) != STATUS_OK ||
-            row_copy(waiting->meta, &row, &out->rows[out->row_count]) != STATUS_OK)
-            return;
-        out->row_count++;
-    }
+    if (answer->row_count > 0 && meta_row_decode(&answer->rows, &row) == STATUS_OK &&
+        row_copy(meta, &row, &copy) == STATUS_OK)
+        out->row = copy;
 }
 
 static void on_done(struct meta_client_call *call)
@@ -227,7 +231,7 @@ static void on_done(struct meta_client_call *call)
 
     waiting->out->status = call->status;
     if (call->method == META_COMMAND)
-        answer_keep(waiting);
+        answer_keep(waiting->meta, &call->answer, waiting->out);
     else if (call->method == META_STATUS)
         waiting->out->meta = call->status_result;
     else if (call->status == STATUS_OK && call->result.size_bytes > 0) {
@@ -393,56 +397,47 @@ static void on_snapshot_begin(void *context)
     memset(view->highest, 0, sizeof(view->highest));
 }
 
-static bool is_same_row(const struct meta_row *a, const struct meta_row *b)
+/* A row's place in the order of its table; 0 for the cluster and for nodes. */
+static uint64_t row_key(const struct meta_row *row)
 {
-    if (a->table != b->table)
-        return false;
-    switch (a->table) {
-    case META_TABLE_CLUSTER:
-        return true;
-    case META_TABLE_NODE:
-        return uuid_equal(a->node.uuid, b->node.uuid);
+    switch (row->table) {
     case META_TABLE_INSTANCE:
-        return a->instance.id.value == b->instance.id.value;
+        return row->instance.id.value;
     case META_TABLE_SHARD:
-        return a->shard.id.value == b->shard.id.value;
+        return row->shard.id.value;
     case META_TABLE_SEGMENT:
-        return segment_equal(a->segment.id, b->segment.id);
+        return row->segment.id.shard.value << 32 | row->segment.id.seq;
     case META_TABLE_TOPIC:
-        return a->topic.id.value == b->topic.id.value;
+        return row->topic.id.value;
     case META_TABLE_GROUP:
-        return a->group.id.value == b->group.id.value;
+        return row->group.id.value;
     case META_TABLE_USER:
-        return a->user.id.value == b->user.id.value;
+        return row->user.id.value;
+    case META_TABLE_CLUSTER:
+    case META_TABLE_NODE:
+        break;
     }
-    return false;
+    return 0;
 }
 
-/* Rows of the large tables come in order of their keys. One above all before it is new without a
- * search, which would take seconds in all for an instance at its limits. */
-static bool row_is_new(struct tool_view *view, const struct meta_row *row)
+static bool is_same_row(const struct meta_row *a, const struct meta_row *b)
 {
-    uint64_t key = 0;
-
-    if (row->table == META_TABLE_SEGMENT)
-        key = row->segment.id.shard.value << 32 | row->segment.id.seq;
-    else if (row->table == META_TABLE_TOPIC)
-        key = row->topic.id.value;
-    else if (row->table == META_TABLE_GROUP)
-        key = row->group.id.value;
-    if (key <= view->highest[row->table])
-        return false;
-    view->highest[row->table] = key;
-    return true;
+    return a->table == b->table && row_key(a) == row_key(b) &&
+           (a->table != META_TABLE_NODE || uuid_equal(a->node.uuid, b->node.uuid)) &&
+           (a->table != META_TABLE_SEGMENT || segment_equal(a->segment.id, b->segment.id));
 }
 
 /* Where the row is or will be. A snapshot's rows come table by table and may be repeated by changes
- * that came while it was sent, so each is looked for. */
+ * that came while it was sent, so each is looked for. But one with a key above all before it is new
+ * without a search, which would take seconds in all for an instance at its limits. */
 static struct meta_row *row_slot(struct tool_meta *meta, const struct meta_row *row)
 {
     struct tool_view *view = &meta->view;
+    bool is_new = row_key(row) > view->highest[row->table];
 
-    for (unsigned i = row_is_new(view, row) ? view->count : 0; i < view->count; i++) {
+    if (is_new)
+        view->highest[row->table] = row_key(row);
+    for (unsigned i = is_new ? view->count : 0; i < view->count; i++) {
         if (is_same_row(&view->rows[i], row))
             return &view->rows[i];
     }

@@ -7,7 +7,6 @@
 #include "tools/tidectl/tool_context.h"
 #include "tools/tidectl/tool_print.h"
 
-#define TOOL_META_ROWS_MAX 16
 #define TOOL_META_PEERS_MAX 256u
 
 struct tls_context;
@@ -48,8 +47,7 @@ struct tool_meta {
 struct tool_answer {
     enum status status;
     char text[META_TEXT_BYTES_MAX + 1]; /* the service's sentence, or empty */
-    struct meta_row rows[TOOL_META_ROWS_MAX];
-    unsigned row_count;
+    struct meta_row row; /* the first that a command wrote; its table is 0 if there is none */
     struct meta_status_result meta; /* of META_STATUS */
     uint64_t barrier_index;         /* of META_BARRIER */
     struct bytes result;            /* of other methods */
@@ -99,7 +97,8 @@ const struct meta_row *tool_view_next_of(const struct tool_view *view, enum meta
 /* By name, of one instance (value 0: any). NULL: there is none. */
 const struct meta_row *tool_view_find(const struct tool_view *view, enum meta_table table,
     struct instance_id instance, const char *name);
-const struct meta_node *tool_view_node(
-    const struct tool_view *view, struct uuid uuid);                              /* or NULL */
+/* These two give NULL if there is none. */
+const struct meta_instance *tool_view_instance(const struct tool_view *view, struct instance_id id);
+const struct meta_node *tool_view_node(const struct tool_view *view, struct uuid uuid);
 struct bytes tool_view_node_name(const struct tool_view *view, struct uuid uuid); /* or "-" */
 struct bytes tool_view_region(const struct tool_view *view);

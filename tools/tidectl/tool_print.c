@@ -33,17 +33,11 @@ static void cell_add(struct tool_table *table, const char *text)
     table->cells[table->cell_count++] = mem_copy_text(mem, text);
 }
 
-void tool_table_init(struct tool_table *table, struct tool *tool, unsigned column_count, ...)
+void tool_table_init(struct tool_table *table, struct tool *tool, const struct tool_column *columns)
 {
-    va_list heads;
-
-    memset(table, 0, sizeof(*table));
-    table->tool = tool;
-    table->column_count = column_count;
-    va_start(heads, column_count);
-    for (unsigned i = 0; i < column_count; i++)
-        cell_add(table, va_arg(heads, const char *));
-    va_end(heads);
+    *table = (struct tool_table){ .tool = tool };
+    for (; columns[table->column_count].head != NULL; table->column_count++)
+        cell_add(table, columns[table->column_count].head);
 }
 
 void tool_table_cell(struct tool_table *table, const char *format, ...)
@@ -120,10 +114,9 @@ static void row_add(
 void tool_print_table(
     struct tool *tool, const struct tool_column *columns, const struct json_value *rows)
 {
-    struct tool_table table = { .tool = tool };
+    struct tool_table table;
 
-    for (; columns[table.column_count].head != NULL; table.column_count++)
-        cell_add(&table, columns[table.column_count].head);
+    tool_table_init(&table, tool, columns);
     if (json_get(rows, columns->key) != NULL)
         row_add(&table, columns, rows);
     for (size_t i = 0; i < json_count(rows); i++)

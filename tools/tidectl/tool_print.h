@@ -7,6 +7,8 @@
 
 #define TOOL_COLUMNS_MAX 12
 
+struct tool_column;
+
 /* Cell by cell, for what no JSON has. An empty cell is a dash. */
 struct tool_table {
     struct tool *tool;
@@ -14,7 +16,8 @@ struct tool_table {
     char **cells; /* row by row; the heads first */
     unsigned cell_count, cell_limit;
 };
-void tool_table_init(struct tool_table *table, struct tool *tool, unsigned column_count, ...);
+void tool_table_init(
+    struct tool_table *table, struct tool *tool, const struct tool_column *columns);
 /* One cell after the other, a row when column_count are there. */
 void tool_table_cell(struct tool_table *table, const char *format, ...) PRINTF_LIKE(2, 3);
 void tool_table_print(struct tool_table *table); /* and frees */

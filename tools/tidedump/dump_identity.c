@@ -9,16 +9,9 @@
 
 static const char *role_name(uint8_t role)
 {
-    switch (role) {
-    case META_ROLE_META:
-        return "meta";
-    case META_ROLE_STORAGE:
-        return "storage";
-    case META_ROLE_COMPUTE:
-        return "compute";
-    default:
-        return "unknown";
-    }
+    static const char *const names[] = { "unknown", "meta", "storage", "compute" };
+
+    return names[role < ARRAY_COUNT(names) ? role : 0];
 }
 
 int dump_identity(const char *directory, FILE *out)

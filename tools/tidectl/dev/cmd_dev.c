@@ -294,6 +294,12 @@ static int logs(struct tool *tool, const struct tool_args *args)
     return TOOL_DONE;
 }
 
+static int supervise(struct tool *tool, const struct tool_args *args)
+{
+    return dev_supervisor_run(tool, tool_dir(tool), (int)tool_args_number(args, "lock", 0),
+        tool_args_has(args, "with-parent"));
+}
+
 /* ---- commands -------------------------------------------------------------------------------- */
 
 static const struct tool_flag up_flags[] = {
@@ -362,7 +368,7 @@ const struct tool_command tool_cmd_dev[] = {
 
 const struct tool_command tool_cmd_hidden[] = {
     { "dev", "supervise", "--lock FD", "What `dev up` starts", "tidectl dev up", supervise_flags, 0,
-        0, NULL, dev_up_supervise },
+        0, NULL, supervise },
     { "dev", "provision", "", "What the supervisor of `dev up --elastic` starts",
         "tidectl dev up --elastic", NULL, 0, 0, NULL, dev_elastic_provision },
     { 0 },

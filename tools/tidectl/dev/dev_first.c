@@ -31,9 +31,9 @@ static int make_instance(struct tool_meta *meta, const struct dev_cluster *clust
     tool_meta_command(meta, &command, deadline_ns, &answer);
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, "instance default", answer.text);
-    if (answer.row_count == 0 || answer.rows[0].table != META_TABLE_INSTANCE)
+    if (answer.row.table != META_TABLE_INSTANCE)
         return tool_fail(TOOL_FAILED, "instance default", NULL, "the answer does not name it");
-    *out = answer.rows[0].instance.id;
+    *out = answer.row.instance.id;
     return TOOL_DONE;
 }
 
@@ -183,7 +183,7 @@ static enum tool_exit ask_route(struct tool *tool, const struct tool_client_conf
     if (*client == NULL)
         (void)tool_client_open(tool, config, deadline_ns, true, client);
     if (*client != NULL)
-        outcome = cmd_message_route(*client, config->topic, 3000, NULL, text);
+        outcome = cmd_message_route(*client, config->topic, 3000, NULL, NULL, text);
     if (*client != NULL && outcome == TOOL_UNREACHABLE) {
         tool_client_close(*client);
         *client = NULL;

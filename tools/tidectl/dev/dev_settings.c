@@ -2,7 +2,6 @@
  * a node would refuse is refused before anything starts. */
 #include "tools/tidectl/dev/dev_settings.h"
 
-#include <errno.h>
 #include <strings.h>
 #include <unistd.h>
 
@@ -55,18 +54,9 @@ struct reading {
     struct setting settings[META_ROLE_COMPUTE + 1][ENTRIES_MAX];
 };
 
-static const struct config_table *table_of(enum meta_role role)
-{
-    switch (role) {
-    case META_ROLE_META:
-        return &dev_meta_config_table;
-    case META_ROLE_STORAGE:
-        return &dev_storage_config_table;
-    case META_ROLE_COMPUTE:
-        break;
-    }
-    return &dev_compute_config_table;
-}
+static const struct config_table *const tables[] = { [META_ROLE_META] = &dev_meta_config_table,
+    [META_ROLE_STORAGE] = &dev_storage_config_table,
+    [META_ROLE_COMPUTE] = &dev_compute_config_table };
 
 /* What `dev up` says on each node's command line, which goes before a file. */
 static bool is_managed(const char *name)
@@ -93,7 +83,7 @@ static int refuse_unknown(const struct reading *reading, const char *typed)
     size_t nearest_distance = strlen(typed) / 3 + 2; /* farther is no typing error */
 
     for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
-        const struct config_table *table = table_of((enum meta_role)role);
+        const struct config_table *table = tables[role];
 
         for (uint32_t i = 0; i < table->count; i++) {
             const char *name = table->entries[i].name;
@@ -133,7 +123,7 @@ static bool is_level(struct bytes value)
 static int take(
     struct reading *reading, enum meta_role role, uint32_t index, struct bytes value, bool has_role)
 {
-    const struct config_table *table = table_of(role);
+    const struct config_table *table = tables[role];
     const char *name = table->entries[index].name;
     struct setting *setting = &reading->settings[role][index];
     struct config_error error = { "" };
@@ -197,7 +187,7 @@ static int take_line(struct reading *reading, struct bytes line)
     if (!name_make(typed, name))
         return refuse_unknown(reading, name);
     for (unsigned role = META_ROLE_META; code == TOOL_DONE && role <= META_ROLE_COMPUTE; role++) {
-        const struct config_table *table = table_of((enum meta_role)role);
+        const struct config_table *table = tables[role];
         const char *role_name = dev_role_name((enum meta_role)role);
         size_t role_bytes = strlen(role_name);
         bool has_role = strncmp(name, role_name, role_bytes) == 0 && name[role_bytes] == '.';
@@ -220,7 +210,7 @@ static char *role_text(const struct reading *reading, enum meta_role role)
     char *text = NULL;
     size_t used = 0;
 
-    for (uint32_t i = 0; i < table_of(role)->count; i++) {
+    for (uint32_t i = 0; i < tables[role]->count; i++) {
         const char *line = reading->settings[role][i].text;
         size_t line_bytes = strlen(line);
 
@@ -269,23 +259,10 @@ int dev_settings_read(struct tool *tool, const struct tool_args *args, struct de
     return code;
 }
 
-void dev_settings_free(struct tool *tool, struct dev_settings *settings)
-{
-    for (unsigned role = 0; role < ARRAY_COUNT(settings->texts); role++)
-        mem_free(tool->mem, settings->texts[role]);
-    memset(settings, 0, sizeof(*settings));
-}
-
-static void role_path(
-    const struct dev_cluster *cluster, enum meta_role role, char *out, size_t out_bytes)
-{
-    dev_path(cluster, out, out_bytes, "%s.conf", dev_role_name(role));
-}
-
 bool dev_settings_path(
     const struct dev_cluster *cluster, enum meta_role role, char *out, size_t out_bytes)
 {
-    role_path(cluster, role, out, out_bytes);
+    dev_path(cluster, out, out_bytes, "%s.conf", dev_role_name(role));
     return access(out, F_OK) == 0;
 }
 
@@ -297,7 +274,7 @@ int dev_settings_write(const struct dev_settings *settings, const struct dev_clu
     for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
         const char *text = settings->texts[role];
 
-        role_path(cluster, (enum meta_role)role, path, sizeof(path));
+        (void)dev_settings_path(cluster, (enum meta_role)role, path, sizeof(path));
         if (text == NULL) {
             has_ended = unlink(path) == 0 || has_ended;
             continue;
@@ -349,7 +326,7 @@ static bool is_same(
 static int compare_role(
     struct tool *tool, enum meta_role role, const char *asked, const char *running)
 {
-    const struct config_table *table = table_of(role);
+    const struct config_table *table = tables[role];
     union targets *targets = (union targets *)mem_alloc(tool->mem, 2 * sizeof(*targets));
     const char *const texts[] = { asked, running };
     struct config_error error = { "" };
@@ -387,7 +364,7 @@ int dev_settings_compare(
         char *running = NULL;
         size_t running_bytes;
 
-        role_path(cluster, (enum meta_role)role, path, sizeof(path));
+        (void)dev_settings_path(cluster, (enum meta_role)role, path, sizeof(path));
         enum status status = tool_file_load(tool, path, &running, &running_bytes);
         if (status != STATUS_OK && status != STATUS_NOT_FOUND)
             return tool_fail(tool_exit_of(status), path, NULL, "%s", status_text(status));

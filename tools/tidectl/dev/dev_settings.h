@@ -8,7 +8,7 @@
 
 struct dev_settings {
     bool is_given;                      /* a file was named */
-    char *texts[META_ROLE_COMPUTE + 1]; /* by enum meta_role; NULL: none */
+    char *texts[META_ROLE_COMPUTE + 1]; /* by enum meta_role; NULL: none. From tool->mem */
 };
 
 /* An enum tool_exit; a refusal names the line. */
@@ -17,7 +17,6 @@ int dev_settings_write(const struct dev_settings *settings, const struct dev_clu
 /* CONFLICT with a sentence for each difference to what the cluster runs with. */
 int dev_settings_compare(
     struct tool *tool, const struct dev_settings *settings, const struct dev_cluster *cluster);
-void dev_settings_free(struct tool *tool, struct dev_settings *settings);
 /* The file of a role, if it has settings. */
 bool dev_settings_path(
     const struct dev_cluster *cluster, enum meta_role role, char *out, size_t out_bytes);

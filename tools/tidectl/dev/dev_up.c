@@ -1,16 +1,13 @@
 /* Making, resuming and starting a cluster; see dev_up.h. */
 #include "tools/tidectl/dev/dev_up.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
@@ -89,24 +86,6 @@ static int make_parents(const char *dir)
     }
 }
 
-/* Nothing in it, or what a `dev up` that was cut off left behind. */
-static bool dir_is_ours(const char *dir)
-{
-    bool is_empty = true, has_lock = false;
-    DIR *folder = opendir(dir);
-    const struct dirent *entry;
-
-    while (folder != NULL && (entry = readdir(folder)) != NULL) {
-        if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
-            continue;
-        is_empty = false;
-        has_lock = has_lock || strcmp(entry->d_name, "tidemq.lock") == 0;
-    }
-    if (folder != NULL)
-        (void)closedir(folder);
-    return is_empty || has_lock;
-}
-
 /* Who has it already: its process in *pid, and the code is TOOL_DONE. */
 static int take_lock(struct up *up, const char *dir, int *pid)
 {
@@ -131,18 +110,16 @@ static int check_space(const char *dir)
 
 static int check_port(const char *node, const char *address)
 {
-    char what[DEV_ADDRESS_BYTES + 64];
+    char what[DEV_ADDRESS_BYTES + 64], holder[32] = "";
     int pid;
 
     if (address[0] == 0 || dev_probe_port_is_free(address, &pid))
         return TOOL_DONE;
     (void)text_format(what, sizeof(what), "port of %s", node);
     if (pid > 0)
-        return tool_fail(TOOL_CONFLICT, what,
-            "--port-base 20000 moves all ports, e.g. to 20000-20007", "%s is in use by process %d",
-            address, pid);
+        (void)text_format(holder, sizeof(holder), " by process %d", pid);
     return tool_fail(TOOL_CONFLICT, what, "--port-base 20000 moves all ports, e.g. to 20000-20007",
-        "%s is in use", address);
+        "%s is in use%s", address, holder);
 }
 
 static int check_ports(const struct dev_cluster *cluster)
@@ -366,7 +343,8 @@ static int prepare(struct up *up)
         code = tool_dir_check(dir);
     if (code != TOOL_DONE)
         return code;
-    if (!dir_is_ours(dir))
+    struct tool_contents contents = tool_dir_contents(dir);
+    if (contents.has_some && !contents.has_lock) /* even a start that was cut off leaves that */
         return tool_fail(TOOL_CONFLICT, dir, "--dir names an empty place",
             "there are files in it and no cluster");
     code = take_lock(up, dir, &pid);
@@ -432,12 +410,6 @@ static int start(struct up *up)
         return tool_fail(
             TOOL_FAILED, "dev up", NULL, "no process can be made: %s", strerror(errno));
     return TOOL_DONE;
-}
-
-int dev_up_supervise(struct tool *tool, const struct tool_args *args)
-{
-    return dev_supervisor_run(tool, tool_dir(tool), (int)tool_args_number(args, "lock", 0),
-        tool_args_has(args, "with-parent"));
 }
 
 /* ---- waiting --------------------------------------------------------------------------------- */

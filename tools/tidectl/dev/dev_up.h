@@ -4,8 +4,6 @@
 #include "tools/tidectl/dev/dev_cluster.h"
 
 int dev_up(struct tool *tool, const struct tool_args *args);
-/* The hidden `dev supervise`: what `dev up` starts. */
-int dev_up_supervise(struct tool *tool, const struct tool_args *args);
 /* Removes a cluster's directory with all in it. An enum tool_exit. */
 int dev_up_wipe(const char *dir);
 /* Waits until nobody says "not ready" at `address`. False: `reason` (256 bytes) is the last word.

@@ -14,6 +14,13 @@ static const struct tool_flag flags[] = {
 static struct tool tool;
 static struct dev_cluster cluster;
 
+static void settings_free(struct dev_settings *given)
+{
+    for (unsigned role = 0; role < ARRAY_COUNT(given->texts); role++)
+        mem_free(tool.mem, given->texts[role]);
+    memset(given, 0, sizeof(*given));
+}
+
 static void setup(void)
 {
     const struct env_uv_options options = { .log_level = LOG_ERROR };
@@ -78,20 +85,20 @@ Test(dev_settings, each_role_gets_its_lines)
     cr_assert_eq(dev_settings_write(&settings, &cluster), TOOL_DONE);
     cr_expect(dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)));
     cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_DONE);
-    dev_settings_free(&tool, &settings);
+    settings_free(&settings);
 
     cr_assert_eq(settings_of("LOG-LEVEL = DEBUG\nRENEW = 50ms\nstorage.volume-bytes = 33554432\n"
                              "compute.log-level = Warn\nmeta.waiting-limit = 8192\n",
                      &settings, said),
         TOOL_DONE, "%s", said);
     cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_DONE, "in other words");
-    dev_settings_free(&tool, &settings);
+    settings_free(&settings);
     cr_assert_eq(settings_of("log-level = debug\n", &settings, said), TOOL_DONE);
     cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_CONFLICT, "less");
-    dev_settings_free(&tool, &settings);
+    settings_free(&settings);
     cr_assert_eq(settings_of("compute.renew = 60ms\n", &settings, said), TOOL_DONE);
     cr_expect_eq(dev_settings_compare(&tool, &settings, &cluster), TOOL_CONFLICT, "another");
-    dev_settings_free(&tool, &settings);
+    settings_free(&settings);
     cr_assert_eq(dev_settings_write(&settings, &cluster), TOOL_DONE);
     cr_expect_not(
         dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)), "ended with its start");
@@ -120,6 +127,6 @@ Test(dev_settings, refusals)
 
         cr_expect_eq(settings_of(rows[i][0], &settings, said), TOOL_USAGE, "%s", rows[i][0]);
         cr_expect_not_null(strstr(said, rows[i][1]), "%s: %s", rows[i][0], said);
-        dev_settings_free(&tool, &settings);
+        settings_free(&settings);
     }
 }
