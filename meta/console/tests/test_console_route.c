@@ -3,7 +3,7 @@
 
 #include <criterion/criterion.h>
 
-#include "meta/console/console_files.h"
+#include "meta/console/console_private.h"
 #include "net/json.h"
 
 Test(console_route, knows_its_paths)
