@@ -24,6 +24,7 @@
 #define CONN_CHUNK_BYTES       16384 /* one full TLS record */
 #define CONN_CHUNK_BUSY_BYTES  65536 /* once a queue holds more than this */
 
+/* In this order: from CLOSING on nothing is read or written. */
 enum conn_state { HANDSHAKING, OPEN, DRAINING, CLOSING, CLOSED };
 
 static const struct sm_state conn_states[] = {
@@ -36,13 +37,14 @@ static const struct sm_state conn_states[] = {
 
 struct chunk {
     struct chunk *next;
-    size_t start, end, capacity;
+    size_t start, end;
     uint8_t data[];
 };
 
 struct chunk_queue {
     struct chunk *head, *tail;
     size_t bytes;
+    size_t free_bytes; /* of the tail */
 };
 
 struct conn {
@@ -76,41 +78,37 @@ struct conn {
 
 /* ---- queues ---------------------------------------------------------------------------------- */
 
-/* Sees to free bytes in the last chunk. False: memory is at its limit. */
-static bool queue_reserve(struct chunk_queue *queue, struct mem *mem, size_t wanted_bytes)
+/* An empty chunk at the end. False: memory is at its limit. */
+static bool queue_grow(struct chunk_queue *queue, struct mem *mem, size_t wanted_bytes)
 {
-    if (queue->tail != NULL && queue->tail->end < queue->tail->capacity)
-        return true;
-    size_t capacity =
-        queue->bytes > CONN_CHUNK_BUSY_BYTES ? CONN_CHUNK_BUSY_BYTES : CONN_CHUNK_BYTES;
-    if (capacity < wanted_bytes)
-        capacity = wanted_bytes;
+    size_t capacity = u64_max(wanted_bytes,
+        queue->bytes > CONN_CHUNK_BUSY_BYTES ? CONN_CHUNK_BUSY_BYTES : CONN_CHUNK_BYTES);
     struct chunk *chunk = (struct chunk *)mem_try_alloc(mem, sizeof(*chunk) + capacity);
+
     if (chunk == NULL)
         return false;
-    chunk->next = NULL;
-    chunk->start = chunk->end = 0;
-    chunk->capacity = capacity;
+    *chunk = (struct chunk){ 0 };
     if (queue->tail == NULL)
         queue->head = chunk;
     else
         queue->tail->next = chunk;
     queue->tail = chunk;
+    queue->free_bytes = capacity;
     return true;
 }
 
 static bool queue_append(struct chunk_queue *queue, struct mem *mem, struct bytes data)
 {
     while (data.size_bytes > 0) {
-        if (!queue_reserve(queue, mem, data.size_bytes))
+        if (queue->free_bytes == 0 && !queue_grow(queue, mem, data.size_bytes))
             return false;
         struct chunk *tail = queue->tail;
-        size_t take = (size_t)u64_min(tail->capacity - tail->end, data.size_bytes);
+        size_t take = (size_t)u64_min(queue->free_bytes, data.size_bytes);
         memcpy(tail->data + tail->end, data.base, take);
         tail->end += take;
         queue->bytes += take;
-        data.base += take;
-        data.size_bytes -= take;
+        queue->free_bytes -= take;
+        data = bytes_after(data, take);
     }
     return true;
 }
@@ -128,7 +126,7 @@ static void queue_consume(struct chunk_queue *queue, struct mem *mem, size_t siz
             break;
         queue->head = head->next;
         if (queue->head == NULL)
-            queue->tail = NULL;
+            *queue = (struct chunk_queue){ 0 };
         mem_free(mem, head);
     }
 }
@@ -140,7 +138,7 @@ static void queue_clear(struct chunk_queue *queue, struct mem *mem)
         queue->head = head->next;
         mem_free(mem, head);
     }
-    *queue = (struct chunk_queue){ NULL, NULL, 0 };
+    *queue = (struct chunk_queue){ 0 };
 }
 
 /* ---- the end --------------------------------------------------------------------------------- */
@@ -149,14 +147,9 @@ static void conn_on_turn(struct env_req *req);
 static void conn_on_read(
     struct env_stream *stream, enum status status, struct bytes data, void *context);
 
-static bool conn_is_over(const struct conn *conn)
-{
-    return conn->sm.now == CLOSING || conn->sm.now == CLOSED;
-}
-
 static void conn_turn_wanted(struct conn *conn)
 {
-    if (conn->is_turning || conn_is_over(conn))
+    if (conn->is_turning || conn->sm.now >= CLOSING)
         return;
     conn->is_turning = true;
     env_defer(conn->env, &conn->turn_req, conn_on_turn);
@@ -197,7 +190,7 @@ static void conn_on_closed(struct env_req *req)
 /* Close at once. The first reason stands. */
 static void conn_end(struct conn *conn, enum status reason)
 {
-    if (conn_is_over(conn))
+    if (conn->sm.now >= CLOSING)
         return;
     if (conn->sm.now != DRAINING)
         conn->reason = reason;
@@ -239,15 +232,15 @@ static bool conn_take_cipher(struct conn *conn)
     size_t pending;
 
     while ((pending = tls_cipher_pending(conn->tls)) > 0) {
-        if (!queue_reserve(&conn->wire, conn->env->mem, pending)) {
+        if (conn->wire.free_bytes == 0 && !queue_grow(&conn->wire, conn->env->mem, pending)) {
             conn_cut_off(conn, "memory limit");
             return false;
         }
         struct chunk *tail = conn->wire.tail;
-        size_t taken =
-            tls_take_cipher(conn->tls, tail->data + tail->end, tail->capacity - tail->end);
+        size_t taken = tls_take_cipher(conn->tls, tail->data + tail->end, conn->wire.free_bytes);
         tail->end += taken;
         conn->wire.bytes += taken;
+        conn->wire.free_bytes -= taken;
     }
     return true;
 }
@@ -297,7 +290,7 @@ static void conn_on_written(struct env_req *req)
     size_t written = conn->writing_bytes;
 
     conn->writing_bytes = 0;
-    if (conn_is_over(conn))
+    if (conn->sm.now >= CLOSING)
         return;
     if (req->status != STATUS_OK) {
         conn_end(conn, STATUS_DISCONNECTED);
@@ -320,7 +313,7 @@ void conn_flush(struct conn *conn)
     struct bytes slices[ENV_WRITE_SLICES_MAX];
     unsigned count = 0;
 
-    if (conn->writing_bytes > 0 || conn_is_over(conn))
+    if (conn->writing_bytes > 0 || conn->sm.now >= CLOSING)
         return;
     if (conn->tls != NULL && conn->sm.now != HANDSHAKING && !conn->tls_failed) {
         if (!conn_encrypt(conn))
@@ -345,7 +338,7 @@ void conn_write(struct conn *conn, struct bytes data)
 {
     if (data.size_bytes == 0 || (conn->sm.now != OPEN && conn->sm.now != HANDSHAKING))
         return;
-    size_t pending = conn_pending_bytes(conn) + data.size_bytes;
+    size_t pending = conn->plain.bytes + conn->wire.bytes + data.size_bytes;
     if (pending > conn->write_limit_bytes * CONN_CUT_OFF_FACTOR) {
         conn_cut_off(conn, "output limit");
         return;
@@ -363,7 +356,7 @@ void conn_write(struct conn *conn, struct bytes data)
 bool conn_is_writable(const struct conn *conn)
 {
     return (conn->sm.now == OPEN || conn->sm.now == HANDSHAKING) &&
-           conn_pending_bytes(conn) <= conn->write_limit_bytes;
+           conn->plain.bytes + conn->wire.bytes <= conn->write_limit_bytes;
 }
 
 size_t conn_pending_bytes(const struct conn *conn)
@@ -438,7 +431,7 @@ static void conn_on_turn(struct env_req *req)
     struct conn *conn = CONTAINER_OF(req, struct conn, turn_req);
 
     conn->is_turning = false;
-    if (conn_is_over(conn)) {
+    if (conn->sm.now >= CLOSING) {
         conn_finish(conn);
         return;
     }
@@ -456,7 +449,7 @@ static void conn_on_read(
     struct conn *conn = (struct conn *)context;
 
     ASSERT(conn->stream == stream);
-    if (conn_is_over(conn))
+    if (conn->sm.now >= CLOSING)
         return;
     if (status != STATUS_OK) {
         conn->is_ended = true;
@@ -502,7 +495,7 @@ void conn_read_resume(struct conn *conn)
 
 void conn_read_group(struct conn *conn, uint64_t group)
 {
-    if (!conn_is_over(conn))
+    if (conn->sm.now < CLOSING)
         env_stream_group(conn->env, conn->stream, group);
 }
 
@@ -559,7 +552,7 @@ void conn_set_handlers(struct conn *conn, const struct conn_handlers *handlers, 
 
 void conn_close(struct conn *conn, uint64_t linger_ms)
 {
-    if (conn_is_over(conn))
+    if (conn->sm.now >= CLOSING)
         return;
     if (conn->sm.now == OPEN && linger_ms > 0 && (conn->tls != NULL || conn->wire.bytes > 0)) {
         conn_drain(conn, STATUS_CANCELLED, linger_ms);

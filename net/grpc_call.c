@@ -133,8 +133,8 @@ static void admit_release(struct grpc_call_state *state)
     session_admit(session);
 }
 
-/* Bytes that come on (`read_bytes` of them just now) for a message that is not whole: is there
- * space for all of it on its connection? */
+/* Bytes that come on (`read_bytes` of them just now) for a message that is not whole: may its
+ * connection hold all of it? */
 static void admit_more(struct grpc_call_state *state, size_t read_bytes)
 {
     struct grpc_session *session = state->call.session;
@@ -318,7 +318,7 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *t
     grpc_session_flush_later(call->session);
 }
 
-/* Space for messages with their prefixes. NULL: the call is over, or there is no memory. */
+/* A buffer for messages with their prefixes. NULL: the call is over, or there is no memory. */
 static uint8_t *state_reserve(struct grpc_call_state *state, size_t size_bytes)
 {
     if (state->is_finished)

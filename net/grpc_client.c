@@ -440,12 +440,12 @@ struct grpc_client_call *grpc_client_start(
 void grpc_client_send(struct grpc_client_call *call, struct bytes message)
 {
     struct h2 *h2 = call->client->h2;
-    uint8_t *space =
+    uint8_t *buffer =
         (uint8_t *)h2_reserve(h2, call->stream, GRPC_PREFIX_BYTES + message.size_bytes);
 
-    if (space == NULL)
+    if (buffer == NULL)
         return; /* over: on_end tells */
-    h2_commit(h2, call->stream, grpc_message_write(space, message));
+    h2_commit(h2, call->stream, grpc_message_write(buffer, message));
     client_flush_later(call->client);
 }
 

@@ -39,7 +39,7 @@ struct grpc_call_state {
     bool is_headed;     /* response headers are on their way */
     bool is_finished;   /* by the handler or by us */
     bool is_told;       /* on_end was called */
-    bool is_waiting;    /* for space in the session */
+    bool is_waiting;    /* until the session may hold it */
     bool is_unfinished;
     bool is_drain_wanted;
 };

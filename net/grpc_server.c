@@ -480,8 +480,7 @@ void grpc_server_close(
         env_timer_after_ms(server->options.env, &server->linger, linger_ms, server_on_linger);
 }
 
-/* `host`, `is_wanted`: NULL for any. */
-static bool server_drop_idle(struct grpc_server *server, const char *host,
+bool grpc_server_drop_idle(struct grpc_server *server, const char *host,
     bool (*is_wanted)(const void *context, const void *wanted), const void *wanted)
 {
     uint64_t now_ns = env_now_ns(server->options.env);
@@ -502,17 +501,6 @@ static bool server_drop_idle(struct grpc_server *server, const char *host,
     if (found != NULL)
         session_close(found, 0);
     return found != NULL;
-}
-
-bool grpc_server_drop_idle(struct grpc_server *server, const char *host)
-{
-    return server_drop_idle(server, host, NULL, NULL);
-}
-
-bool grpc_server_drop_idle_of(struct grpc_server *server,
-    bool (*is_wanted)(const void *context, const void *wanted), const void *wanted)
-{
-    return server_drop_idle(server, NULL, is_wanted, wanted);
 }
 
 uint32_t grpc_server_session_count(const struct grpc_server *server)

@@ -128,10 +128,9 @@ void grpc_server_accept(struct grpc_server *server, struct conn *conn, struct by
 /* GOAWAY to all, calls may finish within `linger_ms`; `done` when no session is left. */
 void grpc_server_close(
     struct grpc_server *server, uint64_t linger_ms, void (*done)(void *context), void *context);
-/* Closes the connection of that host that was without a call for longest, if it was for a while. */
-bool grpc_server_drop_idle(struct grpc_server *server, const char *host);
-/* The same among the connections whose context `is_wanted` chooses. */
-bool grpc_server_drop_idle_of(struct grpc_server *server,
+/* Closes the connection that was without a call for longest, if it was for a while: among those of
+ * `host` whose context `is_wanted` chooses. Either may be NULL for any. */
+bool grpc_server_drop_idle(struct grpc_server *server, const char *host,
     bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);
 uint32_t grpc_server_session_count(const struct grpc_server *server);
 /* Requests shed and readers cut off for the memory of all. */

@@ -119,7 +119,8 @@ struct h2 {
     struct h2_header *scratch;
     uint32_t scratch_capacity;
     uint8_t *out;
-    size_t out_used_bytes, out_capacity;
+    size_t out_used_bytes;
+    uint32_t out_capacity;
 };
 
 /* Doubles an array until `count` fit. */
@@ -641,13 +642,7 @@ static void out_append(struct h2 *h2, const void *base, size_t size_bytes)
 {
     size_t needed = h2->out_used_bytes + size_bytes;
 
-    if (needed > h2->out_capacity) {
-        size_t capacity = h2->out_capacity == 0 ? 1024 : h2->out_capacity;
-        while (capacity < needed)
-            capacity *= 2;
-        h2->out = (uint8_t *)mem_realloc(h2->mem, h2->out, capacity);
-        h2->out_capacity = capacity;
-    }
+    h2->out = (uint8_t *)grown(h2->mem, h2->out, &h2->out_capacity, u64_max(needed, 1024), 1);
     if (base != NULL)
         memcpy(h2->out + h2->out_used_bytes, base, size_bytes);
     h2->out_used_bytes = needed;

@@ -148,30 +148,20 @@ static enum status answer_decode(struct meta_client_call *call, struct bytes pay
 {
     struct reader in = { payload };
 
-    switch ((enum meta_method)call->method) {
+    switch (call->method) {
     case META_COMMAND:
         return meta_answer_decode(payload, &call->answer);
     case META_RENEW:
         return meta_renew_result_decode(&in, &call->renew_result); /* may have grown at its end */
-    case META_BARRIER:
-        TRY(reader_u64_le(&in, &call->barrier_index));
-        break;
     case META_STATUS:
         return meta_status_decode(&in, &call->status_result); /* as well */
-    case META_SHARES:
-    case META_USAGE:
-    case META_IDLE:
-    case META_WAKE:
-    case META_SPACE:
-    case META_STORED:
-    case META_METER:
-    case META_LEDGER:
+    case META_BARRIER:
+        TRY(reader_u64_le(&in, &call->barrier_index));
+        return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
+    default: /* the caller decodes it */
         call->result = payload;
         return STATUS_OK;
-    case META_WATCH:
-        return STATUS_UNSUPPORTED;
     }
-    return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
 }
 
 /* The next address that is not down: a call to one that is would wait for its next attempt. */
@@ -209,23 +199,12 @@ static bool leader_look_elsewhere(struct meta_client *meta, uint32_t asked, stru
     return false;
 }
 
-/* May the same call be made again after this outcome? FULL and THROTTLED are for a person to see.
- */
+/* May the same call be made again after it? FULL and THROTTLED are for a person to see. */
 static bool outcome_can_repeat(enum status status)
 {
-    switch (status_class(status)) {
-    case STATUS_CLASS_RETRY:
+    if (status_class(status) == STATUS_CLASS_RETRY)
         return status != STATUS_FULL && status != STATUS_THROTTLED;
-    case STATUS_CLASS_REROUTE:
-        return status == STATUS_NOT_LEADER;
-    case STATUS_CLASS_UNCERTAIN:
-        return true;
-    case STATUS_CLASS_OK:
-    case STATUS_CLASS_FINAL:
-    case STATUS_CLASS_FATAL:
-        return false;
-    }
-    return false;
+    return status == STATUS_NOT_LEADER || status_class(status) == STATUS_CLASS_UNCERTAIN;
 }
 
 static uint64_t backoff_ns(struct meta_client *meta, uint32_t attempt_count)
@@ -296,32 +275,6 @@ static void renew_encode(const struct meta_client_call *call, struct writer *out
     meta_renew_encode(out, &renew);
 }
 
-static void payload_encode(const struct meta_client_call *call, struct writer *out)
-{
-    switch ((enum meta_method)call->method) {
-    case META_COMMAND:
-        meta_command_encode(out, &call->command);
-        return;
-    case META_RENEW:
-        renew_encode(call, out);
-        return;
-    case META_BARRIER:
-    case META_STATUS:
-    case META_SHARES: /* the caller has encoded them */
-    case META_USAGE:
-    case META_IDLE:
-    case META_WAKE:
-    case META_SPACE:
-    case META_STORED:
-    case META_METER:
-    case META_LEDGER:
-        return;
-    case META_WATCH:
-        break;
-    }
-    ASSERT(false && "meta_client_call() makes no such call");
-}
-
 static void attempt_begin(struct meta_client_call *call)
 {
     struct meta_client *meta = call->meta;
@@ -329,7 +282,11 @@ static void attempt_begin(struct meta_client_call *call)
     struct writer out = writer_make(payload, sizeof(payload));
     uint64_t now_ns = env_now_ns(meta->env);
 
-    payload_encode(call, &out);
+    /* Other methods have no payload, or one that the caller has encoded. */
+    if (call->method == META_COMMAND)
+        meta_command_encode(&out, &call->command);
+    else if (call->method == META_RENEW)
+        renew_encode(call, &out);
     if (writer_done(&out) != STATUS_OK) { /* a text of the caller's above NAME_BYTES_MAX */
         call_finish(call, STATUS_TOO_LARGE);
         return;

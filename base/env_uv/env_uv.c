@@ -441,17 +441,7 @@ enum status env_uv_create(const struct env_uv_options *options, struct env **out
         munmap(uv, sizeof(*uv));
         return env_uv_status(code);
     }
-    uv->log_descriptor =
-        options->log_path == NULL
-            ? log_stderr()
-            : open(options->log_path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-    uv->is_log_owned = uv->log_descriptor != STDERR_FILENO;
-    if (uv->log_descriptor < 0) {
-        enum status status = env_uv_status(errno);
-        uv_loop_close(&uv->loop);
-        munmap(uv, sizeof(*uv));
-        return status;
-    }
+    uv->log_descriptor = log_stderr();
     mem_init(&uv->mem, 0);
     uv->ops = loop_ops;
     env_uv_file_ops(&uv->ops);
@@ -539,7 +529,7 @@ void env_uv_destroy(struct env *env)
     mem_deinit(&uv->mem);
     if (uv->reserve_descriptor >= 0)
         close(uv->reserve_descriptor);
-    if (uv->is_log_owned)
+    if (uv->log_descriptor != STDERR_FILENO)
         close(uv->log_descriptor);
     munmap(uv, sizeof(*uv));
 }

@@ -8,7 +8,6 @@
 
 struct env_uv_options {
     enum log_level log_level;
-    const char *log_path; /* NULL: stderr */
 };
 
 /* One loop. Also raises RLIMIT_NOFILE to its hard limit and ignores SIGPIPE. */

@@ -293,17 +293,6 @@ static int write_run(struct file_op *op)
     return 0;
 }
 
-/* A DIRECT read that ends off the grid is either the end of the file or was cut short. */
-static int read_is_end(struct file_op *op, size_t done_bytes, bool *out)
-{
-    struct stat info;
-
-    if (fstat(op->file->descriptor, &info) != 0)
-        return errno;
-    *out = op->position + done_bytes >= (uint64_t)info.st_size;
-    return 0;
-}
-
 static int read_run(struct file_op *op)
 {
     size_t done_bytes = 0;
@@ -320,17 +309,17 @@ static int read_run(struct file_op *op)
             break;
         size_t reached_bytes = done_bytes + (size_t)got;
         size_t next_bytes = resume_at(op, reached_bytes);
-        if (next_bytes < reached_bytes) {
-            bool is_end = false;
-            int error = read_is_end(op, reached_bytes, &is_end);
-            if (error != 0)
-                return error;
-            if (is_end)
-                next_bytes = reached_bytes;
-            if (is_end || ++stall_count > STALLS_MAX) {
-                op->result = next_bytes;
-                return is_end ? 0 : EIO;
+        if (next_bytes < reached_bytes) { /* DIRECT, off the grid: the file's end, or cut short */
+            struct stat info;
+
+            if (fstat(op->file->descriptor, &info) != 0)
+                return errno;
+            if (op->position + reached_bytes >= (uint64_t)info.st_size) {
+                done_bytes = reached_bytes;
+                break;
             }
+            if (++stall_count > STALLS_MAX)
+                return EIO;
         }
         done_bytes = next_bytes;
     }

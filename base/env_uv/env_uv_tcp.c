@@ -61,7 +61,6 @@ struct write_op {
     struct env_uv_op op;
     uv_write_t write;
     struct env_stream *stream;
-    uint64_t size_bytes;
     uv_buf_t *buffers; /* what is left: `own`, or an allocation when there are many */
     uint32_t first, count;
     uv_buf_t own[WRITE_INLINE_COUNT];
@@ -271,7 +270,8 @@ static void write_settle(struct env_req *req)
 static void write_end(struct env_stream *stream, struct env_req *req, enum status status)
 {
     req->status = status;
-    req->result = status == STATUS_OK ? write_op_of(req)->size_bytes : 0;
+    if (status != STATUS_OK)
+        req->result = 0;
     env_uv_defer(stream->uv, req);
 }
 
@@ -359,8 +359,9 @@ static void write_pump(struct env_stream *stream)
 static void write_take(struct write_op *op, struct env_stream *stream, const struct bytes *slices,
     unsigned slice_count)
 {
+    struct env_req *req = env_uv_req_of(op);
+
     op->stream = stream;
-    op->size_bytes = 0;
     op->first = 0;
     op->count = 0;
     op->buffers = op->own;
@@ -372,9 +373,9 @@ static void write_take(struct write_op *op, struct env_stream *stream, const str
         uv_buf_t *buffer = &op->buffers[op->count++];
         buffer->base = (char *)(uintptr_t)slices[i].base; /* libuv only reads it */
         buffer->len = slices[i].size_bytes;
-        op->size_bytes += slices[i].size_bytes;
+        req->result += slices[i].size_bytes;
     }
-    ASSERT(op->size_bytes <= INT32_MAX);
+    ASSERT(req->result <= INT32_MAX);
 }
 
 static void op_stream_write(struct env_stream *stream, struct env_req *req,

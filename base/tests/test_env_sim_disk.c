@@ -1,6 +1,6 @@
 /* Goal: the disk fails as its model in env_sim.h says, no more and no less. Method: small stories
  * over many seeds, each checked against what the model allows, and all that it allows must be seen.
- * Covers env_sim_disk.c, env_sim_pages.c, env_sim_names.c and env_sim_file.c. */
+ * Covers env_sim_disk.c, env_sim_names.c and env_sim_file.c. */
 #include "base/tests/sim_fixture.h"
 
 #include <signal.h>

@@ -1,6 +1,6 @@
 /* Goal: streams of the simulator deliver every byte in order, in any pieces, and fail as the model
  * in env_sim.h says. Method: two nodes, one sender and one receiver, over seeds and faults. Covers
- * env_sim_stream.c and env_sim_connect.c. */
+ * env_sim_stream.c. */
 #include "base/tests/sim_fixture.h"
 
 #include "base/text.h"

@@ -87,21 +87,20 @@ Test(env_uv, load_file)
         env_uv_load_file(env, the_fixture.folder, 1 << 20, &text, &size_bytes), STATUS_DENIED);
 }
 
-Test(env_uv, the_log_goes_to_its_file)
+Test(env_uv, the_log_goes_to_the_file_that_stderr_is)
 {
     char line[256] = "";
-    struct env_uv_options options = {
-        .log_level = LOG_INFO,
-        .log_path = fixture_path(&the_fixture, "log"),
-    };
+    struct env_uv_options options = { .log_level = LOG_INFO };
+    const char *path = fixture_path(&the_fixture, "log");
     struct env *env;
 
+    cr_assert_not_null(freopen(path, "a", stderr));
     for (unsigned i = 0; i < 2; i++) { /* appended */
         cr_assert_eq(env_uv_create(&options, &env), STATUS_OK);
         LOG_EVENT(env, LOG_INFO, "thing.happened", "number=%u", i);
         env_uv_destroy(env);
     }
-    FILE *file = fopen(options.log_path, "r");
+    FILE *file = fopen(path, "r");
     for (unsigned i = 0; i < 2; i++) {
         char wanted[64];
         snprintf(wanted, sizeof(wanted), "INFO thing.happened number=%u\n", i);
@@ -109,8 +108,6 @@ Test(env_uv, the_log_goes_to_its_file)
         cr_assert_not_null(strstr(line, wanted), "%s", line);
     }
     fclose(file);
-    options.log_path = fixture_path(&the_fixture, "no/log");
-    cr_assert_eq(env_uv_create(&options, &env), STATUS_NOT_FOUND);
 }
 
 /* ---- failures -------------------------------------------------------------------------------- */

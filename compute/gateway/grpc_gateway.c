@@ -52,7 +52,7 @@ struct grpc_gateway *grpc_gateway_create(struct compute_node *node)
 
 bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host)
 {
-    return !gateway->is_stopping && grpc_server_drop_idle(gateway->server, host);
+    return !gateway->is_stopping && grpc_server_drop_idle(gateway->server, host, NULL, NULL);
 }
 
 static void gateway_on_done(struct env_req *req)

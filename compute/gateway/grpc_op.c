@@ -165,7 +165,7 @@ static bool connection_enter(
     uint64_t limit = op->node->config->connection_limit;
 
     if (is_refused(op, tenant->connection_count, limit) &&
-        !grpc_server_drop_idle_of(op->gateway->server, connection_is_of, tenant)) {
+        !grpc_server_drop_idle(op->gateway->server, NULL, connection_is_of, tenant)) {
         grpc_call_goaway(op->call);
         refuse_at_half(op, "connection-limit", limit);
         return false;
