@@ -299,6 +299,7 @@ static void compute_metrics_register(struct compute_node *node)
 #define METRIC(kind, field, text, about) METRIC_##kind##_(field, text, about)
     const struct metric metrics[] = {
 #include "compute/metrics.def"
+#include "compute/former_metrics.def"
     };
 #undef METRIC
     for (unsigned i = 0; i < ARRAY_COUNT(metrics); i++)

@@ -20,16 +20,12 @@
 #include "base/config_table.h"
 
 struct compute_metrics {
-    uint64_t send_count, send_message_count, send_failed_count, send_again_count;
-    uint64_t receive_count, receive_message_count, ack_count, invisible_count, dead_count;
-    uint64_t forward_count, forward_uncertain_count, forward_served_count;
-    uint64_t sent_units, received_units, throttled_sent_units, throttled_received_units;
-    uint64_t send_held_count;
-    uint64_t state_bytes, poll_parked; /* gauge */
-    uint64_t connection_count; /* gauge */
-    uint64_t session_count;    /* gauge */
-    uint64_t requests_shed;
-    struct metric_histogram send_ns, ack_ns;
+#define METRIC_COUNTER_TYPE             uint64_t
+#define METRIC_GAUGE_TYPE               uint64_t
+#define METRIC_HISTOGRAM_TYPE           struct metric_histogram
+#define METRIC(kind, field, name, help) METRIC_##kind##_TYPE field;
+#include "compute/metrics.def"
+#undef METRIC
 };
 
 struct compute_node {
