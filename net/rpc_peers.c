@@ -31,7 +31,7 @@ struct rpc_peers {
     struct peers_unknown *unknown;
     struct peer_node *nodes;
     uint32_t node_count;
-    uint32_t closing_count;
+    uint32_t pending_count; /* clients that are closing, and calls to unknown nodes */
     bool is_closing;
     struct env_req deferred;
     void (*closed)(void *context);
@@ -59,12 +59,17 @@ struct rpc_peers *rpc_peers_create(const struct rpc_peers_options *options)
     return peers;
 }
 
-static void peers_finish(struct rpc_peers *peers)
+/* One thing less is pending. */
+static void peers_on_back(void *argument)
 {
+    struct rpc_peers *peers = (struct rpc_peers *)argument;
     void (*closed)(void *context) = peers->closed;
     void *context = peers->closed_context;
     struct peer_node *node, *next;
 
+    ASSERT(peers->pending_count > 0);
+    if (--peers->pending_count > 0 || !peers->is_closing)
+        return;
     DL_FOREACH_SAFE(peers->nodes, node, next)
     {
         DL_DELETE(peers->nodes, node);
@@ -75,24 +80,14 @@ static void peers_finish(struct rpc_peers *peers)
         closed(context);
 }
 
-static void peers_on_client_closed(void *context)
-{
-    struct rpc_peers *peers = (struct rpc_peers *)context;
-
-    ASSERT(peers->closing_count > 0);
-    peers->closing_count--;
-    if (peers->is_closing && peers->closing_count == 0 && peers->unknown == NULL)
-        peers_finish(peers);
-}
-
 /* Also inside the client's on_state: nothing comes from it any more but `closed`. */
 static void peer_node_disconnect(struct peer_node *node)
 {
     struct rpc_client *client = node->client;
 
     node->client = NULL;
-    node->peers->closing_count++;
-    rpc_client_close(client, peers_on_client_closed, node->peers);
+    node->peers->pending_count++;
+    rpc_client_close(client, peers_on_back, node->peers);
 }
 
 static void peer_node_leave_if_gone(struct peer_node *node)
@@ -189,8 +184,7 @@ static void peers_on_unknown(struct env_req *req)
         call->answer = BYTES_NONE;
         call->done(call);
     }
-    if (peers->is_closing && peers->closing_count == 0 && peers->unknown == NULL)
-        peers_finish(peers);
+    peers_on_back(peers);
 }
 
 void rpc_peers_call(struct rpc_peers *peers, struct uuid uuid, struct rpc_call *call)
@@ -204,6 +198,7 @@ void rpc_peers_call(struct rpc_peers *peers, struct uuid uuid, struct rpc_call *
         unknown->peers = peers;
         unknown->call = call;
         DL_APPEND(peers->unknown, unknown);
+        peers->pending_count++;
         call->client = NULL;
         env_defer(peers->options.env, &unknown->deferred, peers_on_unknown);
         return;
@@ -260,7 +255,7 @@ bool rpc_peers_is_removed(const struct rpc_peers *peers, struct uuid uuid)
 
 static void peers_on_deferred(struct env_req *req)
 {
-    peers_finish(CONTAINER_OF(req, struct rpc_peers, deferred));
+    peers_on_back(CONTAINER_OF(req, struct rpc_peers, deferred));
 }
 
 void rpc_peers_close(struct rpc_peers *peers, void (*closed)(void *context), void *context)
@@ -276,6 +271,8 @@ void rpc_peers_close(struct rpc_peers *peers, void (*closed)(void *context), voi
         if (node->client != NULL)
             peer_node_disconnect(node);
     }
-    if (peers->closing_count == 0 && peers->unknown == NULL)
-        env_defer(peers->options.env, &peers->deferred, peers_on_deferred);
+    if (peers->pending_count > 0)
+        return;
+    peers->pending_count++; /* never from inside this call */
+    env_defer(peers->options.env, &peers->deferred, peers_on_deferred);
 }

@@ -19,16 +19,6 @@ void journal_deinit(struct journal *journal)
     mem_free(journal->env->mem, journal->placements);
 }
 
-bool journal_has_queue_space(const struct journal *journal)
-{
-    return journal->queue_bytes < journal->queue_bytes_limit;
-}
-
-uint32_t journal_block_bytes_max(const struct journal *journal)
-{
-    return (uint32_t)u64_min(volumes_smallest_bytes(journal->volumes) / 2, BLOCK_BYTES_MAX);
-}
-
 /* ---- the end of items ------------------------------------------------------------------------ */
 
 static void item_finish(struct journal *journal, struct journal_item *item, enum status status)

@@ -33,9 +33,6 @@ enum journal_item_type {
     JOURNAL_ITEM_WAIT, /* done when everything before it is durable */
 };
 
-struct journal_item;
-typedef void (*journal_item_cb)(struct journal_item *item);
-
 struct journal_item {
     enum journal_item_type type; /* in */
     struct segment *segment;     /* in; NULL: FENCE without one, MARK of the whole node */
@@ -45,7 +42,7 @@ struct journal_item {
     uint64_t lac;                /* in: APPEND */
     struct bytes blocks;         /* in: APPEND, MOVE, borrowed until done() */
     bool is_copy;                /* in: APPEND, by a later owner that recovers the segment */
-    journal_item_cb done;        /* in: last touch */
+    void (*done)(struct journal_item *item); /* in: last touch */
     void *context;
     enum status status; /* out: OK, IO, FULL, CANCELLED (closing) */
 
@@ -124,13 +121,11 @@ void journal_deinit(struct journal *journal);
 /* From here on it writes. tail->volume NULL: nothing is there yet, the first volume is a spare. */
 void journal_start(struct journal *journal, const struct journal_tail *tail);
 void journal_submit(struct journal *journal, struct journal_item *item);
-bool journal_has_queue_space(const struct journal *journal);
 /* Makes what is kept back for a full disk, while there is space, or makes space for it; one at a
  * time. */
 void journal_keep_back(struct journal *journal, uint64_t free_bytes);
 /* Space was looked at: what waits for it tries again. */
 void journal_retry_space(struct journal *journal);
-uint32_t journal_block_bytes_max(const struct journal *journal);
 /* It will be closed soon: what waits for space ends CANCELLED. */
 void journal_stop_waiting(struct journal *journal);
 /* Commits what is queued, then `closed`; files stay open. */

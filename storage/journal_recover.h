@@ -21,14 +21,11 @@ enum journal_recover_step {
     RECOVER_DONE,
 };
 
-struct journal_recover;
-typedef void (*journal_recover_cb)(struct journal_recover *op);
-
 struct journal_recover {
-    struct env *env;             /* in */
-    struct volumes *volumes;     /* in: empty */
-    struct segment_table *table; /* in: empty */
-    journal_recover_cb done;     /* in: last touch */
+    struct env *env;                          /* in */
+    struct volumes *volumes;                  /* in: empty */
+    struct segment_table *table;              /* in: empty */
+    void (*done)(struct journal_recover *op); /* in: last touch */
     enum status status;       /* out: OK, CORRUPT, DENIED (another disk's), VERSION, IO ... */
     char error[256];          /* out: for a person, beside a status != OK */
     struct journal_tail tail; /* out */

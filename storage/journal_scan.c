@@ -26,18 +26,28 @@ static uint64_t find_commit(const struct volume *volume, struct bytes bytes, uin
     return 0;
 }
 
-bool journal_scan_has_table(const struct volume *volume, struct bytes bytes)
+/* `bytes` begin at `position` with a valid commit, whose first entry is of this type. */
+static bool begins_with(const struct volume *volume, struct bytes bytes, uint64_t position,
+    enum journal_entry_type type, struct bytes *payload)
 {
     struct journal_commit commit;
     struct journal_entry entry;
     struct reader entries;
 
-    if (journal_format_commit_decode(bytes_after(bytes, JOURNAL_PAGE_BYTES), volume->seed,
-            volume->generation, JOURNAL_PAGE_BYTES, &commit, &entries.rest) != STATUS_OK)
+    if (journal_format_commit_decode(bytes, volume->seed, volume->generation, position, &commit,
+            &entries.rest) != STATUS_OK ||
+        journal_format_entry_decode(&entries, volume->seed, &entry) != STATUS_OK)
         return false;
-    if (journal_format_entry_decode(&entries, volume->seed, &entry) != STATUS_OK)
-        return false;
-    return entry.type == JOURNAL_TABLE;
+    *payload = entry.payload;
+    return entry.type == type;
+}
+
+bool journal_scan_has_table(const struct volume *volume, struct bytes bytes)
+{
+    struct bytes rows;
+
+    return begins_with(
+        volume, bytes_after(bytes, JOURNAL_PAGE_BYTES), JOURNAL_PAGE_BYTES, JOURNAL_TABLE, &rows);
 }
 
 uint64_t journal_scan_any_seq(const struct volume *volume, struct bytes bytes)
@@ -210,7 +220,7 @@ static struct segment *find_or_add(struct journal_scan *scan, struct segment_id 
     struct segment *segment = segment_table_find(scan->table, id);
 
     if (segment == NULL)
-        segment = segment_table_add(scan->table, id, base);
+        segment = segment_table_add(scan->table, id, base, 0, NULL);
     segment->is_recorded = true;
     return segment;
 }
@@ -320,49 +330,10 @@ static void apply_mark(struct journal_scan *scan, const struct journal_entry *en
     }
 }
 
-static void apply_small(struct journal_scan *scan, const struct journal_entry *entry)
-{
-    struct segment *segment = segment_table_find(scan->table, entry->segment);
-
-    switch (entry->type) {
-    case JOURNAL_SEGMENT:
-        segment = find_or_add(scan, entry->segment, entry->base);
-        segment->replica_count = entry->replica_count;
-        memcpy(segment->replicas, entry->replicas, sizeof(segment->replicas));
-        return;
-    case JOURNAL_FENCE:
-        segment_table_raise(scan->table, entry->fence.shard, entry->fence.epoch, entry->fence.owner)
-            ->is_recorded = true;
-        return;
-    case JOURNAL_SEALED:
-        if (segment == NULL ||
-            (segment->sealed_length != SEGMENT_OPEN && entry->seal_index <= segment->seal_index))
-            return;
-        segment->sealed_length = entry->length;
-        segment->seal_index = entry->seal_index;
-        segment->is_seal_recorded = true;
-        segment->is_cut = false;
-        return;
-    case JOURNAL_TRIM:
-        if (segment != NULL && entry->first == JOURNAL_TRIM_ALL)
-            segment_table_remove(scan->table, segment);
-        else if (segment != NULL)
-            segment_trim(scan->table, segment, u64_min(entry->first, segment->durable));
-        return;
-    case JOURNAL_MARK:
-        apply_mark(scan, entry);
-        return;
-    case JOURNAL_APPEND:
-    case JOURNAL_TABLE:
-    case JOURNAL_FOOTER:
-        break;
-    }
-    ASSERT(false && "not small");
-}
-
 static MUST_USE enum status apply_entry(struct journal_scan *scan, struct volume *volume,
     uint64_t body_position, const uint8_t *base, const struct journal_entry *entry, bool is_trusted)
 {
+    struct segment *segment = segment_table_find(scan->table, entry->segment);
     struct reader payload = { entry->payload };
 
     switch (entry->type) {
@@ -381,11 +352,31 @@ static MUST_USE enum status apply_entry(struct journal_scan *scan, struct volume
         scan->has_footer = true;
         return STATUS_OK;
     case JOURNAL_SEGMENT:
+        segment = find_or_add(scan, entry->segment, entry->base);
+        segment->replica_count = entry->replica_count;
+        memcpy(segment->replicas, entry->replicas, sizeof(segment->replicas));
+        return STATUS_OK;
     case JOURNAL_FENCE:
+        segment_table_raise(scan->table, entry->fence.shard, entry->fence.epoch, entry->fence.owner)
+            ->is_recorded = true;
+        return STATUS_OK;
     case JOURNAL_SEALED:
+        if (segment == NULL ||
+            (segment->sealed_length != SEGMENT_OPEN && entry->seal_index <= segment->seal_index))
+            return STATUS_OK;
+        segment->sealed_length = entry->length;
+        segment->seal_index = entry->seal_index;
+        segment->is_seal_recorded = true;
+        segment->is_cut = false;
+        return STATUS_OK;
     case JOURNAL_TRIM:
+        if (segment != NULL && entry->first == JOURNAL_TRIM_ALL)
+            segment_table_remove(scan->table, segment);
+        else if (segment != NULL)
+            segment_trim(scan->table, segment, u64_min(entry->first, segment->durable));
+        return STATUS_OK;
     case JOURNAL_MARK:
-        apply_small(scan, entry);
+        apply_mark(scan, entry);
         return STATUS_OK;
     }
     return STATUS_INVALID;
@@ -656,17 +647,8 @@ static void fill_run(struct journal_scan *scan, struct volume *volume,
 bool journal_fill_is_footer(const struct volume *volume, struct bytes bytes, struct reader *runs,
     struct journal_footer *footer)
 {
-    struct journal_commit commit;
-    struct journal_entry entry;
-    struct reader entries;
-
-    if (journal_format_commit_decode(bytes, volume->seed, volume->generation,
-            volume->footer_position, &commit, &entries.rest) != STATUS_OK ||
-        journal_format_entry_decode(&entries, volume->seed, &entry) != STATUS_OK ||
-        entry.type != JOURNAL_FOOTER)
-        return false;
-    runs->rest = entry.payload;
-    return journal_rows_footer_decode(runs, footer) == STATUS_OK;
+    return begins_with(volume, bytes, volume->footer_position, JOURNAL_FOOTER, &runs->rest) &&
+           journal_rows_footer_decode(runs, footer) == STATUS_OK;
 }
 
 bool journal_fill_footer(struct journal_scan *scan, struct volume *volume, struct bytes bytes)

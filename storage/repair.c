@@ -30,7 +30,7 @@ struct repair {
 };
 
 static void ask(struct repair *repair);
-static void close_if_idle(struct repair *repair);
+static void on_peers_closed(void *context);
 
 static void on_timer(struct env_timer *timer)
 {
@@ -59,7 +59,7 @@ static void on_put(struct segment_store_repair *put)
     mem_free(repair->env->mem, repair->blocks);
     repair->blocks = NULL;
     if (repair->is_closing) {
-        close_if_idle(repair);
+        rpc_peers_close(repair->peers, on_peers_closed, repair);
     } else if (put->status == STATUS_OK) {
         env_timer_after_ms(repair->env, &repair->timer, PAUSE_MS, on_timer);
     } else if (put->status == STATUS_CORRUPT || put->status == STATUS_CONFLICT) {
@@ -96,10 +96,8 @@ static void on_call(struct rpc_call *call)
     struct storage_read_result result;
 
     repair->is_calling = false;
-    if (repair->is_closing) {
-        close_if_idle(repair);
-    } else if (call->status == STATUS_OK && storage_read_result_decode(&in, &result) == STATUS_OK &&
-               result.blocks.size_bytes > 0) {
+    if (call->status == STATUS_OK && storage_read_result_decode(&in, &result) == STATUS_OK &&
+        result.blocks.size_bytes > 0) {
         put(repair, result.blocks);
     } else {
         repair->missing.is_away |= !has_it_not(call->status);
@@ -189,12 +187,6 @@ static void on_peers_closed(void *context)
     closed(closed_context);
 }
 
-static void close_if_idle(struct repair *repair)
-{
-    if (!repair->is_calling && !repair->is_putting)
-        rpc_peers_close(repair->peers, on_peers_closed, repair);
-}
-
 void repair_close(struct repair *repair, void (*closed)(void *context), void *context)
 {
     ASSERT(!repair->is_closing);
@@ -204,6 +196,6 @@ void repair_close(struct repair *repair, void (*closed)(void *context), void *co
     env_timer_stop(repair->env, &repair->timer);
     if (repair->is_calling)
         rpc_peers_cancel(repair->peers, &repair->call);
-    repair->is_calling = false;
-    close_if_idle(repair);
+    if (!repair->is_putting)
+        rpc_peers_close(repair->peers, on_peers_closed, repair);
 }

@@ -26,7 +26,7 @@ struct segment_store *segment_store_create(const struct segment_store_options *o
     store->env = options->env;
     store->options = *options;
     volumes_init(&store->volumes, &volumes);
-    segment_table_init(&store->table, options->env->mem);
+    store->table = (struct segment_table){ .mem = options->env->mem };
     store->journal = (struct journal){
         .env = options->env,
         .volumes = &store->volumes,
@@ -116,16 +116,17 @@ bool segment_store_has_segment_space(const struct segment_store *store)
            store->table.segment_count < most - most / 32;
 }
 
-void segment_store_limits(const struct segment_store *store, struct segment_limits *out)
+struct segment_limits segment_store_limits(const struct segment_store *store)
 {
-    *out = (struct segment_limits){
+    return (struct segment_limits){
         .is_failed = !segment_store_can_write(store),
         .is_full = segment_store_is_full(store),
         .has_copy_space = journal_space_for_copies(&store->journal),
-        .has_queue_space = journal_has_queue_space(&store->journal),
+        .has_queue_space = store->journal.queue_bytes < store->journal.queue_bytes_limit,
         .has_segment_space = segment_store_has_segment_space(store),
         .has_table_space = journal_space_table_can_grow(&store->journal),
-        .block_bytes_max = journal_block_bytes_max(&store->journal),
+        .block_bytes_max =
+            (uint32_t)u64_min(volumes_smallest_bytes(&store->volumes) / 2, BLOCK_BYTES_MAX),
     };
 }
 

@@ -90,15 +90,12 @@ bool segment_store_awaits_meta(const struct segment_store *store);
 
 /* ---- serving --------------------------------------------------------------------------------- */
 
-struct segment_store_append;
-typedef void (*segment_store_append_cb)(struct segment_store_append *op);
-
 struct segment_store_append {
     const struct storage_append_part *parts; /* in, borrowed until done() */
     uint32_t part_count;                     /* in, at most STORAGE_PARTS_MAX */
     struct storage_append_result *results;   /* out: part_count of them, the caller's memory */
     bool is_repair;                          /* in: no owner sent it */
-    segment_store_append_cb done;            /* in: last touch */
+    void (*done)(struct segment_store_append *op); /* in: last touch */
     void *context;
 
     /* private */
@@ -111,14 +108,11 @@ struct segment_store_append {
 
 void segment_store_append(struct segment_store *store, struct segment_store_append *op);
 
-struct segment_store_fence;
-typedef void (*segment_store_fence_cb)(struct segment_store_fence *op);
-
 struct segment_store_fence {
     const struct storage_fence_part *parts; /* in, borrowed until done() */
     uint32_t part_count;
     struct storage_fence_result *results; /* out */
-    segment_store_fence_cb done;
+    void (*done)(struct segment_store_fence *op);
     void *context;
 
     /* private */
@@ -131,9 +125,6 @@ struct segment_store_fence {
 void segment_store_fence(struct segment_store *store, struct segment_store_fence *op);
 
 /* The rows of a volume, brought into memory (volume.h). */
-struct segment_store_rows;
-typedef void (*segment_store_rows_cb)(struct segment_store_rows *op);
-
 enum segment_store_rows_step {
     SEGMENT_STORE_ROWS_FOOTER,
     SEGMENT_STORE_ROWS_WHOLE, /* the footer is rotten: all of the volume is read */
@@ -142,10 +133,9 @@ enum segment_store_rows_step {
 };
 
 struct segment_store_rows {
-    struct volume *volume;      /* in */
-    segment_store_rows_cb done; /* in: last touch */
-    void *context;
-    enum status status; /* out: OK, IO, OVERLOAD */
+    struct volume *volume;                       /* in */
+    void (*done)(struct segment_store_rows *op); /* in: last touch */
+    enum status status;                          /* out: OK, IO, OVERLOAD */
 
     /* private */
     struct segment_store *store;
@@ -162,12 +152,9 @@ struct segment_store_rows {
 
 void segment_store_rows_load(struct segment_store *store, struct segment_store_rows *op);
 
-struct segment_store_read;
-typedef void (*segment_store_read_cb)(struct segment_store_read *op);
-
 struct segment_store_read {
-    struct storage_read_request request; /* in */
-    segment_store_read_cb done;          /* in: last touch */
+    struct storage_read_request request;         /* in */
+    void (*done)(struct segment_store_read *op); /* in: last touch */
     void *context;
     enum status status;                /* out: OK, AGAIN, CORRUPT, NOT_FOUND, IO, OVERLOAD */
     struct storage_read_result result; /* out; blocks are valid until done() returns */
@@ -209,14 +196,11 @@ void segment_store_repair_later(
 void segment_store_repair_in_vain(
     struct segment_store *store, const struct segment_store_missing *missing);
 
-struct segment_store_repair;
-typedef void (*segment_store_repair_cb)(struct segment_store_repair *op);
-
 /* Blocks from `index` on, as another replica gave them. */
 struct segment_store_repair {
-    struct segment_store_missing what; /* in */
-    struct bytes blocks;               /* in: whole ones, borrowed until done() */
-    segment_store_repair_cb done;      /* in: last touch */
+    struct segment_store_missing what;             /* in */
+    struct bytes blocks;                           /* in: whole ones, borrowed until done() */
+    void (*done)(struct segment_store_repair *op); /* in: last touch */
     void *context;
     enum status status; /* out: OK, AGAIN (later), CORRUPT (not what is missing), FULL ... */
 

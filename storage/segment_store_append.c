@@ -93,8 +93,6 @@ static void append_on_deferred(struct env_req *req)
 
 void segment_store_append(struct segment_store *store, struct segment_store_append *op)
 {
-    struct segment_limits limits;
-
     ASSERT(op->part_count > 0);
     ASSERT(op->part_count <= STORAGE_PARTS_MAX);
     op->store = store;
@@ -111,7 +109,7 @@ void segment_store_append(struct segment_store *store, struct segment_store_appe
                            segment_table_find(&store->table, part->segment) != NULL;
 
         store->stats.appends++;
-        segment_store_limits(store, &limits);
+        const struct segment_limits limits = segment_store_limits(store);
         enum status status = segment_store_shards_is_deleted(store, part->segment.shard)
                                  ? STATUS_FENCED
                                  : segment_rules_append(&store->table, part, &limits, &accepted);

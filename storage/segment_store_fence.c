@@ -46,45 +46,27 @@ static void fence_on_rows(struct segment_store_rows *rows)
     fence_on_item(&part->item);
 }
 
-/* A seal may end a segment far below what is here: that chain stands in an old volume. */
-static bool fence_needs_rows(struct segment_store_part *part)
-{
-    const struct segment *segment = part->item.segment;
-    uint32_t chain;
-
-    if (part->item.status != STATUS_OK || segment == NULL || part->rows.done != NULL)
-        return false;
-    uint64_t length = segment_effective_length(segment);
-    return length >= segment->first &&
-           segment_find_chain(segment, length, &chain, &part->rows.volume) == STATUS_AGAIN;
-}
-
-/* That block is lost here. No chain would look like another one, and close the shard: the other
- * replicas have it, and this one is asked again. */
-static bool fence_lacks_chain(const struct segment_store_part *part)
-{
-    const struct segment *segment = part->item.segment;
-    struct volume *volume;
-    uint32_t chain;
-
-    if (part->item.status != STATUS_OK || segment == NULL || segment->sealed_length == SEGMENT_OPEN)
-        return false;
-    uint64_t length = segment_effective_length(segment);
-    return length > segment->first &&
-           segment_find_chain(segment, length, &chain, &volume) == STATUS_CORRUPT;
-}
-
 static void fence_on_item(struct journal_item *item)
 {
     struct segment_store_part *part = CONTAINER_OF(item, struct segment_store_part, item);
     struct segment_store_fence *op = (struct segment_store_fence *)item->context;
+    const struct segment *segment = item->status == STATUS_OK ? item->segment : NULL;
+    uint64_t length = segment == NULL ? 0 : segment_effective_length(segment);
+    enum status found = STATUS_OK;
+    uint32_t chain;
 
-    if (fence_needs_rows(part)) {
+    if (segment != NULL && length >= segment->first)
+        found = segment_find_chain(segment, length, &chain, &part->rows.volume);
+    if (found == STATUS_AGAIN && part->rows.done == NULL) {
+        /* A seal may end a segment far below what is here: that chain stands in an old volume. */
         part->rows.done = fence_on_rows;
         segment_store_rows_load(op->store, &part->rows);
         return;
     }
-    if (fence_lacks_chain(part))
+    /* That block is lost here. No chain would look like another one, and close the shard: the other
+     * replicas have it, and this one is asked again. */
+    if (found == STATUS_CORRUPT && segment->sealed_length != SEGMENT_OPEN &&
+        length > segment->first)
         item->status = STATUS_CORRUPT;
     if (!BUG(op->store->env, fence_not_barrier))
         fence_result(op, part->index, item->status, item->segment, item->fence);
@@ -102,8 +84,6 @@ static void fence_on_deferred(struct env_req *req)
 
 void segment_store_fence(struct segment_store *store, struct segment_store_fence *op)
 {
-    struct segment_limits limits;
-
     ASSERT(op->part_count > 0);
     ASSERT(op->part_count <= STORAGE_PARTS_MAX);
     op->store = store;
@@ -115,7 +95,7 @@ void segment_store_fence(struct segment_store *store, struct segment_store_fence
         struct segment_accepted accepted = { 0 };
 
         store->stats.fences++;
-        segment_store_limits(store, &limits);
+        const struct segment_limits limits = segment_store_limits(store);
         enum status status =
             segment_store_shards_is_deleted(store, op->parts[i].shard)
                 ? STATUS_FENCED

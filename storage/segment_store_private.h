@@ -20,7 +20,7 @@ static inline bool segment_store_can_write(const struct segment_store *store)
 
 /* Loads the rows of a volume for somebody who comes again: nobody waits for it. */
 void segment_store_rows_want(struct segment_store *store, struct volume *volume);
-void segment_store_limits(const struct segment_store *store, struct segment_limits *out);
+struct segment_limits segment_store_limits(const struct segment_store *store);
 /* For one more that is written to. The last ones are for fences: a new owner has to trim. */
 bool segment_store_has_segment_space(const struct segment_store *store);
 /* Journals a MARK, a SEALED, or a TRIM to `first`, that no request waits for. */

@@ -25,9 +25,7 @@ void segment_store_repair_expect(
     if (fence == NULL || fence->epoch < what->id.epoch)
         segment_table_raise(
             &store->table, what->id.shard, what->id.epoch, (struct owner_id){ { { 0 } }, 0 });
-    struct segment *segment = segment_table_add(&store->table, what->id, what->base);
-    segment->replica_count = what->replica_count;
-    memcpy(segment->replicas, what->replicas, sizeof(segment->replicas[0]) * what->replica_count);
+    segment_table_add(&store->table, what->id, what->base, what->replica_count, what->replicas);
 }
 
 static bool is_still(const struct segment *segment)

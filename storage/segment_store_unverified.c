@@ -22,9 +22,8 @@ void segment_store_unverified_expect(
         store->is_unlisted = true;
         return;
     }
-    struct segment *segment = segment_table_add(&store->table, what->id, what->base);
-    segment->replica_count = what->replica_count;
-    memcpy(segment->replicas, what->replicas, sizeof(segment->replicas[0]) * what->replica_count);
+    struct segment *segment =
+        segment_table_add(&store->table, what->id, what->base, what->replica_count, what->replicas);
     segment->suspect_length = what->sealed_length;
     segment->is_expected = is_boot;
     if (is_boot)

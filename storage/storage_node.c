@@ -128,23 +128,10 @@ static void node_on_refused(void *context, enum status status, const char *text)
     node_refuse((struct storage_node *)context, status, "%s", text);
 }
 
-static void node_format_address(struct storage_node *node)
-{
-    struct env_address bound;
-
-    rpc_server_address(node->server, &bound);
-    if (node->config->advertise[0] != 0)
-        (void)text_copy(
-            node->address, sizeof(node->address), bytes_from_text(node->config->advertise));
-    else if (strchr(bound.host, ':') != NULL)
-        (void)text_format(node->address, sizeof(node->address), "[%s]:%u", bound.host, bound.port);
-    else
-        (void)text_format(node->address, sizeof(node->address), "%s:%u", bound.host, bound.port);
-}
-
 static void node_listen(struct storage_node *node)
 {
     struct rpc_server_options options = { .env = node->env, .tls = node->options.tls };
+    struct env_address bound;
     uint32_t holder_pid = 0;
     enum status status = text_parse_address(bytes_from_text(node->config->listen),
         options.address.host, sizeof(options.address.host), &options.address.port);
@@ -163,7 +150,13 @@ static void node_listen(struct storage_node *node)
     }
     node->service = (struct storage_service){ .env = node->env, .store = node->store };
     storage_service_attach(&node->service, node->server);
-    node_format_address(node);
+    rpc_server_address(node->server, &bound);
+    if (node->config->advertise[0] != 0)
+        (void)text_copy(
+            node->address, sizeof(node->address), bytes_from_text(node->config->advertise));
+    else
+        (void)text_format(node->address, sizeof(node->address),
+            strchr(bound.host, ':') != NULL ? "[%s]:%u" : "%s:%u", bound.host, bound.port);
     storage_meta_client_register(
         node->meta, node->identity.identity.incarnation, node->address, node->config->http);
 }
@@ -208,19 +201,6 @@ static void node_start_store(struct storage_node *node)
     segment_store_start(node->store, node_on_started, node);
 }
 
-static void node_on_later_life(struct node_identity_op *op, enum status status)
-{
-    struct storage_node *node = (struct storage_node *)op->context;
-
-    if (!node_goes_on(node))
-        return;
-    if (status != STATUS_OK)
-        node_refuse(node, status, "--data: cannot write %s/node.id: %s", node->config->data,
-            status_text(status));
-    else
-        node_start_store(node);
-}
-
 /* Meta knows a later life of this node than its disk does, or a longer journal: an old copy was put
  * back. What it holds is true, what it lacks is unknown: the node is unverified. */
 static void node_on_snapshot(void *context, uint64_t known, uint64_t known_journal)
@@ -244,9 +224,8 @@ static void node_on_snapshot(void *context, uint64_t known, uint64_t known_journ
         node_start_store(node);
         return;
     }
-    node->identity.identity.incarnation = known + 1;
-    node->is_busy = true;
-    node_identity_write(&node->identity, node->env, node->config->data, node_on_later_life);
+    node->identity.identity.incarnation = known;
+    node_write_identity(node);
 }
 
 static void node_on_recovered(struct segment_store *store, enum status status, void *context)
@@ -335,12 +314,17 @@ static void node_on_identity_written(struct node_identity_op *op, enum status st
             status_text(status));
         return;
     }
+    if (node->store != NULL) { /* for the second time: node_on_snapshot() */
+        node_start_store(node);
+        return;
+    }
     (void)text_format(node->path, sizeof(node->path), "%s/" DISK_FAILED_NAME, node->config->data);
     node->is_busy = true;
     env_file_open(
         node->env, &node->req, node->path, ENV_FILE_READ, &node->flag, node_on_flag_looked);
 }
 
+/* With the next incarnation. */
 static void node_write_identity(struct storage_node *node)
 {
     node->identity.identity.incarnation++;

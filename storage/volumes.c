@@ -490,28 +490,17 @@ static void prepare(struct volumes *volumes, struct volume *volume, bool is_smal
     memset(volumes->buffer, 0, VOLUME_FILL_STEP_BYTES);
     if (!volumes->is_new)
         volumes->position = volume->bytes;
-    if (!volumes->is_new && volume->file == NULL) {
-        volumes->step = VOLUME_OPENING;
-        volumes_path(volumes, volume->number, "vol", path);
-        env_file_open(
-            volumes->env, &volumes->req, path, VOLUME_FILE_FLAGS, &volume->file, volumes_on_io);
-        return;
-    }
-    if (!volumes->is_new) {
-        volumes->step = VOLUME_FILLING;
-        env_defer(volumes->env, &volumes->req, volumes_on_io);
-        return;
-    }
-    if (!is_small && (volumes_is_space_low(volumes) || is_crowded(volumes))) {
-        volumes->step = VOLUME_OPENING;
+    if (volumes->is_new && !is_small && (volumes_is_space_low(volumes) || is_crowded(volumes)))
         volumes->status = STATUS_FULL;
+    volumes->step = volume->file == NULL ? VOLUME_OPENING : VOLUME_FILLING;
+    if (volume->file != NULL || volumes->status != STATUS_OK) {
         env_defer(volumes->env, &volumes->req, volumes_on_io);
         return;
     }
-    volumes->step = VOLUME_OPENING;
-    volumes_path(volumes, volume->number, "new", path);
+    volumes_path(volumes, volume->number, volumes->is_new ? "new" : "vol", path);
     env_file_open(volumes->env, &volumes->req, path,
-        VOLUME_FILE_FLAGS | ENV_FILE_CREATE | ENV_FILE_EXCLUSIVE, &volume->file, volumes_on_io);
+        VOLUME_FILE_FLAGS | (volumes->is_new ? ENV_FILE_CREATE | ENV_FILE_EXCLUSIVE : 0),
+        &volume->file, volumes_on_io);
 }
 
 void volumes_prepare(

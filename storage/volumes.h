@@ -11,7 +11,7 @@
 #include "base/env.h"
 #include "storage/core/volume.h"
 
-#define VOLUME_ROWS_BYTES_MAX  MIB(16)
+#define VOLUME_ROWS_BYTES_MAX MIB(16)
 #define VOLUME_FILE_FLAGS                                                                          \
     (ENV_FILE_READ | ENV_FILE_WRITE | ENV_FILE_DIRECT | ENV_FILE_DSYNC | ENV_FILE_PROMPT)
 
@@ -167,13 +167,10 @@ void volumes_identify(struct volume *volume, struct uuid uuid, uint64_t generati
 
 /* ---- open files ------------------------------------------------------------------------------ */
 
-struct volume_open;
-typedef void (*volume_open_cb)(struct volume_open *op);
-
 struct volume_open {
-    struct volume *volume; /* in: pinned by the caller */
-    volume_open_cb done;   /* in: last touch */
-    enum status status;    /* out: OK, OVERLOAD (no descriptor), IO */
+    struct volume *volume;                /* in: pinned by the caller */
+    void (*done)(struct volume_open *op); /* in: last touch */
+    enum status status;                   /* out: OK, OVERLOAD (no descriptor), IO */
 
     /* private */
     struct env_file *file;

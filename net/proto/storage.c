@@ -80,30 +80,28 @@ void storage_append_encode_part(struct writer *out, const struct storage_append_
 
 enum status storage_append_decode_part(struct reader *in, struct storage_append_part *out)
 {
-    struct reader probe = *in;
     struct storage_append_part part = { 0 };
     uint32_t blocks_bytes;
 
-    TRY(reader_segment(&probe, &part.segment));
-    TRY(reader_owner(&probe, &part.owner));
-    TRY(reader_u64_le(&probe, &part.epoch));
-    TRY(reader_u64_le(&probe, &part.first));
-    TRY(reader_u32_le(&probe, &part.count));
-    TRY(reader_u64_le(&probe, &part.lac));
-    TRY(reader_u64_le(&probe, &part.base));
-    TRY(reader_u32_le(&probe, &part.chain_prev));
-    TRY(storage_replicas_decode(&probe, &part.replica_count, part.replicas));
-    TRY(reader_u32_le(&probe, &blocks_bytes));
+    TRY(reader_segment(in, &part.segment));
+    TRY(reader_owner(in, &part.owner));
+    TRY(reader_u64_le(in, &part.epoch));
+    TRY(reader_u64_le(in, &part.first));
+    TRY(reader_u32_le(in, &part.count));
+    TRY(reader_u64_le(in, &part.lac));
+    TRY(reader_u64_le(in, &part.base));
+    TRY(reader_u32_le(in, &part.chain_prev));
+    TRY(storage_replicas_decode(in, &part.replica_count, part.replicas));
+    TRY(reader_u32_le(in, &blocks_bytes));
     if (blocks_bytes > APPEND_BYTES_MAX)
         return STATUS_TOO_LARGE;
-    TRY(reader_bytes(&probe, blocks_bytes, &part.blocks));
+    TRY(reader_bytes(in, blocks_bytes, &part.blocks));
     /* Fewer bytes than headers, or none that are counted: a lie. */
     if (part.count > blocks_bytes / BLOCK_HEADER_BYTES || (part.count == 0 && blocks_bytes > 0))
         return STATUS_INVALID;
     if (part.first > UINT64_MAX - part.count)
         return STATUS_INVALID;
     *out = part;
-    *in = probe;
     return STATUS_OK;
 }
 
@@ -119,17 +117,15 @@ void storage_append_result_encode(struct writer *out, const struct storage_appen
 
 enum status storage_append_result_decode(struct reader *in, struct storage_append_result *out)
 {
-    struct reader probe = *in;
     struct storage_append_result result;
 
-    TRY(status_decode(&probe, &result.status));
-    TRY(reader_segment(&probe, &result.segment));
-    TRY(reader_u64_le(&probe, &result.durable_length));
-    TRY(reader_u64_le(&probe, &result.epoch));
-    TRY(storage_health_decode(&probe, &result.health));
-    TRY(reader_flag(&probe, &result.is_nearly_full));
+    TRY(status_decode(in, &result.status));
+    TRY(reader_segment(in, &result.segment));
+    TRY(reader_u64_le(in, &result.durable_length));
+    TRY(reader_u64_le(in, &result.epoch));
+    TRY(storage_health_decode(in, &result.health));
+    TRY(reader_flag(in, &result.is_nearly_full));
     *out = result;
-    *in = probe;
     return STATUS_OK;
 }
 
@@ -146,20 +142,18 @@ void storage_fence_encode_part(struct writer *out, const struct storage_fence_pa
 
 enum status storage_fence_decode_part(struct reader *in, struct storage_fence_part *out)
 {
-    struct reader probe = *in;
     struct storage_fence_part part = { 0 };
 
-    TRY(reader_u64_le(&probe, &part.shard.value));
-    TRY(reader_u64_le(&probe, &part.epoch));
-    TRY(reader_owner(&probe, &part.owner));
-    TRY(reader_flag(&probe, &part.has_segment));
-    TRY(reader_segment(&probe, &part.segment));
-    TRY(reader_u64_le(&probe, &part.base));
-    TRY(storage_replicas_decode(&probe, &part.replica_count, part.replicas));
+    TRY(reader_u64_le(in, &part.shard.value));
+    TRY(reader_u64_le(in, &part.epoch));
+    TRY(reader_owner(in, &part.owner));
+    TRY(reader_flag(in, &part.has_segment));
+    TRY(reader_segment(in, &part.segment));
+    TRY(reader_u64_le(in, &part.base));
+    TRY(storage_replicas_decode(in, &part.replica_count, part.replicas));
     if (part.has_segment && part.segment.shard.value != part.shard.value)
         return STATUS_INVALID;
     *out = part;
-    *in = probe;
     return STATUS_OK;
 }
 
@@ -178,22 +172,20 @@ void storage_fence_result_encode(struct writer *out, const struct storage_fence_
 
 enum status storage_fence_result_decode(struct reader *in, struct storage_fence_result *out)
 {
-    struct reader probe = *in;
     struct storage_fence_result result;
 
-    TRY(status_decode(&probe, &result.status));
-    TRY(reader_u64_le(&probe, &result.shard.value));
-    TRY(reader_u64_le(&probe, &result.epoch));
-    TRY(reader_u64_le(&probe, &result.durable_length));
-    TRY(reader_u64_le(&probe, &result.suspect_length));
-    TRY(reader_u32_le(&probe, &result.chain));
-    TRY(reader_u64_le(&probe, &result.lac_hint));
-    TRY(storage_health_decode(&probe, &result.health));
-    TRY(reader_flag(&probe, &result.cut_at_boot));
+    TRY(status_decode(in, &result.status));
+    TRY(reader_u64_le(in, &result.shard.value));
+    TRY(reader_u64_le(in, &result.epoch));
+    TRY(reader_u64_le(in, &result.durable_length));
+    TRY(reader_u64_le(in, &result.suspect_length));
+    TRY(reader_u32_le(in, &result.chain));
+    TRY(reader_u64_le(in, &result.lac_hint));
+    TRY(storage_health_decode(in, &result.health));
+    TRY(reader_flag(in, &result.cut_at_boot));
     if (result.suspect_length < result.durable_length)
         return STATUS_INVALID;
     *out = result;
-    *in = probe;
     return STATUS_OK;
 }
 
@@ -206,14 +198,12 @@ void storage_read_encode(struct writer *out, const struct storage_read_request *
 
 enum status storage_read_decode(struct reader *in, struct storage_read_request *out)
 {
-    struct reader probe = *in;
     struct storage_read_request request;
 
-    TRY(reader_segment(&probe, &request.segment));
-    TRY(reader_u64_le(&probe, &request.index));
-    TRY(reader_u32_le(&probe, &request.bytes_max));
+    TRY(reader_segment(in, &request.segment));
+    TRY(reader_u64_le(in, &request.index));
+    TRY(reader_u32_le(in, &request.bytes_max));
     *out = request;
-    *in = probe;
     return STATUS_OK;
 }
 
@@ -227,17 +217,15 @@ void storage_read_result_encode(struct writer *out, const struct storage_read_re
 
 enum status storage_read_result_decode(struct reader *in, struct storage_read_result *out)
 {
-    struct reader probe = *in;
     struct storage_read_result result;
     uint32_t blocks_bytes;
 
-    TRY(reader_u32_le(&probe, &result.count));
-    TRY(reader_u64_le(&probe, &result.durable_length));
-    TRY(reader_u32_le(&probe, &blocks_bytes));
-    TRY(reader_bytes(&probe, blocks_bytes, &result.blocks));
+    TRY(reader_u32_le(in, &result.count));
+    TRY(reader_u64_le(in, &result.durable_length));
+    TRY(reader_u32_le(in, &blocks_bytes));
+    TRY(reader_bytes(in, blocks_bytes, &result.blocks));
     if (result.count > blocks_bytes / BLOCK_HEADER_BYTES)
         return STATUS_INVALID;
     *out = result;
-    *in = probe;
     return STATUS_OK;
 }

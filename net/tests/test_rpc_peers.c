@@ -185,6 +185,29 @@ Test(rpc_peers, a_removed_node_is_left_alone)
     client_fixture_close(&fixture);
 }
 
+static void on_done_close(struct rpc_call *call)
+{
+    struct client_fixture *fixture = (struct client_fixture *)call->context;
+
+    rpc_peers_close(fixture->client, on_closed, fixture);
+}
+
+/* The peers outlive the callback, and end once. */
+Test(rpc_peers, closed_inside_the_answer_for_an_unknown_node)
+{
+    static struct client_fixture fixture;
+    struct rpc_call call = { .method = STORAGE_READ, .done = on_done_close, .context = &fixture };
+
+    client_fixture_open(&fixture, 5, false);
+    rpc_peers_call(fixture.client, first, &call);
+    cr_assert(env_sim_run_while_not(fixture.world, &fixture.is_closed, WAIT_NS));
+    fixture.is_closed = false;
+    env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 100000000u);
+    cr_assert_not(fixture.is_closed);
+    fixture.client = rpc_peers_create(&(struct rpc_peers_options){ .env = fixture.env });
+    client_fixture_close(&fixture);
+}
+
 /* A cancelled call is not called back, known node or not; closing ends what is left. */
 Test(rpc_peers, cancel_and_close)
 {

@@ -117,6 +117,19 @@ static uint32_t commit_crc(const uint8_t *base, uint64_t size_bytes, uint32_t se
     return crc32c(crc, base + COMMIT_CRC_AT + 4, size_bytes - COMMIT_CRC_AT - 4);
 }
 
+/* The header from its byte 8 on. */
+static MUST_USE enum status commit_fields(struct reader *in, struct journal_commit *out)
+{
+    TRY(reader_u64_le(in, &out->seq));
+    TRY(reader_u64_le(in, &out->previous_seq));
+    TRY(reader_u64_le(in, &out->last_durable_seq));
+    TRY(reader_u64_le(in, &out->generation));
+    TRY(reader_u64_le(in, &out->incarnation));
+    TRY(reader_u64_le(in, &out->position));
+    TRY(reader_u32_le(in, &out->entry_count));
+    return reader_u32_le(in, &out->body_bytes);
+}
+
 enum status journal_format_commit_decode(struct bytes in, uint32_t seed, uint64_t generation,
     uint64_t position, struct journal_commit *out, struct bytes *entries)
 {
@@ -131,16 +144,9 @@ enum status journal_format_commit_decode(struct bytes in, uint32_t seed, uint64_
         return STATUS_INVALID;
     TRY(reader_u16_le(&reader, &version));
     TRY(reader_u16_le(&reader, &zero));
-    TRY(reader_u64_le(&reader, &commit.seq));
-    TRY(reader_u64_le(&reader, &commit.previous_seq));
-    TRY(reader_u64_le(&reader, &commit.last_durable_seq));
-    TRY(reader_u64_le(&reader, &commit.generation));
+    TRY(commit_fields(&reader, &commit));
     if (commit.generation != generation)
         return STATUS_INVALID; /* an earlier life, or damage: the crc below cannot tell either */
-    TRY(reader_u64_le(&reader, &commit.incarnation));
-    TRY(reader_u64_le(&reader, &commit.position));
-    TRY(reader_u32_le(&reader, &commit.entry_count));
-    TRY(reader_u32_le(&reader, &commit.body_bytes));
     TRY(reader_u64_le(&reader, &zeroes));
     TRY(reader_u32_le(&reader, &magic));
     TRY(reader_u32_le(&reader, &crc));
@@ -156,17 +162,8 @@ enum status journal_format_commit_decode(struct bytes in, uint32_t seed, uint64_
 
 void journal_format_commit_peek(struct bytes in, struct journal_commit *out)
 {
-    uint64_t *const fields[] = { &out->seq, &out->previous_seq, &out->last_durable_seq,
-        &out->generation, &out->incarnation, &out->position };
-    uint32_t *const counts[] = { &out->entry_count, &out->body_bytes };
-
     ASSERT(in.size_bytes >= JOURNAL_PAGE_BYTES);
-    struct reader reader = { bytes_make(in.base + 8, 6 * 8 + 2 * 4) };
-    enum status status = STATUS_OK;
-    for (size_t i = 0; i < ARRAY_COUNT(fields) && status == STATUS_OK; i++)
-        status = reader_u64_le(&reader, fields[i]);
-    for (size_t i = 0; i < ARRAY_COUNT(counts) && status == STATUS_OK; i++)
-        status = reader_u32_le(&reader, counts[i]);
+    enum status status = commit_fields(&(struct reader){ bytes_after(in, 8) }, out);
     ASSERT(status == STATUS_OK);
 }
 
@@ -247,24 +244,6 @@ void journal_format_entry_encode(
     writer_bytes(out, entry->blocks);
 }
 
-static MUST_USE enum status append_fields(struct reader *in, struct journal_entry *out)
-{
-    TRY(reader_u64_le(in, &out->durable_upto));
-    TRY(reader_u64_le(in, &out->lac));
-    TRY(reader_u64_le(in, &out->first));
-    TRY(reader_u64_le(in, &out->base));
-    TRY(reader_u32_le(in, &out->count));
-    return out->first > UINT64_MAX - out->count ? STATUS_INVALID : STATUS_OK; /* tail: below */
-}
-
-static MUST_USE enum status mark_fields(struct reader *in, struct journal_entry *out)
-{
-    TRY(reader_u64_le(in, &out->length));
-    TRY(reader_u64_le(in, &out->suspect_length));
-    TRY(storage_health_decode(in, &out->health));
-    return reader_flag(in, &out->is_cut);
-}
-
 static MUST_USE enum status entry_fields(
     struct reader *in, uint16_t type, struct journal_entry *out)
 {
@@ -272,7 +251,12 @@ static MUST_USE enum status entry_fields(
         TRY(reader_segment(in, &out->segment));
     switch (type) {
     case JOURNAL_APPEND:
-        return append_fields(in, out);
+        TRY(reader_u64_le(in, &out->durable_upto));
+        TRY(reader_u64_le(in, &out->lac));
+        TRY(reader_u64_le(in, &out->first));
+        TRY(reader_u64_le(in, &out->base));
+        TRY(reader_u32_le(in, &out->count));
+        return out->first > UINT64_MAX - out->count ? STATUS_INVALID : STATUS_OK;
     case JOURNAL_SEGMENT:
         TRY(reader_u64_le(in, &out->base));
         return storage_replicas_decode(in, &out->replica_count, out->replicas);
@@ -284,7 +268,10 @@ static MUST_USE enum status entry_fields(
     case JOURNAL_TRIM:
         return reader_u64_le(in, &out->first);
     case JOURNAL_MARK:
-        return mark_fields(in, out);
+        TRY(reader_u64_le(in, &out->length));
+        TRY(reader_u64_le(in, &out->suspect_length));
+        TRY(storage_health_decode(in, &out->health));
+        return reader_flag(in, &out->is_cut);
     case JOURNAL_TABLE:
     case JOURNAL_FOOTER:
         return reader_bytes(in, reader_left(in), &out->payload);

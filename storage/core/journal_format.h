@@ -136,9 +136,9 @@ struct journal_entry {
     uint8_t replica_count;     /* SEGMENT */
     struct uuid replicas[REPLICAS_MAX];
     struct journal_fence_row fence; /* FENCE */
-    uint64_t length;         /* SEALED, MARK */
-    uint64_t seal_index;     /* SEALED */
-    uint64_t suspect_length; /* MARK */
+    uint64_t length;                /* SEALED, MARK */
+    uint64_t seal_index;            /* SEALED */
+    uint64_t suspect_length;        /* MARK */
     uint8_t health;
     bool is_cut;
     struct bytes payload; /* TABLE, FOOTER: the fields, for the row functions below */

@@ -96,16 +96,6 @@ static void blocks_push(
     }
 }
 
-static struct segment *segment_create(struct segment_table *table, struct segment_id id,
-    uint64_t base, uint8_t replica_count, const struct uuid *replicas)
-{
-    struct segment *segment = segment_table_add(table, id, base);
-
-    segment->replica_count = replica_count;
-    memcpy(segment->replicas, replicas, sizeof(segment->replicas[0]) * REPLICAS_MAX);
-    return segment;
-}
-
 /* Where the part stands against what is stored here. One history: a block is taken only behind the
  * one that it is chained to. */
 static enum status place_check(struct segment *segment, const struct storage_append_part *part,
@@ -175,8 +165,8 @@ enum status segment_rules_append(struct segment_table *table,
         return STATUS_FULL; /* it lasts until some are trimmed: the owner tells its clients */
 
     if (segment == NULL) {
-        segment =
-            segment_create(table, part->segment, part->base, part->replica_count, part->replicas);
+        segment = segment_table_add(
+            table, part->segment, part->base, part->replica_count, part->replicas);
         if (table->is_unverified && part->lac > 0)
             segment->health = STORAGE_LIMBO; /* it was written to before: by us, perhaps */
     }
@@ -208,8 +198,8 @@ enum status segment_rules_fence(struct segment_table *table, const struct storag
     if ((segment == NULL || fence == NULL) && !limits->has_table_space)
         return STATUS_OVERLOAD;
     if (segment == NULL && part->has_segment) {
-        segment =
-            segment_create(table, part->segment, part->base, part->replica_count, part->replicas);
+        segment = segment_table_add(
+            table, part->segment, part->base, part->replica_count, part->replicas);
         if (table->is_unverified)
             segment->health = STORAGE_LIMBO; /* unknown is not absent */
     }

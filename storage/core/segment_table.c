@@ -9,11 +9,6 @@
 #define uthash_malloc(size)        mem_alloc(table->mem, size)
 #define uthash_free(pointer, size) mem_free(table->mem, pointer)
 
-void segment_table_init(struct segment_table *table, struct mem *mem)
-{
-    *table = (struct segment_table){ .mem = mem };
-}
-
 static struct segment_key segment_key(struct segment_id id)
 {
     return (struct segment_key){ id.shard.value, id.epoch, id.seq };
@@ -28,7 +23,8 @@ struct segment *segment_table_find(struct segment_table *table, struct segment_i
     return segment;
 }
 
-struct segment *segment_table_add(struct segment_table *table, struct segment_id id, uint64_t base)
+struct segment *segment_table_add(struct segment_table *table, struct segment_id id, uint64_t base,
+    uint8_t replica_count, const struct uuid *replicas)
 {
     struct segment *segment = (struct segment *)mem_alloc(table->mem, sizeof(struct segment));
 
@@ -36,6 +32,9 @@ struct segment *segment_table_add(struct segment_table *table, struct segment_id
     segment->id = id;
     segment->key = segment_key(id);
     segment->base = base;
+    segment->replica_count = replica_count;
+    for (uint8_t i = 0; i < replica_count; i++)
+        segment->replicas[i] = replicas[i];
     segment->corrupt_at = segment->bad_at = SEGMENT_NOT_CORRUPT;
     segment->sealed_length = SEGMENT_OPEN;
     segment->health = STORAGE_CLEAN;
@@ -118,22 +117,17 @@ void segment_table_fold(struct segment_table *table)
         segment_fold(table, segment);
 }
 
-static void segment_release(struct segment_table *table, struct segment *segment)
+void segment_table_remove(struct segment_table *table, struct segment *segment)
 {
     uint64_t runs_bytes = segment->runs.capacity * sizeof(struct segment_run);
 
+    ASSERT(segment->pending_count == 0);
     segment_unqueue(segment);
     segment_cut(segment, segment->first, 0);
     segment_runs_free(table->mem, &segment->runs);
     table->index_bytes -= runs_bytes + segment->tail_capacity * sizeof(struct volume_row);
     table->runs_bytes -= runs_bytes;
     mem_free(table->mem, segment->tail);
-}
-
-void segment_table_remove(struct segment_table *table, struct segment *segment)
-{
-    ASSERT(segment->pending_count == 0);
-    segment_release(table, segment);
     HASH_DELETE(hh, table->segments, segment);
     table->segment_count--;
     mem_free(table->mem, segment);
@@ -201,10 +195,9 @@ uint64_t segment_table_row_bytes(const struct segment_table *table)
 struct segment *segment_table_restore(
     struct segment_table *table, const struct journal_segment_row *row)
 {
-    struct segment *segment = segment_table_add(table, row->segment, row->base);
+    struct segment *segment =
+        segment_table_add(table, row->segment, row->base, row->replica_count, row->replicas);
 
-    segment->replica_count = row->replica_count;
-    memcpy(segment->replicas, row->replicas, sizeof(segment->replicas));
     segment->first = row->first;
     segment->first_chain = row->first_chain;
     segment->tail_first = segment->durable = segment->stored = row->length;

@@ -24,7 +24,7 @@ struct fence {
 };
 
 struct segment_table {
-    struct mem *mem;          /* borrowed */
+    struct mem *mem;          /* in, borrowed; the rest is zero at first */
     struct segment *segments; /* in order of creation */
     struct fence *fences;
     uint32_t segment_count, fence_count;
@@ -33,11 +33,11 @@ struct segment_table {
     bool is_unverified;   /* the node may have lost data: see segment_store_unverified.c */
 };
 
-void segment_table_init(struct segment_table *table, struct mem *mem);
 void segment_table_deinit(struct segment_table *table);
 struct segment *segment_table_find(struct segment_table *table, struct segment_id id);
 /* Not yet there. */
-struct segment *segment_table_add(struct segment_table *table, struct segment_id id, uint64_t base);
+struct segment *segment_table_add(struct segment_table *table, struct segment_id id, uint64_t base,
+    uint8_t replica_count, const struct uuid *replicas);
 /* Nothing of it is queued any more. */
 void segment_table_remove(struct segment_table *table, struct segment *segment);
 struct fence *segment_table_fence(struct segment_table *table, struct shard_id shard);

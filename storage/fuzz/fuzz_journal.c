@@ -73,7 +73,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     volume_set_bytes(volume, VOLUME_BYTES);
     volume->has_head = true;
     volumes_identify(volume, uuid, 1);
-    segment_table_init(&table, &mem);
+    table = (struct segment_table){ .mem = &mem };
     for (uint64_t at = JOURNAL_PAGE_BYTES; (data[0] & 1) && at < VOLUME_BYTES;
          at += JOURNAL_PAGE_BYTES)
         seal_entries(bytes + at + JOURNAL_COMMIT_HEADER_BYTES,

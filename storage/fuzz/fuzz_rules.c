@@ -145,7 +145,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     struct mem mem;
 
     mem_init(&mem, 0);
-    segment_table_init(&table, &mem);
+    table = (struct segment_table){ .mem = &mem };
     for (unsigned i = 0; i < OPS_MAX && in.rest.size_bytes > 0; i++) {
         uint8_t op = draw(&in);
         struct segment_limits limits = { .is_failed = op % 32 == 31,

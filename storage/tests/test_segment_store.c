@@ -194,7 +194,7 @@ Test(store, identity_unverified_answers_limbo)
 }
 
 /* At boot the fence is max(journal, meta's epoch); its owner may be unknown. */
-Test(store, floor_of_the_fence)
+Test(store, minimum_epoch_of_the_fence)
 {
     struct segment_store_fixture fixture;
     struct fixture_append what = { .segment = fixture_segment(1, 4, 1), .count = 1, .owner = 2 };

@@ -1,5 +1,5 @@
 /* Stories of a segment store that is not sure of what it has: what it answered since stays, what a
- * boot could not prove is said, and an orderly stop is no unverified state. */
+ * boot could not prove is said, and an orderly stop leaves nothing unverified. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 

@@ -56,7 +56,7 @@ Test(storage_meta_client, a_snapshot_deletes_what_it_should_have)
         cr_assert(node_fixture_start(&fixture));
         struct segment_table *table = &storage_node_store(fixture.node)->table;
         segment_table_raise(table, id.shard, cases[i].held_epoch, fixture_owner(0));
-        cr_assert_not_null(segment_table_add(table, id, 0));
+        cr_assert_not_null(segment_table_add(table, id, 0, 0, NULL));
         fixture.rows[0] = (struct meta_row){ .table = META_TABLE_SHARD,
             .shard = { .id = id.shard, .epoch = cases[i].epoch, .next_seq = cases[i].next_seq } };
         fixture.rows[1] = (struct meta_row){ .table = META_TABLE_SEGMENT,

@@ -266,7 +266,7 @@ static struct meta_row given(uint64_t shard, uint8_t state, uint64_t length)
 }
 
 /* Goal: a node whose disk is an old one cannot say "no" until meta has named all that it was ever
- * given; then the unverified state is about those alone, and a seal ends it where nothing is
+ * given; then those alone are LIMBO, and a seal ends that where nothing is
  * missing. Method: the first snapshot is behind the node's REGISTER, as a voter's that lags, and
  * lacks a segment. */
 Test(storage_node, being_unverified_ends)

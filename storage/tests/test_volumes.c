@@ -214,7 +214,7 @@ Test(volumes, as_many_as_there_may_be_is_said_once)
 
     bench_open(&bench, 6);
     (void)fill_up(&bench);
-    segment_table_init(&table, bench.env->mem);
+    table = (struct segment_table){ .mem = bench.env->mem };
     journal = (struct journal){ .env = bench.env, .volumes = &bench.volumes, .table = &table };
     journal.current = bench.volumes.set.newest_full;
     journal.is_started = true;

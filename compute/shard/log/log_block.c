@@ -22,53 +22,12 @@ uint32_t log_block_seal(struct log_block *block, struct block_header *header, ui
     return header->chain;
 }
 
-uint32_t log_block_count(const struct log_block *first, size_t bytes_max, size_t *size_bytes)
-{
-    uint32_t count = 0;
-
-    *size_bytes = 0;
-    for (const struct log_block *block = first; block != NULL && block->frame.size_bytes > 0;
-         block = block->next) {
-        if (count > 0 && *size_bytes + block->frame.size_bytes > bytes_max)
-            break;
-        *size_bytes += block->frame.size_bytes;
-        count++;
-    }
-    return count;
-}
-
-uint8_t *log_block_join(
-    const struct log_block *first, uint32_t count, size_t size_bytes, struct mem *mem)
-{
-    uint8_t *bytes = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
-    struct writer out = writer_make(bytes, size_bytes);
-
-    for (uint32_t i = 0; i < count; i++, first = first->next)
-        writer_bytes(&out, first->frame);
-    ASSERT(!out.failed);
-    return bytes;
-}
-
 static void free_if_over(struct log_block *block, struct mem *mem)
 {
     if (!block->is_dropped || block->lent_count > 0)
         return;
     mem_free(mem, block->pack.frame);
     mem_free(mem, block);
-}
-
-struct bytes log_block_lend(struct log_block *block)
-{
-    ASSERT(!block->is_dropped);
-    block->lent_count++;
-    return block->frame;
-}
-
-void log_block_return(struct log_block *block, struct mem *mem)
-{
-    ASSERT(block->lent_count > 0);
-    block->lent_count--;
-    free_if_over(block, mem);
 }
 
 struct log_block *log_block_take_durable(struct log_block **list, const struct log_block *end)
@@ -117,4 +76,63 @@ void log_block_drop(struct log_block *block, struct mem *mem)
         raw_block_unref(block->raw);
     block->is_dropped = true;
     free_if_over(block, mem);
+}
+
+struct log_part *log_part_create(struct mem *mem, const struct meta_segment *segment,
+    uint8_t replica, struct owner_id owner, bool is_first)
+{
+    struct log_part *part = (struct log_part *)mem_alloc(mem, sizeof(*part));
+    struct storage_append_part *append = &part->part.append;
+
+    part->mem = mem;
+    part->replica = replica;
+    part->part.node = segment->replicas[replica];
+    append->segment = segment->id;
+    append->owner = owner;
+    append->epoch = segment->id.epoch;
+    append->base = segment->base;
+    if (is_first) {
+        append->replica_count = segment->replica_count;
+        memcpy(append->replicas, segment->replicas, sizeof(append->replicas));
+    }
+    return part;
+}
+
+void log_part_fill(struct log_part *part, struct log_block *first, size_t bytes_max)
+{
+    struct storage_append_part *append = &part->part.append;
+    size_t size_bytes = 0;
+
+    for (const struct log_block *block = first; block != NULL && block->frame.size_bytes > 0;
+         block = block->next) {
+        if (append->count > 0 && size_bytes + block->frame.size_bytes > bytes_max)
+            break;
+        size_bytes += block->frame.size_bytes;
+        append->count++;
+    }
+    append->chain_prev = first->chain_before;
+    if (append->count == 1) {
+        ASSERT(!first->is_dropped);
+        first->lent_count++;
+        part->lent = first;
+        append->blocks = first->frame;
+        return;
+    }
+    part->joined = (uint8_t *)mem_realloc(part->mem, NULL, size_bytes);
+    struct writer out = writer_make(part->joined, size_bytes);
+    for (uint32_t i = 0; i < append->count; i++, first = first->next)
+        writer_bytes(&out, first->frame);
+    ASSERT(!out.failed);
+    append->blocks = writer_slice(&out);
+}
+
+void log_part_destroy(struct log_part *part)
+{
+    if (part->lent != NULL) {
+        ASSERT(part->lent->lent_count > 0);
+        part->lent->lent_count--;
+        free_if_over(part->lent, part->mem);
+    }
+    mem_free(part->mem, part->joined);
+    mem_free(part->mem, part);
 }

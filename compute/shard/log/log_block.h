@@ -3,9 +3,8 @@
  * turn: the block's memory goes with the last of them. */
 #pragma once
 
-#include "base/env.h"
-#include "compute/shard/log/block_pack.h"
 #include "compute/shard/core/raw_block.h"
+#include "compute/shard/log/storage_link.h"
 
 struct shard_log;
 
@@ -29,15 +28,6 @@ struct log_block {
 /* Its place is known: what the block itself knows is added to `header`, and it has its frame.
  * Returns the chain up to it. */
 uint32_t log_block_seal(struct log_block *block, struct block_header *header, uint32_t chain);
-/* Of `first` and those behind it in its list, up to one without a frame: as many as fit into
- * `bytes_max`, at least one. */
-uint32_t log_block_count(const struct log_block *first, size_t bytes_max, size_t *size_bytes);
-/* Their frames, one behind the other: the caller's memory. */
-uint8_t *log_block_join(
-    const struct log_block *first, uint32_t count, size_t size_bytes, struct mem *mem);
-/* Its bytes, until log_block_return(). */
-struct bytes log_block_lend(struct log_block *block);
-void log_block_return(struct log_block *block, struct mem *mem);
 /* A segment ends. The durable ones among those before `end`, which come first, leave the list for
  * one of their own. */
 struct log_block *log_block_take_durable(struct log_block **list, const struct log_block *end);
@@ -45,3 +35,22 @@ struct log_block *log_block_take_durable(struct log_block **list, const struct l
 void log_block_renew(struct log_block **list, const struct log_block *end, struct mem *mem);
 /* The log needs it no more: it is in no list. */
 void log_block_drop(struct log_block *block, struct mem *mem);
+
+/* What one replica is sent in one APPEND. */
+struct log_part {
+    struct storage_link_part part;
+    void *context;
+    uint8_t replica;
+
+    /* private */
+    struct mem *mem;
+    struct log_block *lent; /* its only block */
+    uint8_t *joined;        /* or a copy of several */
+};
+
+/* Without blocks. `is_first`: the replica may not know the segment yet. */
+struct log_part *log_part_create(struct mem *mem, const struct meta_segment *segment,
+    uint8_t replica, struct owner_id owner, bool is_first);
+/* With `first` and those behind it that have frames: as many as fit, at least one. */
+void log_part_fill(struct log_part *part, struct log_block *first, size_t bytes_max);
+void log_part_destroy(struct log_part *part);

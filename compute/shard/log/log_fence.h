@@ -7,9 +7,6 @@
 #include "compute/shard/log/core/log_recover.h"
 #include "compute/shard/log/storage_link.h"
 
-struct log_fence;
-typedef void (*log_fence_cb)(struct log_fence *op);
-
 struct log_fence_call {
     struct rpc_call call;
     uint8_t replica;
@@ -26,14 +23,14 @@ struct log_fence_copy {
 };
 
 struct log_fence {
-    struct env *env;             /* in, once: borrowed */
-    struct storage_link *link;   /* in, once: borrowed */
-    struct owner_id owner;       /* in */
-    uint64_t epoch;              /* in */
-    uint8_t ack_quorum;          /* in */
-    struct meta_segment segment; /* in: the open one */
-    bool is_quiet;               /* in: what it finds was found, and told, before */
-    log_fence_cb done;           /* in: never inside submit */
+    struct env *env;                    /* in, once: borrowed */
+    struct storage_link *link;          /* in, once: borrowed */
+    struct owner_id owner;              /* in */
+    uint64_t epoch;                     /* in */
+    uint8_t ack_quorum;                 /* in */
+    struct meta_segment segment;        /* in: the open one */
+    bool is_quiet;                      /* in: what it finds was found, and told, before */
+    void (*done)(struct log_fence *op); /* in: never inside submit */
     /* out: OK with `length`; FENCED, COLLISION: deposed; CORRUPT: the shard stays closed */
     enum status status;
     uint64_t length;
@@ -43,7 +40,7 @@ struct log_fence {
     bool is_said; /* that it waits for a person */
     uint64_t started_ns;
     struct log_fence_copy copy; /* with is_copying: its call is in flight */
-    uint64_t quorum_at_ns; /* when enough had answered; 0: not yet */
+    uint64_t quorum_at_ns;      /* when enough had answered; 0: not yet */
     struct log_recover recover;
     struct log_fence_call calls[REPLICAS_MAX];
     struct env_timer timer;

@@ -18,9 +18,6 @@
 
 #define LOG_READER_RAW_BYTES_MAX (4u << 20) /* one block more may pass it */
 
-struct log_reader;
-typedef void (*log_reader_cb)(struct log_reader *reader);
-
 struct log_reader {
     struct env *env;                    /* in, once: borrowed */
     struct storage_link *link;          /* in, once: borrowed */
@@ -30,8 +27,8 @@ struct log_reader {
     uint32_t bytes_max;                 /* in: of blocks in one answer */
     uint32_t attempt_max;               /* in: 0: for ever */
     bool is_quiet;                      /* in: its failures were told before */
-    log_reader_cb done;                 /* in: never inside log_reader_read() */
-    void *context;                      /* in */
+    void (*done)(struct log_reader *reader); /* in: never inside log_reader_read() */
+    void *context;                           /* in */
     /* out: OK with >= 1 block from `position` on, `raw` is the caller's to take; NOT_FOUND: no
      * segment has it; CANCELLED; CORRUPT; UNAVAILABLE: the attempts are used up. */
     enum status status;

@@ -29,21 +29,18 @@ struct log_prefix {
     uint64_t checkpoint;       /* as its header says */
 };
 
-struct log_replay;
-typedef void (*log_replay_cb)(struct log_replay *op);
-
 struct log_replay {
-    struct env *env;                    /* in: borrowed */
-    struct storage_link *link;          /* in: borrowed */
-    const struct segment_map *segments; /* in: borrowed */
-    struct shard_core *core;            /* in: its state is replaced, its cache filled */
-    uint32_t inline_bytes;              /* in */
-    uint64_t end;                       /* in: log position behind the last block */
-    bool is_quiet;                      /* in: what it cannot read was told before */
-    log_replay_cb done;                 /* in: never inside submit */
-    struct log_prefix prefix;           /* in, and out beside OK: what `core` has */
-    uint64_t resumed_at;                /* out: the end of the prefix that was used; 0: none was */
-    enum status status;                 /* out: OK, CANCELLED, CORRUPT, VERSION */
+    struct env *env;                     /* in: borrowed */
+    struct storage_link *link;           /* in: borrowed */
+    const struct segment_map *segments;  /* in: borrowed */
+    struct shard_core *core;             /* in: its state is replaced, its cache filled */
+    uint32_t inline_bytes;               /* in */
+    uint64_t end;                        /* in: log position behind the last block */
+    bool is_quiet;                       /* in: what it cannot read was told before */
+    void (*done)(struct log_replay *op); /* in: never inside submit */
+    struct log_prefix prefix;            /* in, and out beside OK: what `core` has */
+    uint64_t resumed_at;                 /* out: the end of the prefix that was used; 0: none was */
+    enum status status;                  /* out: OK, CANCELLED, CORRUPT, VERSION */
     uint64_t checkpoint; /* out: 1 + position where the newest complete one begins; 0: none */
     uint64_t block_count, raw_bytes; /* out */
     uint64_t gap_count;              /* out: blocks that were given up */

@@ -31,13 +31,6 @@ struct log_rest {
     struct log_rest *prev, *next;
 };
 
-struct rest_part {
-    struct storage_link_part part;
-    struct log_rest *rest;
-    uint8_t replica;
-    uint8_t *bytes;
-};
-
 static void rests_pump(struct log_rests *rests);
 
 static void rest_free_if_over(struct log_rest *rest)
@@ -128,7 +121,7 @@ static void take_length(struct log_rest *rest, uint8_t i, uint64_t length)
         refused(rest, i, "behind_ring");
 }
 
-static void take_answer(struct log_rest *rest, const struct rest_part *part)
+static void take_answer(struct log_rest *rest, const struct log_part *part)
 {
     const struct storage_append_result *result = &part->part.result;
     struct rest_replica *replica = &rest->replicas[part->replica];
@@ -158,8 +151,8 @@ static bool is_over(const struct log_rest *rest)
 
 static void on_part(struct storage_link_part *link_part)
 {
-    struct rest_part *part = CONTAINER_OF(link_part, struct rest_part, part);
-    struct log_rest *rest = part->rest;
+    struct log_part *part = CONTAINER_OF(link_part, struct log_part, part);
+    struct log_rest *rest = (struct log_rest *)part->context;
     struct log_rests *rests = rest->rests;
 
     rests->inflight_count--;
@@ -167,8 +160,7 @@ static void on_part(struct storage_link_part *link_part)
     rest->replicas[part->replica].is_busy = false;
     if (!rest->is_dropped)
         take_answer(rest, part);
-    mem_free(rests->env->mem, part->bytes);
-    mem_free(rests->env->mem, part);
+    log_part_destroy(part);
     rest_free_if_over(rest);
     if (!rests->is_stopped)
         rests_pump(rests);
@@ -178,47 +170,27 @@ static void on_part(struct storage_link_part *link_part)
 
 /* ---- sending --------------------------------------------------------------------------------- */
 
-static void part_blocks(struct log_rest *rest, struct rest_part *part, uint64_t index)
-{
-    struct storage_append_part *append = &part->part.append;
-    const struct log_block *first = rest->blocks;
-    size_t size_bytes;
-
-    for (uint64_t at = rest->first; at < index; at++)
-        first = first->next;
-    append->first = index;
-    append->chain_prev = first->chain_before;
-    append->count = log_block_count(first, PART_BYTES_MAX, &size_bytes);
-    append->lac = index + append->count;
-    part->bytes = log_block_join(first, append->count, size_bytes, rest->rests->env->mem);
-    append->blocks = bytes_make(part->bytes, size_bytes);
-}
-
 static void part_send(struct log_rest *rest, uint8_t i)
 {
     struct log_rests *rests = rest->rests;
     struct rest_replica *replica = &rest->replicas[i];
-    struct rest_part *part =
-        (struct rest_part *)mem_alloc(rests->env->mem, sizeof(struct rest_part));
-    struct storage_append_part *append = &part->part.append;
+    struct log_part *part =
+        log_part_create(rests->env->mem, &rest->segment, i, rests->owner, replica->next == 0);
 
-    part->rest = rest;
-    part->replica = i;
-    append->segment = rest->segment.id;
-    append->owner = rests->owner;
-    append->epoch = rest->segment.id.epoch;
-    append->base = rest->segment.base;
-    if (replica->next != NOT_KNOWN)
-        part_blocks(rest, part, replica->next);
-    if (replica->next == 0) {
-        append->replica_count = rest->segment.replica_count;
-        memcpy(append->replicas, rest->segment.replicas, sizeof(append->replicas));
-        replica->is_named = true;
+    if (replica->next != NOT_KNOWN) {
+        struct log_block *first = rest->blocks;
+
+        for (uint64_t at = rest->first; at < replica->next; at++)
+            first = first->next;
+        log_part_fill(part, first, PART_BYTES_MAX);
+        part->part.append.first = replica->next;
+        part->part.append.lac = replica->next + part->part.append.count;
     }
+    replica->is_named |= replica->next == 0;
     replica->is_busy = true;
     rest->inflight_count++;
     rests->inflight_count++;
-    part->part.node = rest->segment.replicas[i];
+    part->context = rest;
     part->part.done = on_part;
     storage_link_append(rests->link, &part->part);
 }

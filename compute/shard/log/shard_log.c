@@ -12,15 +12,6 @@
 #define RETRY_MS_MAX    500u /* and for a node that is away, while no client waits for it */
 #define RETRY_DOUBLINGS 5u
 
-/* One part of an APPEND on its way. */
-struct log_part {
-    struct storage_link_part part;
-    struct shard_log *log;
-    uint8_t replica;
-    uint8_t *assembled;      /* owned; NULL: one block's frame, or none */
-    struct log_block *block; /* whose frame it is */
-};
-
 static void pump(struct shard_log *log);
 static void on_rests_idle(struct log_rests *rests);
 
@@ -307,7 +298,7 @@ static void part_refused(
 static void on_part(struct storage_link_part *link_part)
 {
     struct log_part *part = CONTAINER_OF(link_part, struct log_part, part);
-    struct shard_log *log = part->log;
+    struct shard_log *log = (struct shard_log *)part->context;
     uint8_t i = part->replica;
     bool is_current = segment_equal(link_part->append.segment, log->segment.id);
 
@@ -324,10 +315,7 @@ static void on_part(struct storage_link_part *link_part)
         else
             part_refused(log, i, &link_part->result);
     }
-    if (part->block != NULL)
-        log_block_return(part->block, log->options.env->mem);
-    mem_free(log->options.env->mem, part->assembled);
-    mem_free(log->options.env->mem, part);
+    log_part_destroy(part);
     if (log->is_over) {
         idle_check(log);
         return;
@@ -350,50 +338,25 @@ static struct log_block *block_at(const struct shard_log *log, uint64_t index)
     return NULL;
 }
 
-/* Consecutive blocks from `first` that have headers, as one slice. */
-static void part_blocks(struct shard_log *log, struct log_part *part, struct log_block *first)
-{
-    struct storage_append_part *append = &part->part.append;
-    size_t size_bytes;
-
-    append->count = log_block_count(first, PART_BYTES_MAX, &size_bytes);
-    if (append->count == 1) {
-        append->blocks = log_block_lend(first);
-        part->block = first;
-        return;
-    }
-    part->assembled = log_block_join(first, append->count, size_bytes, log->options.env->mem);
-    append->blocks = bytes_make(part->assembled, size_bytes);
-}
-
 static void part_send(struct shard_log *log, uint8_t i, struct log_block *first)
 {
     struct log_replica *replica = &log->replicas[i];
-    struct log_part *part =
-        (struct log_part *)mem_alloc(log->options.env->mem, sizeof(struct log_part));
+    struct log_part *part = log_part_create(log->options.env->mem, &log->segment, i,
+        log->options.owner, log->tail.durable_count[i] == 0);
     struct storage_append_part *append = &part->part.append;
 
-    part->log = log;
-    part->replica = i;
-    append->segment = log->segment.id;
-    append->owner = log->options.owner;
-    append->epoch = log->segment.id.epoch;
     append->first = replica->next;
     if (first != NULL || replica->lac_told < log->tail.lac_count)
         append->lac = log->tail.lac_count; /* else it is a question, nothing is written for it */
-    append->base = log->segment.base;
-    append->chain_prev = first != NULL ? first->chain_before : log->chain;
-    if (log->tail.durable_count[i] == 0) { /* it may not know the segment yet */
-        append->replica_count = log->segment.replica_count;
-        memcpy(append->replicas, log->segment.replicas, sizeof(append->replicas));
-    }
     if (first != NULL)
-        part_blocks(log, part, first);
+        log_part_fill(part, first, PART_BYTES_MAX);
+    else
+        append->chain_prev = log->chain;
     replica->next += append->count;
     replica->lac_told = u64_max(replica->lac_told, append->lac);
     replica->inflight_count++;
     log->inflight_count++;
-    part->part.node = replica->node;
+    part->context = log;
     part->part.done = on_part;
     storage_link_append(log->options.link, &part->part);
 }

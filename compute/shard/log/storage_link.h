@@ -10,15 +10,12 @@
 #include "net/proto/storage_rpc.h"
 #include "net/rpc_peers.h"
 
-struct storage_link_part;
-typedef void (*storage_link_cb)(struct storage_link_part *part);
-
 struct storage_link_part {
-    struct uuid node;                    /* in */
-    struct storage_append_part append;   /* in; blocks borrowed until done */
-    storage_link_cb done;                /* in: last touch, never inside submit */
-    enum status status;                  /* out: of the call; OK: see result */
-    struct storage_append_result result; /* out: result.status is the part's own */
+    struct uuid node;                             /* in */
+    struct storage_append_part append;            /* in; blocks borrowed until done */
+    void (*done)(struct storage_link_part *part); /* in: last touch, never inside submit */
+    enum status status;                           /* out: of the call; OK: see result */
+    struct storage_append_result result;          /* out: result.status is the part's own */
 
     /* private */
     struct storage_link_part *prev, *next;

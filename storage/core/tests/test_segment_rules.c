@@ -23,7 +23,7 @@ static const struct segment_limits limits = { .has_queue_space = true,
 static void setup(void)
 {
     mem_init(&mem, 0);
-    segment_table_init(&table, &mem);
+    table = (struct segment_table){ .mem = &mem };
     for (uint64_t i = 0; i < BLOCKS; i++) {
         struct block_header header = {
             .segment = segment_id, .index = i, .base = 100, .raw_bytes = 8, .payload_bytes = 8
@@ -34,7 +34,7 @@ static void setup(void)
         header.chain = chains[i + 1] = block_chain(chains[i], &header);
         block_header_encode(&header, blocks[i]);
     }
-    struct segment *segment = segment_table_add(&table, segment_id, 100);
+    struct segment *segment = segment_table_add(&table, segment_id, 100, 0, NULL);
     for (uint64_t i = 0; i < 4; i++)
         segment_push(&table, segment, sizeof(blocks[0]), chains[i + 1]);
     segment->durable = 3;
@@ -281,7 +281,7 @@ Test(segment_rules, seals)
     cr_assert_eq(segment_effective_length(segment), 3);
 }
 
-/* The unverified state ends the valid prefix. What is behind it stays; where nothing is, the next
+/* Damage ends the valid prefix. What is behind it stays; where nothing is, the next
  * append goes on there, when what is queued has come to an end. */
 Test(segment_rules, unverified_and_writing_again)
 {
