@@ -299,7 +299,7 @@ static void open_on_identity(struct metadata_node *node, enum status status)
     open_wipe(node);
 }
 
-/* The directory is ours alone and has room: who does it belong to? */
+/* The directory is ours alone and has space: who does it belong to? */
 static void open_on_measured(struct metadata_node *node)
 {
     if (node->disk.free_bytes < NODE_DISK_STOP_BYTES) {

@@ -5,7 +5,7 @@
  * steps stand below in the order in which they happen:
  *
  *                                                     on        goes on in
- *   1  decode the request; is there room for it?      leader    net/proto/meta.c
+ *   1  decode the request; is there space for it?     leader    net/proto/meta.c
  *   2  who may: the caller's certificate              leader    state/command.c
  *   3  prepare: defaults, secrets, format, time       leader    state/command.c, cluster_time.c
  *   4  propose it as an entry of the log              leader    raft/raft_node.c

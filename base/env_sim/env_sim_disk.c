@@ -36,7 +36,7 @@ enum fate { FATE_KEEP, FATE_DROP, FATE_COINS, FATE_HEAD, FATE_TAIL };
  * copied when one of them writes. A page that is NULL or beyond the table is zeros, so a
  * zero-filled volume costs nothing. Bytes behind the end are zeros. */
 
-/* Env_sim_pages.c: one version of a file's content. */
+/* One version of a file's content. */
 static bool pages_zero(const uint8_t *bytes, size_t size_bytes)
 {
     return size_bytes == 0 || (bytes[0] == 0 && memcmp(bytes, bytes + 1, size_bytes - 1) == 0);

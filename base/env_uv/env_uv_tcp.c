@@ -596,7 +596,7 @@ static enum status port_lock(struct env_uv *uv, uint16_t port, struct env_uv_por
     return STATUS_OK;
 }
 
-/* Env_uv_port.c: who holds a port of this machine. */
+/* Who holds a port of this machine. */
 static void port_unlock(struct env_uv *uv, struct env_uv_port_lock *lock)
 {
     if (lock == NULL || --lock->reference_count > 0)

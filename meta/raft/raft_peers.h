@@ -32,7 +32,7 @@ struct raft_peers_options {
     struct uuid disk;
     uint64_t incarnation;
     const char *listen; /* "host:port" */
-    /* A message that is believed; it is the callee's. false: no room now. */
+    /* A message that is believed; it is the callee's. false: no space now. */
     bool (*on_message)(void *context, struct raft_received *received);
     /* NULL: this node of this life may speak for that disk; else why not, static text. */
     const char *(*why_not)(

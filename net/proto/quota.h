@@ -124,7 +124,7 @@ MUST_USE enum status quota_usage_decode(
 struct quota_refusal {
     uint8_t kind; /* enum quota_kind */
     uint32_t limit, rate; /* both 0: no quota refused it, but the limit on its memory */
-    uint32_t retry_ms;    /* there may be room for it then; 0: a larger share is on its way */
+    uint32_t retry_ms;    /* it may fit then; 0: a larger share is on its way */
 };
 
 void quota_refusal_encode(struct writer *out, const struct quota_refusal *refusal);

@@ -3,7 +3,7 @@
 
 #include "meta/console/api_json.h"
 
-Test(api_json, only_a_node_that_relays_is_forwarding)
+Test(api_json, only_a_node_that_forwards_says_so)
 {
     static const struct {
         uint8_t state, surplus;
