@@ -27,6 +27,8 @@ static enum status by_time(
 static enum status begin_group(
     struct shard_core *core, const struct shard_queue *queue, struct shard_query *op)
 {
+    if (core->restriction == SHARD_NO_GROWTH)
+        return STATUS_OVERLOAD;
     op->offset = 0;
     if (queue != NULL &&
         (queue->min_offset > 0 || queue->created_ms + SHARD_YOUNG_MS <= core->now_ms))

@@ -122,6 +122,28 @@ Test(core_read, a_group_goes_where_it_is_set)
     harness_deinit(&harness);
 }
 
+/* A group's first poll begins with such queries, before any receive reaches the shard. */
+Test(core_read, no_group_begins_in_a_shard_that_may_not_grow)
+{
+    struct harness harness;
+    struct shard_query op = { .topic = { TOPIC },
+        .group = { GROUP },
+        .kind = SHARD_OFFSET_GROUP,
+        .time_ms = HARNESS_START_MS };
+
+    fill(&harness);
+    cr_assert_eq(query(&harness, &op), STATUS_OK);
+    uint64_t before_bytes = shard_state_memory(&harness.core.state);
+    harness.core.restriction = SHARD_NO_GROWTH;
+    cr_expect_eq(query(&harness, &op), STATUS_OK, "it stands there");
+    op.queue = 5;
+    cr_expect_eq(core_read_query(&harness.core, &op), STATUS_OVERLOAD);
+    cr_expect_eq(shard_state_memory(&harness.core.state), before_bytes);
+    harness.core.restriction = SHARD_FEW_UNACKED;
+    cr_expect_eq(query(&harness, &op), STATUS_OK);
+    harness_deinit(&harness);
+}
+
 /* A group that stands nowhere begins where it is told to, and is there from then on. */
 Test(core_read, a_group_begins)
 {
