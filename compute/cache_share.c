@@ -37,10 +37,25 @@ uint64_t cache_share_of_shard(const struct cache_share *share, struct instance_i
     return u64_min(share->shard_bytes_max, share->instance_bytes / count);
 }
 
+uint32_t cache_share_state_slot(const struct state_share *share, struct instance_id instance)
+{
+    uint32_t slot = (uint32_t)(instance.value % COMPUTE_TENANT_SLOTS);
+
+    for (uint32_t i = 0; i < COMPUTE_TENANT_SLOTS; i++) {
+        if (share->instances[slot] == 0 || share->instances[slot] == instance.value)
+            break;
+        slot = (slot + 1) % COMPUTE_TENANT_SLOTS;
+    }
+    return slot;
+}
+
 void cache_share_add_state(struct state_share *share, struct instance_id instance, uint64_t bytes)
 {
-    uint64_t *used = &share->instance_bytes[instance.value % COMPUTE_TENANT_SLOTS];
+    uint32_t slot = cache_share_state_slot(share, instance);
+    uint64_t *used = &share->instance_bytes[slot];
 
+    if (share->instances[slot] == 0)
+        share->instances[slot] = instance.value;
     share->instance_count += *used == 0 && bytes > 0;
     *used += bytes;
     share->total_bytes += bytes;
@@ -49,7 +64,7 @@ void cache_share_add_state(struct state_share *share, struct instance_id instanc
 enum shard_restriction cache_share_restriction(const struct state_share *share, uint64_t node_bytes,
     struct instance_id instance, enum shard_restriction before)
 {
-    uint64_t used = share->instance_bytes[instance.value % COMPUTE_TENANT_SLOTS];
+    uint64_t used = share->instance_bytes[cache_share_state_slot(share, instance)];
     uint64_t left = node_bytes - u64_min(node_bytes, share->total_bytes - used);
     uint64_t sixteenth = u64_max(node_bytes / u32_max(share->instance_count, 1), left) / 16;
 

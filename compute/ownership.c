@@ -111,15 +111,16 @@ static void ownership_on_weigh(struct env_timer *timer)
 
     HASH_ITER(hh, ownership->shards, owned, next)
     {
-        if (owned->shard != NULL)
-            cache_share_add_state(&share, owned->instance, shard_state_bytes(owned->shard));
-        if (owned->restriction > before[owned->instance.value % COMPUTE_TENANT_SLOTS])
-            before[owned->instance.value % COMPUTE_TENANT_SLOTS] = owned->restriction;
+        cache_share_add_state(
+            &share, owned->instance, owned->shard == NULL ? 0 : shard_state_bytes(owned->shard));
+        uint32_t slot = cache_share_state_slot(&share, owned->instance);
+        if (owned->restriction > before[slot])
+            before[slot] = owned->restriction;
     }
     HASH_ITER(hh, ownership->shards, owned, next)
     {
         enum shard_restriction now = cache_share_restriction(&share, node->config->node_state_bytes,
-            owned->instance, before[owned->instance.value % COMPUTE_TENANT_SLOTS]);
+            owned->instance, before[cache_share_state_slot(&share, owned->instance)]);
 
         if (now != owned->restriction)
             LOG_EVENT(node->env, now == SHARD_UNRESTRICTED ? LOG_INFO : LOG_WARN,

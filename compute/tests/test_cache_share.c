@@ -61,3 +61,16 @@ Test(cache_share, state_is_restricted_only_for_who_takes_more_than_its_part)
                 cases[i].after[k], "case %zu, instance %lu", i, k);
     }
 }
+
+/* Ids are not used again: a cluster that has few instances comes to large ones, too. */
+Test(cache_share, nobody_is_restricted_for_the_state_of_another)
+{
+    const struct instance_id large = { 7 }, small = { 7 + COMPUTE_TENANT_SLOTS };
+    struct state_share share = { 0 };
+
+    cache_share_add_state(&share, large, 2000);
+    cache_share_add_state(&share, small, 10);
+    cr_expect_eq(cache_share_restriction(&share, 1600, large, SHARD_UNRESTRICTED), SHARD_NO_GROWTH);
+    cr_expect_eq(
+        cache_share_restriction(&share, 1600, small, SHARD_UNRESTRICTED), SHARD_UNRESTRICTED);
+}
