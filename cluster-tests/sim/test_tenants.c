@@ -16,6 +16,7 @@
 static struct sim_world world;
 static struct sim_operator op;
 static struct sim_clients *clients, *others;
+static uint32_t storage_count = 3;
 
 static void run_ms(uint64_t ms)
 {
@@ -33,7 +34,7 @@ static void begin(uint64_t retention_s, uint64_t disk_bytes)
 {
     const struct sim_options options = { .seed = 1,
         .meta = 3,
-        .storage = 3,
+        .storage = storage_count,
         .compute = 2,
         .replicas = 3,
         .quorum = 2,
@@ -191,6 +192,53 @@ Test(tenants, half_of_the_space_is_kept_for_others_once_they_store_something)
         .instance = { .id = op.instance, .name = BYTES_LITERAL("other") } };
     cr_assert_eq(sim_operator_command(&op, &row, META_INSTANCE_DELETE), STATUS_OK, "%s", op.text);
     WITHIN_S(5, clients->sends_ok > sent);
+    end();
+}
+
+/* Of the first instance, as the leader counts. */
+static uint64_t counted_bytes, allowed_bytes;
+
+static void count_on_done(struct meta_client_call *call)
+{
+    struct reader in = { call->result };
+
+    if (call->status != STATUS_OK)
+        return;
+    cr_assert_eq(reader_u64_le(&in, &counted_bytes), STATUS_OK);
+    cr_assert_eq(reader_u64_le(&in, &allowed_bytes), STATUS_OK);
+}
+
+static bool is_near_its_limit(void)
+{
+    static const uint8_t id[sizeof(uint64_t)] = { 1 };
+    struct meta_client_call call = { .method = META_STORED,
+        .payload = bytes_make(id, sizeof(id)),
+        .deadline_ns = env_now_ns(world.operator_env) + 50 * MS,
+        .done = count_on_done };
+
+    meta_client_call(op.meta, &call);
+    run_ms(100);
+    return allowed_bytes != 0 && counted_bytes > allowed_bytes * 4 / 5;
+}
+
+/* Three of four nodes have three quarters of the space. */
+Test(tenants, a_storage_node_that_is_away_makes_no_instance_full)
+{
+    storage_count = 4;
+    begin(0, MIB(18));
+    cr_assert(sim_operator_make(&op, "other", "other"), "%s", op.text);
+    others = sim_client_create(&world, "other");
+    others->think_ms = 2000;
+    sim_client_start(others);
+    WITHIN_S(60, is_near_its_limit());
+    clients->only_drain = others->only_drain = true;
+    hold(SIM_STORAGE, 4, true);
+    run_ms(20000);
+    cr_assert(is_near_its_limit());
+    cr_expect_lt(counted_bytes, allowed_bytes);
+    uint64_t sent = clients->sends_ok;
+    sim_client_send_again(clients);
+    WITHIN_S(2, clients->sends_ok > sent);
     end();
 }
 

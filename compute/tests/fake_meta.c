@@ -291,6 +291,7 @@ static void answer_call(struct meta_client *client, struct meta_client_call *cal
         call->result = fake_meta.on_meter(call->payload);
     } else if (call->method == META_WAKE) {
         fake_meta.wake_count++;
+        call->status = fake_meta.wake_status;
     } else if (call->method == META_SHARES) {
         answer_shares(client, call);
     } else if (call->command.type == META_NODE_REGISTER) {

@@ -19,6 +19,7 @@ struct fake_meta_script {
     uint64_t ahead_ms;        /* cluster time, of the clock */
     bool has_later_life;      /* registering an older one is FENCED */
     enum status group_status; /* of META_GROUP_CREATE, beside the row that exists */
+    enum status wake_status;
     struct bytes (*on_meter)(struct bytes report); /* gives the answer; NULL: refused */
     unsigned barrier_count, group_count, register_count, wake_count;
 };

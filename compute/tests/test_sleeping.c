@@ -86,6 +86,40 @@ Test(sleeping, a_poll_that_does_not_wait_is_held, .init = fall_asleep)
     compute_fixture_close(&r);
 }
 
+static void count_line(void *context, enum log_level level, const char *line, size_t size_bytes)
+{
+    (void)size_bytes;
+    if (level == LOG_WARN && strstr(line, "instance.not_woken instance=1 status=FULL") != NULL)
+        ++*(unsigned *)context;
+}
+
+static uint64_t no_time(void *context)
+{
+    (void)context;
+    return 0;
+}
+
+Test(sleeping, a_wake_that_fails_is_logged_for_each_doubling, .init = fall_asleep)
+{
+    struct env *env = r.node->env;
+    struct log *before = env->log;
+    struct receive_op op;
+    unsigned line_count = 0;
+
+    env->log = log_create(env->mem,
+        &(struct log_options){
+            .level = LOG_WARN, .write = count_line, .wall_ms = no_time, .context = &line_count });
+    fake_meta.wake_status = STATUS_FULL;
+    submit_poll(&op);
+    compute_fixture_run_ms(&r, 5000);
+    log_destroy(env->log);
+    env->log = before;
+    cr_assert(fake_meta.wake_count > 32 && fake_meta.wake_count < 64, "%u", fake_meta.wake_count);
+    cr_expect_eq(line_count, 6, "the 1st, 2nd, 4th ... 32nd: %u", line_count);
+    cr_assert(is_done);
+    compute_fixture_close(&r);
+}
+
 Test(sleeping, the_node_stops_meanwhile, .init = fall_asleep)
 {
     struct receive_op op;

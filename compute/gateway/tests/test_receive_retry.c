@@ -91,3 +91,30 @@ Test(receive_retry, renewal_in_all)
     group.max_renew_ms = 5;
     cr_assert_eq(group_renew_ms(group.max_renew_ms), 5);
 }
+
+static uint64_t renewed_for(const struct caller *caller)
+{
+    V2(ReceiveMessageRequest) *request = make_receive(&r, "one", "g", 1);
+
+    request->auto_renew = true;
+    ask_start(&r, &asked, "ReceiveMessage", &request->base, caller, 3000);
+    ask_wait(&asked);
+    return fake_reads.last_receive.client;
+}
+
+/* In an elastic cluster Node.js is told its access point only, which may lead to any node. Java is
+ * told the nodes themselves. */
+Test(receive_retry, who_knows_only_the_access_point_is_renewed_anywhere, .init = open_fixture)
+{
+    static const struct caller node_js = { .language = "NODE_JS" }, java = { .language = "JAVA" };
+    const struct instance_id instance = { 1 };
+    const struct bytes id = BYTES_LITERAL("client-1");
+
+    cr_expect_eq(renewed_for(&node_js), renewal_receiver(r.node, instance, id));
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
+        .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
+    compute_fixture_run_ms(&r, 50);
+    cr_expect_eq(renewed_for(&node_js), renewal_client(instance, id));
+    cr_expect_eq(renewed_for(&java), renewal_receiver(r.node, instance, id));
+    compute_fixture_close(&r);
+}

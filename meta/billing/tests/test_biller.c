@@ -11,7 +11,7 @@
 
 static struct meta_fixture fixture;
 static struct meta_client_call call;
-static uint8_t result[4096];
+static uint8_t result[1u << 16];
 static bool is_done;
 static struct meta_fixture_answer answer;
 static struct ledger_account account;
@@ -312,8 +312,50 @@ static void on_deleted(struct meta_client_call *done)
     *(bool *)done->context = true;
 }
 
+/* Further instances, each with an ended hour that waits for a silent owner. Their accounts are made
+ * from the first one's, past the log: there is one voter. */
+static void add_closings(uint64_t count)
+{
+    struct store_ledger *ledger = store_ledger(fixture.voter->store);
+    char name[16];
+
+    for (uint64_t id = 2; id < 2 + count; id++) {
+        (void)text_format(name, sizeof(name), "shop%u", (unsigned)id);
+        command(meta_fixture_instance(name, 1));
+        (void)acquire(id);
+        if (id % 16 == 0)
+            pass_s(1);
+    }
+    pass_s(2);
+    uint64_t seq = open_seq();
+    (void)samples_of(seq);
+    hour.head.end_ms = hour.head.start_ms + 1;
+    account.head.open_seq++;
+    for (uint64_t id = 2; id < 2 + count; id++) {
+        ledger_hour_encode(&groups, &hour);
+        cr_assert_eq(
+            store_ledger_put(ledger, LEDGER_HOUR, ledger_key(id, seq), bill_buffer_bytes(&groups)),
+            STATUS_OK);
+        bill_buffer_free(&groups);
+        ledger_account_encode(&groups, &account);
+        cr_assert_eq(
+            store_ledger_put(ledger, LEDGER_ACCOUNT, id, bill_buffer_bytes(&groups)), STATUS_OK);
+        bill_buffer_free(&groups);
+    }
+    pass_s(2);
+}
+
+static bool is_first_shard_asked(struct bill_ask *out)
+{
+    while (BILL_TAKE(&asks, BILL_ASK, *out) == STATUS_OK) {
+        if (out->shard == 1)
+            return true;
+    }
+    return false;
+}
+
 /* The shard's owner says 59 units, 7 in one second, if it answers. Gives the last hour's bill. */
-static struct rate_bill delete_instance(bool owner_answers)
+static struct rate_bill delete_instance(bool owner_answers, uint64_t other_count)
 {
     bool is_deleted = false;
     struct meta_client_call deletion = { .method = META_COMMAND,
@@ -330,12 +372,14 @@ static struct rate_bill delete_instance(bool owner_answers)
     struct bill_order order = next_period(false);
     tell(BILL_OUTBOUND, 1, 0, 300);
     (void)follow(owner, order);
+    if (other_count > 0)
+        add_closings(other_count);
     deletion.deadline_ns = env_now_ns(fixture.client_env) + 10000000000u; /* as tidectl's */
     meta_client_call(fixture.meta, &deletion);
     while (!is_deleted) {
         pass_s(1);
         (void)follow(owner, order);
-        if (!owner_answers || BILL_TAKE(&asks, BILL_ASK, wanted) != STATUS_OK)
+        if (!owner_answers || !is_first_shard_asked(&wanted))
             continue;
         struct bill_cut cut = { .shard = 1, .epoch = 1, .position = 9, .sent = 59 };
         BILL_PUT(&groups, BILL_CUT, cut);
@@ -346,8 +390,9 @@ static struct rate_bill delete_instance(bool owner_answers)
     }
     while (!is_deleted)
         pass_s(1);
-    change_leader();
-    pass_s(3);
+    if (other_count == 0)
+        change_leader();
+    pass_s(other_count == 0 ? 3 : 130); /* what was counted is rated when its turn comes */
     uint64_t seq = open_seq() - 1;
     cr_assert_eq(ledger_bill_decode(row_of(LEDGER_BILL, ledger_key(1, seq)), &bill), STATUS_OK);
     (void)samples_of(seq);
@@ -357,7 +402,7 @@ static struct rate_bill delete_instance(bool owner_answers)
 
 Test(biller, the_last_hour_of_a_deleted_instance_is_billed)
 {
-    struct rate_bill bill = delete_instance(true);
+    struct rate_bill bill = delete_instance(true, 0);
 
     cr_assert(bill.usage.sent == 59 && bill.usage.peak == 7);
     cr_assert_eq(hour.head.samples.outbound_bytes, 300);
@@ -365,7 +410,13 @@ Test(biller, the_last_hour_of_a_deleted_instance_is_billed)
 
 Test(biller, a_silent_shard_does_not_stop_a_deletion)
 {
-    cr_assert_eq(delete_instance(false).usage.sent, 0);
+    cr_assert_eq(delete_instance(false, 0).usage.sent, 0);
+}
+
+/* They are more than are closed at once. */
+Test(biller, the_last_hour_does_not_wait_for_the_hours_of_others)
+{
+    cr_assert_eq(delete_instance(true, 260).usage.sent, 59);
 }
 
 /* ---- many instances -------------------------------------------------------------------------- */

@@ -126,6 +126,61 @@ Test(sleep, an_unlimited_instance_stays_awake)
     meta_fixture_deinit(&fixture);
 }
 
+static struct capacity capacity(void)
+{
+    struct arena arena;
+    struct meta_row row;
+
+    arena_init(&arena, fixture.client_env->mem, 1u << 16);
+    cr_assert_eq(
+        store_get(fixture.voter->store, &arena, META_TABLE_INSTANCE, 1, 0, &row), STATUS_OK);
+    arena_deinit(&arena);
+    return row.instance.capacity;
+}
+
+/* Only the leader itself may propose it. */
+static void scale(uint32_t above_lossless, enum capacity_reason reason)
+{
+    uint8_t entry[CAPACITY_CHANGE_BYTES];
+    struct writer out = writer_make(entry, sizeof(entry));
+    struct capacity next = capacity();
+    uint32_t open_count = 0;
+
+    next.threshold = next.lossless + above_lossless;
+    capacity_change_encode(
+        &out, &(struct capacity_change){ .to = next.threshold, .reason = reason });
+    struct propose_command *op = (struct propose_command *)propose_create(
+        &fixture.voter->propose, sizeof(*op), &open_count, NULL, NULL);
+    op->command = (struct meta_command){ .type = META_INSTANCE_SCALE,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .id = { 1 }, .capacity = next, .history = writer_slice(&out) } } };
+    propose_submit(&fixture.voter->propose, NULL, op);
+    run_ms(&fixture, 100);
+    cr_assert(open_count == 0 && capacity().threshold == next.threshold);
+}
+
+Test(sleep, an_instance_that_has_scaled_out_stays_awake)
+{
+    struct meta_command update = meta_fixture_instance("default", 2);
+
+    begin(false);
+    pass_ms(8000, 0, 0);
+    update.type = META_INSTANCE_UPDATE;
+    update.row.instance.capacity =
+        (struct capacity){ .mode = CAPACITY_CUMULATIVE, .policy = CAPACITY_STANDARD };
+    cr_assert_eq(command(&fixture, update), STATUS_OK);
+    scale(capacity().step, CAPACITY_OUT_COMPLETED);
+    for (unsigned i = 0; i < 6; i++) {
+        pass_ms(1000, 2, 1);
+        cr_assert_gt(capacity().threshold, capacity().lossless);
+        cr_assert(!shard(1).is_asleep);
+    }
+    scale(0, CAPACITY_IN);
+    pass_ms(2500, 2, 1);
+    cr_assert(shard(1).is_asleep);
+    meta_fixture_deinit(&fixture);
+}
+
 Test(sleep, calls_that_are_none)
 {
     static const uint8_t bytes[SLEEP_IDLE_BYTES + 1] = { 99 };
