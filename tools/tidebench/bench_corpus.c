@@ -6,7 +6,7 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "net/grpc.h"
-#include "tools/tidebench/bench_private.h"
+#include "tools/tidebench/bench_load.h"
 
 #define CORPUS_SEED 20251124u
 #define BATCH_MAX   32

@@ -6,7 +6,7 @@
 #include "net/grpc_client.h"
 #include "net/hmac.h"
 #include "net/grpc.h"
-#include "tools/tidebench/bench_private.h"
+#include "tools/tidebench/bench_load.h"
 
 #define CALL_LIMIT_MS 20000
 

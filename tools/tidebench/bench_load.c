@@ -2,7 +2,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/hmac.h"
-#include "tools/tidebench/bench_private.h"
+#include "tools/tidebench/bench_load.h"
 
 #define RETRY_MS 5
 #define TICK_NS  1000000u /* open loop: what is due is looked for this often */
@@ -201,11 +201,6 @@ struct bench_load *bench_load_start(const struct bench_load_options *options)
         connection_init(load, i);
     env_timer_after_ms(options->env, &load->timer, config->warmup_ms, on_phase_end);
     return load;
-}
-
-const struct bench_result *bench_load_result(const struct bench_load *load)
-{
-    return &load->result;
 }
 
 void bench_load_destroy(struct bench_load *load)

@@ -4,7 +4,9 @@
  * come in it. A warm-up, then the measured time. */
 #pragma once
 
+#include "base/arena.h"
 #include "base/env.h"
+#include "base/text.h"
 #include "tools/tidebench/bench_histogram.h"
 
 #define CONFIG_NAME bench_config
@@ -42,7 +44,117 @@ struct bench_result {
     char first_failure[160];
 };
 
-struct bench_load;
 struct bench_load *bench_load_start(const struct bench_load_options *options);
-const struct bench_result *bench_load_result(const struct bench_load *load);
 void bench_load_destroy(struct bench_load *load);
+
+/* ---- between the load and its protocols (bench_grpc.c, bench_nats.c) ------------------------- */
+
+#define BENCH_BODIES   1024
+#define BENCH_ID_BYTES 34
+#define BENCH_CODE_OK  20000 /* of the public protocol */
+
+/* The load's messages: 1,024 order events of about one KB of JSON each, made from a fixed seed, so
+ * that every run and every peer gets the same bytes. A request is encoded once; a send patches the
+ * message id. */
+struct bench_corpus {
+    struct mem *mem;
+    uint8_t *requests[BENCH_BODIES]; /* encoded SendMessageRequest, with a placeholder id */
+    size_t request_bytes[BENCH_BODIES];
+    size_t id_at[BENCH_BODIES]; /* where the id's BENCH_ID_BYTES stand, of the first message */
+    size_t id_stride;           /* from there to the next message's */
+    uint32_t batch;
+    uint64_t run; /* ids of this run; nobody else has them */
+    size_t body_bytes;
+    const uint8_t *bodies[BENCH_BODIES]; /* in the request: the bare body, of its first message */
+};
+
+/* `body_bytes`: of each body; `run`: a random number. */
+void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char *topic,
+    size_t body_bytes, uint32_t batch, uint64_t run);
+/* Gives each message of a request an id that was never used; `sequence` counts requests. */
+void bench_corpus_stamp(struct bench_corpus *corpus, uint32_t index, uint64_t sequence);
+void bench_corpus_deinit(struct bench_corpus *corpus);
+
+struct bench_connection;
+struct bench_method;
+
+/* One message, or batch, on its way. */
+struct bench_call {
+    struct bench_connection *connection;
+    uint32_t index;      /* of the connection's calls */
+    uint64_t started_ns; /* open loop: when it was due */
+    struct env_timer timer;
+    uint32_t message_count; /* that its answer stands for */
+    bool is_good;
+    const struct bench_method *method; /* of gRPC */
+    void *state;                       /* the protocol's, its own memory */
+    struct bench_call *next_idle;      /* open loop */
+};
+
+struct bench_protocol {
+    /* bench_load_on_open() or bench_load_on_closed() follows. */
+    void *(*open)(struct bench_connection *connection);
+    /* False: not now, the load tries again a little later. Else bench_load_on_answer() follows. */
+    bool (*start)(struct bench_call *call, uint32_t body);
+    /* bench_load_on_closed() follows. */
+    void (*close)(struct bench_connection *connection);
+};
+
+struct bench_connection {
+    struct bench_load *load;
+    void *link; /* the protocol's; NULL: closed */
+    uint32_t number;
+    struct bench_call *calls, *idle;
+    uint32_t running;
+};
+
+struct bench_load {
+    struct bench_load_options options;
+    const struct bench_config *config; /* that of the options */
+    const struct bench_protocol *protocol;
+    struct bench_corpus corpus;
+    struct bench_connection *connections;
+    struct hmac_key *key;
+    uint64_t signed_s; /* the second that `authorization` signs, as the SDKs do */
+    char date[TEXT_TIME_BYTES], authorization[256];
+    struct arena arena;
+    struct env_timer timer, tick;
+    struct bench_result result;
+    uint64_t sequence, begun_ns, due_ns, gap_ns;
+    uint32_t open_count, closed_count, next_connection;
+    bool is_measuring, is_over;
+};
+
+extern const struct bench_protocol bench_grpc, bench_nats, bench_receive, bench_producer;
+
+struct grpc_client;
+struct ProtobufCMessage;
+struct ProtobufCMessageDescriptor;
+
+#define BENCH_SERVICE "/apache.rocketmq.v2.MessagingService/"
+
+struct bench_method {
+    const char *path;
+    uint64_t timeout_ms;
+    const struct ProtobufCMessageDescriptor *answer;
+    /* Each message of the answer, of that type and borrowed; NULL: it cannot be read. */
+    void (*on_message)(struct bench_call *call, const void *message);
+    void (*on_end)(struct bench_call *call, int grpc_code, struct bytes text);
+};
+
+/* One signed call on `grpc`; false: no stream now. */
+bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call,
+    const struct bench_method *method, const struct ProtobufCMessage *request);
+/* The same with a send of `body`, which has the ids of `sequence`. */
+bool bench_grpc_send(struct grpc_client *grpc, struct bench_call *call,
+    const struct bench_method *method, uint32_t body, uint64_t sequence);
+/* What a send's answer says: a code, 0 for none that can be read. */
+int bench_grpc_sent_code(const void *message, struct bytes *text);
+void *bench_grpc_open(struct bench_connection *connection);
+void bench_grpc_close(struct bench_connection *connection);
+
+void bench_load_on_open(struct bench_connection *connection);
+/* `is_alive`: the connection takes more calls. */
+void bench_load_on_answer(struct bench_call *call, bool is_alive);
+void bench_load_on_closed(struct bench_connection *connection, enum status reason);
+void bench_load_fail(struct bench_load *load, struct bytes text, int code);

@@ -5,7 +5,7 @@
 
 #include "base/text.h"
 #include "net/conn.h"
-#include "tools/tidebench/bench_private.h"
+#include "tools/tidebench/bench_load.h"
 
 #define LINE_BYTES_MAX 4096
 #define CLOSE_MS       200

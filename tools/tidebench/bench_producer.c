@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/grpc_client.h"
-#include "tools/tidebench/bench_private.h"
+#include "tools/tidebench/bench_load.h"
 
 #define ATTEMPT_MS    3000
 #define ATTEMPTS_MAX  3

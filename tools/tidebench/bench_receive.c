@@ -2,7 +2,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"
-#include "tools/tidebench/bench_private.h"
+#include "tools/tidebench/bench_load.h"
 
 #define BATCH_MAX      32
 #define CALL_LIMIT_MS  10000

@@ -213,8 +213,8 @@ int main(int argc, char **argv)
     options.context = &program;
     struct bench_load *load = bench_load_start(&options);
     env_uv_run(program.env);
-    report(&program, bench_load_result(load));
-    int failed = bench_load_result(load)->failed_count > 0;
+    report(&program, &load->result);
+    int failed = load->result.failed_count > 0;
     failed |= program.history != NULL && fclose(program.history) != 0;
     bench_load_destroy(load);
     tls_context_destroy(options.tls);

@@ -7,7 +7,7 @@
 
 #include "base/text.h"
 #include "meta/billing/price_file.h"
-#include "tools/tidectl/cmd_shard.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/message_from.h"
 #include "tools/tidectl/tool_kind.h"
 

@@ -9,7 +9,7 @@
 #include "net/proto/sleep.h"
 #include "net/proto/storage_rpc.h"
 #include "tools/tidectl/cmd_bill.h"
-#include "tools/tidectl/cmd_instance.h"
+#include "tools/tidectl/cmd.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 200u

@@ -1,10 +1,9 @@
 /* tidectl cluster: its nodes and who leads, its time, its region. */
-#include "tools/tidectl/cmd_cluster.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 
 #define VOTER_MS 700 /* for one that does not answer */

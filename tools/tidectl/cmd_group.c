@@ -101,26 +101,19 @@ static int create(struct tool *tool, const struct tool_args *args)
     return tool_kind_change(tool->service, &groups, &command, args->words[0], "created");
 }
 
-static int update(struct tool *tool, const struct tool_args *args)
+/* update and delete: both send the row that is there. */
+static int change(struct tool *tool, const struct tool_args *args)
 {
-    struct meta_command command = { .type = META_GROUP_UPDATE };
+    bool is_update = strcmp(tool->command->verb, "update") == 0;
+    struct meta_command command = { .type = is_update ? META_GROUP_UPDATE : META_GROUP_DELETE };
     int code = tool_kind_find(tool, args, &command.row);
 
-    if (code == TOOL_DONE)
+    if (code == TOOL_DONE && is_update)
         code = wanted_settings(args, &command.row.group);
-    return code != TOOL_DONE
-               ? code
-               : tool_kind_change(tool->service, &groups, &command, args->words[0], "updated");
-}
-
-static int remove_one(struct tool *tool, const struct tool_args *args)
-{
-    struct meta_command command = { .type = META_GROUP_DELETE };
-    int code = tool_kind_find(tool, args, &command.row);
-
-    return code != TOOL_DONE
-               ? code
-               : tool_kind_change(tool->service, &groups, &command, args->words[0], "deleted");
+    if (code != TOOL_DONE)
+        return code;
+    return tool_kind_change(
+        tool->service, &groups, &command, args->words[0], is_update ? "updated" : "deleted");
 }
 
 static int show(struct tool *tool, const struct tool_args *args)
@@ -152,8 +145,8 @@ const struct tool_command tool_cmd_group[] = {
     { "group", "show", "NAME", "Shows a group's settings", "tidectl group show billing -o json",
         tool_kind_flags, 1, 1, &groups, show },
     { "group", "update", "NAME [--max-attempts N] [--retry HOW]", "Changes a group's settings",
-        "tidectl group update billing --max-attempts 5", create_flags, 1, 1, &groups, update },
+        "tidectl group update billing --max-attempts 5", create_flags, 1, 1, &groups, change },
     { "group", "delete", "NAME", "Deletes a group and where it stands",
-        "tidectl group delete billing", tool_kind_flags, 1, 1, &groups, remove_one },
+        "tidectl group delete billing", tool_kind_flags, 1, 1, &groups, change },
     { 0 },
 };

@@ -1,6 +1,4 @@
 /* tidectl instance: a tenant's life, its capacity and usage, and where its clients reach it. */
-#include "tools/tidectl/cmd_instance.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -8,6 +6,7 @@
 #include "base/text.h"
 #include "net/proto/space.h"
 #include "tools/tidectl/capacity_text.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 
 #define INSTANCE_SHARDS       4

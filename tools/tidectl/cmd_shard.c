@@ -1,9 +1,8 @@
 /* tidectl shard: who owns what, where it is going, and where its segments lie. */
-#include "tools/tidectl/cmd_shard.h"
-
 #include <inttypes.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 
 void cmd_shard_name(

@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 #include "net/proto/shard_report.h"
-#include "tools/tidectl/cmd_shard.h"
+#include "tools/tidectl/cmd.h"
 
 #define AGAIN_MS   300u
 #define LOOK_MS    2000u /* an owner that has just begun has not heard all replicas yet */

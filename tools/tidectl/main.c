@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "net/tls_context.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 
 #define TOOL_TIMEOUT_MS 10000u

@@ -63,11 +63,6 @@ struct tool {
     bool timed_out;
 };
 
-extern const struct tool_command tool_cmd_hidden[]; /* what `dev up` starts */
-extern const struct tool_command tool_cmd_bill[], tool_cmd_cluster[], tool_cmd_compute[],
-    tool_cmd_dev[], tool_cmd_group[], tool_cmd_instance[], tool_cmd_message[], tool_cmd_shard[],
-    tool_cmd_storage[], tool_cmd_topic[], tool_cmd_user[], tool_cmd_whatif[];
-
 /* `tidectl: WHAT: WHY (hint: NEXT STEP)` on stderr; hint may be NULL. Returns `code`. */
 int tool_fail(enum tool_exit code, const char *what, const char *hint, const char *why, ...)
     PRINTF_LIKE(4, 5);

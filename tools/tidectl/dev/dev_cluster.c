@@ -182,6 +182,7 @@ void dev_cluster_place(struct dev_cluster *cluster)
         unsigned number = counts[node->role]++;
         uint64_t shift = number * NODE_STRIDE;
 
+        node->number = number + 1;
         switch (node->role) {
         case META_ROLE_COMPUTE:
             place_compute(cluster, node, (base == 0 ? 8081 : base) + shift, number);

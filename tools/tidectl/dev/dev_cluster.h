@@ -16,6 +16,7 @@
 struct dev_node {
     char name[DEV_NAME_BYTES]; /* compute-1 */
     enum meta_role role;
+    unsigned number;  /* among those of its role, from 1; by dev_cluster_place() */
     struct uuid uuid; /* in its certificate */
     uint32_t id;      /* given by the metadata service; 0: not known yet */
     int pid;          /* 0: does not run */

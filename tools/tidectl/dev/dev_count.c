@@ -63,17 +63,19 @@ int dev_count_compare(const struct tool_args *args, const struct dev_cluster *cl
     return code;
 }
 
-void dev_count_meta(const struct dev_cluster *cluster, char *out, size_t out_bytes)
+void dev_count_meta(const struct dev_cluster *cluster, bool as_voters, char *out, size_t out_bytes)
 {
-    size_t used = 0;
-
     out[0] = 0;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (cluster->nodes[i].role != META_ROLE_META)
-            continue;
-        (void)text_format(
-            out + used, out_bytes - used, "%s%s", used > 0 ? "," : "", cluster->nodes[i].rpc);
-        used = strlen(out);
+    for (const struct dev_node *node = cluster->nodes; node < cluster->nodes + cluster->node_count;
+         node++) {
+        size_t used = strlen(out);
+        const char *comma = used > 0 ? "," : "";
+
+        if (node->role == META_ROLE_META && as_voters)
+            (void)text_format(
+                out + used, out_bytes - used, "%s%u@%s", comma, node->number, node->raft);
+        else if (node->role == META_ROLE_META)
+            (void)text_format(out + used, out_bytes - used, "%s%s", comma, node->rpc);
     }
 }
 

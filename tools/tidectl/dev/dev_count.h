@@ -15,8 +15,8 @@ void dev_count_make(struct tool *tool, const struct dev_count *count, struct dev
 /* A cluster that is there keeps its shape: flags that say another one are refused,
  * each with a sentence. */
 int dev_count_compare(const struct tool_args *args, const struct dev_cluster *cluster);
-/* "host:port[,host:port]" of all metadata nodes' rpc. */
-void dev_count_meta(const struct dev_cluster *cluster, char *out, size_t out_bytes);
+/* "host:port[,host:port]" of all metadata nodes' rpc; `as_voters`: "1@host:port" of raft. */
+void dev_count_meta(const struct dev_cluster *cluster, bool as_voters, char *out, size_t out_bytes);
 /* Copies of each block, and how many of them are waited for: 3 and 2 where there are three storage
  * nodes, else 1 and 1. */
 void dev_count_replicas(const struct dev_cluster *cluster, uint8_t *replicas, uint8_t *quorum);

@@ -3,7 +3,7 @@
 
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
-#include "tools/tidectl/cmd_cluster.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/cmd_message.h"
 #include "tools/tidectl/dev/dev_count.h"
 #include "tools/tidectl/dev/dev_supervisor.h"

@@ -15,8 +15,7 @@
 #include "tools/tidectl/dev/dev_settings.h"
 
 #define WORDS_MAX   40
-#define WORD_BYTES  DEV_PATH_BYTES
-#define VOTER_BYTES 16
+#define WORD_BYTES         DEV_PATH_BYTES
 #define LEFT_KILL_AFTER_NS (10ull * 1000 * 1000 * 1000)
 #define LEFT_GIVE_UP_NS    (12ull * 1000 * 1000 * 1000)
 #define LEFT_POLL_NS       (10u * 1000 * 1000)
@@ -58,29 +57,10 @@ static void number(struct command_line *line, const char *name, uint64_t value)
         pair(line, name, text);
 }
 
-/* "1@127.0.0.1:9700,2@..." of all metadata nodes; *voter: the number of this one. */
-static void voters_of(const struct dev_cluster *cluster, const struct dev_node *node, char *out,
-    size_t out_bytes, char *voter)
-{
-    size_t used = 0;
-    unsigned count = 0;
-
-    out[0] = 0;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (cluster->nodes[i].role != META_ROLE_META)
-            continue;
-        (void)text_format(out + used, out_bytes - used, "%s%u@%s", used > 0 ? "," : "", ++count,
-            cluster->nodes[i].raft);
-        used = strlen(out);
-        if (strcmp(cluster->nodes[i].name, node->name) == 0)
-            (void)text_format(voter, VOTER_BYTES, "%u", count);
-    }
-}
-
 static void line_make(struct command_line *line, const struct tool *tool,
     const struct dev_cluster *cluster, const struct dev_node *node)
 {
-    char text[DEV_PATH_BYTES], meta[DEV_PATH_BYTES], voter[VOTER_BYTES] = "1";
+    char text[DEV_PATH_BYTES], meta[DEV_PATH_BYTES];
 
     (void)dev_spawn_program(tool, node->role, text, sizeof(text));
     word(line, text);
@@ -90,16 +70,16 @@ static void line_make(struct command_line *line, const struct tool *tool,
     pair(line, "--http", node->http);
     if (dev_settings_path(cluster, node->role, text, sizeof(text)))
         pair(line, "--config", text);
-    dev_count_meta(cluster, meta, sizeof(meta));
+    dev_count_meta(cluster, false, meta, sizeof(meta));
     dev_path(cluster, text, sizeof(text), "%s/data", node->name);
     switch (node->role) {
     case META_ROLE_META:
         pair(line, "--data", text);
         pair(line, "--listen", node->rpc);
         pair(line, "--raft", node->raft);
-        voters_of(cluster, node, text, sizeof(text), voter);
+        dev_count_meta(cluster, true, text, sizeof(text));
         pair(line, "--voters", text);
-        pair(line, "--voter", voter);
+        number(line, "--voter", node->number);
         if (cluster->elastic.max_compute != 0)
             pair(line, "--provisioner", pool_provisioner_name(POOL_PROCESS));
         number(line, "--min-compute", cluster->elastic.min_compute);

@@ -560,7 +560,7 @@ static void remember_context(struct up *up)
 {
     struct tool_context context = { .meta = "" };
 
-    dev_count_meta(&up->cluster, context.meta, sizeof(context.meta));
+    dev_count_meta(&up->cluster, false, context.meta, sizeof(context.meta));
     dev_path(&up->cluster, context.tls, sizeof(context.tls), "operator");
     dev_path(&up->cluster, context.client, sizeof(context.client), "client.json");
     tool_context_write(up->tool, "dev", &context);

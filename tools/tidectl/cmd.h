@@ -1,0 +1,25 @@
+/* The nouns' tables of commands, and what one noun's verbs need of another's. */
+#pragma once
+
+#include "tools/tidectl/tool_meta.h"
+
+extern const struct tool_command tool_cmd_hidden[]; /* what `dev up` starts */
+extern const struct tool_command tool_cmd_bill[], tool_cmd_cluster[], tool_cmd_compute[],
+    tool_cmd_dev[], tool_cmd_group[], tool_cmd_instance[], tool_cmd_message[], tool_cmd_shard[],
+    tool_cmd_storage[], tool_cmd_topic[], tool_cmd_user[], tool_cmd_whatif[];
+
+/* The command that names the region; it borrows `name`. An enum tool_exit. */
+int cmd_cluster_region_command(const char *name, struct meta_command *out);
+/* Until meta->view, which has been taken, shows all its shards served. */
+MUST_USE enum status cmd_instance_wake_up(
+    struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns);
+
+#define SHARD_NAME_BYTES (NAME_BYTES_MAX + 16)
+
+/* "<instance>-s<k>", as clients see it. */
+void cmd_shard_name(
+    const struct tool_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES]);
+/* By name or id; NULL: none. */
+const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *wanted);
+
+int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args);
