@@ -126,8 +126,15 @@ static void report(const struct program *program, const struct bench_result *res
             (unsigned long long)program->rss_kib[i]);
     }
     printf("], \"cpuUsPerMessage\": %.2f", (double)cpu_us / messages);
-    if (result->failed_count > 0)
-        printf(", \"firstFailure\": \"%s\"", result->first_failure);
+    if (result->failed_count > 0) {
+        printf(", \"firstFailure\": \"");
+        for (const char *at = result->first_failure; *at != 0; at++) {
+            if (*at == '"' || *at == '\\')
+                putchar('\\');
+            putchar((unsigned char)*at < ' ' ? ' ' : *at);
+        }
+        putchar('"');
+    }
     printf(" }\n");
 }
 
