@@ -54,15 +54,11 @@ static void command_begin(struct metadata_node *node)
     propose_submit(&node->propose, NULL, &node->duties.command);
 }
 
-static bool has_cluster(struct metadata_node *node)
+static bool has_cluster(struct store *store)
 {
-    struct arena arena;
     struct meta_row row;
 
-    arena_init(&arena, node->env->mem, 64u << 10);
-    enum status status = store_get(node->store, &arena, META_TABLE_CLUSTER, 1, 0, &row);
-    arena_deinit(&arena);
-    return status == STATUS_OK;
+    return store_get(store, store_scratch(store), META_TABLE_CLUSTER, 1, 0, &row) == STATUS_OK;
 }
 
 static void barrier_on_done(struct raft_proposal *proposal)
@@ -70,7 +66,7 @@ static void barrier_on_done(struct raft_proposal *proposal)
     struct metadata_node *node = CONTAINER_OF(proposal, struct metadata_node, duties.barrier);
 
     node->duties.wants_barrier |= proposal->status == STATUS_OVERLOAD;
-    if (proposal->status == STATUS_OK && is_wanted(node) && !has_cluster(node))
+    if (proposal->status == STATUS_OK && is_wanted(node) && !has_cluster(node->store))
         command_begin(node);
     else
         step(node, proposal->status == STATUS_OK);

@@ -22,12 +22,11 @@ static bool visit_leader(void *context, const struct meta_row *row)
     return false;
 }
 
-bool leader_lookup_rpc(struct metadata_node *node, char *out, size_t out_bytes)
+bool meta_leader_address(struct metadata_node *node, char *out, size_t out_bytes)
 {
     struct leader_visit visit = { .out = out, .out_bytes = out_bytes };
-    struct raft_node_status raft;
+    struct raft_node_status raft = raft_node_status(node->raft);
 
-    raft_node_status(node->raft, &raft);
     if (raft.is_leader)
         return text_copy(out, out_bytes, bytes_from_text(node->config->listen));
     if (raft.leader_id == 0 || !raft_node_voter_disk(node->raft, raft.leader_id, &visit.disk))
@@ -39,12 +38,9 @@ bool leader_lookup_rpc(struct metadata_node *node, char *out, size_t out_bytes)
 bool leader_lookup_leads(void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
-    struct raft_node_status raft;
 
-    if (!metadata_node_is_several(node) || node->raft == NULL)
-        return true;
-    raft_node_status(node->raft, &raft);
-    return raft.is_leader;
+    return !metadata_node_is_several(node) || node->raft == NULL ||
+           raft_node_status(node->raft).is_leader;
 }
 
 bool leader_lookup_is_missing(const struct metadata_node *node)
@@ -55,21 +51,16 @@ bool leader_lookup_is_missing(const struct metadata_node *node)
 bool leader_lookup_is_alone(void *context)
 {
     const struct metadata_node *node = (const struct metadata_node *)context;
-    struct raft_node_status raft;
 
-    if (!leader_lookup_is_missing(node))
-        return false;
-    raft_node_status(node->raft, &raft);
-    return raft.leader_id == 0;
+    return leader_lookup_is_missing(node) && raft_node_status(node->raft).leader_id == 0;
 }
 
 /* Who follows the state by a voter that hears of no leader would not know how old it is. Others may
  * come while it is so: a node that starts asks the first voter first. */
 void leader_lookup_look(struct metadata_node *node)
 {
-    struct raft_node_status raft;
+    struct raft_node_status raft = raft_node_status(node->raft);
 
-    raft_node_status(node->raft, &raft);
     node->leaderless_count = raft.leader_id == 0 ? node->leaderless_count + 1 : 0;
     if (node->leaderless_count < LEADERLESS_MAX ||
         (node->leaderless_count - LEADERLESS_MAX) % LEADERLESS_AGAIN != 0)
@@ -84,20 +75,16 @@ void leader_lookup_look(struct metadata_node *node)
 const char *leader_lookup_why_not(
     void *context, const struct tls_peer *peer, const struct raft_envelope *envelope)
 {
-    struct metadata_node *node = (struct metadata_node *)context;
-    struct arena arena;
+    struct store *store = ((struct metadata_node *)context)->store;
     struct meta_row row;
-    const char *why = NULL;
 
-    if (peer->role == TLS_ROLE_NONE)
+    if (peer->role == TLS_ROLE_NONE ||
+        store_find(store, store_scratch(store), META_TABLE_NODE, 0,
+            bytes_make(peer->node_uuid, sizeof(struct uuid)), &row) != STATUS_OK)
         return NULL;
-    arena_init(&arena, node->env->mem, 64u << 10);
-    enum status status = store_find(node->store, &arena, META_TABLE_NODE, 0,
-        bytes_make(peer->node_uuid, sizeof(struct uuid)), &row);
-    if (status == STATUS_OK && !uuid_equal(row.node.disk, envelope->from_disk))
-        why = "its certificate is another node's than that voter's";
-    else if (status == STATUS_OK && envelope->incarnation < row.node.incarnation)
-        why = "its start is older than the last one that registered: a restored disk";
-    arena_deinit(&arena);
-    return why;
+    if (!uuid_equal(row.node.disk, envelope->from_disk))
+        return "its certificate is another node's than that voter's";
+    if (envelope->incarnation < row.node.incarnation)
+        return "its start is older than the last one that registered: a restored disk";
+    return NULL;
 }

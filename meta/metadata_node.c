@@ -64,7 +64,7 @@ static enum status copy_begin(void *context, const char *path)
     struct metadata_node *node = (struct metadata_node *)context;
 
     ASSERT(node->copy == NULL);
-    return store_copy_begin(node->store, node->env->mem, env_sql_vfs(node->env), path, &node->copy);
+    return store_copy_begin(node->store, path, &node->copy);
 }
 
 static enum status copy_step(void *context, bool *is_done, struct raft_node_copy *out)
@@ -105,7 +105,7 @@ static enum status copy_restore(void *context, const char *path, uint64_t index)
     TRY(store_copy_verify(node->env->mem, env_sql_vfs(node->env), path, &mark));
     if (mark.index != index)
         return STATUS_CORRUPT;
-    TRY(store_copy_restore(node->store, node->env->mem, env_sql_vfs(node->env), path));
+    TRY(store_copy_restore(node->store, path));
     watch_restart(node->watch);
     return STATUS_OK;
 }
@@ -148,7 +148,7 @@ void metadata_node_assemble(struct metadata_node *node)
             .queue_count = (uint32_t)config->queues,
             .node_tps = (uint32_t)config->node_tps,
             .rules = scaler_rules(config) } };
-    reconcile_init(&node->reconcile, node->env, &node->propose, node->store, config->silence_ms);
+    reconcile_init(&node->reconcile, &node->propose, config->silence_ms);
     node->scaler = scaler_create(node->env, &node->propose, &node->reconcile, config);
     node->biller = biller_create(node->env, &node->propose, &node->reconcile, config->bill_speed);
     node->sleep = sleep_create(node->env, &node->propose, &node->reconcile, node->biller,
@@ -195,12 +195,10 @@ void metadata_node_assemble(struct metadata_node *node)
 /* What is committed becomes durable; then the log below it may go. */
 static enum status checkpoint(struct metadata_node *node)
 {
-    struct raft_node_status raft;
-
     TRY(store_checkpoint(node->store));
     node->checkpoint_at_ns = env_now_ns(node->env);
     uint64_t durable = store_durable_index(node->store);
-    raft_node_status(node->raft, &raft);
+    struct raft_node_status raft = raft_node_status(node->raft);
     if (durable >= raft.snapshot_index + node->config->snapshot_entries &&
         durable <= raft.applied_index)
         raft_node_snapshot(node->raft, durable);
@@ -218,14 +216,13 @@ static void on_space(struct env_req *req)
     }
     if (req->status != STATUS_OK || node->sm.now != NODE_SERVING)
         return;
-    bool was_low = node->free_bytes < NODE_DISK_LOW_BYTES;
     bool is_low = node->disk.free_bytes < NODE_DISK_LOW_BYTES;
     node->free_bytes = node->disk.free_bytes;
     node->reconcile.is_disk_full = node->free_bytes < NODE_DISK_STOP_BYTES;
-    biller_on_disk(node->biller, is_low);
-    if (was_low != is_low)
+    if (node->reconcile.is_disk_low != is_low)
         LOG_EVENT(node->env, is_low ? LOG_WARN : LOG_INFO, is_low ? "disk.full" : "disk.has_space",
             "free_bytes=%llu", (unsigned long long)node->free_bytes);
+    node->reconcile.is_disk_low = is_low;
 }
 
 static void on_housekeeping(struct env_timer *timer)
@@ -395,7 +392,7 @@ void metadata_node_status(const struct metadata_node *node, struct metadata_node
 {
     memset(out, 0, sizeof(*out));
     if (node->raft != NULL)
-        raft_node_status(node->raft, &out->raft);
+        out->raft = raft_node_status(node->raft);
     out->leads = out->raft.is_leader;
     if (node->store != NULL) {
         out->state_hash = store_hash(node->store);
@@ -432,11 +429,6 @@ struct meta_command metadata_node_cluster_init(const struct metadata_node *node)
 struct store *metadata_node_store(const struct metadata_node *node)
 {
     return node->sm.now == NODE_SERVING ? node->store : NULL;
-}
-
-bool metadata_node_leader_address(struct metadata_node *node, char *out, size_t out_bytes)
-{
-    return leader_lookup_rpc(node, out, out_bytes);
 }
 
 void metadata_node_on_scrape(struct metadata_node *node)

@@ -45,5 +45,5 @@ const char *metadata_node_not_ready(const struct metadata_node *node);
 /* Its state, to be read; NULL while it does not serve. A follower's may be behind. */
 struct store *metadata_node_store(const struct metadata_node *node);
 /* "host:port" of the leader's rpc; false: nobody is known to lead. Only while it serves. */
-bool metadata_node_leader_address(struct metadata_node *node, char *out, size_t out_bytes);
+bool meta_leader_address(struct metadata_node *node, char *out, size_t out_bytes);
 void metadata_node_on_scrape(struct metadata_node *node); /* refreshes gauges */

@@ -221,10 +221,11 @@ static void open_state_and_raft(struct metadata_node *node)
 
 static void on_peer_gone(const struct tls_peer *peer, void *context)
 {
+    struct metadata_node *node = (struct metadata_node *)context;
     struct uuid uuid;
 
     memcpy(uuid.bytes, peer->node_uuid, sizeof(uuid.bytes));
-    reconcile_peer_gone(&((struct metadata_node *)context)->reconcile, uuid);
+    lease_suspect(&node->reconcile.lease, uuid, env_now_ns(node->env));
 }
 
 static void listen_begin(struct metadata_node *node)

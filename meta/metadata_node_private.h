@@ -6,7 +6,7 @@
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
 #include "meta/space.h"
-#include "meta/state/store_copy.h"
+#include "meta/state/store.h"
 #include "meta/metadata_node.h"
 #include "meta/watch.h"
 #include "net/meta_client.h"
@@ -127,8 +127,7 @@ static inline bool metadata_node_is_several(const struct metadata_node *node)
     return node->voters.count > 1;
 }
 
-/* leader_lookup.c. "host:port" of the leader's rpc, by the rows we have; false: not known. */
-bool leader_lookup_rpc(struct metadata_node *node, char *out, size_t out_bytes);
+/* leader_lookup.c. */
 bool leader_lookup_leads(void *context); /* so that its state has all that was ever answered */
 /* Now and then: who follows us goes elsewhere when nobody leads for a while. */
 void leader_lookup_look(struct metadata_node *node);

@@ -388,10 +388,7 @@ static void log_change(struct env *env, const struct tls_peer *peer,
 {
     const struct meta_row *row = &command->row;
     struct bytes name = row_name(row);
-    uint64_t instance = row->table == META_TABLE_USER    ? row->user.instance.value
-                        : row->table == META_TABLE_TOPIC ? row->topic.instance.value
-                        : row->table == META_TABLE_GROUP ? row->group.instance.value
-                                                         : 0;
+    uint64_t instance = meta_row_instance(row).value;
     char caller[TEXT_UUID_BYTES], shard[24];
 
     if ((peer->role != TLS_ROLE_OPERATOR && peer->role != TLS_ROLE_NONE) ||

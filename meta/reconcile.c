@@ -13,14 +13,14 @@ _Static_assert(LEASE_SUSPECT_NS >= TICK_MS * 1000000u, "else a suspicion has to 
 
 static void on_timer(struct env_timer *timer);
 
-void reconcile_init(struct reconcile *reconcile, struct env *env, struct propose *propose,
-    struct store *store, uint64_t silence_ms)
+void reconcile_init(struct reconcile *reconcile, struct propose *propose, uint64_t silence_ms)
 {
-    *reconcile = (struct reconcile){
-        .env = env, .propose = propose, .store = store, .silence_ns = silence_ms * 1000000u
-    };
-    lease_init(&reconcile->lease, env->mem);
-    loads_init(&reconcile->loads, env->mem);
+    *reconcile = (struct reconcile){ .env = propose->env,
+        .propose = propose,
+        .store = propose->store,
+        .silence_ns = silence_ms * 1000000u };
+    lease_init(&reconcile->lease, propose->env->mem);
+    loads_init(&reconcile->loads, propose->env->mem);
 }
 
 void reconcile_deinit(struct reconcile *reconcile)
@@ -82,11 +82,7 @@ void reconcile_stop(struct reconcile *reconcile)
 
 uint64_t reconcile_term(const struct reconcile *reconcile)
 {
-    struct raft_node_status raft = { 0 };
-
-    if (reconcile->is_leading)
-        raft_node_status(reconcile->propose->raft, &raft);
-    return raft.term;
+    return reconcile->is_leading ? raft_node_status(reconcile->propose->raft).term : 0;
 }
 
 /* Nodes may differ by a quarter of what one carries. */
@@ -142,11 +138,6 @@ void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row)
                    !uuid_equal(row->shard.owner.node, row->shard.desired))) {
         tell_followers(reconcile);
     }
-}
-
-void reconcile_peer_gone(struct reconcile *reconcile, struct uuid uuid)
-{
-    lease_suspect(&reconcile->lease, uuid, env_now_ns(reconcile->env));
 }
 
 static uint32_t draining_count(const struct lease *lease)

@@ -23,6 +23,7 @@ struct reconcile {
     bool is_leading;
     bool is_dirty;     /* shards have to be looked at */
     bool is_disk_full; /* what can wait is not written */
+    bool is_disk_low;  /* the ledger stands still: what is left is for failovers */
     bool is_sweeping;  /* deleted instances have left rows */
     uint64_t looked_ns;
     uint32_t loaded_seconds;   /* with loads that matter, since shards were looked at */
@@ -37,8 +38,7 @@ struct reconcile {
     struct env_timer timer;
 };
 
-void reconcile_init(struct reconcile *reconcile, struct env *env, struct propose *propose,
-    struct store *store, uint64_t silence_ms);
+void reconcile_init(struct reconcile *reconcile, struct propose *propose, uint64_t silence_ms);
 void reconcile_deinit(struct reconcile *reconcile); /* stopped, nothing in flight */
 /* Reads the nodes that are there, then begins; a new leader gives everybody a fresh time. */
 MUST_USE enum status reconcile_start(struct reconcile *reconcile);
@@ -49,7 +49,5 @@ uint64_t reconcile_term(const struct reconcile *reconcile);
 void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row);
 /* A second has passed: now and then shards are packed by their loads. */
 void reconcile_on_second(struct reconcile *reconcile);
-/* A node's connection went. */
-void reconcile_peer_gone(struct reconcile *reconcile, struct uuid uuid);
 /* A node's sign of life; false: it has to register again. */
 bool reconcile_renew(struct reconcile *reconcile, const struct meta_renew *renew);

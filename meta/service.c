@@ -12,7 +12,7 @@
 void service_refuse(struct metadata_node *node, struct rpc_request *request, enum status status)
 {
     char rpc[NAME_BYTES_MAX + 1];
-    bool names_leader = status == STATUS_NOT_LEADER && leader_lookup_rpc(node, rpc, sizeof(rpc));
+    bool names_leader = status == STATUS_NOT_LEADER && meta_leader_address(node, rpc, sizeof(rpc));
 
     if (status != STATUS_OK)
         rpc_request_answer(request, status, names_leader ? bytes_from_text(rpc) : BYTES_NONE);
@@ -33,7 +33,6 @@ static void on_renew(struct rpc_request *request, void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
     struct reader in = { request->payload };
-    struct raft_node_status raft;
     struct meta_renew renew;
     struct meta_renew_result result = { 0 };
     uint8_t bytes[32];
@@ -49,8 +48,7 @@ static void on_renew(struct rpc_request *request, void *context)
         rpc_request_answer(request, STATUS_DENIED, BYTES_NONE);
         return;
     }
-    raft_node_status(node->raft, &raft);
-    if (!raft.is_leader) {
+    if (!raft_node_status(node->raft).is_leader) {
         service_refuse(node, request, STATUS_NOT_LEADER);
         return;
     }
@@ -88,14 +86,13 @@ static bool visit_ids(void *context, const struct meta_row *row)
 static void on_status(struct rpc_request *request, void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
-    struct raft_node_status raft;
+    struct raft_node_status raft = raft_node_status(node->raft);
     uint8_t bytes[NAME_BYTES_MAX + 128];
     struct writer out = writer_make(bytes, sizeof(bytes));
     char rpc[NAME_BYTES_MAX + 1] = "";
     struct node_ids ids = { .self = node->id.identity.node, .leader_rpc = rpc };
 
-    raft_node_status(node->raft, &raft);
-    if (!leader_lookup_rpc(node, rpc, sizeof(rpc)))
+    if (!meta_leader_address(node, rpc, sizeof(rpc)))
         rpc[0] = 0;
     enum status status = store_all(node->store, META_TABLE_NODE, visit_ids, &ids);
     if (status != STATUS_OK) {

@@ -15,7 +15,6 @@
 #define PATIENCE_MS  15000u   /* for a node that serves and has not reported */
 #define EARLY_MS     100u     /* the next report of the same node is not too early for a look */
 #define COMMANDS_MAX 256u
-#define ARENA_BYTES  (64u << 10)
 
 struct space_node {
     struct uuid uuid;
@@ -286,7 +285,7 @@ static MUST_USE enum status on_stored(struct space *space, struct rpc_request *r
     struct reader in = { request->payload };
     uint8_t bytes[2 * sizeof(uint64_t)];
     struct writer out = writer_make(bytes, sizeof(bytes));
-    struct arena arena;
+    struct store *store = space->propose->store;
     struct meta_row row;
     uint64_t id;
 
@@ -294,15 +293,11 @@ static MUST_USE enum status on_stored(struct space *space, struct rpc_request *r
         return STATUS_INVALID;
     if (space->look_ms == 0 || env_now_ms(space->env) > space->look_ms + PATIENCE_MS)
         return STATUS_AGAIN;
-    arena_init(&arena, space->env->mem, ARENA_BYTES);
-    enum status status = store_get(space->propose->store, &arena, META_TABLE_INSTANCE, id, 0, &row);
-    if (status == STATUS_OK) {
-        writer_u64_le(&out, tallies_sum(&space->stored, id));
-        writer_u64_le(&out, limit_of(space, &row.instance));
-        rpc_request_answer(request, STATUS_OK, writer_slice(&out));
-    }
-    arena_deinit(&arena);
-    return status;
+    TRY(store_get(store, store_scratch(store), META_TABLE_INSTANCE, id, 0, &row));
+    writer_u64_le(&out, tallies_sum(&space->stored, id));
+    writer_u64_le(&out, limit_of(space, &row.instance));
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+    return STATUS_OK;
 }
 
 enum status space_on_call(struct space *space, struct rpc_request *request)

@@ -10,8 +10,7 @@
 #define RING_COUNT_MAX 65536u
 #define ITEM_BYTES     (64u << 10)
 #define ITEMS_PER_TURN 16u
-#define CHANGES_PER_TURN                                                                           \
-    512u /* mostly one row each; a thousand shards that move make five thousand */
+#define CHANGES_PER_TURN 512u /* mostly one row each; a thousand shards that move make 5,000 */
 #define TIME_MS      500
 #define CONGESTED_MS 10
 
@@ -56,7 +55,6 @@ struct watch {
 };
 
 struct item {
-    struct watch *watch;
     struct writer out;
     uint32_t row_count;
     bool with_secrets;
@@ -172,43 +170,40 @@ void watch_restart(struct watch *watch)
 
 /* ---- items ----------------------------------------------------------------------------------- */
 
-static bool send_plain(struct watcher *watcher, enum meta_watch_kind kind, uint64_t index)
+static void head_encode(const struct watch *watch, struct writer *out, enum meta_watch_kind kind,
+    uint64_t index, uint32_t row_count)
 {
-    struct watch *watch = watcher->watch;
-    uint8_t bytes[64];
-    struct writer out = writer_make(bytes, sizeof(bytes));
-    struct meta_watch item = { .kind = kind,
+    struct meta_watch head = { .kind = kind,
         .index = index,
         .time_ms = watch->options.time_ms(watch->options.context),
-        .history = watch->history };
+        .history = watch->history,
+        .row_count = row_count };
 
-    meta_watch_encode_begin(&out, &item);
-    ASSERT(!out.failed);
+    meta_watch_encode_begin(out, &head);
+    ASSERT(!out->failed);
+}
+
+static bool send_plain(struct watcher *watcher, enum meta_watch_kind kind, uint64_t index)
+{
+    uint8_t bytes[64];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    head_encode(watcher->watch, &out, kind, index, 0);
     return rpc_request_item(watcher->request, writer_slice(&out));
 }
 
-static void item_begin(struct watch *watch, struct item *item, void *base, size_t size_bytes)
+/* Its head is written again by item_send(). */
+static void item_begin(struct item *item, void *base, size_t size_bytes)
 {
-    struct meta_watch head = { .kind = META_WATCH_ROWS, .index = 0 };
-
-    item->watch = watch;
     item->out = writer_make(base, size_bytes);
-    item->row_count = 0;
-    meta_watch_encode_begin(&item->out, &head); /* written again by item_send() */
+    meta_watch_encode_begin(&item->out, &(struct meta_watch){ .kind = META_WATCH_ROWS });
 }
 
 static bool item_send(struct watcher *watcher, struct item *item, uint64_t index)
 {
-    struct watch *watch = watcher->watch;
     struct writer head = writer_make(item->out.base, item->out.used_bytes);
-    struct meta_watch says = { .kind = META_WATCH_ROWS,
-        .index = index,
-        .time_ms = watch->options.time_ms(watch->options.context),
-        .history = watch->history,
-        .row_count = item->row_count };
 
-    meta_watch_encode_begin(&head, &says);
-    ASSERT(!head.failed);
+    head_encode(watcher->watch, &head, META_WATCH_ROWS, index, item->row_count);
     ASSERT(!item->out.failed);
     return rpc_request_item(watcher->request, writer_slice(&item->out));
 }
@@ -257,7 +252,7 @@ static bool send_rows(struct watcher *watcher)
     uint64_t a = watcher->a, b = watcher->b;
     bool is_done;
 
-    item_begin(watch, &item, watch->item, ITEM_BYTES + META_ROW_BYTES_MAX);
+    item_begin(&item, watch->item, ITEM_BYTES + META_ROW_BYTES_MAX);
     enum status status =
         store_each(watch->options.store, watcher->table, &a, &b, snapshot_visit, &item, &is_done);
     if (status != STATUS_OK) { /* state.db cannot be read: the apply path stops the node */
@@ -296,11 +291,11 @@ static bool send_change(struct watcher *watcher, const struct change *change)
     struct watch *watch = watcher->watch;
     struct reader rows = { bytes_make(change->bytes, change->size_bytes) };
     struct item item = { .with_secrets = true };
-    size_t space = 64 + change->size_bytes;
-    uint8_t *bytes = (uint8_t *)mem_alloc(watch->env->mem, space);
+    size_t size_bytes = 64 + change->size_bytes;
+    uint8_t *bytes = (uint8_t *)mem_alloc(watch->env->mem, size_bytes);
     bool hides = change->has_secrets && !watcher->with_secrets;
 
-    item_begin(watch, &item, bytes, space);
+    item_begin(&item, bytes, size_bytes);
     if (hides) { /* never longer than with them */
         struct meta_row row;
 

@@ -39,14 +39,14 @@ static void on_cluster(struct sim_elastic *elastic, const struct meta_cluster *c
 {
     const uint64_t deaths = 1u << SIM_FAULT_KILL | 1u << SIM_FAULT_POWER;
     struct reader in = { cluster->node_history };
-    struct pool_change change;
+    struct capacity_change change;
 
     elastic->desired = cluster->nodes_desired;
     elastic->wanted = meta_cluster_nodes_wanted(cluster);
     if (elastic->wanted > elastic->max_count ||
         elastic->wanted > elastic->world->options.shards + 1)
         breach(elastic, "%u nodes are wanted", elastic->wanted);
-    while (pool_change_decode(&in, &change) == STATUS_OK) {
+    while (capacity_change_decode(&in, &change) == STATUS_OK) {
         if (change.at_ms <= elastic->last.at_ms || change.reason == POOL_LATE)
             continue;
         sim_world_say(elastic->world, "nodes wanted: %u to %u", change.from, change.to);

@@ -21,7 +21,7 @@ struct sim_elastic {
 
     /* as rows say */
     struct pool_names desired;
-    struct pool_change last;
+    struct capacity_change last;
     uint32_t wanted;
     uint32_t serving;         /* bit n: compute-n */
     uint32_t serving_most[2]; /* at once, since the instance's last row and the one before */

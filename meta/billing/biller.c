@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "meta/billing/core/closing.h"
-#include "meta/state/store_ledger.h"
+#include "meta/state/store.h"
 #include "net/proto/sleep.h"
 
 #define TICK_MS        250u
@@ -19,7 +19,6 @@
 #define SHARDS_STEP    1024u
 #define NODES_MAX      4096u
 #define ANSWER_BYTES   (256u << 10)
-#define ARENA_BYTES    (1u << 20)
 #define ALL_HOURS_MAX  200000u /* that are kept, of all instances together */
 #define KEPT_HOURS_MIN 48u     /* of each, whatever their number */
 
@@ -40,10 +39,8 @@ struct biller {
     struct propose *propose;
     struct reconcile *reconcile;
     uint64_t hour_ms, period_ms;
-    bool is_disk_low;
     struct biller_deletion *deletions;
     struct env_timer timer;
-    struct arena arena;
     uint32_t command_count;        /* in flight */
     struct ledger_account account; /* to read into */
     struct ledger_hour hour;
@@ -68,11 +65,6 @@ struct biller {
     struct biller_node *nodes;
     uint32_t node_count;
 };
-
-static struct store_ledger *ledger_of(const struct biller *biller)
-{
-    return store_ledger(biller->propose->store);
-}
 
 struct biller_command {
     struct propose_command op;
@@ -118,9 +110,8 @@ static MUST_USE enum status hour_read(struct biller *biller, uint64_t instance, 
 {
     struct bytes row;
 
-    arena_reset(&biller->arena);
-    TRY(store_ledger_get(
-        ledger_of(biller), &biller->arena, LEDGER_HOUR, ledger_key(instance, seq), &row));
+    TRY(store_ledger_get(biller->propose->store, store_scratch(biller->propose->store), LEDGER_HOUR,
+        ledger_key(instance, seq), &row));
     return ledger_hour_decode(row, &biller->hour);
 }
 
@@ -194,7 +185,7 @@ static MUST_USE enum status book(
     tallies_clear(&biller->stored);
     if (biller->period % biller->hour_ms == 0)
         TRY(store_all(biller->propose->store, META_TABLE_SHARD, stored_visit, biller));
-    return store_ledger_each(ledger_of(biller), &accounts, sample_visit, &booking);
+    return store_ledger_each(biller->propose->store, &accounts, sample_visit, &booking);
 }
 
 /* Books what is due, now that it is this period. */
@@ -236,10 +227,9 @@ static MUST_USE enum status samples_resent(struct biller *biller, struct reader 
         struct ledger_head head;
         struct reader row;
 
-        arena_reset(&biller->arena);
         if (told.part <= biller->period &&
-            store_ledger_get(ledger_of(biller), &biller->arena, LEDGER_ACCOUNT, told.id,
-                &row.rest) == STATUS_OK &&
+            store_ledger_get(biller->propose->store, store_scratch(biller->propose->store),
+                LEDGER_ACCOUNT, told.id, &row.rest) == STATUS_OK &&
             BILL_TAKE(&row, BILL_ACCOUNT, head) == STATUS_OK && told.part > head.sampled_ms)
             tallies_add(&biller->outbound, (struct bill_tally){ told.id, 0, told.value });
     }
@@ -269,11 +259,10 @@ static bool will_delete(
 {
     struct meta_row row;
 
-    arena_reset(&biller->arena);
     return command->type == META_INSTANCE_DELETE && command->row.table == META_TABLE_INSTANCE &&
            (peer->role == TLS_ROLE_NONE || peer->role == TLS_ROLE_OPERATOR) &&
-           store_get(biller->propose->store, &biller->arena, META_TABLE_INSTANCE,
-               command->row.instance.id.value, 0, &row) == STATUS_OK &&
+           store_get(biller->propose->store, store_scratch(biller->propose->store),
+               META_TABLE_INSTANCE, command->row.instance.id.value, 0, &row) == STATUS_OK &&
            bytes_equal(row.instance.name, command->row.instance.name);
 }
 
@@ -505,9 +494,8 @@ static bool account_visit(void *context, uint64_t instance, struct bytes row)
     uint64_t now_ms = cluster_clock_ms(&biller->propose->clock);
     struct meta_row found;
 
-    arena_reset(&biller->arena);
-    enum status status =
-        store_get(biller->propose->store, &biller->arena, META_TABLE_INSTANCE, instance, 0, &found);
+    enum status status = store_get(biller->propose->store, store_scratch(biller->propose->store),
+        META_TABLE_INSTANCE, instance, 0, &found);
     if (ledger_account_decode(row, &biller->account) != STATUS_OK)
         return true;
     /* By the period's time: its samples go before the hour's end. */
@@ -539,9 +527,8 @@ static bool instance_visit(void *context, const struct meta_row *row)
     struct biller *biller = (struct biller *)context;
     struct bytes account;
 
-    arena_reset(&biller->arena);
-    if (store_ledger_get(ledger_of(biller), &biller->arena, LEDGER_ACCOUNT, row->instance.id.value,
-            &account) == STATUS_NOT_FOUND)
+    if (store_ledger_get(biller->propose->store, store_scratch(biller->propose->store),
+            LEDGER_ACCOUNT, row->instance.id.value, &account) == STATUS_NOT_FOUND)
         turn(biller, row->instance.id.value);
     return biller->command_count < COMMANDS_MAX;
 }
@@ -554,10 +541,11 @@ static MUST_USE enum status look(struct biller *biller)
     biller->looked_ms = env_now_ms(biller->env);
     biller->account_count = 0;
     biller->oldest_ms = biller->period;
-    TRY(store_ledger_each(ledger_of(biller), &accounts, count_visit, biller));
+    TRY(store_ledger_each(biller->propose->store, &accounts, count_visit, biller));
     if (biller->oldest_ms != 0 && store_format(biller->propose->store) >= BILL_FORMAT_2)
         biller->unsettled_ms = biller->oldest_ms;
-    enum status status = store_ledger_each(ledger_of(biller), &accounts, account_visit, biller);
+    enum status status =
+        store_ledger_each(biller->propose->store, &accounts, account_visit, biller);
     shards_forget(biller);
     TRY(status);
     return store_all(biller->propose->store, META_TABLE_INSTANCE, instance_visit, biller);
@@ -587,7 +575,7 @@ static void on_timer(struct env_timer *timer)
     struct biller *biller = CONTAINER_OF(timer, struct biller, timer);
 
     env_timer_after_ms(biller->env, &biller->timer, TICK_MS, on_timer);
-    bool can_bill = leads(biller) && !biller->is_disk_low;
+    bool can_bill = leads(biller) && !biller->reconcile->is_disk_low;
     deletions_expire(biller, can_bill ? env_now_ms(biller->env) : UINT64_MAX);
     if (!can_bill || !biller->has_node || !cluster_clock_is_known(&biller->propose->clock))
         return;
@@ -616,9 +604,8 @@ static bool owns(struct biller *biller, struct uuid node, uint64_t shard)
 {
     struct meta_row row;
 
-    arena_reset(&biller->arena);
-    return store_get(biller->propose->store, &biller->arena, META_TABLE_SHARD, shard, 0, &row) ==
-               STATUS_OK &&
+    return store_get(biller->propose->store, store_scratch(biller->propose->store),
+               META_TABLE_SHARD, shard, 0, &row) == STATUS_OK &&
            uuid_equal(row.shard.owner.node, node);
 }
 
@@ -709,8 +696,7 @@ static MUST_USE enum status answer_report(
         return STATUS_DENIED;
     if (store_format(biller->propose->store) < BILL_FORMAT)
         return STATUS_VERSION;
-    arena_reset(&biller->arena);
-    TRY(store_node(biller->propose->store, &biller->arena, uuid, &row));
+    TRY(store_node(biller->propose->store, store_scratch(biller->propose->store), uuid, &row));
     if (row.node.role == META_ROLE_META)
         return STATUS_DENIED;
     bool is_compute = row.node.role == META_ROLE_COMPUTE;
@@ -752,7 +738,7 @@ enum status biller_on_call(struct biller *biller, struct rpc_request *request)
     if (request->method == META_METER)
         status = answer_report(biller, request, &out);
     else if (BILL_TAKE(&in, BILL_KEYS, keys) == STATUS_OK)
-        status = store_ledger_each(ledger_of(biller), &keys, row_visit, &out);
+        status = store_ledger_each(biller->propose->store, &keys, row_visit, &out);
     if (status == STATUS_OK)
         rpc_request_answer(request, STATUS_OK, bill_buffer_bytes(&out));
     bill_buffer_free(&out);
@@ -773,14 +759,8 @@ struct biller *biller_create(
     biller->period_ms = u64_max(1000, biller->hour_ms / 60);
     biller->outbound = biller->stored = (struct tallies){ .mem = env->mem, .is_sum = true };
     biller->clients = biller->segments = (struct tallies){ .mem = env->mem };
-    arena_init(&biller->arena, env->mem, ARENA_BYTES);
     env_timer_after_ms(env, &biller->timer, TICK_MS, on_timer);
     return biller;
-}
-
-void biller_on_disk(struct biller *biller, bool is_low)
-{
-    biller->is_disk_low = is_low;
 }
 
 void biller_stop(struct biller *biller)
@@ -793,6 +773,5 @@ void biller_destroy(struct biller *biller)
 {
     ASSERT(biller->command_count == 0);
     term_end(biller);
-    arena_deinit(&biller->arena);
     mem_free(biller->env->mem, biller);
 }

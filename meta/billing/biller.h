@@ -13,8 +13,6 @@ struct biller;
 /* `speed`: an hour passes so many times faster, in whole seconds. */
 struct biller *biller_create(
     struct env *env, struct propose *propose, struct reconcile *reconcile, uint64_t speed);
-/* While the disk is low the ledger stands still: what is left is for failovers. */
-void biller_on_disk(struct biller *biller, bool is_low);
 void biller_stop(struct biller *biller);
 void biller_destroy(struct biller *biller); /* nothing in flight */
 /* META_METER or META_LEDGER. OK: it was answered; otherwise the caller does. */

@@ -84,10 +84,10 @@ struct json_value *api_json_pool_history(const struct meta_cluster *cluster)
 {
     struct json_value *history = json_make_array();
     struct reader in = { cluster->node_history };
-    struct pool_change change;
+    struct capacity_change change;
     char reason[REASON_BYTES];
 
-    while (pool_change_decode(&in, &change) == STATUS_OK) {
+    while (capacity_change_decode(&in, &change) == STATUS_OK) {
         pool_change_text(&change, reason, sizeof(reason));
         json_append(history, change_json(change.at_ms, change.from, change.to, reason));
     }

@@ -5,7 +5,7 @@
 #include "meta/billing/core/tallies.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
-#include "meta/state/store_ledger.h"
+#include "meta/state/store.h"
 #include "net/proto/sleep.h"
 
 #define WAITING_MAX   64u /* requests that wait for other nodes */
@@ -259,7 +259,7 @@ static bool shard_visit(void *context, const struct meta_row *row, struct bytes 
 /* NOT_FOUND: there is no account yet. TOO_LARGE: too many hours wait to be closed. */
 static MUST_USE enum status draft_read(struct console *console, struct draft *draft)
 {
-    struct store_ledger *ledger = store_ledger(console->store);
+    struct store *ledger = console->store;
     const struct ledger_head *head = &draft->account.head;
     struct bytes row;
 

@@ -5,8 +5,6 @@
 #include "base/assert.h"
 #include "meta/metadata_node.h"
 
-#define ARENA_BYTES (64u << 10)
-
 /* What the cluster's row says of nodes, with its zeros read. */
 struct written {
     uint8_t provisioner;
@@ -30,9 +28,9 @@ struct autoscaler {
 
 struct autoscaler_command {
     struct propose_command op;
-    struct pool_change change;
+    struct capacity_change change;
     uint32_t node_id;
-    uint8_t entry[POOL_CHANGE_BYTES];
+    uint8_t entry[CAPACITY_CHANGE_BYTES];
 };
 
 /* The compute nodes of the lease, as the rules see them. */
@@ -82,20 +80,16 @@ static void look_at_nodes(const struct lease *lease, struct look *look)
 
 static bool read_written(struct autoscaler *autoscaler)
 {
+    struct store *store = autoscaler->propose->store;
     struct meta_row row;
-    struct arena arena;
 
-    if (autoscaler->is_written_known)
-        return true;
-    arena_init(&arena, autoscaler->env->mem, ARENA_BYTES);
-    if (store_get(autoscaler->propose->store, &arena, META_TABLE_CLUSTER, 1, 0, &row) ==
-        STATUS_OK) {
+    if (!autoscaler->is_written_known &&
+        store_get(store, store_scratch(store), META_TABLE_CLUSTER, 1, 0, &row) == STATUS_OK) {
         autoscaler->written =
             (struct written){ row.cluster.provisioner, meta_cluster_nodes_max(&row.cluster),
                 meta_cluster_nodes_wanted(&row.cluster), row.cluster.nodes_desired };
         autoscaler->is_written_known = true;
     }
-    arena_deinit(&arena);
     return autoscaler->is_written_known;
 }
 
@@ -119,7 +113,7 @@ struct pools *autoscaler_pools(struct autoscaler *autoscaler)
 static void tell(struct env *env, const struct autoscaler_command *command)
 {
     const struct meta_node *node = &command->op.command.row.node;
-    const struct pool_change *change = &command->change;
+    const struct capacity_change *change = &command->change;
     char reason[128];
 
     if (command->op.command.type == META_NODE_POOL && node->surplus != META_SURPLUS_NONE) {
@@ -178,10 +172,10 @@ static void write_cluster(struct autoscaler *autoscaler)
 {
     const struct pools *pools = autoscaler->pools;
     const struct written *written = &autoscaler->written;
-    struct pool_change change = { .at_ms = cluster_clock_ms(&autoscaler->propose->clock),
+    struct capacity_change change = { .at_ms = cluster_clock_ms(&autoscaler->propose->clock),
         .from = written->wanted,
         .to = pools->wanted,
-        .tps = pools->tps };
+        .need = pools->tps };
 
     autoscaler->was_late &= pools->is_late;
     if (change.from != change.to) {
@@ -198,7 +192,7 @@ static void write_cluster(struct autoscaler *autoscaler)
     struct autoscaler_command *command = command_make(autoscaler);
     struct writer entry = writer_make(command->entry, sizeof(command->entry));
     if (change.reason != 0)
-        pool_change_encode(&entry, &change);
+        capacity_change_encode(&entry, &change);
     command->change = change;
     command->op.command = (struct meta_command){ .type = META_CLUSTER_SCALE,
         .row = { .table = META_TABLE_CLUSTER,

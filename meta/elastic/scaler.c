@@ -13,7 +13,6 @@
 #define REPORTED_MS  150u /* after a second's end its reports are here */
 #define LATE_SECONDS 5u
 #define COMMANDS_MAX 1024u
-#define ARENA_BYTES  (4u << 20)
 
 /* An instance whose threshold would have risen with the last second, given the nodes. */
 struct riser {
@@ -257,7 +256,7 @@ static bool riser_look(struct scaler *scaler, struct pools *pools, struct riser 
     uint64_t by_shards = (uint64_t)row->shard_count * pools->rules.node_tps;
     uint64_t by_nodes = BUG(scaler->env, threshold_before_nodes)
                             ? UINT32_MAX
-                            : riser->held_tps + pools_space_tps(pools);
+                            : riser->held_tps + pools_spare_tps(pools);
     uint64_t next = u64_min((uint64_t)capacity.threshold + capacity.step, capacity.maximum);
     struct elastic_nodes nodes = { (uint32_t)u64_min(u64_min(by_shards, by_nodes), UINT32_MAX),
         next > by_shards ? CAPACITY_STOP_SHARDS : pools_stop(pools) };
@@ -268,7 +267,7 @@ static bool riser_look(struct scaler *scaler, struct pools *pools, struct riser 
         command_submit(scaler, riser->instance, &capacity, &change);
     }
     if (capacity.threshold > row->capacity.threshold) {
-        pools_take_space(pools, capacity.threshold - riser->held_tps);
+        pools_take_spare(pools, capacity.threshold - riser->held_tps);
         riser->held_tps = capacity.threshold;
     }
     return capacity.target > capacity.threshold;
@@ -282,16 +281,14 @@ static void risers_look(struct scaler *scaler)
 
     for (uint32_t i = 0; i < scaler->riser_count; i++) {
         struct riser *riser = &scaler->risers[i];
+        struct store *store = scaler->propose->store;
         struct meta_row row;
-        struct arena arena;
 
-        arena_init(&arena, scaler->env->mem, ARENA_BYTES);
         if (scaler->command_count >= COMMANDS_MAX ||
-            (store_get(scaler->propose->store, &arena, META_TABLE_INSTANCE, riser->instance.value,
-                 0, &row) == STATUS_OK &&
+            (store_get(store, store_scratch(store), META_TABLE_INSTANCE, riser->instance.value, 0,
+                 &row) == STATUS_OK &&
                 riser_look(scaler, pools, riser, &row.instance)))
             scaler->risers[kept++] = *riser;
-        arena_deinit(&arena);
     }
     scaler->riser_count = kept;
 }
@@ -352,12 +349,14 @@ static void on_timer(struct env_timer *timer)
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
-static MUST_USE enum status answer_report(
-    struct scaler *scaler, struct rpc_request *request, struct arena *arena)
+enum status scaler_on_report(struct scaler *scaler, struct rpc_request *request)
 {
     struct quota_report report;
     struct quota_answer answer = { 0 };
 
+    if (!leads(scaler))
+        return STATUS_NOT_LEADER;
+    struct arena *arena = store_scratch(scaler->propose->store);
     TRY(quota_report_decode(request->payload, arena, &report));
     if (!command_speaks_for(&request->peer, report.node.node))
         return STATUS_DENIED;
@@ -381,18 +380,6 @@ static MUST_USE enum status answer_report(
     ASSERT(!out.failed);
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
     return STATUS_OK;
-}
-
-enum status scaler_on_report(struct scaler *scaler, struct rpc_request *request)
-{
-    struct arena arena;
-
-    if (!leads(scaler))
-        return STATUS_NOT_LEADER;
-    arena_init(&arena, scaler->env->mem, ARENA_BYTES);
-    enum status status = answer_report(scaler, request, &arena);
-    arena_deinit(&arena);
-    return status;
 }
 
 enum status scaler_on_usage(struct scaler *scaler, struct rpc_request *request)

@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "meta/billing/core/ledger.h"
-#include "meta/state/store_ledger.h"
+#include "meta/state/store.h"
 
 #define SEAL_MS         5000u /* for owners to give their shards back: above what a release takes */
 #define HEARD_MS        5000u /* without a compute node for longer, the cluster is not up */
@@ -15,7 +15,6 @@
 #define RETENTION_PARTS 8u     /* an instance is woken for retention so often in one, at most */
 #define OWN_MAX         64u    /* commands in flight that nobody waits for */
 #define COMMANDS_MAX    1024u
-#define ARENA_BYTES     (1u << 20)
 
 enum reason {
     REASON_IDLE,
@@ -41,7 +40,6 @@ struct sleep {
     const struct biller *biller;
     struct sleep_rules rules;
     struct env_timer timer;
-    struct arena arena;
     struct ledger_account account; /* to read into */
     uint32_t command_count;        /* in flight */
 
@@ -84,10 +82,9 @@ static bool leads(struct sleep *sleep)
 
     if (term != sleep->term) {
         idles_expire(sleep, UINT64_MAX);
-        arena_reset(&sleep->arena);
         sleep->term = 0;
-        if (term == 0 || store_get(sleep->propose->store, &sleep->arena, META_TABLE_CLUSTER, 1, 0,
-                             &row) != STATUS_OK)
+        if (term == 0 || store_get(sleep->propose->store, store_scratch(sleep->propose->store),
+                             META_TABLE_CLUSTER, 1, 0, &row) != STATUS_OK)
             return false;
         sleep->term = term;
         sleep->has_sleepers = true;
@@ -155,12 +152,12 @@ static void look_at_instance(struct look *look, const struct meta_shard *first)
 
     *look = (struct look){ .sleep = sleep, .retention_ms_min = look->retention_ms_min };
     HASH_FIND(hh, sleep->idles, &first->id, sizeof(first->id), idle);
-    arena_reset(&sleep->arena);
-    if ((idle == NULL && !first->is_asleep) || store_get(store, &sleep->arena, META_TABLE_INSTANCE,
-                                                   first->instance.value, 0, &row) != STATUS_OK)
+    if ((idle == NULL && !first->is_asleep) ||
+        store_get(store, store_scratch(store), META_TABLE_INSTANCE, first->instance.value, 0,
+            &row) != STATUS_OK)
         return;
     look->instance = row.instance;
-    look->is_hour_over = store_ledger_get(store_ledger(store), &sleep->arena, LEDGER_ACCOUNT,
+    look->is_hour_over = store_ledger_get(store, store_scratch(store), LEDGER_ACCOUNT,
                              first->instance.value, &account) == STATUS_OK &&
                          ledger_account_decode(account, &sleep->account) == STATUS_OK &&
                          (sleep->account.head.unsettled_seq < sleep->account.head.open_seq ||
@@ -314,8 +311,8 @@ static MUST_USE enum status answer_wake(struct sleep *sleep, struct rpc_request 
 
     if (reader_u64_le(&in, &id) != STATUS_OK || reader_left(&in) != 0)
         return STATUS_INVALID;
-    arena_reset(&sleep->arena);
-    TRY(store_get(sleep->propose->store, &sleep->arena, META_TABLE_SHARD, id, 0, &row));
+    TRY(store_get(sleep->propose->store, store_scratch(sleep->propose->store), META_TABLE_SHARD, id,
+        0, &row));
     if (sleep->reconcile->is_disk_full)
         return STATUS_FULL;
     if (sleep->command_count >= COMMANDS_MAX)
@@ -345,7 +342,6 @@ struct sleep *sleep_create(struct env *env, struct propose *propose, struct reco
     sleep->reconcile = reconcile;
     sleep->biller = biller;
     sleep->rules = rules;
-    arena_init(&sleep->arena, env->mem, ARENA_BYTES);
     env_timer_after_ms(env, &sleep->timer, sleep_period_ms(&rules), on_timer);
     return sleep;
 }
@@ -359,6 +355,5 @@ void sleep_destroy(struct sleep *sleep)
 {
     ASSERT(sleep->command_count == 0);
     idles_expire(sleep, UINT64_MAX);
-    arena_deinit(&sleep->arena);
     mem_free(sleep->env->mem, sleep);
 }

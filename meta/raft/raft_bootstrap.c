@@ -44,8 +44,6 @@ struct answer {
     struct bytes first;
 };
 
-static void on_timer(struct env_timer *timer);
-
 /* ---- entry 1 --------------------------------------------------------------------------------- */
 
 static void entry_stage(struct raft_node *node, struct bytes configuration)
@@ -53,7 +51,31 @@ static void entry_stage(struct raft_node *node, struct bytes configuration)
     if (node->log.state.term == 0)
         raft_log_vote(&node->log, 1, 0);
     raft_log_append(&node->log, 1, RAFT_RECORD_CHANGE, configuration);
-    raft_log_flush(&node->log);
+}
+
+void raft_bootstrap_stage(struct raft_node *node, const struct raft_voters *voters)
+{
+    struct raft_configuration conf;
+    struct raft_buffer bytes;
+    char address[RAFT_VOTERS_ADDRESS_BYTES + TEXT_UUID_BYTES];
+    int code = 0;
+
+    raft_node_heap_enter(node);
+    raft_configuration_init(&conf);
+    if (voters == NULL)
+        code = raft_configuration_add(&conf, node->options.id, node->options.address, RAFT_VOTER);
+    for (uint32_t i = 0; voters != NULL && i < voters->count && code == 0; i++) {
+        ASSERT(!uuid_is_zero(voters->list[i].disk));
+        raft_voters_address(&voters->list[i], address, sizeof(address));
+        code = raft_configuration_add(&conf, voters->list[i].id, address, RAFT_VOTER);
+    }
+    ASSERT(code == 0);
+    code = raft_configuration_encode(&conf, &bytes);
+    ASSERT(code == 0);
+    entry_stage(node, bytes_make(bytes.base, bytes.len));
+    raft_free(bytes.base);
+    raft_configuration_close(&conf);
+    raft_node_heap_leave();
 }
 
 /* All are blank and known: the lowest id decides who they are. */
@@ -61,29 +83,14 @@ static void write_first_entry(struct raft_bootstrap *bootstrap)
 {
     struct raft_node *node = bootstrap->node;
     struct raft_voters voters = node->options.voters;
-    struct raft_configuration conf;
-    struct raft_buffer bytes;
-    char address[RAFT_VOTERS_ADDRESS_BYTES + TEXT_UUID_BYTES];
 
     for (uint32_t i = 0; i < bootstrap->count; i++)
         raft_voters_find(&voters, bootstrap->list[i].id)->disk = bootstrap->list[i].disk;
     raft_voters_find(&voters, node->options.id)->disk = node->options.disk;
-    raft_node_heap_enter(node);
-    raft_configuration_init(&conf);
-    for (uint32_t i = 0; i < voters.count; i++) {
-        ASSERT(!uuid_is_zero(voters.list[i].disk));
-        raft_voters_address(&voters.list[i], address, sizeof(address));
-        int code = raft_configuration_add(&conf, voters.list[i].id, address, RAFT_VOTER);
-        ASSERT(code == 0);
-    }
-    int code = raft_configuration_encode(&conf, &bytes);
-    ASSERT(code == 0);
     LOG_EVENT(node->env, LOG_INFO, "raft.founded", "voters=%u", voters.count);
     raft_bootstrap_stop(node);
-    entry_stage(node, bytes_make(bytes.base, bytes.len));
-    raft_free(bytes.base);
-    raft_configuration_close(&conf);
-    raft_node_heap_leave();
+    raft_bootstrap_stage(node, &voters);
+    raft_log_flush(&node->log);
 }
 
 /* A member says who votes. */
@@ -113,6 +120,7 @@ static void adopt(struct raft_node *node, const struct answer *answer)
     raft_bootstrap_stop(node);
     if (answer->first.size_bytes > 0 && raft_check_configuration(answer->first) == STATUS_OK) {
         entry_stage(node, answer->first);
+        raft_log_flush(&node->log);
         return;
     }
     node->voters = voters; /* the log comes as a snapshot */
@@ -136,15 +144,6 @@ static MUST_USE enum status answer_decode(struct bytes payload, struct answer *o
     return reader_left(&in) == 0 && !uuid_is_zero(out->disk) ? STATUS_OK : STATUS_INVALID;
 }
 
-static bool is_all_known(const struct raft_bootstrap *bootstrap)
-{
-    for (uint32_t i = 0; i < bootstrap->count; i++) {
-        if (uuid_is_zero(bootstrap->list[i].disk))
-            return false;
-    }
-    return true;
-}
-
 static void take_answer(struct asked *asked, const struct rpc_call *call)
 {
     struct raft_bootstrap *bootstrap = asked->bootstrap;
@@ -165,8 +164,11 @@ static void take_answer(struct asked *asked, const struct rpc_call *call)
         return;
     }
     asked->disk = answer.disk;
-    bool is_lowest = node->options.voters.list[0].id == node->options.id;
-    if (is_lowest && is_all_known(bootstrap))
+    for (uint32_t i = 0; i < bootstrap->count; i++) {
+        if (uuid_is_zero(bootstrap->list[i].disk))
+            return;
+    }
+    if (node->options.voters.list[0].id == node->options.id)
         write_first_entry(bootstrap);
 }
 

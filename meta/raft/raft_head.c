@@ -3,13 +3,20 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "base/reader.h"
-#include "base/writer.h"
+#include "net/proto/fields.h"
 
 #define VERSION 1u
 #define CRC_AT  52u
 
 static const uint8_t magic[8] = { 'T', 'I', 'D', 'E', 'H', 'E', 'A', 'D' };
+
+static const struct fields_entry head_fields[] = {
+    FIXED_FIELD(raft_head, generation, 8),
+    FIXED_FIELD(raft_head, term, 8),
+    FIXED_FIELD(raft_head, vote, 8),
+    FIXED_FIELD(raft_head, last_index, 8),
+    FIXED_FIELD(raft_head, chain, 4),
+};
 
 void raft_head_encode(const struct raft_head *head, uint8_t out[RAFT_HEAD_SLOT_BYTES])
 {
@@ -19,11 +26,7 @@ void raft_head_encode(const struct raft_head *head, uint8_t out[RAFT_HEAD_SLOT_B
     writer_copy(&writer, magic, sizeof(magic));
     writer_u32_le(&writer, VERSION);
     writer_u32_le(&writer, 0);
-    writer_u64_le(&writer, head->generation);
-    writer_u64_le(&writer, head->term);
-    writer_u64_le(&writer, head->vote);
-    writer_u64_le(&writer, head->last_index);
-    writer_u32_le(&writer, head->chain);
+    fields_encode(&writer, FIELDS(head_fields), head);
     ASSERT(writer.used_bytes == CRC_AT);
     writer_u32_le(&writer, crc32c(0, out, CRC_AT));
 }
@@ -40,11 +43,7 @@ enum status raft_head_decode(struct bytes slot, struct raft_head *out)
     TRY(reader_bytes(&in, sizeof(magic), &mark));
     TRY(reader_u32_le(&in, &version));
     TRY(reader_u32_le(&in, &reserved));
-    TRY(reader_u64_le(&in, &head.generation));
-    TRY(reader_u64_le(&in, &head.term));
-    TRY(reader_u64_le(&in, &head.vote));
-    TRY(reader_u64_le(&in, &head.last_index));
-    TRY(reader_u32_le(&in, &head.chain));
+    TRY(fields_decode(&in, FIELDS(head_fields), &head));
     TRY(reader_u32_le(&in, &crc));
     if (memcmp(mark.base, magic, sizeof(magic)) != 0 || crc32c(0, slot.base, CRC_AT) != crc)
         return STATUS_CORRUPT;

@@ -7,7 +7,6 @@
 #define FETCH_MS     1000
 #define AGAIN_MS     100
 #define ATTEMPTS_MAX 30 /* in a row, for one chunk */
-#define CLEAR_COUNT  3
 
 enum installing {
     NOTHING,
@@ -54,11 +53,13 @@ static void on_req(struct env_req *req)
     step(install, req->status);
 }
 
-static void submit(struct raft_install *install, enum installing installing)
+/* Enters a state that waits for one request, and gives that. */
+static struct env_req *enter(struct raft_install *install, enum installing installing)
 {
     ASSERT(!install->has_req);
-    install->installing = installing;
     install->has_req = true;
+    install->installing = installing;
+    return &install->req;
 }
 
 /* ---- the end of it --------------------------------------------------------------------------- */
@@ -85,8 +86,7 @@ static void give_up(struct raft_install *install, enum status status)
     install->is_giving_up = true;
     env_timer_stop(install->env, &install->timer);
     if (install->file != NULL) {
-        submit(install, SHUTTING);
-        env_file_close(install->env, &install->req, install->file, on_req);
+        env_file_close(install->env, enter(install, SHUTTING), install->file, on_req);
         install->file = NULL;
         return;
     }
@@ -177,9 +177,8 @@ static void fetch_on_done(struct rpc_call *call)
     install->attempts = 0;
     install->chunk_bytes = call->answer.size_bytes;
     memcpy(install->chunk, call->answer.base, call->answer.size_bytes);
-    submit(install, WRITING_CHUNK);
-    env_file_write(install->env, &install->req, install->file, install->chunk, install->chunk_bytes,
-        install->offset, on_req);
+    env_file_write(install->env, enter(install, WRITING_CHUNK), install->file, install->chunk,
+        install->chunk_bytes, install->offset, on_req);
 }
 
 static void fetch(struct raft_install *install)
@@ -206,29 +205,16 @@ static void fetch(struct raft_install *install)
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
-/* false: all are gone. */
-static bool clear_next(struct raft_install *install)
-{
-    static const char *const ends[CLEAR_COUNT] = { "", "-wal", "-journal" };
-    char path[ENV_PATH_BYTES_MAX + 16];
-
-    if (install->cleared == CLEAR_COUNT)
-        return false;
-    (void)text_format(path, sizeof(path), "%s%s", install->path, ends[install->cleared++]);
-    submit(install, CLEARING);
-    env_path_unlink(install->env, &install->req, path, on_req);
-    return true;
-}
-
 static void step_on(struct raft_install *install)
 {
     switch (install->installing) {
     case CLEARING:
-        if (clear_next(install))
-            return;
-        submit(install, MAKING);
-        env_file_open(install->env, &install->req, install->path,
-            ENV_FILE_READ | ENV_FILE_WRITE | ENV_FILE_CREATE, &install->file, on_req);
+        if (install->cleared < RAFT_SNAPSHOT_FILES)
+            raft_snapshot_unlink(
+                install->env, enter(install, CLEARING), install->path, install->cleared++, on_req);
+        else
+            env_file_open(install->env, enter(install, MAKING), install->path,
+                ENV_FILE_READ | ENV_FILE_WRITE | ENV_FILE_CREATE, &install->file, on_req);
         return;
     case MAKING:
         fetch(install);
@@ -239,17 +225,15 @@ static void step_on(struct raft_install *install)
             fetch(install);
             return;
         }
-        submit(install, SYNCING);
-        env_file_sync(install->env, &install->req, install->file, on_req);
+        env_file_sync(install->env, enter(install, SYNCING), install->file, on_req);
         return;
     case SYNCING:
-        submit(install, SHUTTING);
-        env_file_close(install->env, &install->req, install->file, on_req);
+        env_file_close(install->env, enter(install, SHUTTING), install->file, on_req);
         install->file = NULL;
         return;
     case SHUTTING:
-        submit(install, NAMING);
-        env_dir_sync(install->env, &install->req, install->node->options.directory, on_req);
+        env_dir_sync(
+            install->env, enter(install, NAMING), install->node->options.directory, on_req);
         return;
     case NAMING:
         prove(install);

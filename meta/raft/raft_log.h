@@ -29,8 +29,7 @@ struct raft_log_entry { /* all that is kept on disk is cached */
 };
 
 struct raft_log_written {
-    uint64_t last_index; /* durable, with this term; 0: the batch had no entries */
-    uint64_t last_term;
+    uint64_t last_index; /* durable; 0: the batch had no entries */
     bool has_vote;
     uint64_t snapshot_index; /* 0: the batch had none */
 };

@@ -471,7 +471,7 @@ int raft_node_step_code(struct raft_node *node, struct raft_event *event)
     }
     if ((update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0) {
         node->is_installing = true;
-        raft_snapshot_install(node->snapshot, &update);
+        raft_install_begin(node->install, &update);
     }
     node_stage_messages(node, &update, is_stale);
     raft_log_flush(&node->log);
@@ -613,21 +613,6 @@ static void log_on_written(void *context, const struct raft_log_written *written
     raft_node_turn(node);
 }
 
-static const char *node_why_not(
-    void *context, const struct tls_peer *peer, const struct raft_envelope *envelope)
-{
-    struct raft_node *node = (struct raft_node *)context;
-
-    if (node->options.why_not == NULL)
-        return NULL;
-    return node->options.why_not(node->options.context, peer, envelope);
-}
-
-static void node_on_fetch(struct rpc_request *request, void *context)
-{
-    raft_snapshot_on_fetch(request, ((struct raft_node *)context)->snapshot);
-}
-
 struct raft_node *raft_node_create(const struct raft_node_options *options)
 {
     struct raft_node *node = (struct raft_node *)mem_alloc(options->env->mem, sizeof(*node));
@@ -666,14 +651,16 @@ enum status raft_node_start(struct raft_node *node, uint64_t incarnation, uint32
         .incarnation = incarnation,
         .listen = node->options.address,
         .on_message = raft_receive_on_message,
-        .why_not = node_why_not,
+        .why_not = node->options.why_not,
+        .why_not_context = node->options.context,
         .on_hello = raft_bootstrap_on_hello,
-        .on_fetch = node_on_fetch,
+        .on_fetch = raft_snapshot_on_fetch,
         .context = node };
 
     ASSERT(node->phase == OPEN);
     if (node->options.voters.count > 1) {
         node->snapshot = raft_snapshot_create(node);
+        node->install = raft_install_create(node);
         node->peers = raft_peers_create(&peers);
         TRY(raft_peers_listen(node->peers, holder_pid));
     }
@@ -687,29 +674,29 @@ enum status raft_node_start(struct raft_node *node, uint64_t incarnation, uint32
     return STATUS_OK;
 }
 
-void raft_node_status(struct raft_node *node, struct raft_node_status *out)
+struct raft_node_status raft_node_status(struct raft_node *node)
 {
-    memset(out, 0, sizeof(*out));
-    out->id = node->options.id;
-    out->is_leader = node->is_leader;
+    struct raft_node_status status = { .id = node->options.id,
+        .is_leader = node->is_leader,
+        .term = node->log.state.term,
+        .applied_index = node->applied_index,
+        .first_index = raft_log_first(&node->log),
+        .last_index = raft_log_last(&node->log),
+        .snapshot_index = node->log.snapshot.index,
+        .batch_count = node->log.written_count,
+        .install_count = node->install_count };
+
     if (node->is_init && node->phase == RUNNING) {
         raft_id leader = 0;
         const char *address = NULL;
 
         raft_leader(&node->raft, &leader, &address);
-        out->leader_id = leader;
-        out->commit_index = raft_commit_index(&node->raft);
+        status.leader_id = leader;
+        status.commit_index = raft_commit_index(&node->raft);
     }
-    out->term = node->log.state.term;
-    out->applied_index = node->applied_index;
-    out->first_index = raft_log_first(&node->log);
-    out->last_index = raft_log_last(&node->log);
-    out->snapshot_index = node->log.snapshot.index;
-    out->batch_count = node->log.written_count;
-    out->waiting_count = node->proposal_count;
-    out->install_count = node->install_count;
     if (node->peers != NULL)
-        raft_peers_counts(node->peers, &out->peers);
+        status.peers = raft_peers_counts(node->peers);
+    return status;
 }
 
 bool raft_node_voter_disk(struct raft_node *node, uint64_t id, struct uuid *out)
@@ -748,6 +735,7 @@ static void peers_on_closed(void *context)
 
     node->peers = NULL;
     raft_snapshot_destroy(node->snapshot);
+    raft_install_destroy(node->install);
     raft_log_close(&node->log, log_on_closed);
 }
 

@@ -87,7 +87,6 @@ struct raft_node_status {
     uint64_t last_index;
     uint64_t snapshot_index;
     uint64_t batch_count; /* transactions of raft.db */
-    uint32_t waiting_count;
     bool is_leader;
     struct raft_peers_counts peers;
     uint64_t install_count; /* snapshots of others put in place, since the start */
@@ -106,6 +105,6 @@ bool raft_node_voter_disk(struct raft_node *node, uint64_t id, struct uuid *out)
 void raft_node_propose(struct raft_node *node, struct raft_proposal *proposal);
 /* The state machine is durable up to `index` (<= applied): the log below it may go. */
 void raft_node_snapshot(struct raft_node *node, uint64_t index);
-void raft_node_status(struct raft_node *node, struct raft_node_status *out);
+struct raft_node_status raft_node_status(struct raft_node *node);
 /* Waiting proposals end DEPOSED; the node is freed when `closed` fires. */
 void raft_node_close(struct raft_node *node, void (*closed)(void *context));

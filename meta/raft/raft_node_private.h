@@ -46,6 +46,7 @@ struct raft_node {
     uint32_t received_count;
     size_t received_bytes;
     struct raft_snapshots *snapshot;         /* NULL: alone */
+    struct raft_install *install;            /* as well */
     uint64_t receiving_from;                 /* who sent the message that is being fed */
     uint32_t forgot_counts[RAFT_VOTERS_MAX]; /* answers of each voter that forgot something */
     bool is_installing;                      /* a snapshot is being fetched: apply nothing */
@@ -93,7 +94,8 @@ void raft_start_on_open(void *context, enum status status);
 void raft_start_on_written(struct raft_node *node); /* what PREPARING or BOOTSTRAPPING waits for */
 void raft_start_run(struct raft_node *node);        /* RAFT_START with what is on disk */
 
-/* raft_bootstrap.c */
+/* raft_bootstrap.c. Entry 1 names these voters; NULL: us alone. */
+void raft_bootstrap_stage(struct raft_node *node, const struct raft_voters *voters);
 void raft_bootstrap_begin(struct raft_node *node);                        /* phase BOOTSTRAPPING */
 void raft_bootstrap_stop(struct raft_node *node);                         /* safe at any time */
 void raft_bootstrap_on_hello(struct rpc_request *request, void *context); /* the node */

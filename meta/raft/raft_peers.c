@@ -306,7 +306,9 @@ static const char *why_not(struct raft_peers *peers, const struct raft_peer *pee
         return "its sender has started again since: an old process, or a restored disk";
     if (envelope->incarnation == peer->incarnation && envelope->sequence <= peer->sequence)
         return "it was seen before, or one after it was";
-    return peers->options.why_not(peers->options.context, tls, envelope);
+    if (peers->options.why_not == NULL)
+        return NULL;
+    return peers->options.why_not(peers->options.why_not_context, tls, envelope);
 }
 
 static void on_message(struct rpc_request *request, void *context)
@@ -365,7 +367,7 @@ struct rpc_server *raft_peers_server(struct raft_peers *peers)
     return peers->server;
 }
 
-void raft_peers_counts(const struct raft_peers *peers, struct raft_peers_counts *out)
+struct raft_peers_counts raft_peers_counts(const struct raft_peers *peers)
 {
-    *out = peers->counts;
+    return peers->counts;
 }

@@ -37,6 +37,7 @@ struct raft_peers_options {
     /* NULL: this node of this life may speak for that disk; else why not, static text. */
     const char *(*why_not)(
         void *context, const struct tls_peer *peer, const struct raft_envelope *envelope);
+    void *why_not_context; /* the function may be NULL itself */
     rpc_handler on_hello;
     rpc_handler on_fetch;
     void *context;
@@ -61,6 +62,6 @@ void raft_peers_stage(struct raft_peers *peers, const struct raft_message *messa
     const struct raft_log *log, const struct raft_record_snapshot *snapshot,
     const struct raft_ticket *ticket);
 void raft_peers_release(struct raft_peers *peers);
-void raft_peers_counts(const struct raft_peers *peers, struct raft_peers_counts *out);
+struct raft_peers_counts raft_peers_counts(const struct raft_peers *peers);
 /* Everything of it ends; `closed` fires last. */
 void raft_peers_close(struct raft_peers *peers, void (*closed)(void *context));

@@ -6,7 +6,6 @@
 
 #define KEEP_NS     10000000000ull /* a copy that somebody fetches is not replaced */
 #define FETCHES_MAX 8
-#define CLEAR_COUNT 3
 
 enum making { IDLE, CLEARING, COPYING, OPENING_FILE, MEASURING, READY, CLOSING_FILE };
 
@@ -15,11 +14,6 @@ struct fetch {
     struct rpc_request *request;
     struct env_req req;
     uint8_t bytes[RAFT_INSTALL_CHUNK_BYTES];
-};
-
-struct wanted { /* an InstallSnapshot that waits for its copy */
-    bool is_there;
-    struct raft_message message;
 };
 
 struct raft_snapshots {
@@ -38,8 +32,7 @@ struct raft_snapshots {
     struct raft_ticket ticket;
     uint64_t fetched_at_ns;
     uint32_t fetch_count;
-    struct wanted wanted[RAFT_VOTERS_MAX];
-    struct raft_install *install;
+    struct raft_message wanted[RAFT_VOTERS_MAX]; /* wait for the copy; server_id 0: none */
 };
 
 static void make_step(struct raft_snapshots *snapshot, enum status status);
@@ -52,10 +45,13 @@ static void on_req(struct env_req *req)
     make_step(snapshot, req->status);
 }
 
-static void submit(struct raft_snapshots *snapshot)
+/* Enters a state that waits for one request, and gives that. */
+static struct env_req *enter(struct raft_snapshots *snapshot, enum making making)
 {
     ASSERT(!snapshot->has_req);
     snapshot->has_req = true;
+    snapshot->making = making;
+    return &snapshot->req;
 }
 
 /* ---- sending --------------------------------------------------------------------------------- */
@@ -72,15 +68,12 @@ static void wanted_send(struct raft_snapshots *snapshot)
     struct raft_node *node = snapshot->node;
 
     for (unsigned i = 0; i < RAFT_VOTERS_MAX; i++) {
-        struct wanted *wanted = &snapshot->wanted[i];
+        struct raft_message *wanted = &snapshot->wanted[i];
 
-        if (!wanted->is_there)
-            continue;
-        wanted->is_there = false;
-        if (node->is_leader &&
-            wanted->message.install_snapshot.term == raft_current_term(&node->raft))
-            raft_peers_stage(
-                node->peers, &wanted->message, &node->log, &snapshot->record, &snapshot->ticket);
+        if (wanted->server_id != 0 && node->is_leader &&
+            wanted->install_snapshot.term == raft_current_term(&node->raft))
+            raft_peers_stage(node->peers, wanted, &node->log, &snapshot->record, &snapshot->ticket);
+        wanted->server_id = 0;
     }
     if (!node->is_voting)
         raft_peers_release(node->peers);
@@ -90,9 +83,7 @@ static void make_begin(struct raft_snapshots *snapshot)
 {
     snapshot->cleared = 0;
     if (snapshot->making == READY) {
-        snapshot->making = CLOSING_FILE;
-        submit(snapshot);
-        env_file_close(snapshot->env, &snapshot->req, snapshot->file, on_req);
+        env_file_close(snapshot->env, enter(snapshot, CLOSING_FILE), snapshot->file, on_req);
         return;
     }
     ASSERT(snapshot->making == IDLE);
@@ -112,10 +103,9 @@ void raft_snapshot_send(struct raft_snapshots *snapshot, const struct raft_messa
         raft_peers_stage(node->peers, message, &node->log, &snapshot->record, &snapshot->ticket);
         return;
     }
-    struct wanted *wanted = &snapshot->wanted[voter - node->voters.list];
-    wanted->is_there = true;
-    wanted->message = *message;
-    wanted->message.server_address = NULL;
+    struct raft_message *wanted = &snapshot->wanted[voter - node->voters.list];
+    *wanted = *message;
+    wanted->server_address = NULL;
     if (snapshot->making == IDLE ||
         (snapshot->making == READY && !is_kept && snapshot->fetch_count == 0))
         make_begin(snapshot);
@@ -126,23 +116,18 @@ void raft_snapshot_send(struct raft_snapshots *snapshot, const struct raft_messa
 static void make_fail(struct raft_snapshots *snapshot, enum status status)
 {
     LOG_EVENT(snapshot->env, LOG_WARN, "snapshot.failed", "status=%s", status_name(status));
-    for (unsigned i = 0; i < RAFT_VOTERS_MAX; i++)
-        snapshot->wanted[i].is_there = false; /* the core asks again */
+    memset(snapshot->wanted, 0, sizeof(snapshot->wanted)); /* the core asks again */
     snapshot->making = IDLE;
 }
 
-/* false: all are gone. */
-static bool clear_next(struct raft_snapshots *snapshot)
+void raft_snapshot_unlink(
+    struct env *env, struct env_req *req, const char *path, unsigned number, env_cb done)
 {
-    static const char *const ends[CLEAR_COUNT] = { "", "-wal", "-journal" };
-    char path[ENV_PATH_BYTES_MAX + 16];
+    static const char *const ends[RAFT_SNAPSHOT_FILES] = { "", "-wal", "-journal" };
+    char name[ENV_PATH_BYTES_MAX + 16];
 
-    if (snapshot->cleared == CLEAR_COUNT)
-        return false;
-    (void)text_format(path, sizeof(path), "%s%s", snapshot->path, ends[snapshot->cleared++]);
-    submit(snapshot);
-    env_path_unlink(snapshot->env, &snapshot->req, path, on_req);
-    return true;
+    (void)text_format(name, sizeof(name), "%s%s", path, ends[number]);
+    env_path_unlink(env, req, name, done);
 }
 
 /* Some pages; what the copy holds is known at its end, and the log still has that entry. */
@@ -159,8 +144,7 @@ static void copy_some(struct raft_snapshots *snapshot)
     }
     status = node->options.copy_step(node->options.context, &is_done, &copied);
     if (status == STATUS_OK && !is_done) {
-        submit(snapshot);
-        env_defer(snapshot->env, &snapshot->req, on_req);
+        env_defer(snapshot->env, enter(snapshot, COPYING), on_req);
         return;
     }
     node->options.copy_end(node->options.context);
@@ -178,10 +162,8 @@ static void copy_some(struct raft_snapshots *snapshot)
         .configuration = bytes_make(snapshot->configuration, node->conf_bytes) };
     snapshot->ticket = (struct raft_ticket){ .chain = raft_log_chain(&node->log, copied.index),
         .state_hash = copied.hash };
-    snapshot->making = OPENING_FILE;
-    submit(snapshot);
-    env_file_open(
-        snapshot->env, &snapshot->req, snapshot->path, ENV_FILE_READ, &snapshot->file, on_req);
+    env_file_open(snapshot->env, enter(snapshot, OPENING_FILE), snapshot->path, ENV_FILE_READ,
+        &snapshot->file, on_req);
 }
 
 static void copy_begin(struct raft_snapshots *snapshot)
@@ -207,9 +189,7 @@ static void stop_step(struct raft_snapshots *snapshot, enum status status)
     if (snapshot->making == COPYING && !snapshot->is_copy_ended)
         snapshot->node->options.copy_end(snapshot->node->options.context);
     if (is_open) {
-        snapshot->making = CLOSING_FILE;
-        submit(snapshot);
-        env_file_close(snapshot->env, &snapshot->req, snapshot->file, on_req);
+        env_file_close(snapshot->env, enter(snapshot, CLOSING_FILE), snapshot->file, on_req);
         return;
     }
     snapshot->making = IDLE;
@@ -242,16 +222,17 @@ static void make_step(struct raft_snapshots *snapshot, enum status status)
         snapshot->making = CLEARING;
     switch (snapshot->making) {
     case CLEARING:
-        if (!clear_next(snapshot))
+        if (snapshot->cleared < RAFT_SNAPSHOT_FILES)
+            raft_snapshot_unlink(snapshot->env, enter(snapshot, CLEARING), snapshot->path,
+                snapshot->cleared++, on_req);
+        else
             copy_begin(snapshot);
         return;
     case COPYING:
         copy_some(snapshot);
         return;
     case OPENING_FILE:
-        snapshot->making = MEASURING;
-        submit(snapshot);
-        env_file_size(snapshot->env, &snapshot->req, snapshot->file, on_req);
+        env_file_size(snapshot->env, enter(snapshot, MEASURING), snapshot->file, on_req);
         return;
     case MEASURING:
         made(snapshot);
@@ -280,8 +261,9 @@ static void fetch_on_read(struct env_req *req)
         stop_step(snapshot, STATUS_OK);
 }
 
-void raft_snapshot_on_fetch(struct rpc_request *request, struct raft_snapshots *snapshot)
+void raft_snapshot_on_fetch(struct rpc_request *request, void *context)
 {
+    struct raft_snapshots *snapshot = ((struct raft_node *)context)->snapshot;
     struct reader in = { request->payload };
     uint64_t index, offset;
 
@@ -309,18 +291,13 @@ void raft_snapshot_on_fetch(struct rpc_request *request, struct raft_snapshots *
 
 /* ---- installing, life ------------------------------------------------------------------------ */
 
-void raft_snapshot_install(struct raft_snapshots *snapshot, struct raft_update *update)
-{
-    raft_install_begin(snapshot->install, update);
-}
-
 void raft_snapshot_written(struct raft_snapshots *snapshot)
 {
     if (snapshot->making == COPYING && !snapshot->is_copy_ended) {
         snapshot->node->options.copy_end(snapshot->node->options.context);
         snapshot->is_copy_ended = true;
     }
-    raft_install_written(snapshot->install);
+    raft_install_written(snapshot->node->install);
 }
 
 struct raft_snapshots *raft_snapshot_create(struct raft_node *node)
@@ -330,7 +307,6 @@ struct raft_snapshots *raft_snapshot_create(struct raft_node *node)
 
     snapshot->node = node;
     snapshot->env = node->env;
-    snapshot->install = raft_install_create(node);
     bool fits = text_format(
         snapshot->path, sizeof(snapshot->path), "%s/snapshot.db", node->options.directory);
     ASSERT(fits); /* the directory's length was checked by the node */
@@ -340,7 +316,6 @@ struct raft_snapshots *raft_snapshot_create(struct raft_node *node)
 void raft_snapshot_destroy(struct raft_snapshots *snapshot)
 {
     ASSERT(raft_snapshot_is_idle(snapshot));
-    raft_install_destroy(snapshot->install);
     mem_free(snapshot->env->mem, snapshot);
 }
 
@@ -349,7 +324,7 @@ void raft_snapshot_stop(struct raft_snapshots *snapshot)
     if (snapshot->is_stopped)
         return;
     snapshot->is_stopped = true;
-    raft_install_stop(snapshot->install);
+    raft_install_stop(snapshot->node->install);
     if (snapshot->making == READY && snapshot->fetch_count == 0)
         stop_step(snapshot, STATUS_OK);
 }
@@ -357,5 +332,5 @@ void raft_snapshot_stop(struct raft_snapshots *snapshot)
 bool raft_snapshot_is_idle(const struct raft_snapshots *snapshot)
 {
     return !snapshot->has_req && snapshot->fetch_count == 0 &&
-           raft_install_is_idle(snapshot->install) && snapshot->making == IDLE;
+           raft_install_is_idle(snapshot->node->install) && snapshot->making == IDLE;
 }

@@ -17,21 +17,22 @@
 
 #include "meta/raft/raft_node_private.h"
 
-struct raft_snapshots;
-
 struct raft_snapshots *raft_snapshot_create(struct raft_node *node);
 void raft_snapshot_destroy(struct raft_snapshots *snapshot); /* idle */
 /* The core wants it sent; it goes when there is a copy that is new enough. */
 void raft_snapshot_send(struct raft_snapshots *snapshot, const struct raft_message *message);
-/* An update with RAFT_UPDATE_SNAPSHOT: the core's log is void. Takes configuration and chunk. */
-void raft_snapshot_install(struct raft_snapshots *snapshot, struct raft_update *update);
 /* raft.db holds the snapshot that is being installed. */
 void raft_snapshot_written(struct raft_snapshots *snapshot);
-/* rpc_handler of RAFT_METHOD_FETCH. */
-void raft_snapshot_on_fetch(struct rpc_request *request, struct raft_snapshots *snapshot);
+/* rpc_handler of RAFT_METHOD_FETCH; the context is the node. */
+void raft_snapshot_on_fetch(struct rpc_request *request, void *context);
 /* Nothing new begins; raft_node_turn() is asked for when it is idle. */
 void raft_snapshot_stop(struct raft_snapshots *snapshot);
 bool raft_snapshot_is_idle(const struct raft_snapshots *snapshot);
+
+/* Unlinks one of the files that SQLite makes for a database. */
+#define RAFT_SNAPSHOT_FILES 3
+void raft_snapshot_unlink(
+    struct env *env, struct env_req *req, const char *path, unsigned number, env_cb done);
 
 /* The follower's side, raft_install.c. */
 #define RAFT_INSTALL_CHUNK_BYTES (256u << 10)
@@ -39,6 +40,7 @@ bool raft_snapshot_is_idle(const struct raft_snapshots *snapshot);
 
 struct raft_install *raft_install_create(struct raft_node *node);
 void raft_install_destroy(struct raft_install *install); /* idle */
+/* An update with RAFT_UPDATE_SNAPSHOT: the core's log is void. Takes configuration and chunk. */
 void raft_install_begin(struct raft_install *install, struct raft_update *update);
 void raft_install_written(struct raft_install *install);
 void raft_install_stop(struct raft_install *install);

@@ -105,25 +105,6 @@ void raft_start_run(struct raft_node *node)
     raft_node_turn(node);
 }
 
-/* Entry 1: the configuration that names us alone. */
-static void bootstrap_stage(struct raft_node *node)
-{
-    struct raft_configuration conf;
-    struct raft_buffer bytes;
-
-    raft_node_heap_enter(node);
-    raft_configuration_init(&conf);
-    int code = raft_configuration_add(&conf, node->options.id, node->options.address, RAFT_VOTER);
-    ASSERT(code == 0);
-    code = raft_configuration_encode(&conf, &bytes);
-    ASSERT(code == 0);
-    raft_log_vote(&node->log, 1, 0);
-    raft_log_append(&node->log, 1, RAFT_RECORD_CHANGE, bytes_make(bytes.base, bytes.len));
-    raft_free(bytes.base);
-    raft_configuration_close(&conf);
-    raft_node_heap_leave();
-}
-
 /* Are we who the configuration says, and is it of the kind that this program was told to run? */
 static enum status voters_verify(struct raft_node *node, const char **reason)
 {
@@ -199,7 +180,7 @@ void raft_start_on_open(void *context, enum status status)
     const char *reason = node->log.reason;
 
     if (status == STATUS_OK && node->options.bootstrap && !is_several(node))
-        bootstrap_stage(node);
+        raft_bootstrap_stage(node, NULL);
     if (status == STATUS_OK)
         status = open_verify(node, &reason);
     if (status != STATUS_OK) {

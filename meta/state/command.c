@@ -111,9 +111,8 @@ static struct bytes draw_key(struct env *env, char *out, size_t digits)
 
 /* ---- filling in: a function for each word in the last column of the table -------------------- */
 
-static void fill_nothing(const struct fill *fill)
+static void fill_nothing(UNUSED const struct fill *fill)
 {
-    (void)fill;
 }
 
 static void fill_user(const struct fill *fill)
@@ -261,14 +260,10 @@ enum status command_fit(uint32_t cluster_format, struct meta_command *command,
 
 bool command_waits_for_nodes(enum meta_command_type type)
 {
-    const struct rule *rule = rule_of(type);
-
-    return rule != NULL && (rule->traits & WAITS) != 0;
+    return rule_of(type) != NULL && (rules[type].traits & WAITS) != 0;
 }
 
 bool command_grows(enum meta_command_type type)
 {
-    const struct rule *rule = rule_of(type);
-
-    return rule != NULL && (rule->traits & GROWS) != 0;
+    return rule_of(type) != NULL && (rules[type].traits & GROWS) != 0;
 }

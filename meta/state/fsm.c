@@ -14,20 +14,17 @@
 enum remembered_kind { REMEMBERED_ANSWER = 0, REMEMBERED_EPOCH = 1 };
 
 struct fsm {
-    struct mem *mem;
-    struct store *store;
     struct arena arena;
     struct fsm_call call;
     uint8_t *payload;
-    size_t payload_space_bytes;
+    size_t payload_capacity_bytes;
 };
 
 struct fsm *fsm_create(struct mem *mem, struct store *store)
 {
     struct fsm *fsm = (struct fsm *)mem_alloc(mem, sizeof(*fsm));
 
-    fsm->mem = mem;
-    fsm->store = store;
+    fsm->call = (struct fsm_call){ .store = store, .arena = &fsm->arena, .mem = mem };
     arena_init(&fsm->arena, mem, ARENA_BYTES_MAX);
     return fsm;
 }
@@ -35,9 +32,9 @@ struct fsm *fsm_create(struct mem *mem, struct store *store)
 void fsm_destroy(struct fsm *fsm)
 {
     arena_deinit(&fsm->arena);
-    mem_free(fsm->mem, fsm->call.rows);
-    mem_free(fsm->mem, fsm->payload);
-    mem_free(fsm->mem, fsm);
+    mem_free(fsm->call.mem, fsm->call.rows);
+    mem_free(fsm->call.mem, fsm->payload);
+    mem_free(fsm->call.mem, fsm);
 }
 
 void fsm_plant(struct fsm *fsm, const char *bug)
@@ -119,12 +116,12 @@ enum status fsm_call_unchanged(struct fsm_call *call, const struct meta_row *row
 void fsm_call_add(struct fsm_call *call, const struct meta_row *row)
 {
     ASSERT(call->row_count < META_ANSWER_ROWS_MAX);
-    if (call->rows_space_bytes - call->rows_bytes < META_ROW_BYTES_MAX) {
-        call->rows_space_bytes = (call->rows_space_bytes + META_ROW_BYTES_MAX) * 2;
-        call->rows = (uint8_t *)mem_realloc(call->mem, call->rows, call->rows_space_bytes);
+    if (call->rows_capacity_bytes - call->rows_bytes < META_ROW_BYTES_MAX) {
+        call->rows_capacity_bytes = (call->rows_capacity_bytes + META_ROW_BYTES_MAX) * 2;
+        call->rows = (uint8_t *)mem_realloc(call->mem, call->rows, call->rows_capacity_bytes);
     }
     struct writer out =
-        writer_make(call->rows + call->rows_bytes, call->rows_space_bytes - call->rows_bytes);
+        writer_make(call->rows + call->rows_bytes, call->rows_capacity_bytes - call->rows_bytes);
     meta_row_encode(&out, row);
     ASSERT(!out.failed);
     call->rows_bytes += out.used_bytes;
@@ -164,14 +161,16 @@ enum status fsm_call_get(
     return fsm_call_refuse(call, status, "no such %s", meta_row_table_name(table));
 }
 
-enum status fsm_call_find(struct fsm_call *call, enum meta_table table, struct instance_id instance,
-    struct bytes name, struct meta_row *out)
+enum status fsm_call_find(struct fsm_call *call, enum meta_table table, struct meta_row *out)
 {
+    const struct meta_row *asked = &call->command->row;
+    struct instance_id instance = meta_row_instance(asked);
+    struct bytes name = table == META_TABLE_TOPIC ? asked->topic.name : asked->group.name;
     const char *kind = meta_row_table_name(table);
     char flag[FSM_FLAG_BYTES];
     enum status status = STATUS_NOT_FOUND;
 
-    if (call->command->row.table == table)
+    if (asked->table == table)
         status = store_find(call->store, call->arena, table, instance.value, name, out);
     if (status != STATUS_NOT_FOUND)
         return status;
@@ -208,11 +207,11 @@ static struct bytes answer_encode(struct fsm *fsm)
     struct fsm_call *call = &fsm->call;
     size_t need = 32 + sizeof(call->text) + call->rows_bytes;
 
-    if (fsm->payload_space_bytes < need) {
-        fsm->payload = (uint8_t *)mem_realloc(fsm->mem, fsm->payload, need);
-        fsm->payload_space_bytes = need;
+    if (fsm->payload_capacity_bytes < need) {
+        fsm->payload = (uint8_t *)mem_realloc(fsm->call.mem, fsm->payload, need);
+        fsm->payload_capacity_bytes = need;
     }
-    struct writer out = writer_make(fsm->payload, fsm->payload_space_bytes);
+    struct writer out = writer_make(fsm->payload, fsm->payload_capacity_bytes);
     meta_answer_encode_begin(&out, call->index, bytes_from_text(call->text), call->row_count);
     writer_copy(&out, call->rows, call->rows_bytes);
     ASSERT(!out.failed);
@@ -278,12 +277,9 @@ static void call_begin(struct fsm *fsm, uint64_t index, const struct meta_comman
 {
     struct fsm_call *call = &fsm->call;
 
-    call->store = fsm->store;
-    call->arena = &fsm->arena;
-    call->mem = fsm->mem;
     call->command = command;
     call->index = index;
-    call->format = store_format(fsm->store);
+    call->format = store_format(fsm->call.store);
     call->status = STATUS_OK;
     call->text[0] = 0;
     call->rows_bytes = 0;
@@ -307,10 +303,10 @@ enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struc
         return STATUS_VERSION;
     bool has_request = memcmp(command.request, none, sizeof(none)) != 0;
     arena_reset(&fsm->arena);
-    store_changes_reset(fsm->store);
+    store_changes_reset(fsm->call.store);
     call_begin(fsm, index, &command);
     if (has_request) {
-        status = store_request_get(fsm->store, &fsm->arena, command.request, &remembered);
+        status = store_request_get(fsm->call.store, &fsm->arena, command.request, &remembered);
         if (status == STATUS_OK)
             return repeat(fsm, remembered, out);
         if (status != STATUS_NOT_FOUND)
@@ -318,17 +314,17 @@ enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struc
     }
     /* Who leads and has not yet applied all stamps no time, or one that is past. A cluster's time
      * begins with one clock; that of a voter who begins it once more does not count. */
-    uint64_t time_ms = store_time_ms(fsm->store);
+    uint64_t time_ms = store_time_ms(fsm->call.store);
     if (command.type == META_CLUSTER_TIME)
         time_ms = command.time_ms;
     else if (time_ms == 0 || command.type != META_CLUSTER_INIT)
         time_ms = u64_max(time_ms, command.time_ms);
     command.time_ms = time_ms;
-    store_set_time_ms(fsm->store, time_ms);
+    store_set_time_ms(fsm->call.store, time_ms);
     TRY(unless_refused(&fsm->call, dispatch(&fsm->call)));
     TRY(fsm_bill_observe(&fsm->call));
     /* A refusal changes nothing, or it would not be one. */
-    ASSERT_IF(fsm->call.status != STATUS_OK, store_changes(fsm->store)->row_count == 0);
+    ASSERT_IF(fsm->call.status != STATUS_OK, store_changes(fsm->call.store)->row_count == 0);
     out->status = fsm->call.status;
     out->payload = answer_encode(fsm);
     if (has_request && !fsm->call.is_read && is_remembered(out->status))

@@ -1,7 +1,7 @@
 /* The bill's commands: hours turn, take samples and close; prices wait for the next hour. */
 #include "meta/billing/core/ledger.h"
 #include "meta/state/fsm_call.h"
-#include "meta/state/store_ledger.h"
+#include "meta/state/store.h"
 
 #define DROP_MAX 64u /* hours that go with one command */
 
@@ -16,15 +16,14 @@ struct books {
 static MUST_USE enum status get(
     struct fsm_call *call, uint64_t kind, uint64_t key, struct bytes *out)
 {
-    return store_ledger_get(store_ledger(call->store), call->arena, kind, key, out);
+    return store_ledger_get(call->store, call->arena, kind, key, out);
 }
 
 /* `row` is empty afterwards; an empty one removes what is there. */
 static MUST_USE enum status put(
     struct fsm_call *call, uint64_t kind, uint64_t key, struct bill_buffer *row)
 {
-    enum status status =
-        store_ledger_put(store_ledger(call->store), kind, key, bill_buffer_bytes(row));
+    enum status status = store_ledger_put(call->store, kind, key, bill_buffer_bytes(row));
 
     bill_buffer_free(row);
     return status;
@@ -109,9 +108,8 @@ enum status fsm_bill_observe(struct fsm_call *call)
         (type != META_INSTANCE_UPDATE && type != META_TOPIC_CREATE && type != META_GROUP_CREATE) ||
         meta_row_decode(&rows, &row) != STATUS_OK)
         return STATUS_OK;
-    struct instance_id id = row.table == META_TABLE_TOPIC   ? row.topic.instance
-                            : row.table == META_TABLE_GROUP ? row.group.instance
-                                                            : row.instance.id;
+    struct instance_id id =
+        row.table == META_TABLE_INSTANCE ? row.instance.id : meta_row_instance(&row);
     enum status status = open_hour(call, id.value, &books);
     if (status == STATUS_OK && call->command->time_ms >= books->hour.head.end_ms)
         return STATUS_OK; /* it is the next hour's, which looks when it begins */

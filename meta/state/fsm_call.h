@@ -20,7 +20,7 @@ struct fsm_call {
     char text[META_TEXT_BYTES_MAX];
     uint8_t *rows; /* encoded */
     size_t rows_bytes;
-    size_t rows_space_bytes;
+    size_t rows_capacity_bytes;
     uint32_t row_count;
     bool is_acquire; /* remembered as an epoch, not as rows */
     bool is_read;    /* changes nothing: not remembered */
@@ -31,11 +31,11 @@ MUST_USE enum status fsm_call_refuse(
     struct fsm_call *call, enum status status, const char *format, ...) PRINTF_LIKE(3, 4);
 /* The two arguments of "%.*s". */
 #define FSM_NAME(name) (int)u64_min((name).size_bytes, NAME_BYTES_MAX), (const char *)(name).base
-/* A row by its id, or a topic or group by its name. Refuses if there is none. */
+/* A row by its id, or the topic or group that the command names. Refuses if there is none. */
 MUST_USE enum status fsm_call_get(
     struct fsm_call *call, enum meta_table table, uint64_t id, struct meta_row *out);
-MUST_USE enum status fsm_call_find(struct fsm_call *call, enum meta_table table,
-    struct instance_id instance, struct bytes name, struct meta_row *out);
+MUST_USE enum status fsm_call_find(
+    struct fsm_call *call, enum meta_table table, struct meta_row *out);
 /* Always OK: all is as it was wished already. The row, if there is one, goes into the answer. */
 enum status fsm_call_unchanged(struct fsm_call *call, const struct meta_row *row);
 void fsm_call_add(struct fsm_call *call, const struct meta_row *row);

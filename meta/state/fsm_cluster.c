@@ -61,8 +61,8 @@ enum status fsm_cluster_scale(struct fsm_call *call)
 {
     const struct meta_cluster *wanted = &call->command->row.cluster;
     struct reader entry = { wanted->node_history };
-    uint8_t history[POOL_HISTORY_BYTES];
-    struct pool_change change;
+    uint8_t history[CAPACITY_HISTORY_BYTES];
+    struct capacity_change change;
     struct meta_row row;
 
     if (call->command->row.table != META_TABLE_CLUSTER)
@@ -72,8 +72,8 @@ enum status fsm_cluster_scale(struct fsm_call *call)
     row.cluster.nodes_max = wanted->nodes_max;
     row.cluster.nodes_wanted = wanted->nodes_wanted;
     row.cluster.nodes_desired = wanted->nodes_desired;
-    if (pool_change_decode(&entry, &change) == STATUS_OK)
-        row.cluster.node_history = pool_history_add(row.cluster.node_history, &change, history);
+    if (capacity_change_decode(&entry, &change) == STATUS_OK)
+        row.cluster.node_history = capacity_history_add(row.cluster.node_history, &change, history);
     return store_put(call->store, &row);
 }
 

@@ -7,13 +7,6 @@
 #define RENEW_MS_MAX    (12ull * 3600 * 1000)
 #define FIXED_RETRY_MAX (24ull * 3600 * 1000)
 
-static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
-{
-    const struct meta_group *asked = &call->command->row.group;
-
-    return fsm_call_find(call, META_TABLE_GROUP, asked->instance, asked->name, out);
-}
-
 static const char *check_settings(const struct meta_group *group)
 {
     if (group->max_attempts < 1 || group->max_attempts > ATTEMPTS_MAX)
@@ -83,7 +76,7 @@ enum status fsm_group_update(struct fsm_call *call)
     const char *why = check_settings(&wanted.group);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
-    TRY(find(call, &before));
+    TRY(fsm_call_find(call, META_TABLE_GROUP, &before));
     if (wanted.group.fifo != before.group.fifo)
         return fsm_call_refuse(call, STATUS_CONFLICT, "a group's order cannot be changed");
     wanted.group.id = before.group.id;
@@ -95,7 +88,7 @@ enum status fsm_group_delete(struct fsm_call *call)
 {
     struct meta_row row;
 
-    TRY(find(call, &row));
+    TRY(fsm_call_find(call, META_TABLE_GROUP, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "groups", row.group.instance));
     return fsm_call_put(call, &row);

@@ -36,16 +36,6 @@ static bool shard_visit(void *context, const struct meta_row *row)
     return true;
 }
 
-static MUST_USE enum status owners_load(struct fsm_call *call, struct owners *owners)
-{
-    owners->count = 0;
-    owners->nodes = (struct placement_node *)arena_alloc(
-        call->arena, PLACEMENT_NODES_MAX * sizeof(struct placement_node));
-    ASSERT(owners->nodes != NULL);
-    TRY(store_all(call->store, META_TABLE_NODE, node_visit, owners));
-    return store_all(call->store, META_TABLE_SHARD, shard_visit, owners);
-}
-
 static bool has_same_settings(const struct meta_instance *a, const struct meta_instance *b)
 {
     return a->shard_count == b->shard_count && a->replicas == b->replicas &&
@@ -69,9 +59,12 @@ static MUST_USE enum status instance_put(struct fsm_call *call, const struct met
 
 static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta_instance *instance)
 {
-    struct owners owners;
+    struct owners owners = { .nodes = (struct placement_node *)arena_alloc(call->arena,
+                                 PLACEMENT_NODES_MAX * sizeof(struct placement_node)) };
 
-    TRY(owners_load(call, &owners));
+    ASSERT(owners.nodes != NULL);
+    TRY(store_all(call->store, META_TABLE_NODE, node_visit, &owners));
+    TRY(store_all(call->store, META_TABLE_SHARD, shard_visit, &owners));
     for (uint32_t i = 0; i < instance->shard_count; i++) {
         struct meta_row row = { .table = META_TABLE_SHARD };
         int owner = placement_owner(owners.nodes, owners.count);

@@ -30,24 +30,9 @@ struct batch {
 /* The id of the row that this one cannot be without: a segment's shard, else the instance. */
 static uint64_t parent_of(const struct meta_row *row)
 {
-    switch (row->table) {
-    case META_TABLE_SEGMENT:
-        return row->segment.id.shard.value;
-    case META_TABLE_SHARD:
-        return row->shard.instance.value;
-    case META_TABLE_TOPIC:
-        return row->topic.instance.value;
-    case META_TABLE_GROUP:
-        return row->group.instance.value;
-    case META_TABLE_USER:
-        return row->user.instance.value;
-    case META_TABLE_CLUSTER:
-    case META_TABLE_NODE:
-    case META_TABLE_INSTANCE:
-    default:
-        ASSERT(false && "it has no parent");
-        return 0;
-    }
+    ASSERT(row->table > META_TABLE_INSTANCE); /* the others have no parent */
+    return row->table == META_TABLE_SEGMENT ? row->segment.id.shard.value
+                                            : meta_row_instance(row).value;
 }
 
 static bool batch_visit(void *context, const struct meta_row *row, struct bytes encoded)

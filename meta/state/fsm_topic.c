@@ -4,13 +4,6 @@
 #include "meta/state/fsm_call.h"
 #include "meta/state/name_rule.h"
 
-static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
-{
-    const struct meta_topic *asked = &call->command->row.topic;
-
-    return fsm_call_find(call, META_TABLE_TOPIC, asked->instance, asked->name, out);
-}
-
 #define CAP_TOO_LARGE "a topic's cap is 1 to 100000000 TPS"
 
 /* NULL, or what is wrong with the wanted settings. */
@@ -74,7 +67,7 @@ enum status fsm_topic_update(struct fsm_call *call)
 
     if (call->command->row.table != META_TABLE_TOPIC)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic's settings are missing");
-    TRY(find(call, &row));
+    TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));
     if (asked.type != 0 && asked.type != row.topic.type)
         return fsm_call_refuse(call, STATUS_CONFLICT, "a topic's type cannot be changed");
     if (asked.queue_count != 0 && asked.queue_count < row.topic.queue_count)
@@ -97,7 +90,7 @@ enum status fsm_topic_delete(struct fsm_call *call)
 {
     struct meta_row row;
 
-    TRY(find(call, &row));
+    TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "topics", row.topic.instance));
     return fsm_call_put(call, &row);
@@ -109,7 +102,7 @@ enum status fsm_topic_mark(struct fsm_call *call)
 {
     struct meta_row row;
 
-    TRY(find(call, &row));
+    TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));
     row.topic.mark = call->command->row.topic.mark;
     return fsm_call_put(call, &row);
 }

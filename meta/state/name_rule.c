@@ -17,17 +17,14 @@ static const char *const group_reserved[] = { "DEFAULT_CONSUMER", "DEFAULT_PRODU
     "CID_ONSAPI_OWNER", "CID_ONSAPI_PULL", "CID_RMQ_SYS_TRANS" };
 static const char *const group_reserved_prefixes[] = { "CID_RMQ_SYS_", "CID_HOUSEKEEPING" };
 
-static bool is_letter_or_digit(uint8_t c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-}
-
-static bool has_name_characters(struct bytes name)
+/* Letters, digits, and those of `others`. */
+static bool consists_of(struct bytes name, const char *others)
 {
     for (size_t i = 0; i < name.size_bytes; i++) {
         uint8_t c = name.base[i];
+        bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
 
-        if (!is_letter_or_digit(c) && c != '_' && c != '-')
+        if (!is_letter && (c < '0' || c > '9') && memchr(others, c, strlen(others)) == NULL)
             return false;
     }
     return true;
@@ -65,7 +62,7 @@ const char *name_rule_instance(struct bytes name)
 {
     if (name.size_bytes == 0 || name.size_bytes > NAME_RULE_INSTANCE_BYTES_MAX)
         return "an instance's name has 1 to 64 characters";
-    if (!has_name_characters(name))
+    if (!consists_of(name, "_-"))
         return "an instance's name has letters, digits, '_' and '-' only";
     return NULL;
 }
@@ -74,7 +71,7 @@ const char *name_rule_topic(struct bytes name)
 {
     if (name.size_bytes == 0 || name.size_bytes > TOPIC_NAME_BYTES_MAX)
         return "a topic's name has 1 to 128 characters";
-    if (!has_name_characters(name))
+    if (!consists_of(name, "_-"))
         return "a topic's name has letters, digits, '_' and '-' only";
     if (is_one_of(name, topic_reserved, ARRAY_COUNT(topic_reserved)) ||
         begins_with_one_of(name, topic_reserved_prefixes, ARRAY_COUNT(topic_reserved_prefixes)) ||
@@ -87,7 +84,7 @@ const char *name_rule_group(struct bytes name)
 {
     if (name.size_bytes == 0 || name.size_bytes > GROUP_NAME_BYTES_MAX)
         return "a group's name has 1 to 120 characters";
-    if (!has_name_characters(name))
+    if (!consists_of(name, "_-"))
         return "a group's name has letters, digits, '_' and '-' only";
     if (is_one_of(name, group_reserved, ARRAY_COUNT(group_reserved)) ||
         begins_with_one_of(name, group_reserved_prefixes, ARRAY_COUNT(group_reserved_prefixes)))
@@ -99,9 +96,7 @@ const char *name_rule_access_key(struct bytes name)
 {
     if (name.size_bytes == 0 || name.size_bytes > ACCESS_KEY_BYTES_MAX)
         return "an access key has 1 to 255 characters";
-    for (size_t i = 0; i < name.size_bytes; i++) {
-        if (!is_letter_or_digit(name.base[i]))
-            return "an access key has letters and digits only";
-    }
+    if (!consists_of(name, ""))
+        return "an access key has letters and digits only";
     return NULL;
 }

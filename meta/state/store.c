@@ -5,13 +5,17 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/sql.h"
-#include "meta/state/store_ledger.h"
+#include "net/proto/fields.h"
 
 #define CACHE_KIB   8192
+#define COPY_CACHE_KIB 1024
+#define PAGES_PER_STEP 64
 #define STATE_BYTES 48
+#define SCRATCH_BYTES  (4u << 20)
 
 struct store {
     struct mem *mem;
+    const char *vfs; /* borrowed */
     struct sql *sql;
     uint64_t max_requests;
     uint64_t applied_index;
@@ -23,7 +27,8 @@ struct store {
     uint64_t request_count;
     bool in_transaction;
     struct store_changes changes;
-    struct store_ledger ledger;
+    bool has_ledger; /* its table is there */
+    struct arena scratch;
     uint8_t row_bytes[META_ROW_BYTES_MAX];
 };
 
@@ -139,11 +144,126 @@ static uint64_t hash_request(struct bytes request, uint64_t index, struct bytes 
            checksum_xxh3_seeded(answer, 4);
 }
 
+/* The first column of the statement's one row, copied; it is reset. NOT_FOUND. */
+static MUST_USE enum status take(struct sql_stmt *stmt, struct arena *arena, struct bytes *out)
+{
+    enum status status = sql_step(stmt);
+
+    if (status == STATUS_OK) {
+        *out = arena_copy(arena, sql_column_bytes(stmt, 0));
+        status = out->base == NULL ? STATUS_NO_MEMORY : STATUS_OK;
+    }
+    sql_reset(stmt);
+    return status == STATUS_END ? STATUS_NOT_FOUND : status;
+}
+
+/* ---- the bill's table ------------------------------------------------------------------------ */
+
+static const char ledger_schema[] =
+    "CREATE TABLE IF NOT EXISTS ledger(kind INTEGER NOT NULL, key INTEGER NOT NULL,"
+    " row BLOB NOT NULL, PRIMARY KEY(kind, key)) STRICT, WITHOUT ROWID;";
+
+static uint64_t hash_ledger(uint64_t kind, uint64_t key, struct bytes row)
+{
+    uint64_t keys[] = { kind, key };
+
+    return checksum_xxh3_seeded(row, checksum_xxh3_seeded(bytes_make(keys, sizeof(keys)), 5));
+}
+
+/* Whenever the database holds something else. Adds the hash of the rows to *sum. */
+static MUST_USE enum status ledger_load(struct store *store, uint64_t *sum)
+{
+    struct sql *sql = store->sql;
+    struct sql_stmt *stmt =
+        sql_prepare(sql, "SELECT 1 FROM sqlite_schema WHERE name = 'ledger' ORDER BY 1");
+    enum status status = sql_step(stmt);
+
+    sql_reset(stmt);
+    store->has_ledger = status == STATUS_OK;
+    if (store->has_ledger) {
+        TRY(sql_schema(sql, ledger_schema));
+        stmt = sql_prepare(sql, "SELECT kind, key, row FROM ledger ORDER BY kind, key");
+        while ((status = sql_step(stmt)) == STATUS_OK)
+            *sum += hash_ledger(
+                sql_column_u64(stmt, 0), sql_column_u64(stmt, 1), sql_column_bytes(stmt, 2));
+        sql_reset(stmt);
+    }
+    return status == STATUS_END ? STATUS_OK : status;
+}
+
+enum status store_ledger_each(struct store *store, const struct bill_keys *keys,
+    bool (*visit)(void *context, uint64_t key, struct bytes row), void *context)
+{
+    enum status status;
+
+    if (!store->has_ledger)
+        return STATUS_OK;
+    struct sql_stmt *stmt = sql_prepare(store->sql,
+        "SELECT key, row FROM ledger WHERE kind = ? AND key >= ? AND key < ? ORDER BY kind, key");
+    sql_bind_u64(stmt, 0, keys->kind);
+    sql_bind_u64(stmt, 1, u64_min(keys->first, INT64_MAX));
+    sql_bind_u64(stmt, 2, u64_min(keys->end, INT64_MAX));
+    do
+        status = sql_step(stmt);
+    while (
+        status == STATUS_OK && visit(context, sql_column_u64(stmt, 0), sql_column_bytes(stmt, 1)));
+    sql_reset(stmt);
+    return status == STATUS_END ? STATUS_OK : status;
+}
+
+static struct sql_stmt *ledger_find(struct store *store, uint64_t kind, uint64_t key)
+{
+    struct sql_stmt *stmt = sql_prepare(
+        store->sql, "SELECT row FROM ledger WHERE kind = ? AND key = ? ORDER BY kind, key");
+
+    sql_bind_u64(stmt, 0, kind);
+    sql_bind_u64(stmt, 1, key);
+    return stmt;
+}
+
+enum status store_ledger_get(
+    struct store *store, struct arena *arena, uint64_t kind, uint64_t key, struct bytes *out)
+{
+    return store->has_ledger ? take(ledger_find(store, kind, key), arena, out) : STATUS_NOT_FOUND;
+}
+
+enum status store_ledger_put(struct store *store, uint64_t kind, uint64_t key, struct bytes row)
+{
+    if (!store->has_ledger)
+        TRY(sql_exec(store->sql, ledger_schema));
+    store->has_ledger = true;
+    struct sql_stmt *stmt = ledger_find(store, kind, key);
+    enum status status = sql_step(stmt);
+    if (status == STATUS_OK)
+        store->hash -= hash_ledger(kind, key, sql_column_bytes(stmt, 0));
+    sql_reset(stmt);
+    if (status != STATUS_OK && status != STATUS_END)
+        return status;
+    if (row.size_bytes == 0) {
+        stmt = sql_prepare(store->sql, "DELETE FROM ledger WHERE kind = ? AND key = ?");
+    } else {
+        stmt = sql_prepare(store->sql, "INSERT INTO ledger(kind, key, row) VALUES(?, ?, ?)"
+                                       " ON CONFLICT(kind, key) DO UPDATE SET row = excluded.row");
+        sql_bind_bytes(stmt, 2, row);
+        store->hash += hash_ledger(kind, key, row);
+    }
+    sql_bind_u64(stmt, 0, kind);
+    sql_bind_u64(stmt, 1, key);
+    return sql_run(stmt);
+}
+
 /* ---- life ------------------------------------------------------------------------------------ */
 
-/* state: format u32 (the cluster's: an earlier version sees here that it cannot read the rest),
- * applied index u64, term u64, hash u64, time u64; one row, proven by its crc.
- */
+/* The one row of `state`, followed by its crc u32. By the cluster's format an earlier version sees
+ * that it cannot read the rest. */
+static const struct fields_entry state_fields[] = {
+    FIXED_FIELD(store, format, 4),
+    FIXED_FIELD(store, applied_index, 8),
+    FIXED_FIELD(store, applied_term, 8),
+    FIXED_FIELD(store, hash, 8),
+    FIXED_FIELD(store, time_ms, 8),
+};
+
 static MUST_USE enum status state_write(struct store *store)
 {
     uint8_t bytes[STATE_BYTES];
@@ -151,11 +271,7 @@ static MUST_USE enum status state_write(struct store *store)
     struct sql_stmt *stmt = sql_prepare(store->sql,
         "INSERT INTO state(id, row) VALUES(1, ?) ON CONFLICT(id) DO UPDATE SET row = excluded.row");
 
-    writer_u32_le(&out, store->format);
-    writer_u64_le(&out, store->applied_index);
-    writer_u64_le(&out, store->applied_term);
-    writer_u64_le(&out, store->hash);
-    writer_u64_le(&out, store->time_ms);
+    fields_encode(&out, FIELDS(state_fields), store);
     writer_u32_le(&out, crc32c(0, bytes, out.used_bytes));
     ASSERT(!out.failed);
     sql_bind_bytes(stmt, 0, writer_slice(&out));
@@ -167,12 +283,8 @@ static MUST_USE enum status state_decode(struct store *store, struct bytes row)
     struct reader in = { row };
     uint32_t crc;
 
-    if (reader_u32_le(&in, &store->format) != STATUS_OK ||
-        reader_u64_le(&in, &store->applied_index) != STATUS_OK ||
-        reader_u64_le(&in, &store->applied_term) != STATUS_OK ||
-        reader_u64_le(&in, &store->hash) != STATUS_OK ||
-        reader_u64_le(&in, &store->time_ms) != STATUS_OK || reader_u32_le(&in, &crc) != STATUS_OK ||
-        reader_left(&in) != 0)
+    if (fields_decode(&in, FIELDS(state_fields), store) != STATUS_OK ||
+        reader_u32_le(&in, &crc) != STATUS_OK || reader_left(&in) != 0)
         return STATUS_CORRUPT;
     if (crc32c(0, row.base, row.size_bytes - sizeof(crc)) != crc)
         return STATUS_CORRUPT;
@@ -225,13 +337,12 @@ static MUST_USE enum status hash_verify(struct store *store)
     sql_reset(stmt);
     if (status != STATUS_END)
         return status;
-    TRY(store_ledger_load(&store->ledger, &hash));
+    TRY(ledger_load(store, &hash));
     return hash == store->hash ? STATUS_OK : STATUS_CORRUPT;
 }
 
 static MUST_USE enum status set_up(struct store *store, bool read_only)
 {
-    store_ledger_init(&store->ledger, store->sql, &store->hash);
     TRY(sql_schema(store->sql, schema));
     enum status status = state_read(store);
     if (read_only)
@@ -252,6 +363,8 @@ enum status store_open(const struct store_options *options, struct store **out)
     struct store *store = (struct store *)mem_alloc(options->mem, sizeof(*store));
 
     store->mem = options->mem;
+    store->vfs = options->vfs;
+    arena_init(&store->scratch, store->mem, SCRATCH_BYTES);
     store->format = FORMAT_FIRST;
     store->max_requests = options->max_requests == 0 ? STORE_REQUESTS_MAX : options->max_requests;
     enum status status = sql_open(options->mem, options->path, &sql, &store->sql);
@@ -268,6 +381,7 @@ enum status store_open(const struct store_options *options, struct store **out)
 void store_close(struct store *store)
 {
     sql_close(store->sql);
+    arena_deinit(&store->scratch);
     mem_free(store->mem, store->changes.bytes);
     mem_free(store->mem, store);
 }
@@ -277,22 +391,10 @@ struct sql *store_database(struct store *store)
     return store->sql;
 }
 
-struct store_ledger *store_ledger(struct store *store)
+struct arena *store_scratch(struct store *store)
 {
-    return &store->ledger;
-}
-
-enum status store_reload(struct store *store)
-{
-    ASSERT(!store->in_transaction);
-    store->request_count = 0;
-    store_changes_reset(store);
-    enum status status = state_read(store);
-    if (status == STATUS_END)
-        return STATUS_CORRUPT;
-    TRY(status);
-    TRY(hash_verify(store));
-    return store_checkpoint(store);
+    arena_reset(&store->scratch);
+    return &store->scratch;
 }
 
 uint64_t store_applied_index(const struct store *store)
@@ -352,17 +454,6 @@ enum status store_commit(struct store *store, uint64_t index, uint64_t term)
     return STATUS_OK;
 }
 
-/* The fields in memory are ahead of the file now: only store_close() may follow. */
-void store_rollback(struct store *store)
-{
-    enum status status = STATUS_OK;
-
-    if (store->in_transaction)
-        status = sql_exec(store->sql, "ROLLBACK");
-    MAYBE(status == STATUS_OK); /* a disk that failed may fail here too: nothing was committed */
-    store->in_transaction = false;
-}
-
 enum status store_checkpoint(struct store *store)
 {
     ASSERT(!store->in_transaction);
@@ -389,9 +480,10 @@ static void changes_add(struct store *store, struct bytes encoded)
     struct store_changes *changes = &store->changes;
     size_t need = changes->used_bytes + encoded.size_bytes;
 
-    if (need > changes->space_bytes) {
-        changes->space_bytes = need * 2;
-        changes->bytes = (uint8_t *)mem_realloc(store->mem, changes->bytes, changes->space_bytes);
+    if (need > changes->capacity_bytes) {
+        changes->capacity_bytes = need * 2;
+        changes->bytes =
+            (uint8_t *)mem_realloc(store->mem, changes->bytes, changes->capacity_bytes);
     }
     memcpy(changes->bytes + changes->used_bytes, encoded.base, encoded.size_bytes);
     changes->used_bytes += encoded.size_bytes;
@@ -400,15 +492,23 @@ static void changes_add(struct store *store, struct bytes encoded)
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
+/* A statement whose first two parameters are the key. */
+static struct sql_stmt *by_key(struct store *store, const char *text, uint64_t a, uint64_t b)
+{
+    struct sql_stmt *stmt = sql_prepare(store->sql, text);
+
+    sql_bind_u64(stmt, 0, a);
+    sql_bind_u64(stmt, 1, b);
+    return stmt;
+}
+
 /* Takes the row with this key out of the hash; *was_there: there was one. */
 static MUST_USE enum status hash_take_out(
     struct store *store, const struct key *key, enum meta_table table, bool *was_there)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->get);
-
-    sql_bind_u64(stmt, 0, key->a);
-    sql_bind_u64(stmt, 1, key->b);
+    struct sql_stmt *stmt = by_key(store, texts_of(table)->get, key->a, key->b);
     enum status status = sql_step(stmt);
+
     *was_there = status == STATUS_OK;
     if (status == STATUS_OK)
         store->hash -= hash_row(sql_column_bytes(stmt, 0));
@@ -416,23 +516,11 @@ static MUST_USE enum status hash_take_out(
     return status == STATUS_END ? STATUS_OK : status;
 }
 
-static MUST_USE enum status row_remove(
-    struct store *store, enum meta_table table, const struct key *key)
-{
-    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->remove);
-
-    sql_bind_u64(stmt, 0, key->a);
-    sql_bind_u64(stmt, 1, key->b);
-    return sql_run(stmt);
-}
-
 static MUST_USE enum status row_write(
     struct store *store, enum meta_table table, const struct key *key, struct bytes encoded)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->put);
+    struct sql_stmt *stmt = by_key(store, texts_of(table)->put, key->a, key->b);
 
-    sql_bind_u64(stmt, 0, key->a);
-    sql_bind_u64(stmt, 1, key->b);
     if (key->has_name) {
         sql_bind_u64(stmt, 2, key->scope);
         sql_bind_bytes(stmt, 3, key->name);
@@ -459,7 +547,7 @@ enum status store_put(struct store *store, const struct meta_row *row)
     TRY(hash_take_out(store, &key, row->table, &was_there));
     ASSERT_IF(row->deleted, was_there);
     if (row->deleted)
-        TRY(row_remove(store, row->table, &key));
+        TRY(sql_run(by_key(store, texts_of(row->table)->remove, key.a, key.b)));
     else
         TRY(row_write(store, row->table, &key, writer_slice(&out)));
     if (row->table == META_TABLE_CLUSTER)
@@ -478,34 +566,19 @@ static MUST_USE enum status row_read(struct reader *in, enum meta_table table, s
     return status == STATUS_VERSION ? STATUS_VERSION : STATUS_CORRUPT;
 }
 
-/* Copies the statement's row into the arena and decodes it there. */
 static MUST_USE enum status row_take(
     struct sql_stmt *stmt, struct arena *arena, enum meta_table table, struct meta_row *out)
 {
-    enum status status = sql_step(stmt);
+    struct reader in;
 
-    if (status == STATUS_OK) {
-        struct reader in = { arena_copy(arena, sql_column_bytes(stmt, 0)) };
-
-        if (in.rest.base == NULL)
-            status = STATUS_NO_MEMORY;
-        else
-            status = row_read(&in, table, out);
-    } else if (status == STATUS_END) {
-        status = STATUS_NOT_FOUND;
-    }
-    sql_reset(stmt);
-    return status;
+    TRY(take(stmt, arena, &in.rest));
+    return row_read(&in, table, out);
 }
 
 enum status store_get(struct store *store, struct arena *arena, enum meta_table table, uint64_t a,
     uint64_t b, struct meta_row *out)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->get);
-
-    sql_bind_u64(stmt, 0, a);
-    sql_bind_u64(stmt, 1, b);
-    return row_take(stmt, arena, table, out);
+    return row_take(by_key(store, texts_of(table)->get, a, b), arena, table, out);
 }
 
 enum status store_find(struct store *store, struct arena *arena, enum meta_table table,
@@ -527,12 +600,10 @@ enum status store_node(
 enum status store_each(struct store *store, enum meta_table table, uint64_t *a, uint64_t *b,
     store_visit visit, void *context, bool *is_done)
 {
-    struct sql_stmt *stmt = sql_prepare(store->sql, texts_of(table)->from);
+    struct sql_stmt *stmt = by_key(store, texts_of(table)->from, *a, *b);
     enum status status;
     bool goes_on = true;
 
-    sql_bind_u64(stmt, 0, *a);
-    sql_bind_u64(stmt, 1, *b);
     while (goes_on && (status = sql_step(stmt)) == STATUS_OK) {
         struct bytes encoded = sql_column_bytes(stmt, 0);
         struct reader in = { encoded };
@@ -631,15 +702,7 @@ enum status store_request_get(
         sql_prepare(store->sql, "SELECT answer FROM request WHERE id = ? ORDER BY id");
 
     sql_bind_bytes(stmt, 0, bytes_make(request, 16));
-    enum status status = sql_step(stmt);
-    if (status == STATUS_OK) {
-        *out = arena_copy(arena, sql_column_bytes(stmt, 0));
-        status = out->base == NULL ? STATUS_NO_MEMORY : STATUS_OK;
-    } else if (status == STATUS_END) {
-        status = STATUS_NOT_FOUND;
-    }
-    sql_reset(stmt);
-    return status;
+    return take(stmt, arena, out);
 }
 
 static MUST_USE enum status request_drop_oldest(struct store *store)
@@ -678,4 +741,110 @@ enum status store_request_put(
     while (store->request_count > store->max_requests)
         TRY(request_drop_oldest(store));
     return STATUS_OK;
+}
+
+/* ---- the whole state as a file --------------------------------------------------------------- */
+
+struct store_copy {
+    struct store *store;
+    struct sql *to;
+    struct sql_copy *copy; /* NULL: ended */
+};
+
+static struct store_copy_mark mark_of(const struct store *store)
+{
+    return (struct store_copy_mark){ store->applied_index, store->applied_term, store->hash };
+}
+
+enum status store_copy_begin(struct store *store, const char *path, struct store_copy **out)
+{
+    struct sql_options options = {
+        .vfs = store->vfs, .sync = SQL_SYNC_NORMAL, .cache_kib = COPY_CACHE_KIB
+    };
+    struct store_copy *copy = (struct store_copy *)mem_alloc(store->mem, sizeof(*copy));
+
+    copy->store = store;
+    enum status status = sql_open(store->mem, path, &options, &copy->to);
+    if (status == STATUS_OK)
+        status = sql_copy_begin(store->sql, copy->to, &copy->copy);
+    if (status != STATUS_OK) {
+        store_copy_end(copy);
+        return status;
+    }
+    *out = copy;
+    return STATUS_OK;
+}
+
+enum status store_copy_step(struct store_copy *copy, bool *is_done, struct store_copy_mark *mark)
+{
+    ASSERT(copy->copy != NULL);
+    TRY(sql_copy_step(copy->copy, PAGES_PER_STEP, is_done));
+    if (!*is_done)
+        return STATUS_OK;
+    *mark = mark_of(copy->store);
+    struct sql_copy *ended = copy->copy;
+    copy->copy = NULL;
+    return sql_copy_end(ended);
+}
+
+void store_copy_end(struct store_copy *copy)
+{
+    if (copy->copy != NULL) {
+        enum status status = sql_copy_end(copy->copy);
+
+        MAYBE(status == STATUS_OK); /* given up: what it wrote counts for nothing */
+    }
+    sql_close(copy->to); /* moves its WAL into the file */
+    mem_free(copy->store->mem, copy);
+}
+
+enum status store_copy_verify(
+    struct mem *mem, const char *vfs, const char *path, struct store_copy_mark *mark)
+{
+    struct store_options options = { .mem = mem, .vfs = vfs, .path = path };
+    struct store *store;
+
+    TRY(store_open(&options, &store));
+    *mark = mark_of(store);
+    store_close(store);
+    return STATUS_OK;
+}
+
+/* The database holds something else now, which is verified. */
+static MUST_USE enum status reload(struct store *store)
+{
+    ASSERT(!store->in_transaction);
+    store->request_count = 0;
+    store_changes_reset(store);
+    enum status status = state_read(store);
+    if (status == STATUS_END)
+        return STATUS_CORRUPT;
+    TRY(status);
+    TRY(hash_verify(store));
+    return store_checkpoint(store);
+}
+
+enum status store_copy_restore(struct store *store, const char *path)
+{
+    struct sql_options options = {
+        .vfs = store->vfs, .sync = SQL_SYNC_NORMAL, .cache_kib = COPY_CACHE_KIB
+    };
+    struct sql_copy *copy = NULL;
+    struct sql *from = NULL;
+    bool is_done = false;
+
+    TRY(sql_open(store->mem, path, &options, &from));
+    enum status status = sql_copy_begin(from, store->sql, &copy);
+    if (status == STATUS_OK)
+        status = sql_copy_step(copy, 0, &is_done);
+    if (copy != NULL) {
+        enum status ended = sql_copy_end(copy);
+
+        status = status == STATUS_OK ? ended : status;
+    }
+    sql_close(from);
+    TRY(status);
+    if (!is_done)
+        return STATUS_IN_USE;
+    return reload(store);
 }

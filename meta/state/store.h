@@ -11,6 +11,7 @@
 
 #include "base/arena.h"
 #include "base/env.h"
+#include "net/proto/bill.h"
 #include "net/proto/meta_rpc.h"
 
 #define STORE_REQUESTS_MAX     4096       /* answers remembered */
@@ -22,7 +23,7 @@ struct store;
 struct store_changes {
     uint8_t *bytes; /* the store's */
     size_t used_bytes;
-    size_t space_bytes;
+    size_t capacity_bytes;
     uint32_t row_count;
 };
 
@@ -48,15 +49,13 @@ void store_set_time_ms(struct store *store, uint64_t time_ms);
 
 MUST_USE enum status store_begin(struct store *store);
 MUST_USE enum status store_commit(struct store *store, uint64_t index, uint64_t term);
-void store_rollback(struct store *store);
 /* Moves the WAL into the database: what is committed becomes durable. Outside a transaction. */
 MUST_USE enum status store_checkpoint(struct store *store);
 
-/* For store_copy.h: the database itself, and that it holds something else now, which is verified.
- */
-struct sql *store_database(struct store *store);
-MUST_USE enum status store_reload(struct store *store);
+/* For what is only looked at: an arena that is emptied by each call. */
+struct arena *store_scratch(struct store *store);
 
+struct sql *store_database(struct store *store); /* for tests */
 struct store_changes *store_changes(struct store *store);
 void store_changes_reset(struct store *store);
 
@@ -88,8 +87,21 @@ MUST_USE enum status store_all(
 MUST_USE enum status store_segments(
     struct store *store, struct shard_id shard, store_row_visit visit, void *context);
 
-/* The bill's rows, see store_ledger.h. */
-struct store_ledger *store_ledger(struct store *store);
+/* ---- the bill's table ------------------------------------------------------------------------ */
+
+/* Bytes by (kind, key), part of the state's hash and unknown to
+ * watchers. The first row makes the table: so a state of an earlier format has none, wherever it
+ * comes from, and gets none before the cluster has the format. */
+
+/* NOT_FOUND. *out borrows from the arena. */
+MUST_USE enum status store_ledger_get(
+    struct store *store, struct arena *arena, uint64_t kind, uint64_t key, struct bytes *out);
+/* In a transaction. An empty row removes what is there. */
+MUST_USE enum status store_ledger_put(
+    struct store *store, uint64_t kind, uint64_t key, struct bytes row);
+/* In order of key, until the visitor, which may not write, returns false. */
+MUST_USE enum status store_ledger_each(struct store *store, const struct bill_keys *keys,
+    bool (*visit)(void *context, uint64_t key, struct bytes row), void *context);
 
 /* ---- counters and remembered answers --------------------------------------------------------- */
 
@@ -103,3 +115,30 @@ MUST_USE enum status store_request_get(
 /* The oldest beyond the limit go. */
 MUST_USE enum status store_request_put(
     struct store *store, const uint8_t request[16], uint64_t index, struct bytes answer);
+
+/* ---- the whole state as a file --------------------------------------------------------------- */
+
+/* For a voter that is too far behind to be sent the log: made in steps beside the applying of
+ * commands, whole as of its last step; and put in place of a state. */
+struct store_copy;
+
+struct store_copy_mark { /* what a copy holds */
+    uint64_t index;
+    uint64_t term;
+    uint64_t hash;
+};
+
+/* `path` must not be there. The store is not in a transaction, here and at each step. */
+MUST_USE enum status store_copy_begin(
+    struct store *store, const char *path, struct store_copy **out);
+/* Some pages; *is_done: it is whole, and *mark says what it is. */
+MUST_USE enum status store_copy_step(
+    struct store_copy *copy, bool *is_done, struct store_copy_mark *mark);
+/* Closes it, done or not; only a done one is worth anything. */
+void store_copy_end(struct store_copy *copy);
+/* Reads all of a copy: CORRUPT when its rows are not what its hash says. */
+MUST_USE enum status store_copy_verify(
+    struct mem *mem, const char *vfs, const char *path, struct store_copy_mark *mark);
+/* All that the store holds is replaced, durable when this returns. After a failure the store is
+ * only good for store_close(). */
+MUST_USE enum status store_copy_restore(struct store *store, const char *path);

@@ -166,7 +166,8 @@ Test(reconcile, a_lost_connection_moves_shards_at_once)
 
         run_ms(&fixture, 100 + (uint64_t)trial * 7);
         cr_assert(renew(&fixture, left, 1, 0));
-        reconcile_peer_gone(&fixture.voter->reconcile, meta_fixture_uuid(gone));
+        lease_suspect(&fixture.voter->reconcile.lease, meta_fixture_uuid(gone),
+            env_now_ns(fixture.voter->env));
         run_ms(&fixture, LEASE_SUSPECT_NS / 1000000u + 20);
         cr_assert_eq(acquire(&fixture, left), STATUS_OK, "trial %d: %s", trial, answer.text);
         join(&fixture, META_ROLE_COMPUTE, gone);
@@ -269,7 +270,8 @@ Test(reconcile, a_thousand_shards_move_in_a_batch)
     join(&fixture, META_ROLE_COMPUTE, 0x31);
     cr_assert_eq(desired_count(&fixture, 0x30), 1000);
     uint64_t before = fixture.voter->propose.count;
-    reconcile_peer_gone(&fixture.voter->reconcile, meta_fixture_uuid(0x30));
+    lease_suspect(
+        &fixture.voter->reconcile.lease, meta_fixture_uuid(0x30), env_now_ns(fixture.voter->env));
     run_ms(&fixture, 500);
     cr_assert_eq(desired_count(&fixture, 0x31), 1000);
     cr_assert_eq(fixture.voter->propose.count - before, 1 + 3, "the loss, and 480 + 480 + 40");
@@ -314,9 +316,11 @@ Test(reconcile, a_dead_node_is_found_early)
     cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_OK);
     cr_assert_eq(acquire(&fixture, 0x30), STATUS_OK, "%s", answer.text);
     join(&fixture, META_ROLE_COMPUTE, 0x31);
-    reconcile_peer_gone(&fixture.voter->reconcile, meta_fixture_uuid(0x31)); /* a false alarm */
+    lease_suspect(&fixture.voter->reconcile.lease, meta_fixture_uuid(0x31),
+        env_now_ns(fixture.voter->env)); /* a false alarm */
     cr_assert(renew(&fixture, 0x31, 1, 0));
-    reconcile_peer_gone(&fixture.voter->reconcile, meta_fixture_uuid(0x30));
+    lease_suspect(
+        &fixture.voter->reconcile.lease, meta_fixture_uuid(0x30), env_now_ns(fixture.voter->env));
     run_ms(&fixture, 450);
     cr_assert_eq(acquire(&fixture, 0x31), STATUS_OK, "%s", answer.text);
     cr_assert(renew(&fixture, 0x31, 1, 0));

@@ -354,7 +354,7 @@ void voters_fixture_print(struct voters_fixture *fixture)
         }
         struct raft_node *raft = voter->raft;
         struct raft_node_status status;
-        raft_node_status(raft, &status);
+        status = raft_node_status(raft);
         (void)fprintf(stderr,
             "voter %u: state %u phase %d leads %d knows %lu term %lu commit %lu applied %lu log"
             " %lu to %lu durable %lu snapshot %lu voting %d installing %d received %u\n",

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/proto/fields.h"
 #include "net/proto/meta_rpc.h"
 
 #define RULE_COUNT (sizeof(struct capacity_rules) / sizeof(uint32_t))
@@ -48,17 +49,10 @@ enum capacity_policy capacity_policy(const struct capacity *capacity)
 
 const char *capacity_mode_name(enum capacity_mode mode)
 {
-    switch (mode) {
-    case CAPACITY_UNLIMITED:
-        return "unlimited";
-    case CAPACITY_CUMULATIVE:
-        return "cumulative";
-    case CAPACITY_RESERVED:
-        return "reserved";
-    case CAPACITY_DEDICATED:
-        return "dedicated";
-    }
-    return "unknown";
+    static const char *const names[] = { "unknown", "unlimited", "cumulative", "reserved",
+        "dedicated" };
+
+    return names[(unsigned)mode < ARRAY_COUNT(names) ? mode : 0];
 }
 
 const char *capacity_policy_name(enum capacity_policy policy)
@@ -91,32 +85,32 @@ uint32_t capacity_receive_tps(const struct capacity *capacity)
 
 /* ---- history --------------------------------------------------------------------------------- */
 
+static const struct fields_entry change_fields[] = {
+    FIXED_FIELD(capacity_change, at_ms, 8),
+    FIXED_FIELD(capacity_change, from, 4),
+    FIXED_FIELD(capacity_change, to, 4),
+    FIXED_FIELD(capacity_change, need, 4),
+    FIXED_FIELD(capacity_change, reason, 1),
+};
+
 void capacity_change_encode(struct writer *out, const struct capacity_change *change)
 {
-    writer_u64_le(out, change->at_ms);
-    writer_u32_le(out, change->from);
-    writer_u32_le(out, change->to);
-    writer_u32_le(out, change->need);
-    writer_u8(out, change->reason);
+    fields_encode(out, FIELDS(change_fields), change);
 }
 
 enum status capacity_change_decode(struct reader *in, struct capacity_change *out)
 {
     struct capacity_change change;
 
-    TRY(reader_u64_le(in, &change.at_ms));
-    TRY(reader_u32_le(in, &change.from));
-    TRY(reader_u32_le(in, &change.to));
-    TRY(reader_u32_le(in, &change.need));
-    TRY(reader_u8(in, &change.reason));
+    TRY(fields_decode(in, FIELDS(change_fields), &change));
     *out = change;
     return STATUS_OK;
 }
 
 struct bytes capacity_history_add(
-    struct bytes history, const struct capacity_change *change, uint8_t *space)
+    struct bytes history, const struct capacity_change *change, uint8_t *buffer)
 {
-    struct writer out = writer_make(space, CAPACITY_HISTORY_BYTES);
+    struct writer out = writer_make(buffer, CAPACITY_HISTORY_BYTES);
     size_t count = history.size_bytes / CAPACITY_CHANGE_BYTES;
     size_t kept = u64_min(count, CAPACITY_HISTORY_COUNT - 1);
 
@@ -130,38 +124,27 @@ struct bytes capacity_history_add(
 
 void capacity_change_text(const struct capacity_change *change, char *out, size_t out_bytes)
 {
-    (void)text_format(out, out_bytes, "for a reason that a later version knows");
-    switch ((enum capacity_reason)change->reason) {
-    case CAPACITY_CREATED:
-        (void)text_format(out, out_bytes, "created at its lossless threshold");
-        return;
-    case CAPACITY_UPDATED:
-        (void)text_format(out, out_bytes, "an operator changed the specification");
-        return;
-    case CAPACITY_OUT_BEGUN:
+    static const char *const plain[UINT8_MAX + 1] = {
+        [CAPACITY_CREATED] = "created at its lossless threshold",
+        [CAPACITY_UPDATED] = "an operator changed the specification",
+        [CAPACITY_OUT_COMPLETED] = "scale-out completed",
+        [CAPACITY_STOP_PROVISIONER] =
+            "scale-out waits: the provisioner has not brought the nodes for it",
+        [CAPACITY_STOP_MAX_COMPUTE] =
+            "scale-out stopped: it needs more nodes than max-compute allows",
+        [CAPACITY_STOP_SHARDS] =
+            "scale-out stopped: it needs more nodes than the instance has shards (maxNodes)",
+    };
+
+    if (change->reason == CAPACITY_OUT_BEGUN)
         (void)text_format(out, out_bytes, "scale-out begun: %u TPS were needed", change->need);
-        return;
-    case CAPACITY_OUT_COMPLETED:
-        (void)text_format(out, out_bytes, "scale-out completed");
-        return;
-    case CAPACITY_OUT_AT_ONCE:
+    else if (change->reason == CAPACITY_OUT_AT_ONCE)
         (void)text_format(out, out_bytes, "scaled out: %u TPS were needed", change->need);
-        return;
-    case CAPACITY_IN:
+    else if (change->reason == CAPACITY_IN)
         (void)text_format(
             out, out_bytes, "scaled in: %u TPS sufficed for a whole window", change->to);
-        return;
-    case CAPACITY_STOP_PROVISIONER:
-        (void)text_format(
-            out, out_bytes, "scale-out waits: the provisioner has not brought the nodes for it");
-        return;
-    case CAPACITY_STOP_MAX_COMPUTE:
-        (void)text_format(
-            out, out_bytes, "scale-out stopped: it needs more nodes than max-compute allows");
-        return;
-    case CAPACITY_STOP_SHARDS:
-        (void)text_format(out, out_bytes,
-            "scale-out stopped: it needs more nodes than the instance has shards (maxNodes)");
-        return;
-    }
+    else if (plain[change->reason] != NULL)
+        (void)text_format(out, out_bytes, "%s", plain[change->reason]);
+    else
+        (void)text_format(out, out_bytes, "for a reason that a later version knows");
 }

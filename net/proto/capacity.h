@@ -120,8 +120,8 @@ struct capacity_change {
 void capacity_change_encode(struct writer *out, const struct capacity_change *change);
 /* The next one of a history. */
 MUST_USE enum status capacity_change_decode(struct reader *in, struct capacity_change *out);
-/* `history` and then `change`, in `space` of CAPACITY_HISTORY_BYTES: the oldest one may go. */
+/* `history` and then `change`, in `buffer` of CAPACITY_HISTORY_BYTES: the oldest one may go. */
 struct bytes capacity_history_add(
-    struct bytes history, const struct capacity_change *change, uint8_t *space);
+    struct bytes history, const struct capacity_change *change, uint8_t *buffer);
 /* Why it changed, as a sentence. */
 void capacity_change_text(const struct capacity_change *change, char *out, size_t out_bytes);

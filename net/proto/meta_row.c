@@ -50,7 +50,7 @@ static const struct field cluster_fields[] = {
     { "nodes_max", FIELD_U32, AT(cluster.nodes_max), 0, 8 },
     { "nodes_wanted", FIELD_U32, AT(cluster.nodes_wanted), 0, 8 },
     { "nodes_desired", FIELD_FIXED, AT(cluster.nodes_desired), sizeof(struct pool_names), 8 },
-    { "node_history", FIELD_BLOB, AT(cluster.node_history), POOL_HISTORY_BYTES, 8 },
+    { "node_history", FIELD_BLOB, AT(cluster.node_history), CAPACITY_HISTORY_BYTES, 8 },
     { "uptime_ms", FIELD_U64, AT(cluster.uptime_ms), 0, 8 },
 };
 
@@ -353,6 +353,17 @@ enum status meta_row_decode(struct reader *in, struct meta_row *out)
     *out = row;
     *in = rest;
     return STATUS_OK;
+}
+
+struct instance_id meta_row_instance(const struct meta_row *row)
+{
+    if (row->table == META_TABLE_SHARD)
+        return row->shard.instance;
+    if (row->table == META_TABLE_TOPIC)
+        return row->topic.instance;
+    if (row->table == META_TABLE_GROUP)
+        return row->group.instance;
+    return row->table == META_TABLE_USER ? row->user.instance : (struct instance_id){ 0 };
 }
 
 void meta_row_hide_secrets(struct meta_row *row)

@@ -252,6 +252,8 @@ void meta_row_limit(struct meta_row *row, uint32_t format);
 #define META_ROW_BYTES_MAX 2048 /* a text has NAME_BYTES_MAX at most; or a name and a history */
 /* Empties secret_key and receipt_keys: what only compute nodes may see. */
 void meta_row_hide_secrets(struct meta_row *row);
+/* The instance that a shard, topic, group or user is of; 0 for the other kinds. */
+struct instance_id meta_row_instance(const struct meta_row *row);
 const char *meta_row_table_name(enum meta_table table);
 /* "topic id=7 name=orders ..." for people, without secrets; cut off at out_bytes. */
 void meta_row_text(const struct meta_row *row, char *out, size_t out_bytes);

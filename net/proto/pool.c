@@ -48,47 +48,17 @@ bool pool_provisioner_parse(const char *name, enum pool_provisioner *out)
 
 /* ---- history --------------------------------------------------------------------------------- */
 
-static struct capacity_change stored(const struct pool_change *change)
-{
-    return (struct capacity_change){ change->at_ms, change->from, change->to, change->tps,
-        change->reason };
-}
-
-void pool_change_encode(struct writer *out, const struct pool_change *change)
-{
-    const struct capacity_change entry = stored(change);
-
-    capacity_change_encode(out, &entry);
-}
-
-enum status pool_change_decode(struct reader *in, struct pool_change *out)
-{
-    struct capacity_change entry;
-
-    TRY(capacity_change_decode(in, &entry));
-    *out = (struct pool_change){ entry.at_ms, entry.from, entry.to, entry.need, entry.reason };
-    return STATUS_OK;
-}
-
-struct bytes pool_history_add(
-    struct bytes history, const struct pool_change *change, uint8_t *space)
-{
-    const struct capacity_change entry = stored(change);
-
-    return capacity_history_add(history, &entry, space);
-}
-
-void pool_change_text(const struct pool_change *change, char *out, size_t out_bytes)
+void pool_change_text(const struct capacity_change *change, char *out, size_t out_bytes)
 {
     (void)text_format(out, out_bytes, "for a reason that a later version knows");
     switch ((enum pool_reason)change->reason) {
     case POOL_OUT:
         (void)text_format(
-            out, out_bytes, "scaled out: %u TPS need %u nodes", change->tps, change->to);
+            out, out_bytes, "scaled out: %u TPS need %u nodes", change->need, change->to);
         return;
     case POOL_OUT_BOUNDED:
         (void)text_format(
-            out, out_bytes, "scaled out: %u TPS need more nodes than max-compute", change->tps);
+            out, out_bytes, "scaled out: %u TPS need more nodes than max-compute", change->need);
         return;
     case POOL_OUT_DEDICATED:
         (void)text_format(out, out_bytes, "scaled out: a dedicated instance needs its own nodes");

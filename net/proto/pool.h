@@ -41,21 +41,6 @@ enum pool_reason {
     POOL_LATE,     /* `from` serve, `to` are wanted, and the others have had their time */
 };
 
-struct pool_change {
-    uint64_t at_ms;
-    uint32_t from, to; /* nodes */
-    uint32_t tps;      /* for which nodes were needed in the second that decided it */
-    uint8_t reason;    /* enum pool_reason; 0: nothing worth keeping */
-};
-
-#define POOL_CHANGE_BYTES  CAPACITY_CHANGE_BYTES
-#define POOL_HISTORY_BYTES CAPACITY_HISTORY_BYTES
-
-void pool_change_encode(struct writer *out, const struct pool_change *change);
-/* The next one of a history. */
-MUST_USE enum status pool_change_decode(struct reader *in, struct pool_change *out);
-/* `history` and then `change`, in `space` of POOL_HISTORY_BYTES: the oldest one may go. */
-struct bytes pool_history_add(
-    struct bytes history, const struct pool_change *change, uint8_t *space);
-/* Why it changed, as a sentence. */
-void pool_change_text(const struct pool_change *change, char *out, size_t out_bytes);
+/* Why it changed, as a sentence. In an entry of this history `from` and `to` are nodes, `need` is
+ * the traffic that they were needed for, and `reason` an enum pool_reason. */
+void pool_change_text(const struct capacity_change *change, char *out, size_t out_bytes);

@@ -57,6 +57,11 @@ static const struct fields_entry second_fields[] = {
     FIXED_FIELD(quota_second, over_received, 4),
 };
 
+static const struct fields_entry load_fields[] = {
+    FIXED_FIELD(quota_load, shard, 8),
+    FIXED_FIELD(quota_load, tps, 4),
+};
+
 static const struct fields_entry refusal_fields[] = {
     FIXED_FIELD(quota_refusal, kind, 1),
     FIXED_FIELD(quota_refusal, limit, 4),
@@ -78,33 +83,44 @@ static MUST_USE enum status flag_decode(struct reader *in, bool *out)
     return STATUS_OK;
 }
 
-/* The count of a list whose items are all there, and memory for them. */
-static MUST_USE enum status list_begin(struct reader *in, struct arena *arena, uint32_t count_max,
-    size_t wire_bytes, size_t item_bytes, uint32_t *count, void **items)
-{
-    TRY(reader_u32_le(in, count));
-    if (*count > count_max || *count * wire_bytes > reader_left(in))
-        return STATUS_INVALID;
-    *items = *count == 0 ? NULL : arena_alloc(arena, *count * item_bytes);
-    return *count == 0 || *items != NULL ? STATUS_OK : STATUS_NO_MEMORY;
-}
+struct list {
+    const struct fields_entry *table;
+    size_t field_count;
+    size_t wire_bytes, item_bytes;
+    uint32_t count_max;
+};
 
-static void seconds_encode(struct writer *out, const struct quota_second *seconds, uint32_t count)
+static const struct list claims = { FIELDS(claim_fields), CLAIM_BYTES, sizeof(struct quota_claim),
+    QUOTA_CLAIMS_MAX };
+static const struct list grants = { FIELDS(grant_fields), GRANT_BYTES, sizeof(struct quota_grant),
+    QUOTA_CLAIMS_MAX };
+static const struct list seconds = { FIELDS(second_fields), SECOND_BYTES,
+    sizeof(struct quota_second), QUOTA_SECONDS_MAX };
+static const struct list loads = { FIELDS(load_fields), LOAD_BYTES, sizeof(struct quota_load),
+    QUOTA_LOADS_MAX };
+
+static void list_encode(
+    struct writer *out, const struct list *list, const void *items, uint32_t count)
 {
     writer_u32_le(out, count);
     for (uint32_t i = 0; i < count; i++)
-        fields_encode(out, FIELDS(second_fields), &seconds[i]);
+        fields_encode(
+            out, list->table, list->field_count, (const uint8_t *)items + i * list->item_bytes);
 }
 
-static MUST_USE enum status seconds_decode(
-    struct reader *in, struct arena *arena, struct quota_second **out, uint32_t *count)
+/* Memory is taken only for a list whose items are all there. */
+static MUST_USE enum status list_decode(
+    struct reader *in, struct arena *arena, const struct list *list, void **items, uint32_t *count)
 {
-    void *items;
-
-    TRY(list_begin(in, arena, QUOTA_SECONDS_MAX, SECOND_BYTES, sizeof(**out), count, &items));
-    *out = (struct quota_second *)items;
+    TRY(reader_u32_le(in, count));
+    if (*count > list->count_max || *count * list->wire_bytes > reader_left(in))
+        return STATUS_INVALID;
+    *items = *count == 0 ? NULL : arena_alloc(arena, *count * list->item_bytes);
+    if (*count > 0 && *items == NULL)
+        return STATUS_NO_MEMORY;
     for (uint32_t i = 0; i < *count; i++)
-        TRY(fields_decode(in, FIELDS(second_fields), &(*out)[i]));
+        TRY(fields_decode(
+            in, list->table, list->field_count, (uint8_t *)*items + i * list->item_bytes));
     return STATUS_OK;
 }
 
@@ -120,39 +136,11 @@ size_t quota_report_bytes(const struct quota_report *report)
 void quota_report_encode(struct writer *out, const struct quota_report *report)
 {
     fields_encode(out, FIELDS(report_fields), report);
-    writer_u32_le(out, report->claim_count);
-    for (uint32_t i = 0; i < report->claim_count; i++)
-        fields_encode(out, FIELDS(claim_fields), &report->claims[i]);
+    list_encode(out, &claims, report->claims, report->claim_count);
     writer_u64_le(out, report->second_serial);
-    seconds_encode(out, report->seconds, report->second_count);
+    list_encode(out, &seconds, report->seconds, report->second_count);
     if (report->load_count > 0)
-        writer_u32_le(out, report->load_count);
-    for (uint32_t i = 0; i < report->load_count; i++) {
-        writer_u64_le(out, report->loads[i].shard.value);
-        writer_u32_le(out, report->loads[i].tps);
-    }
-}
-
-static MUST_USE enum status loads_decode(
-    struct reader *in, struct arena *arena, struct quota_report *out)
-{
-    void *items;
-
-    TRY(list_begin(
-        in, arena, QUOTA_LOADS_MAX, LOAD_BYTES, sizeof(*out->loads), &out->load_count, &items));
-    out->loads = (struct quota_load *)items;
-    for (uint32_t i = 0; i < out->load_count; i++) {
-        TRY(reader_u64_le(in, &out->loads[i].shard.value));
-        TRY(reader_u32_le(in, &out->loads[i].tps));
-    }
-    return STATUS_OK;
-}
-
-static MUST_USE enum status claim_decode(struct reader *in, struct quota_claim *out)
-{
-    TRY(fields_decode(in, FIELDS(claim_fields), out));
-    TRY(kind_check(out->key.kind));
-    return out->weight <= 1000 ? STATUS_OK : STATUS_INVALID;
+        list_encode(out, &loads, report->loads, report->load_count);
 }
 
 enum status quota_report_decode(struct bytes in, struct arena *arena, struct quota_report *out)
@@ -162,15 +150,18 @@ enum status quota_report_decode(struct bytes in, struct arena *arena, struct quo
     void *items;
 
     TRY(fields_decode(&rest, FIELDS(report_fields), &report));
-    TRY(list_begin(&rest, arena, QUOTA_CLAIMS_MAX, CLAIM_BYTES, sizeof(*report.claims),
-        &report.claim_count, &items));
+    TRY(list_decode(&rest, arena, &claims, &items, &report.claim_count));
     report.claims = (struct quota_claim *)items;
     for (uint32_t i = 0; i < report.claim_count; i++)
-        TRY(claim_decode(&rest, &report.claims[i]));
+        TRY(report.claims[i].weight > 1000 ? STATUS_INVALID
+                                           : kind_check(report.claims[i].key.kind));
     TRY(reader_u64_le(&rest, &report.second_serial));
-    TRY(seconds_decode(&rest, arena, &report.seconds, &report.second_count));
-    if (reader_left(&rest) > 0)
-        TRY(loads_decode(&rest, arena, &report));
+    TRY(list_decode(&rest, arena, &seconds, &items, &report.second_count));
+    report.seconds = (struct quota_second *)items;
+    if (reader_left(&rest) > 0) {
+        TRY(list_decode(&rest, arena, &loads, &items, &report.load_count));
+        report.loads = (struct quota_load *)items;
+    }
     *out = report;
     return STATUS_OK;
 }
@@ -183,9 +174,7 @@ size_t quota_answer_bytes(const struct quota_answer *answer)
 void quota_answer_encode(struct writer *out, const struct quota_answer *answer)
 {
     writer_u8(out, answer->is_pressed);
-    writer_u32_le(out, answer->grant_count);
-    for (uint32_t i = 0; i < answer->grant_count; i++)
-        fields_encode(out, FIELDS(grant_fields), &answer->grants[i]);
+    list_encode(out, &grants, answer->grants, answer->grant_count);
     for (uint32_t i = 0; answer->has_excess && i < answer->grant_count; i++)
         writer_u8(out, answer->grants[i].may_exceed);
 }
@@ -197,11 +186,9 @@ enum status quota_answer_decode(struct bytes in, struct arena *arena, struct quo
     void *items;
 
     TRY(flag_decode(&rest, &answer.is_pressed));
-    TRY(list_begin(&rest, arena, QUOTA_CLAIMS_MAX, GRANT_BYTES, sizeof(*answer.grants),
-        &answer.grant_count, &items));
+    TRY(list_decode(&rest, arena, &grants, &items, &answer.grant_count));
     answer.grants = (struct quota_grant *)items;
     for (uint32_t i = 0; i < answer.grant_count; i++) {
-        TRY(fields_decode(&rest, FIELDS(grant_fields), &answer.grants[i]));
         TRY(kind_check(answer.grants[i].key.kind));
         answer.grants[i].may_exceed = false;
     }
@@ -223,17 +210,19 @@ void quota_usage_encode(struct writer *out, const struct quota_usage *usage)
 {
     writer_u64_le(out, usage->first_second);
     writer_u64_le(out, usage->end_second);
-    seconds_encode(out, usage->seconds, usage->second_count);
+    list_encode(out, &seconds, usage->seconds, usage->second_count);
 }
 
 enum status quota_usage_decode(struct bytes in, struct arena *arena, struct quota_usage *out)
 {
     struct reader rest = { in };
     struct quota_usage usage;
+    void *items;
 
     TRY(reader_u64_le(&rest, &usage.first_second));
     TRY(reader_u64_le(&rest, &usage.end_second));
-    TRY(seconds_decode(&rest, arena, &usage.seconds, &usage.second_count));
+    TRY(list_decode(&rest, arena, &seconds, &items, &usage.second_count));
+    usage.seconds = (struct quota_second *)items;
     *out = usage;
     return STATUS_OK;
 }

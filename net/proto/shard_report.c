@@ -3,6 +3,26 @@
 #include "net/proto/shard_report.h"
 
 #include "base/assert.h"
+#include "net/proto/fields.h"
+
+static const struct fields_entry report_fields[] = {
+    FIXED_FIELD(shard_report, shard, 8),
+    FIXED_FIELD(shard_report, epoch, 8),
+    FIXED_FIELD(shard_report, state, 1),
+    NONZERO_FIELD(shard_report, has_more),
+    FIXED_FIELD(shard_report, loss_count, 1),
+};
+
+static const struct fields_entry loss_fields[] = {
+    FIXED_FIELD(shard_report_loss, segment.shard, 8),
+    FIXED_FIELD(shard_report_loss, segment.epoch, 8),
+    FIXED_FIELD(shard_report_loss, segment.seq, 4),
+    FIXED_FIELD(shard_report_loss, base, 8),
+    NONZERO_FIELD(shard_report_loss, is_open),
+    FIXED_FIELD(shard_report_loss, first, 8),
+    FIXED_FIELD(shard_report_loss, end, 8),
+    FIXED_FIELD(shard_report_loss, replica_count, 1),
+};
 
 static void replica_encode(struct writer *out, const struct shard_report_replica *replica)
 {
@@ -27,31 +47,14 @@ static MUST_USE enum status replica_decode(struct reader *in, struct shard_repor
 static void loss_encode(struct writer *out, const struct shard_report_loss *loss)
 {
     ASSERT(loss->replica_count <= REPLICAS_MAX);
-    writer_u64_le(out, loss->segment.shard.value);
-    writer_u64_le(out, loss->segment.epoch);
-    writer_u32_le(out, loss->segment.seq);
-    writer_u64_le(out, loss->base);
-    writer_u8(out, loss->is_open);
-    writer_u64_le(out, loss->first);
-    writer_u64_le(out, loss->end);
-    writer_u8(out, loss->replica_count);
+    fields_encode(out, FIELDS(loss_fields), loss);
     for (uint8_t i = 0; i < loss->replica_count; i++)
         replica_encode(out, &loss->replicas[i]);
 }
 
 static MUST_USE enum status loss_decode(struct reader *in, struct shard_report_loss *out)
 {
-    uint8_t is_open;
-
-    TRY(reader_u64_le(in, &out->segment.shard.value));
-    TRY(reader_u64_le(in, &out->segment.epoch));
-    TRY(reader_u32_le(in, &out->segment.seq));
-    TRY(reader_u64_le(in, &out->base));
-    TRY(reader_u8(in, &is_open));
-    TRY(reader_u64_le(in, &out->first));
-    TRY(reader_u64_le(in, &out->end));
-    TRY(reader_u8(in, &out->replica_count));
-    out->is_open = is_open != 0;
+    TRY(fields_decode(in, FIELDS(loss_fields), out));
     if (out->replica_count > REPLICAS_MAX || out->end < out->first)
         return STATUS_INVALID;
     for (uint8_t i = 0; i < out->replica_count; i++)
@@ -62,11 +65,7 @@ static MUST_USE enum status loss_decode(struct reader *in, struct shard_report_l
 void shard_report_encode(struct writer *out, const struct shard_report *report)
 {
     ASSERT(report->loss_count <= SHARD_REPORT_LOSSES_MAX);
-    writer_u64_le(out, report->shard.value);
-    writer_u64_le(out, report->epoch);
-    writer_u8(out, report->state);
-    writer_u8(out, report->has_more);
-    writer_u8(out, report->loss_count);
+    fields_encode(out, FIELDS(report_fields), report);
     for (uint8_t i = 0; i < report->loss_count; i++)
         loss_encode(out, &report->losses[i]);
 }
@@ -75,14 +74,8 @@ enum status shard_report_decode(struct bytes in, struct shard_report *out)
 {
     struct reader rest = { in };
     struct shard_report report = { 0 };
-    uint8_t has_more;
 
-    TRY(reader_u64_le(&rest, &report.shard.value));
-    TRY(reader_u64_le(&rest, &report.epoch));
-    TRY(reader_u8(&rest, &report.state));
-    TRY(reader_u8(&rest, &has_more));
-    TRY(reader_u8(&rest, &report.loss_count));
-    report.has_more = has_more != 0;
+    TRY(fields_decode(&rest, FIELDS(report_fields), &report));
     if (report.loss_count > SHARD_REPORT_LOSSES_MAX || report.state < SHARD_REPORT_SERVES)
         return STATUS_INVALID;
     if (report.state > SHARD_REPORT_DIFFERS)

@@ -5,7 +5,7 @@
 
 #include "base/text.h"
 #include "meta/billing/core/ledger.h"
-#include "meta/state/store_ledger.h"
+#include "meta/state/store.h"
 #include "meta/tests/meta_fixture.h"
 #include "meta/metadata_node_private.h"
 
@@ -316,7 +316,7 @@ static void on_deleted(struct meta_client_call *done)
  * from the first one's, past the log: there is one voter. */
 static void add_closings(uint64_t count)
 {
-    struct store_ledger *ledger = store_ledger(fixture.voter->store);
+    struct store *ledger = fixture.voter->store;
     char name[16];
 
     for (uint64_t id = 2; id < 2 + count; id++) {
@@ -431,8 +431,7 @@ static void put_accounts(uint64_t first, uint64_t count, struct ledger_head head
     cr_assert_eq(sql_exec(store_database(store), "BEGIN"), STATUS_OK);
     for (uint64_t id = first; id < first + count; id++)
         cr_assert_eq(
-            store_ledger_put(store_ledger(store), LEDGER_ACCOUNT, id, bill_buffer_bytes(&groups)),
-            STATUS_OK);
+            store_ledger_put(store, LEDGER_ACCOUNT, id, bill_buffer_bytes(&groups)), STATUS_OK);
     cr_assert_eq(sql_exec(store_database(store), "COMMIT"), STATUS_OK);
     bill_buffer_free(&groups);
 }

@@ -345,7 +345,7 @@ void pools_plan(struct pools *pools, struct pools_node *nodes, uint32_t count, u
 
 /* ---- thresholds ------------------------------------------------------------------------------ */
 
-uint64_t pools_space_tps(const struct pools *pools)
+uint64_t pools_spare_tps(const struct pools *pools)
 {
     uint64_t carried = (uint64_t)pools->all[0].serving * pools->rules.node_tps;
     uint64_t held = pools->all[0].held_tps;
@@ -355,7 +355,7 @@ uint64_t pools_space_tps(const struct pools *pools)
     return carried - u64_min(held, carried);
 }
 
-void pools_take_space(struct pools *pools, uint64_t tps)
+void pools_take_spare(struct pools *pools, uint64_t tps)
 {
     pools->all[0].held_tps += tps;
 }

@@ -81,8 +81,8 @@ void pools_second_end(struct pools *pools, uint64_t now_ms);
 void pools_plan(struct pools *pools, struct pools_node *nodes, uint32_t count, uint64_t now_ms);
 
 /* What the shared nodes that serve carry beyond what instances hold. */
-uint64_t pools_space_tps(const struct pools *pools);
-/* An instance's threshold has risen into that space. */
-void pools_take_space(struct pools *pools, uint64_t tps);
+uint64_t pools_spare_tps(const struct pools *pools);
+/* An instance's threshold has risen into that. */
+void pools_take_spare(struct pools *pools, uint64_t tps);
 /* Why no more shared nodes come: CAPACITY_STOP_*; 0: they are on their way. */
 uint8_t pools_stop(const struct pools *pools);

@@ -12,7 +12,7 @@
 struct series {
     struct instance_id instance;
     struct quota_second *seconds; /* in order */
-    uint32_t count, space;
+    uint32_t count, capacity;
     uint64_t changed;
     struct usage_total total;
     UT_hash_handle hh;
@@ -85,10 +85,10 @@ static struct quota_second *second_at(struct usage *usage, struct series *series
 
     if (at < series->count && series->seconds[at].second == second)
         return &series->seconds[at];
-    if (series->count == series->space) {
-        series->space = u32_max(series->space * 2, 8);
+    if (series->count == series->capacity) {
+        series->capacity = u32_max(series->capacity * 2, 8);
         series->seconds = (struct quota_second *)mem_realloc(
-            usage->mem, series->seconds, series->space * sizeof(*series->seconds));
+            usage->mem, series->seconds, series->capacity * sizeof(*series->seconds));
     }
     memmove(&series->seconds[at + 1], &series->seconds[at],
         (series->count++ - at) * sizeof(*series->seconds));

@@ -192,7 +192,7 @@ Test(raft_node, proposals_of_a_turn_are_one_transaction)
     struct raft_node_status before, after;
 
     open_world(&fixture);
-    raft_node_status(fixture.raft, &before);
+    before = raft_node_status(fixture.raft);
     cr_assert(before.is_leader);
     cr_assert_eq(before.term, 2);
     for (uint16_t i = 0; i < 100; i++)
@@ -202,7 +202,7 @@ Test(raft_node, proposals_of_a_turn_are_one_transaction)
     cr_assert_eq(fixture.statuses[STATUS_OK], 101);
     cr_assert_eq(fixture.applied_count, 100);
     cr_assert_eq(fixture.applied_last, 99);
-    raft_node_status(fixture.raft, &after);
+    after = raft_node_status(fixture.raft);
     cr_assert_eq(after.last_index, before.last_index + 101);
     cr_assert_eq(after.batch_count, before.batch_count + 1);
     stop(&fixture);
@@ -212,7 +212,7 @@ Test(raft_node, proposals_of_a_turn_are_one_transaction)
     start(&fixture, false);
     cr_assert_eq(fixture.status, STATUS_OK);
     cr_assert_eq(fixture.applied_count, 90);
-    raft_node_status(fixture.raft, &after);
+    after = raft_node_status(fixture.raft);
     cr_assert_eq(after.term, 3); /* T3 */
     stop(&fixture);
     env_sim_destroy(fixture.world);
@@ -255,8 +255,8 @@ Test(raft_node, snapshots_trim_the_log)
     wait_done(&fixture, 1000);
     raft_node_snapshot(fixture.raft, 900);
     raft_node_snapshot(fixture.raft, 901); /* one at a time: this one is not taken */
-    for (raft_node_status(fixture.raft, &status); status.first_index == 1;
-         raft_node_status(fixture.raft, &status))
+    for (status = raft_node_status(fixture.raft); status.first_index == 1;
+         status = raft_node_status(fixture.raft))
         cr_assert(env_sim_step(fixture.world));
     cr_assert_eq(status.snapshot_index, 900);
     cr_assert_eq(status.first_index, 900 - 257 + 1);

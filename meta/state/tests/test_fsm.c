@@ -538,7 +538,6 @@ Test(fsm, damaged_and_unknown_entries_stop_it)
         fsm_apply(fixture.fsm, 1, bytes_make(bytes, out.used_bytes + 1), &answer), STATUS_CORRUPT);
     bytes[0]++;
     cr_assert_eq(fsm_apply(fixture.fsm, 1, writer_slice(&out), &answer), STATUS_VERSION);
-    store_rollback(fixture.store);
     fsm_fixture_deinit(&fixture);
 }
 

@@ -2,8 +2,7 @@
  * closed hour; the ledger is bounded, hashed, and absent from a state that has no row of it.
  * Method: commands with the times that the test likes. */
 #include "meta/billing/core/ledger.h"
-#include "meta/state/store_copy.h"
-#include "meta/state/store_ledger.h"
+#include "meta/state/store.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 
@@ -53,8 +52,7 @@ static struct bytes row_of(uint64_t kind, uint64_t seq)
 {
     struct bytes row;
 
-    return store_ledger_get(store_ledger(fixture.store), &arena, kind, ledger_key(1, seq), &row) ==
-                   STATUS_OK
+    return store_ledger_get(fixture.store, &arena, kind, ledger_key(1, seq), &row) == STATUS_OK
                ? row
                : BYTES_NONE;
 }
@@ -229,9 +227,7 @@ static void copy_to(const char *path)
     struct store_copy_mark mark;
     struct store_copy *copy;
 
-    cr_assert_eq(
-        store_copy_begin(fixture.store, fixture.env->mem, env_sql_vfs(fixture.env), path, &copy),
-        STATUS_OK);
+    cr_assert_eq(store_copy_begin(fixture.store, path, &copy), STATUS_OK);
     for (bool is_done = false; !is_done;)
         cr_assert_eq(store_copy_step(copy, &is_done, &mark), STATUS_OK);
     store_copy_end(copy);
@@ -248,8 +244,7 @@ Test(fsm_bill, snapshots_with_and_without_the_table)
     copy_to(paths[1]);
     for (size_t i = 0; i < 3; i++) {
         cr_assert_eq(store_copy_verify(fixture.env->mem, vfs, paths[i % 2], &mark), STATUS_OK);
-        cr_assert_eq(
-            store_copy_restore(fixture.store, fixture.env->mem, vfs, paths[i % 2]), STATUS_OK);
+        cr_assert_eq(store_copy_restore(fixture.store, paths[i % 2]), STATUS_OK);
         cr_assert_eq(row_of(LEDGER_HOUR, 1).size_bytes > 0, i == 1);
     }
     cr_assert_eq(turn(T0), STATUS_OK);

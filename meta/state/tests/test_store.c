@@ -209,7 +209,6 @@ Test(store, a_full_disk_is_a_failure_and_not_a_lie)
             fixture.index = i;
     }
     cr_assert_eq(status, STATUS_FULL, "%s", status_name(status));
-    store_rollback(fixture.store);
     fsm_destroy(fixture.fsm);
     store_close(fixture.store);
     env_sim_disk_limit(fixture.node, 0);

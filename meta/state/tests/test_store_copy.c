@@ -1,7 +1,7 @@
 /* The whole state as a file: whole as of its last step although commands go on, put in place of
  * another state, and refused when its rows are not what its hash says. */
 #include "base/text.h"
-#include "meta/state/store_copy.h"
+#include "meta/state/store.h"
 #include "meta/state/tests/fsm_fixture.h"
 
 #define COPY "/copy.db"
@@ -27,11 +27,10 @@ static struct store_copy_mark copy_make(struct fsm_fixture *fixture, bool writes
 {
     struct store_copy *copy;
     struct store_copy_mark mark = { 0 };
-    const char *vfs = env_sql_vfs(fixture->env);
     bool is_done = false;
     uint64_t next = 1000000;
 
-    cr_assert_eq(store_copy_begin(fixture->store, fixture->env->mem, vfs, COPY, &copy), STATUS_OK);
+    cr_assert_eq(store_copy_begin(fixture->store, COPY, &copy), STATUS_OK);
     while (!is_done) {
         cr_assert_eq(store_copy_step(copy, &is_done, &mark), STATUS_OK);
         if (writes_meanwhile && !is_done)
@@ -79,9 +78,7 @@ Test(store_copy, takes_the_place_of_a_state)
     made = copy_make(&fixture, false);
     put_topics(&fixture, 5000, 700);
     cr_assert_neq(store_hash(fixture.store), made.hash);
-    cr_assert_eq(
-        store_copy_restore(fixture.store, fixture.env->mem, env_sql_vfs(fixture.env), COPY),
-        STATUS_OK);
+    cr_assert_eq(store_copy_restore(fixture.store, COPY), STATUS_OK);
     fixture.index = made.index;
     cr_assert_eq(store_hash(fixture.store), made.hash);
     cr_assert_eq(store_applied_index(fixture.store), made.index);
@@ -154,8 +151,6 @@ Test(store_copy, damaged_is_refused)
     }
     cr_assert_gt(refused, 25);
     damage(&fixture, 30 * 4096 + 4000);
-    cr_assert_neq(
-        store_copy_restore(fixture.store, fixture.env->mem, env_sql_vfs(fixture.env), COPY),
-        STATUS_OK);
+    cr_assert_neq(store_copy_restore(fixture.store, COPY), STATUS_OK);
     fsm_fixture_deinit(&fixture);
 }

@@ -84,10 +84,10 @@ Test(pools, no_more_nodes_than_shards_or_allowed)
     cr_assert_str_eq(run(90000, 3), "ssss--");
     cr_assert_eq(pools.reason, POOL_OUT_BOUNDED);
     cr_assert_eq(pools_stop(&pools), CAPACITY_STOP_MAX_COMPUTE);
-    cr_assert_eq(pools_space_tps(&pools), 0);
+    cr_assert_eq(pools_spare_tps(&pools), 0);
     cr_assert_str_eq(run(3500, 40), "ssss--");
     cr_assert_eq(pools_stop(&pools), 0);
-    cr_assert_eq(pools_space_tps(&pools), 500);
+    cr_assert_eq(pools_spare_tps(&pools), 500);
 }
 
 Test(pools, a_provisioner_that_starts_nothing)
