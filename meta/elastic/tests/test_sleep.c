@@ -148,7 +148,7 @@ static void scale(uint32_t above_lossless, enum capacity_reason reason)
 
     next.threshold = next.lossless + above_lossless;
     capacity_change_encode(
-        &out, &(struct capacity_change){ .to = next.threshold, .reason = reason });
+        &out, &(struct capacity_change){ .to = next.threshold, .reason = (uint8_t)reason });
     struct propose_command *op = (struct propose_command *)propose_create(
         &fixture.voter->propose, sizeof(*op), &open_count, NULL, NULL);
     op->command = (struct meta_command){ .type = META_INSTANCE_SCALE,
