@@ -26,7 +26,8 @@ tide_library(tide_console
     SOURCES console/*.c
     EXCEPT console/api_json.c
     USES tide_meta tide_http_admin tide_api_json)
-tide_test(console_tests SOURCES console/tests/*.c USES tide_console)
+tide_test(console_tests
+    SOURCES console/tests/*.c tests/meta_fixture.c USES tide_console tide_env_sim)
 
 tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program)
 

@@ -280,8 +280,15 @@ Test(tenants, an_instance_whose_state_fills_a_node_is_stopped_and_its_neighbour_
     sent = clients->sends_ok;
     run_ms(5000);
     cr_expect_eq(clients->sends_ok, sent);
+    uint64_t before_bytes = state_bytes();
+    sim_client_audit(clients, true); /* a group that has read nothing */
+    run_ms(8000);
+    cr_expect_eq(clients->pending[SIM_GROUPS_MAX], sent);
+    cr_expect_lt(state_bytes(), before_bytes + 256);
     hold(SIM_COMPUTE, 2, false); /* a second node takes half of it */
     WITHIN_S(10, clients->sends_ok > sent);
+    clients->only_drain = true;
+    WITHIN_S(120, clients->pending[SIM_GROUPS_MAX] == 0);
     end();
 }
 

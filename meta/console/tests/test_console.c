@@ -1,0 +1,76 @@
+/* Goal: an address pays for the time that its requests take on the loop. Method: a console at a
+ * simulated metadata node. The test is its port, and lets the clock run while it is answered. */
+#include "meta/console/console_private.h"
+#include "meta/tests/meta_fixture.h"
+
+#define PASSWORD "sixteen bytes or more"
+
+static struct meta_fixture fixture;
+static struct console console;
+static uint64_t clock_ns, answer_ms;
+static unsigned last_code;
+
+void http_admin_answer(struct http_admin_request *request, unsigned code, const char *type,
+    struct bytes body, const char *const *headers)
+{
+    (void)type;
+    (void)body;
+    (void)headers;
+    memset(request, 0, sizeof(*request)); /* it may be gone from now on */
+    last_code = code;
+    clock_ns += answer_ms * 1000000u;
+}
+
+const char *http_admin_argument(const struct http_admin_request *request, const char *name)
+{
+    (void)request;
+    (void)name;
+    return NULL;
+}
+
+static uint64_t read_clock(struct env *env)
+{
+    (void)env;
+    return clock_ns;
+}
+
+/* How many requests are served before the first is refused. */
+static unsigned ask_until_refused(const char *peer, uint64_t each_ms)
+{
+    unsigned count = 0;
+
+    answer_ms = each_ms;
+    for (last_code = CONSOLE_OK; last_code == CONSOLE_OK && count < 2000;
+         count += last_code == CONSOLE_OK) {
+        struct http_admin_request request = { .path = "/api/v1/instances",
+            .user = "@operator",
+            .password = PASSWORD,
+            .is_secure = true };
+
+        memcpy(request.peer, peer, strlen(peer) + 1);
+        console_on_request(&console, &request);
+    }
+    cr_expect_eq(last_code, CONSOLE_TOO_MANY);
+    return count;
+}
+
+Test(console, slow_answers_are_charged_to_who_asked)
+{
+    meta_fixture_init(&fixture, 1);
+    cr_assert(meta_fixture_start(&fixture));
+    struct env_ops ops = *fixture.env->ops;
+    struct env env = *fixture.env;
+
+    ops.now_ns = read_clock;
+    env.ops = &ops;
+    console.env = &env;
+    console.voter = fixture.voter;
+    console.config = &fixture.config;
+    arena_init(&console.arena, env.mem, 1u << 20);
+    cr_assert(console_set_password(&console, BYTES_LITERAL(PASSWORD)));
+    unsigned count = ask_until_refused("192.0.2.1", 100);
+    cr_expect(count >= 30 && count <= 32, "a minute of debt, two seconds for each: %u", count);
+    cr_expect_eq(ask_until_refused("192.0.2.2", 0), CONSOLE_DEBT_MS_MAX / CONSOLE_REQUEST_MS);
+    arena_deinit(&console.arena);
+    meta_fixture_deinit(&fixture);
+}
