@@ -12,7 +12,7 @@
  *   5  Raft commits: a majority has it on disk        voters    raft/raft_node.c, raft/raft_log.c
  *   6  apply it to the rows                           voters    state/fsm.c, state/fsm_*.c
  *   7  publish the rows that changed to watchers      voters    watch.c, reconcile.c
- *   8  wait until the compute nodes have seen them    leader    lease.c
+ *   8  if it WAITS: until compute nodes have seen it  leader    lease.c
  *   9  answer                                         leader
  *
  * Whatever could differ between voters (time, random keys, settings) is put into the command in
@@ -263,7 +263,7 @@ static void on_decided(struct raft_proposal *proposal)
 /* ---- 8. wait for the nodes ------------------------------------------------------------------- */
 
 /* Who is told that a topic exists may send to it at once, by any compute node. Renewals say how far
- * each has watched; one that is slow holds the answer up for `create-wait-ms` at most. */
+ * each has watched; one that is slow holds the answer up for `create-wait` at most. */
 static void request_on_done(struct propose_command *op)
 {
     struct propose_request *request = CONTAINER_OF(op, struct propose_request, op);

@@ -130,8 +130,11 @@ void fsm_call_add(struct fsm_call *call, const struct meta_row *row)
 
 enum status fsm_call_put(struct fsm_call *call, const struct meta_row *row)
 {
+    struct meta_row shown = *row;
+
     TRY(store_put(call->store, row));
-    fsm_call_add(call, row);
+    meta_row_hide_secrets(&shown);
+    fsm_call_add(call, &shown);
     return STATUS_OK;
 }
 

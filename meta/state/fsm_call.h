@@ -39,7 +39,7 @@ MUST_USE enum status fsm_call_find(
 /* Always OK: all is as it was wished already. The row, if there is one, goes into the answer. */
 enum status fsm_call_unchanged(struct fsm_call *call, const struct meta_row *row);
 void fsm_call_add(struct fsm_call *call, const struct meta_row *row);
-/* Writes the row and puts it into the answer. */
+/* Writes the row and puts it into the answer, without its secrets. */
 MUST_USE enum status fsm_call_put(struct fsm_call *call, const struct meta_row *row);
 /* Adds to a counter of the instance. Even adding 0 makes it, and that changes the state's hash. */
 MUST_USE enum status fsm_call_count(

@@ -50,13 +50,6 @@ static void add_without_secrets(struct fsm_call *call, struct meta_row row)
     fsm_call_add(call, &row);
 }
 
-static MUST_USE enum status instance_put(struct fsm_call *call, const struct meta_row *row)
-{
-    TRY(store_put(call->store, row));
-    add_without_secrets(call, *row);
-    return STATUS_OK;
-}
-
 static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta_instance *instance)
 {
     struct owners owners = { .nodes = (struct placement_node *)arena_alloc(call->arena,
@@ -157,7 +150,7 @@ enum status fsm_instance_create(struct fsm_call *call)
         return status;
     TRY(store_count(call->store, BYTES_LITERAL("instance"), 1, &row.instance.id.value));
     row.instance.created_ms = call->command->time_ms;
-    TRY(instance_put(call, &row));
+    TRY(fsm_call_put(call, &row));
     return make_shards(call, &row.instance);
 }
 
@@ -188,7 +181,7 @@ enum status fsm_instance_update(struct fsm_call *call)
         add_without_secrets(call, row);
         return fsm_call_unchanged(call, NULL);
     }
-    return instance_put(call, &row);
+    return fsm_call_put(call, &row);
 }
 
 enum status fsm_instance_full(struct fsm_call *call)
@@ -260,7 +253,7 @@ enum status fsm_instance_sleep(struct fsm_call *call)
     }
     instance.instance.is_asleep = true;
     instance.instance.asleep_at_ms = call->command->position;
-    TRY(instance_put(call, &instance));
+    TRY(fsm_call_put(call, &instance));
     return fsm_cluster_uptime(call);
 }
 
@@ -289,5 +282,5 @@ enum status fsm_instance_wake(struct fsm_call *call)
         TRY(store_put(call->store, &row));
     }
     instance.instance.is_asleep = false;
-    return instance_put(call, &instance);
+    return fsm_call_put(call, &instance);
 }

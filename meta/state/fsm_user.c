@@ -39,6 +39,14 @@ static enum status refuse_taken(struct fsm_call *call, struct instance_id holder
         FSM_NAME(key), flag);
 }
 
+/* The one time at which a secret is shown: to who has asked for a new one. */
+static MUST_USE enum status put_with_secret(struct fsm_call *call, const struct meta_row *row)
+{
+    TRY(store_put(call->store, row));
+    fsm_call_add(call, row);
+    return STATUS_OK;
+}
+
 enum status fsm_user_create(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
@@ -61,7 +69,7 @@ enum status fsm_user_create(struct fsm_call *call)
     TRY(store_count(call->store, BYTES_LITERAL("user"), 1, &row.user.id.value));
     row.user.enabled = true;
     row.user.created_ms = call->command->time_ms;
-    return fsm_call_put(call, &row);
+    return put_with_secret(call, &row);
 }
 
 enum status fsm_user_rotate(struct fsm_call *call)
@@ -72,7 +80,7 @@ enum status fsm_user_rotate(struct fsm_call *call)
     if (call->command->row.user.secret_key.size_bytes < SECRET_BYTES_MIN)
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
     row.user.secret_key = call->command->row.user.secret_key;
-    return fsm_call_put(call, &row);
+    return put_with_secret(call, &row);
 }
 
 enum status fsm_user_delete(struct fsm_call *call)
@@ -82,8 +90,5 @@ enum status fsm_user_delete(struct fsm_call *call)
     TRY(find_own(call, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "users", row.user.instance));
-    TRY(store_put(call->store, &row));
-    meta_row_hide_secrets(&row);
-    fsm_call_add(call, &row);
-    return STATUS_OK;
+    return fsm_call_put(call, &row);
 }

@@ -71,7 +71,7 @@ static const struct fields_entry refusal_fields[] = {
 
 static MUST_USE enum status kind_check(uint64_t kind)
 {
-    return kind >= QUOTA_INSTANCE_SEND && kind <= QUOTA_GROUP_RECEIVE ? STATUS_OK : STATUS_INVALID;
+    return kind >= QUOTA_INSTANCE_SEND && kind <= QUOTA_KIND_LAST ? STATUS_OK : STATUS_INVALID;
 }
 
 static MUST_USE enum status flag_decode(struct reader *in, bool *out)

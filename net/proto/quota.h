@@ -30,6 +30,7 @@ enum quota_kind {
     QUOTA_INSTANCE_RECEIVE,
     QUOTA_TOPIC_SEND,
     QUOTA_GROUP_RECEIVE,
+    QUOTA_KIND_LAST = QUOTA_GROUP_RECEIVE,
 };
 
 struct quota_key {

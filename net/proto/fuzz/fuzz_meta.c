@@ -24,7 +24,7 @@ static void check_quota(struct bytes in)
     if (quota_usage_decode(in, &arena, &usage) == STATUS_OK)
         ASSERT(usage.second_count < in.size_bytes);
     if (quota_refusal_decode(in, &refusal) == STATUS_OK)
-        ASSERT(refusal.kind <= QUOTA_GROUP_RECEIVE);
+        ASSERT(refusal.kind <= QUOTA_KIND_LAST);
     arena_deinit(&arena);
     mem_deinit(&mem);
 }
