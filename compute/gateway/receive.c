@@ -18,10 +18,13 @@
  * An empty poll is MESSAGE_NOT_FOUND, never OK without a message. Steps 3 to 5 know no protocol
  * (receive.h). Their states:
  *
- *   ASKING --messages--> SETTLED
+ *   ASKING --messages, a failure, or nothing and no time left--> SETTLED
  *     |  ^
- *     |  +--hint, a shard or a queue is new--- PARKED --time is over, cancel--> SETTLED
- *     +--nothing in any shard, time left----->
+ *     |  +--a hint, a new shard or queue, time is over, cancel--+
+ *     +--nothing in any shard, time left--> PARKED -------------+
+ *
+ * A hint is a shard's word that it may have something; an interest asks for one. The view is this
+ * node's copy of the metadata. The last section slows clients that would ask again at once.
  *
  * Interests exist only while PARKED, and all of them go with the first hint: a hint wakes one poll
  * of a group, so a poll that is busy must not swallow one. A poll that was throttled is PARKED

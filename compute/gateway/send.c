@@ -15,6 +15,8 @@
  *   5  send_on_outcome     tries again, or ends
  *   6  send_on_done        answers the client: one entry for each message, in order
  *
+ * The view is this node's copy of the metadata. Behind step 6 stands what only C++ clients need.
+ *
  * Steps 3 to 5 know no protocol (send.h). They keep a message from being stored twice. A shard that
  * has taken nothing costs a second attempt, perhaps on another shard. After an uncertain outcome
  * only that shard is asked, wherever it is by then: it knows the ids of the last minute, and an
