@@ -137,7 +137,7 @@ static void on_duty(struct rpc_request *request, void *context)
         status = space_on_call(node->space, request);
     else
         status = biller_on_call(node->biller, request);
-    if (request->method == META_SHARES && status == STATUS_DENIED)
+    if (status == STATUS_DENIED && request->method == META_SHARES) /* after OK it is gone */
         service_note_denied(node, &request->peer, "it reports in another node's name");
     service_refuse(node, request, status);
 }
