@@ -1,4 +1,4 @@
-// The official Go client, unchanged, through the checks of ../checks.txt.
+// The official Go client, unchanged, through the checks of cluster-tests/e2e/checks.txt.
 // usage: e2e ENDPOINT ACCESS_KEY SECRET_KEY COUNT
 package main
 

@@ -1,4 +1,4 @@
-// The messages of the end-to-end tests, twin of ../node/corpus.js: message i is the same everywhere.
+// The messages of the end-to-end tests, twin of cluster-tests/e2e/node/corpus.js: message i is the same everywhere.
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Arrays;

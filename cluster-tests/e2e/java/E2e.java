@@ -1,4 +1,4 @@
-// The official Java client, unchanged, through the checks of ../checks.txt.
+// The official Java client, unchanged, through the checks of cluster-tests/e2e/checks.txt.
 // usage: java E2e ENDPOINT ACCESS_KEY SECRET_KEY COUNT
 import java.time.Duration;
 import java.util.ArrayList;

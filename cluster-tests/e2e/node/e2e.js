@@ -1,5 +1,5 @@
 'use strict';
-// The official Node client, unchanged, through the checks of ../checks.txt. usage: node e2e.js CLIENT.JSON COUNT
+// The official Node client, unchanged, through the checks of cluster-tests/e2e/checks.txt. usage: node e2e.js CLIENT.JSON COUNT
 const fs = require('fs');
 const path = require('path');
 const config = JSON.parse(fs.readFileSync(process.argv[2], 'utf8'));

@@ -1,4 +1,4 @@
-"""The official Python client, unchanged, through the checks of ../checks.txt. usage: e2e.py CLIENT.JSON COUNT"""
+"""The official Python client, unchanged, through the checks of cluster-tests/e2e/checks.txt. usage: e2e.py CLIENT.JSON COUNT"""
 import json
 import logging
 import os

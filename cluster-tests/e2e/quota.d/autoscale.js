@@ -1,5 +1,5 @@
 'use strict';
-// The parts of ../autoscale. usage: node autoscale.js ROOT CLUSTER_DIR short 1 rules|timed
+// The parts of cluster-tests/e2e/autoscale. usage: node autoscale.js ROOT CLUSTER_DIR short 1 rules|timed
 const fs = require('fs');
 const {get} = require('http');
 const net = require('net');

@@ -1,5 +1,5 @@
 'use strict';
-// Cases of ../quota in which the threshold moves. E1 to E16 name the test vectors.
+// Cases of cluster-tests/e2e/quota in which the threshold moves. E1 to E16 name the test vectors.
 const { speed, sleep, secondOf, must, ask, until, Tenant, steadily } = require('./rig');
 const { check, checkEqual, checkPaced, checkTime, changesOf, checkHistory, checkBelowThreshold } = require('./judge');
 

@@ -1,5 +1,5 @@
 'use strict';
-// What the cases of ../quota work with: instances by tidectl, and loads by the official Node client. A send has one attempt, so that
+// What the cases of cluster-tests/e2e/quota work with: instances by tidectl, and loads by the official Node client. A send has one attempt, so that
 // client and server count the same, and no refusal is hidden by a retry.
 const { execFile } = require('child_process');
 const fs = require('fs');

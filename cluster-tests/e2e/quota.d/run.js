@@ -1,5 +1,5 @@
 'use strict';
-// The parts of ../quota. Each case has an instance of its own; those of a lane run one after the other, lanes side by side.
+// The parts of cluster-tests/e2e/quota. Each case has an instance of its own; those of a lane run one after the other, lanes side by side.
 // usage: node run.js ROOT CLUSTER_DIR short|full SPEED vectors|nodes|clients
 const { form, part, spread, inBursts } = require('./rig');
 const { check } = require('./judge');

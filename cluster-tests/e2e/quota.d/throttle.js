@@ -1,5 +1,5 @@
 'use strict';
-// Cases of ../quota in which the threshold stands still. T1 to T11 name the test vectors, with the same units in fewer
+// Cases of cluster-tests/e2e/quota in which the threshold stands still. T1 to T11 name the test vectors, with the same units in fewer
 // messages.
 const fs = require('fs');
 const { root, dir, form, UNIT_BYTES, THROTTLED, sleep, secondOf, run, tidectl, must, ask, until, Tenant, steadily, spread, inBursts } = require('./rig');
@@ -113,7 +113,7 @@ async function nodes() {
   console.log(`# ${load.errors.length} sends failed otherwise than by the quota${load.errors.length ? `: ${load.errors[0]}` : ''}`);
 }
 
-// The load programs of ../run. Each of their producers pauses 200 ms after a send: five a second at most, which is 80 % of the quota.
+// The load programs of cluster-tests/e2e/run. Each of their producers pauses 200 ms after a send: five a second at most, which is 80 % of the quota.
 // They retry by themselves, so it is the server that says whether one was refused.
 async function officialClient(language, producers) {
   const quota = producers * 5 / 0.8, tenant = await Tenant.create(language, `--mode cumulative --max-tps ${2 * quota}`);

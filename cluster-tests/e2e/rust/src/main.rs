@@ -1,4 +1,4 @@
-// The official Rust client, unchanged, through those checks of ../checks.txt that it offers.
+// The official Rust client, unchanged, through those checks of cluster-tests/e2e/checks.txt that it offers.
 // usage: e2e ENDPOINT ACCESS_KEY SECRET_KEY COUNT
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
