@@ -90,7 +90,8 @@ static void submit(struct biller *biller, enum meta_command_type type, struct bi
         biller->propose, sizeof(*command), &biller->command_count, command_on_done, biller);
 
     command->groups = groups;
-    command->op.command = (struct meta_command){ .type = type, .bill = bill_buffer_bytes(&groups) };
+    command->op.command =
+        (struct meta_command){ .type = type, .payload = bill_buffer_bytes(&groups) };
     propose_submit(biller->propose, NULL, &command->op);
 }
 
@@ -110,7 +111,7 @@ static MUST_USE enum status hour_read(struct biller *biller, uint64_t instance, 
 {
     struct bytes row;
 
-    TRY(store_ledger_get(biller->propose->store, store_scratch(biller->propose->store), LEDGER_HOUR,
+    TRY(store_item_get(biller->propose->store, store_scratch(biller->propose->store), LEDGER_HOUR,
         ledger_key(instance, seq), &row));
     return ledger_hour_decode(row, &biller->hour);
 }
@@ -185,7 +186,7 @@ static MUST_USE enum status book(
     tallies_clear(&biller->stored);
     if (biller->period % biller->hour_ms == 0)
         TRY(store_all(biller->propose->store, META_TABLE_SHARD, stored_visit, biller));
-    return store_ledger_each(biller->propose->store, &accounts, sample_visit, &booking);
+    return store_item_each(biller->propose->store, &accounts, sample_visit, &booking);
 }
 
 /* Books what is due, now that it is this period. */
@@ -228,7 +229,7 @@ static MUST_USE enum status samples_resent(struct biller *biller, struct reader 
         struct reader row;
 
         if (told.part <= biller->period &&
-            store_ledger_get(biller->propose->store, store_scratch(biller->propose->store),
+            store_item_get(biller->propose->store, store_scratch(biller->propose->store),
                 LEDGER_ACCOUNT, told.id, &row.rest) == STATUS_OK &&
             BILL_TAKE(&row, BILL_ACCOUNT, head) == STATUS_OK && told.part > head.sampled_ms)
             tallies_add(&biller->outbound, (struct bill_tally){ told.id, 0, told.value });
@@ -527,7 +528,7 @@ static bool instance_visit(void *context, const struct meta_row *row)
     struct biller *biller = (struct biller *)context;
     struct bytes account;
 
-    if (store_ledger_get(biller->propose->store, store_scratch(biller->propose->store),
+    if (store_item_get(biller->propose->store, store_scratch(biller->propose->store),
             LEDGER_ACCOUNT, row->instance.id.value, &account) == STATUS_NOT_FOUND)
         turn(biller, row->instance.id.value);
     return biller->command_count < COMMANDS_MAX;
@@ -541,11 +542,10 @@ static MUST_USE enum status look(struct biller *biller)
     biller->looked_ms = env_now_ms(biller->env);
     biller->account_count = 0;
     biller->oldest_ms = biller->period;
-    TRY(store_ledger_each(biller->propose->store, &accounts, count_visit, biller));
+    TRY(store_item_each(biller->propose->store, &accounts, count_visit, biller));
     if (biller->oldest_ms != 0 && store_format(biller->propose->store) >= BILL_FORMAT_2)
         biller->unsettled_ms = biller->oldest_ms;
-    enum status status =
-        store_ledger_each(biller->propose->store, &accounts, account_visit, biller);
+    enum status status = store_item_each(biller->propose->store, &accounts, account_visit, biller);
     shards_forget(biller);
     TRY(status);
     return store_all(biller->propose->store, META_TABLE_INSTANCE, instance_visit, biller);
@@ -737,8 +737,8 @@ enum status biller_on_call(struct biller *biller, struct rpc_request *request)
         return STATUS_NOT_LEADER;
     if (request->method == META_METER)
         status = answer_report(biller, request, &out);
-    else if (BILL_TAKE(&in, BILL_KEYS, keys) == STATUS_OK)
-        status = store_ledger_each(biller->propose->store, &keys, row_visit, &out);
+    else if (BILL_TAKE(&in, BILL_KEYS, keys) == STATUS_OK && keys.kind <= STORE_KIND_BILL_LAST)
+        status = store_item_each(biller->propose->store, &keys, row_visit, &out);
     if (status == STATUS_OK)
         rpc_request_answer(request, STATUS_OK, bill_buffer_bytes(&out));
     bill_buffer_free(&out);

@@ -263,12 +263,12 @@ static MUST_USE enum status draft_read(struct console *console, struct draft *dr
     const struct ledger_head *head = &draft->account.head;
     struct bytes row;
 
-    TRY(store_ledger_get(ledger, &draft->arena, LEDGER_ACCOUNT, draft->instance.value, &row));
+    TRY(store_item_get(ledger, &draft->arena, LEDGER_ACCOUNT, draft->instance.value, &row));
     TRY(ledger_account_decode(row, &draft->account));
     if (head->open_seq - head->unsettled_seq >= UNSETTLED_MAX)
         return STATUS_TOO_LARGE;
     for (uint64_t seq = head->unsettled_seq; seq <= head->open_seq; seq++)
-        TRY(store_ledger_get(ledger, &draft->arena, LEDGER_HOUR,
+        TRY(store_item_get(ledger, &draft->arena, LEDGER_HOUR,
             ledger_key(draft->instance.value, seq), &draft->hours[draft->hour_count++]));
     TRY(console_rows_each(console, META_TABLE_SHARD, shard_visit, draft));
     for (uint32_t i = 0; i < draft->shard_count; i++) {

@@ -157,7 +157,7 @@ static void look_at_instance(struct look *look, const struct meta_shard *first)
             &row) != STATUS_OK)
         return;
     look->instance = row.instance;
-    look->is_hour_over = store_ledger_get(store, store_scratch(store), LEDGER_ACCOUNT,
+    look->is_hour_over = store_item_get(store, store_scratch(store), LEDGER_ACCOUNT,
                              first->instance.value, &account) == STATUS_OK &&
                          ledger_account_decode(account, &sleep->account) == STATUS_OK &&
                          (sleep->account.head.unsettled_seq < sleep->account.head.open_seq ||

@@ -16,14 +16,14 @@ struct books {
 static MUST_USE enum status get(
     struct fsm_call *call, uint64_t kind, uint64_t key, struct bytes *out)
 {
-    return store_ledger_get(call->store, call->arena, kind, key, out);
+    return store_item_get(call->store, call->arena, kind, key, out);
 }
 
 /* `row` is empty afterwards; an empty one removes what is there. */
 static MUST_USE enum status put(
     struct fsm_call *call, uint64_t kind, uint64_t key, struct bill_buffer *row)
 {
-    enum status status = store_ledger_put(call->store, kind, key, bill_buffer_bytes(row));
+    enum status status = store_item_put(call->store, kind, key, bill_buffer_bytes(row));
 
     bill_buffer_free(row);
     return status;
@@ -122,7 +122,7 @@ enum status fsm_bill_observe(struct fsm_call *call)
 
 enum status fsm_bill_sample(struct fsm_call *call)
 {
-    struct reader in = { call->command->bill };
+    struct reader in = { call->command->payload };
     struct bill_sample sample;
     struct books *books;
 
@@ -179,7 +179,7 @@ static MUST_USE enum status prices_for(
 
 enum status fsm_bill_prices(struct fsm_call *call)
 {
-    struct reader in = { call->command->bill };
+    struct reader in = { call->command->payload };
     struct bill_buffer row = { .mem = call->mem };
     struct rate_prices prices;
 
@@ -230,7 +230,7 @@ static MUST_USE enum status hour_begin(
 
 enum status fsm_bill_turn(struct fsm_call *call)
 {
-    struct reader in = { call->command->bill };
+    struct reader in = { call->command->payload };
     struct bill_turn turn;
     struct books *books;
     struct meta_row row;
@@ -264,7 +264,7 @@ enum status fsm_bill_turn(struct fsm_call *call)
 
 enum status fsm_bill_close(struct fsm_call *call)
 {
-    struct reader in = { call->command->bill };
+    struct reader in = { call->command->payload };
     struct bill_buffer row = { .mem = call->mem };
     struct bill_close close;
     struct books *books;

@@ -37,6 +37,7 @@ enum status fsm_node_register(struct fsm_call *call)
     row.node.surplus = META_SURPLUS_NONE;
     row.node.dedicated_to.value = 0;
     row.node.moved_bytes = row.node.recovered_bytes = 0;
+    row.node.replaced_by = (struct uuid){ 0 };
     enum status status = store_node(call->store, call->arena, row.node.uuid, &before);
     if (status == STATUS_NOT_FOUND)
         return register_new(call, row);
@@ -64,6 +65,7 @@ enum status fsm_node_register(struct fsm_call *call)
         row.node.incarnation = before.node.incarnation + 1;
     row.node.id = before.node.id;
     row.node.mark = before.node.mark;
+    row.node.replaced_by = before.node.replaced_by;
     if (is_same_life) {
         row.node.surplus = before.node.surplus;
         row.node.dedicated_to = before.node.dedicated_to;

@@ -191,7 +191,7 @@ static MUST_USE enum status ledger_load(struct store *store, uint64_t *sum)
     return status == STATUS_END ? STATUS_OK : status;
 }
 
-enum status store_ledger_each(struct store *store, const struct bill_keys *keys,
+enum status store_item_each(struct store *store, const struct bill_keys *keys,
     bool (*visit)(void *context, uint64_t key, struct bytes row), void *context)
 {
     enum status status;
@@ -221,13 +221,13 @@ static struct sql_stmt *ledger_find(struct store *store, uint64_t kind, uint64_t
     return stmt;
 }
 
-enum status store_ledger_get(
+enum status store_item_get(
     struct store *store, struct arena *arena, uint64_t kind, uint64_t key, struct bytes *out)
 {
     return store->has_ledger ? take(ledger_find(store, kind, key), arena, out) : STATUS_NOT_FOUND;
 }
 
-enum status store_ledger_put(struct store *store, uint64_t kind, uint64_t key, struct bytes row)
+enum status store_item_put(struct store *store, uint64_t kind, uint64_t key, struct bytes row)
 {
     if (!store->has_ledger)
         TRY(sql_exec(store->sql, ledger_schema));

@@ -87,20 +87,25 @@ MUST_USE enum status store_all(
 MUST_USE enum status store_segments(
     struct store *store, struct shard_id shard, store_row_visit visit, void *context);
 
-/* ---- the bill's table ------------------------------------------------------------------------ */
+/* ---- items ----------------------------------------------------------------------------------- */
 
-/* Bytes by (kind, key), part of the state's hash and unknown to
- * watchers. The first row makes the table: so a state of an earlier format has none, wherever it
- * comes from, and gets none before the cluster has the format. */
+/* Bytes by (kind, key), part of the state's hash and unknown to watchers. The first item makes the
+ * table: so a state of an earlier format has none, wherever it comes from, and gets none before the
+ * cluster has the format. The table is called `ledger`, after its first use. */
+
+/* Numbers are stored: never changed or reused. */
+enum store_kind {
+    STORE_KIND_BILL_LAST = 15, /* up to here: enum ledger_kind */
+};
 
 /* NOT_FOUND. *out borrows from the arena. */
-MUST_USE enum status store_ledger_get(
+MUST_USE enum status store_item_get(
     struct store *store, struct arena *arena, uint64_t kind, uint64_t key, struct bytes *out);
 /* In a transaction. An empty row removes what is there. */
-MUST_USE enum status store_ledger_put(
+MUST_USE enum status store_item_put(
     struct store *store, uint64_t kind, uint64_t key, struct bytes row);
 /* In order of key, until the visitor, which may not write, returns false. */
-MUST_USE enum status store_ledger_each(struct store *store, const struct bill_keys *keys,
+MUST_USE enum status store_item_each(struct store *store, const struct bill_keys *keys,
     bool (*visit)(void *context, uint64_t key, struct bytes row), void *context);
 
 /* ---- counters and remembered answers --------------------------------------------------------- */

@@ -12,9 +12,9 @@
 /* With planted bugs there is a made-up next version, and any node may be one of the version before:
  * so upgrades are simulated with one build. FORMAT_READ: the last format that a node reads. */
 #ifdef TIDE_BUGS
-#define FORMAT_LAST         9u
+#define FORMAT_LAST         10u
 #define FORMAT_READ(holder) (BUG(holder, version_before) ? FORMAT_LAST - 1 : FORMAT_LAST)
 #else
-#define FORMAT_LAST         8u
+#define FORMAT_LAST         9u
 #define FORMAT_READ(holder) ((void)(holder), FORMAT_LAST)
 #endif

@@ -5,9 +5,9 @@
  *
  *   command  1 u8, type u8, body
  *            2 u8, format u8, size u32 (of the rest), type u16, body
- *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards, 16 bill), time u64, request 16,
+ *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards, 16 payload), time u64, request 16,
  *            owner 16 + u64, shard u64, epoch u64, position u64, desired 16, [roll],
- *            [rules (capacity.c)], [shards: blob of u64], [bill: blob], [row]
+ *            [rules (capacity.c)], [shards: blob of u64], [payload: blob], [row]
  *   roll     shard u64, epoch u64, seq u32, caller's epoch u64, length u64, open_next u8, count u8,
  *            3 x 16
  *   answer   index u64, text blob, row_count u32, rows
@@ -28,9 +28,11 @@
 #define FLAG_ROW    2u
 #define FLAG_RULES  4u
 #define FLAG_SHARDS 8u
-#define FLAG_BILL   16u
+#define FLAG_PAYLOAD 16u
 #define RULES_SINCE 7u
 #define BATCH_SINCE 7u
+
+static_assert(BILL_COMMAND_BYTES_MAX <= META_PAYLOAD_BYTES_MAX, "the bill travels as a payload");
 
 static const struct {
     const char *name;
@@ -85,7 +87,7 @@ uint32_t meta_command_format(const struct meta_command *command)
         since = u32_max(since, RULES_SINCE);
     if (command->shards.size_bytes > 0)
         since = u32_max(since, BATCH_SINCE);
-    if (command->bill.size_bytes > 0)
+    if (command->payload.size_bytes > 0)
         since = u32_max(since, BILL_FORMAT);
     return command->row.table == (enum meta_table)0
                ? since
@@ -119,7 +121,7 @@ static void body_encode(struct writer *out, const struct meta_command *command)
 
     writer_u8(out, (uint8_t)((has_roll ? FLAG_ROLL : 0) | (has_row ? FLAG_ROW : 0) |
                              (has_rules ? FLAG_RULES : 0) | (has_shards ? FLAG_SHARDS : 0) |
-                             (command->bill.size_bytes > 0 ? FLAG_BILL : 0)));
+                             (command->payload.size_bytes > 0 ? FLAG_PAYLOAD : 0)));
     fields_encode(out, FIELDS(body_fields), command);
     if (has_roll)
         fields_encode(out, FIELDS(roll_fields), &command->roll);
@@ -127,8 +129,8 @@ static void body_encode(struct writer *out, const struct meta_command *command)
         capacity_rules_encode(out, &command->rules);
     if (has_shards)
         writer_blob(out, command->shards);
-    if (command->bill.size_bytes > 0)
-        writer_blob(out, command->bill);
+    if (command->payload.size_bytes > 0)
+        writer_blob(out, command->payload);
     if (has_row)
         meta_row_encode(out, &command->row);
 }
@@ -157,7 +159,7 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     uint8_t flags;
 
     TRY(reader_u8(in, &flags));
-    if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES | FLAG_SHARDS | FLAG_BILL)) != 0)
+    if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES | FLAG_SHARDS | FLAG_PAYLOAD)) != 0)
         return STATUS_VERSION;
     TRY(fields_decode(in, FIELDS(body_fields), out));
     if ((flags & FLAG_ROLL) != 0)
@@ -166,9 +168,9 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
         TRY(capacity_rules_decode(in, &out->rules));
     if ((flags & FLAG_SHARDS) != 0)
         TRY(shards_decode(in, &out->shards));
-    if ((flags & FLAG_BILL) != 0)
-        TRY(reader_blob(in, BILL_COMMAND_BYTES_MAX, &out->bill));
-    if ((flags & FLAG_BILL) != 0 && out->bill.size_bytes == 0)
+    if ((flags & FLAG_PAYLOAD) != 0)
+        TRY(reader_blob(in, META_PAYLOAD_BYTES_MAX, &out->payload));
+    if ((flags & FLAG_PAYLOAD) != 0 && out->payload.size_bytes == 0)
         return STATUS_INVALID;
     return (flags & FLAG_ROW) != 0 ? meta_row_decode(in, &out->row) : STATUS_OK;
 }

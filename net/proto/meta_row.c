@@ -73,6 +73,8 @@ static const struct field node_fields[] = {
     { "dedicated_to", FIELD_U64, AT(node.dedicated_to), 0, 8 },
     { "moved_bytes", FIELD_U64, AT(node.moved_bytes), 0, 8 },
     { "recovered_bytes", FIELD_U64, AT(node.recovered_bytes), 0, 8 },
+    { "zone", FIELD_TEXT, AT(node.zone), 0, 9 },
+    { "replaced_by", FIELD_FIXED, AT(node.replaced_by), sizeof(struct uuid), 9 },
 };
 
 static const struct field instance_fields[] = {
@@ -147,6 +149,9 @@ static const struct field segment_fields[] = {
     { "lost_first", FIELD_U64, AT(segment.lost_first), 0, 4 },
     { "lost_end", FIELD_U64, AT(segment.lost_end), 0, 4 },
     { "lost_without", FIELD_U8, AT(segment.lost_without), (1u << REPLICAS_MAX) - 1, 4 },
+    { "incoming", FIELD_FIXED, AT(segment.incoming), sizeof(struct uuid), 9 },
+    { "outgoing", FIELD_FIXED, AT(segment.outgoing), sizeof(struct uuid), 9 },
+    { "set_index", FIELD_U64, AT(segment.set_index), 0, 9 },
 };
 static_assert(REPLICAS_MAX == 3, "the three fields above");
 

@@ -124,6 +124,8 @@ struct meta_node {
     /* storage, in all its lives: bytes of blocks that it took from other replicas, by repair and
      * from an owner that recovered a shard's tail */
     uint64_t moved_bytes, recovered_bytes;
+    struct bytes zone;       /* metadata, storage: what fails together with it; empty: not told */
+    struct uuid replaced_by; /* storage: the node that is to get its copies; zero: any */
 };
 
 struct meta_receipt_key {
@@ -187,6 +189,10 @@ struct meta_segment {
     uint64_t lost_first;
     uint64_t lost_end;    /* 0: none */
     uint8_t lost_without; /* replicas, as bits, that are down and were given up with them */
+    /* A sealed segment's replicas change one at a time: `incoming` copies it, and then takes the
+     * place of `outgoing`. Both are zero while nothing changes. */
+    struct uuid incoming, outgoing;
+    uint64_t set_index; /* meta's log index of the last change of these or of replicas; 0: none */
 };
 #define META_LOST_ALL UINT64_MAX
 
@@ -287,7 +293,7 @@ struct meta_command {
     struct bytes shards; /* MOVE, STANDBY: ids, u64 each, META_BATCH_SHARDS_MAX at most; borrowed */
     struct meta_roll roll;       /* ROLL */
     struct capacity_rules rules; /* INSTANCE_CREATE, _UPDATE: the leader's; callers leave 0 */
-    struct bytes bill;           /* BILL_*: groups, see bill.h */
+    struct bytes payload;        /* what a kind carries in a layout of its own, as bill.h */
     struct meta_row row;         /* what is wanted, where the kind has a row; table 0: none */
 };
 
@@ -297,6 +303,7 @@ MUST_USE enum status meta_command_decode(struct reader *in, struct meta_command 
 /* The first format that has all that is in it: below it, it may not be written. */
 uint32_t meta_command_format(const struct meta_command *command);
 #define META_COMMAND_BYTES_MAX 4096
+#define META_PAYLOAD_BYTES_MAX 3584u
 #define META_BATCH_SHARDS_MAX  480u                         /* they fit a command */
 const char *meta_command_name(enum meta_command_type type); /* "topic_create"; "unknown" */
 

@@ -367,7 +367,7 @@ static int prices_set(struct tool *tool, const char *path, struct tool_meta *met
     if (code == TOOL_DONE && !tool->is_dry_run) {
         rate_prices_encode(&groups, &prices);
         struct meta_command command = { .type = META_BILL_PRICES,
-            .bill = bill_buffer_bytes(&groups) };
+            .payload = bill_buffer_bytes(&groups) };
         code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), "prices");
         bill_buffer_free(&groups);
     }

@@ -334,12 +334,12 @@ static void add_closings(uint64_t count)
     for (uint64_t id = 2; id < 2 + count; id++) {
         ledger_hour_encode(&groups, &hour);
         cr_assert_eq(
-            store_ledger_put(ledger, LEDGER_HOUR, ledger_key(id, seq), bill_buffer_bytes(&groups)),
+            store_item_put(ledger, LEDGER_HOUR, ledger_key(id, seq), bill_buffer_bytes(&groups)),
             STATUS_OK);
         bill_buffer_free(&groups);
         ledger_account_encode(&groups, &account);
         cr_assert_eq(
-            store_ledger_put(ledger, LEDGER_ACCOUNT, id, bill_buffer_bytes(&groups)), STATUS_OK);
+            store_item_put(ledger, LEDGER_ACCOUNT, id, bill_buffer_bytes(&groups)), STATUS_OK);
         bill_buffer_free(&groups);
     }
     pass_s(2);
@@ -431,7 +431,7 @@ static void put_accounts(uint64_t first, uint64_t count, struct ledger_head head
     cr_assert_eq(sql_exec(store_database(store), "BEGIN"), STATUS_OK);
     for (uint64_t id = first; id < first + count; id++)
         cr_assert_eq(
-            store_ledger_put(store, LEDGER_ACCOUNT, id, bill_buffer_bytes(&groups)), STATUS_OK);
+            store_item_put(store, LEDGER_ACCOUNT, id, bill_buffer_bytes(&groups)), STATUS_OK);
     cr_assert_eq(sql_exec(store_database(store), "COMMIT"), STATUS_OK);
     bill_buffer_free(&groups);
 }

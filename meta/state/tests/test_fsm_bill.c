@@ -19,7 +19,7 @@ static uint64_t now_ms;
 static enum status apply(struct meta_command command)
 {
     command.time_ms = now_ms;
-    command.bill = bill_buffer_bytes(&groups);
+    command.payload = bill_buffer_bytes(&groups);
     enum status status = fsm_fixture_apply(&fixture, &command, &heard);
     bill_buffer_free(&groups);
     return status;
@@ -52,7 +52,7 @@ static struct bytes row_of(uint64_t kind, uint64_t seq)
 {
     struct bytes row;
 
-    return store_ledger_get(fixture.store, &arena, kind, ledger_key(1, seq), &row) == STATUS_OK
+    return store_item_get(fixture.store, &arena, kind, ledger_key(1, seq), &row) == STATUS_OK
                ? row
                : BYTES_NONE;
 }
