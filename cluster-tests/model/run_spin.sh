@@ -1,7 +1,7 @@
 #!/bin/bash
-# run_spin.sh - checks the three protocol models and every mutation of them; see README.md.
+# run_spin.sh - checks the protocol models and every mutation of them; see README.md.
 #
-# What it is: Spin (package spin, 6.5.2) and gcc on seglog.pml, seglog_roll.pml and seglog_tail.pml, in a temporary
+# What it is: Spin (package spin, 6.5.2) and gcc on the .pml files beside it, in a temporary
 #   folder, a core each (JOBS, default: all). A row of the table below is: expected result, model, flags.
 # Run: ./run_spin.sh              everything (the gate)
 #      ./run_spin.sh tail         only rows whose model or flags contain this text
@@ -64,6 +64,20 @@ caught seglog_tail -DSTALE -DR=2 -DNO_ASK_CUT
 clean  seglog_tail -DNO_BOOT_EPOCH
 caught seglog_tail -DNO_BOOT_EPOCH -DM_FENCE_TABLE
 caught seglog_tail -DM_OLD_BLOCKS
+clean  seglog_repair -DN=2
+clean  seglog_repair -DN=1 -DFAULTS=1
+clean  seglog_repair -DN=1 -DREADER
+caught seglog_repair -DN=1 -DM_REACH
+caught seglog_repair -DN=1 -DM_CHANGE_OPEN
+caught seglog_repair -DN=1 -DM_SOURCE_END
+caught seglog_repair -DN=1 -DM_REPORT_UNSYNCED
+caught seglog_repair -DN=1 -DM_VERSION_NOT_KEPT
+caught seglog_repair -DN=1 -DM_REPORT_ANY_VERSION
+caught seglog_repair -DN=1 -DM_REPORT_AFTER_TRIM
+caught seglog_repair -DN=1 -DM_DROP_EARLY
+caught seglog_repair -DN=1 -DM_DROP_STALE
+caught seglog_repair -DN=1 -DM_RETIRE_INCOMING
+caught seglog_repair -DN=1 -DREADER -DM_READ_OLD_SET
 ROWS
   [ -n "$DEEP" ] && cat <<'ROWS'
 clean  seglog_roll -DNN=3 -DC0=1 -DCX=2
