@@ -26,6 +26,8 @@ foreach(floor base net meta storage compute tools cluster-tests)
     endif()
 endforeach()
 
+include(install)
+
 # Which fuzz targets there are, with their corpora, for tools/test.
 if(TIDE_FUZZ)
     get_property(targets GLOBAL PROPERTY TIDE_FUZZ_TARGETS)

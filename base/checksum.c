@@ -5,6 +5,9 @@
 
 #if defined(__x86_64__)
 #include <nmmintrin.h>
+#elif defined(__aarch64__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
 #endif
 #include <xxhash.h>
 
@@ -73,12 +76,32 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_hardware(
         rest = _mm_crc32_u8(rest, *at++);
     return ~rest;
 }
+#elif defined(__aarch64__)
+__attribute__((target("+crc"))) static uint32_t crc32c_hardware(
+    uint32_t crc, const uint8_t *at, size_t size_bytes)
+{
+    uint32_t value = ~crc;
+
+    for (; size_bytes >= sizeof(uint64_t); size_bytes -= sizeof(uint64_t)) {
+        uint64_t word;
+
+        memcpy(&word, at, sizeof(word));
+        value = __crc32cd(value, word);
+        at += sizeof(uint64_t);
+    }
+    for (; size_bytes > 0; size_bytes--)
+        value = __crc32cb(value, *at++);
+    return ~value;
+}
 #endif
 
 uint32_t checksum_crc32c(uint32_t crc, const void *base, size_t size_bytes)
 {
 #if defined(__x86_64__)
     if (__builtin_cpu_supports("sse4.2"))
+        return crc32c_hardware(crc, (const uint8_t *)base, size_bytes);
+#elif defined(__aarch64__)
+    if ((getauxval(AT_HWCAP) & HWCAP_CRC32) != 0)
         return crc32c_hardware(crc, (const uint8_t *)base, size_bytes);
 #endif
     return checksum_crc32c_portable(crc, base, size_bytes);

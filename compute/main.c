@@ -10,6 +10,13 @@ struct compute_main {
     struct compute_node *node;
 };
 
+static const char *waits_for(struct program *program)
+{
+    const struct compute_node *node = CONTAINER_OF(program, struct compute_main, program)->node;
+
+    return node->is_registered ? NULL : "waiting for the metadata service";
+}
+
 static void stop(struct program *program)
 {
     compute_node_stop(CONTAINER_OF(program, struct compute_main, program)->node);
@@ -66,6 +73,7 @@ int main(int argc, char **argv)
         .uuid = program->node,
         .on_stopped = on_stopped };
     self.node = compute_node_create(&options);
+    program->waits_for = waits_for;
     program_run(program);
 
     int exit_code = exit_code_of(self.node);

@@ -86,6 +86,11 @@ static void on_console_closed(void *context)
     metadata_node_close(((struct meta_main *)context)->node, on_closed);
 }
 
+static const char *waits_for(struct program *program)
+{
+    return metadata_node_waits_for(CONTAINER_OF(program, struct meta_main, program)->node);
+}
+
 static void stop(struct program *program)
 {
     struct meta_main *self = CONTAINER_OF(program, struct meta_main, program);
@@ -239,6 +244,7 @@ int main(int argc, char **argv)
     self.node = metadata_node_create(&options);
     self.console = console_create(self.node, &options);
     secrets_load(program);
+    program->waits_for = waits_for;
     program_run(program);
 
     tls_context_destroy(program->tls);

@@ -402,6 +402,13 @@ void metadata_node_status(const struct metadata_node *node, struct metadata_node
         out->watch_count = watch_count(node->watch);
 }
 
+const char *metadata_node_waits_for(const struct metadata_node *node)
+{
+    bool is_listening = node->sm.now == NODE_STARTING_RAFT && metadata_node_is_several(node);
+
+    return is_listening || node->sm.now == NODE_SERVING ? NULL : "opening its databases";
+}
+
 const char *metadata_node_not_ready(const struct metadata_node *node)
 {
     if (node->sm.now == NODE_FAILED)

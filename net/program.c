@@ -238,6 +238,7 @@ static void on_signal(void *context, int signal)
     struct program *program = (struct program *)context;
 
     if (signal != SIGHUP) {
+        program_notify_stop(program);
         program->stop(program);
         return;
     }
@@ -249,6 +250,7 @@ static void on_signal(void *context, int signal)
 void program_run(struct program *program)
 {
     env_uv_on_signal(program->env, on_signal, program);
+    program_notify_start(program);
     env_uv_run(program->env);
     tls_files_destroy(program->files);
 }
@@ -260,5 +262,6 @@ static void on_files_closed(void *context)
 
 void program_stopped(struct program *program)
 {
+    program_notify_stop(program);
     tls_files_close(program->files, on_files_closed, program->env);
 }

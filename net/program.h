@@ -24,6 +24,10 @@ struct program {
     struct tls_files *files;   /* out */
     const char *tls_directory; /* out, borrowed */
     int exit_code;             /* out */
+    /* in: what the start still waits for, static text; NULL: systemd is told that it is over */
+    const char *(*waits_for)(struct program *program);
+    struct env_timer notify_timer; /* private */
+    const char *notified;          /* private */
 };
 
 NO_RETURN void program_die(const struct program *program, const char *format, ...)
@@ -55,3 +59,7 @@ MUST_USE bool program_open_admin(const struct program *program, struct http_admi
 /* Until program_stopped(). The role destroys what it has, and the env last. */
 void program_run(struct program *program);
 void program_stopped(struct program *program);
+
+/* For a unit of Type=notify: STATUS= while the start waits, READY=1, STOPPING=1. */
+void program_notify_start(struct program *program);
+void program_notify_stop(struct program *program);

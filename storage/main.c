@@ -9,6 +9,11 @@ struct storage_main {
     struct http_admin *admin;
 };
 
+static const char *waits_for(struct program *program)
+{
+    return storage_node_waits_for(CONTAINER_OF(program, struct storage_main, program)->node);
+}
+
 static void stop(struct program *program)
 {
     storage_node_stop(CONTAINER_OF(program, struct storage_main, program)->node);
@@ -72,6 +77,7 @@ int main(int argc, char **argv)
     };
     if (!program_open_admin(program, admin, "--http", config->http, &self.admin, reason))
         program_die(program, "%s", reason);
+    program->waits_for = waits_for;
     program_run(program);
 
     storage_node_destroy(self.node);

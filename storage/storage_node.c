@@ -581,6 +581,13 @@ const char *storage_node_not_ready(const struct storage_node *node)
     return NULL;
 }
 
+const char *storage_node_waits_for(const struct storage_node *node)
+{
+    bool has_started = node->server != NULL && storage_meta_client_is_active(node->meta);
+
+    return has_started ? NULL : storage_node_not_ready(node);
+}
+
 void storage_node_on_scrape(struct storage_node *node)
 {
     node->metrics.segments_limit = SEGMENTS_MAX;

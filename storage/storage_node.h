@@ -34,5 +34,7 @@ void storage_node_stop(struct storage_node *node);
 void storage_node_destroy(struct storage_node *node);
 /* NULL: it serves; else why not, static text. */
 const char *storage_node_not_ready(const struct storage_node *node);
+/* As that, but a node that is full, or whose disk has failed, has started: it serves reads. */
+const char *storage_node_waits_for(const struct storage_node *node);
 void storage_node_on_scrape(struct storage_node *node);
 struct segment_store *storage_node_store(struct storage_node *node);

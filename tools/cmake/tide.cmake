@@ -13,7 +13,9 @@ target_compile_options(tide_flags INTERFACE
     -Wall -Wextra -Wshadow -Wconversion -Wsign-conversion -Wstrict-prototypes -Wmissing-prototypes
     -Wcast-align -Wswitch-enum -Wundef -Wvla -Wformat=2 -Wnull-dereference -Wc++-compat
     -fvisibility=hidden -fno-common -fno-omit-frame-pointer -fstack-protector-strong
-    -fstack-clash-protection -fcf-protection)
+    -fstack-clash-protection
+    $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},x86_64>:-fcf-protection>
+    $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},aarch64>:-mbranch-protection=standard>)
 if(TIDE_BUGS)
     target_compile_definitions(tide_flags INTERFACE TIDE_BUGS=1)
 endif()
