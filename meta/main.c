@@ -217,6 +217,7 @@ int main(int argc, char **argv)
     const struct meta_config *config = &self.config;
 
     program_parse(program, &meta_config_table, &self.config, argc, argv);
+    program_zone(program, self.config.zone);
     config_check(program, config);
     enum log_level level = program_log_level(program, config->log_level);
     if (config->tls[0] == 0)

@@ -243,6 +243,7 @@ static void on_housekeeping(struct env_timer *timer)
         }
     }
     leader_lookup_look(node);
+    metadata_node_zone_look(node);
     if (node->options.tls != NULL)
         tls_context_set_time(node->options.tls, cluster_clock_ms(&node->propose.clock));
     if (!node->has_space_req) {

@@ -95,6 +95,10 @@ struct metadata_node {
     struct space *space;
     struct leader_duties duties;
     struct registration registration;
+    struct {
+        struct meta_client_call call;
+        uint32_t count; /* in flight */
+    } zone;
     struct watch *watch;
     struct service_barriers barriers;
     uint64_t denied_count, renew_count; /* metrics */
@@ -154,6 +158,9 @@ void metadata_node_metrics_register(struct metadata_node *node);
 /* metadata_node_register.c. Alone: the cluster's row and ours, then a step of opening. */
 void metadata_node_register_alone(struct metadata_node *node);
 void metadata_node_register_begin(struct metadata_node *node);
+
+/* metadata_node_zone.c. Now and then: tells it, if its row has another. */
+void metadata_node_zone_look(struct metadata_node *node);
 
 /* leader_duties.c */
 bool leader_duties_start(struct metadata_node *node); /* false: the node has failed */

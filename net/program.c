@@ -4,8 +4,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/text.h"
+#include "net/proto/meta_rpc.h"
 
 #define DESCRIPTORS_MIN       256
 #define CLOCK_EARLIEST_MS     1577836800000u /* 2020: a clock before it was never set */
@@ -117,6 +119,21 @@ void program_parse(const struct program *program, const struct config_table *tab
     if (config_parse_text(table, config, text, &error) != STATUS_OK ||
         config_parse_args(table, config, count, rest, &error) != STATUS_OK)
         program_die(program, "%s", error.text);
+}
+
+void program_zone(const struct program *program, char zone[CONFIG_TEXT_BYTES_MAX])
+{
+    static const char letters[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
+
+    if (zone[0] == 0) {
+        if (gethostname(zone, CONFIG_TEXT_BYTES_MAX - 1) != 0)
+            zone[0] = 0;
+        zone[u64_min(strspn(zone, letters), META_ZONE_BYTES_MAX)] = 0; /* no reason not to start */
+    }
+    if (zone[strspn(zone, letters)] != 0 || strlen(zone) > META_ZONE_BYTES_MAX)
+        program_die(program, "--zone: a zone has at most %u letters, digits, '.', '-' and '_'",
+            META_ZONE_BYTES_MAX);
 }
 
 enum log_level program_log_level(const struct program *program, const char *text)

@@ -39,6 +39,8 @@ void program_fail(struct program *program, const char *reason);
  * line. --help and --version end here. */
 void program_parse(const struct program *program, const struct config_table *table, void *config,
     int argc, char **argv);
+/* Checks the setting `zone`, and puts the name of the host into an empty one. */
+void program_zone(const struct program *program, char zone[CONFIG_TEXT_BYTES_MAX]);
 enum log_level program_log_level(const struct program *program, const char *text);
 /* Makes the env and the context of node.pem, node.key and ca.pem. */
 void program_open(

@@ -54,6 +54,7 @@ int main(int argc, char **argv)
     char reason[PROGRAM_REASON_BYTES];
 
     program_parse(program, &storage_config_table, &self.config, argc, argv);
+    program_zone(program, self.config.zone);
     if (config->data[0] == 0)
         program_die(program, "--data: names no directory; see --help");
     if (config->tls[0] == 0)

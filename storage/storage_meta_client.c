@@ -33,6 +33,7 @@ struct storage_meta_client {
     uint64_t moved_bytes, recovered_bytes; /* in earlier lives */
     uint64_t told_bytes;                   /* both, in all lives */
     bool is_telling;
+    bool is_zone_told;         /* its row has it */
     uint32_t format;           /* the cluster's */
     uint64_t registered_index; /* of this life's first REGISTER */
     const char *rpc, *http;
@@ -44,6 +45,7 @@ struct storage_meta_client {
 };
 
 static void client_register(struct storage_meta_client *client);
+static void client_tell_zone(struct storage_meta_client *client);
 
 /* ---- watch ----------------------------------------------------------------------------------- */
 
@@ -55,12 +57,22 @@ static void client_on_begin(void *context)
         segment_store_names_begin(client->options.store);
 }
 
+/* Empty while the leader may be of a version that cannot read a row with one. */
+static struct bytes client_zone(const struct storage_meta_client *client)
+{
+    return client->options.zone == NULL || client->format < META_ZONE_FORMAT
+               ? BYTES_NONE
+               : bytes_from_text(client->options.zone);
+}
+
 static void client_on_node(struct storage_meta_client *client, const struct meta_row *row)
 {
     if (!row->deleted)
         repair_on_node(client->repair, &row->node);
     if (!uuid_equal(row->node.uuid, client->options.node))
         return;
+    client->is_zone_told =
+        client->options.zone == NULL || bytes_equal_text(row->node.zone, client->options.zone);
     client->known_incarnation = row->deleted ? 0 : row->node.incarnation;
     client->known_journal = row->deleted ? 0 : row->node.journal;
     if (row->node.incarnation == client->incarnation && row->node.state == META_NODE_LOST &&
@@ -332,6 +344,7 @@ static void client_renew(struct env_timer *timer)
     if (client->is_active && client->format >= SPACE_FORMAT) {
         report(client);
         tell_copied(client);
+        client_tell_zone(client);
     }
     if (client->is_renewing || !client->is_active)
         return;
@@ -396,6 +409,7 @@ static void client_command(
                     .rpc = bytes_from_text(client->rpc),
                     .http = bytes_from_text(client->http),
                     .version = bytes_from_text(TIDE_VERSION),
+                    .zone = client_zone(client),
                     .format = FORMAT_READ(client->env),
                     .journal = segment_store_journal_seq(client->options.store) } } },
         .deadline_ns = env_now_ns(client->env) + CALL_MS * 1000000u,
@@ -403,6 +417,22 @@ static void client_command(
         .context = client,
     };
     meta_client_call(client->meta, &client->call);
+}
+
+static void client_on_zone_told(struct meta_client_call *call)
+{
+    struct storage_meta_client *client = (struct storage_meta_client *)call->context;
+
+    client->is_calling = false;
+    client->is_zone_told = call->status == STATUS_OK;
+    client_register(client); /* if it was given up meanwhile */
+}
+
+/* It registered before the cluster had the format. */
+static void client_tell_zone(struct storage_meta_client *client)
+{
+    if (!client->is_zone_told && !client->is_calling && client_zone(client).size_bytes > 0)
+        client_command(client, META_NODE_ZONE, client_on_zone_told);
 }
 
 static void client_on_activated(struct meta_client_call *call)

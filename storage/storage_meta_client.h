@@ -15,6 +15,7 @@ struct storage_meta_client_options {
     struct tls_context *tls;
     struct uuid cluster, node, disk;
     const char *name; /* borrowed while it lives, like all texts here */
+    const char *zone; /* NULL or empty: it tells none */
     struct segment_store *store;
     uint64_t renew_ms;
     /* Once: the segment store knows what meta knows. With the node's last incarnation and how far

@@ -239,6 +239,7 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
         .node = node->options.node,
         .disk = node->identity.identity.disk,
         .name = node->config->name,
+        .zone = node->config->zone,
         .store = store,
         .renew_ms = node->config->renew_ms,
         .on_snapshot = node_on_snapshot,

@@ -64,6 +64,11 @@ static enum status check_caller(const struct tls_peer *peer, const struct rule *
         *why = "the owner is not the node of this certificate";
         return STATUS_DENIED;
     }
+    if (command->type == META_SEGMENT_COPIED &&
+        !command_speaks_for(peer, command->row.segment.incoming)) {
+        *why = "the incoming node is not the one of this certificate";
+        return STATUS_DENIED;
+    }
     if (rule->table == META_TABLE_NODE && peer->role != TLS_ROLE_OPERATOR &&
         (command->row.node.role != role_of(peer->role) ||
             !command_speaks_for(peer, command->row.node.uuid))) {

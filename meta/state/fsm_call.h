@@ -23,7 +23,7 @@ struct fsm_call {
     size_t rows_capacity_bytes;
     uint32_t row_count;
     bool is_acquire; /* remembered as an epoch, not as rows */
-    bool is_read;    /* changes nothing: not remembered */
+    bool is_read;    /* changes nothing, or nothing when it is repeated: not remembered */
 };
 
 /* Returns `status`. The sentence is remembered in the state, so it is part of the format. */

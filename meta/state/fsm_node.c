@@ -13,6 +13,11 @@ static MUST_USE enum status find(struct fsm_call *call, const char *why, struct 
     return status == STATUS_NOT_FOUND ? fsm_call_refuse(call, status, "%s", why) : status;
 }
 
+static bool is_drained_compute(const struct meta_node *node)
+{
+    return node->role == META_ROLE_COMPUTE && node->mark == META_MARK_DRAIN;
+}
+
 static MUST_USE enum status register_new(struct fsm_call *call, struct meta_row row)
 {
     uint64_t id;
@@ -66,13 +71,15 @@ enum status fsm_node_register(struct fsm_call *call)
     row.node.id = before.node.id;
     row.node.mark = before.node.mark;
     row.node.replaced_by = before.node.replaced_by;
+    if (row.node.zone.size_bytes == 0) /* it tells that when it knows the cluster's format */
+        row.node.zone = before.node.zone;
     if (is_same_life) {
         row.node.surplus = before.node.surplus;
         row.node.dedicated_to = before.node.dedicated_to;
     }
     row.node.moved_bytes = before.node.moved_bytes;
     row.node.recovered_bytes = before.node.recovered_bytes;
-    if (!is_same_life && row.node.mark == META_MARK_DRAIN)
+    if (!is_same_life && is_drained_compute(&row.node))
         row.node.mark = META_MARK_CORDON;
     row.node.state = is_same_life && before.node.state == META_NODE_ACTIVE ? META_NODE_ACTIVE
                                                                            : META_NODE_JOINING;
@@ -114,8 +121,7 @@ enum status fsm_node_activate(struct fsm_call *call)
         row.node.state = META_NODE_DRAINING;
         return fsm_call_put(call, &row);
     }
-    bool drains =
-        leaves || row.node.mark == META_MARK_DRAIN || row.node.surplus != META_SURPLUS_NONE;
+    bool drains = leaves || is_drained_compute(&row.node) || row.node.surplus != META_SURPLUS_NONE;
     return set_state(call, &row, drains ? META_NODE_DRAINING : META_NODE_ACTIVE);
 }
 
@@ -125,6 +131,18 @@ enum status fsm_node_journal(struct fsm_call *call)
 
     TRY(find_life(call, &row));
     row.node.journal = u64_max(row.node.journal, call->command->row.node.journal);
+    return fsm_call_put(call, &row);
+}
+
+enum status fsm_node_zone(struct fsm_call *call)
+{
+    struct bytes zone = call->command->row.node.zone;
+    struct meta_row row;
+
+    TRY(find_life(call, &row));
+    if (bytes_equal(row.node.zone, zone))
+        return fsm_call_unchanged(call, &row);
+    row.node.zone = zone;
     return fsm_call_put(call, &row);
 }
 

@@ -95,7 +95,8 @@ MUST_USE enum status store_segments(
 
 /* Numbers are stored: never changed or reused. */
 enum store_kind {
-    STORE_KIND_BILL_LAST = 15, /* up to here: enum ledger_kind */
+    STORE_KIND_BILL_LAST = 15,     /* up to here: enum ledger_kind */
+    STORE_KIND_REBALANCE_OFF = 32, /* key 0, one byte: there while an operator wants none */
 };
 
 /* NOT_FOUND. *out borrows from the arena. */

@@ -25,6 +25,7 @@ enum meta_method {
     META_STORED = 0x010d,  /* what an instance stores, see space.h. Leader only */
     META_METER = 0x0110,   /* a node's report for the bill, see bill.h. Leader only */
     META_LEDGER = 0x0111,  /* rows of the ledger, see bill.h. Leader only */
+    META_COPIES = 0x0138,  /* how the segments' copies stand, see copies.h. Leader only */
 };
 
 /* ---- rows ------------------------------------------------------------------------------------ */
@@ -49,7 +50,8 @@ enum meta_node_state {
     META_NODE_LOST, /* 1.5 s of silence: liveness only, no safety hangs on it */
     META_NODE_REMOVED,
 };
-/* What an operator wants of a compute node. A drain is for one life: the next one is cordoned. */
+/* What an operator wants of a compute node. A drain is for one life: the next one is cordoned.
+ * A storage node is drained until that is taken back. Its state DRAINING only says that it is full. */
 enum meta_node_mark { META_MARK_NONE = 0, META_MARK_CORDON = 1, META_MARK_DRAIN = 2 };
 #define META_DRAINED_EXIT 3 /* of a process that was drained: a supervisor leaves it down */
 /* A compute node that the autoscaler does not need is DRAINING: it forwards for its clients and can
@@ -118,7 +120,7 @@ struct meta_node {
     uint32_t format; /* the last that it reads; 0: it did not say so, or the cluster's was 1 then */
     uint64_t journal; /* storage: a commit that its journal had. One that comes back without it is a
                        * restored copy; 0: not told */
-    uint8_t mark;     /* compute: enum meta_node_mark */
+    uint8_t mark;     /* compute, storage: enum meta_node_mark */
     uint8_t surplus;  /* compute: enum meta_node_surplus */
     struct instance_id dedicated_to; /* compute: it owns no other's shards; 0: it is shared */
     /* storage, in all its lives: bytes of blocks that it took from other replicas, by repair and
@@ -127,6 +129,15 @@ struct meta_node {
     struct bytes zone;       /* metadata, storage: what fails together with it; empty: not told */
     struct uuid replaced_by; /* storage: the node that is to get its copies; zero: any */
 };
+
+#define META_ZONE_FORMAT    9u /* that brought zones, and changes of a segment's replicas */
+#define META_ZONE_BYTES_MAX 64u
+
+/* Of a storage node: it gets nothing new, and what it holds goes to others. */
+static inline bool meta_node_is_leaving(const struct meta_node *node)
+{
+    return node->mark == META_MARK_DRAIN || node->state == META_NODE_REMOVED;
+}
 
 struct meta_receipt_key {
     uint8_t id;
@@ -195,6 +206,16 @@ struct meta_segment {
     uint64_t set_index; /* meta's log index of the last change of these or of replicas; 0: none */
 };
 #define META_LOST_ALL UINT64_MAX
+
+/* Where the node stands among the replicas; -1: it is none of them. */
+static inline int meta_segment_place(const struct meta_segment *segment, struct uuid node)
+{
+    for (int i = 0; i < segment->replica_count && i < REPLICAS_MAX; i++) {
+        if (uuid_equal(segment->replicas[i], node))
+            return i;
+    }
+    return -1;
+}
 
 struct meta_topic {
     struct topic_id id;
