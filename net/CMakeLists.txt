@@ -9,7 +9,7 @@ tide_library(tide_http_admin SOURCES http_admin.c USES tide_base PkgConfig::libm
 
 # What the three main.c share.
 tide_library(tide_program SOURCES program*.c USES tide_net tide_http_admin tide_env_uv)
-tide_test(program_tests SOURCES tests/test_program.c USES tide_program)
+tide_test(program_tests SOURCES tests/test_program*.c USES tide_program)
 
 # What peers agree on byte for byte: target tide_proto.
 if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/proto/CMakeLists.txt")

@@ -115,7 +115,7 @@ void program_parse(const struct program *program, const struct config_table *tab
     }
     if (path != NULL)
         config_read(program, path, text);
-    config_defaults(table, config);
+    program_memory_defaults(table, config);
     if (config_parse_text(table, config, text, &error) != STATUS_OK ||
         config_parse_args(table, config, count, rest, &error) != STATUS_OK)
         program_die(program, "%s", error.text);
@@ -267,6 +267,7 @@ static void on_signal(void *context, int signal)
 void program_run(struct program *program)
 {
     env_uv_on_signal(program->env, on_signal, program);
+    program_memory_log(program);
     program_notify_start(program);
     env_uv_run(program->env);
     tls_files_destroy(program->files);

@@ -65,3 +65,8 @@ void program_stopped(struct program *program);
 /* For a unit of Type=notify: STATUS= while the start waits, READY=1, STOPPING=1. */
 void program_notify_start(struct program *program);
 void program_notify_stop(struct program *program);
+
+/* config_defaults(), lowered to shares of the memory limit of this process, if it has one. */
+void program_memory_defaults(const struct config_table *table, void *config);
+void program_memory_fit(const struct config_table *table, void *config, uint64_t limit_bytes);
+void program_memory_log(const struct program *program);
