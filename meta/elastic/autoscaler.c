@@ -45,7 +45,7 @@ const char *autoscaler_check(const struct meta_config *config)
     enum pool_provisioner provisioner;
 
     if (!pool_provisioner_parse(config->provisioner, &provisioner))
-        return "--provisioner: it is process or none";
+        return "--provisioner: it is process or none, or container or kubernetes";
     return config->min_compute > config->max_compute ? "--min-compute: it is above --max-compute"
                                                      : NULL;
 }
@@ -167,6 +167,14 @@ static void write_node(
     propose_submit(autoscaler->propose, NULL, &command->op);
 }
 
+/* To an earlier format any provisioner is `process`: nodes only ask whether there is one. */
+static uint8_t provisioner_of(const struct autoscaler *autoscaler)
+{
+    bool is_known = store_format(autoscaler->propose->store) >= POOL_APIS_FORMAT;
+
+    return (uint8_t)u64_min(autoscaler->provisioner, is_known ? POOL_KUBERNETES : POOL_PROCESS);
+}
+
 /* A cluster with one node and default settings never writes it. */
 static void write_cluster(struct autoscaler *autoscaler)
 {
@@ -184,7 +192,7 @@ static void write_cluster(struct autoscaler *autoscaler)
         change.from = pools->serving;
         change.reason = POOL_LATE;
         autoscaler->was_late = true;
-    } else if (written->provisioner == autoscaler->provisioner &&
+    } else if (written->provisioner == provisioner_of(autoscaler) &&
                written->nodes_max == autoscaler->rules.max_count &&
                memcmp(&written->desired, &pools->desired, sizeof(pools->desired)) == 0) {
         return;
@@ -196,7 +204,7 @@ static void write_cluster(struct autoscaler *autoscaler)
     command->change = change;
     command->op.command = (struct meta_command){ .type = META_CLUSTER_SCALE,
         .row = { .table = META_TABLE_CLUSTER,
-            .cluster = { .provisioner = (uint8_t)autoscaler->provisioner,
+            .cluster = { .provisioner = provisioner_of(autoscaler),
                 .nodes_max = autoscaler->rules.max_count,
                 .nodes_wanted = pools->wanted,
                 .nodes_desired = pools->desired,

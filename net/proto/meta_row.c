@@ -46,7 +46,7 @@ static const struct field cluster_fields[] = {
     { "sweep_table", FIELD_U8, AT(cluster.sweep_table), META_TABLE_GROUP, 7 },
     { "sweep_id", FIELD_U64, AT(cluster.sweep_id), 0, 7 },
     { "region", FIELD_TEXT, AT(cluster.region), 0, 7 },
-    { "provisioner", FIELD_U8, AT(cluster.provisioner), POOL_PROCESS, 8 },
+    { "provisioner", FIELD_U8, AT(cluster.provisioner), POOL_KUBERNETES, 8 },
     { "nodes_max", FIELD_U32, AT(cluster.nodes_max), 0, 8 },
     { "nodes_wanted", FIELD_U32, AT(cluster.nodes_wanted), 0, 8 },
     { "nodes_desired", FIELD_FIXED, AT(cluster.nodes_desired), sizeof(struct pool_names), 8 },

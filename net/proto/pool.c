@@ -35,15 +35,22 @@ void pool_name(uint32_t ordinal, char *out)
     (void)text_format(out, POOL_NAME_BYTES, PREFIX "%u", ordinal);
 }
 
+static const char *const provisioners[] = { [POOL_NONE] = "none",
+    [POOL_PROCESS] = "process",
+    [POOL_CONTAINER] = "container",
+    [POOL_KUBERNETES] = "kubernetes" };
+
 const char *pool_provisioner_name(enum pool_provisioner provisioner)
 {
-    return provisioner == POOL_PROCESS ? "process" : "none";
+    return provisioners[provisioner < ARRAY_COUNT(provisioners) ? provisioner : POOL_NONE];
 }
 
 bool pool_provisioner_parse(const char *name, enum pool_provisioner *out)
 {
-    *out = strcmp(name, "process") == 0 ? POOL_PROCESS : POOL_NONE;
-    return strcmp(name, pool_provisioner_name(*out)) == 0;
+    *out = POOL_KUBERNETES;
+    while (*out != POOL_NONE && strcmp(name, provisioners[*out]) != 0)
+        *out = (enum pool_provisioner)(*out - 1);
+    return strcmp(name, provisioners[*out]) == 0;
 }
 
 /* ---- history --------------------------------------------------------------------------------- */

@@ -10,7 +10,8 @@
 #define POOL_NODES_MAX  256u /* the highest ordinal */
 #define POOL_NAME_BYTES 16u
 
-enum pool_provisioner { POOL_NONE = 0, POOL_PROCESS };
+enum pool_provisioner { POOL_NONE = 0, POOL_PROCESS, POOL_CONTAINER, POOL_KUBERNETES };
+#define POOL_APIS_FORMAT 9u /* it brought the last two */
 
 /* A set of ordinals. */
 struct pool_names {

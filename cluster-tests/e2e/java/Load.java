@@ -31,6 +31,7 @@ import org.apache.rocketmq.client.java.message.MessageViewImpl;
 public final class Load {
     static int ahead = 2000; // producers wait when consumers are so many messages behind: all must be received in the end
     static final long PAUSE_MS = Long.parseLong(System.getenv().getOrDefault("TIDE_LOAD_PAUSE_MS", "0")); // after each send
+    static final int ATTEMPTS = Integer.parseInt(System.getenv().getOrDefault("TIDE_LOAD_ATTEMPTS", "3")); // 1: no failed send is hidden
     static PrintWriter out;
     static final Set<Integer> sent = ConcurrentHashMap.newKeySet(), got = ConcurrentHashMap.newKeySet();
     static final Set<Integer> left = ConcurrentHashMap.newKeySet(); // not acknowledged, to come again
@@ -127,7 +128,7 @@ public final class Load {
         String topic = args[3];
         out = new PrintWriter(Files.newBufferedWriter(Path.of(args[5])));
         Path stop = Path.of(args[6]);
-        Producer producer = provider.newProducerBuilder().setTopics(topic).setClientConfiguration(config).build();
+        Producer producer = provider.newProducerBuilder().setTopics(topic).setClientConfiguration(config).setMaxAttempts(ATTEMPTS).build();
         Map<String, FilterExpression> all = Map.of(topic, new FilterExpression("*", FilterExpressionType.TAG));
         ExecutorService pool = Executors.newCachedThreadPool();
         AtomicInteger next = new AtomicInteger();
