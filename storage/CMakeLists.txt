@@ -6,7 +6,7 @@ tide_library(tide_storage
 
 tide_program(tidemq-storage SOURCES main.c USES tide_storage tide_program)
 
-set(storage_cuts tests/cut_check.c tests/cut_model.c tests/cut_op.c tests/cut_run.c)
+set(storage_cuts tests/cut_check.c tests/cut_copy.c tests/cut_model.c tests/cut_op.c tests/cut_run.c)
 tide_test(storage_cut_tests
     SOURCES ${storage_cuts} tests/test_power_cut.c
     USES tide_storage tide_env_sim LABEL sim TIMEOUT 900)

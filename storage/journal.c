@@ -266,7 +266,7 @@ static void journal_settle_commit(struct journal *journal)
 
         segment_table_move(journal->table, item->segment, journal->current, item->position,
             item->first, item->blocks, JOURNAL_APPEND_BYTES);
-        journal->run_count++;
+        journal->run_count += JOURNAL_MOVE_RUNS;
         journal->stats.moved_bytes += item->blocks.size_bytes;
         journal->moving = NULL;
     }

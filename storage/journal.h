@@ -22,6 +22,7 @@
 /* Appends that wait for so long hold up a quorum: the node is no place for new segments. */
 #define JOURNAL_SLOW_NS           2000000000u
 #define JOURNAL_CONTROL_BYTES_MAX MIB(1) /* kept in the last volume for what is not an append */
+#define JOURNAL_MOVE_RUNS         2u     /* in the footer: its own, and the rest of a split one */
 
 enum journal_item_type {
     JOURNAL_ITEM_APPEND, /* blocks, or an announcement (count 0) */
@@ -29,6 +30,8 @@ enum journal_item_type {
     JOURNAL_ITEM_SEALED,
     JOURNAL_ITEM_TRIM,
     JOURNAL_ITEM_MARK,
+    JOURNAL_ITEM_SET,
+    JOURNAL_ITEM_SKIP, /* up to `first` */
     JOURNAL_ITEM_MOVE, /* durable blocks once more, out of an old volume; one at a time */
     JOURNAL_ITEM_WAIT, /* done when everything before it is durable */
 };
@@ -37,7 +40,7 @@ struct journal_item {
     enum journal_item_type type; /* in */
     struct segment *segment;     /* in; NULL: FENCE without one, MARK of the whole node */
     struct fence *fence;         /* in: APPEND, FENCE */
-    uint64_t first;              /* in: APPEND, MOVE, TRIM */
+    uint64_t first;              /* in: APPEND, MOVE, TRIM, SKIP */
     uint32_t count;              /* in: APPEND, MOVE */
     uint64_t lac;                /* in: APPEND */
     struct bytes blocks;         /* in: APPEND, MOVE, borrowed until done() */

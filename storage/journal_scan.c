@@ -72,7 +72,7 @@ static bool find_entry(struct reader *in, uint32_t seed, struct journal_entry *o
 
     while (reader_left(&probe) >= JOURNAL_ENTRY_HEADER_BYTES) {
         const uint8_t *base = probe.rest.base; /* type u16, zero u16 */
-        bool can_be = base[0] >= JOURNAL_APPEND && base[0] <= JOURNAL_FOOTER && base[1] == 0 &&
+        bool can_be = base[0] >= JOURNAL_APPEND && base[0] <= JOURNAL_ENTRY_LAST && base[1] == 0 &&
                       base[2] == 0 && base[3] == 0;
 
         if (can_be && journal_format_entry_decode(&probe, seed, out) == STATUS_OK) {
@@ -252,6 +252,10 @@ static void apply_moved(struct journal_scan *scan, struct segment *segment, stru
     struct bytes block;
 
     scan->block_count += entry->count;
+    if (entry->first + entry->count > segment->tail_first) { /* it mends one of this volume */
+        segment_fold(scan->table, segment);
+        scan->run_count++;
+    }
     while (find_block(&blocks, &header, &block)) {
         uint64_t at = position + (uint64_t)(block.base - entry->blocks.base);
 
@@ -330,6 +334,16 @@ static void apply_mark(struct journal_scan *scan, const struct journal_entry *en
     }
 }
 
+static MUST_USE enum status apply_skip(
+    struct journal_scan *scan, struct segment *segment, const struct journal_entry *entry)
+{
+    if (entry->length - u64_min(entry->length, u64_max(entry->first, segment->first)) >
+        SEGMENT_BLOCKS_MAX)
+        return STATUS_CORRUPT;
+    segment_leave_out(scan->table, segment, entry->first, entry->length);
+    return STATUS_OK;
+}
+
 static MUST_USE enum status apply_entry(struct journal_scan *scan, struct volume *volume,
     uint64_t body_position, const uint8_t *base, const struct journal_entry *entry, bool is_trusted)
 {
@@ -378,6 +392,12 @@ static MUST_USE enum status apply_entry(struct journal_scan *scan, struct volume
     case JOURNAL_MARK:
         apply_mark(scan, entry);
         return STATUS_OK;
+    case JOURNAL_SET:
+        if (segment != NULL)
+            segment_table_made_for(scan->table, segment, entry->set_index);
+        return STATUS_OK;
+    case JOURNAL_SKIP:
+        return segment == NULL ? STATUS_OK : apply_skip(scan, segment, entry);
     }
     return STATUS_INVALID;
 }

@@ -68,6 +68,16 @@ static void encode_volume_rows(const struct journal *journal, struct writer *out
     }
 }
 
+static void encode_set(struct journal *journal, struct writer *out, const struct segment *segment)
+{
+    const struct journal_entry entry = {
+        .type = JOURNAL_SET, .segment = segment->id, .set_index = segment->made_for
+    };
+
+    if (segment->made_for != 0 && !BUG(journal->env, set_index_not_kept))
+        encode_entry(journal, out, &entry);
+}
+
 static void encode_table(struct journal *journal, struct writer *out)
 {
     struct segment_table *table = journal->table;
@@ -107,6 +117,9 @@ static void encode_table(struct journal *journal, struct writer *out)
     }
     journal_format_big_end(out, journal->current->seed, start);
     journal->entry_count++;
+    for (const struct segment *segment = table->segments; segment != NULL;
+         segment = (const struct segment *)segment->hh.next)
+        encode_set(journal, out, segment);
 }
 
 static void encode_fence(struct journal *journal, struct writer *out, struct fence *fence)
@@ -183,7 +196,8 @@ static uint32_t chunk_count(const struct journal *journal, const struct journal_
     uint32_t count = 0;
     uint64_t size_bytes = 0;
     uint64_t fixed = body_bytes + JOURNAL_APPEND_BYTES + 3 * JOURNAL_SMALL_ENTRY_BYTES;
-    uint32_t placements = journal->placement_count + (journal->moving != NULL); /* has one, too */
+    uint32_t placements =
+        journal->placement_count + (journal->moving != NULL ? JOURNAL_MOVE_RUNS : 0);
 
     if (journal->is_control_only && !(item->is_copy && journal_space_takes_copies(journal)))
         return 0; /* else it would not be empty when it is needed again */
@@ -306,6 +320,16 @@ static void encode_small(struct journal *journal, struct writer *out, struct jou
             encode_segment(journal, out, segment);
         encode_mark(journal, out, segment);
         return;
+    case JOURNAL_ITEM_SET:
+        encode_segment(journal, out, segment);
+        encode_set(journal, out, segment);
+        return;
+    case JOURNAL_ITEM_SKIP:
+        encode_segment(journal, out, segment);
+        entry.type = JOURNAL_SKIP;
+        entry.first = u64_min(segment->first, item->first);
+        entry.length = item->first;
+        break;
     case JOURNAL_ITEM_MOVE:
         encode_move(journal, out, item);
         return;
@@ -355,8 +379,9 @@ static bool journal_take(
         out->used_bytes + 4 * JOURNAL_SMALL_ENTRY_BYTES + (is_move ? move_bytes(item) : 0);
     if (!is_first && body_bytes > COMMIT_BYTES_TARGET)
         return false;
-    if (!journal_fits(journal, body_bytes, journal->placement_count + is_move,
-            is_move ? item->count : 0, false))
+    if (!journal_fits(journal, body_bytes,
+            journal->placement_count + (is_move ? JOURNAL_MOVE_RUNS : 0), is_move ? item->count : 0,
+            false))
         return false;
     if (item->type == JOURNAL_ITEM_APPEND)
         return encode_append(journal, out, item, is_first);

@@ -36,12 +36,13 @@ static void on_timer(struct env_timer *timer)
 {
     struct repair *repair = CONTAINER_OF(timer, struct repair, timer);
 
+    segment_store_copy_begin(repair->options.store);
     if (!segment_store_repair_next(repair->options.store, &repair->missing)) {
         env_timer_after_ms(repair->env, &repair->timer, LOOK_MS, on_timer);
         return;
     }
     repair->replica = 0;
-    repair->is_asked = repair->missing.is_away = false;
+    repair->is_asked = repair->missing.is_away = repair->missing.is_hole = false;
     ask(repair);
 }
 
@@ -63,6 +64,7 @@ static void on_put(struct segment_store_repair *put)
     } else if (put->status == STATUS_OK) {
         env_timer_after_ms(repair->env, &repair->timer, PAUSE_MS, on_timer);
     } else if (put->status == STATUS_CORRUPT || put->status == STATUS_CONFLICT) {
+        repair->missing.is_hole = true;
         repair->replica++;
         ask(repair);
     } else {
@@ -101,6 +103,7 @@ static void on_call(struct rpc_call *call)
         put(repair, result.blocks);
     } else {
         repair->missing.is_away |= !has_it_not(call->status);
+        repair->missing.is_hole |= call->status != STATUS_AGAIN;
         repair->replica++;
         ask(repair);
     }
@@ -111,7 +114,8 @@ static bool is_there(struct repair *repair, struct uuid node)
     if (uuid_equal(node, repair->options.node))
         return false;
     bool is_up = rpc_peers_is_up(repair->peers, node);
-    repair->missing.is_away |= !is_up;
+    repair->missing.is_away |= !is_up && !rpc_peers_is_removed(repair->peers, node) &&
+                               (repair->missing.given_up >> repair->replica & 1) == 0;
     return is_up;
 }
 
@@ -126,7 +130,7 @@ static void ask(struct repair *repair)
     while (repair->replica < missing->replica_count &&
            !is_there(repair, missing->replicas[repair->replica]))
         repair->replica++;
-    if (repair->replica == missing->replica_count && !repair->is_asked) {
+    if (repair->replica == missing->replica_count && !repair->is_asked && missing->is_away) {
         later(repair, AGAIN_MS); /* that says nothing about what they have */
         return;
     }

@@ -43,6 +43,7 @@ void segment_store_destroy(struct segment_store *store)
 {
     ASSERT(store->state == SEGMENT_STORE_NEW || store->state == SEGMENT_STORE_CLOSED);
     segment_store_shards_clear(store);
+    segment_store_copy_forget_all(store);
     journal_deinit(&store->journal);
     segment_table_deinit(&store->table);
     volumes_deinit(&store->volumes);

@@ -7,6 +7,7 @@
  * store serves. */
 #pragma once
 
+#include "net/proto/meta_rpc.h"
 #include "storage/core/segment_rules.h"
 #include "storage/journal_recover.h"
 #include "storage/storage_metrics.h"
@@ -180,7 +181,9 @@ struct segment_store_missing {
     uint64_t index, end;
     uint8_t replica_count;
     struct uuid replicas[REPLICAS_MAX];
+    uint8_t given_up; /* those of them, as bits, that nobody waits for */
     bool is_away; /* in, when it was in vain: one of them could not be asked */
+    bool is_hole; /* in, when it was in vain: one of them may have blocks behind it */
 };
 
 /* A sealed segment that was given to this node: if it never heard of it, all of it is missing. */
@@ -215,6 +218,17 @@ struct segment_store_repair {
 };
 
 void segment_store_repair(struct segment_store *store, struct segment_store_repair *op);
+
+/* ---- a sealed segment's replicas change: segment_store_copy.c ---- */
+
+/* Any version of a segment's row, of any voter, any time after recover. */
+void segment_store_copy_row(struct segment_store *store, const struct meta_segment *row);
+/* Begins the copies that can begin now. */
+void segment_store_copy_begin(struct segment_store *store);
+/* A copy that is whole and durable, with the version that it was made for. False: there is none.
+ * The same one comes again after `again_ms`, until a later row is there. */
+bool segment_store_copy_take_whole(
+    struct segment_store *store, uint64_t again_ms, struct segment_id *id, uint64_t *set_index);
 
 /* ---- to look at ------------------------------------------------------------------------------ */
 
@@ -252,6 +266,7 @@ struct segment_store {
     bool is_nearly_crowded;                /* it holds nearly as many segments as it may */
     struct storage_metrics stats;          /* its own counters; all: segment_store_metrics() */
     uint64_t cut_at_boot, corrupt_at_boot; /* segments */
+    uint32_t format;                       /* in, at any time: the cluster's; 0: not known */
 
     /* private */
     struct env *env;
@@ -271,6 +286,8 @@ struct segment_store {
     bool is_settled;                    /* meta has named all that was ever given to this node */
     bool is_unlisted;                   /* the table had no space for all that meta named */
     struct segment_store_shard *shards; /* that meta has */
+    struct segment_store_copy *copies;  /* for which meta names this node as incoming */
+    bool is_copy_refused;               /* for want of space: told once */
     uint64_t deleted_shard_max;
     bool are_shards_changed;
     struct env_timer space_timer;

@@ -109,7 +109,8 @@ void segment_store_append(struct segment_store *store, struct segment_store_appe
                            segment_table_find(&store->table, part->segment) != NULL;
 
         store->stats.appends++;
-        const struct segment_limits limits = segment_store_limits(store);
+        struct segment_limits limits = segment_store_limits(store);
+        limits.is_repair = op->is_repair;
         enum status status = segment_store_shards_is_deleted(store, part->segment.shard)
                                  ? STATUS_FENCED
                                  : segment_rules_append(&store->table, part, &limits, &accepted);

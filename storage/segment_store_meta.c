@@ -3,6 +3,15 @@
 #include "base/assert.h"
 #include "storage/segment_store_private.h"
 
+struct segment_store_shard {
+    struct shard_id id;
+    uint64_t trim;
+    UT_hash_handle hh;
+};
+
+static struct segment_store_shard *shard_find(
+    const struct segment_store *store, struct shard_id id);
+
 #undef uthash_malloc
 #undef uthash_free
 #define uthash_malloc(size)        mem_alloc(store->env->mem, size)
@@ -39,7 +48,8 @@ void segment_store_seal(
     }
     /* The only replica, sealed at more than is here: it was here. */
     if (segment->replica_count == 1 && length > segment->durable && !segment->is_expected &&
-        segment->stored == segment->durable && segment->health == STORAGE_CLEAN) {
+        segment->made_for == 0 && segment->stored == segment->durable &&
+        segment->health == STORAGE_CLEAN) {
         segment_mark_damaged(segment, segment->durable);
         segment->suspect_length = u64_max(segment->suspect_length, length);
         segment->corrupt_at = SEGMENT_NOT_CORRUPT;
@@ -80,7 +90,10 @@ static void trim_to(struct segment_store *store, struct segment *segment, uint64
 void segment_store_trim(struct segment_store *store, struct shard_id shard, uint64_t position)
 {
     struct fence *fence = segment_table_fence(&store->table, shard);
+    struct segment_store_shard *named = shard_find(store, shard);
 
+    if (named != NULL) /* a segment of it may be copied here later */
+        named->trim = u64_max(named->trim, position);
     if (store->state >= SEGMENT_STORE_CLOSING || fence == NULL || position <= fence->trim)
         return;
     fence->trim = position;
@@ -97,7 +110,14 @@ void segment_store_delete(struct segment_store *store, struct segment_id id)
 {
     struct segment *segment = segment_table_find(&store->table, id);
 
-    if (segment == NULL || segment->is_deleted || store->state >= SEGMENT_STORE_CLOSING)
+    segment_store_copy_forget(store, id);
+    if (segment != NULL)
+        segment_store_delete_segment(store, segment);
+}
+
+void segment_store_delete_segment(struct segment_store *store, struct segment *segment)
+{
+    if (segment->is_deleted || store->state >= SEGMENT_STORE_CLOSING)
         return;
     segment->is_deleted = true;
     segment_store_trim_segment(store, segment, JOURNAL_TRIM_ALL);
@@ -109,11 +129,6 @@ void segment_store_delete(struct segment_store *store, struct segment_id id)
  * for an older state of metadata, too: what is newer than that state has a higher id. It needs no
  * tombstone, which a node that was away has missed. Nothing of this is stored: a node hears it
  * again before it serves. */
-
-struct segment_store_shard {
-    struct shard_id id;
-    UT_hash_handle hh;
-};
 
 static struct segment_store_shard *shard_find(const struct segment_store *store, struct shard_id id)
 {
@@ -148,6 +163,17 @@ static void shard_add(struct segment_store *store, struct shard_id id)
         (struct segment_store_shard *)mem_alloc(store->env->mem, sizeof(*shard));
     shard->id = id;
     HASH_ADD(hh, store->shards, id, sizeof(shard->id), shard);
+}
+
+void segment_store_shards_expect(struct segment_store *store, struct segment_id id)
+{
+    const struct fence *fence = segment_table_fence(&store->table, id.shard);
+    const struct segment_store_shard *named = shard_find(store, id.shard);
+
+    if (fence == NULL || fence->epoch < id.epoch)
+        segment_table_raise(&store->table, id.shard, id.epoch, (struct owner_id){ { { 0 } }, 0 });
+    if (named != NULL)
+        segment_store_trim(store, id.shard, named->trim);
 }
 
 void segment_store_shards_remove(struct segment_store *store, struct shard_id id)
@@ -217,6 +243,7 @@ void segment_store_names_begin(struct segment_store *store)
 {
     store->snapshot++;
     store->is_naming = true;
+    segment_store_copy_forget_all(store); /* it names those that are still wanted */
     segment_store_shards_clear(store);
 }
 

@@ -23,15 +23,21 @@ void segment_store_rows_want(struct segment_store *store, struct volume *volume)
 struct segment_limits segment_store_limits(const struct segment_store *store);
 /* For one more that is written to. The last ones are for fences: a new owner has to trim. */
 bool segment_store_has_segment_space(const struct segment_store *store);
-/* Journals a MARK, a SEALED, or a TRIM to `first`, that no request waits for. */
+/* Journals a MARK, a SEALED, a SET, or a TRIM or SKIP to `first`, that no request waits for. */
 void segment_store_change(struct segment_store *store, enum journal_item_type type,
     struct segment *segment, uint64_t first);
 /* Journals the segment's health, if it can write. NULL: that the node is unverified. */
 void segment_store_mark(struct segment_store *store, struct segment *segment);
+/* For a segment whose owner may never come: that there was one, of this epoch, is enough to fetch
+ * it. */
+void segment_store_shards_expect(struct segment_store *store, struct segment_id id);
+void segment_store_copy_forget(struct segment_store *store, struct segment_id id);
+void segment_store_copy_forget_all(struct segment_store *store);
 void segment_store_shards_clear(struct segment_store *store);
 bool segment_store_shards_is_deleted(const struct segment_store *store, struct shard_id id);
 void segment_store_trim_segment(
     struct segment_store *store, struct segment *segment, uint64_t first);
+void segment_store_delete_segment(struct segment_store *store, struct segment *segment);
 /* Cheap if nothing is to be done: a volume was written or something was trimmed since. */
 void segment_store_move_begin(struct segment_store *store);
 /* From here on it serves: what was found is marked. */

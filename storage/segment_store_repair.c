@@ -9,6 +9,8 @@
 #define VAIN_DOUBLINGS 6u /* 64 minutes */
 #define AWAY_DOUBLINGS 2u /* 4 minutes: a replica was not asked, and may have it */
 #define VAIN_ROW       16u
+#define VAIN_COPY_MS   500u /* somebody waits for it */
+#define SKIP_FORMAT    9u
 
 /* Of these nothing is here: they count as empty, and as short. */
 void segment_store_repair_expect(
@@ -21,33 +23,28 @@ void segment_store_repair_expect(
         !segment_store_has_segment_space(store) ||
         (fence != NULL && what->base + what->sealed_length <= fence->trim))
         return;
-    /* Its owner may never come: that there was one, of this epoch, is enough to fetch it. */
-    if (fence == NULL || fence->epoch < what->id.epoch)
-        segment_table_raise(
-            &store->table, what->id.shard, what->id.epoch, (struct owner_id){ { { 0 } }, 0 });
+    segment_store_shards_expect(store, what->id);
     segment_table_add(&store->table, what->id, what->base, what->replica_count, what->replicas);
 }
 
 static bool is_still(const struct segment *segment)
 {
     return segment->sealed_length != SEGMENT_OPEN && !segment->is_deleted &&
-           segment->replica_count >= 2 && segment->pending_count == 0;
+           (segment->replica_count >= 2 || segment->made_for != 0) && segment->pending_count == 0;
 }
 
 static bool find_missing(const struct segment *segment, struct segment_store_missing *out)
 {
-    uint64_t tail = u64_min(segment->tail_first, segment->sealed_length);
-
     if (!is_still(segment))
         return false;
     out->index = segment->durable;
     out->end = segment->sealed_length;
     if (segment->has_bad) {
-        uint64_t from = u64_max(segment->first, segment->repair_from);
-        uint64_t lost = segment_first_lost(segment, from);
-        uint64_t bad = segment->bad_at >= from ? u64_min(lost, segment->bad_at) : lost;
+        uint64_t bad = segment_first_bad(segment, segment->repair_from);
 
-        if (bad < tail) {
+        if (segment->made_for != 0 && segment_is_given_up(segment, bad)) /* all were asked */
+            bad = segment_first_bad(segment, segment->lost_end);
+        if (bad != SEGMENT_NOT_CORRUPT) {
             out->index = bad;
             out->end = bad + 1;
         }
@@ -57,12 +54,47 @@ static bool find_missing(const struct segment *segment, struct segment_store_mis
 
 static void wait_longer(struct segment_store *store, struct segment *segment)
 {
+    bool is_copy = segment->made_for != 0 && segment->made_for == segment->set_index;
+    uint64_t wait_ms = is_copy ? VAIN_COPY_MS : VAIN_MS;
+
+    if (is_copy && segment->repair_vain_count == AWAY_DOUBLINGS - 1)
+        LOG_EVENT(store->env, LOG_WARN, "copy.stuck", "shard=%llu epoch=%llu seq=%u index=%llu",
+            (unsigned long long)segment->id.shard.value, (unsigned long long)segment->id.epoch,
+            segment->id.seq, (unsigned long long)segment->durable);
     segment->repair_from = 0;
     segment->repair_ns =
-        env_now_ns(store->env) + (VAIN_MS << segment->repair_vain_count) * 1000000ull;
+        env_now_ns(store->env) + (wait_ms << segment->repair_vain_count) * 1000000ull;
     if (segment->repair_vain_count < (segment->is_replica_away ? AWAY_DOUBLINGS : VAIN_DOUBLINGS))
         segment->repair_vain_count++;
     segment->is_replica_away = false;
+}
+
+static bool can_leave_out(const struct segment_store *store, const struct segment *segment)
+{
+    return (store->format >= SKIP_FORMAT || segment->made_for != 0) && is_still(segment) &&
+           segment->stored == segment->durable && segment_store_can_write(store);
+}
+
+static void leave_out(
+    struct segment_store *store, struct segment *segment, uint64_t first, uint64_t length)
+{
+    segment_leave_out(&store->table, segment, first, length);
+    segment_settle_seal(segment);
+    segment_store_change(store, JOURNAL_ITEM_SKIP, segment, length);
+}
+
+/* Nobody has what was trimmed: the copy goes on behind it. What is here is trimmed first, as ever:
+ * in the journal, before its space is used again. */
+static void leave_out_trimmed(struct segment_store *store, struct segment *segment, uint64_t trim)
+{
+    uint64_t first = u64_min(trim - segment->base, segment->sealed_length);
+
+    if (!can_leave_out(store, segment))
+        return;
+    if (segment->first < segment->durable)
+        segment_store_trim_segment(store, segment, u64_min(first, segment->durable));
+    else
+        leave_out(store, segment, first, first);
 }
 
 static bool is_due(
@@ -76,11 +108,15 @@ static bool is_due(
         return false;
     }
     if (segment->repair_ns == 0)
-        segment->repair_ns = now_ns + OWNER_NS;
+        segment->repair_ns = now_ns + (segment->made_for != 0 ? 0 : OWNER_NS);
     const struct fence *fence = segment_table_fence(&store->table, segment->id.shard);
-    if (now_ns < segment->repair_ns || fence == NULL || fence->epoch < segment->id.epoch ||
-        segment->base + out->index < fence->trim)
-        return false; /* its owner was never here; or nobody has what was trimmed */
+    if (now_ns < segment->repair_ns || fence == NULL || fence->epoch < segment->id.epoch)
+        return false; /* its owner was never here */
+    if (segment->base + out->index < fence->trim) {
+        leave_out_trimmed(store, segment, fence->trim);
+        return false;
+    }
+    out->given_up = segment_is_given_up(segment, out->index) ? segment->lost_without : 0;
     out->id = segment->id;
     out->replica_count = segment->replica_count;
     memcpy(out->replicas, segment->replicas, sizeof(out->replicas));
@@ -121,6 +157,17 @@ void segment_store_repair_in_vain(
 
     if (segment == NULL)
         return;
+    /* Unknown is not absent: only a person's word lets a copy go on without a block. */
+    bool is_lost = segment_is_given_up(segment, missing->index) && !missing->is_away;
+    if ((is_lost || BUG(store->env, copy_ends_with_source)) && segment->made_for != 0 &&
+        missing->index == segment->durable && missing->index < segment->sealed_length &&
+        can_leave_out(store, segment)) {
+        uint64_t end =
+            is_lost ? u64_min(segment->lost_end, segment->sealed_length) : segment->sealed_length;
+
+        leave_out(store, segment, segment->first, missing->is_hole ? missing->index + 1 : end);
+        return;
+    }
     segment->is_replica_away |= missing->is_away;
     if (missing->index >= segment->durable) {
         wait_longer(store, segment);
@@ -211,31 +258,45 @@ static void repair_on_moved(struct journal_item *item)
     if (item->status == STATUS_OK && segment != NULL) {
         if (segment->bad_at == op->what.index)
             segment->bad_at = SEGMENT_NOT_CORRUPT;
-        segment->has_bad =
-            segment->bad_at != SEGMENT_NOT_CORRUPT ||
-            segment_first_lost(segment, 0) < u64_min(segment->tail_first, segment->sealed_length);
+        segment->has_bad = segment_first_bad(segment, 0) != SEGMENT_NOT_CORRUPT;
     }
     repair_finish(op, item->status);
+}
+
+/* It hangs on the block before it. Where that is gone, it has the chain that was known of it. Where
+ * that is gone, too, and nobody can give the one before, its own checksums have to do. */
+static enum status check_chain(
+    struct segment_store *store, const struct segment *segment, const struct block_header *header)
+{
+    struct volume *volume;
+    uint32_t chain;
+    enum status status = segment_find_chain(segment, header->index, &chain, &volume);
+    uint32_t expected = block_chain(chain, header);
+
+    if (status == STATUS_CORRUPT)
+        status = segment_find_chain(segment, header->index + 1, &expected, &volume);
+    if (status == STATUS_AGAIN)
+        segment_store_rows_want(store, volume);
+    if (status == STATUS_CORRUPT &&
+        (header->index == segment->first || segment_is_given_up(segment, header->index - 1)))
+        return STATUS_OK;
+    return status == STATUS_OK && header->chain != expected ? STATUS_CORRUPT : status;
 }
 
 static void repair_block(
     struct segment_store_repair *op, struct segment *segment, const struct block_header *header)
 {
     struct segment_store *store = op->store;
-    struct volume *volume;
-    uint32_t chain;
-    enum status status = segment_find_chain(segment, header->index, &chain, &volume);
+    enum status status = check_chain(store, segment, header);
 
-    if (status == STATUS_AGAIN)
-        segment_store_rows_want(store, volume);
-    if (status == STATUS_OK && header->chain != block_chain(chain, header))
-        status = STATUS_CORRUPT;
     if (status == STATUS_OK && (store->move.is_busy || store->journal.moving != NULL))
         status = STATUS_AGAIN;
     if (status != STATUS_OK) {
         repair_refuse(op, status);
         return;
     }
+    if (header->index >= segment->tail_first) /* only blocks of runs can change their place */
+        segment_fold(&store->table, segment);
     store->move.is_busy = true; /* one at a time in the journal */
     op->item = (struct journal_item){ .type = JOURNAL_ITEM_MOVE,
         .segment = segment,

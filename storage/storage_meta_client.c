@@ -13,6 +13,7 @@
 #define AGAIN_MS     200u
 #define COMPLAIN_MS  5000u
 #define COPIED_MS    1000u /* between two commands */
+#define WHOLE_MS     2000u /* until a whole copy is reported again */
 #define FULL_MS      60000
 
 struct storage_meta_client {
@@ -26,13 +27,13 @@ struct storage_meta_client {
     uint64_t known_incarnation, known_journal;
     uint64_t incarnation;
     struct bill_link bill;
-    struct meta_client_call report_call, copied_call;
+    struct meta_client_call report_call, copied_call, whole_call;
     uint8_t *report; /* in flight */
     uint64_t report_next_ms, copied_next_ms;
     uint64_t row_incarnation;              /* 0: not registered */
     uint64_t moved_bytes, recovered_bytes; /* in earlier lives */
     uint64_t told_bytes;                   /* both, in all lives */
-    bool is_telling;
+    bool is_telling, is_telling_whole;
     bool is_zone_told;         /* its row has it */
     uint32_t format;           /* the cluster's */
     uint64_t registered_index; /* of this life's first REGISTER */
@@ -108,6 +109,7 @@ static void client_on_segment(
     struct storage_meta_client *client, const struct meta_segment *segment)
 {
     client_expect(client, segment);
+    segment_store_copy_row(client->options.store, segment);
     segment_store_names_segment(client->options.store, segment->id);
     if (segment->state == META_SEGMENT_SEALED)
         segment_store_seal(
@@ -155,7 +157,7 @@ static void client_on_row(const struct meta_row *row, void *context)
     case META_TABLE_CLUSTER:
         segment_store_move_hold(store, row->cluster.format == FORMAT_FIRST);
         segment_store_shards_deleted_max(store, row->cluster.deleted_shard_max);
-        client->format = row->cluster.format;
+        client->format = store->format = row->cluster.format;
         return;
     case META_TABLE_INSTANCE:
     case META_TABLE_TOPIC:
@@ -283,6 +285,36 @@ static void tell_copied(struct storage_meta_client *client)
     meta_client_call(client->meta, &client->copied_call);
 }
 
+static void tell_whole(struct storage_meta_client *client);
+
+/* Whatever the answer is, the segment's row says what came of it. */
+static void whole_on_done(struct meta_client_call *call)
+{
+    struct storage_meta_client *client = (struct storage_meta_client *)call->context;
+
+    client->is_telling_whole = false;
+    if (client->is_active)
+        tell_whole(client);
+}
+
+/* A copy for which this node is incoming is whole: it may take the place of the outgoing one. */
+static void tell_whole(struct storage_meta_client *client)
+{
+    struct meta_segment told = { .incoming = client->options.node };
+
+    if (client->is_telling_whole ||
+        !segment_store_copy_take_whole(client->options.store, WHOLE_MS, &told.id, &told.set_index))
+        return;
+    client->is_telling_whole = true;
+    client->whole_call = (struct meta_client_call){ .method = META_COMMAND,
+        .command = { .type = META_SEGMENT_COPIED,
+            .row = { .table = META_TABLE_SEGMENT, .segment = told } },
+        .deadline_ns = env_now_ns(client->env) + CALL_MS * UINT64_C(1000000),
+        .done = whole_on_done,
+        .context = client };
+    meta_client_call(client->meta, &client->whole_call);
+}
+
 /* ---- renew ----------------------------------------------------------------------------------- */
 
 /* Cluster time goes on where no leader is: the next one asks. 0: none has told it. */
@@ -344,6 +376,7 @@ static void client_renew(struct env_timer *timer)
     if (client->is_active && client->format >= SPACE_FORMAT) {
         report(client);
         tell_copied(client);
+        tell_whole(client);
         client_tell_zone(client);
     }
     if (client->is_renewing || !client->is_active)

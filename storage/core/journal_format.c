@@ -236,6 +236,13 @@ void journal_format_entry_encode(
         writer_u8(out, entry->health);
         writer_u8(out, entry->is_cut);
         break;
+    case JOURNAL_SET:
+        writer_u64_le(out, entry->set_index);
+        break;
+    case JOURNAL_SKIP:
+        writer_u64_le(out, entry->first);
+        writer_u64_le(out, entry->length);
+        break;
     case JOURNAL_TABLE:
     case JOURNAL_FOOTER:
         ASSERT(false && "written in place");
@@ -247,7 +254,8 @@ void journal_format_entry_encode(
 static MUST_USE enum status entry_fields(
     struct reader *in, uint16_t type, struct journal_entry *out)
 {
-    if (type >= JOURNAL_APPEND && type <= JOURNAL_MARK && type != JOURNAL_FENCE)
+    if (type >= JOURNAL_APPEND && type <= JOURNAL_ENTRY_LAST && type != JOURNAL_FENCE &&
+        type != JOURNAL_TABLE && type != JOURNAL_FOOTER)
         TRY(reader_segment(in, &out->segment));
     switch (type) {
     case JOURNAL_APPEND:
@@ -272,6 +280,12 @@ static MUST_USE enum status entry_fields(
         TRY(reader_u64_le(in, &out->suspect_length));
         TRY(storage_health_decode(in, &out->health));
         return reader_flag(in, &out->is_cut);
+    case JOURNAL_SET:
+        return reader_u64_le(in, &out->set_index);
+    case JOURNAL_SKIP:
+        TRY(reader_u64_le(in, &out->first));
+        TRY(reader_u64_le(in, &out->length));
+        return out->first > out->length ? STATUS_INVALID : STATUS_OK;
     case JOURNAL_TABLE:
     case JOURNAL_FOOTER:
         return reader_bytes(in, reader_left(in), &out->payload);

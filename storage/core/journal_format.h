@@ -38,7 +38,12 @@
  *            volumes, fences and segments, then their rows, field by field as the structs below
  *   FOOTER   the last commit of a full volume: the next volume's number u32, generation u64 and
  *            uuid; a count u32 of runs, each of them: segment, first u64, count u32, and so many
- *            times position u32, bytes u32, chain u32 */
+ *            times position u32, bytes u32, chain u32
+ * From format 9 on:
+ *   SET      segment, set index u64: this copy was made for that version of the segment's row. Each
+ *            TABLE has those that count behind it, in its commit
+ *   SKIP     segment, first u64, length u64: the copy goes on at `length`. What it leaves out was
+ *            trimmed (below `first`), or given up as lost */
 #pragma once
 
 #include "base/reader.h"
@@ -55,6 +60,7 @@
 #define JOURNAL_VOLUME_ROW_BYTES    48u
 #define JOURNAL_FENCE_ROW_BYTES     40u
 #define JOURNAL_SEGMENT_ROW_BYTES   135u
+#define JOURNAL_SET_BYTES           (JOURNAL_ENTRY_HEADER_BYTES + 20 + 8)
 #define JOURNAL_RUN_BYTES           32u
 #define VOLUME_ROW_BYTES            12u
 #define JOURNAL_FOOTER_FIXED_BYTES  (JOURNAL_ENTRY_HEADER_BYTES + 28 + 4)
@@ -117,7 +123,10 @@ enum journal_entry_type {
     JOURNAL_MARK,
     JOURNAL_TABLE,
     JOURNAL_FOOTER,
+    JOURNAL_SET,
+    JOURNAL_SKIP,
 };
+#define JOURNAL_ENTRY_LAST JOURNAL_SKIP
 
 struct journal_fence_row {
     struct shard_id shard;
@@ -128,7 +137,7 @@ struct journal_fence_row {
 struct journal_entry {
     enum journal_entry_type type;
     struct segment_id segment; /* all but FENCE, TABLE, FOOTER */
-    uint64_t first;            /* APPEND, TRIM */
+    uint64_t first;            /* APPEND, TRIM, SKIP */
     uint64_t durable_upto;     /* APPEND */
     uint64_t lac;              /* APPEND */
     uint64_t base;             /* APPEND, SEGMENT */
@@ -136,8 +145,9 @@ struct journal_entry {
     uint8_t replica_count;     /* SEGMENT */
     struct uuid replicas[REPLICAS_MAX];
     struct journal_fence_row fence; /* FENCE */
-    uint64_t length;                /* SEALED, MARK */
+    uint64_t length;                /* SEALED, MARK, SKIP */
     uint64_t seal_index;            /* SEALED */
+    uint64_t set_index;             /* SET */
     uint64_t suspect_length;        /* MARK */
     uint8_t health;
     bool is_cut;

@@ -108,6 +108,27 @@ uint64_t segment_first_lost(const struct segment *segment, uint64_t from)
     return u64_min(at, segment->tail_first);
 }
 
+uint64_t segment_first_bad(const struct segment *segment, uint64_t from)
+{
+    uint64_t bad = segment_first_lost(segment, from);
+
+    if (bad >= segment->tail_first)
+        bad = SEGMENT_NOT_CORRUPT;
+    if (segment->bad_at >= u64_max(from, segment->first))
+        bad = u64_min(bad, segment->bad_at);
+    return bad < u64_min(segment->durable, segment->sealed_length) ? bad : SEGMENT_NOT_CORRUPT;
+}
+
+bool segment_is_whole(const struct segment *segment)
+{
+    if (segment->durable < segment->sealed_length)
+        return false;
+    uint64_t bad = segment_first_bad(segment, 0);
+    if (segment_is_given_up(segment, bad))
+        bad = segment_first_bad(segment, segment->lost_end);
+    return bad == SEGMENT_NOT_CORRUPT;
+}
+
 /* ---- the tail -------------------------------------------------------------------------------- */
 
 static void tail_resize(struct segment_table *table, struct segment *segment, uint32_t capacity)
@@ -240,6 +261,17 @@ void segment_trim(struct segment_table *table, struct segment *segment, uint64_t
     segment->first_chain = chain;
     if (segment->corrupt_at < first)
         segment->corrupt_at = SEGMENT_NOT_CORRUPT;
+}
+
+void segment_leave_out(
+    struct segment_table *table, struct segment *segment, uint64_t first, uint64_t length)
+{
+    ASSERT(segment->stored == segment->durable);
+    if (length > segment->stored) {
+        segment_fold(table, segment);
+        segment_skip(segment, length);
+    }
+    segment_trim(table, segment, first);
 }
 
 void segment_mark_damaged(struct segment *segment, uint64_t index)

@@ -59,6 +59,10 @@ struct segment {
     bool is_replica_away;      /* it was not asked then */
     uint64_t repair_ns;   /* what is missing is looked for from then on; 0: it was not missed yet */
     uint64_t repair_from; /* bad blocks below were looked for in vain, since `repair_ns` */
+    uint64_t set_index;   /* of the latest row that named this node for it */
+    uint64_t made_for; /* the set index that it was copied here for; 0: its owner wrote it here */
+    uint64_t lost_first, lost_end; /* blocks that a person gave up, as that row says */
+    uint8_t lost_without;          /* replicas, as bits, that were given up with them */
 
     /* private */
     uint32_t pending_count; /* items of the journal's queue that name it */
@@ -106,6 +110,19 @@ void segment_trim(struct segment_table *table, struct segment *segment, uint64_t
 /* The first index below the tail that lies nowhere, or was not found where it should lie;
  * tail_first if there is none. */
 uint64_t segment_first_lost(const struct segment *segment, uint64_t from);
+/* The first block of a sealed segment from `from` on that is known to be bad or lost;
+ * SEGMENT_NOT_CORRUPT if there is none. */
+uint64_t segment_first_bad(const struct segment *segment, uint64_t from);
+static inline bool segment_is_given_up(const struct segment *segment, uint64_t index)
+{
+    return index >= segment->lost_first && index < segment->lost_end;
+}
+/* All up to its seal is durable here, but for what is trimmed or given up. */
+bool segment_is_whole(const struct segment *segment);
+/* It goes on at `length`, without the blocks between; those below `first` are trimmed. Nothing is
+ * queued. */
+void segment_leave_out(
+    struct segment_table *table, struct segment *segment, uint64_t first, uint64_t length);
 /* The block at `index` could not be validated: the valid prefix ends there. What is behind it stays
  * until the seal says whether it counts. */
 void segment_mark_damaged(struct segment *segment, uint64_t index);

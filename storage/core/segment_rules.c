@@ -19,9 +19,12 @@ static enum status fence_check(
 }
 
 /* All blocks of the part are whole, stand in order and are chained: what an owner sends is checked
- * once, here. */
-static enum status blocks_check(const struct storage_append_part *part, uint32_t bytes_max)
+ * once, here. A copy that has left blocks out has no chain there: the first one behind them is
+ * proven by its own checksums, and by the segment and index in it (one history). */
+static enum status blocks_check(
+    const struct storage_append_part *part, const struct segment_limits *limits)
 {
+    bool is_behind_gap = limits->is_repair && part->first > 0 && part->chain_prev == 0;
     struct bytes rest = part->blocks;
     uint32_t chain = part->chain_prev;
 
@@ -34,10 +37,10 @@ static enum status blocks_check(const struct storage_append_part *part, uint32_t
             return STATUS_INVALID;
         if (header.index != part->first + i)
             return STATUS_INVALID;
-        chain = block_chain(chain, &header);
+        chain = i == 0 && is_behind_gap ? header.chain : block_chain(chain, &header);
         if (header.chain != chain)
             return STATUS_INVALID;
-        if (block_bytes > bytes_max)
+        if (block_bytes > limits->block_bytes_max)
             return STATUS_TOO_LARGE;
         rest = bytes_after(rest, block_bytes);
     }
@@ -132,6 +135,14 @@ static bool is_trimmed(const struct fence *fence, const struct storage_append_pa
            part->base + part->first + part->count <= fence->trim;
 }
 
+/* A segment up to one that has moved is sealed. If it is not here, it may have been dropped here:
+ * an owner that is late does not begin it again, and does not hear that it is empty. */
+static bool is_moved(const struct fence *fence, struct segment_id id)
+{
+    return fence != NULL && (id.epoch < fence->moved.epoch ||
+                                (id.epoch == fence->moved.epoch && id.seq <= fence->moved.seq));
+}
+
 enum status segment_rules_append(struct segment_table *table,
     const struct storage_append_part *part, const struct segment_limits *limits,
     struct segment_accepted *accepted)
@@ -146,13 +157,14 @@ enum status segment_rules_append(struct segment_table *table,
     if (segment_rules_is_copy(part) && (fence == NULL || fence->epoch < part->epoch))
         return STATUS_INVALID;
     TRY(fence_check(fence, part->epoch, &part->owner));
-    if (segment == NULL && (part->replica_count == 0 || is_trimmed(fence, part)))
+    if (segment == NULL &&
+        (part->replica_count == 0 || is_trimmed(fence, part) || is_moved(fence, part->segment)))
         return STATUS_NOT_FOUND;
     if (segment != NULL && (segment->is_deleted || segment->base != part->base))
         return segment->is_deleted ? STATUS_NOT_FOUND : STATUS_INVALID;
     if (limits->is_failed)
         return STATUS_IO;
-    TRY(blocks_check(part, limits->block_bytes_max));
+    TRY(blocks_check(part, limits));
     if (segment != NULL)
         segment_settle_damage(segment);
     TRY(place_check(segment, part, accepted));
@@ -191,7 +203,7 @@ enum status segment_rules_fence(struct segment_table *table, const struct storag
     TRY(fence_check(fence, part->epoch, &part->owner));
     if (limits->is_failed)
         return STATUS_IO;
-    if (segment != NULL && segment->is_deleted)
+    if (segment != NULL ? segment->is_deleted : part->has_segment && is_moved(fence, part->segment))
         return STATUS_NOT_FOUND;
     if (segment != NULL && segment->base != part->base)
         return STATUS_INVALID;

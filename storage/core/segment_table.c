@@ -43,6 +43,16 @@ struct segment *segment_table_add(struct segment_table *table, struct segment_id
     return segment;
 }
 
+void segment_table_made_for(
+    struct segment_table *table, struct segment *segment, uint64_t set_index)
+{
+    if (set_index <= segment->made_for)
+        return;
+    table->copied_count += segment->made_for == 0;
+    segment->made_for = set_index;
+    segment->set_index = u64_max(segment->set_index, set_index);
+}
+
 void segment_table_put(
     struct segment_table *table, struct segment *segment, const struct segment_run *run)
 {
@@ -130,6 +140,7 @@ void segment_table_remove(struct segment_table *table, struct segment *segment)
     mem_free(table->mem, segment->tail);
     HASH_DELETE(hh, table->segments, segment);
     table->segment_count--;
+    table->copied_count -= segment->made_for != 0;
     mem_free(table->mem, segment);
 }
 
@@ -189,7 +200,8 @@ struct fence *segment_table_raise(
 uint64_t segment_table_row_bytes(const struct segment_table *table)
 {
     return (uint64_t)table->fence_count * JOURNAL_FENCE_ROW_BYTES +
-           (uint64_t)table->segment_count * JOURNAL_SEGMENT_ROW_BYTES;
+           (uint64_t)table->segment_count * JOURNAL_SEGMENT_ROW_BYTES +
+           (uint64_t)table->copied_count * JOURNAL_SET_BYTES;
 }
 
 struct segment *segment_table_restore(

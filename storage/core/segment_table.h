@@ -17,6 +17,9 @@ struct fence {
     uint64_t snapshot;    /* of metadata: the last one that named the shard */
     uint64_t named_epoch; /* as it said */
     uint32_t next_seq;
+    /* The latest segment whose replicas changed, and that is not this node's. Not stored: a node
+     * hears it again before it serves. */
+    struct segment_id moved;
 
     /* private */
     uint64_t key;
@@ -28,6 +31,7 @@ struct segment_table {
     struct segment *segments; /* in order of creation */
     struct fence *fences;
     uint32_t segment_count, fence_count;
+    uint32_t copied_count; /* segments with `made_for` */
     uint64_t index_bytes; /* of memory, for the places of blocks: runs and tails */
     uint64_t runs_bytes;  /* of it, what stays until retention */
     bool is_unverified;   /* the node may have lost data: see segment_store_unverified.c */
@@ -40,13 +44,16 @@ struct segment *segment_table_add(struct segment_table *table, struct segment_id
     uint8_t replica_count, const struct uuid *replicas);
 /* Nothing of it is queued any more. */
 void segment_table_remove(struct segment_table *table, struct segment *segment);
+/* The copy is made for that version of its row. Never lowers. */
+void segment_table_made_for(
+    struct segment_table *table, struct segment *segment, uint64_t set_index);
 struct fence *segment_table_fence(struct segment_table *table, struct shard_id shard);
 /* Raises to (epoch, owner), never lowers. Returns the fence as it is now. */
 struct fence *segment_table_raise(
     struct segment_table *table, struct shard_id shard, uint64_t epoch, struct owner_id owner);
 /* Of a deleted shard. Nothing points at it any more. */
 void segment_table_remove_fence(struct segment_table *table, struct fence *fence);
-/* Bytes of a TABLE entry that describes all of it. */
+/* Bytes of a TABLE entry that describes all of it, and of the SET entries behind it. */
 uint64_t segment_table_row_bytes(const struct segment_table *table);
 
 /* A run of blocks below the tail. */

@@ -14,6 +14,7 @@ struct cut_op {
     struct segment_store_append append;
     struct segment_store_fence fence;
     struct segment_store_read read;
+    struct segment_store_repair repair;
     struct storage_append_part parts[MODEL_SHARDS];
     struct storage_append_result results[MODEL_SHARDS];
     struct storage_fence_part fence_part;
@@ -31,6 +32,7 @@ struct cut_run {
     struct env *env;
     struct segment_store *store;
     struct cut_op *ops;
+    struct cut_copies *copies;
     uint32_t op_count;
     uint64_t incarnation;
     bool is_done; /* of what runs now */
@@ -56,3 +58,8 @@ void cut_op_on_read(struct segment_store_read *read);
 void cut_check(struct cut_run *run);
 /* A drawn bit of a drawn commit, or of a head, while the power is off. */
 void cut_rot(struct cut_run *run);
+/* cut_copy.c: what metadata says at a boot; one step; the reopened store; a new disk. */
+void cut_copy_tell(struct cut_run *run);
+void cut_copy_act(struct cut_run *run);
+void cut_copy_check(struct cut_run *run);
+void cut_copy_free(struct cut_run *run);

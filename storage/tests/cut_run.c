@@ -131,6 +131,7 @@ static bool boot(struct cut_run *run)
         cut_fail(run, "a torn tail after an orderly stop");
     run->result->gaps += run->store->recover.scan.gap_count;
     tell_meta(run);
+    cut_copy_tell(run);
     run->is_done = false;
     segment_store_start(run->store, on_store, run);
     if (!cut_wait_done(run))
@@ -206,6 +207,8 @@ static void work(struct cut_run *run)
             struct model_shard *shard = &run->model.shards[cut_draw(run, 0, MODEL_SHARDS - 1)];
 
             budget--;
+            if (cut_chance(run, 400))
+                cut_copy_act(run);
             if (shard->state == MODEL_FENCE && shard->segment_count < MODEL_SEGMENTS)
                 cut_op_fence(run, shard);
             else if (shard->state == MODEL_SERVING && cut_chance(run, 40) &&
@@ -250,6 +253,7 @@ static bool is_used_up(const struct cut_run *run)
 static void new_disk(struct cut_run *run)
 {
     env_sim_disk_wipe(run->node);
+    cut_copy_free(run);
     model_reset(&run->model);
     run->has_rot = run->rot_in_tail = run->is_unreadable = false;
     run->incarnation = 0;
@@ -276,6 +280,7 @@ static void one_cut(struct cut_run *run)
     }
     env_sim_crash_at_disk_op(run->node, 0);
     cut_check(run);
+    cut_copy_check(run);
     if (cut_has_failed(run))
         return;
     if (run->has_rot) {
@@ -310,6 +315,7 @@ void cut_run(const struct cut_options *options, struct cut_result *result)
     if (run.store != NULL)
         power_off(&run);
     result->trace = env_sim_trace_hash(run.world);
+    cut_copy_free(&run);
     model_deinit(&run.model);
     env_sim_destroy(run.world);
 }
@@ -330,15 +336,15 @@ void cut_result_print(const char *title, const struct cut_result *r)
 #define N(field) (unsigned long long)r->field
     printf("%s: %llu cuts (%llu in a boot), torn tails %llu, segments marked cut %llu, "
            "unacknowledged kept %llu; appends %llu acks %llu resends %llu fences %llu seals %llu "
-           "trims %llu deletes %llu; blocks compared %llu; "
+           "trims %llu deletes %llu copies %llu; blocks compared %llu; "
            "volumes switched %llu, used again %llu, given back %llu, bytes moved %llu, gaps %llu; "
            "orderly stops "
            "%llu, refused by a full "
            "disk %llu; "
            "rot %llu (unreadable pages %llu, in the last commit %llu, reads refused %llu)\n",
         title, N(cuts), N(crashes_in_boot), N(torn), N(cut_marks), N(kept_unacked), N(appends),
-        N(acks), N(resends), N(fences), N(seals), N(trims), N(deletes), N(blocks_read), N(switched),
-        N(recycled), N(returned), N(moved_bytes), N(gaps), N(closes), N(refused_full), N(rots),
-        N(unreadable), N(rots_in_tail), N(rots_reported));
+        N(acks), N(resends), N(fences), N(seals), N(trims), N(deletes), N(copies), N(blocks_read),
+        N(switched), N(recycled), N(returned), N(moved_bytes), N(gaps), N(closes), N(refused_full),
+        N(rots), N(unreadable), N(rots_in_tail), N(rots_reported));
 #undef N
 }

@@ -21,7 +21,7 @@ struct cut_result {
     uint64_t rots, rots_reported, rots_in_tail, rots_harmless, unreadable;
     uint64_t appends, acks, resends, fences, fences_refused, seals, trims, deletes, reads,
         blocks_read;
-    uint64_t switched, recycled, returned, gaps, closes, refused_full, moved_bytes;
+    uint64_t switched, recycled, returned, gaps, closes, refused_full, moved_bytes, copies;
     uint64_t trace;    /* of the last run: equal for equal options */
     char failure[512]; /* "": all as it must be */
 };

@@ -48,6 +48,7 @@ Test(power_cut, nothing_acknowledged_is_lost)
     cr_assert_gt(sum.returned, 0, "no volume went back to the file system");
     cr_assert_gt(sum.moved_bytes, 0, "nothing was moved out of an old volume");
     cr_assert_gt(sum.deletes, 0);
+    cr_assert_gt(sum.copies, 0, "no copy took the place of another");
     cr_assert_gt(sum.closes, 0);
     cr_assert_gt(sum.refused_full, 0, "the disk was never full");
     cr_assert_eq(sum.gaps, 0, "a torn tail was taken for corruption");

@@ -51,6 +51,11 @@ bool rpc_peers_is_up(const struct rpc_peers *client, struct uuid node)
     return peers.is_up[peer_of(node)];
 }
 
+bool rpc_peers_is_removed(UNUSED const struct rpc_peers *client, UNUSED struct uuid node)
+{
+    return false;
+}
+
 void rpc_peers_remove(struct rpc_peers *client, struct uuid node)
 {
     (void)client;

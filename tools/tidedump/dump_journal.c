@@ -161,6 +161,15 @@ static void print_entry(struct dump *dump, const struct journal_entry *entry)
             (unsigned long long)entry->length, (unsigned long long)entry->suspect_length,
             entry->health, entry->is_cut);
         return;
+    case JOURNAL_SET:
+        print_segment(dump, "SET", entry->segment);
+        (void)fprintf(out, " index=%llu\n", (unsigned long long)entry->set_index);
+        return;
+    case JOURNAL_SKIP:
+        print_segment(dump, "SKIP", entry->segment);
+        (void)fprintf(out, " first=%llu length=%llu\n", (unsigned long long)entry->first,
+            (unsigned long long)entry->length);
+        return;
     case JOURNAL_TABLE:
         print_table(dump, entry);
         return;
