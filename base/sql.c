@@ -207,6 +207,7 @@ static enum status set_up(struct sql *sql, const struct sql_options *options)
         "PRAGMA mmap_size=0;"
         "PRAGMA temp_store=MEMORY;"
         "PRAGMA cell_size_check=ON;"
+        "PRAGMA secure_delete=ON;" /* what is deleted may have been a secret */
         "PRAGMA locking_mode=%s;"
         "PRAGMA synchronous=%s;"
         "PRAGMA cache_size=-%u;",

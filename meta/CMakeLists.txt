@@ -10,13 +10,13 @@ tide_test(billing_tests
 tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_billing)
 
 # Sealed secrets: tidectl seals and opens, too.
-tide_library(tide_seal SOURCES seal.c USES tide_net tide_proto)
+tide_library(tide_seal SOURCES seal.c seal_row.c USES tide_net tide_proto)
 tide_test(seal_tests SOURCES tests/test_seal.c USES tide_seal)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
     SOURCES *.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller.c
-    EXCEPT main.c seal.c elastic/core/elastic.c
+    EXCEPT main.c seal.c seal_row.c elastic/core/elastic.c
     USES tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
 # The console. Its page and the chart library become part of the program.

@@ -227,6 +227,8 @@ int main(int argc, char **argv)
     program_identify(program, "metadata");
     cluster_check(program, config->cluster);
     env_uv_process_own(program->env, config->data);
+    if (config->seal_key[0] != 0)
+        env_uv_process_own(program->env, config->seal_key);
     program_watch_files(program);
     if (config->https[0] != 0) {
         public_load(&self);

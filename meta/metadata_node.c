@@ -128,6 +128,11 @@ static uint64_t cluster_time(void *context)
     return cluster_clock_ms(&((struct metadata_node *)context)->propose.clock);
 }
 
+static enum status row_open(void *context, struct meta_row *row, struct seal_row_scratch *scratch)
+{
+    return seal_keeper_open((const struct metadata_node *)context, row, scratch);
+}
+
 void metadata_node_assemble(struct metadata_node *node)
 {
     const struct meta_config *config = node->config;
@@ -160,6 +165,7 @@ void metadata_node_assemble(struct metadata_node *node)
         .time_ms = cluster_time,
         .leads = leader_lookup_leads,
         .is_alone = leader_lookup_is_alone,
+        .open = row_open,
         .context = node });
     node->raft = raft_node_create(&(struct raft_node_options){ .env = node->env,
         .directory = config->data,
@@ -188,6 +194,7 @@ void metadata_node_assemble(struct metadata_node *node)
         .on_failed = on_raft_failed,
         .context = node });
     node->propose.raft = node->raft;
+    node->propose.keeper = node->keeper = seal_keeper_create(node);
 }
 
 /* ---- keeping house --------------------------------------------------------------------------- */
@@ -290,6 +297,7 @@ static void close_store(struct metadata_node *node)
     if (node->fsm != NULL) {
         env_timer_stop(node->env, &node->propose.wait_timer);
         space_destroy(node->space);
+        seal_keeper_destroy(node->keeper);
         watch_destroy(node->watch);
         scaler_destroy(node->scaler);
         biller_destroy(node->biller);
@@ -342,7 +350,7 @@ void metadata_node_close_step(struct metadata_node *node)
         node->is_raft_closing = true;
         return;
     }
-    if (node->registration.has_own || node->duties.is_busy)
+    if (node->registration.has_own || node->duties.is_busy || seal_keeper_is_busy(node->keeper))
         return;
     close_store(node);
 }
@@ -399,6 +407,8 @@ void metadata_node_status(const struct metadata_node *node, struct metadata_node
         out->state_hash = store_hash(node->store);
         out->durable_index = store_durable_index(node->store);
     }
+    if (node->sm.now == NODE_SERVING)
+        out->lacks_seal_key = seal_keeper_is_missing(node);
     if (node->watch != NULL)
         out->watch_count = watch_count(node->watch);
 }
@@ -424,6 +434,8 @@ const char *metadata_node_not_ready(const struct metadata_node *node)
         return "no leader has registered this node yet";
     if (leader_lookup_is_missing(node))
         return "nobody leads: are two of three voters there?";
+    if (seal_keeper_is_missing(node))
+        return "it lacks the key that seals secrets";
     return NULL;
 }
 

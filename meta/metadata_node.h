@@ -33,6 +33,7 @@ struct metadata_node_status {
     uint64_t state_hash;
     uint64_t durable_index; /* of state.db */
     uint64_t watch_count;
+    uint64_t lacks_seal_key; /* 0 or 1 */
 };
 
 /* Begins to open at once. */

@@ -139,7 +139,7 @@ static bool list_is_empty(struct metadata_node *node)
         const char *name = node->list.names[i];
 
         if (is_empty && strcmp(name, "LOCK") != 0 && strcmp(name, "lost+found") != 0 &&
-            strcmp(name, "node.id.new") != 0) {
+            strcmp(name, SEAL_FILE_NAME) != 0 && strcmp(name, "node.id.new") != 0) {
             is_empty = false;
             metadata_node_fail(node, STATUS_CONFLICT,
                 "%s: has %s but no node.id: --bootstrap needs an empty directory",

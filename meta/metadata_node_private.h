@@ -93,6 +93,7 @@ struct metadata_node {
     struct biller *biller;
     struct sleep *sleep;
     struct space *space;
+    struct seal_keeper *keeper;
     struct leader_duties duties;
     struct registration registration;
     struct {

@@ -63,7 +63,7 @@ static void own_on_done(struct propose_command *op)
     } else if (op->command.type == META_NODE_REGISTER) {
         own_submit(node, command_about_us(node, META_NODE_ACTIVATE));
     } else {
-        metadata_node_open_step(node, STATUS_OK);
+        seal_keeper_await(node->keeper);
     }
 }
 

@@ -8,6 +8,7 @@
  *   1  decode the request; is there space for it?     leader    net/proto/meta.c
  *   2  who may: the caller's certificate              leader    state/command.c
  *   3  prepare: defaults, secrets, format, time       leader    state/command.c, cluster_time.c
+ *      seal the secrets                               leader    seal_keeper.c
  *   4  propose it as an entry of the log              leader    raft/raft_node.c
  *   5  Raft commits: a majority has it on disk        voters    raft/raft_node.c, raft/raft_log.c
  *   6  apply it to the rows                           voters    state/fsm.c, state/fsm_*.c
@@ -120,6 +121,8 @@ static MUST_USE enum status prepare(struct propose *propose, const struct tls_pe
 
     TRY(command_prepare(
         propose->env, peer, peer == NULL, &propose->defaults, command, &op->scratch, &op->why));
+    if (propose->keeper != NULL)
+        TRY(seal_keeper_prepare(propose->keeper, command, &op->sealed, &op->why));
     enum status status = command_fit(store_format(propose->store), command, &op->scratch, &op->why);
     if (status == STATUS_VERSION && !propose->clock.is_leading) /* our format may be an old one */
         return STATUS_NOT_LEADER;
@@ -336,7 +339,8 @@ static void answer(struct propose_request *request)
         service_note_denied(node, &request->rpc->peer, op->why);
     metrics_histogram_add(&node->propose.request_time, env_now_ns(node->env) - request->begun_ns);
     if (op->answer != NULL)
-        rpc_request_answer(request->rpc, op->status, bytes_make(op->answer, op->answer_bytes));
+        seal_keeper_answer(
+            node, request->rpc, op->status, bytes_make(op->answer, op->answer_bytes));
     else if (op->status == STATUS_NOT_LEADER)
         service_refuse(node, request->rpc, op->status);
     else

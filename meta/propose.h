@@ -4,6 +4,7 @@
 
 #include "base/metrics.h"
 #include "meta/cluster_time.h"
+#include "meta/seal_keeper.h"
 #include "meta/state/command.h"
 #include "meta/state/fsm.h"
 #include "meta/raft/raft_node.h"
@@ -15,6 +16,7 @@ struct propose {
     struct env *env;
     struct raft_node *raft; /* borrowed; NULL while it is not open */
     struct store *store;    /* borrowed */
+    struct seal_keeper *keeper; /* borrowed; NULL in tests: nothing is sealed */
     struct command_defaults defaults;
     struct cluster_clock clock;
     uint32_t request_count;          /* commands that came by rpc and are not answered */
@@ -42,6 +44,7 @@ struct propose_command {
     uint32_t *count; /* of propose_create(); NULL: the memory is the caller's */
     struct raft_proposal proposal;
     struct command_scratch scratch;
+    struct seal_row_scratch sealed;
     struct env_req deferred;
     uint8_t entry[META_COMMAND_BYTES_MAX];
 };

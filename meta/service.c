@@ -156,5 +156,6 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_SPACE, STORAGE, on_duty, node);
     rpc_server_handle(server, META_STORED, OPERATOR, on_duty, node);
     rpc_server_handle(server, META_METER, NODES, on_duty, node);
+    rpc_server_handle(server, META_SEAL_KEY, META, seal_keeper_on_request, node);
     rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);
 }

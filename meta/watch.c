@@ -30,6 +30,7 @@ struct watcher {
     struct watch *watch;
     struct rpc_request *request;
     bool with_secrets;
+    bool is_stuck; /* a secret that it needs does not open here */
     enum watcher_state state;
     uint64_t sent_index;   /* CATCH_UP, FOLLOWING: changes up to here were sent */
     enum meta_table table; /* ROWS: the next row is at or behind (a, b) */
@@ -57,10 +58,11 @@ struct watch {
 struct item {
     struct writer out;
     uint32_t row_count;
-    bool with_secrets;
+    struct watcher *watcher;
 };
 
 static void on_timer(struct env_timer *timer);
+static void watcher_end(struct watcher *watcher, enum status status);
 
 struct watch *watch_create(const struct watch_options *options)
 {
@@ -205,27 +207,30 @@ static bool item_send(struct watcher *watcher, struct item *item, uint64_t index
 
     head_encode(watcher->watch, &head, META_WATCH_ROWS, index, item->row_count);
     ASSERT(!item->out.failed);
-    return rpc_request_item(watcher->request, writer_slice(&item->out));
+    return !watcher->is_stuck && rpc_request_item(watcher->request, writer_slice(&item->out));
 }
 
-static void item_add(struct item *item, const struct meta_row *row, struct bytes encoded)
+static void item_add(struct item *item, const struct meta_row *row)
 {
-    struct meta_row bare = *row;
+    const struct watch_options *options = &item->watcher->watch->options;
+    struct meta_row shown = *row;
+    struct seal_row_scratch scratch;
 
     item->row_count++;
-    if (item->with_secrets) {
-        writer_bytes(&item->out, encoded);
-        return;
-    }
-    meta_row_hide_secrets(&bare);
-    meta_row_encode(&item->out, &bare);
+    if (!item->watcher->with_secrets)
+        meta_row_hide_secrets(&shown);
+    else if (meta_row_sealed(row).size_bytes > 0 &&
+             options->open(options->context, &shown, &scratch) != STATUS_OK)
+        item->watcher->is_stuck = true;
+    meta_row_encode(&item->out, &shown);
+    explicit_bzero(&scratch, sizeof(scratch));
 }
 
-static bool snapshot_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool snapshot_visit(void *context, const struct meta_row *row, UNUSED struct bytes encoded)
 {
     struct item *item = (struct item *)context;
 
-    item_add(item, row, encoded);
+    item_add(item, row);
     return item->out.used_bytes < ITEM_BYTES;
 }
 
@@ -248,7 +253,7 @@ static bool send_begin(struct watcher *watcher)
 static bool send_rows(struct watcher *watcher)
 {
     struct watch *watch = watcher->watch;
-    struct item item = { .with_secrets = watcher->with_secrets };
+    struct item item = { .watcher = watcher };
     uint64_t a = watcher->a, b = watcher->b;
     bool is_done;
 
@@ -290,18 +295,16 @@ static bool send_change(struct watcher *watcher, const struct change *change)
 {
     struct watch *watch = watcher->watch;
     struct reader rows = { bytes_make(change->bytes, change->size_bytes) };
-    struct item item = { .with_secrets = true };
+    struct item item = { .watcher = watcher };
     size_t size_bytes = 64 + change->size_bytes;
     uint8_t *bytes = (uint8_t *)mem_alloc(watch->env->mem, size_bytes);
-    bool hides = change->has_secrets && !watcher->with_secrets;
 
     item_begin(&item, bytes, size_bytes);
-    if (hides) { /* never longer than with them */
+    if (change->has_secrets) { /* hidden or opened, they are never longer */
         struct meta_row row;
 
-        item.with_secrets = false;
         while (meta_row_decode(&rows, &row) == STATUS_OK)
-            item_add(&item, &row, BYTES_NONE);
+            item_add(&item, &row);
         ASSERT(reader_left(&rows) == 0);
     } else {
         writer_bytes(&item.out, rows.rest);
@@ -374,6 +377,8 @@ static void on_timer(struct env_timer *timer)
     {
         if (!watcher_pump(watcher, is_time))
             is_congested = true;
+        if (watcher->is_stuck)
+            watcher_end(watcher, STATUS_UNAVAILABLE);
     }
     if (watch->watchers == NULL)
         return;

@@ -6,6 +6,7 @@
  * changes. Secrets go to compute nodes that ask. */
 #pragma once
 
+#include "meta/seal_row.h"
 #include "meta/state/store.h"
 #include "net/rpc_server.h"
 
@@ -20,6 +21,8 @@ struct watch_options {
     uint64_t (*time_ms)(void *context); /* cluster time */
     bool (*leads)(void *context);       /* this voter has all that was ever answered */
     bool (*is_alone)(void *context);    /* this voter has heard of no leader for a while */
+    /* Opens sealed secrets. Not OK: who wants them has to ask another voter. */
+    enum status (*open)(void *context, struct meta_row *row, struct seal_row_scratch *scratch);
     void *context;
 };
 

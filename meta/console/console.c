@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "meta/seal_keeper.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
 
@@ -64,6 +65,7 @@ static bool login_fits(
     struct console *console, const struct http_admin_request *request, struct instance_id *out)
 {
     struct bytes key = bytes_from_text(request->user), secret = bytes_from_text("");
+    struct seal_row_scratch scratch;
     struct meta_row row;
 
     if (bytes_equal_text(key, OPERATOR)) {
@@ -71,7 +73,8 @@ static bool login_fits(
     } else if (key.size_bytes > 0 && key.size_bytes <= NAME_BYTES_MAX &&
                store_find(console->store, &console->arena, META_TABLE_USER, 0, key, &row) ==
                    STATUS_OK &&
-               row.user.enabled && row.user.instance.value != 0) {
+               seal_keeper_open(console->voter, &row, &scratch) == STATUS_OK && row.user.enabled &&
+               row.user.instance.value != 0) {
         secret = row.user.secret_key;
         *out = row.user.instance;
     }

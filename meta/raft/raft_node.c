@@ -709,6 +709,19 @@ bool raft_node_voter_disk(struct raft_node *node, uint64_t id, struct uuid *out)
     return true;
 }
 
+uint32_t raft_node_others(struct raft_node *node, struct rpc_client *out[RAFT_VOTERS_MAX])
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < node->voters.count; i++) {
+        uint64_t id = node->voters.list[i].id;
+
+        if (id != node->options.id)
+            out[count++] = node->peers == NULL ? NULL : raft_peers_client(node->peers, id);
+    }
+    return count;
+}
+
 struct rpc_server *raft_node_server(struct raft_node *node)
 {
     return node->peers == NULL ? NULL : raft_peers_server(node->peers);

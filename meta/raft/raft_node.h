@@ -102,6 +102,9 @@ MUST_USE enum status raft_node_start(
 struct rpc_server *raft_node_server(struct raft_node *node);
 /* false: no such voter, or its disk is not known. */
 bool raft_node_voter_disk(struct raft_node *node, uint64_t id, struct uuid *out);
+/* The lines to the other voters, for calls of other methods in this turn; NULL where there is none.
+ * Returns how many other voters there are. */
+uint32_t raft_node_others(struct raft_node *node, struct rpc_client *out[RAFT_VOTERS_MAX]);
 void raft_node_propose(struct raft_node *node, struct raft_proposal *proposal);
 /* The state machine is durable up to `index` (<= applied): the log below it may go. */
 void raft_node_snapshot(struct raft_node *node, uint64_t index);

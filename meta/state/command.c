@@ -114,6 +114,19 @@ static struct bytes draw_key(struct env *env, char *out, size_t digits)
     return bytes_make(out, digits);
 }
 
+void command_draw_secrets(
+    struct env *env, struct meta_row *row, char scratch[COMMAND_KEY_BYTES_MAX])
+{
+    meta_row_hide_secrets(row);
+    if (row->table == META_TABLE_USER) {
+        row->user.secret_key = draw_key(env, scratch, SECRET_DIGITS);
+        return;
+    }
+    ASSERT(row->table == META_TABLE_INSTANCE);
+    row->instance.receipt_keys[0].id = 1;
+    env_secret(env, row->instance.receipt_keys[0].key, sizeof(row->instance.receipt_keys[0].key));
+}
+
 /* ---- filling in: a function for each word in the last column of the table -------------------- */
 
 static void fill_nothing(UNUSED const struct fill *fill)
@@ -127,7 +140,7 @@ static void fill_user(const struct fill *fill)
     if (user->access_key.size_bytes == 0 && fill->command->type == META_USER_CREATE)
         user->access_key = draw_key(fill->env, fill->scratch->access_key, ACCESS_DIGITS);
     if (user->secret_key.size_bytes == 0)
-        user->secret_key = draw_key(fill->env, fill->scratch->secret_key, SECRET_DIGITS);
+        command_draw_secrets(fill->env, &fill->command->row, fill->scratch->secret_key);
 }
 
 static void fill_rules(const struct fill *fill)
@@ -164,9 +177,7 @@ static void fill_instance(const struct fill *fill)
         instance->ack_quorum = (uint8_t)(instance->replicas / 2 + 1);
     if (instance->retention_ms == 0)
         instance->retention_ms = defaults->retention_ms;
-    memset(instance->receipt_keys, 0, sizeof(instance->receipt_keys));
-    instance->receipt_keys[0].id = 1;
-    env_secret(fill->env, instance->receipt_keys[0].key, sizeof(instance->receipt_keys[0].key));
+    command_draw_secrets(fill->env, &fill->command->row, fill->scratch->secret_key);
 }
 
 static void fill_topic(const struct fill *fill)

@@ -36,6 +36,9 @@ MUST_USE enum status command_prepare(struct env *env, const struct tls_peer *pee
  * node that registers must read that format. */
 MUST_USE enum status command_fit(uint32_t cluster_format, struct meta_command *command,
     struct command_scratch *scratch, const char **why);
+/* Gives a user or an instance new secrets. A user's borrows from `scratch`. */
+void command_draw_secrets(
+    struct env *env, struct meta_row *row, char scratch[COMMAND_KEY_BYTES_MAX]);
 /* Nobody speaks for another node. */
 bool command_speaks_for(const struct tls_peer *peer, struct uuid node);
 /* Does the answer wait until the serving nodes have seen it? */

@@ -269,6 +269,18 @@ static MUST_USE enum status repeat(struct fsm *fsm, struct bytes remembered, str
     return STATUS_OK;
 }
 
+struct bytes fsm_remembered_payload(struct bytes remembered)
+{
+    struct reader in = { remembered };
+    uint32_t status;
+    uint8_t kind;
+
+    return reader_u8(&in, &kind) == STATUS_OK && kind == REMEMBERED_ANSWER &&
+                   reader_u32_le(&in, &status) == STATUS_OK
+               ? in.rest
+               : BYTES_NONE;
+}
+
 static bool is_remembered(enum status status)
 {
     enum status_class class_ = status_class(status);

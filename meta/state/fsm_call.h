@@ -59,6 +59,9 @@ MUST_USE enum status fsm_call_forget_counts(struct fsm_call *call, struct instan
 #define FSM_FLAG_BYTES (16 + NAME_BYTES_MAX)
 MUST_USE enum status fsm_call_flag(struct fsm_call *call, struct instance_id instance, char *out);
 
+/* The meta_answer at the end of what is remembered of a command; empty if it has none. */
+struct bytes fsm_remembered_payload(struct bytes remembered);
+
 /* After each command: the open hour keeps the most of what it made an instance hold. */
 MUST_USE enum status fsm_bill_observe(struct fsm_call *call);
 

@@ -184,6 +184,22 @@ enum status fsm_node_remove(struct fsm_call *call)
     return set_state(call, &row, META_NODE_REMOVED);
 }
 
+/* It keeps nothing, so only its certificate is given up. */
+enum status fsm_compute_remove(struct fsm_call *call)
+{
+    struct meta_row row;
+
+    TRY(find(call, "there is no such node", &row));
+    if (row.node.role != META_ROLE_COMPUTE)
+        return fsm_call_refuse(call, STATUS_INVALID, "this is no compute node");
+    if (row.node.state == META_NODE_REMOVED)
+        return fsm_call_unchanged(call, &row);
+    row.node.mark = META_MARK_NONE;
+    row.node.surplus = META_SURPLUS_NONE;
+    row.node.dedicated_to.value = 0;
+    return set_state(call, &row, META_NODE_REMOVED);
+}
+
 struct others {
     struct uuid but;
     uint32_t free_count, cordoned_count; /* compute nodes that serve */

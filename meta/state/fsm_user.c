@@ -1,10 +1,18 @@
 /* Users: an access key names one user of one instance in the whole cluster, because a client's
  * tenant comes from its credential alone. A command touches users of the instance that it names:
- * what another one has is not there. Secrets come inside the command: the leader draws them. */
+ * what another one has is not there. Secrets come inside the command: the leader draws them,
+ * and from format 9 on it seals them. */
+#include "meta/seal.h"
 #include "meta/state/fsm_call.h"
 #include "meta/state/name_rule.h"
 
 #define SECRET_BYTES_MIN 8u
+
+static bool is_too_short(const struct meta_user *user)
+{
+    return user->secret_key.size_bytes < SECRET_BYTES_MIN &&
+           user->sealed.size_bytes < SECRET_BYTES_MIN + SEAL_OVERHEAD_BYTES;
+}
 
 static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
 {
@@ -57,7 +65,7 @@ enum status fsm_user_create(struct fsm_call *call)
     const char *why = name_rule_access_key(row.user.access_key);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
-    if (row.user.secret_key.size_bytes < SECRET_BYTES_MIN)
+    if (is_too_short(&row.user))
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.user.instance.value, &instance));
     enum status status = find(call, &before);
@@ -77,9 +85,10 @@ enum status fsm_user_rotate(struct fsm_call *call)
     struct meta_row row;
 
     TRY(find_own(call, &row));
-    if (call->command->row.user.secret_key.size_bytes < SECRET_BYTES_MIN)
+    if (is_too_short(&call->command->row.user))
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
     row.user.secret_key = call->command->row.user.secret_key;
+    row.user.sealed = call->command->row.user.sealed;
     return put_with_secret(call, &row);
 }
 

@@ -705,6 +705,42 @@ enum status store_request_get(
     return take(stmt, arena, out);
 }
 
+enum status store_request_next(
+    struct store *store, struct arena *arena, uint64_t *index, struct bytes *out)
+{
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "SELECT idx FROM request WHERE idx > ? ORDER BY idx LIMIT 1");
+
+    sql_bind_u64(stmt, 0, *index);
+    enum status status = sql_step(stmt);
+    if (status == STATUS_OK)
+        *index = sql_column_u64(stmt, 0);
+    sql_reset(stmt);
+    TRY(status == STATUS_END ? STATUS_NOT_FOUND : status);
+    stmt = sql_prepare(store->sql, "SELECT answer FROM request WHERE idx = ? ORDER BY idx");
+    sql_bind_u64(stmt, 0, *index);
+    return take(stmt, arena, out);
+}
+
+enum status store_request_replace(struct store *store, uint64_t index, struct bytes answer)
+{
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "SELECT id, answer FROM request WHERE idx = ? ORDER BY idx");
+
+    ASSERT(answer.size_bytes <= STORE_ANSWER_BYTES_MAX);
+    sql_bind_u64(stmt, 0, index);
+    enum status status = sql_step(stmt);
+    if (status == STATUS_OK)
+        store->hash += hash_request(sql_column_bytes(stmt, 0), index, answer) -
+                       hash_request(sql_column_bytes(stmt, 0), index, sql_column_bytes(stmt, 1));
+    sql_reset(stmt);
+    TRY(status);
+    stmt = sql_prepare(store->sql, "UPDATE request SET answer = ? WHERE idx = ?");
+    sql_bind_bytes(stmt, 0, answer);
+    sql_bind_u64(stmt, 1, index);
+    return sql_run(stmt);
+}
+
 static MUST_USE enum status request_drop_oldest(struct store *store)
 {
     struct sql_stmt *stmt =

@@ -96,6 +96,7 @@ MUST_USE enum status store_segments(
 /* Numbers are stored: never changed or reused. */
 enum store_kind {
     STORE_KIND_BILL_LAST = 15,     /* up to here: enum ledger_kind */
+    STORE_KIND_SEAL = 24,          /* fsm_seal.h */
     STORE_KIND_REBALANCE_OFF = 32, /* key 0, one byte: there while an operator wants none */
 };
 
@@ -121,6 +122,12 @@ MUST_USE enum status store_request_get(
 /* The oldest beyond the limit go. */
 MUST_USE enum status store_request_put(
     struct store *store, const uint8_t request[16], uint64_t index, struct bytes answer);
+
+/* The first one above *index, which becomes its own. NOT_FOUND. *out borrows from the arena. */
+MUST_USE enum status store_request_next(
+    struct store *store, struct arena *arena, uint64_t *index, struct bytes *out);
+MUST_USE enum status store_request_replace(
+    struct store *store, uint64_t index, struct bytes answer);
 
 /* ---- the whole state as a file --------------------------------------------------------------- */
 

@@ -52,6 +52,7 @@ static const struct field cluster_fields[] = {
     { "nodes_desired", FIELD_FIXED, AT(cluster.nodes_desired), sizeof(struct pool_names), 8 },
     { "node_history", FIELD_BLOB, AT(cluster.node_history), CAPACITY_HISTORY_BYTES, 8 },
     { "uptime_ms", FIELD_U64, AT(cluster.uptime_ms), 0, 8 },
+    { "revoked", FIELD_BLOB, AT(cluster.revoked), META_REVOKED_BYTES_MAX, 9 },
 };
 
 static const struct field node_fields[] = {
@@ -112,6 +113,7 @@ static const struct field instance_fields[] = {
     { "has_default_limit", FIELD_BOOL, AT(instance.has_default_limit), 0, 8 },
     { "is_asleep", FIELD_BOOL, AT(instance.is_asleep), 0, 8 },
     { "asleep_at_ms", FIELD_U64, AT(instance.asleep_at_ms), 0, 8 },
+    { "sealed", FIELD_BLOB, AT(instance.sealed), META_SEALED_BYTES_MAX, 9 },
 };
 
 static const struct field shard_fields[] = {
@@ -190,6 +192,7 @@ static const struct field user_fields[] = {
     { "secret_key", FIELD_SECRET_TEXT, AT(user.secret_key), 0, 1 },
     { "enabled", FIELD_BOOL, AT(user.enabled), 0, 1 },
     { "created_ms", FIELD_U64, AT(user.created_ms), 0, 1 },
+    { "sealed", FIELD_BLOB, AT(user.sealed), META_SEALED_BYTES_MAX, 9 },
 };
 
 static const struct {
@@ -371,12 +374,35 @@ struct instance_id meta_row_instance(const struct meta_row *row)
     return row->table == META_TABLE_USER ? row->user.instance : (struct instance_id){ 0 };
 }
 
+void meta_row_set_sealed(struct meta_row *row, struct bytes sealed)
+{
+    if (row->table == META_TABLE_USER) {
+        row->user.secret_key = BYTES_NONE;
+        row->user.sealed = sealed;
+    }
+    if (row->table == META_TABLE_INSTANCE) {
+        memset(row->instance.receipt_keys, 0, sizeof(row->instance.receipt_keys));
+        row->instance.sealed = sealed;
+    }
+}
+
 void meta_row_hide_secrets(struct meta_row *row)
 {
+    meta_row_set_sealed(row, BYTES_NONE);
+}
+
+bool meta_row_has_secrets(const struct meta_row *row)
+{
     if (row->table == META_TABLE_USER)
-        row->user.secret_key = BYTES_NONE;
-    if (row->table == META_TABLE_INSTANCE)
-        memset(row->instance.receipt_keys, 0, sizeof(row->instance.receipt_keys));
+        return row->user.secret_key.size_bytes > 0;
+    return row->table == META_TABLE_INSTANCE && row->instance.receipt_keys[0].id != 0;
+}
+
+struct bytes meta_row_sealed(const struct meta_row *row)
+{
+    if (row->table == META_TABLE_USER)
+        return row->user.sealed;
+    return row->table == META_TABLE_INSTANCE ? row->instance.sealed : BYTES_NONE;
 }
 
 static void field_print(const struct field *field, const void *at, char *value, size_t value_bytes)

@@ -25,7 +25,8 @@ enum meta_method {
     META_STORED = 0x010d,  /* what an instance stores, see space.h. Leader only */
     META_METER = 0x0110,   /* a node's report for the bill, see bill.h. Leader only */
     META_LEDGER = 0x0111,  /* rows of the ledger, see bill.h. Leader only */
-    META_COPIES = 0x0138,  /* how the segments' copies stand, see copies.h. Leader only */
+    META_SEAL_KEY = 0x0128, /* from voter to voter, see meta/seal_keeper.h */
+    META_COPIES = 0x0138,   /* how the segments' copies stand, see copies.h. Leader only */
 };
 
 /* ---- rows ------------------------------------------------------------------------------------ */
@@ -87,6 +88,7 @@ struct meta_cluster {
     struct pool_names nodes_desired; /* these should run; empty without a provisioner */
     struct bytes node_history;
     uint64_t uptime_ms; /* grows while it runs and an instance sleeps, see fsm_cluster.c */
+    struct bytes revoked; /* operators whose certificates are refused, see revoked.h */
 };
 #define META_REGION_DEFAULT "local"
 
@@ -161,6 +163,7 @@ struct meta_instance {
     bool is_full;               /* it stores more than that: its sends are refused */
     bool is_asleep;             /* scaled to zero: so are all its shards */
     uint64_t asleep_at_ms;      /* the cluster's uptime when it fell asleep last; 0: never */
+    struct bytes sealed;        /* receipt_keys as stored, see meta/seal_row.h */
 };
 
 /* What the last owner of a sleeping shard said of its log, see sleep.h. */
@@ -252,6 +255,7 @@ struct meta_user {
     struct bytes secret_key; /* only to compute nodes and to the command that made it */
     bool enabled;
     uint64_t created_ms;
+    struct bytes sealed; /* secret_key as stored, see meta/seal_row.h */
 };
 
 struct meta_row {
@@ -276,9 +280,14 @@ MUST_USE enum status meta_row_decode(struct reader *in, struct meta_row *out);
 uint32_t meta_row_format(const struct meta_row *row);
 /* Takes out what a format does not have yet. */
 void meta_row_limit(struct meta_row *row, uint32_t format);
-#define META_ROW_BYTES_MAX 2048 /* a text has NAME_BYTES_MAX at most; or a name and a history */
-/* Empties secret_key and receipt_keys: what only compute nodes may see. */
+#define META_ROW_BYTES_MAX     3072 /* the cluster's is the longest */
+#define META_SEALED_BYTES_MAX  320
+#define META_REVOKED_BYTES_MAX 1280
+/* Empties secret_key and receipt_keys, open or sealed: what only compute nodes may see. */
 void meta_row_hide_secrets(struct meta_row *row);
+bool meta_row_has_secrets(const struct meta_row *row);    /* open ones */
+struct bytes meta_row_sealed(const struct meta_row *row); /* empty for other kinds of rows */
+void meta_row_set_sealed(struct meta_row *row, struct bytes sealed); /* in place of open ones */
 /* The instance that a shard, topic, group or user is of; 0 for the other kinds. */
 struct instance_id meta_row_instance(const struct meta_row *row);
 const char *meta_row_table_name(enum meta_table table);
