@@ -431,25 +431,6 @@ static bool compute_open_http(struct compute_node *node)
     return status == STATUS_OK;
 }
 
-/* Parses --meta into the client's addresses; false: not of the form. */
-static bool compute_meta_addresses(const char *text, struct meta_client_options *out)
-{
-    struct bytes rest = bytes_from_text(text);
-
-    while (rest.size_bytes > 0 && out->address_count < META_CLIENT_ADDRESSES_MAX) {
-        const uint8_t *comma = (const uint8_t *)memchr(rest.base, ',', rest.size_bytes);
-        size_t head = comma == NULL ? rest.size_bytes : (size_t)(comma - rest.base);
-        struct env_address *to = &out->addresses[out->address_count++];
-
-        if (text_parse_address(
-                bytes_make(rest.base, head), to->host, sizeof(to->host), &to->port) != STATUS_OK)
-            return false;
-        head += comma != NULL;
-        rest = bytes_make(rest.base + head, rest.size_bytes - head);
-    }
-    return out->address_count > 0 && rest.size_bytes == 0;
-}
-
 static void compute_make_parts(struct compute_node *node, const struct meta_client_options *meta)
 {
     const struct rpc_peers_options storage = { .env = node->env,
@@ -491,9 +472,11 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
 {
     struct env *env = options->env;
     struct compute_node *node = (struct compute_node *)mem_alloc(env->mem, sizeof(*node));
-    struct meta_client_options meta = {
-        .env = env, .tls = options->tls_internal, .cluster = options->cluster
-    };
+    struct meta_client_options meta = { .env = env,
+        .tls = options->tls_internal,
+        .cluster = options->cluster,
+        .on_addresses = options->on_meta,
+        .addresses_context = options->meta_context };
 
     node->env = env;
     node->config = options->config;
@@ -508,7 +491,7 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
     arrivals_init(&node->arrivals, env);
     (void)text_format(node->http_address, sizeof(node->http_address), "%.*s", ENV_HOST_BYTES_MAX,
         node->config->http);
-    bool is_good = compute_meta_addresses(node->config->meta, &meta);
+    bool is_good = meta_client_parse(node->config->meta, &meta) == STATUS_OK;
     compute_make_parts(node, &meta);
     if (!is_good)
         compute_fail(node, STATUS_INVALID, "--meta", node->config->meta, 0);

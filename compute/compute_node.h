@@ -91,6 +91,9 @@ struct compute_node_options {
     struct tls_context *tls_internal, *tls_public; /* become the node's; NULL: clear, tests only */
     void (*on_serving)(struct compute_node *node);
     void (*on_stopped)(struct compute_node *node, enum status reason, const char *text);
+    /* May be NULL. The metadata nodes are others now: what --meta should say at the next start. */
+    void (*on_meta)(void *meta_context, const char *addresses);
+    void *meta_context;
 };
 
 /* Registers, watches, listens, acquires. A failure to start comes as on_stopped with one sentence.

@@ -14,8 +14,10 @@
 #include "net/meta_client.h"
 
 #include "base/assert.h"
+#include "base/bug.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "net/proto/voters.h"
 
 #define ATTEMPT_MS_MAX   2000u /* then somebody else is asked */
 #define RENEW_MS_MAX     400u /* a leader that hangs must not make us look silent to the next one */
@@ -27,6 +29,18 @@
 #define WATCH_DOUBLINGS  6u /* of the back-off, while what comes cannot be read */
 #define WATCH_SILENCE_MS 3000u
 #define WATCH_SAID_NS    60000000000u /* the same reason is said once in that time */
+#define PLACES_MAX       (2 * META_CLIENT_ADDRESSES_MAX) /* those that were given, and learned */
+#define SWEEP_MS         100u
+
+/* Where a metadata node is, or is said to be. */
+struct place {
+    struct rpc_client *client; /* NULL: this one is free */
+    struct env_address address;
+    struct uuid node; /* whose row has this address; zero: nobody's that we know */
+    bool is_given;    /* in the options */
+    bool is_down;     /* refused, or lost and not back yet */
+    bool is_retired;  /* not asked any more; freed when no call is there */
+};
 
 struct meta_client_watcher {
     const struct meta_client_watch_handlers *handlers; /* borrowed; NULL: no watch */
@@ -47,10 +61,11 @@ struct meta_client_watcher {
 struct meta_client {
     struct env *env;
     struct meta_client_options options;
-    struct rpc_client *clients[META_CLIENT_ADDRESSES_MAX];
-    bool is_down[META_CLIENT_ADDRESSES_MAX]; /* refused, or lost and not back yet */
-    uint32_t client_count;                   /* not closed yet */
-    uint32_t leader;                         /* index of the address that is asked first */
+    struct place places[PLACES_MAX];
+    uint32_t client_count; /* not closed yet */
+    uint32_t leader;       /* the place that is asked first */
+    bool has_news;         /* the watch has changed places since on_addresses was told */
+    struct env_timer sweep;
     struct meta_client_call *calls;
     struct meta_client_watcher watch;
     bool closing;
@@ -67,10 +82,50 @@ static void client_on_state(
 {
     struct meta_client *meta = (struct meta_client *)context;
 
-    for (uint32_t i = 0; i < meta->options.address_count; i++) {
-        if (meta->clients[i] == client)
-            meta->is_down[i] = !is_up;
+    for (uint32_t i = 0; i < PLACES_MAX; i++) {
+        if (meta->places[i].client == client)
+            meta->places[i].is_down = !is_up;
     }
+}
+
+/* NULL: there is no space. */
+static struct place *place_add(struct meta_client *meta, const struct env_address *address)
+{
+    struct rpc_client_options client = {
+        .env = meta->env,
+        .address = *address,
+        .tls = meta->options.tls,
+        .expected_role = TLS_ROLE_META,
+        .on_state = client_on_state,
+        .context = meta,
+    };
+
+    memcpy(client.cluster_uuid, meta->options.cluster.bytes, sizeof(client.cluster_uuid));
+    for (uint32_t i = 0; i < PLACES_MAX && !meta->closing; i++) {
+        if (meta->places[i].client != NULL)
+            continue;
+        meta->places[i] = (struct place){ .address = *address };
+        meta->places[i].client = rpc_client_create(&client);
+        meta->client_count++;
+        return &meta->places[i];
+    }
+    return NULL;
+}
+
+enum status meta_client_parse(const char *text, struct meta_client_options *options)
+{
+    options->address_count = 0;
+    while (*text != 0) {
+        size_t length = strcspn(text, ",");
+
+        if (options->address_count == META_CLIENT_ADDRESSES_MAX)
+            return STATUS_INVALID;
+        struct env_address *address = &options->addresses[options->address_count++];
+        TRY(text_parse_address(
+            bytes_make(text, length), address->host, sizeof(address->host), &address->port));
+        text += length + (text[length] == ',');
+    }
+    return options->address_count > 0 ? STATUS_OK : STATUS_INVALID;
 }
 
 struct meta_client *meta_client_create(const struct meta_client_options *options)
@@ -81,20 +136,8 @@ struct meta_client *meta_client_create(const struct meta_client_options *options
     ASSERT(options->address_count <= META_CLIENT_ADDRESSES_MAX);
     meta->env = options->env;
     meta->options = *options;
-    for (uint32_t i = 0; i < options->address_count; i++) {
-        struct rpc_client_options client = {
-            .env = options->env,
-            .address = options->addresses[i],
-            .tls = options->tls,
-            .expected_role = TLS_ROLE_META,
-            .on_state = client_on_state,
-            .context = meta,
-        };
-
-        memcpy(client.cluster_uuid, options->cluster.bytes, sizeof(client.cluster_uuid));
-        meta->clients[i] = rpc_client_create(&client);
-        meta->client_count++;
-    }
+    for (uint32_t i = 0; i < options->address_count; i++)
+        place_add(meta, &options->addresses[i])->is_given = true;
     return meta;
 }
 
@@ -117,6 +160,170 @@ static void client_on_closed(void *context)
     ASSERT(meta->client_count > 0);
     meta->client_count--;
     close_if_done(meta);
+}
+
+/* ---- places ---------------------------------------------------------------------------------- */
+
+static bool address_parse(struct bytes text, struct env_address *out)
+{
+    return voters_reach(text) != VOTERS_REACH_NOBODY &&
+           text_parse_address(text, out->host, sizeof(out->host), &out->port) == STATUS_OK;
+}
+
+static struct place *place_find(struct meta_client *meta, const struct env_address *address)
+{
+    for (uint32_t i = 0; i < PLACES_MAX; i++) {
+        struct place *place = &meta->places[i];
+
+        if (place->client != NULL && place->address.port == address->port &&
+            strcmp(place->address.host, address->host) == 0)
+            return place;
+    }
+    return NULL;
+}
+
+static bool place_is_asked(const struct place *place)
+{
+    return place->client != NULL && !place->is_retired;
+}
+
+/* The next address that is not down: a call to one that is would wait for its next attempt. */
+static uint32_t address_after(const struct meta_client *meta, uint32_t asked)
+{
+    uint32_t down = asked;
+
+    for (uint32_t i = 1; i <= PLACES_MAX; i++) {
+        uint32_t at = (asked + i) % PLACES_MAX;
+
+        if (!place_is_asked(&meta->places[at]))
+            continue;
+        if (!meta->places[at].is_down)
+            return at;
+        if (down == asked)
+            down = at;
+    }
+    return down;
+}
+
+static bool place_is_used(const struct meta_client *meta, uint32_t at)
+{
+    const struct meta_client_call *call;
+
+    DL_FOREACH(meta->calls, call)
+    {
+        if (!call->waiting && call->target == at)
+            return true;
+    }
+    return meta->leader == at || (meta->watch.handlers != NULL && meta->watch.target == at);
+}
+
+static void watch_retry(struct meta_client *meta);
+
+/* Calls go elsewhere than to a retired place; those that are there end by themselves. */
+static void sweep_on_timer(struct env_timer *timer)
+{
+    struct meta_client *meta = CONTAINER_OF(timer, struct meta_client, sweep);
+    struct meta_client_watcher *watch = &meta->watch;
+
+    if (!place_is_asked(&meta->places[address_after(meta, meta->leader)]))
+        return; /* there is no other */
+    if (meta->places[meta->leader].is_retired)
+        meta->leader = address_after(meta, meta->leader);
+    if (watch->asking && meta->places[watch->target].is_retired) {
+        rpc_client_cancel(meta->places[watch->target].client, &watch->call);
+        watch->asking = false;
+        watch_retry(meta);
+    }
+    for (uint32_t i = 0; i < PLACES_MAX; i++) {
+        struct place *place = &meta->places[i];
+
+        if (place->client == NULL || !place->is_retired)
+            continue;
+        if (place_is_used(meta, i)) {
+            env_timer_after_ms(meta->env, &meta->sweep, SWEEP_MS, sweep_on_timer);
+            continue;
+        }
+        rpc_client_close(place->client, client_on_closed, meta);
+        place->client = NULL;
+    }
+}
+
+static void sweep_soon(struct meta_client *meta)
+{
+    if (!meta->closing)
+        env_timer_start(meta->env, &meta->sweep, env_now_ns(meta->env), sweep_on_timer);
+}
+
+void meta_client_set_addresses(
+    struct meta_client *meta, const struct env_address *addresses, uint32_t count)
+{
+    ASSERT(count > 0);
+    for (uint32_t i = 0; i < PLACES_MAX; i++)
+        meta->places[i].is_retired = true;
+    for (uint32_t i = 0; i < count; i++) {
+        struct place *place = place_find(meta, &addresses[i]);
+
+        if (place != NULL)
+            place->is_retired = false;
+        else
+            (void)place_add(meta, &addresses[i]);
+    }
+    sweep_soon(meta);
+}
+
+/* A node that has not served yet is not asked. One that was removed takes its address with it,
+ * unless another node has that by now. */
+static void places_on_node(struct meta_client *meta, const struct meta_node *node)
+{
+    bool is_removed = node->state == META_NODE_REMOVED;
+    struct env_address address;
+
+    if (node->role != META_ROLE_META || node->state == META_NODE_JOINING ||
+        !address_parse(node->rpc, &address) || BUG(meta->env, first_voters_kept))
+        return;
+    struct place *here = place_find(meta, &address);
+    if (here == NULL && !is_removed)
+        here = place_add(meta, &address);
+    for (struct place *place = meta->places; place < meta->places + PLACES_MAX; place++) {
+        bool was_its = place->client != NULL && uuid_equal(place->node, node->uuid);
+
+        if (place == here && !is_removed) {
+            meta->has_news |= !was_its || place->is_retired;
+            place->node = node->uuid;
+            place->is_retired = false;
+        } else if (was_its || (place == here && uuid_is_zero(place->node))) {
+            meta->has_news = true;
+            place->node = (struct uuid){ 0 };
+            place->is_retired = true;
+        }
+    }
+}
+
+/* The nodes' own addresses first; then those that were given and are no node's: a load balancer. */
+static void places_tell(struct meta_client *meta)
+{
+    char text[META_CLIENT_TEXT_BYTES] = "";
+    uint32_t count = 0;
+
+    meta->has_news = false;
+    sweep_soon(meta);
+    for (uint32_t i = 0; i < 2 * PLACES_MAX && count < META_CLIENT_ADDRESSES_MAX; i++) {
+        const struct place *place = &meta->places[i % PLACES_MAX];
+        bool is_v6 = strchr(place->address.host, ':') != NULL;
+        size_t used = strlen(text);
+
+        if (!place_is_asked(place) || uuid_is_zero(place->node) != (i >= PLACES_MAX) ||
+            (i >= PLACES_MAX && !place->is_given))
+            continue;
+        if (text_format(text + used, sizeof(text) - used, "%s%s%s%s:%u", count > 0 ? "," : "",
+                is_v6 ? "[" : "", place->address.host, is_v6 ? "]" : "",
+                (unsigned)place->address.port))
+            count++;
+        else
+            text[used] = 0;
+    }
+    if (count > 0 && meta->options.on_addresses != NULL)
+        meta->options.on_addresses(meta->options.addresses_context, text);
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */
@@ -164,39 +371,24 @@ static enum status answer_decode(struct meta_client_call *call, struct bytes pay
     }
 }
 
-/* The next address that is not down: a call to one that is would wait for its next attempt. */
-static uint32_t address_after(const struct meta_client *meta, uint32_t asked)
-{
-    for (uint32_t i = 1; i <= meta->options.address_count; i++) {
-        uint32_t address = (asked + i) % meta->options.address_count;
-
-        if (!meta->is_down[address])
-            return address;
-    }
-    return (asked + 1) % meta->options.address_count;
-}
-
 /* Who leads, by a voter's word (true); otherwise the next address. */
 static bool leader_look_elsewhere(struct meta_client *meta, uint32_t asked, struct bytes hint)
 {
-    char host[ENV_HOST_BYTES_MAX];
-    uint16_t port;
+    struct env_address address;
 
     if (meta->leader != asked)
         return false; /* another call has moved it already */
     meta->leader = address_after(meta, asked);
-    if (text_parse_address(hint, host, sizeof(host), &port) != STATUS_OK)
+    if (!address_parse(hint, &address))
         return false;
-    for (uint32_t i = 0; i < meta->options.address_count; i++) {
-        const struct env_address *address = &meta->options.addresses[i];
-
-        if (i != asked && !meta->is_down[i] && address->port == port &&
-            strcmp(address->host, host) == 0) {
-            meta->leader = i;
-            return true;
-        }
-    }
-    return false;
+    struct place *place = place_find(meta, &address);
+    if (place == NULL && !BUG(meta->env, first_voters_kept))
+        place = place_add(meta, &address);
+    if (place == NULL || place == &meta->places[asked] || place->is_down)
+        return false;
+    place->is_retired = false;
+    meta->leader = (uint32_t)(place - meta->places);
+    return true;
 }
 
 /* May the same call be made again after it? FULL and THROTTLED are for a person to see. */
@@ -265,7 +457,7 @@ static void renew_encode(const struct meta_client_call *call, struct writer *out
 {
     const struct meta_client *meta = call->meta;
     struct meta_renew renew = call->renew;
-    bool is_up = rpc_client_is_up(meta->clients[meta->leader]);
+    bool is_up = rpc_client_is_up(meta->places[meta->leader].client);
 
     if (renew.wall_ms != 0)
         renew.wall_ms = is_up ? env_wall_ms(meta->env) : 0;
@@ -300,7 +492,7 @@ static void attempt_begin(struct meta_client_call *call)
     uint64_t attempt_ms = call->method == META_RENEW ? RENEW_MS_MAX : ATTEMPT_MS_MAX;
     call->rpc.deadline_ns = u64_min(call->deadline_ns, now_ns + attempt_ms * 1000000u);
     call->rpc.done = attempt_on_done;
-    rpc_client_call(meta->clients[call->target], &call->rpc);
+    rpc_client_call(meta->places[call->target].client, &call->rpc);
 }
 
 void meta_client_call(struct meta_client *meta, struct meta_client_call *call)
@@ -334,7 +526,7 @@ static void watch_on_timer(struct env_timer *timer)
     if (watch->asking) {
         LOG_EVENT(meta->env, LOG_WARN, "meta.watch_silent", "index=%llu",
             (unsigned long long)watch->index);
-        rpc_client_cancel(meta->clients[watch->target], &watch->call);
+        rpc_client_cancel(meta->places[watch->target].client, &watch->call);
         watch->asking = false;
         watch->target = address_after(meta, watch->target);
     }
@@ -380,7 +572,7 @@ static void watch_refuse(struct meta_client *meta, enum status status)
         watch->said = status;
         watch->said_at_ns = now_ns;
     }
-    rpc_client_cancel(meta->clients[watch->target], &watch->call);
+    rpc_client_cancel(meta->places[watch->target].client, &watch->call);
     watch->asking = false;
     watch->in_snapshot = true; /* begin again from nothing */
     watch_retry(meta);
@@ -404,8 +596,9 @@ static bool watch_item_fits(const struct meta_client_watcher *watch, const struc
     return false;
 }
 
-static void watch_take(struct meta_client_watcher *watch, const struct meta_watch *item)
+static void watch_take(struct meta_client *meta, const struct meta_watch *item)
 {
+    struct meta_client_watcher *watch = &meta->watch;
     const struct meta_client_watch_handlers *handlers = watch->handlers;
     struct reader rows = item->rows;
     bool is_end = item->kind == META_WATCH_SNAPSHOT_END;
@@ -421,6 +614,8 @@ static void watch_take(struct meta_client_watcher *watch, const struct meta_watc
         enum status status = meta_row_decode(&rows, &row);
 
         ASSERT(status == STATUS_OK); /* meta_watch_decode() has checked them */
+        if (row.table == META_TABLE_NODE && !row.deleted)
+            places_on_node(meta, &row.node);
         handlers->on_row(&row, handlers->context);
     }
     if (watch->in_snapshot && !is_end)
@@ -428,6 +623,8 @@ static void watch_take(struct meta_client_watcher *watch, const struct meta_watc
     watch->in_snapshot = false;
     watch->refused_count = 0;
     watch->index = watch->whole_index = item->index;
+    if (meta->has_news)
+        places_tell(meta);
     handlers->on_index(item->index, item->time_ms, is_end, handlers->context);
 }
 
@@ -458,7 +655,7 @@ static void watch_on_item(struct rpc_call *call, struct bytes payload)
         return;
     }
     env_timer_after_ms(meta->env, &meta->watch.timer, WATCH_SILENCE_MS, watch_on_timer);
-    watch_take(&meta->watch, &item);
+    watch_take(meta, &item);
 }
 
 static void watch_ask(struct meta_client *meta)
@@ -486,7 +683,7 @@ static void watch_ask(struct meta_client *meta)
     watch->call.context = meta;
     watch->asking = true;
     env_timer_after_ms(meta->env, &watch->timer, WATCH_SILENCE_MS, watch_on_timer);
-    rpc_client_call(meta->clients[watch->target], &watch->call);
+    rpc_client_call(meta->places[watch->target].client, &watch->call);
 }
 
 void meta_client_watch(
@@ -495,6 +692,8 @@ void meta_client_watch(
     ASSERT(meta->watch.handlers == NULL);
     meta->watch.handlers = handlers;
     meta->watch.with_secrets = with_secrets;
+    if (!place_is_asked(&meta->places[meta->watch.target]))
+        meta->watch.target = meta->leader;
     watch_ask(meta);
 }
 
@@ -513,15 +712,18 @@ void meta_client_close(struct meta_client *meta, void (*closed)(void *context), 
     meta->closed = closed;
     meta->closed_context = context;
     env_timer_stop(meta->env, &meta->watch.timer);
+    env_timer_stop(meta->env, &meta->sweep);
     if (meta->watch.asking) {
         meta->watch.asking = false;
-        rpc_client_cancel(meta->clients[meta->watch.target], &meta->watch.call);
+        rpc_client_cancel(meta->places[meta->watch.target].client, &meta->watch.call);
     }
     DL_FOREACH(meta->calls, call)
     {
         if (call->waiting)
             env_timer_start(meta->env, &call->timer, now_ns, call_on_timer);
     }
-    for (uint32_t i = 0; i < meta->options.address_count; i++)
-        rpc_client_close(meta->clients[i], client_on_closed, meta);
+    for (uint32_t i = 0; i < PLACES_MAX; i++) {
+        if (meta->places[i].client != NULL)
+            rpc_client_close(meta->places[i].client, client_on_closed, meta);
+    }
 }

@@ -1,14 +1,21 @@
 /* Typed calls to the metadata service: finds the leader (asks the addresses in turn, follows
  * NOT_LEADER's hint), repeats what is safe to repeat (the same command with the same request id)
- * until its deadline, keeps the Watch stream open. One per node or tool. */
+ * until its deadline, keeps the Watch stream open. One per node or tool.
+ *
+ * Metadata nodes come and go. The client learns their addresses from the rows that it watches and
+ * from hints, and drops those of removed nodes: it goes on when all that it began with are gone. */
 #pragma once
 
 #include "net/proto/meta_rpc.h"
 #include "net/rpc_client.h"
 
 #define META_CLIENT_ADDRESSES_MAX 8
+#define META_CLIENT_TEXT_BYTES    1024 /* of a list of them; it fits a setting */
 
 struct meta_client;
+
+/* "host:port[,host:port]" of the metadata nodes that there are now, for the next start. */
+typedef void (*meta_client_addresses_cb)(void *context, const char *addresses);
 
 struct meta_client_options {
     struct env *env;
@@ -16,10 +23,19 @@ struct meta_client_options {
     uint32_t address_count;
     struct tls_context *tls; /* borrowed */
     struct uuid cluster;     /* zero: learned from the first answer (tools) */
+    meta_client_addresses_cb on_addresses; /* whenever the watch shows others; may be NULL */
+    void *addresses_context;
 };
+
+/* "host:port[,host:port]" into `options`. INVALID: not that, none, or too many. */
+MUST_USE enum status meta_client_parse(const char *text, struct meta_client_options *options);
 
 struct meta_client *meta_client_create(const struct meta_client_options *options);
 void meta_client_close(struct meta_client *meta, void (*closed)(void *context), void *context);
+
+/* For who knows better and does not watch: these are asked from now on. `count` > 0. */
+void meta_client_set_addresses(
+    struct meta_client *meta, const struct env_address *addresses, uint32_t count);
 
 struct meta_client_call;
 typedef void (*meta_client_cb)(struct meta_client_call *call);

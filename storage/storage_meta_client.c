@@ -529,32 +529,18 @@ void storage_meta_client_register(
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-static MUST_USE enum status client_parse(const char *text, struct meta_client_options *out)
-{
-    while (*text != 0) {
-        size_t size_bytes = strcspn(text, ",");
-        struct env_address *address = &out->addresses[out->address_count];
-
-        if (out->address_count == META_CLIENT_ADDRESSES_MAX)
-            return STATUS_TOO_LARGE;
-        TRY(text_parse_address(
-            bytes_make(text, size_bytes), address->host, sizeof(address->host), &address->port));
-        out->address_count++;
-        text += size_bytes + (text[size_bytes] == ',' ? 1 : 0);
-    }
-    return out->address_count == 0 ? STATUS_INVALID : STATUS_OK;
-}
-
 enum status storage_meta_client_create(
     const struct storage_meta_client_options *options, struct storage_meta_client **out)
 {
     struct meta_client_options meta = {
+        .on_addresses = options->on_meta,
+        .addresses_context = options->meta_context,
         .env = options->env,
         .tls = options->tls,
         .cluster = options->cluster,
     };
 
-    TRY(client_parse(options->addresses, &meta));
+    TRY(meta_client_parse(options->addresses, &meta));
     struct storage_meta_client *client = (struct storage_meta_client *)mem_alloc(
         options->env->mem, sizeof(struct storage_meta_client));
     client->options = *options;

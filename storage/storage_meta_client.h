@@ -25,6 +25,8 @@ struct storage_meta_client_options {
     /* Another process has this identity, or meta does not want this node. */
     void (*on_refused)(void *context, enum status status, const char *text);
     void *context;
+    void (*on_meta)(void *meta_context, const char *addresses); /* as storage_node.h says */
+    void *meta_context;
 };
 
 /* INVALID: the addresses. Watching begins at once. */

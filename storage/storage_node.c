@@ -246,6 +246,8 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
         .on_serving = node_on_serving,
         .on_refused = node_on_refused,
         .context = node,
+        .on_meta = node->options.on_meta,
+        .meta_context = node->options.meta_context,
     };
 
     if (!node_goes_on(node))

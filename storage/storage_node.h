@@ -24,6 +24,9 @@ struct storage_node_options {
     /* Once, the last: OK after storage_node_stop(), else why, in a sentence for a person. */
     void (*on_stopped)(void *context, enum status status, const char *reason);
     void *context;
+    /* May be NULL. The metadata nodes are others now: what --meta should say at the next start. */
+    void (*on_meta)(void *meta_context, const char *addresses);
+    void *meta_context;
 };
 
 /* Begins to boot at once. */

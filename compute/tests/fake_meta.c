@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "base/text.h"
 #include "compute/shard/shard.h"
 #include "compute/shard/log/storage_link.h"
 #include "net/http_admin.h"
@@ -139,6 +140,15 @@ void fake_meta_tell(void)
 
 /* ---- meta_client
  * ------------------------------------------------------------------------------- */
+
+enum status meta_client_parse(const char *text, struct meta_client_options *options)
+{
+    struct env_address *first = &options->addresses[0];
+
+    options->address_count = 1;
+    return text_parse_address(
+        bytes_make(text, strcspn(text, ",")), first->host, sizeof(first->host), &first->port);
+}
 
 struct meta_client *meta_client_create(const struct meta_client_options *options)
 {

@@ -214,6 +214,9 @@ static int from_file(struct tool *tool, const char *name, struct tool_context *o
         name = selected;
     if (text != NULL && name != NULL)
         is_found = context_named(text, name, out);
+    if (is_found && tool->meta == NULL && tool->tls == NULL &&
+        !text_copy(out->name, sizeof(out->name), bytes_from_text(name)))
+        out->name[0] = 0;
     mem_free(tool->mem, text);
     if (name == NULL || is_found)
         return TOOL_DONE;
@@ -295,6 +298,29 @@ static bool addresses_meet(const char *some, const char *all)
         }
     }
     return false;
+}
+
+/* Is each address of `some` among those of `all`? */
+static bool addresses_are_among(const char *some, const char *all)
+{
+    char one[TOOL_PATH_BYTES];
+
+    for (; *some != 0; some = address_next(some)) {
+        (void)text_copy(one, sizeof(one), bytes_make(some, strcspn(some, ",")));
+        if (!addresses_meet(one, all))
+            return false;
+    }
+    return true;
+}
+
+void tool_context_learn(struct tool *tool, struct tool_context *context, const char *addresses)
+{
+    if (context->name[0] == 0 || tool->is_dry_run ||
+        (addresses_are_among(context->meta, addresses) &&
+            addresses_are_among(addresses, context->meta)))
+        return;
+    (void)text_copy(context->meta, sizeof(context->meta), bytes_from_text(addresses));
+    tool_context_write(tool, context->name, context);
 }
 
 int tool_context_client(struct tool *tool, struct tool_context *out)

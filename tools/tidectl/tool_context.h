@@ -17,6 +17,7 @@ struct tool_context {
     char meta[TOOL_PATH_BYTES];   /* host:port[,host:port] */
     char tls[TOOL_PATH_BYTES];    /* directory of an operator's certificate */
     char client[TOOL_PATH_BYTES]; /* client.json */
+    char name[128];               /* in config.toml, if `meta` is from there; else empty */
 };
 
 /* Empty where nothing says it. An enum tool_exit; what is wrong was said. */
@@ -27,6 +28,9 @@ int tool_context_client(struct tool *tool, struct tool_context *out);
 /* Writes or replaces a context and selects it if none is selected. Where there is no home, nothing
  * happens. Best effort: a cluster that runs is worth more than a line in a file. */
 void tool_context_write(struct tool *tool, const char *name, const struct tool_context *context);
+
+/* The metadata nodes are at `addresses` now. A context of config.toml keeps that. */
+void tool_context_learn(struct tool *tool, struct tool_context *context, const char *addresses);
 
 /* ---- for tests ------------------------------------------------------------------------------- */
 

@@ -41,21 +41,11 @@ static int open_tls(struct tool_meta *meta)
     return TOOL_DONE;
 }
 
-static int parse_addresses(const char *text, struct meta_client_options *options)
+static void on_addresses(void *context, const char *addresses)
 {
-    while (*text != 0) {
-        size_t length = strcspn(text, ",");
-        struct env_address *address = &options->addresses[options->address_count];
+    struct tool_meta *meta = (struct tool_meta *)context;
 
-        if (options->address_count == META_CLIENT_ADDRESSES_MAX ||
-            text_parse_address(bytes_make(text, length), address->host, sizeof(address->host),
-                &address->port) != STATUS_OK)
-            return tool_fail(TOOL_USAGE, "--meta", "HOST:PORT, at most 8 with commas between",
-                "%s is no address", text);
-        options->address_count++;
-        text += length + (text[length] == ',');
-    }
-    return TOOL_DONE;
+    tool_context_learn(meta->tool, &meta->context, addresses);
 }
 
 int tool_meta_open(struct tool *tool, struct tool_meta *meta)
@@ -73,12 +63,15 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
             "start one here with `tidectl dev up --detach`, or say --meta HOST:PORT --tls DIR",
             "which cluster? There is no %s/cluster.json and no context is selected",
             tool_dir(tool));
-    code = parse_addresses(meta->context.meta, &options);
-    if (code == TOOL_DONE)
-        code = open_tls(meta);
+    if (meta_client_parse(meta->context.meta, &options) != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--meta", "HOST:PORT, at most 8 with commas between",
+            "%s is no address", meta->context.meta);
+    code = open_tls(meta);
     if (code != TOOL_DONE)
         return code;
     options.tls = meta->tls;
+    options.on_addresses = on_addresses;
+    options.addresses_context = meta;
     meta->client = meta_client_create(&options);
     return TOOL_DONE;
 }

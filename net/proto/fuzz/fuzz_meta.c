@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/quota.h"
+#include "net/proto/voters.h"
 
 #define COMMAND_SPACE (2 * META_COMMAND_BYTES_MAX)
 
@@ -27,6 +28,20 @@ static void check_quota(struct bytes in)
         ASSERT(refusal.kind <= QUOTA_KIND_LAST);
     arena_deinit(&arena);
     mem_deinit(&mem);
+}
+
+static void check_voters(struct bytes in)
+{
+    struct voters_list list;
+    struct voters_join join;
+    struct voters_change change;
+
+    if (voters_list_decode(in, &list) == STATUS_OK)
+        ASSERT(list.count <= VOTERS_LISTED_MAX);
+    if (voters_join_decode(in, &join) == STATUS_OK)
+        ASSERT(join.raft.size_bytes <= NAME_BYTES_MAX);
+    if (voters_change_decode(in, &change) == STATUS_OK)
+        ASSERT(change.action <= VOTERS_SNAPSHOT);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
@@ -133,6 +148,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     default:
         check_small(in);
         check_quota(in);
+        check_voters(in);
         break;
     }
     return 0;

@@ -32,8 +32,8 @@ Test(tool_context, reads)
 /* Goal: the section is replaced, everything else stays byte for byte, a selection too. */
 Test(tool_context, edits)
 {
-    static const struct tool_context context = { "127.0.0.1:9701", "/d/operator",
-        "/d/client.json" };
+    static const struct tool_context context = { "127.0.0.1:9701", "/d/operator", "/d/client.json",
+        "" };
     struct mem mem;
 
     mem_init(&mem, 0);
@@ -56,7 +56,7 @@ Test(tool_context, edits)
  * replaces it, and cuts no long line. */
 Test(tool_context, typed_by_hand)
 {
-    static const struct tool_context context = { "m:1", "/t", "/c" };
+    static const struct tool_context context = { "m:1", "/t", "/c", "" };
     static const char *const rows[] = { "[contexts.dev]\nmeta = \"old:1\"\n",
         "[ contexts.\"dev\" ]   # mine\nmeta = 'old:1'\n", "[Contexts.dev]\n  Meta=old:1 # why\n",
         "[contexts.dev2]\nmeta = \"no\"\n[contexts.dev]\nmeta = \u201Cold:1\u201D\n" };
