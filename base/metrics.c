@@ -70,6 +70,11 @@ static const char *labels_of(const struct metric *metric)
     return metric->labels == NULL ? "" : metric->labels;
 }
 
+const struct metric *metrics_at(const struct metrics *metrics, uint32_t index)
+{
+    return index < metrics->count ? &metrics->rows[index] : NULL;
+}
+
 void metrics_register(struct metrics *metrics, const struct metric *metric)
 {
     ASSERT(is_name(metric->name));

@@ -51,6 +51,9 @@ void metrics_register(struct metrics *metrics, const struct metric *metric); /* 
 /* Prometheus text, in order of registration; *out is mem_alloc'ed from `mem`, the caller's. */
 void metrics_render(const struct metrics *metrics, struct mem *mem, char **out, size_t *out_bytes);
 
+/* In order of registration; NULL behind the last. Families are not among them. */
+const struct metric *metrics_at(const struct metrics *metrics, uint32_t index);
+
 /* Metrics whose series come and go, as those of instances and topics: their owner is asked for them
  * at each scrape. */
 #define METRICS_FAMILY_LABELS_BYTES_MAX 768u

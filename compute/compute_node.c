@@ -279,10 +279,12 @@ static const char *compute_not_ready(void *context)
     return NULL;
 }
 
-static void compute_on_scrape(void *context)
+void compute_node_on_scrape(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
+    node->metrics.shard_count = ownership_count(node->ownership);
+    node->metrics.shard_closed_count = ownership_closed_count(node->ownership);
     node->metrics.session_count = session_count(node->sessions);
     node->metrics.requests_shed = grpc_gateway_shed_count(node->gateway);
     node->metrics.connection_count = node->port == NULL ? 0 : port_connection_count(node->port);
@@ -419,7 +421,7 @@ static bool compute_open_http(struct compute_node *node)
     const struct http_admin_options options = { .env = node->env,
         .address = address,
         .not_ready = compute_not_ready,
-        .on_scrape = compute_on_scrape,
+        .on_scrape = compute_node_on_scrape,
         .context = node };
 
     if (status == STATUS_OK && address.port == 0)

@@ -110,3 +110,5 @@ void compute_node_destroy(struct compute_node *node);
 
 /* A shard began to serve: parked polls and held requests look again. */
 void compute_node_shard_serving(struct compute_node *node);
+/* Refreshes the gauges; the context is the node. */
+void compute_node_on_scrape(void *context);

@@ -477,6 +477,21 @@ uint32_t ownership_serving_count(const struct ownership *ownership)
     return count;
 }
 
+uint32_t ownership_closed_count(struct ownership *ownership)
+{
+    struct owned_shard *owned, *next;
+    struct shard_report report;
+    uint32_t count = 0;
+
+    HASH_ITER(hh, ownership->shards, owned, next)
+    {
+        count += owned->is_desired &&
+                 ownership_report(ownership, (struct shard_id){ owned->id }, &report) &&
+                 report.state != SHARD_REPORT_SERVES;
+    }
+    return count;
+}
+
 void ownership_each_serving(
     struct ownership *ownership, void (*visit)(struct shard *shard, void *context), void *context)
 {

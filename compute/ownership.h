@@ -22,6 +22,7 @@ struct shard *ownership_serving(struct ownership *ownership, struct shard_id id)
 bool ownership_report(struct ownership *ownership, struct shard_id id, struct shard_report *out);
 uint32_t ownership_count(const struct ownership *ownership); /* serving or acquiring */
 uint32_t ownership_serving_count(const struct ownership *ownership);
+uint32_t ownership_closed_count(struct ownership *ownership); /* whose report is not SERVES */
 void ownership_each_serving(
     struct ownership *ownership, void (*visit)(struct shard *shard, void *context), void *context);
 /* Seals and releases all, then `done`. */

@@ -4,6 +4,7 @@
 #include "meta/elastic/autoscaler.h"
 #include "meta/console/console.h"
 #include "meta/metadata_node.h"
+#include "meta/upgrade.h"
 #include "net/program.h"
 
 #define PASSWORD_FILE_BYTES_MAX 4096
@@ -182,6 +183,8 @@ static void config_check(const struct program *program, const struct meta_config
 {
     if (autoscaler_check(config) != NULL)
         program_die(program, "%s", autoscaler_check(config));
+    if (upgrade_check(config->finalize) != NULL)
+        program_die(program, "%s", upgrade_check(config->finalize));
     if (config->data[0] == 0)
         program_die(program, "--data: names no directory; see --help");
     if (config->ack_quorum > config->replicas)

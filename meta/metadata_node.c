@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "meta/events_service.h"
 #include "meta/metadata_node_private.h"
 
 #define HOUSEKEEPING_MS    500
@@ -145,6 +146,11 @@ void metadata_node_assemble(struct metadata_node *node)
             .store = node->store,
             .lease = &node->reconcile.lease,
             .silence_ns = config->silence_ms * 1000000u },
+        .upgrade = { .env = node->env,
+            .store = node->store,
+            .lease = &node->reconcile.lease,
+            .steady_ns = 2 * config->silence_ms * 1000000u,
+            .is_auto = strcmp(config->finalize, "auto") == 0 },
         .defaults = { .shard_count = (uint32_t)config->shards,
             .replicas = (uint8_t)config->replicas,
             .ack_quorum = (uint8_t)config->ack_quorum,
@@ -250,6 +256,7 @@ static void on_housekeeping(struct env_timer *timer)
         }
     }
     leader_lookup_look(node);
+    events_service_look(node);
     metadata_node_zone_look(node);
     if (node->options.tls != NULL)
         tls_context_set_time(node->options.tls, cluster_clock_ms(&node->propose.clock));

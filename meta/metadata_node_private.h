@@ -5,6 +5,7 @@
 #include "meta/billing/biller.h"
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
+#include "meta/events_service.h"
 #include "meta/space.h"
 #include "meta/state/store.h"
 #include "meta/metadata_node.h"
@@ -102,6 +103,7 @@ struct metadata_node {
     } zone;
     struct watch *watch;
     struct service_barriers barriers;
+    struct events_service events;
     uint64_t denied_count, renew_count; /* metrics */
     struct rpc_server *server;
     struct env_address address;

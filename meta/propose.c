@@ -30,6 +30,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "meta/events_service.h"
 #include "meta/metadata_node_private.h"
 
 #define REQUESTS_MAX 2048
@@ -113,12 +114,26 @@ void propose_on_request(struct rpc_request *rpc, void *context)
 
 /* ---- 2. who may, 3. prepare ------------------------------------------------------------------ */
 
+/* For the audit, as soon as the log may hold it. A command that the leader makes for an operator
+ * keeps the caller that it was given; so does one of a clear connection (tests). */
+static void name_caller(
+    const struct propose *propose, const struct tls_peer *peer, struct meta_command *command)
+{
+    if (peer != NULL && peer->role == TLS_ROLE_OPERATOR)
+        memcpy(command->caller.bytes, peer->node_uuid, sizeof(command->caller.bytes));
+    else if (peer != NULL && peer->role != TLS_ROLE_NONE)
+        command->caller = (struct uuid){ 0 };
+    if (store_format(propose->store) < EVENTS_FORMAT && command->type != META_CLUSTER_FINALIZE)
+        command->caller = (struct uuid){ 0 };
+}
+
 /* Makes the log entry of a command. Not OK: it is refused, with op->why. */
 static MUST_USE enum status prepare(struct propose *propose, const struct tls_peer *peer,
     struct propose_command *op, struct writer *entry)
 {
     struct meta_command *command = &op->command;
 
+    name_caller(propose, peer, command);
     TRY(command_prepare(
         propose->env, peer, peer == NULL, &propose->defaults, command, &op->scratch, &op->why));
     if (propose->keeper != NULL)
@@ -129,6 +144,8 @@ static MUST_USE enum status prepare(struct propose *propose, const struct tls_pe
     TRY(status);
     if (command->type == META_CLUSTER_TIME)
         TRY(cluster_clock_set_begin(&propose->clock, &op->why));
+    if (command->type == META_CLUSTER_FINALIZE)
+        TRY(upgrade_prepare(&propose->upgrade, command, &op->scratch, &op->why));
     op->why = NULL;
     command->time_ms = cluster_clock_ms(&propose->clock);
     if (command->time_ms == 0 && command->type == META_CLUSTER_INIT)
@@ -260,6 +277,7 @@ static void on_decided(struct raft_proposal *proposal)
     }
     if (op->command.type == META_CLUSTER_TIME)
         cluster_clock_set_end(&op->propose->clock, op->status);
+    upgrade_on_decided(&op->propose->upgrade, &op->command, op->status);
     finish(op);
 }
 
@@ -273,6 +291,8 @@ static void request_on_done(struct propose_command *op)
     struct metadata_node *node = request->node;
 
     log_change(node->env, &request->rpc->peer, &op->command, op->status, op->index);
+    if (op->index == 0)
+        events_service_refused(node, &op->command, op->status);
     if (op->status != STATUS_OK || op->index == 0 || request->is_cancelled ||
         request->rpc->peer.role == TLS_ROLE_COMPUTE || !command_waits_for_nodes(op->command.type)) {
         answer(request);

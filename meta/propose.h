@@ -8,6 +8,7 @@
 #include "meta/state/command.h"
 #include "meta/state/fsm.h"
 #include "meta/raft/raft_node.h"
+#include "meta/upgrade.h"
 
 struct metadata_node;
 struct propose_request;
@@ -19,6 +20,7 @@ struct propose {
     struct seal_keeper *keeper; /* borrowed; NULL in tests: nothing is sealed */
     struct command_defaults defaults;
     struct cluster_clock clock;
+    struct upgrade upgrade;
     uint32_t request_count;          /* commands that came by rpc and are not answered */
     struct propose_request *waiting; /* of those: applied, but the nodes have not seen them */
     struct env_timer wait_timer;

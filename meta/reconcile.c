@@ -66,7 +66,8 @@ enum status reconcile_start(struct reconcile *reconcile)
     TRY(store_all(reconcile->store, META_TABLE_CLUSTER, start_visit, reconcile));
     lease_restart(&reconcile->lease, env_now_ns(reconcile->env));
     reconcile->is_leading = true;
-    reconcile->raise_ns = reconcile->standby_until_ns = 0;
+    reconcile->standby_until_ns = 0;
+    upgrade_start(&reconcile->propose->upgrade);
     reconcile->looked_ns = env_now_ns(reconcile->env);
     cluster_clock_start(&reconcile->propose->clock);
     look_soon(reconcile);
@@ -76,6 +77,7 @@ enum status reconcile_start(struct reconcile *reconcile)
 void reconcile_stop(struct reconcile *reconcile)
 {
     reconcile->is_leading = reconcile->propose->clock.is_leading = false;
+    upgrade_stop(&reconcile->propose->upgrade);
     env_timer_stop(reconcile->env, &reconcile->timer);
     loads_clear(&reconcile->loads);
 }
@@ -213,24 +215,12 @@ static void lose_silent(struct reconcile *reconcile)
     }
 }
 
-/* What every node reads may be written from now on; there is no way back to a version before it. So
- * it has to be so for a while: longer than a node can be down, to come back in another version,
- * without being missed. */
 static void raise_format(struct reconcile *reconcile)
 {
-    uint32_t now = store_format(reconcile->store);
-    uint32_t format = lease_format(&reconcile->lease, FORMAT_READ(reconcile->env));
-    uint64_t now_ns = env_now_ns(reconcile->env);
-    struct meta_command command = { .type = META_CLUSTER_RAISE };
+    struct meta_command command;
 
-    if (format <= now || reconcile->raise_ns == 0)
-        reconcile->raise_ns = now_ns + 2 * reconcile->silence_ns;
-    if (format <= now || now_ns < reconcile->raise_ns || reconcile->inflight_count > 0)
-        return;
-    LOG_EVENT(reconcile->env, LOG_INFO, "cluster.format", "from=%u to=%u", now, format);
-    command.row.table = META_TABLE_CLUSTER;
-    command.row.cluster.format = format;
-    command_submit(reconcile, &command);
+    if (upgrade_look(&reconcile->propose->upgrade, &command) && reconcile->inflight_count == 0)
+        command_submit(reconcile, &command);
 }
 
 /* A storage node that is full, or whose disk failed, gets no new segments while another can take

@@ -27,7 +27,6 @@ struct reconcile {
     bool is_sweeping;  /* deleted instances have left rows */
     uint64_t looked_ns;
     uint32_t loaded_seconds;   /* with loads that matter, since shards were looked at */
-    uint64_t raise_ns;         /* the format may rise then, if all read the next one until then */
     uint64_t standby_until_ns; /* for all standbys that there are; 0: there are none */
     struct raft_proposal barrier;
     bool is_barrier_out, wants_barrier;

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/probe_service.h"
 
 #define DISK_FAILED_NAME "disk.failed"
 
@@ -128,6 +129,14 @@ static void node_on_refused(void *context, enum status status, const char *text)
     node_refuse((struct storage_node *)context, status, "%s", text);
 }
 
+static void on_gauges(struct rpc_request *request, void *context)
+{
+    struct storage_node *node = (struct storage_node *)context;
+
+    storage_node_on_scrape(node);
+    probe_service_answer(node->env, request);
+}
+
 static void node_listen(struct storage_node *node)
 {
     struct rpc_server_options options = { .env = node->env, .tls = node->options.tls };
@@ -150,6 +159,7 @@ static void node_listen(struct storage_node *node)
     }
     node->service = (struct storage_service){ .env = node->env, .store = node->store };
     storage_service_attach(&node->service, node->server);
+    rpc_server_handle(node->server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR, on_gauges, node);
     rpc_server_address(node->server, &bound);
     if (node->config->advertise[0] != 0)
         (void)text_copy(

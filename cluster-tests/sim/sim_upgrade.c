@@ -9,11 +9,19 @@
 #define BACK_CHANCE  400   /* in 1000: a node goes back once */
 #define RISE_TRIES   100   /* of 200 ms */
 #define RISE_STEP_NS 200000000ull
+#define FORGOTTEN_NS 4000000000ull /* a node is replaced, and has registered */
 
 /* One that is planted in the next version alone. */
 static bool is_of_next(const struct sim_world *world)
 {
-    return world->options.bug != NULL && strcmp(world->options.bug, "format_not_awaited") == 0;
+    static const char *const bugs[] = { "format_not_awaited", "finalize_not_awaited",
+        "finalize_ignores_nodes" };
+
+    for (size_t i = 0; world->options.bug != NULL && i < ARRAY_COUNT(bugs); i++) {
+        if (strcmp(world->options.bug, bugs[i]) == 0)
+            return true;
+    }
+    return false;
 }
 
 static bool is_upgrade(const struct sim_world *world)
@@ -22,23 +30,28 @@ static bool is_upgrade(const struct sim_world *world)
            (world->options.bug != NULL && strcmp(world->options.bug, SIM_UPGRADE) == 0);
 }
 
+/* In half of the runs all nodes have the next version for a while, and then some go back: nothing
+ * but the operator's word may end that way. In the others, versions mix until the last moment. */
 void sim_upgrade_draw(struct sim_world *world)
 {
-    uint64_t end_ms = SETTLE_MS + world->options.seconds * 1000 * 7 / 10;
+    uint64_t end_ms = SETTLE_MS + world->options.seconds * 1000 * 9 / 10;
     struct prng prng;
 
     if (!is_upgrade(world))
         return;
     prng_init(&prng, world->options.seed ^ 0x0979ade5u);
+    bool is_regretted = prng_chance(&prng, 500);
     uint32_t last = (uint32_t)prng_below(&prng, world->count);
+    uint64_t all_ms = is_regretted ? SETTLE_MS + (end_ms - SETTLE_MS) / 5 : end_ms;
+    uint64_t back_ms = is_regretted ? end_ms - (end_ms - SETTLE_MS) / 5 : 0;
     for (uint32_t i = 0; i < world->count; i++) {
         struct sim_node *node = &world->nodes[i];
 
-        node->next_ms = i == last ? end_ms : prng_between(&prng, SETTLE_MS, end_ms);
-        if (i == last || !prng_chance(&prng, BACK_CHANCE))
+        node->next_ms = i == last ? all_ms : prng_between(&prng, SETTLE_MS, all_ms);
+        if (i == last ? !is_regretted : !prng_chance(&prng, BACK_CHANCE))
             continue;
-        node->back_ms = prng_between(&prng, node->next_ms, end_ms);
-        node->again_ms = prng_between(&prng, node->back_ms, end_ms);
+        node->back_ms = prng_between(&prng, u64_max(node->next_ms, back_ms), end_ms);
+        node->again_ms = i == last ? end_ms : prng_between(&prng, node->back_ms, end_ms);
     }
 }
 
@@ -73,17 +86,48 @@ const char *sim_upgrade_refused(struct sim_operator *op)
     return mark(op) == STATUS_VERSION ? NULL : "a command of the next version was not refused";
 }
 
+static enum status finalize(struct sim_operator *op)
+{
+    const struct meta_row row = { .table = META_TABLE_CLUSTER };
+
+    return sim_operator_command(op, &row, META_CLUSTER_FINALIZE);
+}
+
+/* One node has gone back once more, and the operator has forgotten it. */
+static const char *finalize_too_early(struct sim_operator *op)
+{
+    struct sim_world *world = op->world;
+    struct sim_node *node = &world->nodes[world->options.seed % world->count];
+    uint64_t now_ms = sim_world_now_ms(world);
+
+    if (node->env == NULL) /* it is out for good */
+        return NULL;
+    node->back_ms = now_ms;
+    node->again_ms = UINT64_MAX;
+    sim_world_run_until(world, env_sim_now_ns(world->sim) + FORGOTTEN_NS);
+    enum status status = finalize(op);
+    node->again_ms = sim_world_now_ms(world);
+    sim_world_say(world, "finalize beside the older %s: %s", node->name, status_name(status));
+    sim_world_run_until(world, env_sim_now_ns(world->sim) + FORGOTTEN_NS);
+    return status == STATUS_CONFLICT ? NULL : "finalize was not refused beside an older node";
+}
+
 const char *sim_upgrade_taken(struct sim_operator *op)
 {
     if (!is_upgrade(op->world))
         return NULL;
-    for (uint32_t i = 0; i < RISE_TRIES; i++) {
-        if (mark(op) == STATUS_OK)
-            return NULL;
+    if (mark(op) != STATUS_VERSION)
+        return "a command of the next version was taken before finalize";
+    const char *wrong = finalize_too_early(op);
+    for (uint32_t i = 0; wrong == NULL && finalize(op) != STATUS_OK; i++) {
+        if (i == RISE_TRIES)
+            return "all nodes are of the next version, and finalize is still refused";
         sim_operator_replace(op); /* who is lost with its disk is waited for until then */
         sim_world_run_until(op->world, env_sim_now_ns(op->world->sim) + RISE_STEP_NS);
     }
-    return "all nodes are of the next version, and its command is still refused";
+    if (wrong == NULL && mark(op) != STATUS_OK)
+        return "the upgrade is finalized, and a command of the next version is still refused";
+    return wrong;
 }
 #else
 const char *sim_upgrade_refused(struct sim_operator *op)

@@ -11,6 +11,7 @@
 #include "compute/compute_node.h"
 #include "compute/metering.h"
 #include "compute/ownership.h"
+#include "net/probe_service.h"
 #include "compute/renewal.h"
 #include "compute/router/router.h"
 #include "compute/router/forward_codec.h"
@@ -175,6 +176,12 @@ static void service_on_clients(struct rpc_request *request, void *context)
     rpc_request_answer(request, status, BYTES_NONE);
 }
 
+static void service_on_gauges(struct rpc_request *request, void *context)
+{
+    compute_node_on_scrape(context);
+    probe_service_answer(((struct compute_node *)context)->env, request);
+}
+
 /* Tells an operator why a shard of this node is not served. */
 static void service_on_report(struct rpc_request *request, void *context)
 {
@@ -272,6 +279,8 @@ enum status forward_service_open(struct compute_node *node, const struct env_add
             method == FORWARD_CLIENTS ? service_on_clients : service_on_request, service);
     rpc_server_handle(
         service->server, SHARD_REPORT, 1u << TLS_ROLE_OPERATOR, service_on_report, service);
+    rpc_server_handle(
+        service->server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR, service_on_gauges, node);
     metering_serve(node->metering, service->server);
     *out = service;
     return STATUS_OK;

@@ -110,7 +110,7 @@ static void serve(struct shard *shard)
     shard->log.checkpoint = shard->replay.checkpoint;
     shard_core_time(&shard->core, shard_time_ms(shard));
     shard_core_keep(&shard->core, env_now_ns(shard->env));
-    if (BUG_COMPILED && shard_core_format(&shard->core) == FORMAT_LAST)
+    if (FORMAT_IS_MADE_UP && shard_core_format(&shard->core) == FORMAT_LAST)
         (void)shard_core_barrier(&shard->core); /* in every log a record of the made-up version */
     shard_roll_opened(shard);
     shard_retention_serve(shard);

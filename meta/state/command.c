@@ -264,11 +264,12 @@ enum status command_fit(uint32_t cluster_format, struct meta_command *command,
     if (cluster_format < 7) /* what asks for no capacity needs none */
         command->rules = (struct capacity_rules){ 0 };
     uint32_t format = meta_command_format(command);
-    if (format <= cluster_format || command->type == META_CLUSTER_RAISE)
+    if (format <= cluster_format || command->type == META_CLUSTER_RAISE ||
+        command->type == META_CLUSTER_FINALIZE)
         return STATUS_OK;
     (void)text_format(scratch->why, sizeof(scratch->why),
-        "this needs format %u and the cluster is at %u: it rises by itself when every node runs a"
-        " version that reads it",
+        "this needs format %u and the cluster is at %u: upgrade every node, then run"
+        " `tidectl cluster upgrade finalize`",
         format, cluster_format);
     *why = scratch->why;
     return STATUS_VERSION;

@@ -204,6 +204,11 @@ static MUST_USE enum status dispatch(struct fsm_call *call)
     return STATUS_VERSION;
 }
 
+static MUST_USE enum status run(struct fsm_call *call)
+{
+    return unless_refused(call, dispatch(call));
+}
+
 /* Encodes the call's answer into fsm->payload. */
 static struct bytes answer_encode(struct fsm *fsm)
 {
@@ -336,7 +341,7 @@ enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struc
         time_ms = u64_max(time_ms, command.time_ms);
     command.time_ms = time_ms;
     store_set_time_ms(fsm->call.store, time_ms);
-    TRY(unless_refused(&fsm->call, dispatch(&fsm->call)));
+    TRY(fsm_events_around(&fsm->call, run));
     TRY(fsm_bill_observe(&fsm->call));
     /* A refusal changes nothing, or it would not be one. */
     ASSERT_IF(fsm->call.status != STATUS_OK, store_changes(fsm->call.store)->row_count == 0);

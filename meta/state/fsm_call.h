@@ -62,6 +62,9 @@ MUST_USE enum status fsm_call_flag(struct fsm_call *call, struct instance_id ins
 /* The meta_answer at the end of what is remembered of a command; empty if it has none. */
 struct bytes fsm_remembered_payload(struct bytes remembered);
 
+/* Runs a command, and records what it changed in the cluster's life, and who asked for it. */
+MUST_USE enum status fsm_events_around(
+    struct fsm_call *call, enum status (*run)(struct fsm_call *call));
 /* After each command: the open hour keeps the most of what it made an instance hold. */
 MUST_USE enum status fsm_bill_observe(struct fsm_call *call);
 

@@ -34,6 +34,18 @@ enum status fsm_cluster_raise(struct fsm_call *call)
     return fsm_call_put(call, &row);
 }
 
+/* The same from format 9 on. The leader has checked the nodes: a refusal in the log would be an
+ * entry that the version before cannot read. */
+enum status fsm_cluster_finalize(struct fsm_call *call)
+{
+    struct meta_row row;
+
+    TRY(fsm_call_get(call, META_TABLE_CLUSTER, 1, &row));
+    if (call->command->row.cluster.format <= row.cluster.format)
+        return fsm_call_unchanged(call, &row);
+    return fsm_cluster_raise(call);
+}
+
 /* The stamp is the command (fsm_apply). */
 enum status fsm_cluster_time(UNUSED struct fsm_call *call)
 {

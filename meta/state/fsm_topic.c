@@ -96,7 +96,7 @@ enum status fsm_topic_delete(struct fsm_call *call)
     return fsm_call_put(call, &row);
 }
 
-#ifdef TIDE_BUGS
+#ifdef TIDE_NEXT_FORMAT
 /* Of the made-up next version (net/proto/format.h). */
 enum status fsm_topic_mark(struct fsm_call *call)
 {

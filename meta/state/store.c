@@ -28,6 +28,8 @@ struct store {
     bool in_transaction;
     struct store_changes changes;
     bool has_ledger; /* its table is there */
+    store_observer observer;
+    void *observer_context;
     struct arena scratch;
     uint8_t row_bytes[META_ROW_BYTES_MAX];
 };
@@ -534,6 +536,12 @@ static MUST_USE enum status row_write(
     return STATUS_OK;
 }
 
+void store_observe(struct store *store, store_observer observer, void *context)
+{
+    store->observer = observer;
+    store->observer_context = context;
+}
+
 enum status store_put(struct store *store, const struct meta_row *row)
 {
     struct key key = key_of(row);
@@ -542,6 +550,8 @@ enum status store_put(struct store *store, const struct meta_row *row)
 
     ASSERT(store->in_transaction);
     ASSERT(key.a > 0); /* ids begin at 1 */
+    if (store->observer != NULL)
+        TRY(store->observer(store->observer_context, row));
     meta_row_encode(&out, row);
     ASSERT(!out.failed); /* the state machine checks the length of texts */
     TRY(hash_take_out(store, &key, row->table, &was_there));

@@ -61,6 +61,9 @@ void store_changes_reset(struct store *store);
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
+/* Told of each row before store_put() writes it. It may read rows and put items. NULL: nobody. */
+typedef enum status (*store_observer)(void *context, const struct meta_row *row);
+void store_observe(struct store *store, store_observer observer, void *context);
 /* Inserts or replaces by key; row->deleted removes it. Remembered in store_changes(). */
 MUST_USE enum status store_put(struct store *store, const struct meta_row *row);
 /* NODE, INSTANCE, SHARD, TOPIC, GROUP, USER by id; CLUSTER by 1; SEGMENT by shard and seq.
@@ -99,6 +102,8 @@ enum store_kind {
     STORE_KIND_SEAL = 24,          /* fsm_seal.h */
     STORE_KIND_VOTER = 28,         /* by voter id: the disk that it was given to */
     STORE_KIND_REBALANCE_OFF = 32, /* key 0, one byte: there while an operator wants none */
+    STORE_KIND_EVENTS = 44,        /* and the next three: enum events_ring */
+    STORE_KIND_EVENTS_HEAD = 48,
 };
 
 /* NOT_FOUND. *out borrows from the arena. */

@@ -1,20 +1,25 @@
 /* The format: one number for everything that nodes store or say to each other. A version of TideMQ
  * reads all formats up to FORMAT_LAST. A cluster has a format of its own, the cluster row's; what a
  * later one brought (a command, a field of a row, a record) is written only when the cluster has
- * it, and the metadata leader raises it when every node reads the next. So nodes can be replaced by
- * a later version one by one, and go back until it rises. docs/FORMATS.md lists what each brought.
- */
+ * it. It rises when every node reads the next and an operator says so (meta/upgrade.h). So nodes
+ * can be replaced by a later version one by one, and go back until it rises. docs/FORMATS.md lists
+ * what each brought. */
 #pragma once
 
 #include "base/bug.h"
 
-#define FORMAT_FIRST 1
-/* With planted bugs there is a made-up next version, and any node may be one of the version before:
- * so upgrades are simulated with one build. FORMAT_READ: the last format that a node reads. */
-#ifdef TIDE_BUGS
-#define FORMAT_LAST         10u
-#define FORMAT_READ(holder) (BUG(holder, version_before) ? FORMAT_LAST - 1 : FORMAT_LAST)
+#define FORMAT_FIRST     1
+#define FORMAT_FINALIZED 9u /* the first that a cluster gets by an operator's word alone */
+/* To test upgrades there is a made-up next format, with a command, a field and a record of its own.
+ * Builds with TIDE_NEXT_VERSION or with planted bugs have it. */
+#ifdef TIDE_NEXT_FORMAT
+#define FORMAT_LAST       10u
+#define FORMAT_IS_MADE_UP true
 #else
-#define FORMAT_LAST         9u
-#define FORMAT_READ(holder) ((void)(holder), FORMAT_LAST)
+#define FORMAT_LAST       9u
+#define FORMAT_IS_MADE_UP false
 #endif
+/* The last format that a node reads. With planted bugs any node may be one of the version before:
+ * so upgrades are simulated with one build. */
+#define FORMAT_READ(holder)                                                                        \
+    ((void)(holder), BUG(holder, version_before) ? FORMAT_LAST - 1 : FORMAT_LAST)

@@ -5,9 +5,9 @@
  *
  *   command  1 u8, type u8, body
  *            2 u8, format u8, size u32 (of the rest), type u16, body
- *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards, 16 payload), time u64, request 16,
- *            owner 16 + u64, shard u64, epoch u64, position u64, desired 16, [roll],
- *            [rules (capacity.c)], [shards: blob of u64], [payload: blob], [row]
+ *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards, 16 payload, 32 caller), time u64,
+ *            request 16, owner 16 + u64, shard u64, epoch u64, position u64, desired 16, [roll],
+ *            [rules (capacity.c)], [shards: blob of u64], [payload: blob], [caller 16], [row]
  *   roll     shard u64, epoch u64, seq u32, caller's epoch u64, length u64, open_next u8, count u8,
  *            3 x 16
  *   answer   index u64, text blob, row_count u32, rows
@@ -19,6 +19,7 @@
 
 #include "base/assert.h"
 #include "net/proto/bill.h"
+#include "net/proto/events.h"
 #include "net/proto/fields.h"
 
 #define HEAD_FIRST  1
@@ -29,6 +30,8 @@
 #define FLAG_RULES  4u
 #define FLAG_SHARDS 8u
 #define FLAG_PAYLOAD 16u
+#define FLAG_CALLER  32u
+#define FLAGS_KNOWN  63u
 #define RULES_SINCE 7u
 #define BATCH_SINCE 7u
 
@@ -89,6 +92,10 @@ uint32_t meta_command_format(const struct meta_command *command)
         since = u32_max(since, BATCH_SINCE);
     if (command->payload.size_bytes > 0)
         since = u32_max(since, BILL_FORMAT);
+    if (!uuid_is_zero(command->caller))
+        since = u32_max(since, EVENTS_FORMAT);
+    if (command->type == META_CLUSTER_FINALIZE && command->row.table == META_TABLE_CLUSTER)
+        since = u32_max(since, command->row.cluster.format);
     return command->row.table == (enum meta_table)0
                ? since
                : u32_max(since, meta_row_format(&command->row));
@@ -118,10 +125,12 @@ static void body_encode(struct writer *out, const struct meta_command *command)
     bool has_row = command->row.table != (enum meta_table)0;
     bool has_rules = command->rules.unit_bytes != 0;
     bool has_shards = command->shards.size_bytes > 0;
+    bool has_caller = !uuid_is_zero(command->caller);
 
     writer_u8(out, (uint8_t)((has_roll ? FLAG_ROLL : 0) | (has_row ? FLAG_ROW : 0) |
                              (has_rules ? FLAG_RULES : 0) | (has_shards ? FLAG_SHARDS : 0) |
-                             (command->payload.size_bytes > 0 ? FLAG_PAYLOAD : 0)));
+                             (command->payload.size_bytes > 0 ? FLAG_PAYLOAD : 0) |
+                             (has_caller ? FLAG_CALLER : 0)));
     fields_encode(out, FIELDS(body_fields), command);
     if (has_roll)
         fields_encode(out, FIELDS(roll_fields), &command->roll);
@@ -131,6 +140,8 @@ static void body_encode(struct writer *out, const struct meta_command *command)
         writer_blob(out, command->shards);
     if (command->payload.size_bytes > 0)
         writer_blob(out, command->payload);
+    if (has_caller)
+        writer_copy(out, command->caller.bytes, sizeof(command->caller.bytes));
     if (has_row)
         meta_row_encode(out, &command->row);
 }
@@ -159,7 +170,7 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     uint8_t flags;
 
     TRY(reader_u8(in, &flags));
-    if ((flags & ~(FLAG_ROLL | FLAG_ROW | FLAG_RULES | FLAG_SHARDS | FLAG_PAYLOAD)) != 0)
+    if ((flags & ~FLAGS_KNOWN) != 0)
         return STATUS_VERSION;
     TRY(fields_decode(in, FIELDS(body_fields), out));
     if ((flags & FLAG_ROLL) != 0)
@@ -171,6 +182,10 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     if ((flags & FLAG_PAYLOAD) != 0)
         TRY(reader_blob(in, META_PAYLOAD_BYTES_MAX, &out->payload));
     if ((flags & FLAG_PAYLOAD) != 0 && out->payload.size_bytes == 0)
+        return STATUS_INVALID;
+    if ((flags & FLAG_CALLER) != 0)
+        TRY(reader_copy(in, out->caller.bytes, sizeof(out->caller.bytes)));
+    if ((flags & FLAG_CALLER) != 0 && uuid_is_zero(out->caller))
         return STATUS_INVALID;
     return (flags & FLAG_ROW) != 0 ? meta_row_decode(in, &out->row) : STATUS_OK;
 }

@@ -230,7 +230,7 @@ struct meta_topic {
     uint32_t shard_base; /* queue i lives in shard (shard_base + i) % shard_count */
     uint64_t created_ms;
     uint32_t max_send_tps; /* 0: no cap */
-#ifdef TIDE_BUGS
+#ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif
 };
@@ -324,6 +324,7 @@ struct meta_command {
     struct meta_roll roll;       /* ROLL */
     struct capacity_rules rules; /* INSTANCE_CREATE, _UPDATE: the leader's; callers leave 0 */
     struct bytes payload;        /* what a kind carries in a layout of its own, as bill.h */
+    struct uuid caller;          /* the operator, for the audit; the leader fills it in */
     struct meta_row row;         /* what is wanted, where the kind has a row; table 0: none */
 };
 

@@ -19,6 +19,9 @@ target_compile_options(tide_flags INTERFACE
 if(TIDE_BUGS)
     target_compile_definitions(tide_flags INTERFACE TIDE_BUGS=1)
 endif()
+if(TIDE_BUGS OR TIDE_NEXT_VERSION) # see net/proto/format.h
+    target_compile_definitions(tide_flags INTERFACE TIDE_NEXT_FORMAT=1)
+endif()
 if(TIDE_WERROR)
     target_compile_options(tide_flags INTERFACE -Werror)
 endif()

@@ -7,6 +7,12 @@ extern const struct tool_command tool_cmd_hidden[]; /* what `dev up` starts */
 extern const struct tool_command tool_cmd_bill[], tool_cmd_cluster[], tool_cmd_compute[],
     tool_cmd_dev[], tool_cmd_group[], tool_cmd_instance[], tool_cmd_message[], tool_cmd_shard[],
     tool_cmd_storage[], tool_cmd_topic[], tool_cmd_user[], tool_cmd_whatif[];
+extern const struct tool_command tool_cmd_audit[], tool_cmd_upgrade[];
+
+/* Verbs of `cluster` that have a file of their own. */
+extern const struct tool_flag cmd_events_flags[];
+int cmd_events(struct tool *tool, const struct tool_args *args);
+int cmd_upgrade(struct tool *tool, const struct tool_args *args);
 
 /* The command that names the region; it borrows `name`. An enum tool_exit. */
 int cmd_cluster_region_command(const char *name, struct meta_command *out);

@@ -283,6 +283,12 @@ static int region(struct tool *tool, const struct tool_args *args)
 const struct tool_command tool_cmd_cluster[] = {
     { "cluster", "status", "", "Shows the nodes, who leads and which shards they serve",
         "tidectl cluster status -o json", NULL, 0, 0, &nodes, status },
+    { "cluster", "events", "[-f] [--since TIME] [--limit N]",
+        "Lists what happened to the cluster: nodes, leaders, formats, losses, scaling",
+        "tidectl cluster events --since -2h", cmd_events_flags, 0, 0, NULL, cmd_events },
+    { "cluster", "upgrade", "status|finalize",
+        "Names the next node to restart; `finalize` ends an upgrade, with no way back",
+        "tidectl cluster upgrade finalize --dry-run", NULL, 1, 1, NULL, cmd_upgrade },
     { "cluster", "time", "[accept]",
         "Shows cluster time; `accept`: the nodes' clocks are right where it is not",
         "tidectl cluster time accept", NULL, 0, 1, NULL, time_show },

@@ -291,7 +291,7 @@ uint64_t shard_core_barrier(struct shard_core *core)
 {
     struct record record = { .type = RECORD_BARRIER };
 
-#ifdef TIDE_BUGS
+#ifdef TIDE_NEXT_FORMAT
     if (shard_core_format(core) >= FORMAT_LAST || BUG(core, format_not_awaited))
         record.type = RECORD_MARK;
 #endif

@@ -1,0 +1,108 @@
+/* See events_service.h. */
+#include "meta/events_service.h"
+
+#include "base/assert.h"
+#include "meta/metadata_node_private.h"
+#include "meta/state/audit.h"
+
+#define NOTES_AT_ONCE 64
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+struct page {
+    struct writer out;
+    uint64_t since_ms;
+    bool has_more;
+};
+
+static bool page_visit(void *context, UNUSED uint64_t key, struct bytes row)
+{
+    struct page *page = (struct page *)context;
+    struct events_record record;
+
+    if (events_record_decode(row, &record) == STATUS_OK && record.time_ms < page->since_ms)
+        return true;
+    page->has_more = page->out.used_bytes + row.size_bytes + 16 > EVENTS_PAGE_BYTES_MAX;
+    if (!page->has_more)
+        writer_blob(&page->out, row);
+    return !page->has_more;
+}
+
+void events_service_on_read(struct rpc_request *request, void *context)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+    struct events_request asked;
+    enum status status = events_request_decode(request->payload, &asked);
+
+    if (status == STATUS_OK && store_applied_index(node->store) < asked.index)
+        status = STATUS_AGAIN;
+    if (status != STATUS_OK) {
+        rpc_request_answer(request, status, BYTES_NONE);
+        return;
+    }
+    const struct bill_keys keys = { STORE_KIND_EVENTS + asked.ring, asked.after + 1, UINT64_MAX };
+    uint8_t *bytes = (uint8_t *)mem_alloc(node->env->mem, EVENTS_PAGE_BYTES_MAX);
+    struct page page = { writer_make(bytes, EVENTS_PAGE_BYTES_MAX), asked.since_ms, false };
+
+    writer_u8(&page.out, 0);
+    status = store_item_each(node->store, &keys, page_visit, &page);
+    bytes[0] = page.has_more;
+    rpc_request_answer(request, status, status == STATUS_OK ? writer_slice(&page.out) : BYTES_NONE);
+    mem_free(node->env->mem, bytes);
+}
+
+/* ---- notes ----------------------------------------------------------------------------------- */
+
+static bool may_note(const struct metadata_node *node)
+{
+    return node->reconcile.is_leading && !node->reconcile.is_disk_low &&
+           store_format(node->store) >= EVENTS_FORMAT &&
+           node->events.inflight_count < NOTES_AT_ONCE;
+}
+
+static void note(struct metadata_node *node, const struct events_record *record, propose_cb done)
+{
+    uint8_t bytes[EVENTS_RECORD_BYTES_MAX];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    events_record_encode(&out, record);
+    if (out.failed) /* a name in the settings that no row could hold */
+        return;
+    struct propose_command *op = (struct propose_command *)propose_create(
+        &node->propose, sizeof(*op), &node->events.inflight_count, done, node);
+    op->command = (struct meta_command){ .type = META_EVENTS_NOTE, .payload = writer_slice(&out) };
+    propose_submit(&node->propose, NULL, op);
+}
+
+static void leader_on_done(struct propose_command *op)
+{
+    if (op->status == STATUS_OVERLOAD)
+        ((struct metadata_node *)op->context)->events.noted_term = 0;
+}
+
+/* A sole voter leads whenever it runs: its start says all. */
+void events_service_look(struct metadata_node *node)
+{
+    const struct events_record record = { .type = EVENTS_LEADER_CHANGED,
+        .to = reconcile_term(&node->reconcile),
+        .subject = bytes_from_text(node->config->name) };
+
+    if (record.to == node->events.noted_term || !may_note(node))
+        return;
+    node->events.noted_term = record.to;
+    if (lease_voter_count(&node->reconcile.lease) > 1)
+        note(node, &record, leader_on_done);
+}
+
+void events_service_refused(
+    struct metadata_node *node, const struct meta_command *command, enum status status)
+{
+    struct events_record record;
+
+    if (uuid_is_zero(command->caller) || status_class(status) != STATUS_CLASS_FINAL ||
+        !may_note(node) ||
+        audit_describe(node->store, store_scratch(node->store), command, &record) != STATUS_OK)
+        return;
+    record.status = (uint16_t)status;
+    note(node, &record, NULL);
+}

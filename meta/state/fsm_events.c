@@ -1,0 +1,229 @@
+/* Writes the cluster's events and its audit (net/proto/events.h), in the transaction of the command
+ * that they tell of: a change is never without its record, whoever leads next. No handler does
+ * anything for it. Events follow from the rows that are written, the audit from a command's caller.
+ *
+ * A ring is the items of one kind, by key. The head is an item too: the last key u64, then the
+ * count of each ring u32. All of it is part of the format (fsm.h). */
+#include "base/text.h"
+#include "meta/state/audit.h"
+#include "meta/state/fsm_call.h"
+#include "net/proto/fields.h"
+
+#define HEAD_BYTES (8 + 4 * EVENTS_RING_COUNT)
+
+static_assert(STORE_KIND_EVENTS + EVENTS_RING_COUNT <= STORE_KIND_EVENTS_HEAD, "a kind for each");
+
+struct head {
+    uint64_t key;
+    uint32_t counts[EVENTS_RING_COUNT];
+};
+
+static const struct fields_entry head_fields[] = {
+    FIXED_FIELD(head, key, 8),
+    FIXED_FIELD(head, counts, 4 * EVENTS_RING_COUNT),
+};
+
+/* ---- the rings ------------------------------------------------------------------------------- */
+
+static bool first_visit(void *context, uint64_t key, UNUSED struct bytes row)
+{
+    *(uint64_t *)context = key;
+    return false;
+}
+
+static MUST_USE enum status drop_oldest(struct store *store, uint64_t kind)
+{
+    uint64_t key = 0;
+
+    TRY(store_item_each(store, &(struct bill_keys){ kind, 0, UINT64_MAX }, first_visit, &key));
+    return store_item_put(store, kind, key, BYTES_NONE);
+}
+
+static MUST_USE enum status add(struct fsm_call *call, struct events_record record)
+{
+    enum events_ring ring = events_ring_of(&record);
+    uint8_t bytes[EVENTS_RECORD_BYTES_MAX];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct head head = { 0 };
+    struct reader stored;
+    enum status status =
+        store_item_get(call->store, call->arena, STORE_KIND_EVENTS_HEAD, 1, &stored.rest);
+
+    if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+        return status;
+    if (status == STATUS_OK && fields_decode(&stored, FIELDS(head_fields), &head) != STATUS_OK)
+        return STATUS_CORRUPT;
+    if (head.counts[ring] < events_ring_limit(ring))
+        head.counts[ring]++;
+    else
+        TRY(drop_oldest(call->store, STORE_KIND_EVENTS + ring));
+    record.key = ++head.key;
+    record.time_ms = call->command->time_ms;
+    record.index = call->index;
+    events_record_encode(&out, &record);
+    ASSERT(!out.failed); /* each slice was decoded with the limit that it has here */
+    TRY(store_item_put(call->store, STORE_KIND_EVENTS + ring, record.key, writer_slice(&out)));
+    out = writer_make(bytes, HEAD_BYTES);
+    fields_encode(&out, FIELDS(head_fields), &head);
+    return store_item_put(call->store, STORE_KIND_EVENTS_HEAD, 1, writer_slice(&out));
+}
+
+enum status fsm_events_note(struct fsm_call *call)
+{
+    struct events_record record;
+
+    if (events_record_decode(call->command->payload, &record) != STATUS_OK)
+        return fsm_call_refuse(call, STATUS_INVALID, "the record cannot be read");
+    return add(call, record);
+}
+
+/* ---- events: what changes in a row ----------------------------------------------------------- */
+
+/* 0: none. A start is told when the node registers, not once more when it serves. */
+static uint16_t state_event(const struct meta_node *before, const struct meta_node *now)
+{
+    bool was_leaving = before->surplus != META_SURPLUS_NONE;
+
+    if (now->state == META_NODE_REMOVED)
+        return before->state != META_NODE_REMOVED ? EVENTS_NODE_REMOVED : 0;
+    if (before->state == META_NODE_LOST)
+        return now->state != META_NODE_LOST ? EVENTS_NODE_BACK : 0;
+    if (now->incarnation != before->incarnation)
+        return EVENTS_NODE_RESTARTED;
+    if (now->state == before->state)
+        return 0;
+    if (now->state == META_NODE_LOST)
+        return was_leaving ? EVENTS_NODE_STOPPED : EVENTS_NODE_LOST;
+    if (now->state == META_NODE_DRAINING)
+        return now->surplus != META_SURPLUS_NONE ? EVENTS_NODE_SURPLUS : EVENTS_NODE_DRAINS;
+    return before->state == META_NODE_DRAINING && now->state == META_NODE_ACTIVE
+               ? EVENTS_NODE_TAKES_AGAIN
+               : 0;
+}
+
+static uint16_t mark_event(const struct meta_node *before, const struct meta_node *now)
+{
+    if (now->mark == before->mark)
+        return 0;
+    if (now->mark == META_MARK_NONE)
+        return EVENTS_NODE_UNCORDONED;
+    return now->mark == META_MARK_CORDON ? EVENTS_NODE_CORDONED : EVENTS_NODE_DRAIN_ASKED;
+}
+
+static MUST_USE enum status add_of_node(
+    struct fsm_call *call, uint16_t type, const struct meta_node *node, struct bytes detail)
+{
+    const struct events_record record = {
+        .type = type, .to = node->role, .subject = node->name, .detail = detail
+    };
+
+    return type == 0 ? STATUS_OK : add(call, record);
+}
+
+static MUST_USE enum status on_node(
+    struct fsm_call *call, const struct meta_node *before, const struct meta_node *now)
+{
+    char versions[2 * NAME_BYTES_MAX + 8];
+
+    TRY(add_of_node(call, mark_event(before, now), now, BYTES_NONE));
+    TRY(add_of_node(call, state_event(before, now), now, now->version));
+    if (bytes_equal(before->version, now->version))
+        return STATUS_OK;
+    (void)text_format(versions, sizeof(versions), "%.*s to %.*s", FSM_NAME(before->version),
+        FSM_NAME(now->version));
+    return add_of_node(call, EVENTS_NODE_VERSION, now, bytes_from_text(versions));
+}
+
+static MUST_USE enum status add_if_changed(
+    struct fsm_call *call, uint16_t type, struct bytes instance, uint64_t from, uint64_t to)
+{
+    const struct events_record record = {
+        .type = type, .from = from, .to = to, .subject = instance, .instance = instance
+    };
+
+    return from == to ? STATUS_OK : add(call, record);
+}
+
+static MUST_USE enum status on_cluster(
+    struct fsm_call *call, const struct meta_cluster *before, const struct meta_cluster *now)
+{
+    TRY(add_if_changed(call, EVENTS_CLUSTER_FORMAT, BYTES_NONE, before->format, now->format));
+    return add_if_changed(call, EVENTS_COMPUTE_SCALED, BYTES_NONE,
+        meta_cluster_nodes_wanted(before), meta_cluster_nodes_wanted(now));
+}
+
+static MUST_USE enum status on_instance(
+    struct fsm_call *call, const struct meta_instance *before, const struct meta_instance *now)
+{
+    TRY(add_if_changed(call, now->is_full ? EVENTS_INSTANCE_FULL : EVENTS_INSTANCE_HAS_ROOM,
+        now->name, before->is_full, now->is_full));
+    return add_if_changed(call, EVENTS_INSTANCE_SCALED, now->name, before->capacity.threshold,
+        now->capacity.threshold);
+}
+
+static enum status on_row(void *context, const struct meta_row *row)
+{
+    struct fsm_call *call = (struct fsm_call *)context;
+    struct meta_row before;
+    uint64_t id = 1;
+
+    if (row->table == META_TABLE_NODE)
+        id = row->node.id;
+    else if (row->table == META_TABLE_INSTANCE)
+        id = row->instance.id.value;
+    else if (row->table != META_TABLE_CLUSTER)
+        return STATUS_OK;
+    if (row->deleted)
+        return STATUS_OK;
+    enum status status = store_get(call->store, call->arena, row->table, id, 0, &before);
+    if (status == STATUS_NOT_FOUND && row->table == META_TABLE_NODE)
+        return add_of_node(call, EVENTS_NODE_JOINED, &row->node, row->node.version);
+    if (status != STATUS_OK)
+        return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+    if (row->table == META_TABLE_NODE)
+        return on_node(call, &before.node, &row->node);
+    if (row->table == META_TABLE_INSTANCE)
+        return on_instance(call, &before.instance, &row->instance);
+    return on_cluster(call, &before.cluster, &row->cluster);
+}
+
+/* ---- one command ----------------------------------------------------------------------------- */
+
+/* What may be asked again is recorded when it is answered for good. */
+static MUST_USE enum status add_audit(struct fsm_call *call, struct events_record *record)
+{
+    enum status_class outcome = status_class(call->status);
+    struct reader rows = { bytes_make(call->rows, call->rows_bytes) };
+    struct meta_row answered;
+
+    if (call->is_read || (outcome != STATUS_CLASS_OK && outcome != STATUS_CLASS_FINAL))
+        return STATUS_OK;
+    if (record->subject.size_bytes == 0 && meta_row_decode(&rows, &answered) == STATUS_OK)
+        TRY(audit_name(call->store, call->arena, &answered, record));
+    record->status = (uint16_t)call->status;
+    record->is_unchanged = call->status == STATUS_OK && strcmp(call->text, "unchanged") == 0;
+    return add(call, *record);
+}
+
+enum status fsm_events_around(struct fsm_call *call, enum status (*run)(struct fsm_call *call))
+{
+    const struct meta_command *command = call->command;
+    struct events_record record = { .type = EVENTS_LOSS_ACCEPTED };
+    bool is_audited = !uuid_is_zero(command->caller);
+    struct events_record audit;
+
+    if (call->format < EVENTS_FORMAT && command->type != META_CLUSTER_FINALIZE)
+        return run(call);
+    if (is_audited)
+        TRY(audit_describe(call->store, call->arena, command, &audit));
+    store_observe(call->store, on_row, call);
+    enum status status = run(call);
+    store_observe(call->store, NULL, NULL);
+    TRY(status);
+    if (is_audited)
+        TRY(add_audit(call, &audit));
+    if (command->type != META_SHARD_ACCEPT_LOSS || store_changes(call->store)->row_count == 0)
+        return STATUS_OK;
+    TRY(audit_name(call->store, call->arena, &command->row, &record));
+    return add(call, record);
+}

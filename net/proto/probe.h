@@ -1,0 +1,29 @@
+/* What `tidectl cluster health` asks of one node, over its internal port: an operator reaches that
+ * one, and often not /metrics. Nothing is decided by it, and nothing stored. Little endian.
+ *
+ *   PROBE_GAUGES  to any node. Answer: its wall clock u64, then for each gauge of /metrics:
+ *                 name blob, labels blob, value u64
+ *   PROBE_NODES   to any voter, also one without a leader. Answer: the rows of the metadata nodes
+ *                 as it has them, one behind the other */
+#pragma once
+
+#include "base/reader.h"
+#include "base/writer.h"
+
+#define PROBE_FORMAT 9u /* a node that reads it answers these */
+#define PROBE_GAUGES 0x0151
+#define PROBE_NODES  0x0152
+
+#define PROBE_BYTES_MAX (64u << 10) /* of an answer */
+
+struct probe {
+    uint64_t wall_ms;
+    struct bytes gauges; /* borrowed; all well formed */
+};
+
+/* `labels` as in /metrics; may be NULL. */
+void probe_gauge_encode(struct writer *out, const char *name, const char *labels, uint64_t value);
+MUST_USE enum status probe_decode(struct bytes in, struct probe *out);
+/* `labels` "": one without any. `fallback` if the node has no such gauge. */
+uint64_t probe_gauge(
+    const struct probe *probe, const char *name, const char *labels, uint64_t fallback);
