@@ -211,6 +211,7 @@ static void fill_row(struct view_row *to, const struct meta_row *row)
             .role = row->node.role,
             .state = row->node.state,
             .surplus = row->node.surplus,
+            .is_leaving = meta_node_is_leaving(&row->node),
             .incarnation = row->node.incarnation };
         (void)text_copy(to->node.name, sizeof(to->node.name), row->node.name);
         (void)text_copy(to->node.rpc, sizeof(to->node.rpc), row->node.rpc);
@@ -265,6 +266,8 @@ static void view_on_snapshot_begin(void *context)
 
     for (struct view_row *row = view->by_id; row != NULL; row = (struct view_row *)row->hh_id.next)
         row->is_marked = true;
+    if (view->handlers.segments != NULL)
+        view->handlers.segments->on_snapshot_begin(view->handlers.segments->context);
 }
 
 static void view_on_row(const struct meta_row *from, void *context)
@@ -278,6 +281,8 @@ static void view_on_row(const struct meta_row *from, void *context)
         view->format = from->cluster.format;
         view->is_elastic = from->cluster.provisioner != POOL_NONE;
     }
+    if (from->table == META_TABLE_SEGMENT && view->handlers.segments != NULL)
+        view->handlers.segments->on_row(from, view->handlers.segments->context);
     if (!row_keys(from, &id, &name))
         return;
     HASH_FIND(hh_id, view->by_id, &id, sizeof(id), row);
@@ -342,6 +347,9 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
         }
     }
     view->index = index;
+    if (view->handlers.segments != NULL)
+        view->handlers.segments->on_index(
+            index, time_ms, is_snapshot, view->handlers.segments->context);
     if (!view->has_time) /* a voter that follows may be late, or not know that it was set back */
         time_move(view, time_ms);
     if (is_snapshot && !view->is_ready) {
@@ -595,7 +603,7 @@ static bool is_spare(const struct view_row *row, const struct uuid *replicas, ui
 
     for (uint32_t i = 0; i < count; i++)
         is_one_of_them |= uuid_equal(row->node.uuid, replicas[i]);
-    return row->node.state == META_NODE_ACTIVE && !is_one_of_them;
+    return row->node.state == META_NODE_ACTIVE && !row->node.is_leaving && !is_one_of_them;
 }
 
 bool cluster_view_replace(const struct cluster_view *view, const struct uuid *replicas,

@@ -10,6 +10,7 @@
 #define DEAD_TOPIC_PREFIX "%DLQ%"
 
 struct meta_client;
+struct meta_client_watch_handlers;
 struct cluster_view;
 
 /* Rows with memory of their own; texts are NUL-terminated copies. */
@@ -17,6 +18,7 @@ struct view_node {
     struct uuid uuid;
     uint32_t id;
     uint8_t role, state, surplus;
+    bool is_leaving; /* storage: drained or removed */
     uint64_t incarnation;
     char name[64], rpc[ENV_HOST_BYTES_MAX + 8], advertise[ENV_HOST_BYTES_MAX + 8];
 };
@@ -72,6 +74,8 @@ struct cluster_view_handlers {
     void (*on_shard_gone)(const struct view_shard *shard, void *context);
     void (*on_instance_gone)(const struct view_instance *instance, void *context);
     void *context;
+    /* Of segments, which are not kept here. May be NULL. */
+    const struct meta_client_watch_handlers *segments;
 };
 
 struct cluster_view *cluster_view_create(

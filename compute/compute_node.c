@@ -16,6 +16,7 @@
 #include "compute/membership.h"
 #include "compute/metering.h"
 #include "compute/ownership.h"
+#include "compute/shard/log/log_sets.h"
 #include "compute/renewal.h"
 #include "compute/router/forward_service.h"
 #include "compute/router/router.h"
@@ -147,6 +148,7 @@ void compute_node_destroy(struct compute_node *node)
     group_start_destroy(node->starts);
     forward_destroy(node->forwarder);
     ownership_destroy(node->ownership);
+    log_sets_destroy(node->link->sets);
     storage_link_destroy(node->link);
     access_destroy(node->access);
     session_table_destroy(node->sessions);
@@ -194,6 +196,8 @@ static void compute_on_node(const struct view_node *row, void *context)
         rpc_peers_node(node->storage, row->uuid, &address);
     if (row->state == META_NODE_REMOVED)
         rpc_peers_remove(node->storage, row->uuid);
+    if (node->ownership != NULL)
+        ownership_on_storage(node->ownership);
 }
 
 static void compute_on_instance(const struct view_instance *instance, void *context)
@@ -443,6 +447,7 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
     node->meta = meta_client_create(meta);
     node->storage = rpc_peers_create(&storage);
     node->link = storage_link_create(node->env, node->storage);
+    node->link->sets = log_sets_create(node->env, node->meta);
     node->membership = membership_create(node);
     node->ownership = ownership_create(node);
     node->forwarder = forward_create(node);
@@ -457,6 +462,7 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
         .on_queues = compute_on_queues,
         .on_shard_gone = compute_on_shard_gone,
         .on_instance_gone = compute_on_instance_gone,
+        .segments = log_sets_handlers(node->link->sets),
         .context = node };
     node->view = cluster_view_create(node->env, node->meta, &node->handlers);
     node->access =

@@ -304,6 +304,19 @@ static uint64_t owned_lives(const struct meta_segment *segment, void *context)
     return sum;
 }
 
+static uint32_t owned_leaving(const struct meta_segment *segment, void *context)
+{
+    const struct owned_shard *owned = (const struct owned_shard *)context;
+    uint32_t leaving = 0;
+
+    for (uint8_t i = 0; i < segment->replica_count; i++) {
+        const struct view_node *node =
+            cluster_view_node(owned->ownership->node->view, segment->replicas[i]);
+        leaving |= (uint32_t)(node != NULL && node->is_leaving) << i;
+    }
+    return leaving;
+}
+
 static void ownership_open(struct owned_shard *owned)
 {
     struct compute_node *node = owned->ownership->node;
@@ -343,6 +356,7 @@ static void ownership_open(struct owned_shard *owned)
         .on_serving = owned_on_serving,
         .on_deposed = owned_on_deposed,
         .replace = owned_replace,
+        .leaving = owned_leaving,
         .lives = owned_lives,
         .context = owned,
         .alike_count = owned->alike_count,
@@ -368,6 +382,17 @@ void ownership_on_instance(struct ownership *ownership, const struct view_instan
         shard_meter_rules(owned->shard, &instance->capacity);
         if (!BUG(ownership->node->env, retention_not_told))
             shard_retain(owned->shard, instance->retention_ms);
+    }
+}
+
+void ownership_on_storage(struct ownership *ownership)
+{
+    struct owned_shard *owned, *next;
+
+    HASH_ITER(hh, ownership->shards, owned, next)
+    {
+        if (owned->shard != NULL)
+            shard_storage_changed(owned->shard);
     }
 }
 

@@ -15,6 +15,8 @@ struct ownership *ownership_create(struct compute_node *node);
 void ownership_on_shard(struct ownership *ownership, const struct view_shard *row);
 /* Its settings may have changed: shards that are here follow. */
 void ownership_on_instance(struct ownership *ownership, const struct view_instance *instance);
+/* A storage node's row has changed: shards that are here may have to leave it, or now can. */
+void ownership_on_storage(struct ownership *ownership);
 struct shard *ownership_shard(struct ownership *ownership, struct shard_id id); /* NULL: not here */
 /* NULL also if it is here and does not serve now. */
 struct shard *ownership_serving(struct ownership *ownership, struct shard_id id);

@@ -15,7 +15,7 @@ tide_test(seal_tests SOURCES tests/test_seal.c USES tide_seal)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
-    SOURCES *.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller.c
+    SOURCES *.c replicas/*.c replicas/core/*.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller.c
     EXCEPT main.c seal.c seal_row.c elastic/core/elastic.c
     USES tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
@@ -37,6 +37,7 @@ tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program
 
 tide_test(meta_sim_tests
     SOURCES state/tests/fsm_fixture.c tests/meta_cuts.c tests/meta_fixture.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
+        replicas/tests/test_replicator.c
         elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_metadata_node.c tests/test_watch.c tests/test_upgrade.c tests/test_events_service.c
         ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
@@ -44,7 +45,7 @@ tide_test(voters_sim_tests
     SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/voters_fixture.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
-    SOURCES raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_lease.c tests/test_space_rule.c
+    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_lease.c tests/test_space_rule.c
     EXCEPT state/tests/test_fsm_bill.c elastic/tests/test_sleep.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_raft SOURCES fuzz/fuzz_raft.c CORPUS fuzz/corpus_raft USES tide_meta)

@@ -33,8 +33,8 @@ static bool forget_one(struct lease *lease)
     for (uint32_t i = 0; i < lease->count; i++) {
         const struct lease_node *node = &lease->nodes[i];
 
-        if (node->role != META_ROLE_COMPUTE ||
-            (node->state != META_NODE_LOST && node->state != META_NODE_REMOVED))
+        if (node->state != META_NODE_REMOVED &&
+            (node->role != META_ROLE_COMPUTE || node->state != META_NODE_LOST))
             continue;
         memmove(&lease->nodes[i], &lease->nodes[i + 1],
             (lease->count - i - 1) * sizeof(struct lease_node));

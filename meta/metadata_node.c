@@ -165,6 +165,8 @@ void metadata_node_assemble(struct metadata_node *node)
     node->sleep = sleep_create(node->env, &node->propose, &node->reconcile, node->biller,
         (struct sleep_rules){ config->sleep_after_ms, config->sleep_unlimited });
     node->space = space_create(node->env, &node->propose, &node->reconcile);
+    node->replicator =
+        replicator_create(&node->propose, &node->reconcile, node->space, config, &node->copies);
     node->watch = watch_create(&(struct watch_options){ .env = node->env,
         .store = node->store,
         .ring_bytes = config->watch_ring_bytes,
@@ -303,6 +305,7 @@ static void close_store(struct metadata_node *node)
     ASSERT(!node->barriers.has_turn);
     if (node->fsm != NULL) {
         env_timer_stop(node->env, &node->propose.wait_timer);
+        replicator_destroy(node->replicator);
         space_destroy(node->space);
         seal_keeper_destroy(node->keeper);
         watch_destroy(node->watch);
@@ -372,6 +375,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
         scaler_stop(node->scaler);
         biller_stop(node->biller);
         sleep_stop(node->sleep);
+        replicator_stop(node->replicator);
         reconcile_stop(&node->reconcile);
     }
     env_timer_stop(node->env, &node->registration.timer);

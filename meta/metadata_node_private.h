@@ -6,6 +6,7 @@
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
 #include "meta/events_service.h"
+#include "meta/replicas/replicator.h"
 #include "meta/space.h"
 #include "meta/state/store.h"
 #include "meta/metadata_node.h"
@@ -95,6 +96,8 @@ struct metadata_node {
     struct sleep *sleep;
     struct space *space;
     struct seal_keeper *keeper;
+    struct replicator *replicator;
+    struct replicator_metrics copies;
     struct leader_duties duties;
     struct registration registration;
     struct {

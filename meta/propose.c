@@ -206,6 +206,7 @@ static MUST_USE enum status publish(struct metadata_node *node, uint64_t index)
     while (reader_left(&rows) > 0) {
         TRY(meta_row_decode(&rows, &row));
         reconcile_on_row(&node->reconcile, &row); /* the leader may have to act on it */
+        replicator_on_row(node->replicator, &row);
     }
     watch_publish(node->watch, index, changes);
     return STATUS_OK;

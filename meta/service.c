@@ -164,6 +164,8 @@ static void on_duty(struct rpc_request *request, void *context)
         status = scaler_on_usage(node->scaler, request);
     else if (request->method == META_IDLE || request->method == META_WAKE)
         status = sleep_on_call(node->sleep, request);
+    else if (request->method == META_COPIES)
+        status = replicator_on_call(node->replicator, request);
     else if (request->method == META_SPACE || request->method == META_STORED)
         status = space_on_call(node->space, request);
     else
@@ -186,6 +188,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_WAKE, COMPUTE | OPERATOR, on_duty, node);
     rpc_server_handle(server, META_SPACE, STORAGE, on_duty, node);
     rpc_server_handle(server, META_STORED, OPERATOR, on_duty, node);
+    rpc_server_handle(server, META_COPIES, OPERATOR, on_duty, node);
     rpc_server_handle(server, META_METER, NODES, on_duty, node);
     rpc_server_handle(server, META_SEAL_KEY, META, seal_keeper_on_request, node);
     rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);

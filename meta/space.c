@@ -20,6 +20,7 @@ struct space_node {
     struct uuid uuid;
     uint64_t until_ms;
     uint64_t free_bytes;
+    uint64_t used_bytes; /* as of the last look */
     uint8_t *segments; /* SEGMENT groups */
     size_t segments_bytes;
     struct space_node *prev, *next;
@@ -35,14 +36,10 @@ struct space {
     struct space_node *nodes;
     uint64_t look_ms; /* the next one; 0: there was none */
     /* Of the last look. */
+    struct tallies segments; /* by shard and seq */
     struct tallies stored; /* by instance */
     uint64_t stored_bytes; /* of all of them */
     uint64_t fits_bytes[REPLICAS_MAX + 1];
-};
-
-struct summing {
-    struct space *space;
-    struct tallies segments;
 };
 
 /* ---- how much an instance may store ---------------------------------------------------------- */
@@ -102,9 +99,11 @@ static void node_keep(struct space *space, const struct space_report *report, ui
 {
     struct space_node *node = node_find(space, report->node);
 
+    uint64_t used_bytes = node == NULL ? 0 : node->used_bytes;
     if (node != NULL)
         node_drop(space, node);
     node = (struct space_node *)mem_alloc(space->env->mem, sizeof(*node));
+    node->used_bytes = used_bytes;
     node->uuid = report->node;
     node->until_ms = env_now_ms(space->env) + space_interval_ms(count) + SILENT_MS;
     node->free_bytes = report->free_bytes;
@@ -119,6 +118,7 @@ static void term_end(struct space *space)
 {
     while (space->nodes != NULL)
         node_drop(space, space->nodes);
+    tallies_clear(&space->segments);
     tallies_clear(&space->stored);
     space->look_ms = 0;
 }
@@ -189,7 +189,7 @@ static uint64_t sum_nodes(struct space *space, struct tallies *segments)
             if (!is_away) /* they may have been trimmed since */
                 tallies_add(segments, tally);
         }
-        count++;
+        node->used_bytes = sizes[count++] - node->free_bytes;
     }
     qsort(sizes, count, sizeof(sizes[0]), larger_first);
     for (uint32_t replicas = 1; replicas <= REPLICAS_MAX; replicas++)
@@ -199,9 +199,8 @@ static uint64_t sum_nodes(struct space *space, struct tallies *segments)
 
 static bool shard_visit(void *context, const struct meta_row *row)
 {
-    struct summing *summing = (struct summing *)context;
-    struct space *space = summing->space;
-    uint64_t size_bytes = tallies_sum(&summing->segments, row->shard.id.value);
+    struct space *space = (struct space *)context;
+    uint64_t size_bytes = tallies_sum(&space->segments, row->shard.id.value);
 
     tallies_add(&space->stored, (struct bill_tally){ row->shard.instance.value, 0, size_bytes });
     space->stored_bytes = rate_add(space->stored_bytes, size_bytes);
@@ -245,15 +244,12 @@ static bool instance_visit(void *context, const struct meta_row *row)
 
 static MUST_USE enum status look(struct space *space)
 {
-    struct summing summing = { space, { .mem = space->env->mem } };
-
+    tallies_clear(&space->segments);
     tallies_clear(&space->stored);
     space->stored_bytes = 0;
-    uint64_t count = sum_nodes(space, &summing.segments);
+    uint64_t count = sum_nodes(space, &space->segments);
     space->look_ms = env_now_ms(space->env) + space_interval_ms(count) - EARLY_MS;
-    enum status status = store_all(space->propose->store, META_TABLE_SHARD, shard_visit, &summing);
-    tallies_clear(&summing.segments);
-    TRY(status);
+    TRY(store_all(space->propose->store, META_TABLE_SHARD, shard_visit, space));
     return store_all(space->propose->store, META_TABLE_INSTANCE, instance_visit, space);
 }
 
@@ -309,6 +305,29 @@ enum status space_on_call(struct space *space, struct rpc_request *request)
     return request->method == META_SPACE ? on_report(space, request) : on_stored(space, request);
 }
 
+bool space_is_known(struct space *space)
+{
+    return leads(space) &&
+           (space->look_ms != 0 || env_now_ms(space->env) >= space->first_ms + PATIENCE_MS);
+}
+
+bool space_of_node(
+    const struct space *space, struct uuid uuid, uint64_t *used_bytes, uint64_t *free_bytes)
+{
+    const struct space_node *node = node_find(space, uuid);
+
+    if (node == NULL)
+        return false;
+    *used_bytes = node->used_bytes;
+    *free_bytes = node->free_bytes;
+    return true;
+}
+
+uint64_t space_segment_bytes(struct space *space, struct segment_id id)
+{
+    return tallies_get(&space->segments, id.shard.value, id.seq);
+}
+
 /* ---- life ------------------------------------------------------------------------------------ */
 
 struct space *space_create(struct env *env, struct propose *propose, struct reconcile *reconcile)
@@ -318,6 +337,7 @@ struct space *space_create(struct env *env, struct propose *propose, struct reco
     space->env = env;
     space->propose = propose;
     space->reconcile = reconcile;
+    space->segments = (struct tallies){ .mem = env->mem };
     space->stored = (struct tallies){ .mem = env->mem, .is_sum = true };
     return space;
 }

@@ -13,6 +13,13 @@ void space_destroy(struct space *space); /* nothing in flight */
 /* META_SPACE or META_STORED. OK: it was answered; otherwise the caller does. */
 MUST_USE enum status space_on_call(struct space *space, struct rpc_request *request);
 
+/* Have the storage nodes told this leader what they hold? */
+bool space_is_known(struct space *space);
+/* By its last report. False: there is none. */
+MUST_USE bool space_of_node(
+    const struct space *space, struct uuid uuid, uint64_t *used_bytes, uint64_t *free_bytes);
+uint64_t space_segment_bytes(struct space *space, struct segment_id id); /* 0: not known */
+
 /* The rules. Sizes are of one copy, as in the bill. */
 /* What fits on nodes of these sizes, each byte on `replicas` of them or on all that there are.
  * The largest comes first. */

@@ -4,7 +4,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/text.h"
 #include "net/proto/meta_rpc.h"
@@ -127,8 +126,7 @@ void program_zone(const struct program *program, char zone[CONFIG_TEXT_BYTES_MAX
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
 
     if (zone[0] == 0) {
-        if (gethostname(zone, CONFIG_TEXT_BYTES_MAX - 1) != 0)
-            zone[0] = 0;
+        env_uv_process_host(zone, CONFIG_TEXT_BYTES_MAX);
         zone[u64_min(strspn(zone, letters), META_ZONE_BYTES_MAX)] = 0; /* no reason not to start */
     }
     if (zone[strspn(zone, letters)] != 0 || strlen(zone) > META_ZONE_BYTES_MAX)

@@ -38,3 +38,5 @@ void env_uv_process_seal(void);
 /* Takes the rights of group and others from `path` and, if it is a directory, from what stands
  * right in it. Where that cannot be done it says so with a WARN. A missing path is fine. */
 void env_uv_process_own(struct env *env, const char *path);
+/* The name of the host; empty if it has none that fits. */
+void env_uv_process_host(char *out, size_t out_bytes);

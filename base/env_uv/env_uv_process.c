@@ -121,3 +121,9 @@ uint64_t env_uv_descriptor_limit(void)
 
     return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? (uint64_t)limit.rlim_cur : 0;
 }
+
+void env_uv_process_host(char *out, size_t out_bytes)
+{
+    if (gethostname(out, out_bytes) != 0)
+        out[0] = 0;
+}

@@ -240,10 +240,11 @@ static void dump_segment(struct dump *dump, const struct meta_segment *segment)
 {
     struct sim_operator *op = dump->op;
     uint64_t have[REPLICAS_MAX] = { 0 };
-    uint32_t whole = 0, wanted = (uint32_t)op->world->options.quorum;
+    uint32_t whole = 0,
+             wanted = op->wants_all ? segment->replica_count : (uint32_t)op->world->options.quorum;
 
     for (uint32_t i = 0; i < segment->replica_count; i++) {
-        bool has_lied = uuid_equal(segment->replicas[i], op->liar);
+        bool has_lied = !op->wants_all && uuid_equal(segment->replicas[i], op->liar);
 
         have[i] = dump_replica(dump, segment, i);
         whole += !has_lied && have[i] >= segment->length;

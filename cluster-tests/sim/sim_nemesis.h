@@ -3,6 +3,7 @@
 #pragma once
 
 #include "cluster-tests/sim/sim_drain.h"
+#include "cluster-tests/sim/sim_turnover.h"
 #include "cluster-tests/sim/sim_world.h"
 
 #define SIM_OPS_MAX 1024
@@ -27,6 +28,7 @@ struct sim_nemesis {
     uint32_t clocks; /* the set of those that step */
     uint32_t full;   /* whose disks stay full, with stays_full */
     struct sim_drain drain;
+    struct sim_turnover turnover;
 };
 
 void sim_nemesis_draw(struct sim_nemesis *nemesis, struct sim_world *world);

@@ -91,6 +91,14 @@ static uint32_t node_of(const struct sim_operator *op, struct uuid uuid)
     return i;
 }
 
+static void keep_storage(struct sim_operator *op, const struct meta_node *node)
+{
+    uint32_t i = node_of(op, node->uuid);
+
+    op->storages[i] = (enum meta_node_state)node->state;
+    op->drained = (op->drained & ~(1u << i)) | (uint32_t)(node->mark == META_MARK_DRAIN) << i;
+}
+
 /* A node that says that it is full gets no segment of a new owner as long as another one can take
  * it. */
 static void look_at_place(struct sim_operator *op, const struct meta_segment *segment)
@@ -108,7 +116,7 @@ static void look_at_place(struct sim_operator *op, const struct meta_segment *se
         full = op->storages[node] == META_NODE_DRAINING ? node : full;
     }
     for (uint32_t i = 0; i < op->world->count; i++) {
-        if ((used >> i & 1) == 0 && op->storages[i] == META_NODE_ACTIVE)
+        if (((used | op->drained) >> i & 1) == 0 && op->storages[i] == META_NODE_ACTIVE)
             free_node = i;
     }
     if (segment->state != META_SEGMENT_OPEN || full == UINT32_MAX || free_node == UINT32_MAX)
@@ -177,7 +185,7 @@ static void on_row(const struct meta_row *row, void *context)
     if (row->table == META_TABLE_SHARD && row->shard.instance.value == JUDGED_ID)
         keep_shard(op, &row->shard);
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE)
-        op->storages[node_of(op, row->node.uuid)] = (enum meta_node_state)row->node.state;
+        keep_storage(op, &row->node);
     if (row->table == META_TABLE_SEGMENT) {
         if (!op->is_listing) {
             look_at_place(op, &row->segment);

@@ -42,6 +42,7 @@ struct sim_operator {
     uint32_t shard_count;
     uint32_t failovers, handovers; /* a shard was taken from another node, or after a release */
     enum meta_node_state storages[SIM_NODES_OF_CLUSTER]; /* by the world's order; as rows say */
+    uint32_t drained;                                    /* of these, as bits */
     uint64_t placed_epochs[SIM_SHARDS_MAX];              /* the last whose first segment was seen */
     bool is_listing;          /* rows of a snapshot: what they say may be old */
     uint32_t misplaced_count; /* segments that a full node got beside a free one */
@@ -56,6 +57,7 @@ struct sim_operator {
     void *observer_context;
     /* what the replicas hold */
     struct uuid liar;                     /* whose disk lied, or none: it keeps no promise */
+    bool wants_all;                       /* of a segment's copies whole, not a quorum */
     uint64_t blocks_read, segments_short; /* closed ones with too few whole copies */
     char shortage[200];
 };

@@ -457,6 +457,7 @@ static void story(struct run *run)
     check_text(run, sim_neighbour_judge(&run->neighbour));
     check_text(run, sim_sleep_end(&run->sleep));
     sim_nemesis_heal(&run->nemesis);
+    sim_turnover_heal(&run->nemesis.turnover);
     sim_operator_replace(&run->op);
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
@@ -482,6 +483,7 @@ static void story(struct run *run)
     sim_client_stop(run->clients);
     run->world.is_pause = true;
     add_groups(run);
+    check_text(run, sim_turnover_end(&run->nemesis.turnover));
     if (run->nemesis.has_lied)
         run->op.liar = run->world.nodes[run->nemesis.atlas].uuid;
     struct sim_bill *bill = sim_bill_create(&run->op);
@@ -517,6 +519,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_elastic_open(&run->elastic, &run->op);
     sim_nemesis_draw(&run->nemesis, &run->world);
     sim_drain_begin(&run->nemesis.drain, &run->op);
+    sim_turnover_begin(&run->nemesis.turnover, &run->op, run->nemesis.atlas);
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)
         run->nemesis.ops[i].is_omitted = options->is_omitted[i];

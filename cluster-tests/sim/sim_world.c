@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_bill.h"
 #include "cluster-tests/sim/sim_tls.h"
+#include "cluster-tests/sim/sim_turnover.h"
 #include "cluster-tests/sim/sim_upgrade.h"
 #include "compute/membership.h"
 
@@ -165,6 +166,7 @@ static void add_node(struct sim_world *world, enum sim_role role, uint32_t numbe
         configure_storage(node);
     else
         configure_compute(node);
+    sim_turnover_configure(node);
 }
 
 static void add_machines(struct sim_world *world)
@@ -190,13 +192,15 @@ static bool log_expects(void *context, const struct env_sim_node *machine, struc
 void sim_world_create(struct sim_world *world, const struct sim_options *options, bool is_verbose)
 {
     struct env_sim_options sim;
-    const uint32_t counts[] = { (uint32_t)options->meta, (uint32_t)options->storage,
-        (uint32_t)options->compute };
+    const uint32_t counts[] = { (uint32_t)options->meta,
+        (uint32_t)options->storage + sim_turnover_spares(options), (uint32_t)options->compute };
 
     memset(world, 0, sizeof(*world));
     world->options = *options;
     if (options->quota != 0 || options->elastic == 1 || options->neighbour != 0)
         world->options.sleep_ms = 0; /* their judges count on clients that go on */
+    if (options->turnover != 0)
+        world->options.stays_full = 0; /* its copies could never be made whole */
     world->is_verbose = is_verbose;
     sql_process_init();
     env_sim_options_default(&sim, options->seed);
@@ -217,8 +221,10 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
     add_machines(world);
     sim_tls_open(world);
     sim_upgrade_draw(world);
-    for (uint32_t i = 0; i < world->count; i++)
-        sim_world_start(&world->nodes[i]);
+    for (uint32_t i = 0; i < world->count; i++) {
+        if (!world->nodes[i].is_held)
+            sim_world_start(&world->nodes[i]);
+    }
 }
 
 void sim_world_destroy(struct sim_world *world)

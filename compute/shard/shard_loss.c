@@ -1,5 +1,6 @@
 /* What a shard that does not open says about it, for a person who is to accept the loss, or to
  * start the node that has what is missing. */
+#include "compute/shard/log/log_sets.h"
 #include "compute/shard/shard_private.h"
 
 #define UNREADABLE_MS 60000u /* a consumer has met it so recently */
@@ -66,10 +67,11 @@ void shard_loss_fenced(struct shard *shard)
 static void add_blocks(
     const struct shard *shard, uint64_t first, uint64_t end, struct shard_report *out)
 {
-    const struct log_segment *segment = segment_map_find(&shard->segments, first);
-    const struct meta_segment *row = &segment->row;
+    struct meta_segment segment = segment_map_find(&shard->segments, first)->row;
+    const struct meta_segment *row = &segment;
     struct shard_report_loss *loss = &out->losses[out->loss_count++];
 
+    (void)log_sets_follow(shard->options.link->sets, &segment);
     *loss = (struct shard_report_loss){ .segment = row->id,
         .base = row->base,
         .first = first - row->base,

@@ -88,6 +88,7 @@ struct shard {
     uint64_t segment_ns;    /* when the open one was opened */
     uint64_t segment_ms;    /* the log's time then */
     uint64_t segment_lives; /* of its replicas then */
+    bool is_evicted;        /* one of its nodes leaves, and there is a spare */
     bool is_aged;           /* it is time for the next */
     uint64_t tidied_ns;     /* when it was rolled for its nodes' sake last, and how often */
     uint32_t tidied_count;

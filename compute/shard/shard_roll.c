@@ -1,5 +1,5 @@
 /* When a shard seals its segment and opens the next: by the segment's size and age, and away from
- * replicas that do not follow. */
+ * replicas that do not follow or whose nodes leave. */
 #include "compute/shard/shard_private.h"
 
 #define PROBE_MS            200u  /* a roll begins only if meta answered in that time */
@@ -209,10 +209,10 @@ static void on_trouble_timer(struct env_timer *timer)
     shard_turn_later(shard);
 }
 
-/* As long as a replica does not follow, or there is no space. */
+/* As long as a replica does not follow or has to be left, or there is no space. */
 static void look_again(struct shard *shard)
 {
-    bool is_troubled = shard->log.is_full || late_replicas(shard, 0) != 0;
+    bool is_troubled = shard->log.is_full || late_replicas(shard, 0) != 0 || shard->is_evicted;
 
     if (is_troubled && !shard->is_troubled)
         env_timer_after_ms(shard->env, &shard->trouble, shard->core.limits.trouble_ms_max / 8 + 1,
@@ -326,7 +326,7 @@ void shard_roll_turn(struct shard *shard)
         shard_turn_later(shard); /* the next part, although nobody sends */
     if (shard->sm.now != SHARD_SERVING || shard->is_closing)
         return;
-    bool is_away = wants_another_set(shard);
+    bool is_away = wants_another_set(shard) || shard->is_evicted;
     if ((shard->log.segment_bytes < limit && !is_away && !shard->is_aged) || shard->is_crowded ||
         env_now_ns(shard->env) < shard->probe_at_ns)
         return;
@@ -372,8 +372,25 @@ static void look_at_age(struct shard *shard)
     shard_turn_later(shard);
 }
 
+/* Only a sealed segment can leave a node. Metadata chooses the next set. */
+void shard_storage_changed(struct shard *shard)
+{
+    const struct shard_options *options = &shard->options;
+    struct uuid set[REPLICAS_MAX];
+
+    if (!shard_is_serving(shard) || options->leaving == NULL ||
+        shard_core_format(&shard->core) < META_ZONE_FORMAT || BUG(shard->env, drained_node_kept))
+        return;
+    uint32_t leaving = options->leaving(&shard->log.segment, options->context);
+    shard->is_evicted =
+        leaving != 0 && options->replace(&shard->log.segment, leaving, set, options->context);
+    if (shard->is_evicted)
+        shard_turn_later(shard);
+}
+
 void shard_roll_look(struct shard *shard)
 {
+    shard_storage_changed(shard); /* the format may have risen */
     look_for_nodes(shard);
     look_at_age(shard);
 }
@@ -384,5 +401,6 @@ void shard_roll_opened(struct shard *shard)
     shard->segment_lives = lives(shard);
     shard->segment_ms = shard->core.now_ms;
     shard->is_aged = false;
+    shard_storage_changed(shard);
     shard_retention_count(shard);
 }

@@ -107,6 +107,10 @@ void shard_restrict(struct shard *shard, enum shard_restriction restriction)
     (void)restriction;
 }
 
+void shard_storage_changed(UNUSED struct shard *shard)
+{
+}
+
 void shard_retain(struct shard *shard, uint64_t retention_ms)
 {
     (void)shard;

@@ -74,6 +74,8 @@ MUST_USE enum status fsm_bill_observe(struct fsm_call *call);
 #include "net/proto/meta_command.def"
 #undef META_COMMAND
 MUST_USE enum status fsm_shard_acquired(struct fsm_call *call, uint64_t epoch); /* asked again */
+/* Refuses unless the storage node is drained and no segment names it. */
+MUST_USE enum status fsm_storage_check_empty(struct fsm_call *call, const struct meta_node *node);
 /* The caller owns the shard under `epoch` now: reads its row, or refuses. */
 MUST_USE enum status fsm_shard_check_owner(
     struct fsm_call *call, struct shard_id id, uint64_t epoch, struct meta_row *out);

@@ -169,7 +169,7 @@ enum status fsm_node_lose(struct fsm_call *call)
 }
 
 /* Its disk is gone for good, says a person: recovery stops waiting for what only it may have had.
- * A node that lives, or is expected back, is not removed. */
+ * A node that lives is removed only at the end of a drain. */
 enum status fsm_node_remove(struct fsm_call *call)
 {
     struct meta_row row;
@@ -177,7 +177,10 @@ enum status fsm_node_remove(struct fsm_call *call)
     TRY(find(call, "there is no such node", &row));
     if (row.node.role != META_ROLE_STORAGE)
         return fsm_call_refuse(call, STATUS_INVALID, "only storage nodes are removed");
-    if (row.node.state != META_NODE_LOST && row.node.state != META_NODE_REMOVED)
+    bool is_there = row.node.state != META_NODE_LOST && row.node.state != META_NODE_REMOVED;
+    if (call->format >= META_ZONE_FORMAT && (is_there || call->command->epoch != 0))
+        TRY(fsm_storage_check_empty(call, &row.node));
+    else if (is_there)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "node %.*s is there: stop it first; what only its disk has is given up with it",
             FSM_NAME(row.node.name));

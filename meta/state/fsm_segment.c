@@ -9,6 +9,7 @@
  * are chosen anew. So owners that come and go add no segments to a quiet shard. Since format 2. */
 #include "meta/state/fsm_call.h"
 #include "meta/state/placement.h"
+#include "meta/state/placement_set.h"
 
 #define SEGMENTS_PER_SHARD_MAX (META_ANSWER_ROWS_MAX - 1)
 
@@ -69,6 +70,95 @@ static bool takes_place(const struct roll *roll)
                last->replica_count * sizeof(last->replicas[0])) == 0;
 }
 
+static MUST_USE enum status refuse_set(struct fsm_call *call, uint32_t replicas)
+{
+    return fsm_call_refuse(
+        call, STATUS_INVALID, "the next set must be %u different storage nodes", replicas);
+}
+
+static MUST_USE enum status refuse_few(
+    struct fsm_call *call, const struct meta_instance *instance, uint32_t live, uint32_t count)
+{
+    if (live == 0)
+        return fsm_call_refuse(call, STATUS_UNAVAILABLE, "no storage node is live");
+    return fsm_call_refuse(call, STATUS_UNAVAILABLE,
+        "%u storage nodes of %u are live: the instance wants %u replicas, %u of them live", live,
+        count, instance->replicas, instance->ack_quorum);
+}
+
+struct members {
+    const struct roll *roll;
+    struct meta_segment wish; /* the set that the owner names; replica_count 0: none */
+    struct placement_member *nodes;
+    uint32_t count, live_count, wished_count, removed_count;
+};
+
+static enum placement_rank rank_of(const struct members *members, const struct meta_node *node)
+{
+    const struct roll *roll = members->roll;
+    bool is_there = node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING;
+    bool was_one = members->wish.replica_count > 0 && roll->has_last &&
+                   meta_segment_place(&roll->last.segment, node->uuid) >= 0;
+
+    if (meta_node_is_leaving(node) && !BUG(roll->call, drained_node_chosen))
+        return is_there ? PLACEMENT_LEAVING : PLACEMENT_GONE;
+    if (!is_there)
+        return node->state == META_NODE_REMOVED ? PLACEMENT_GONE : PLACEMENT_DOWN;
+    if (was_one && meta_segment_place(&members->wish, node->uuid) >= 0)
+        return PLACEMENT_KEPT;
+    if (node->state == META_NODE_DRAINING && !BUG(roll->call, full_node_chosen))
+        return PLACEMENT_FULL;
+    return was_one ? PLACEMENT_LEFT : PLACEMENT_LIVE;
+}
+
+/* Removed nodes only fill a set up while there are too few others, so a few of them suffice. */
+static bool member_visit(void *context, const struct meta_row *row)
+{
+    struct members *members = (struct members *)context;
+    const struct meta_node *node = &row->node;
+
+    if (node->role != META_ROLE_STORAGE)
+        return true;
+    bool is_wished = meta_segment_place(&members->wish, node->uuid) >= 0;
+    if (node->state == META_NODE_REMOVED && !is_wished && ++members->removed_count > REPLICAS_MAX)
+        return true;
+    members->wished_count += is_wished;
+    members->live_count += node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING;
+    members->nodes[members->count++] = (struct placement_member){ node->uuid,
+        placement_set_zone(node), rank_of(members, node), is_wished };
+    return members->count < PLACEMENT_NODES_MAX;
+}
+
+/* A set that the owner names is a wish: it does not know zones, and may not know of a drain. */
+static MUST_USE enum status place_in_zones(
+    struct roll *roll, const struct meta_instance *instance, struct meta_segment *segment)
+{
+    struct fsm_call *call = roll->call;
+    const struct meta_shard *shard = &roll->shard.shard;
+    struct members members = { .roll = roll };
+
+    if (!takes_place(roll)) {
+        members.wish.replica_count = roll->asked->replica_count;
+        memcpy(members.wish.replicas, roll->asked->replicas, sizeof(members.wish.replicas));
+    }
+    members.nodes = (struct placement_member *)arena_alloc(
+        call->arena, PLACEMENT_NODES_MAX * sizeof(members.nodes[0]));
+    ASSERT(members.nodes != NULL);
+    TRY(store_all(call->store, META_TABLE_NODE, member_visit, &members));
+    bool has_wish = members.wish.replica_count > 0;
+    if (has_wish && (members.wish.replica_count != instance->replicas ||
+                        members.wished_count != instance->replicas))
+        return refuse_set(call, instance->replicas);
+    /* With nodes to spare, a shard's segments go round: few shards would fill some nodes alone. */
+    uint64_t spread =
+        shard->id.value + (members.count > instance->replicas ? shard->next_seq - 1 : 0);
+    segment->replica_count = instance->replicas;
+    if (placement_set_choose(members.nodes, members.count, instance->replicas,
+            has_wish ? 0 : instance->ack_quorum, spread, segment->replicas) != STATUS_OK)
+        return refuse_few(call, instance, members.live_count, members.count);
+    return STATUS_OK;
+}
+
 /* The replica set of a new segment. */
 static MUST_USE enum status place(struct roll *roll, struct meta_segment *segment)
 {
@@ -78,6 +168,8 @@ static MUST_USE enum status place(struct roll *roll, struct meta_segment *segmen
 
     TRY(store_get(call->store, call->arena, META_TABLE_INSTANCE, roll->shard.shard.instance.value,
         0, &instance));
+    if (call->format >= META_ZONE_FORMAT)
+        return place_in_zones(roll, &instance.instance, segment);
     storages.nodes = (struct placement_node *)arena_alloc(
         call->arena, PLACEMENT_NODES_MAX * sizeof(struct placement_node));
     ASSERT(storages.nodes != NULL);
@@ -90,8 +182,7 @@ static MUST_USE enum status place(struct roll *roll, struct meta_segment *segmen
     if (roll->asked->replica_count > 0 && !takes_place(roll)) {
         if (roll->asked->replica_count != instance.instance.replicas ||
             !set_is_known(&storages, roll->asked))
-            return fsm_call_refuse(call, STATUS_INVALID,
-                "the next set must be %u different storage nodes", instance.instance.replicas);
+            return refuse_set(call, instance.instance.replicas);
         memcpy(segment->replicas, roll->asked->replicas, sizeof(segment->replicas));
         return STATUS_OK;
     }
@@ -103,13 +194,8 @@ static MUST_USE enum status place(struct roll *roll, struct meta_segment *segmen
     enum status status =
         placement_replicas(storages.nodes, storages.count, instance.instance.replicas,
             instance.instance.ack_quorum, roll->shard.shard.id.value, segment->replicas);
-    if (status == STATUS_OK)
-        return STATUS_OK;
-    if (live == 0)
-        return fsm_call_refuse(call, STATUS_UNAVAILABLE, "no storage node is live");
-    return fsm_call_refuse(call, STATUS_UNAVAILABLE,
-        "%u storage nodes of %u are live: the instance wants %u replicas, %u of them live", live,
-        storages.count, instance.instance.replicas, instance.instance.ack_quorum);
+    return status == STATUS_OK ? STATUS_OK
+                               : refuse_few(call, &instance.instance, live, storages.count);
 }
 
 struct segments {

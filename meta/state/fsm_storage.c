@@ -21,6 +21,7 @@ static MUST_USE enum status storage_get(
 
 struct census {
     struct uuid leaving;
+    bool counts_lost;
     uint32_t staying_count; /* other storage nodes that are there and stay */
     uint32_t replicas;      /* the most that an instance wants */
     char instance[NAME_BYTES_MAX + 1];
@@ -31,9 +32,10 @@ static bool census_visit(void *context, const struct meta_row *row)
     struct census *census = (struct census *)context;
 
     if (row->table == META_TABLE_NODE) {
-        census->staying_count +=
-            row->node.role == META_ROLE_STORAGE && !meta_node_is_leaving(&row->node) &&
-            row->node.state != META_NODE_LOST && !uuid_equal(row->node.uuid, census->leaving);
+        census->staying_count += row->node.role == META_ROLE_STORAGE &&
+                                 !meta_node_is_leaving(&row->node) &&
+                                 (row->node.state != META_NODE_LOST || census->counts_lost) &&
+                                 !uuid_equal(row->node.uuid, census->leaving);
     } else if (row->instance.replicas > census->replicas) {
         census->replicas = row->instance.replicas;
         (void)text_copy(census->instance, sizeof(census->instance), row->instance.name);
@@ -41,9 +43,10 @@ static bool census_visit(void *context, const struct meta_row *row)
     return true;
 }
 
+/* Of two nodes that are lost, the first may be replaced before the second has a successor. */
 static MUST_USE enum status check_enough(struct fsm_call *call, const struct meta_node *node)
 {
-    struct census census = { .leaving = node->uuid };
+    struct census census = { .leaving = node->uuid, .counts_lost = node->state == META_NODE_LOST };
 
     TRY(store_all(call->store, META_TABLE_NODE, census_visit, &census));
     TRY(store_all(call->store, META_TABLE_INSTANCE, census_visit, &census));
@@ -93,7 +96,7 @@ enum status fsm_storage_drain(struct fsm_call *call)
         return fsm_call_unchanged(call, &row);
     if (!uuid_is_zero(successor))
         TRY(check_successor(call, &row.node, successor));
-    if (drains && !meta_node_is_leaving(&row.node) && row.node.state != META_NODE_LOST)
+    if (drains && !meta_node_is_leaving(&row.node))
         TRY(check_enough(call, &row.node));
     row.node.mark = mark;
     row.node.replaced_by = successor;
@@ -103,6 +106,39 @@ enum status fsm_storage_drain(struct fsm_call *call)
         return STATUS_OK;
     }
     return fsm_call_put(call, &row);
+}
+
+struct naming {
+    struct uuid node;
+    bool is_named;
+};
+
+static bool naming_visit(void *context, const struct meta_row *row)
+{
+    struct naming *naming = (struct naming *)context;
+
+    naming->is_named = meta_segment_place(&row->segment, naming->node) >= 0 ||
+                       uuid_equal(row->segment.incoming, naming->node);
+    return !naming->is_named;
+}
+
+enum status fsm_storage_check_empty(struct fsm_call *call, const struct meta_node *node)
+{
+    struct naming naming = { .node = node->uuid };
+
+    if (node->mark != META_MARK_DRAIN)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "node %.*s is there: empty it first with `tidectl storage drain %.*s`; or stop it "
+            "first,"
+            " and what only its disk has is given up with it",
+            FSM_NAME(node->name), FSM_NAME(node->name));
+    if (!BUG(call, removed_while_named))
+        TRY(store_all(call->store, META_TABLE_SEGMENT, naming_visit, &naming));
+    if (naming.is_named)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "node %.*s still holds segments: `tidectl storage drain %.*s` waits for the last one",
+            FSM_NAME(node->name), FSM_NAME(node->name));
+    return STATUS_OK;
 }
 
 enum status fsm_storage_rebalance(struct fsm_call *call)

@@ -52,7 +52,7 @@ enum meta_node_state {
     META_NODE_REMOVED,
 };
 /* What an operator wants of a compute node. A drain is for one life: the next one is cordoned.
- * A storage node is drained until that is taken back. Its state DRAINING only says that it is full. */
+ * A storage node is drained until that is taken back; its state DRAINING says that it is full. */
 enum meta_node_mark { META_MARK_NONE = 0, META_MARK_CORDON = 1, META_MARK_DRAIN = 2 };
 #define META_DRAINED_EXIT 3 /* of a process that was drained: a supervisor leaves it down */
 /* A compute node that the autoscaler does not need is DRAINING: it forwards for its clients and can

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "tools/tidectl/cmd.h"
+#include "tools/tidectl/cmd_storage.h"
 #include "tools/tidectl/tool_kind.h"
 
 #define VOTER_MS 700 /* for one that does not answer */
@@ -97,7 +98,7 @@ static struct json_value *status_json(
         moving_count += !uuid_equal(row->shard.owner.node, row->shard.desired);
     json_put(object, "nodes", array);
     json_put_u64(object, "moving", moving_count);
-    json_put_u64(object, "repairing", 0);
+    json_put_u64(object, "repairing", cmd_storage_repairing(view));
     json_put_u64(object, "storageBytesMoved", moved_bytes);
     json_put_u64(object, "recoveryBytesCopied", recovered_bytes);
     json_put_bytes(object, "region", tool_view_region(view));

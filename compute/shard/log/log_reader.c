@@ -2,15 +2,17 @@
 #include "compute/shard/log/log_reader.h"
 
 #include "base/assert.h"
+#include "compute/shard/log/log_sets.h"
 
 #define DEADLINE_MS   5000u
 #define RETRY_MS      50u
 #define ABSENT_ROUNDS 10u
+#define CONFIRM_LOOKS 32u /* over a second; then a reader with `attempt_max` gives up */
 
 enum reader_state { IDLE, CALLING, WAITING, UNPACKING, SETTLING };
 
 static const struct sm_state reader_states[] = {
-    [IDLE] = { "idle", SM_TO(CALLING) | SM_TO(SETTLING) },
+    [IDLE] = { "idle", SM_TO(CALLING) | SM_TO(WAITING) | SM_TO(SETTLING) },
     [CALLING] = { "calling", SM_TO(WAITING) | SM_TO(UNPACKING) | SM_TO(SETTLING) },
     [WAITING] = { "waiting", SM_TO(CALLING) | SM_TO(SETTLING) },
     [UNPACKING] = { "unpacking", SM_TO(IDLE) | SM_TO(WAITING) },
@@ -123,6 +125,40 @@ static enum status lost(struct log_reader *reader)
     return STATUS_OK;
 }
 
+/* True: the segment has another set, and what was heard of the old one counts no more. */
+static bool follow(struct log_reader *reader)
+{
+    if (!log_sets_follow(reader->link->sets, &reader->segment))
+        return false;
+    reader->corrupt = 0;
+    reader->attempt_count = 0;
+    return true;
+}
+
+/* No replica has the block. It is lost if they are still the segment's replicas. */
+static void confirm_step(struct env_timer *timer)
+{
+    struct log_reader *reader = CONTAINER_OF(timer, struct log_reader, timer);
+
+    if (follow(reader))
+        read_call(reader);
+    else if (log_sets_confirm(reader->link->sets, &reader->ticket))
+        settle(reader, lost(reader));
+    else if (++reader->look_count > CONFIRM_LOOKS && reader->attempt_max > 0)
+        settle(reader, STATUS_UNAVAILABLE);
+    else
+        env_timer_after_ms(reader->env, timer,
+            u64_min((uint64_t)reader->look_count * reader->look_count, RETRY_MS), confirm_step);
+}
+
+static void confirm(struct log_reader *reader)
+{
+    if (reader->sm.now == IDLE)
+        sm_move(&reader->sm, WAITING);
+    reader->ticket = reader->look_count = 0;
+    confirm_step(&reader->timer);
+}
+
 /* Another replica, at once; when none had it all of them again, a little later; or this is the
  * answer. */
 static void failed(struct log_reader *reader, enum status status)
@@ -140,14 +176,18 @@ static void failed(struct log_reader *reader, enum status status)
             (unsigned long long)reader->position, reader->replica, status_name(status),
             reader->attempt_count);
     sm_move(&reader->sm, WAITING);
-    bool is_over = reader->is_cancelled || is_corrupt(reader) ||
+    bool is_over = reader->is_cancelled ||
                    (reader->attempt_max > 0 && reader->attempt_count >= reader->attempt_max);
     if (status == STATUS_VERSION) { /* its checksum is right: no other copy says anything else */
         settle(reader, status);
         return;
     }
+    if (is_corrupt(reader) && !reader->is_cancelled) {
+        confirm(reader);
+        return;
+    }
     if (is_over) {
-        settle(reader, is_corrupt(reader) ? lost(reader) : STATUS_UNAVAILABLE);
+        settle(reader, STATUS_UNAVAILABLE);
         return;
     }
     reader->replica = (uint8_t)((reader->replica + 1) % reader->segment.replica_count);
@@ -243,6 +283,7 @@ static void read_call(struct log_reader *reader)
     struct writer out = writer_make(payload, sizeof(payload));
 
     sm_move(&reader->sm, CALLING);
+    (void)follow(reader);
     choose_replica(reader);
     storage_read_encode(&out, &request);
     ASSERT(!out.failed);
@@ -273,8 +314,9 @@ void log_reader_read(struct log_reader *reader)
         reader->replica = 0;
     reader->is_patient &= segment_equal(reader->segment.id, segment->row.id);
     reader->segment = segment->row;
+    (void)follow(reader);
     if (is_corrupt(reader)) /* all of its replicas were removed */
-        settle(reader, lost(reader));
+        confirm(reader);
     else
         read_call(reader);
 }

@@ -7,6 +7,7 @@
  *                   |   v                  |
  *                  WAITING <---------------'
  *
+ * It also WAITS for metadata to confirm the segment's replicas, before it calls a block lost.
  * An end without blocks (given up, cancelled, no segment) passes SETTLING: done is deferred.
  */
 #pragma once
@@ -44,6 +45,8 @@ struct log_reader {
     uint32_t attempt_count;
     uint32_t corrupt; /* replicas whose copy is bad, as bits */
     uint8_t replica;
+    uint64_t ticket; /* of log_sets_confirm() */
+    uint32_t look_count;
     struct meta_segment segment;
     struct rpc_call call;
     struct env_timer timer;

@@ -10,6 +10,8 @@
 #include "net/proto/storage_rpc.h"
 #include "net/rpc_peers.h"
 
+struct log_sets;
+
 struct storage_link_part {
     struct uuid node;                             /* in */
     struct storage_append_part append;            /* in; blocks borrowed until done */
@@ -24,6 +26,7 @@ struct storage_link_part {
 struct storage_link {
     struct env *env;         /* borrowed */
     struct rpc_peers *peers; /* the storage nodes; borrowed */
+    struct log_sets *sets;   /* borrowed; NULL: the replicas of a segment never change */
     struct block_pack_pool pool;
 
     /* private */

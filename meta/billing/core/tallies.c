@@ -76,6 +76,17 @@ void tallies_zero(struct tallies *tallies, uint64_t id)
     }
 }
 
+uint64_t tallies_get(struct tallies *tallies, uint64_t id, uint64_t part)
+{
+    const struct bill_tally key = { id, part, 0 }, *found = NULL;
+
+    merge(tallies);
+    if (tallies->count > 0)
+        found = (const struct bill_tally *)bsearch(
+            &key, tallies->items, tallies->count, sizeof(key), compare);
+    return found == NULL ? 0 : found->value;
+}
+
 uint64_t tallies_sum(struct tallies *tallies, uint64_t id)
 {
     uint64_t sum = 0;

@@ -19,6 +19,7 @@ void tallies_clear(struct tallies *tallies); /* it holds no memory then */
 MUST_USE enum status tallies_take(struct tallies *tallies, struct reader *in, enum bill_tag tag);
 void tallies_add(struct tallies *tallies, struct bill_tally tally);
 void tallies_zero(struct tallies *tallies, uint64_t id);
+uint64_t tallies_get(struct tallies *tallies, uint64_t id, uint64_t part); /* 0: there is none */
 /* Over all parts of an id. */
 uint64_t tallies_sum(struct tallies *tallies, uint64_t id);
 uint64_t tallies_highest(struct tallies *tallies);

@@ -160,3 +160,87 @@ Test(fsm_replicas, a_zone_outlasts_a_registration_without_one)
     cr_assert(bytes_equal_text(heard.rows[0].node.zone, "rack-1"));
     cr_assert_eq(apply(zone), STATUS_FENCED);
 }
+
+/* ---- drains ---------------------------------------------------------------------------------- */
+
+static struct meta_command drain(uint8_t uuid, uint8_t successor)
+{
+    struct meta_command command = meta_fixture_node(META_STORAGE_DRAIN, META_ROLE_STORAGE, uuid, 0);
+
+    command.row.node.mark = META_MARK_DRAIN;
+    if (successor != 0)
+        command.row.node.replaced_by = meta_fixture_uuid(successor);
+    return command;
+}
+
+Test(fsm_replicas, a_drain_leaves_enough_nodes_and_outlasts_a_restart)
+{
+    struct meta_command dry = drain(0x21, 0), undrain = drain(0x20, 0);
+
+    dry.epoch = 1;
+    undrain.row.node.mark = META_MARK_NONE;
+    cr_assert_eq(apply(dry), STATUS_OK);
+    cr_assert_eq(apply(drain(0x20, 0)), STATUS_OK);
+    cr_assert_eq(apply(dry), STATUS_CONFLICT);
+    cr_assert_eq(apply(drain(0x21, 0x23)), STATUS_CONFLICT);
+    cr_assert_not_null(strstr(heard.text, "add one first"), "%s", heard.text);
+    cr_assert_eq(
+        apply(meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 0x20, 2)), STATUS_OK);
+    cr_assert_eq(
+        apply(meta_fixture_node(META_NODE_ACTIVATE, META_ROLE_STORAGE, 0x20, 2)), STATUS_OK);
+    cr_assert_eq(heard.rows[0].node.mark, META_MARK_DRAIN);
+    cr_assert_eq(heard.rows[0].node.state, META_NODE_ACTIVE);
+    cr_assert_eq(apply(undrain), STATUS_OK);
+    cr_assert_eq(apply(drain(0x21, 0x23)), STATUS_OK);
+}
+
+Test(fsm_replicas, a_successor_is_another_storage_node_that_serves_and_stays)
+{
+    add(0x24);
+    add(0x25);
+    cr_assert_eq(node(META_NODE_LOSE, 0x24), STATUS_OK);
+    cr_assert_eq(apply(drain(0x25, 0)), STATUS_OK);
+    cr_assert_eq(apply(drain(0x20, 0x20)), STATUS_INVALID);
+    cr_assert_eq(apply(drain(0x20, 0x30)), STATUS_INVALID);
+    cr_assert_eq(apply(drain(0x30, 0x23)), STATUS_INVALID);
+    cr_assert_eq(apply(drain(0x20, 0x24)), STATUS_CONFLICT);
+    cr_assert_eq(apply(drain(0x20, 0x25)), STATUS_CONFLICT);
+    cr_assert_eq(apply(drain(0x20, 0x26)), STATUS_NOT_FOUND);
+    cr_assert_eq(apply(drain(0x24, 0x20)), STATUS_OK);
+}
+
+Test(fsm_replicas, a_living_node_is_removed_when_no_row_names_it)
+{
+    cr_assert_eq(node(META_NODE_REMOVE, 0x23), STATUS_CONFLICT);
+    uint64_t index = begin(0);
+    cr_assert_eq(apply(drain(0x23, 0)), STATUS_OK);
+    cr_assert_eq(node(META_NODE_REMOVE, 0x23), STATUS_CONFLICT); /* as incoming */
+    cr_assert_eq(change(META_SEGMENT_COPY, sealed, 0, 0, index), STATUS_OK);
+    cr_assert_eq(node(META_NODE_REMOVE, 0x23), STATUS_OK);
+    cr_assert_eq(apply(drain(0x23, 0)), STATUS_CONFLICT);
+}
+
+Test(fsm_replicas, the_leader_removes_no_lost_node_that_holds_something)
+{
+    struct meta_command command = meta_fixture_node(META_NODE_REMOVE, META_ROLE_STORAGE, 0x21, 1);
+
+    command.epoch = 1;
+    cr_assert_eq(node(META_NODE_LOSE, 0x21), STATUS_OK);
+    cr_assert_eq(apply(drain(0x21, 0x23)), STATUS_OK);
+    cr_assert_eq(apply(command), STATUS_CONFLICT);
+    cr_assert_eq(node(META_NODE_REMOVE, 0x21), STATUS_OK);
+}
+
+Test(fsm_replicas, a_drained_node_gets_no_segment_although_the_owner_names_it)
+{
+    struct meta_command command = of_owner(META_SEGMENT_ROLL);
+
+    command.roll = (struct meta_roll){ open, 1, 1, true, 3,
+        { meta_fixture_uuid(0x20), meta_fixture_uuid(0x21), meta_fixture_uuid(0x21) } };
+    cr_assert_eq(apply(command), STATUS_INVALID);
+    command.roll.replicas[2] = meta_fixture_uuid(0x22);
+    cr_assert_eq(apply(drain(0x21, 0)), STATUS_OK);
+    cr_assert_eq(apply(command), STATUS_OK);
+    cr_assert_eq(heard.rows[2].segment.state, META_SEGMENT_OPEN);
+    cr_assert_eq(meta_segment_place(&heard.rows[2].segment, meta_fixture_uuid(0x21)), -1);
+}

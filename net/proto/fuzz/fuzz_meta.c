@@ -1,6 +1,7 @@
 /* The first byte says as what the rest is read: row, command, answer, watch item, renewal, results.
  * What is accepted must encode to bytes that decode and encode to themselves. */
 #include "base/assert.h"
+#include "net/proto/copies.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/quota.h"
 #include "net/proto/voters.h"
@@ -122,6 +123,16 @@ static void check_small(struct bytes in)
         ASSERT(reader_left(&reader) < in.size_bytes);
 }
 
+static void check_copies(struct bytes in)
+{
+    struct copies copies;
+    struct copies_node node;
+
+    if (copies_decode(in, &copies) == STATUS_OK &&
+        copies_node_find(&copies, (struct uuid){ 0 }, &node))
+        ASSERT(in.size_bytes >= COPIES_HEAD_BYTES + COPIES_NODE_BYTES);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     struct meta_answer answer;
@@ -149,6 +160,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         check_small(in);
         check_quota(in);
         check_voters(in);
+        check_copies(in);
         break;
     }
     return 0;

@@ -1,0 +1,35 @@
+/* What the metadata leader tells an operator of the segments' copies. None of it is stored. Little
+ * endian; a reader leaves what it does not know at the end.
+ *
+ *   META_COPIES   empty. Answer: flags u8 (1 settled, 2 rebalances), blocked u64, count u32, and so
+ *                 many times: node 16, used bytes u64, free bytes u64. AGAIN: a new leader has not
+ *                 looked at the segments yet */
+#pragma once
+
+#include "base/reader.h"
+#include "base/writer.h"
+#include "net/proto/ids.h"
+
+#define COPIES_HEAD_BYTES 13u
+#define COPIES_NODE_BYTES 32u
+
+struct copies {
+    bool is_settled; /* no copy is being made, and none that could be made is wanted */
+    bool rebalances;
+    uint64_t blocked_count; /* segments that should move, and no node can take them */
+    uint32_t node_count;    /* storage nodes that have told of their space */
+    struct bytes nodes;     /* borrowed */
+};
+
+struct copies_node {
+    struct uuid uuid;
+    uint64_t used_bytes, free_bytes;
+};
+
+/* The nodes follow. */
+void copies_encode_begin(struct writer *out, const struct copies *copies);
+void copies_node_encode(struct writer *out, const struct copies_node *node);
+MUST_USE enum status copies_decode(struct bytes in, struct copies *out);
+/* False: it is not among them. */
+MUST_USE bool copies_node_find(
+    const struct copies *copies, struct uuid uuid, struct copies_node *out);

@@ -1,0 +1,250 @@
+/* tidectl storage drain, undrain, replace, rebalance. Each is one command to the metadata service,
+ * whose leader does the work. The tool only watches: it may be stopped and run again. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd_storage.h"
+
+#define LOOK_MS  250u
+#define TELL_MS  2000u  /* between two lines of progress */
+#define STILL_MS 30000u /* ... that say the same */
+
+struct progress {
+    struct tool_meta *meta;
+    const char *what;
+    uint64_t deadline_ns; /* UINT64_MAX: none */
+    uint64_t begun_ms, told_ms, told_count;
+    uint64_t moved_bytes; /* of all nodes, when it began */
+};
+
+static uint64_t moved_bytes(const struct tool_view *view)
+{
+    const struct meta_row *row = NULL;
+    uint64_t sum_bytes = 0;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
+        sum_bytes += row->node.moved_bytes;
+    return sum_bytes;
+}
+
+static struct progress progress_begin(
+    struct tool *tool, const struct tool_args *args, const char *what)
+{
+    return (struct progress){ .meta = tool->service,
+        .what = what,
+        .deadline_ns = tool_args_has(args, "timeout") ? tool_deadline_ns(tool) : UINT64_MAX,
+        .begun_ms = env_now_ms(tool->env),
+        .told_ms = env_now_ms(tool->env),
+        .moved_bytes = moved_bytes(&tool->service->view) };
+}
+
+/* Tells how it stands, and pauses. An enum tool_exit. */
+static int progress_step(struct progress *progress, uint64_t count, const char *state)
+{
+    struct tool *tool = progress->meta->tool;
+    uint64_t now_ms = env_now_ms(tool->env);
+
+    if (now_ms >= progress->told_ms + (count == progress->told_count ? STILL_MS : TELL_MS)) {
+        tool_say("%s: %" PRIu64 " segments %s; %.1f MiB copied in %" PRIu64 " s", progress->what,
+            count, state,
+            (double)(moved_bytes(&progress->meta->view) - progress->moved_bytes) / (double)MIB(1),
+            (now_ms - progress->begun_ms) / 1000);
+        progress->told_ms = now_ms;
+        progress->told_count = count;
+    }
+    if (tool_pause(tool, LOOK_MS, progress->deadline_ns))
+        return TOOL_DONE;
+    return tool_fail(TOOL_UNCERTAIN, progress->what, "it goes on: the same command waits again",
+        "%" PRIu64 " segments %s when the time was over", count, state);
+}
+
+static int refuse_blocked(const char *what, uint64_t count)
+{
+    return tool_fail(TOOL_REFUSED, what,
+        "it goes on when one is added, started or has space: tidectl storage list",
+        "no storage node can take a copy of %" PRIu64 " segments", count);
+}
+
+/* ---- emptying a node ------------------------------------------------------------------------- */
+
+static int refuse_last_copies(const char *what, uint64_t count)
+{
+    return tool_fail(TOOL_CONFLICT, what,
+        "start the storage nodes that are down; if its disk is lost, `tidectl storage remove` gives"
+        " up what only it had",
+        "it is down, and no other node that serves has %" PRIu64 " of its segments", count);
+}
+
+static int wait_empty(struct progress *progress, struct uuid uuid)
+{
+    struct tool_meta *meta = progress->meta;
+    int code = tool_meta_look(meta, progress->what);
+
+    while (code == TOOL_DONE) {
+        const struct meta_node *node = tool_view_node(&meta->view, uuid);
+        struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, uuid);
+        struct copies copies;
+
+        if (node == NULL || !meta_node_is_leaving(node))
+            return tool_fail(TOOL_CONFLICT, progress->what, NULL, "somebody took the drain back");
+        bool is_removed = node->state == META_NODE_REMOVED;
+        if (is_removed)
+            holding.count -= holding.only_count; /* they are lost */
+        if (holding.count + holding.incoming_count == 0 &&
+            (is_removed || uuid_is_zero(node->replaced_by)))
+            return TOOL_DONE;
+        bool waits = !cmd_storage_is_there(node) && holding.alone_count > 0 && !is_removed;
+        if (holding.count > holding.open_count && cmd_storage_copies(meta, &copies) &&
+            copies.is_settled && copies.blocked_count > 0 &&
+            env_now_ms(meta->tool->env) >= progress->begun_ms + STILL_MS / 3)
+            return refuse_blocked(progress->what, copies.blocked_count);
+        code = progress_step(progress, holding.count,
+            waits                    ? "are left, some of them on no node that serves"
+            : holding.open_count > 0 ? "are left, some of them still open"
+                                     : "are left");
+    }
+    return code;
+}
+
+static int tell_outcome(
+    const struct progress *progress, struct uuid uuid, uint64_t count, const char *outcome)
+{
+    struct tool_meta *meta = progress->meta;
+    const struct meta_node *node = tool_view_node(&meta->view, uuid);
+
+    if (meta->tool->output != TOOL_JSON || node == NULL) {
+        printf("%s %s (%" PRIu64 " segments)\n", progress->what, outcome, count);
+        return TOOL_DONE;
+    }
+    struct json_value *object = cmd_storage_json(&meta->view, node);
+    json_put_u64(object, "segmentsBefore", count);
+    json_put_u64(object, "tookMs", env_now_ms(meta->tool->env) - progress->begun_ms);
+    json_put_text(object, "outcome", outcome);
+    return tool_print_json(meta->tool, object);
+}
+
+/* The outcome's words: of a dry run, of one that has begun, of one that is done. */
+struct words {
+    const char *would, *begun, *done;
+};
+
+static int set_mark(struct tool *tool, const struct tool_args *args, struct meta_node node,
+    const struct words *words)
+{
+    struct tool_meta *meta = tool->service;
+    struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, node.uuid);
+    const struct meta_command command = { .type = META_STORAGE_DRAIN,
+        .epoch = tool->is_dry_run,
+        .row = { .table = META_TABLE_NODE,
+            .node = { .uuid = node.uuid,
+                .role = node.role,
+                .name = node.name,
+                .mark = node.mark,
+                .replaced_by = node.replaced_by } } };
+    bool drains = node.mark == META_MARK_DRAIN;
+    char what[NAME_BYTES_MAX + 16];
+
+    (void)text_format(what, sizeof(what), "node %s", args->words[0]);
+    struct progress progress = progress_begin(tool, args, what);
+    if (drains && node.state == META_NODE_LOST && holding.alone_count > 0)
+        return refuse_last_copies(what, holding.alone_count);
+    int code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->is_dry_run)
+        return tell_outcome(&progress, node.uuid, holding.count, words->would);
+    bool waits = drains && !tool_args_has(args, "no-wait");
+    code = waits ? wait_empty(&progress, node.uuid) : tool_meta_look(meta, what);
+    if (code != TOOL_DONE)
+        return code;
+    if (waits && uuid_is_zero(node.replaced_by))
+        tool_say("it holds nothing now: `tidectl storage remove %s` takes it out for ever",
+            args->words[0]);
+    return tell_outcome(&progress, node.uuid, holding.count, waits ? words->done : words->begun);
+}
+
+int cmd_storage_drain(struct tool *tool, const struct tool_args *args)
+{
+    static const struct words words = { "would be drained", "draining", "drained" };
+    struct meta_node node = { 0 };
+    int code = cmd_storage_find(&tool->service->view, args->words[0], true, &node);
+
+    node.mark = META_MARK_DRAIN; /* a replacement that is under way stays one */
+    return code != TOOL_DONE ? code : set_mark(tool, args, node, &words);
+}
+
+int cmd_storage_undrain(struct tool *tool, const struct tool_args *args)
+{
+    static const struct words words = { "would stay", "stays", "stays" };
+    struct meta_node node = { 0 };
+    int code = cmd_storage_find(&tool->service->view, args->words[0], true, &node);
+
+    node.mark = META_MARK_NONE;
+    return code != TOOL_DONE ? code : set_mark(tool, args, node, &words);
+}
+
+int cmd_storage_replace(struct tool *tool, const struct tool_args *args)
+{
+    static const struct words words = { "would be replaced", "replacing", "replaced" };
+    struct meta_node old = { 0 }, successor = { 0 };
+    int code = cmd_storage_find(&tool->service->view, args->words[0], false, &old);
+
+    if (code == TOOL_DONE)
+        code = cmd_storage_find(&tool->service->view, args->words[1], true, &successor);
+    if (code != TOOL_DONE)
+        return code;
+    old.mark = META_MARK_DRAIN;
+    old.replaced_by = successor.uuid;
+    return set_mark(tool, args, old, &words);
+}
+
+/* ---- rebalance ------------------------------------------------------------------------------- */
+
+static int wait_even(struct progress *progress)
+{
+    struct tool_meta *meta = progress->meta;
+    struct copies copies = { 0 };
+    int code = TOOL_DONE;
+
+    while (code == TOOL_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled))
+        code = progress_step(progress, cmd_storage_repairing(&meta->view), "are on their way");
+    if (code == TOOL_DONE && !copies.rebalances)
+        return tool_fail(TOOL_CONFLICT, progress->what, NULL, "somebody switched it off");
+    for (const struct meta_row *row = NULL;
+         code == TOOL_DONE && (row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
+        if (row->node.role == META_ROLE_STORAGE && !meta_node_is_leaving(&row->node) &&
+            !cmd_storage_is_there(&row->node))
+            return tool_fail(TOOL_CONFLICT, progress->what,
+                "start, replace or remove it: it goes on then", "it waits while %.*s is down",
+                (int)row->node.name.size_bytes, (const char *)row->node.name.base);
+    }
+    return code;
+}
+
+int cmd_storage_rebalance(struct tool *tool, const struct tool_args *args)
+{
+    bool is_on = !tool_args_has(args, "off");
+    bool waits = is_on && !tool->is_dry_run && !tool_args_has(args, "no-wait");
+    const struct meta_command command = { .type = META_STORAGE_REBALANCE, .position = is_on };
+    struct progress progress = progress_begin(tool, args, "rebalance");
+    const char *outcome = is_on ? "on" : "off";
+    int code = TOOL_DONE;
+
+    if (tool->is_dry_run)
+        outcome = is_on ? "would be on" : "would be off";
+    else
+        code = tool_meta_submit(tool->service, &command, tool_deadline_ns(tool), progress.what);
+    if (code == TOOL_DONE && waits)
+        code = wait_even(&progress);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->output != TOOL_JSON) {
+        printf("rebalance %s%s\n", outcome, waits ? ": nothing more is worth moving" : "");
+        return TOOL_DONE;
+    }
+    struct json_value *object = json_make_object();
+    json_put_text(object, "outcome", waits ? "even" : outcome);
+    json_put_u64(object, "tookMs", env_now_ms(tool->env) - progress.begun_ms);
+    return tool_print_json(tool, object);
+}
