@@ -13,13 +13,13 @@ tide_test(storage_cut_tests
 tide_program(storage_cuts SOURCES ${storage_cuts} tests/cut_main.c USES tide_storage tide_env_sim)
 tide_test(storage_tests
     SOURCES tests/*_fixture.c tests/test_*.c core/tests/*.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
-    EXCEPT tests/test_power_cut.c tests/test_repair.c
+    EXCEPT tests/test_power_cut.c tests/test_repair.c tests/test_scrub.c
     USES tide_storage tide_env_uv tide_env_sim)
 # With the connections to other nodes replaced.
 tide_test(storage_repair_tests
-    SOURCES tests/segment_store_fixture.c tests/test_repair.c
+    SOURCES tests/repair_peers.c tests/segment_store_fixture.c tests/test_repair.c tests/test_scrub.c
     USES tide_storage tide_env_sim)
 tide_fuzz(fuzz_journal SOURCES fuzz/fuzz_journal.c CORPUS fuzz/corpus_journal USES tide_storage)
 tide_fuzz(fuzz_rules SOURCES fuzz/fuzz_rules.c CORPUS fuzz/corpus_rules USES tide_storage)
-tide_fuzz(fuzz_identity SOURCES fuzz/fuzz_identity.c CORPUS fuzz/corpus_identity USES tide_clients)
+tide_fuzz(fuzz_identity SOURCES fuzz/fuzz_identity.c CORPUS fuzz/corpus_identity USES tide_storage)
 tide_bench(bench_journal SOURCES bench/bench_journal.c USES tide_storage tide_env_uv)

@@ -56,7 +56,7 @@ static void journal_fail(struct journal *journal, enum status status)
 {
     ASSERT(!journal->is_failed);
     journal->is_failed = true;
-    LOG_EVENT(journal->env, LOG_WARN, "disk.failed", "status=%s volume=%u position=%llu",
+    LOG_EVENT(journal->env, LOG_ERROR, "disk.failed", "status=%s volume=%u position=%llu",
         status_name(status), journal->current == NULL ? 0 : journal->current->number,
         (unsigned long long)journal->position);
     journal_forget_queued(journal);

@@ -460,7 +460,7 @@ static void apply_gap(struct journal_scan *scan, struct volume *volume, struct b
     bool has_gap = false;
 
     scan->gap_count++;
-    LOG_EVENT(scan->volumes->env, LOG_WARN, "commit.corrupt", "volume=%u position=%llu bytes=%llu",
+    LOG_EVENT(scan->volumes->env, LOG_ERROR, "commit.corrupt", "volume=%u position=%llu bytes=%llu",
         volume->number, (unsigned long long)position, (unsigned long long)(next - position));
     uint32_t count = apply_entries(scan, volume, position, &entries, false, &has_gap);
     size_t read_bytes = damaged.size_bytes - JOURNAL_COMMIT_HEADER_BYTES - reader_left(&entries);

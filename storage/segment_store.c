@@ -459,6 +459,11 @@ void segment_store_metrics(const struct segment_store *store, struct storage_met
     for (const struct segment *segment = store->table.segments; segment != NULL;
          segment = (const struct segment *)segment->hh.next) {
         out->live_blocks += segment->durable - segment->first;
-        out->corrupt_segments += segment->health == STORAGE_CORRUPT || segment->has_bad;
+        out->corrupt_segments +=
+            segment->health == STORAGE_CORRUPT || (segment->has_bad && !segment_is_whole(segment));
+        out->short_segments += segment->sealed_length != SEGMENT_OPEN &&
+                               segment->durable < segment->sealed_length && !segment->is_deleted &&
+                               (segment->made_for == 0 || segment->made_for != segment->set_index);
     }
+    out->incoming_segments = segment_store_copy_count(store);
 }

@@ -155,6 +155,7 @@ void segment_store_rows_load(struct segment_store *store, struct segment_store_r
 
 struct segment_store_read {
     struct storage_read_request request;         /* in */
+    bool is_quiet;                               /* in: a bad block is not marked */
     void (*done)(struct segment_store_read *op); /* in: last touch */
     void *context;
     enum status status;                /* out: OK, AGAIN, CORRUPT, NOT_FOUND, IO, OVERLOAD */
@@ -181,6 +182,7 @@ struct segment_store_missing {
     uint64_t index, end;
     uint8_t replica_count;
     struct uuid replicas[REPLICAS_MAX];
+    bool is_mend;     /* one block that is not marked as bad, perhaps of an open segment */
     uint8_t given_up; /* those of them, as bits, that nobody waits for */
     bool is_away; /* in, when it was in vain: one of them could not be asked */
     bool is_hole; /* in, when it was in vain: one of them may have blocks behind it */
@@ -202,14 +204,16 @@ void segment_store_repair_in_vain(
 /* Blocks from `index` on, as another replica gave them. */
 struct segment_store_repair {
     struct segment_store_missing what;             /* in */
-    struct bytes blocks;                           /* in: whole ones, borrowed until done() */
+    struct bytes blocks; /* in: borrowed until done(); out: those that it took */
+    uint32_t bytes_max;  /* in: it takes no further block then; 0: all */
     void (*done)(struct segment_store_repair *op); /* in: last touch */
     void *context;
     enum status status; /* out: OK, AGAIN (later), CORRUPT (not what is missing), FULL ... */
+    uint32_t count;     /* out: of `blocks` */
 
     /* private */
     struct segment_store *store;
-    uint32_t count;
+    uint64_t damaged_generation; /* of the volume with the bad block; 0: not known */
     struct storage_append_part part;
     struct storage_append_result result;
     struct segment_store_append append;

@@ -55,6 +55,11 @@ void segment_store_copy_forget_all(struct segment_store *store)
     }
 }
 
+uint32_t segment_store_copy_count(const struct segment_store *store)
+{
+    return HASH_COUNT(store->copies);
+}
+
 static void log_segment(struct segment_store *store, const struct meta_segment *row, bool is_drop)
 {
     LOG_EVENT(store->env, LOG_INFO, is_drop ? "segment.dropped" : "segment.copying",

@@ -38,6 +38,10 @@ bool segment_store_shards_is_deleted(const struct segment_store *store, struct s
 void segment_store_trim_segment(
     struct segment_store *store, struct segment *segment, uint64_t first);
 void segment_store_delete_segment(struct segment_store *store, struct segment *segment);
+/* `bytes`, as many as the row says, are that block. */
+bool segment_store_read_is_block(const struct segment *segment, uint64_t index,
+    const struct volume_row *row, const uint8_t *bytes);
+uint32_t segment_store_copy_count(const struct segment_store *store);
 /* Cheap if nothing is to be done: a volume was written or something was trimmed since. */
 void segment_store_move_begin(struct segment_store *store);
 /* From here on it serves: what was found is marked. */

@@ -127,6 +127,8 @@ static void read_bad(struct segment_store_read *op, struct segment *segment)
     struct segment_store *store = op->store;
     uint64_t index = op->request.index;
 
+    if (op->is_quiet)
+        return;
     store->stats.reads_corrupt++;
     LOG_EVENT(store->env, LOG_WARN, "segment.corrupt",
         "shard=%llu epoch=%llu seq=%u index=%llu volume=%u position=%llu",
@@ -200,6 +202,17 @@ void segment_store_read(struct segment_store *store, struct segment_store_read *
     read_begin(op);
 }
 
+bool segment_store_read_is_block(const struct segment *segment, uint64_t index,
+    const struct volume_row *row, const uint8_t *bytes)
+{
+    struct block_header header;
+    size_t block_bytes;
+
+    return block_verify(bytes_make(bytes, row->bytes), &header, &block_bytes) == STATUS_OK &&
+           block_bytes == row->bytes && header.index == index &&
+           segment_equal(header.segment, segment->id) && header.chain == row->chain;
+}
+
 /* The blocks that are what the index says, copied one behind the other. */
 static void read_take(struct segment_store_read *op, const struct segment *segment)
 {
@@ -210,20 +223,16 @@ static void read_take(struct segment_store_read *op, const struct segment *segme
     for (uint32_t i = 0; i < op->count; i++) {
         uint64_t index = op->request.index + i;
         struct segment_place place;
-        struct block_header header;
-        size_t block_bytes;
 
         if (segment_find(segment, index, &place) != STATUS_OK || place.volume != op->volume ||
             place.row.position < from ||
             place.row.position - from + place.row.bytes > op->span_bytes)
             break;
-        struct bytes bytes = bytes_make(op->buffer + (place.row.position - from), place.row.bytes);
-        if (block_verify(bytes, &header, &block_bytes) != STATUS_OK ||
-            block_bytes != place.row.bytes || header.index != index ||
-            !segment_equal(header.segment, segment->id) || header.chain != place.row.chain)
+        const uint8_t *block = op->buffer + (place.row.position - from);
+        if (!segment_store_read_is_block(segment, index, &place.row, block))
             break;
-        memcpy(op->answer + used, bytes.base, block_bytes);
-        used += block_bytes;
+        memcpy(op->answer + used, block, place.row.bytes);
+        used += place.row.bytes;
         op->result.count++;
     }
     op->result.blocks = bytes_make(op->answer, used);

@@ -30,7 +30,8 @@ void segment_store_repair_expect(
 static bool is_still(const struct segment *segment)
 {
     return segment->sealed_length != SEGMENT_OPEN && !segment->is_deleted &&
-           (segment->replica_count >= 2 || segment->made_for != 0) && segment->pending_count == 0;
+           segment->replica_count >= (segment->made_for != 0 ? 1 : 2) &&
+           segment->pending_count == 0;
 }
 
 static bool find_missing(const struct segment *segment, struct segment_store_missing *out)
@@ -186,7 +187,7 @@ static void repair_finish(struct segment_store_repair *op, enum status status)
     op->status = status;
     if (status == STATUS_OK && segment != NULL)
         segment->repair_vain_count = 0;
-    if (status == STATUS_OK && segment != NULL && segment->repair_from == 0 &&
+    if (status == STATUS_OK && segment != NULL && segment->repair_from == 0 && !op->what.is_mend &&
         !find_missing(segment, &left))
         LOG_EVENT(op->store->env, LOG_INFO, "segment.repaired",
             "shard=%llu epoch=%llu seq=%u length=%llu", (unsigned long long)segment->id.shard.value,
@@ -253,14 +254,19 @@ static void repair_on_moved(struct journal_item *item)
     struct segment *segment = segment_table_find(&store->table, op->what.id);
 
     store->move.is_busy = false;
-    if (item->status == STATUS_OK)
-        store->stats.moved_bytes += item->blocks.size_bytes;
-    if (item->status == STATUS_OK && segment != NULL) {
-        if (segment->bad_at == op->what.index)
-            segment->bad_at = SEGMENT_NOT_CORRUPT;
-        segment->has_bad = segment_first_bad(segment, 0) != SEGMENT_NOT_CORRUPT;
+    if (item->status != STATUS_OK || item->position == 0 || segment == NULL) {
+        repair_finish(op, item->status == STATUS_OK ? STATUS_AGAIN : item->status);
+        return;
     }
-    repair_finish(op, item->status);
+    store->stats.moved_bytes += item->blocks.size_bytes;
+    if (segment->bad_at == op->what.index)
+        segment->bad_at = SEGMENT_NOT_CORRUPT;
+    segment->has_bad = segment->has_bad && segment_first_bad(segment, 0) != SEGMENT_NOT_CORRUPT;
+    /* A start reads all of the volume that is written, and would find the bad one again. */
+    if (op->damaged_generation == store->journal.current->generation &&
+        !journal_space_is_low(&store->journal))
+        store->journal.wants_next = true;
+    repair_finish(op, STATUS_OK);
 }
 
 /* It hangs on the block before it. Where that is gone, it has the chain that was known of it. Where
@@ -295,6 +301,9 @@ static void repair_block(
         repair_refuse(op, status);
         return;
     }
+    struct segment_place place = { 0 };
+    bool has_place = segment_find(segment, header->index, &place) == STATUS_OK;
+    op->damaged_generation = has_place ? place.volume->generation : 0;
     if (header->index >= segment->tail_first) /* only blocks of runs can change their place */
         segment_fold(&store->table, segment);
     store->move.is_busy = true; /* one at a time in the journal */
@@ -314,7 +323,8 @@ static void take_wanted(struct segment_store_repair *op, struct block_header *fi
     struct bytes rest = op->blocks;
 
     op->count = 0;
-    while (rest.size_bytes > 0 && op->what.index + op->count < op->what.end) {
+    while (rest.size_bytes > 0 && op->what.index + op->count < op->what.end &&
+           (op->bytes_max == 0 || op->blocks.size_bytes - rest.size_bytes < op->bytes_max)) {
         struct block_header header;
         size_t block_bytes;
 
@@ -329,18 +339,26 @@ static void take_wanted(struct segment_store_repair *op, struct block_header *fi
     op->blocks.size_bytes -= rest.size_bytes;
 }
 
+static bool is_wanted(const struct segment *segment, const struct segment_store_missing *what)
+{
+    struct segment_store_missing now;
+
+    if (what->is_mend)
+        return !segment->is_deleted && what->index >= segment->first &&
+               what->index < segment_valid_length(segment);
+    return find_missing(segment, &now) && now.index == what->index;
+}
+
 void segment_store_repair(struct segment_store *store, struct segment_store_repair *op)
 {
     struct segment *segment = segment_table_find(&store->table, op->what.id);
-    struct segment_store_missing now;
     struct block_header first;
 
     op->store = store;
     take_wanted(op, &first);
     if (op->count == 0)
         repair_refuse(op, STATUS_CORRUPT);
-    else if (!segment_store_can_write(store) || segment == NULL || !find_missing(segment, &now) ||
-             now.index != op->what.index)
+    else if (!segment_store_can_write(store) || segment == NULL || !is_wanted(segment, &op->what))
         repair_refuse(op, STATUS_AGAIN); /* it has changed meanwhile */
     else if (op->what.index < segment->durable)
         repair_block(op, segment, &first);

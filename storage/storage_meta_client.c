@@ -110,6 +110,8 @@ static void client_on_segment(
 {
     client_expect(client, segment);
     segment_store_copy_row(client->options.store, segment);
+    if (uuid_equal(segment->incoming, client->options.node))
+        repair_wake(client->repair);
     segment_store_names_segment(client->options.store, segment->id);
     if (segment->state == META_SEGMENT_SEALED)
         segment_store_seal(
@@ -313,6 +315,14 @@ static void tell_whole(struct storage_meta_client *client)
         .done = whole_on_done,
         .context = client };
     meta_client_call(client->meta, &client->whole_call);
+}
+
+static void on_stored(void *context)
+{
+    struct storage_meta_client *client = (struct storage_meta_client *)context;
+
+    if (client->is_active)
+        tell_whole(client);
 }
 
 /* ---- renew ----------------------------------------------------------------------------------- */
@@ -555,7 +565,10 @@ enum status storage_meta_client_create(
         .tls = options->tls,
         .cluster = options->cluster,
         .node = options->node,
-        .store = options->store };
+        .store = options->store,
+        .rate = options->repair_rate,
+        .on_stored = on_stored,
+        .context = client };
     client->repair = repair_create(&repair);
     segment_store_move_hold(options->store, true); /* until the cluster's row has come */
     client->meta = meta_client_create(&meta);
@@ -607,4 +620,9 @@ void storage_meta_client_close(
 bool storage_meta_client_is_active(const struct storage_meta_client *client)
 {
     return client->is_active;
+}
+
+struct repair *storage_meta_client_repair(struct storage_meta_client *client)
+{
+    return client->repair;
 }

@@ -18,6 +18,7 @@ struct storage_meta_client_options {
     const char *zone; /* NULL or empty: it tells none */
     struct segment_store *store;
     uint64_t renew_ms;
+    uint64_t repair_rate;
     /* Once: the segment store knows what meta knows. With the node's last incarnation and how far
      * its journal had come, as meta has them; 0: it has none. */
     void (*on_snapshot)(void *context, uint64_t known_incarnation, uint64_t known_journal);
@@ -39,3 +40,5 @@ void storage_meta_client_close(
 void storage_meta_client_register(
     struct storage_meta_client *client, uint64_t incarnation, const char *rpc, const char *http);
 bool storage_meta_client_is_active(const struct storage_meta_client *client);
+/* It lives as long as the client. */
+struct repair *storage_meta_client_repair(struct storage_meta_client *client);

@@ -7,6 +7,8 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "storage/pull_service.h"
+#include "storage/scrub.h"
 #include "net/probe_service.h"
 
 #define DISK_FAILED_NAME "disk.failed"
@@ -21,6 +23,8 @@ struct storage_node {
     struct storage_meta_client *meta;
     struct rpc_server *server;
     struct storage_service service;
+    struct pull_service pulls;
+    struct scrub *scrub;
     struct storage_metrics metrics;
     struct env_req req, flag_req;
     char path[ENV_PATH_BYTES_MAX];
@@ -137,6 +141,25 @@ static void on_gauges(struct rpc_request *request, void *context)
     probe_service_answer(node->env, request);
 }
 
+static void node_attach_upkeep(struct storage_node *node)
+{
+    const struct storage_config *config = node->config;
+    const struct scrub_options scrub = { .env = node->env,
+        .dir = config->data,
+        .store = node->store,
+        .repair = storage_meta_client_repair(node->meta),
+        .period_ms = config->scrub_period_ms,
+        .rate = config->scrub_rate,
+        .asked_rate = u64_max(config->scrub_rate, config->repair_rate) };
+
+    node->pulls = (struct pull_service){
+        .env = node->env, .store = node->store, .rate = config->repair_rate
+    };
+    pull_service_attach(&node->pulls, node->server);
+    node->scrub = scrub_create(&scrub);
+    scrub_attach(node->scrub, node->server);
+}
+
 static void node_listen(struct storage_node *node)
 {
     struct rpc_server_options options = { .env = node->env, .tls = node->options.tls };
@@ -159,6 +182,7 @@ static void node_listen(struct storage_node *node)
     }
     node->service = (struct storage_service){ .env = node->env, .store = node->store };
     storage_service_attach(&node->service, node->server);
+    node_attach_upkeep(node);
     rpc_server_handle(node->server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR, on_gauges, node);
     rpc_server_address(node->server, &bound);
     if (node->config->advertise[0] != 0)
@@ -252,6 +276,7 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
         .zone = node->config->zone,
         .store = store,
         .renew_ms = node->config->renew_ms,
+        .repair_rate = node->config->repair_rate,
         .on_snapshot = node_on_snapshot,
         .on_serving = node_on_serving,
         .on_refused = node_on_refused,
@@ -491,6 +516,14 @@ static void node_on_meta_closed(void *context)
     node_closed_one(node);
 }
 
+static void node_on_scrub_closed(void *context)
+{
+    struct storage_node *node = (struct storage_node *)context;
+
+    node->scrub = NULL;
+    node_closed_one(node);
+}
+
 static void node_on_store_closed(struct segment_store *store, enum status status, void *context)
 {
     struct storage_node *node = (struct storage_node *)context;
@@ -512,6 +545,10 @@ static void node_close(struct storage_node *node)
     if (node->server != NULL) {
         node->closing_count++;
         rpc_server_close(node->server, node_on_server_closed, node);
+    }
+    if (node->scrub != NULL) {
+        node->closing_count++;
+        scrub_close(node->scrub, node_on_scrub_closed, node);
     }
     if (node->meta != NULL) {
         node->closing_count++;
@@ -606,6 +643,18 @@ void storage_node_on_scrape(struct storage_node *node)
     node->metrics.segments_limit = SEGMENTS_MAX;
     if (node->store != NULL)
         segment_store_metrics(node->store, &node->metrics);
+    if (node->scrub != NULL && !node->is_stopping) {
+        struct disk_state state;
+
+        scrub_state(node->scrub, &state);
+        node->metrics.scrub_left_bytes =
+            state.running.total_bytes -
+            u64_min(state.running.total_bytes, state.running.checked_bytes);
+        node->metrics.scrub_ended = state.last.ended_ms / 1000;
+        node->metrics.scrub_lost = state.last.lost_blocks;
+        node->metrics.repair_rate = repair_rate(storage_meta_client_repair(node->meta));
+    }
+    node->metrics.pulled_bytes = node->pulls.sent_bytes;
     node->metrics.requests = node->service.requests;
     node->metrics.requests_refused = node->service.refused;
     node->metrics.queue_limit = node->config->queue_bytes;

@@ -9,6 +9,7 @@
 #include "cluster-tests/sim/sim_neighbour.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "cluster-tests/sim/sim_retention.h"
+#include "cluster-tests/sim/sim_scrub.h"
 #include "cluster-tests/sim/sim_sleep.h"
 #include "cluster-tests/sim/sim_upgrade.h"
 #include "cluster-tests/sim/sim_watch.h"
@@ -484,6 +485,7 @@ static void story(struct run *run)
     run->world.is_pause = true;
     add_groups(run);
     check_text(run, sim_turnover_end(&run->nemesis.turnover));
+    check_text(run, sim_scrub_end(&run->op, &run->nemesis));
     if (run->nemesis.has_lied)
         run->op.liar = run->world.nodes[run->nemesis.atlas].uuid;
     struct sim_bill *bill = sim_bill_create(&run->op);

@@ -83,6 +83,8 @@ static bool is_explained(
         return watch->world->options.all_clocks != 0 || watch->world->options.clocks > 1;
     if (watch->op == NULL)
         return false;
+    if (says(line, " ERROR disk.failed "))
+        return nemesis->begun[SIM_FAULT_DISK] > 0;
     /* One may have lost what it had, and another one is away: nobody can know. */
     if (says(line, " ERROR data.suspect ") && says(line, " why=replica_away "))
         return may_have_lost(watch, line) &&
@@ -93,7 +95,7 @@ static bool is_explained(
     if (!nemesis->has_lied)
         return false;
     if (machine == watch->world->nodes[nemesis->atlas].machine)
-        return says(line, " ERROR commit.unreadable ");
+        return says(line, " ERROR commit.unreadable ") || says(line, " ERROR commit.corrupt ");
     return (says(line, " ERROR log_replica.lost ") || says(line, " ERROR recovery.copied ")) &&
            is_about_atlas(watch, line);
 }

@@ -7,6 +7,7 @@
 #include "base/sql.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_bill.h"
+#include "cluster-tests/sim/sim_scrub.h"
 #include "cluster-tests/sim/sim_tls.h"
 #include "cluster-tests/sim/sim_turnover.h"
 #include "cluster-tests/sim/sim_upgrade.h"
@@ -116,6 +117,7 @@ static void configure_storage(struct sim_node *node)
     struct storage_config *config = &node->storage_config;
 
     config_defaults(&storage_config_table, config);
+    sim_scrub_configure(&node->world->options, config);
     SET(config->data, "/data");
     SET(config->name, "storage-%u", node->number);
     SET(config->listen, "s%u:9711", node->number);

@@ -296,6 +296,16 @@ static void one_cut(struct cut_run *run)
         new_disk(run);
 }
 
+/* The checks say whether the campaign has caused them: a gap without rot fails it. */
+static bool is_expected(
+    UNUSED void *context, UNUSED const struct env_sim_node *node, struct bytes line)
+{
+    static const char failed[] = " ERROR disk.failed ", corrupt[] = " ERROR commit.corrupt ";
+
+    return memmem(line.base, line.size_bytes, failed, sizeof(failed) - 1) != NULL ||
+           memmem(line.base, line.size_bytes, corrupt, sizeof(corrupt) - 1) != NULL;
+}
+
 void cut_run(const struct cut_options *options, struct cut_result *result)
 {
     struct cut_run run = { .options = options, .result = result };
@@ -305,6 +315,7 @@ void cut_run(const struct cut_options *options, struct cut_result *result)
     env_sim_options_default(&sim, options->seed);
     sim.log_level = options->is_verbose ? LOG_DEBUG : LOG_ERROR;
     sim.bug = options->bug;
+    sim.log_expects = is_expected;
     run.world = env_sim_create(&sim);
     run.node = env_sim_node_add(run.world, "n1");
     model_init(&run.model, options->seed * 7919 + 1);

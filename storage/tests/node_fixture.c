@@ -236,6 +236,18 @@ void node_fixture_call(struct node_fixture *fixture, uint16_t method, struct byt
     cr_assert(env_sim_run_while_not(fixture->world, &fixture->is_called, WAIT_NS));
 }
 
+/* What some tests do to the disk on purpose. */
+static bool is_expected(
+    UNUSED void *context, UNUSED const struct env_sim_node *node, struct bytes line)
+{
+    static const char *const names[] = { " ERROR disk.failed ", " ERROR commit.corrupt " };
+    bool is_one = false;
+
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++)
+        is_one |= memmem(line.base, line.size_bytes, names[i], strlen(names[i])) != NULL;
+    return is_one;
+}
+
 void node_fixture_open(struct node_fixture *fixture, uint64_t seed)
 {
     struct env_sim_options sim;
@@ -245,6 +257,7 @@ void node_fixture_open(struct node_fixture *fixture, uint64_t seed)
     fixture->index = 10;
     env_sim_options_default(&sim, seed);
     sim.log_level = LOG_ERROR;
+    sim.log_expects = is_expected;
     fixture->world = env_sim_create(&sim);
     fixture->meta_node = env_sim_node_add(fixture->world, "m1");
     fixture->storage_machine = env_sim_node_add(fixture->world, "n1");

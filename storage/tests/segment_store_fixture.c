@@ -113,7 +113,8 @@ size_t fixture_block(const struct fixture_append *what, uint64_t index, uint8_t 
 static bool is_expected(void *context, const struct env_sim_node *node, struct bytes line)
 {
     static const char *const names[] = { " ERROR seal.ignored ", " ERROR journal.crowded ",
-        " ERROR journal.volumes_crowded " };
+        " ERROR journal.volumes_crowded ", " ERROR disk.failed ", " ERROR commit.corrupt ",
+        " ERROR scrub.lost " };
     bool is_one = false;
 
     (void)context;

@@ -1,121 +1,11 @@
 /* Goal: what a copy lacks is fetched from a replica that has it, in the background, and a stop does
  * not wait for it. Method: a segment store on a simulated disk; the connections to the others are
- * the functions below, answered with blocks made by hand. */
+ * those of repair_peers.h. */
 #include "storage/repair.h"
 
 #include <criterion/criterion.h>
 
-#include "net/proto/storage_rpc.h"
-#include "net/rpc_peers.h"
-#include "storage/tests/segment_store_fixture.h"
-
-#define ANSWER_BYTES_MAX KIB(16)
-
-/* The other replicas, 8 and 9. In the tests of whole nodes nobody is up. */
-static struct {
-    struct env *env;
-    struct env_timer timer;
-    struct rpc_call *call;
-    const struct fixture_append *what;
-    bool is_up[2];
-    enum status status[2]; /* of a READ */
-    bool is_other[2];      /* it gives blocks that are not ours */
-    uint32_t call_count, at;
-    uint8_t answer[ANSWER_BYTES_MAX];
-    void (*closed)(void *context);
-    void *closed_context;
-} peers;
-
-static uint32_t peer_of(struct uuid node)
-{
-    return node.bytes[0] == 8 ? 0 : 1;
-}
-
-struct rpc_peers *rpc_peers_create(const struct rpc_peers_options *options)
-{
-    memset(&peers, 0, sizeof(peers)); /* of a node that is gone */
-    peers.env = options->env;
-    return (struct rpc_peers *)(void *)&peers;
-}
-
-void rpc_peers_node(struct rpc_peers *client, struct uuid node, const struct env_address *address)
-{
-    (void)client;
-    (void)address;
-    peers.is_up[peer_of(node)] = true;
-}
-
-bool rpc_peers_is_up(const struct rpc_peers *client, struct uuid node)
-{
-    (void)client;
-    return peers.is_up[peer_of(node)];
-}
-
-bool rpc_peers_is_removed(UNUSED const struct rpc_peers *client, UNUSED struct uuid node)
-{
-    return false;
-}
-
-void rpc_peers_remove(struct rpc_peers *client, struct uuid node)
-{
-    (void)client;
-    peers.is_up[peer_of(node)] = false;
-}
-
-static void on_answer(struct env_timer *timer)
-{
-    static uint8_t blocks[ANSWER_BYTES_MAX];
-    struct reader in = { peers.call->payload };
-    struct storage_read_request request;
-    struct storage_read_result result = { .count = 3 };
-    struct fixture_append what = *peers.what;
-    struct writer out = writer_make(peers.answer, sizeof(peers.answer));
-    size_t used = 0;
-
-    (void)timer;
-    cr_assert_eq(storage_read_decode(&in, &request), STATUS_OK);
-    what.segment.seq += peers.is_other[peers.at];
-    for (uint64_t i = 0; i < result.count; i++)
-        used += fixture_block(&what, request.index + i, blocks + used);
-    result.blocks = bytes_make(blocks, used);
-    storage_read_result_encode(&out, &result);
-    cr_assert_not(out.failed);
-    peers.call->status = peers.status[peers.at];
-    peers.call->answer = writer_slice(&out);
-    peers.call->done(peers.call);
-}
-
-void rpc_peers_call(struct rpc_peers *client, struct uuid node, struct rpc_call *call)
-{
-    (void)client;
-    peers.call = call;
-    peers.at = peer_of(node);
-    peers.call_count++;
-    env_timer_after_ms(peers.env, &peers.timer, 2, on_answer);
-}
-
-void rpc_peers_cancel(struct rpc_peers *client, struct rpc_call *call)
-{
-    (void)client;
-    cr_assert_eq(call, peers.call);
-    env_timer_stop(peers.env, &peers.timer);
-}
-
-static void on_closed(struct env_timer *timer)
-{
-    (void)timer;
-    peers.closed(peers.closed_context);
-}
-
-void rpc_peers_close(struct rpc_peers *client, void (*closed)(void *context), void *context)
-{
-    (void)client;
-    peers.closed = closed;
-    peers.closed_context = context;
-    env_timer_after_ms(peers.env, &peers.timer, 1, on_closed);
-}
-
-/* ---- stories --------------------------------------------------------------------------------- */
+#include "storage/tests/repair_peers.h"
 
 static void on_repair_closed(void *context)
 {
@@ -140,7 +30,7 @@ static struct repair *open_short(
     struct segment *segment = segment_table_find(&fixture->store->table, what->segment);
     memcpy(segment->replicas, replicas, sizeof(replicas));
     const struct repair_options options = {
-        .env = fixture->env, .node = replicas[0], .store = fixture->store
+        .env = fixture->env, .node = replicas[0], .store = fixture->store, .rate = MIB(8)
     };
     struct repair *repair = repair_create(&options);
     peers.what = what;
@@ -164,6 +54,7 @@ Test(repair, takes_it_from_who_has_it)
         struct repair *repair = open_short(&fixture, &what, 1 + i);
         struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
 
+        fixture.store->format = 8 + i % 2;
         if (i == 1)
             peers.status[0] = STATUS_CORRUPT;
         else if (i == 2)
@@ -300,6 +191,7 @@ Test(repair, stops_at_any_moment)
         bool is_closed = false;
         struct repair *repair = open_short(&fixture, &what, 100 + us);
 
+        fixture.store->format = us % 1000 == 0 ? 8 : 9;
         while (peers.call_count == 0)
             run_ms(&fixture, 1);
         env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + us * 1000);
@@ -309,4 +201,62 @@ Test(repair, stops_at_any_moment)
         peers.call_count = 0;
         segment_store_fixture_free(&fixture);
     }
+}
+
+/* An answer that stops short, or goes on too long, is not taken; the other replica's is. */
+Test(repair, a_garbled_piece_is_asked_of_another)
+{
+    for (int i = 0; i < 8; i++) {
+        struct segment_store_fixture fixture;
+        struct fixture_append what = {
+            .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
+        };
+        bool is_closed = false;
+        struct repair *repair = open_short(&fixture, &what, 60 + (uint64_t)i);
+
+        fixture.store->format = 9;
+        peers.total_error[i / 2 % 2] = i % 2 == 0 ? 1 : -1;
+        run_ms(&fixture, 13000);
+        segment_store_fixture_read_all(&fixture, &what, 0, 10);
+        repair_close(repair, on_repair_closed, &is_closed);
+        cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
+        segment_store_fixture_free(&fixture);
+    }
+}
+
+/* Eight segments come here: several at once, from both replicas, and no faster than the budget. */
+Test(repair, shares_a_budget_among_segments_and_sources)
+{
+    struct segment_store_fixture fixture;
+    struct fixture_append what = {
+        .segment = fixture_segment(1, 1, 1), .count = 1, .block_bytes = 5000, .replica_count = 3
+    };
+    struct meta_segment row = { .id = what.segment,
+        .state = META_SEGMENT_SEALED,
+        .length = 90,
+        .seal_index = 7,
+        .replica_count = 2,
+        .replicas = { { { 8 } }, { { 9 } } },
+        .incoming = { { 7 } },
+        .set_index = 8 };
+    const uint64_t all_bytes = 8 * row.length * (BLOCK_HEADER_BYTES + what.block_bytes);
+    bool is_closed = false;
+    struct repair *repair = open_short(&fixture, &what, 70);
+    uint64_t ms = 0;
+
+    fixture.store->format = 9;
+    peers.answer_ms = 40; /* longer than a piece has the link */
+    for (row.id.seq = 2; row.id.seq < 10; row.id.seq++)
+        segment_store_copy_row(fixture.store, &row);
+    repair_wake(repair);
+    for (; fixture.store->stats.moved_bytes < all_bytes && ms < 9000; ms++)
+        run_ms(&fixture, 1);
+    cr_expect_eq(fixture.store->stats.moved_bytes, all_bytes);
+    cr_expect_geq(ms, all_bytes * 1000 / MIB(8));
+    cr_expect_gt(peers.most_at_once, 1);
+    cr_expect_gt(peers.asked_count[0], 0);
+    cr_expect_gt(peers.asked_count[1], 0);
+    repair_close(repair, on_repair_closed, &is_closed);
+    cr_assert(segment_store_fixture_wait(&fixture, &is_closed));
+    segment_store_fixture_free(&fixture);
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cmd_storage_scrub.h"
 
 #define COPIES_NS 2000000000u /* a new leader hears the storage nodes within it */
 
@@ -292,5 +293,8 @@ const struct tool_command tool_cmd_storage[] = {
     { "storage", "rebalance", "[--off] [--no-wait]",
         "Switches on that the nodes' used space is evened out, and waits until it is",
         "tidectl storage rebalance", rebalance_flags, 0, 0, &nodes, cmd_storage_rebalance },
+    { "storage", "scrub", "NODE|--all [--no-wait] [--inject [--dry-run] [--yes]]",
+        "Checks every block of a storage node now, and mends bad ones from the other replicas",
+        "tidectl storage scrub --all", cmd_storage_scrub_flags, 0, 1, &nodes, cmd_storage_scrub },
     { 0 },
 };

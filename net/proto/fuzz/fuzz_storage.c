@@ -1,7 +1,7 @@
 /* Storage's calls: the first byte says which is read; parts that are accepted lie within the input,
  * and encode to the bytes they came from. */
 #include "base/assert.h"
-#include "net/proto/storage_rpc.h"
+#include "net/proto/disk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
@@ -53,6 +53,26 @@ static void read_parts(struct reader *in, unsigned kind)
     }
 }
 
+/* These take all of their input, or leave its end. */
+static void read_disk(struct bytes in)
+{
+    struct writer out = writer_make(again, sizeof(again));
+    struct disk_pull pull;
+    struct disk_pull_item item;
+    struct disk_scrub scrub;
+    struct disk_state state;
+
+    if (disk_pull_decode(in, &pull) == STATUS_OK)
+        disk_pull_encode(&out, &pull);
+    else if (disk_scrub_decode(in, &scrub) == STATUS_OK)
+        disk_scrub_encode(&out, &scrub);
+    else if (disk_pull_item_decode(in, &item) == STATUS_OK)
+        disk_pull_item_encode(&out, &item);
+    else if (disk_state_decode(in, &state) == STATUS_OK)
+        disk_state_encode(&out, &state);
+    check(&out, in, &(struct reader){ bytes_after(in, out.used_bytes) });
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     if (size_bytes < 1 || size_bytes > 65536)
@@ -63,6 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     struct storage_read_request request;
     struct storage_read_result result;
 
+    read_disk(in.rest);
     switch (data[0] % 6) {
     case 4:
         if (storage_read_decode(&in, &request) == STATUS_OK) {

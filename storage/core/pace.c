@@ -1,0 +1,62 @@
+/* See pace.h. */
+#include "storage/core/pace.h"
+
+#include "base/base.h"
+
+#define RATE_MIN    MIB(4)       /* copies have to be made on a busy link, too */
+#define QUEUE_NS    1000000u     /* of delay above the least */
+#define LATE_PIECES 2u           /* in a row: one alone may have met a busy processor */
+#define RISE_MS     3000u        /* from a fall until the rate is what it was */
+#define START_MS    400u         /* as that, before the first fall */
+#define SETTLE_NS   50000000u    /* after a fall: what comes was asked for before it */
+#define IDLE_NS     10000000000u /* then nothing is known of the link */
+#define WINDOW_NS   30000000000u
+
+uint64_t pace_rate(struct pace *pace, uint64_t now_ns)
+{
+    if (pace->rate == 0 || now_ns - pace->used_ns > IDLE_NS) {
+        pace->ceiling = 0;
+        pace->fell_ns = now_ns;
+    }
+    pace->used_ns = now_ns;
+    uint64_t ceiling = pace->ceiling != 0 ? pace->ceiling : 2 * RATE_MIN;
+    uint64_t rise_ms = pace->ceiling != 0 ? RISE_MS : START_MS;
+    /* In sixteenths of the rise: three quarters of the ceiling at 0, all of it at 16. */
+    uint64_t time = u64_min((now_ns - pace->fell_ns) / 1000000u * 16 / rise_ms, 4096);
+    uint64_t rate = ceiling / 1024 * (768 + time * time);
+
+    pace->rate = u64_min(u64_max(rate, RATE_MIN), pace->rate_max);
+    return pace->rate;
+}
+
+/* Its place, or that of the one heard longest ago. */
+static struct pace_peer *peer_of(struct pace *pace, struct uuid node, uint64_t now_ns)
+{
+    struct pace_peer *oldest = &pace->peers[0];
+
+    for (uint32_t i = 0; i < PACE_PEERS; i++) {
+        if (uuid_equal(pace->peers[i].node, node))
+            return &pace->peers[i];
+        if (pace->peers[i].since_ns < oldest->since_ns)
+            oldest = &pace->peers[i];
+    }
+    *oldest = (struct pace_peer){ node, { UINT64_MAX, UINT64_MAX }, now_ns };
+    return oldest;
+}
+
+void pace_on_piece(struct pace *pace, struct uuid node, uint64_t delay_ns, uint64_t now_ns)
+{
+    struct pace_peer *peer = peer_of(pace, node, now_ns);
+
+    if (now_ns - peer->since_ns > WINDOW_NS) /* a route may change */
+        *peer = (struct pace_peer){ node, { UINT64_MAX, peer->least_ns[0] }, now_ns };
+    peer->least_ns[0] = u64_min(peer->least_ns[0], delay_ns);
+    bool is_late = delay_ns - u64_min(peer->least_ns[0], peer->least_ns[1]) > QUEUE_NS;
+
+    pace->late_count = is_late && now_ns - pace->fell_ns >= SETTLE_NS ? pace->late_count + 1 : 0;
+    if (pace->late_count < LATE_PIECES)
+        return;
+    pace->late_count = 0;
+    pace->ceiling = pace->rate;
+    pace->fell_ns = now_ns;
+}

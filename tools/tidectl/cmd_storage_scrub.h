@@ -1,0 +1,13 @@
+/* tidectl storage scrub, and what other commands want to know of a storage node's disk. */
+#pragma once
+
+#include "net/proto/disk.h"
+#include "tools/tidectl/tool_meta.h"
+
+extern const struct tool_flag cmd_storage_scrub_flags[];
+
+int cmd_storage_scrub(struct tool *tool, const struct tool_args *args);
+/* Asks a storage node of the view: a failed disk, bad blocks, short copies, the last scrub.
+ * VERSION: it is of a version before format 9. Others: it is not there. */
+MUST_USE enum status cmd_storage_state(
+    struct tool_meta *meta, const struct meta_node *node, struct disk_state *out);
