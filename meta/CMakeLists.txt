@@ -38,7 +38,7 @@ tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program
 tide_test(meta_sim_tests
     SOURCES state/tests/fsm_fixture.c tests/meta_cuts.c tests/meta_fixture.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
         replicas/tests/test_replicator.c
-        elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_metadata_node.c tests/test_watch.c tests/test_upgrade.c tests/test_events_service.c
+        elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_metadata_node.c tests/test_watch.c tests/test_summary.c tests/test_upgrade.c tests/test_events_service.c
         ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
 tide_test(voters_sim_tests

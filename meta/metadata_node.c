@@ -465,4 +465,11 @@ struct store *metadata_node_store(const struct metadata_node *node)
 void metadata_node_on_scrape(struct metadata_node *node)
 {
     metadata_node_status(node, &node->gauges);
+    node->summary = (struct summary){ 0 };
+    if (node->sm.now != NODE_SERVING || !node->reconcile.is_leading)
+        return;
+    enum status status = summary_take(node->store, &node->summary);
+    if (status != STATUS_OK)
+        LOG_EVENT(node->env, LOG_WARN, "metrics.incomplete", "status=%s", status_name(status));
+    node->summary.compute_late = scaler_is_late(node->scaler);
 }

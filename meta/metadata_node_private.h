@@ -9,6 +9,7 @@
 #include "meta/replicas/replicator.h"
 #include "meta/space.h"
 #include "meta/state/store.h"
+#include "meta/summary.h"
 #include "meta/metadata_node.h"
 #include "meta/watch.h"
 #include "net/meta_client.h"
@@ -121,6 +122,7 @@ struct metadata_node {
     void (*closed)(void *context);
     char reason[NODE_REASON_BYTES];
     struct metadata_node_status gauges;
+    struct summary summary;
 };
 
 void metadata_node_fail(struct metadata_node *node, enum status status, const char *format, ...)

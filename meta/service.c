@@ -125,28 +125,6 @@ static void on_gauges(struct rpc_request *request, void *context)
     probe_service_answer(node->env, request);
 }
 
-static bool visit_nodes(void *context, const struct meta_row *row)
-{
-    struct writer *out = (struct writer *)context;
-
-    if (row->node.state != META_NODE_REMOVED && row->node.role == META_ROLE_META)
-        meta_row_encode(out, row);
-    return !out->failed;
-}
-
-static void on_nodes(struct rpc_request *request, void *context)
-{
-    struct metadata_node *node = (struct metadata_node *)context;
-    uint8_t *bytes = (uint8_t *)mem_alloc(node->env->mem, PROBE_BYTES_MAX);
-    struct writer out = writer_make(bytes, PROBE_BYTES_MAX);
-    enum status status = store_all(node->store, META_TABLE_NODE, visit_nodes, &out);
-
-    if (status == STATUS_OK)
-        status = writer_done(&out);
-    rpc_request_answer(request, status, status == STATUS_OK ? writer_slice(&out) : BYTES_NONE);
-    mem_free(node->env->mem, bytes);
-}
-
 static void on_watch(struct rpc_request *request, void *context)
 {
     watch_begin(((struct metadata_node *)context)->watch, request);
@@ -194,5 +172,4 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);
     rpc_server_handle(server, EVENTS_READ, OPERATOR, events_service_on_read, node);
     rpc_server_handle(server, PROBE_GAUGES, OPERATOR, on_gauges, node);
-    rpc_server_handle(server, PROBE_NODES, OPERATOR, on_nodes, node);
 }

@@ -18,7 +18,7 @@ struct upgrade {
     uint64_t steady_ns;        /* in: the while */
     bool is_auto;              /* in */
 
-    /* out, as metrics: 0 unless this voter leads */
+    /* out: 0 unless this voter leads */
     uint64_t common_format; /* the last that every node reads */
     uint64_t newest_format; /* ... and that any node reads */
 

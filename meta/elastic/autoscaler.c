@@ -212,6 +212,11 @@ static void write_cluster(struct autoscaler *autoscaler)
     propose_submit(autoscaler->propose, NULL, &command->op);
 }
 
+bool autoscaler_is_late(const struct autoscaler *autoscaler)
+{
+    return autoscaler->pools != NULL && autoscaler->pools->is_late;
+}
+
 void autoscaler_tick(struct autoscaler *autoscaler)
 {
     struct look look;

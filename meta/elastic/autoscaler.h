@@ -22,3 +22,4 @@ struct pools *autoscaler_pools(struct autoscaler *autoscaler);
 void autoscaler_term_end(struct autoscaler *autoscaler);
 /* Looks at the nodes, while we lead. */
 void autoscaler_tick(struct autoscaler *autoscaler);
+bool autoscaler_is_late(const struct autoscaler *autoscaler); /* as of the last look */

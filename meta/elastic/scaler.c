@@ -448,3 +448,8 @@ void scaler_destroy(struct scaler *scaler)
     mem_free(scaler->env->mem, scaler->risers);
     mem_free(scaler->env->mem, scaler);
 }
+
+bool scaler_is_late(const struct scaler *scaler)
+{
+    return autoscaler_is_late(scaler->autoscaler);
+}

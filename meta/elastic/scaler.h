@@ -24,3 +24,5 @@ MUST_USE enum status scaler_on_report(struct scaler *scaler, struct rpc_request 
 MUST_USE enum status scaler_on_usage(struct scaler *scaler, struct rpc_request *request);
 /* NULL: we do not lead. */
 const struct usage *scaler_usage(struct scaler *scaler);
+/* Compute nodes that a provisioner should have brought have not come. */
+bool scaler_is_late(const struct scaler *scaler);

@@ -2,17 +2,14 @@
  * one, and often not /metrics. Nothing is decided by it, and nothing stored. Little endian.
  *
  *   PROBE_GAUGES  to any node. Answer: its wall clock u64, then for each gauge of /metrics:
- *                 name blob, labels blob, value u64
- *   PROBE_NODES   to any voter, also one without a leader. Answer: the rows of the metadata nodes
- *                 as it has them, one behind the other */
+ *                 name blob, labels blob, value u64 */
 #pragma once
 
 #include "base/reader.h"
 #include "base/writer.h"
 
-#define PROBE_FORMAT 9u /* a node that reads it answers these */
+#define PROBE_FORMAT 9u /* a node that reads it answers it */
 #define PROBE_GAUGES 0x0151
-#define PROBE_NODES  0x0152
 
 #define PROBE_BYTES_MAX (64u << 10) /* of an answer */
 

@@ -12,6 +12,7 @@ extern const struct tool_command tool_cmd_audit[], tool_cmd_upgrade[];
 /* Verbs of `cluster` that have a file of their own. */
 extern const struct tool_flag cmd_events_flags[];
 int cmd_events(struct tool *tool, const struct tool_args *args);
+int cmd_health(struct tool *tool, const struct tool_args *args);
 int cmd_upgrade(struct tool *tool, const struct tool_args *args);
 
 /* The command that names the region; it borrows `name`. An enum tool_exit. */

@@ -284,6 +284,9 @@ static int region(struct tool *tool, const struct tool_args *args)
 const struct tool_command tool_cmd_cluster[] = {
     { "cluster", "status", "", "Shows the nodes, who leads and which shards they serve",
         "tidectl cluster status -o json", NULL, 0, 0, &nodes, status },
+    { "cluster", "health", "",
+        "Says what is wrong and the command that mends it; exit 9 if a person is needed",
+        "tidectl cluster health -o json", NULL, 0, 0, NULL, cmd_health },
     { "cluster", "events", "[-f] [--since TIME] [--limit N]",
         "Lists what happened to the cluster: nodes, leaders, formats, losses, scaling",
         "tidectl cluster events --since -2h", cmd_events_flags, 0, 0, NULL, cmd_events },

@@ -70,7 +70,7 @@ void tool_meta_call(struct tool_meta *meta, uint16_t method, struct bytes payloa
 /* The same of one that takes an id alone: META_STORED an instance's, META_WAKE a shard's. */
 void tool_meta_call_id(struct tool_meta *meta, uint16_t method, uint64_t id, uint64_t deadline_ns,
     struct tool_answer *out);
-/* One call to a storage or compute node of the view; *answer lives until the next. UNAVAILABLE,
+/* One call to a node of the view; *answer lives until the next. UNAVAILABLE,
  * TIMEOUT: it is not there. */
 MUST_USE enum status tool_meta_call_node(struct tool_meta *meta, const struct meta_node *node,
     uint16_t method, struct bytes payload, uint64_t timeout_ms, struct bytes *answer);

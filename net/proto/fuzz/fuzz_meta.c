@@ -2,7 +2,9 @@
  * What is accepted must encode to bytes that decode and encode to themselves. */
 #include "base/assert.h"
 #include "net/proto/copies.h"
+#include "net/proto/events.h"
 #include "net/proto/meta_rpc.h"
+#include "net/proto/probe.h"
 #include "net/proto/quota.h"
 #include "net/proto/voters.h"
 
@@ -43,6 +45,27 @@ static void check_voters(struct bytes in)
         ASSERT(join.raft.size_bytes <= NAME_BYTES_MAX);
     if (voters_change_decode(in, &change) == STATUS_OK)
         ASSERT(change.action <= VOTERS_SNAPSHOT);
+}
+
+static void check_events(struct bytes in)
+{
+    struct reader page = { in };
+    struct events_record record;
+    struct events_request request;
+    struct probe probe;
+
+    while (events_page_next(&page, &record) == STATUS_OK) {
+        uint8_t bytes[EVENTS_RECORD_BYTES_MAX];
+        struct writer out = writer_make(bytes, sizeof(bytes));
+
+        events_record_encode(&out, &record);
+        ASSERT(!out.failed); /* the state machine relies on it */
+        ASSERT(events_ring_limit(events_ring_of(&record)) > 0);
+    }
+    if (events_request_decode(in, &request) == STATUS_OK)
+        ASSERT(request.ring < EVENTS_RING_COUNT);
+    if (probe_decode(in, &probe) == STATUS_OK)
+        (void)probe_gauge(&probe, "a", "", 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
@@ -157,6 +180,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
             walk(item.rows, item.row_count);
         break;
     default:
+        check_events(in);
         check_small(in);
         check_quota(in);
         check_voters(in);

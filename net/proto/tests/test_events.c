@@ -51,8 +51,7 @@ Test(events, a_request_names_a_ring_that_exists)
     }
 }
 
-/* Goal: no earlier version takes an entry with a caller, or one that finalizes, for one of its
- * own. */
+/* Goal: no earlier version applies an entry that has a caller, or one that finalizes. */
 Test(events, a_caller_and_finalize_make_an_entry_of_their_format)
 {
     struct meta_command command = { .type = META_CLUSTER_TIME, .caller = { { 7 } } }, back;

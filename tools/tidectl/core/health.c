@@ -1,0 +1,319 @@
+/* See health.h. Here are the rules for any node, for compute nodes and shards, time and versions. */
+#include "tools/tidectl/core/health_private.h"
+
+#define EXPIRES_SECONDS (7u * 86400u) /* as the nodes' own warning */
+#define CLOCK_APART_MS  5000u
+#define TIME_STEP_MS    60000 /* nearer clocks are followed by themselves */
+
+const struct health_node *health_node_of(const struct health_facts *facts, struct uuid uuid)
+{
+    for (uint32_t i = 0; i < facts->node_count; i++) {
+        if (uuid_equal(facts->nodes[i].row.uuid, uuid))
+            return &facts->nodes[i];
+    }
+    return NULL;
+}
+
+const struct health_shard *health_shard_of(const struct health_facts *facts, struct shard_id id)
+{
+    uint32_t low = 0, high = facts->shard_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (facts->shards[middle].row.id.value == id.value)
+            return &facts->shards[middle];
+        if (facts->shards[middle].row.id.value < id.value)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return NULL;
+}
+
+bool health_is_there(const struct health_node *node)
+{
+    return node != NULL &&
+           (node->row.state == META_NODE_ACTIVE || node->row.state == META_NODE_DRAINING);
+}
+
+/* ---- any node -------------------------------------------------------------------------------- */
+
+static void judge_certificates(struct health_judge *judge, const struct health_node *node)
+{
+    static const char *const files[] = { "node.pem", "public.pem", "ca.pem" };
+
+    for (unsigned i = 0; i < HEALTH_CERTIFICATES; i++) {
+        uint64_t seconds = node->seconds_left[i];
+
+        if (!node->has_certificate[i] || seconds >= EXPIRES_SECONDS)
+            continue;
+        struct health_finding *finding =
+            health_add(judge, seconds == 0 ? HEALTH_EXPIRED : HEALTH_EXPIRES, node->row.name);
+        if (seconds == 0)
+            SAY(finding->problem, "Its %s has expired: new connections fail.", files[i]);
+        else
+            SAY(finding->problem, "Its %s ends in %llu h %llu min.", files[i],
+                (unsigned long long)(seconds / 3600), (unsigned long long)(seconds % 3600 / 60));
+        SAY(finding->advice, "%s",
+            i == HEALTH_OF_CA ? "Put a new CA beside it on every node, then renew all certificates."
+                              : "If the cluster renews it, the node's log says why that fails. If"
+                                " you made it, put in a new one.");
+        health_say_log(judge, finding, &node->row);
+    }
+}
+
+static void judge_node(struct health_judge *judge, const struct health_node *node)
+{
+    const struct meta_node *row = &node->row;
+    struct health_finding *finding;
+
+    if (row->state == META_NODE_JOINING && row->role != META_ROLE_META) {
+        finding = health_add(judge, HEALTH_JOIN_UNFINISHED, row->name);
+        SAY(finding->problem, "It has registered, and does not serve yet.");
+        SAY(finding->advice, "Its log says what it waits for.");
+        health_say_log(judge, finding, row);
+    } else if (node->is_silent) {
+        finding = health_add(judge, HEALTH_UNCHECKED, row->name);
+        SAY(finding->problem,
+            "It does not answer this host at %.*s: its disk, clock, certificates and shards were"
+            " not checked.",
+            TEXT(row->rpc));
+        SAY(finding->advice, "Ask from a host that reaches the nodes' internal ports.");
+        SAY(finding->command, "tidectl cluster health");
+    }
+    if (row->role == META_ROLE_META && node->is_full) {
+        finding = health_add(judge, HEALTH_META_FULL, row->name);
+        SAY(finding->problem, "Its disk is nearly full. As the leader it refuses commands.");
+        SAY(finding->advice, "Free space on the disk of its data directory. No restart is needed.");
+        SAY(finding->command, "df -h");
+        SAY(finding->host, "%.*s", TEXT(health_host(row->rpc)));
+    }
+    if (node->lacks_key) {
+        finding = health_add(judge, HEALTH_KEY_MISSING, row->name);
+        SAY(finding->problem, "It lacks the key that seals the cluster's secrets.");
+        SAY(finding->advice, "It gets the key from a voter that has it. Its log says why not.");
+        health_say_log(judge, finding, row);
+    }
+    judge_certificates(judge, node);
+}
+
+/* ---- compute nodes and shards ---------------------------------------------------------------- */
+
+static bool has_successor(const struct health_facts *facts, const struct health_node *lost)
+{
+    for (uint32_t i = 0; i < facts->node_count; i++) {
+        if (facts->nodes[i].row.state != META_NODE_LOST &&
+            bytes_equal(facts->nodes[i].row.name, lost->row.name))
+            return true;
+    }
+    return false;
+}
+
+/* Not one that was drained or not needed, nor where a provisioner starts others. */
+static bool is_missed(const struct health_facts *facts, const struct health_node *node)
+{
+    return node->row.state == META_NODE_LOST && node->row.mark == META_MARK_NONE &&
+           node->row.surplus == META_SURPLUS_NONE && facts->cluster.provisioner == POOL_NONE &&
+           !has_successor(facts, node);
+}
+
+/* False: none is there. */
+static bool judge_compute(struct health_judge *judge)
+{
+    const struct health_facts *facts = judge->facts;
+    const struct health_node *lost = NULL;
+    struct health_finding *finding;
+    uint32_t there_count = 0;
+
+    for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
+         node++) {
+        if (node->row.role != META_ROLE_COMPUTE)
+            continue;
+        there_count += health_is_there(node);
+        if (!is_missed(facts, node))
+            continue;
+        lost = node;
+        finding = health_add(judge, HEALTH_COMPUTE_LOST, node->row.name);
+        SAY(finding->problem, "The leader hears nothing of this compute node (%.*s).",
+            TEXT(node->row.rpc));
+        SAY(finding->advice, "Start it. If it is gone for good: `tidectl compute remove %.*s`.",
+            TEXT(node->row.name));
+        health_say_start(judge, finding, "start", &node->row);
+    }
+    if (facts->is_provisioner_late) {
+        finding = health_add(judge, HEALTH_PROVISIONER, BYTES_NONE);
+        SAY(finding->problem, "Compute nodes that are wanted: %u. There are %u, and the others have"
+                              " had their time.",
+            meta_cluster_nodes_wanted(&facts->cluster), there_count);
+        SAY(finding->advice, "The provisioner `%s` does not bring them: read its log and theirs.",
+            pool_provisioner_name((enum pool_provisioner)facts->cluster.provisioner));
+        SAY(finding->command, "tidectl compute list");
+    }
+    if (there_count > 0)
+        return true;
+    finding = health_add(judge, HEALTH_NO_COMPUTE, BYTES_NONE);
+    SAY(finding->problem, "No compute node serves: clients reach nobody.");
+    SAY(finding->advice, "Start one, or add one.");
+    if (lost != NULL)
+        health_say_start(judge, finding, "start", &lost->row);
+    else
+        health_say_add(judge, finding, META_ROLE_COMPUTE);
+    return false;
+}
+
+static void judge_shard(struct health_judge *judge, const struct health_shard *shard)
+{
+    const struct health_node *desired = health_node_of(judge->facts, shard->row.desired);
+    const struct health_node *awaited = health_node_of(judge->facts, shard->awaited);
+    struct health_finding *finding;
+    char text[NAME_BYTES_MAX + 16];
+
+    SAY(text, "%.*s-s%u", TEXT(shard->instance->name), shard->row.number);
+    struct bytes name = bytes_from_text(text);
+    if (!health_is_there(desired)) {
+        finding = health_add(judge, HEALTH_NO_OWNER, name);
+        SAY(finding->problem, "No compute node is to serve it: its clients wait.");
+        SAY(finding->advice, "Are all nodes that may take it cordoned, or another instance's?");
+        SAY(finding->command, "tidectl compute list");
+    } else if (shard->state == SHARD_REPORT_WAITS && awaited != NULL) {
+        finding = health_add(judge, HEALTH_SHARD_WAITS, name);
+        SAY(finding->problem, "It waits for %.*s, which may have blocks that no other replica has.",
+            TEXT(awaited->row.name));
+        SAY(finding->advice, "Start that node: nothing is lost then. If its disk is gone: `tidectl"
+                             " shard accept-loss %s --dry-run`.",
+            text);
+        health_say_start(judge, finding, "start", &awaited->row);
+    } else if (shard->state == SHARD_REPORT_LOST || shard->state == SHARD_REPORT_DIFFERS) {
+        bool is_lost = shard->state == SHARD_REPORT_LOST;
+
+        finding = health_add(judge, is_lost ? HEALTH_SHARD_LOSS : HEALTH_SHARD_DIFFERS, name);
+        SAY(finding->problem, "%s",
+            is_lost ? "Blocks are on no replica, or nobody can prove that none is missing."
+                    : "Its replicas hold different blocks at the same place. It is closed.");
+        SAY(finding->advice, "%s",
+            is_lost ? "See what is lost. Without --dry-run the shard goes on without it."
+                    : "Keep all directories. Stop the node whose disk is wrong, and remove it.");
+        SAY(finding->command, "tidectl shard accept-loss %s --dry-run", text);
+    } else if (shard->state != 0 && shard->state != SHARD_REPORT_SERVES) {
+        finding = health_add(judge, HEALTH_SHARD_CLOSED, name);
+        SAY(finding->problem, "%.*s has not opened it: its clients wait.", TEXT(desired->row.name));
+        SAY(finding->advice, "Mend what is found of storage first. That node's log says the rest.");
+        health_say_log(judge, finding, &desired->row);
+    }
+}
+
+static void judge_instance(struct health_judge *judge, const struct meta_instance *instance)
+{
+    if (!instance->is_full)
+        return;
+    struct health_finding *finding = health_add(judge, HEALTH_INSTANCE_FULL, instance->name);
+    SAY(finding->problem, "It stores more than it may: its sends are refused.");
+    SAY(finding->advice, "Raise --max-storage, or shorten --retention, which deletes messages.");
+    if (instance->max_storage_bytes == 0)
+        SAY(finding->command, "tidectl instance show %.*s", TEXT(instance->name));
+    else
+        SAY(finding->command, "tidectl instance update %.*s --max-storage %lluMiB",
+            TEXT(instance->name), (unsigned long long)(instance->max_storage_bytes >> 19));
+}
+
+/* ---- time and versions ----------------------------------------------------------------------- */
+
+static uint64_t distance(int64_t a, int64_t b)
+{
+    return a < b ? (uint64_t)b - (uint64_t)a : (uint64_t)a - (uint64_t)b;
+}
+
+/* The node whose clock is the median; of two in the middle the earlier. NULL: none has answered. */
+static const struct health_node *median_of(const struct health_facts *facts)
+{
+    const struct health_node *end = facts->nodes + facts->node_count;
+
+    for (const struct health_node *node = facts->nodes; node < end; node++) {
+        uint32_t count = 0, below_count = 0, above_count = 0;
+
+        for (const struct health_node *other = facts->nodes; other < end; other++) {
+            count += other->has_answered;
+            below_count += other->has_answered && other->clock_ahead_ms < node->clock_ahead_ms;
+            above_count += other->has_answered && other->clock_ahead_ms > node->clock_ahead_ms;
+        }
+        if (node->has_answered && below_count <= (count - 1) / 2 && above_count <= count / 2)
+            return node;
+    }
+    return NULL;
+}
+
+static void judge_clocks(struct health_judge *judge)
+{
+    const struct health_facts *facts = judge->facts;
+    const struct health_node *median = median_of(facts);
+    struct health_finding *finding;
+
+    if (distance(facts->time_apart_ms, 0) > TIME_STEP_MS) {
+        finding = health_add(judge, HEALTH_TIME_WAITS, BYTES_NONE);
+        SAY(finding->problem, "Most clocks are %llu s %s cluster time, which does not follow.",
+            (unsigned long long)(distance(facts->time_apart_ms, 0) / 1000),
+            facts->time_apart_ms < 0 ? "behind" : "ahead of");
+        SAY(finding->advice, "If the clocks are wrong, put them right. Only if they are right:");
+        SAY(finding->command, "tidectl cluster time accept");
+    }
+    for (uint32_t i = 0; median != NULL && i < facts->node_count; i++) {
+        const struct health_node *node = &facts->nodes[i];
+        uint64_t apart_ms = distance(node->clock_ahead_ms, median->clock_ahead_ms);
+
+        if (!node->has_answered ||
+            apart_ms <= CLOCK_APART_MS + node->clock_error_ms + median->clock_error_ms)
+            continue;
+        finding = health_add(judge, HEALTH_CLOCK_APART, node->row.name);
+        SAY(finding->problem, "Its clock is %llu s %s the others'.",
+            (unsigned long long)(apart_ms / 1000),
+            node->clock_ahead_ms < median->clock_ahead_ms ? "behind" : "ahead of");
+        SAY(finding->advice, "Give its host a time server.");
+        SAY(finding->command, "timedatectl set-ntp true");
+        SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
+    }
+}
+
+static void judge_versions(struct health_judge *judge)
+{
+    const struct rollout *rollout = &judge->facts->rollout;
+    struct health_finding *finding;
+
+    if (rollout->is_mixed) {
+        finding = health_add(judge, HEALTH_MIXED, BYTES_NONE);
+        SAY(finding->problem, "The nodes run different versions.");
+        SAY(finding->advice, "Finish the upgrade, or go back. This names the next node:");
+        SAY(finding->command, "tidectl cluster upgrade status");
+    } else if (rollout->format < rollout->newest_format) {
+        finding = health_add(judge, HEALTH_NOT_FINALIZED, BYTES_NONE);
+        SAY(finding->problem, "The nodes read format %u, and the cluster has %u: what the new one"
+                              " brings is refused.",
+            rollout->newest_format, rollout->format);
+        SAY(finding->advice, "End the upgrade when you are content. There is no way back.");
+        SAY(finding->command, "tidectl cluster upgrade finalize");
+    }
+}
+
+/* Within a severity, a cause stands before what follows from it. */
+void health_judge(const struct health_facts *facts, struct health_report *out)
+{
+    struct health_judge judge = { .facts = facts, .report = out };
+
+    out->count = out->omitted_count = 0;
+    health_judge_voters(&judge);
+    if (!facts->has_leader)
+        return;
+    health_judge_storage(&judge);
+    bool has_compute = judge_compute(&judge);
+    for (uint32_t i = 0; i < facts->node_count; i++)
+        judge_node(&judge, &facts->nodes[i]);
+    judge_clocks(&judge);
+    for (uint32_t i = 0; i < facts->instance_count; i++)
+        judge_instance(&judge, &facts->instances[i]);
+    for (uint32_t i = 0; i < facts->shard_count && has_compute; i++) {
+        if (!facts->shards[i].row.is_asleep)
+            judge_shard(&judge, &facts->shards[i]);
+    }
+    judge_versions(&judge);
+    health_judge_zones(&judge);
+}

@@ -1,0 +1,100 @@
+/* Core: judges a cluster. Facts go in; findings come out, each with what is wrong and the command
+ * that mends it. health.def lists them. All that the facts point to is borrowed. */
+#pragma once
+
+#include "net/proto/shard_report.h"
+#include "net/proto/voters.h"
+#include "tools/tidectl/core/rollout.h"
+
+#define HEALTH_FINDINGS_MAX 200u
+#define HEALTH_TEXT_BYTES   640u
+
+/* ---- facts ----------------------------------------------------------------------------------- */
+
+enum health_certificate { HEALTH_OF_NODE, HEALTH_OF_PUBLIC, HEALTH_OF_CA, HEALTH_CERTIFICATES };
+
+/* A node that was not removed, and what it says of itself. */
+struct health_node {
+    struct meta_node row;
+    bool is_silent;          /* it was asked, and did not answer */
+    bool has_answered;       /* else all below is zero */
+    int64_t clock_ahead_ms;  /* of the tool's clock */
+    uint64_t clock_error_ms; /* of that figure */
+    bool has_certificate[HEALTH_CERTIFICATES];
+    uint64_t seconds_left[HEALTH_CERTIFICATES];
+    bool is_full, is_failed, lacks_key;
+    uint64_t bad_segments, unreadable_pages;
+};
+
+struct health_shard {
+    struct meta_shard row;
+    const struct meta_instance *instance;
+    uint8_t state;       /* enum shard_report_state; 0: its owner was not asked */
+    struct uuid awaited; /* WAITS: a replica that is away */
+};
+
+struct health_facts {
+    bool has_leader; /* without one only the members are known */
+    bool is_dev;     /* `tidectl dev` starts its nodes */
+    const char *refusal; /* why TLS to the voters fails; empty: it does not */
+    const struct voters_member *members; /* without a leader, is_alive: it answers the tool */
+    uint32_t member_count;
+    struct meta_cluster cluster;
+    const struct health_node *nodes;
+    uint32_t node_count;
+    const struct meta_instance *instances;
+    uint32_t instance_count;
+    const struct health_shard *shards; /* by id */
+    uint32_t shard_count;
+    const struct meta_segment *segments;
+    uint32_t segment_count;
+    int64_t time_apart_ms; /* how much later than cluster time it is by the clocks */
+    bool is_provisioner_late;
+    struct rollout rollout;
+};
+
+/* ---- findings -------------------------------------------------------------------------------- */
+
+enum health_severity {
+    HEALTH_INFO,     /* worth knowing; nobody is needed */
+    HEALTH_WARNING,  /* a person is needed, in daylight */
+    HEALTH_CRITICAL, /* clients are affected, or will be with one more fault */
+};
+
+enum health_kind {
+#define FINDING(NAME, ...) HEALTH_##NAME,
+#include "tools/tidectl/core/health.def"
+#undef FINDING
+    HEALTH_KIND_COUNT
+};
+
+struct health_rule {
+    const char *id;
+    enum health_severity severity;
+    bool passes;
+    const char *section;
+};
+extern const struct health_rule health_rules[HEALTH_KIND_COUNT];
+
+struct health_finding {
+    enum health_kind kind;
+    char subject[NAME_BYTES_MAX + 16]; /* a node, shard, instance or zone; may be empty */
+    char problem[HEALTH_TEXT_BYTES];
+    char advice[HEALTH_TEXT_BYTES];
+    char command[HEALTH_TEXT_BYTES]; /* for a shell */
+    char host[NAME_BYTES_MAX + 1];   /* where to run it; empty: where tidectl runs */
+};
+
+struct health_report {
+    struct health_finding findings[HEALTH_FINDINGS_MAX]; /* the most severe first */
+    uint32_t count;
+    uint32_t omitted_count; /* the least severe, beyond the limit */
+};
+
+void health_judge(const struct health_facts *facts, struct health_report *out);
+/* Has it a finding that may pass by itself? */
+bool health_may_pass(const struct health_report *report);
+/* Takes those out of `second` that may pass and were not in `first`. */
+void health_confirm(const struct health_report *first, struct health_report *second);
+/* INFO also if there is none. */
+enum health_severity health_worst(const struct health_report *report);

@@ -1,0 +1,132 @@
+/* The judge's report: findings in order and within their limit, and the commands that they name. */
+#include "tools/tidectl/core/health_private.h"
+
+#define PASSES true
+#define STAYS  false
+
+const struct health_rule health_rules[HEALTH_KIND_COUNT] = {
+#define FINDING(NAME, id, severity, lasts, section) { id, HEALTH_##severity, lasts, section },
+#include "tools/tidectl/core/health.def"
+#undef FINDING
+};
+
+struct health_finding *health_add(
+    struct health_judge *judge, enum health_kind kind, struct bytes subject)
+{
+    struct health_report *report = judge->report;
+    struct health_finding *finding = &judge->omitted;
+    uint32_t at = report->count;
+
+    while (at > 0 &&
+           health_rules[report->findings[at - 1].kind].severity < health_rules[kind].severity)
+        at--;
+    if (report->count < HEALTH_FINDINGS_MAX)
+        report->count++;
+    else
+        report->omitted_count++;
+    if (at < report->count) {
+        finding = &report->findings[at];
+        memmove(finding + 1, finding, (report->count - 1 - at) * sizeof(*finding));
+    }
+    *finding = (struct health_finding){ .kind = kind };
+    (void)text_copy(finding->subject, sizeof(finding->subject), subject);
+    return finding;
+}
+
+bool health_may_pass(const struct health_report *report)
+{
+    for (uint32_t i = 0; i < report->count; i++) {
+        if (health_rules[report->findings[i].kind].passes)
+            return true;
+    }
+    return false;
+}
+
+/* Of another kind counts too: a shard that had no owner and is closed now has not come to serve. */
+static bool was_there(const struct health_report *first, const struct health_finding *finding)
+{
+    for (uint32_t i = 0; i < first->count; i++) {
+        const struct health_finding *before = &first->findings[i];
+
+        if (before->kind == HEALTH_NO_LEADER || /* that look saw nothing else */
+            (strcmp(before->subject, finding->subject) == 0 &&
+                (before->kind == finding->kind || finding->subject[0] != 0)))
+            return true;
+    }
+    return first->omitted_count > 0;
+}
+
+void health_confirm(const struct health_report *first, struct health_report *second)
+{
+    uint32_t kept_count = 0;
+
+    for (uint32_t i = 0; i < second->count; i++) {
+        const struct health_finding *finding = &second->findings[i];
+
+        if (!health_rules[finding->kind].passes || finding->kind == HEALTH_NO_LEADER ||
+            was_there(first, finding))
+            memmove(&second->findings[kept_count++], finding, sizeof(*finding));
+    }
+    second->count = kept_count;
+}
+
+enum health_severity health_worst(const struct health_report *report)
+{
+    return report->count == 0 ? HEALTH_INFO : health_rules[report->findings[0].kind].severity;
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+static const char *role_name(uint8_t role)
+{
+    return role == META_ROLE_META ? "meta" : role == META_ROLE_STORAGE ? "storage" : "compute";
+}
+
+struct bytes health_host(struct bytes address)
+{
+    while (address.size_bytes > 0 && address.base[--address.size_bytes] != ':') {
+    }
+    return address;
+}
+
+void health_say_start(const struct health_judge *judge, struct health_finding *finding,
+    const char *verb, const struct meta_node *node)
+{
+    if (!judge->facts->is_dev) {
+        SAY(finding->command, "systemctl %s tidemq-%s", verb, role_name(node->role));
+        SAY(finding->host, "%.*s", TEXT(health_host(node->rpc)));
+    } else if (strcmp(verb, "start") == 0) {
+        SAY(finding->command, "tidectl dev start %.*s", TEXT(node->name));
+    } else {
+        SAY(finding->command, "tidectl dev kill %.*s && tidectl dev start %.*s", TEXT(node->name),
+            TEXT(node->name));
+    }
+}
+
+void health_say_log(
+    const struct health_judge *judge, struct health_finding *finding, const struct meta_node *node)
+{
+    if (judge->facts->is_dev) {
+        SAY(finding->command, "tidectl dev logs %.*s", TEXT(node->name));
+        return;
+    }
+    SAY(finding->command, "journalctl -u tidemq-%s -n 100", role_name(node->role));
+    SAY(finding->host, "%.*s", TEXT(health_host(node->rpc)));
+}
+
+void health_say_add(const struct health_judge *judge, struct health_finding *finding, uint8_t role)
+{
+    SAY(finding->command, "tidectl %s %s",
+        judge->facts->is_dev ? "dev add" : "token create --role", role_name(role));
+}
+
+void health_list_add(char *list, size_t list_bytes, struct bytes name)
+{
+    size_t used = strlen(list);
+
+    if (used >= 3 && strcmp(list + used - 3, "...") == 0)
+        return;
+    if (used + name.size_bytes + 8 > list_bytes)
+        name = BYTES_LITERAL("...");
+    (void)text_format(list + used, list_bytes - used, "%s%.*s", used == 0 ? "" : ", ", TEXT(name));
+}

@@ -1,0 +1,313 @@
+/* The judge's rules for storage nodes, for the copies of segments, and for zones. */
+#include "tools/tidectl/core/health_private.h"
+
+#define NAMES_BYTES (HEALTH_TEXT_BYTES / 2)
+
+static bool is_storage(const struct health_node *node)
+{
+    return node->row.role == META_ROLE_STORAGE;
+}
+
+/* DRAINING alone does not refuse blocks: such a node is chosen last. */
+static bool takes_blocks(const struct health_node *node)
+{
+    return is_storage(node) && health_is_there(node) && !node->is_full && !node->is_failed;
+}
+
+/* ---- nodes ----------------------------------------------------------------------------------- */
+
+static void judge_node(struct health_judge *judge, const struct health_node *node)
+{
+    const struct meta_node *row = &node->row;
+    struct health_finding *finding;
+
+    if (row->state == META_NODE_LOST) {
+        finding = health_add(judge, HEALTH_STORAGE_LOST, row->name);
+        SAY(finding->problem, "The leader hears nothing of this storage node (%.*s).",
+            TEXT(row->rpc));
+        SAY(finding->advice,
+            "Start it. If its disk is gone: join a new node, then `tidectl storage replace %.*s"
+            " NEW`.",
+            TEXT(row->name));
+        health_say_start(judge, finding, "start", row);
+    } else if (node->is_failed) {
+        finding = health_add(judge, HEALTH_DISK_FAILED, row->name);
+        SAY(finding->problem, "A write to its disk failed, and it takes no more.");
+        SAY(finding->advice,
+            "Mend the disk and restart the node. Or join a new node, then `tidectl storage replace"
+            " %.*s NEW`.",
+            TEXT(row->name));
+        health_say_start(judge, finding, "restart", row);
+    } else if (node->is_full || row->state == META_NODE_DRAINING) {
+        finding = health_add(judge, HEALTH_STORAGE_FULL, row->name);
+        SAY(finding->problem, "%s",
+            node->is_full ? "Its disk is full: it takes no new blocks."
+                          : "It is nearly full, or its disk is slow: new segments go to others.");
+        SAY(finding->advice, "Free space on its disk, shorten a retention (`tidectl instance update"
+                             " NAME --retention 24h`), or add a storage node.");
+        health_say_add(judge, finding, META_ROLE_STORAGE);
+    }
+    if (node->bad_segments == 0 && node->unreadable_pages == 0)
+        return;
+    finding = health_add(judge, HEALTH_BAD_BLOCKS, row->name);
+    SAY(finding->problem, "%llu of its segments have a bad block, and %llu pages cannot be read.",
+        (unsigned long long)node->bad_segments, (unsigned long long)node->unreadable_pages);
+    SAY(finding->advice, "A scrub mends them from other replicas. If more come, replace the disk.");
+    SAY(finding->command, "tidectl storage scrub %.*s", TEXT(row->name));
+}
+
+static void judge_number(struct health_judge *judge)
+{
+    const struct health_facts *facts = judge->facts;
+    char refused[NAMES_BYTES] = "", short_of[NAMES_BYTES] = "";
+    uint32_t member_count = 0, taking_count = 0, replicas = 0;
+    const struct health_node *lost = NULL;
+    struct health_finding *finding;
+
+    for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
+         node++) {
+        member_count += is_storage(node) && !meta_node_is_leaving(&node->row);
+        taking_count += takes_blocks(node);
+        if (lost == NULL && is_storage(node) && node->row.state == META_NODE_LOST)
+            lost = node;
+    }
+    for (uint32_t i = 0; i < facts->instance_count; i++) {
+        const struct meta_instance *instance = &facts->instances[i];
+
+        if (taking_count < instance->ack_quorum)
+            health_list_add(refused, sizeof(refused), instance->name);
+        if (member_count < instance->replicas)
+            health_list_add(short_of, sizeof(short_of), instance->name);
+        replicas = u32_max(replicas, instance->replicas);
+    }
+    if (refused[0] != 0) {
+        finding = health_add(judge, HEALTH_NO_QUORUM, BYTES_NONE);
+        SAY(finding->problem, "Storage nodes that take blocks: %u. That is no ack quorum, so sends"
+                              " fail for: %s.",
+            taking_count, refused);
+        SAY(finding->advice, "Start the storage nodes that are down, make space, or add nodes.");
+        if (lost != NULL)
+            health_say_start(judge, finding, "start", &lost->row);
+        else
+            health_say_add(judge, finding, META_ROLE_STORAGE);
+    }
+    if (short_of[0] == 0)
+        return;
+    finding = health_add(judge, HEALTH_STORAGE_FEW, BYTES_NONE);
+    SAY(finding->problem, "Storage nodes: %u. That is fewer than the replicas of: %s.",
+        member_count, short_of);
+    SAY(finding->advice, "Add storage nodes until there are %u.", replicas);
+    health_say_add(judge, finding, META_ROLE_STORAGE);
+}
+
+/* ---- copies ---------------------------------------------------------------------------------- */
+
+struct shortage {
+    uint64_t short_count;      /* with a replica that is not there, and one that is */
+    uint64_t copying_count;    /* of these */
+    uint64_t blocked_count;    /* one that will not come back is missing, and no node can take it */
+    uint64_t unreadable_count; /* no replica is there */
+    const struct health_node *needed; /* has one of those; NULL: all were removed */
+    const struct meta_segment *unreadable;
+};
+
+static bool has_taker(const struct health_facts *facts, const struct meta_segment *segment)
+{
+    for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
+         node++) {
+        if (takes_blocks(node) && node->row.state == META_NODE_ACTIVE &&
+            !meta_node_is_leaving(&node->row) && meta_segment_place(segment, node->row.uuid) < 0)
+            return true;
+    }
+    return false;
+}
+
+static void shortage_add(
+    const struct health_facts *facts, const struct meta_segment *segment, struct shortage *out)
+{
+    const struct health_node *lost = NULL;
+    uint32_t there_count = 0;
+    bool must_move = false;
+
+    if (segment->state == META_SEGMENT_SEALED &&
+        (segment->length == 0 || (segment->lost_first == 0 && segment->lost_end >= segment->length)))
+        return; /* nothing is in it, or a person gave it up */
+    for (uint8_t i = 0; i < segment->replica_count; i++) {
+        const struct health_node *node = health_node_of(facts, segment->replicas[i]);
+
+        there_count += health_is_there(node);
+        must_move |= node == NULL || meta_node_is_leaving(&node->row);
+        lost = node != NULL && !health_is_there(node) ? node : lost;
+    }
+    if (there_count == 0) {
+        out->unreadable_count++;
+        out->unreadable = segment;
+        out->needed = lost != NULL ? lost : out->needed;
+        return;
+    }
+    bool is_copied = !uuid_is_zero(segment->incoming);
+    out->short_count += there_count < segment->replica_count;
+    out->copying_count += there_count < segment->replica_count && is_copied;
+    out->blocked_count +=
+        must_move && !is_copied &&
+        (facts->cluster.format < META_ZONE_FORMAT || !has_taker(facts, segment));
+}
+
+static void judge_unreadable(struct health_judge *judge, const struct shortage *shortage)
+{
+    struct health_finding *finding = health_add(judge, HEALTH_UNREADABLE, BYTES_NONE);
+
+    SAY(finding->problem, "Segments of which no replica is there: %llu. Nobody can read them.",
+        (unsigned long long)shortage->unreadable_count);
+    if (shortage->needed != NULL) {
+        SAY(finding->advice, "Start %.*s: it has some of them. Do not remove it.",
+            TEXT(shortage->needed->row.name));
+        health_say_start(judge, finding, "start", &shortage->needed->row);
+        return;
+    }
+    SAY(finding->advice, "All their nodes were removed. See what is lost, and accept it.");
+    SAY(finding->command, "tidectl shard accept-loss %llu --dry-run",
+        (unsigned long long)shortage->unreadable->id.shard.value);
+}
+
+static void judge_copies(struct health_judge *judge)
+{
+    const struct health_facts *facts = judge->facts;
+    struct shortage shortage = { 0 };
+    struct health_finding *finding;
+
+    for (uint32_t i = 0; i < facts->segment_count; i++)
+        shortage_add(facts, &facts->segments[i], &shortage);
+    if (shortage.unreadable_count > 0)
+        judge_unreadable(judge, &shortage);
+    if (shortage.blocked_count > 0) {
+        bool is_early = facts->cluster.format < META_ZONE_FORMAT;
+
+        finding = health_add(judge, HEALTH_REPAIR_BLOCKED, BYTES_NONE);
+        SAY(finding->problem, "Segments that need a new copy and cannot get it: %llu. %s",
+            (unsigned long long)shortage.blocked_count,
+            is_early ? "Repair needs format 9." : "No other storage node can take them.");
+        SAY(finding->advice, "%s. Repair then goes on by itself.",
+            is_early ? "Finish the upgrade" : "Add a storage node, or make space on one");
+        if (is_early)
+            SAY(finding->command, "tidectl cluster upgrade status");
+        else
+            health_say_add(judge, finding, META_ROLE_STORAGE);
+    } else if (shortage.short_count > 0) {
+        finding = health_add(judge, HEALTH_SHORT, BYTES_NONE);
+        SAY(finding->problem, "Segments that are short of a copy: %llu. Being copied now: %llu.",
+            (unsigned long long)shortage.short_count, (unsigned long long)shortage.copying_count);
+        SAY(finding->advice, "Repair runs by itself: at once for a node that was removed, and after"
+                             " `repair-after` for one that is lost, if another node can take them.");
+        SAY(finding->command, "tidectl storage list");
+    }
+}
+
+void health_judge_storage(struct health_judge *judge)
+{
+    judge_number(judge);
+    for (uint32_t i = 0; i < judge->facts->node_count; i++) {
+        if (is_storage(&judge->facts->nodes[i]))
+            judge_node(judge, &judge->facts->nodes[i]);
+    }
+    judge_copies(judge);
+}
+
+/* ---- zones ----------------------------------------------------------------------------------- */
+
+static struct bytes zone_of(struct bytes zone, struct bytes rpc)
+{
+    return zone.size_bytes > 0 ? zone : health_host(rpc);
+}
+
+static bool outlasts(const struct health_node *node, struct bytes zone)
+{
+    return health_is_there(node) && !bytes_equal(zone_of(node->row.zone, node->row.rpc), zone);
+}
+
+static bool closes_metadata(const struct health_facts *facts, struct bytes zone)
+{
+    uint32_t voter_count = 0, left_count = 0;
+
+    for (uint32_t i = 0; i < facts->member_count; i++) {
+        const struct voters_member *member = &facts->members[i];
+
+        if (member->role != VOTERS_ROLE_VOTER)
+            continue;
+        voter_count++;
+        left_count += member->is_alive && !bytes_equal(zone_of(member->zone, member->rpc), zone);
+    }
+    return left_count <= voter_count / 2;
+}
+
+/* An open segment needs an ack quorum, a sealed one any copy. What is closed already is not the
+ * zone's doing. */
+static bool closes_segment(const struct health_facts *facts, const struct meta_segment *segment,
+    const struct meta_instance *instance, struct bytes zone)
+{
+    uint32_t needed = segment->state == META_SEGMENT_OPEN ? instance->ack_quorum
+                                                          : (uint32_t)(segment->length > 0);
+    uint32_t there_count = 0, left_count = 0;
+
+    for (uint8_t i = 0; i < segment->replica_count; i++) {
+        const struct health_node *node = health_node_of(facts, segment->replicas[i]);
+
+        there_count += health_is_there(node);
+        left_count += outlasts(node, zone);
+    }
+    return left_count < needed && there_count >= needed;
+}
+
+static bool closes_instance(
+    const struct health_facts *facts, const struct meta_instance *instance, struct bytes zone)
+{
+    for (uint32_t i = 0; i < facts->segment_count; i++) {
+        const struct health_shard *shard = health_shard_of(facts, facts->segments[i].id.shard);
+
+        if (shard != NULL && shard->instance == instance &&
+            closes_segment(facts, &facts->segments[i], instance, zone))
+            return true;
+    }
+    return false;
+}
+
+static void judge_zone(struct health_judge *judge, struct bytes zone)
+{
+    const struct health_facts *facts = judge->facts;
+    bool is_metadata = closes_metadata(facts, zone);
+    char names[NAMES_BYTES] = "";
+
+    for (uint32_t i = 0; i < facts->instance_count; i++) {
+        if (closes_instance(facts, &facts->instances[i], zone))
+            health_list_add(names, sizeof(names), facts->instances[i].name);
+    }
+    if (!is_metadata && names[0] == 0)
+        return;
+    struct health_finding *finding = health_add(judge, HEALTH_ZONE, zone);
+    SAY(finding->problem, "The loss of this zone would close %s%s%s%s.",
+        is_metadata ? "the metadata service" : "", is_metadata && names[0] != 0 ? ", and " : "",
+        names[0] != 0 ? "shards of: " : "", names);
+    SAY(finding->advice, "To outlast any one zone, run voters and storage nodes in three (--zone),"
+                         " and give instances three replicas. Copies then move by themselves.");
+    health_say_add(judge, finding, is_metadata ? META_ROLE_META : META_ROLE_STORAGE);
+}
+
+static bool holds_data(const struct health_node *node)
+{
+    return node->row.role != META_ROLE_COMPUTE && health_is_there(node);
+}
+
+void health_judge_zones(struct health_judge *judge)
+{
+    const struct health_node *nodes = judge->facts->nodes;
+
+    for (uint32_t i = 0; i < judge->facts->node_count; i++) {
+        struct bytes zone = zone_of(nodes[i].row.zone, nodes[i].row.rpc);
+        bool is_first = holds_data(&nodes[i]);
+
+        for (uint32_t k = 0; k < i && is_first; k++)
+            is_first = !holds_data(&nodes[k]) || outlasts(&nodes[k], zone);
+        if (is_first)
+            judge_zone(judge, zone);
+    }
+}

@@ -1,0 +1,141 @@
+/* The judge's rules for the metadata service. */
+#include "tools/tidectl/core/health_private.h"
+
+static struct meta_node node_of(const struct voters_member *member)
+{
+    return (struct meta_node){ .role = META_ROLE_META, .name = member->name, .rpc = member->rpc };
+}
+
+struct tally {
+    uint32_t voter_count, alive_count;
+    const struct voters_member *lost;  /* the first voter that is */
+    const struct voters_member *spare; /* one that could vote */
+    char lost_names[HEALTH_TEXT_BYTES / 2];
+};
+
+static struct tally tally_of(const struct health_facts *facts)
+{
+    struct tally tally = { 0 };
+
+    for (uint32_t i = 0; i < facts->member_count; i++) {
+        const struct voters_member *member = &facts->members[i];
+
+        if (member->role == VOTERS_ROLE_NON_VOTER && member->is_alive && member->is_caught_up)
+            tally.spare = member;
+        if (member->role != VOTERS_ROLE_VOTER)
+            continue;
+        tally.voter_count++;
+        tally.alive_count += member->is_alive;
+        if (member->is_alive)
+            continue;
+        tally.lost = tally.lost == NULL ? member : tally.lost;
+        health_list_add(tally.lost_names, sizeof(tally.lost_names), member->name);
+    }
+    return tally;
+}
+
+static void judge_no_leader(struct health_judge *judge, const struct tally *tally)
+{
+    const struct health_facts *facts = judge->facts;
+    struct health_finding *finding = health_add(judge, HEALTH_NO_LEADER, BYTES_NONE);
+    uint32_t majority = tally->voter_count / 2 + 1;
+    const struct voters_member *member = tally->lost != NULL ? tally->lost : facts->members;
+    const struct meta_node node =
+        facts->member_count > 0 ? node_of(member) : (struct meta_node){ .role = META_ROLE_META };
+
+    SAY(finding->problem,
+        "No metadata node leads: %u of %u voters answer, and %u are needed.%s%s%s Shards that are"
+        " served go on; commands and failovers wait. Nothing else could be checked.",
+        tally->alive_count, tally->voter_count, majority, tally->lost != NULL ? " Silent: " : "",
+        tally->lost_names, tally->lost != NULL ? "." : "");
+    if (facts->refusal[0] != 0) {
+        SAY(finding->advice, "The voters may be well, for TLS fails from here: %s", facts->refusal);
+        SAY(finding->command, "tidectl cluster status -v");
+    } else if (tally->alive_count < majority) {
+        SAY(finding->advice, "Start voters until they are a majority. Never empty a directory.");
+        health_say_start(judge, finding, "start", &node);
+    } else {
+        SAY(finding->advice, "Enough voters run, but they elect nobody. Do they reach each other's"
+                             " Raft port, and do their disks answer? Their logs say.");
+        health_say_log(judge, finding, &node);
+    }
+}
+
+static void judge_member(struct health_judge *judge, const struct voters_member *member)
+{
+    const struct meta_node node = node_of(member);
+    bool is_voter = member->role == VOTERS_ROLE_VOTER;
+    struct health_finding *finding;
+
+    if (!member->is_alive && (is_voter || !judge->facts->has_leader)) {
+        finding = health_add(judge, HEALTH_VOTER_LOST, member->name);
+        SAY(finding->problem, "This metadata node does not answer at %.*s.", TEXT(member->rpc));
+        SAY(finding->advice,
+            "Start it. If its disk is gone: `tidectl meta remove %.*s`, and join a new node.",
+            TEXT(member->name));
+        health_say_start(judge, finding, "start", &node);
+    } else if (!judge->facts->has_leader) {
+        return;
+    } else if (member->is_alive && member->hash == VOTERS_HASH_DIFFERS) {
+        finding = health_add(judge, HEALTH_STATE_DIFFERS, member->name);
+        SAY(finding->problem, "Its state is not the leader's, after the same commands.");
+        SAY(finding->advice, "Compare the hashes. Remove the node that differs from most, and join"
+                             " a new one. Keep its directory, and report a bug.");
+        SAY(finding->command, "tidectl meta list");
+    } else if (!is_voter && (!member->is_alive || !member->is_caught_up)) {
+        finding = health_add(judge, HEALTH_JOIN_UNFINISHED, member->name);
+        SAY(finding->problem, "This metadata node has no vote, and %s.",
+            member->is_alive ? "has not caught up" : "does not answer");
+        SAY(finding->advice, "Its log says why; started again, it goes on. Or give it up:");
+        SAY(finding->command, "tidectl meta remove %.*s", TEXT(member->name));
+    } else if (!member->is_caught_up) {
+        finding = health_add(judge, HEALTH_VOTER_BEHIND, member->name);
+        SAY(finding->problem, "This voter lacks %llu entries of the log.",
+            (unsigned long long)member->lag);
+        SAY(finding->advice, "Look at its disk, and at its link to the leader.");
+        health_say_log(judge, finding, &node);
+    }
+}
+
+static void judge_number(struct health_judge *judge, const struct tally *tally)
+{
+    struct health_finding *finding;
+
+    if (tally->lost != NULL && tally->alive_count <= tally->voter_count / 2 + 1) {
+        const struct meta_node node = node_of(tally->lost);
+
+        finding = health_add(judge, HEALTH_NO_TOLERANCE, BYTES_NONE);
+        SAY(finding->problem, "%u of %u voters are left: with one more loss nobody leads.",
+            tally->alive_count, tally->voter_count);
+        SAY(finding->advice, "Restart no other voter. Start or replace: %s.", tally->lost_names);
+        health_say_start(judge, finding, "start", &node);
+    }
+    if (tally->voter_count == 1) {
+        finding = health_add(judge, HEALTH_SOLE_VOTER, BYTES_NONE);
+        SAY(finding->problem, "There is one voter: its disk has the only copy of the metadata.");
+        SAY(finding->advice, "For production, join two more.");
+    } else if (tally->voter_count % 2 == 0) {
+        finding = health_add(judge, HEALTH_VOTERS_EVEN, BYTES_NONE);
+        SAY(finding->problem, "%u voters outlast no more losses than %u would.", tally->voter_count,
+            tally->voter_count - 1);
+        SAY(finding->advice, "Add a voter, or remove one.");
+    } else {
+        return;
+    }
+    if (tally->spare != NULL)
+        SAY(finding->command, "tidectl meta promote %.*s", TEXT(tally->spare->name));
+    else
+        health_say_add(judge, finding, META_ROLE_META);
+}
+
+void health_judge_voters(struct health_judge *judge)
+{
+    const struct tally tally = tally_of(judge->facts);
+
+    if (judge->facts->has_leader)
+        judge_number(judge, &tally);
+    else
+        judge_no_leader(judge, &tally);
+    for (uint32_t i = 0; i < judge->facts->member_count && judge->facts->refusal[0] == 0; i++)
+        judge_member(judge, &judge->facts->members[i]);
+}

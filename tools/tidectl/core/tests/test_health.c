@@ -1,0 +1,263 @@
+/* The judge, by a table: a cluster that is well, one fault, and all that is found then. */
+#include <criterion/criterion.h>
+
+#include "base/text.h"
+#include "tools/tidectl/core/health.h"
+
+enum { M1, M2, M3, S1, S2, S3, C1, C2, S4, NODES_MAX };
+
+/* Three hosts a, b and c with a voter and a storage node each; instance `shop` with one shard, a
+ * sealed and an open segment. S4 is a spare that does not count until a fault says so. */
+static struct health_node nodes[NODES_MAX];
+static struct voters_member members[4];
+static struct meta_instance shop;
+static struct health_shard shards[HEALTH_FINDINGS_MAX + 50];
+static struct meta_segment segments[2];
+static struct health_facts facts;
+static struct health_report report;
+
+static void make_well(void)
+{
+    static const char *const names[] = { "m1", "m2", "m3", "s1", "s2", "s3", "c1", "c2", "s4" };
+    static const char *const addresses[] = { "a:1", "b:1", "c:1" };
+
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        uint8_t role = names[i][0] == 'm'   ? META_ROLE_META
+                       : names[i][0] == 's' ? META_ROLE_STORAGE
+                                            : META_ROLE_COMPUTE;
+
+        nodes[i] = (struct health_node){ .row = { .uuid = { { (uint8_t)(i + 1) } },
+                                             .role = role,
+                                             .state = META_NODE_ACTIVE,
+                                             .name = bytes_from_text(names[i]),
+                                             .rpc = bytes_from_text(addresses[i % 3]) },
+            .has_answered = true,
+            .has_certificate = { true, false, true },
+            .seconds_left = { 7 * 86400, 0, 1u << 30 } };
+    }
+    for (unsigned i = 0; i < ARRAY_COUNT(members); i++)
+        members[i] = (struct voters_member){ .role = VOTERS_ROLE_VOTER,
+            .is_alive = true,
+            .is_caught_up = true,
+            .name = i < 3 ? nodes[i].row.name : BYTES_LITERAL("m4"),
+            .rpc = i < 3 ? nodes[i].row.rpc : BYTES_LITERAL("d:1") };
+    shop = (struct meta_instance){ .name = BYTES_LITERAL("shop"), .replicas = 3, .ack_quorum = 2 };
+    shards[0] = (struct health_shard){ .row = { .id = { 1 }, .desired = nodes[C1].row.uuid },
+        .instance = &shop };
+    for (unsigned i = 0; i < 2; i++)
+        segments[i] = (struct meta_segment){ .id = { .shard = { 1 } },
+            .state = i == 0 ? META_SEGMENT_SEALED : META_SEGMENT_OPEN,
+            .length = i == 0 ? 10 : 0,
+            .replica_count = 3,
+            .replicas = { nodes[S1].row.uuid, nodes[S2].row.uuid, nodes[S3].row.uuid } };
+    facts = (struct health_facts){ .has_leader = true,
+        .refusal = "",
+        .members = members,
+        .member_count = 3,
+        .cluster = { .format = 9 },
+        .nodes = nodes,
+        .node_count = S4,
+        .instances = &shop,
+        .instance_count = 1,
+        .shards = shards,
+        .shard_count = 1,
+        .segments = segments,
+        .segment_count = 2,
+        .rollout = { .format = 9, .newest_format = 9 } };
+}
+
+#define LOSE(node) (nodes[node].row.state = META_NODE_LOST, nodes[node].has_answered = false)
+#define GONE       ((struct uuid){ { 99 } }) /* a node that was removed */
+
+/* X(name, fault, ids and subjects of all findings but those of zones, the first one's command) */
+#define FAULTS(X)                                                                                  \
+    X(well, (void)0, "", "")                                                                       \
+    X(no_majority, (facts.has_leader = members[0].is_alive = members[2].is_alive = false),         \
+        "meta.no_leader meta.voter_lost:m1 meta.voter_lost:m3", "a$ systemctl start tidemq-meta")  \
+    X(no_election, facts.has_leader = false, "meta.no_leader",                                     \
+        "a$ journalctl -u tidemq-meta -n 100")                                                     \
+    X(refused, (facts.has_leader = members[0].is_alive = false, facts.refusal = "expired"),        \
+        "meta.no_leader", "$ tidectl cluster status -v")                                           \
+    X(voter_lost, members[1].is_alive = false, "meta.no_tolerance meta.voter_lost:m2",             \
+        "b$ systemctl start tidemq-meta")                                                          \
+    X(voter_behind, members[1].is_caught_up = false, "meta.voter_behind:m2",                       \
+        "b$ journalctl -u tidemq-meta -n 100")                                                     \
+    X(state_differs, members[2].hash = VOTERS_HASH_DIFFERS, "meta.state_differs:m3",               \
+        "$ tidectl meta list")                                                                     \
+    X(sole, facts.member_count = 1, "meta.sole_voter", "$ tidectl token create --role meta")       \
+    X(even, facts.member_count = 4, "meta.even_voters", "$ tidectl token create --role meta")      \
+    X(even_with_spare, members[2].role = VOTERS_ROLE_NON_VOTER, "meta.even_voters",                \
+        "$ tidectl meta promote m3")                                                               \
+    X(spare, (facts.member_count = 4, members[3].role = VOTERS_ROLE_NON_VOTER), "", "")            \
+    X(voter_joins,                                                                                 \
+        (facts.member_count = 4, members[3].role = VOTERS_ROLE_JOINING,                            \
+            members[3].is_alive = false),                                                          \
+        "node.join_unfinished:m4", "$ tidectl meta remove m4")                                     \
+    X(meta_full, nodes[M2].is_full = true, "meta.disk_full:m2", "b$ df -h")                        \
+    X(key, nodes[M1].lacks_key = true, "meta.key_missing:m1",                                      \
+        "a$ journalctl -u tidemq-meta -n 100")                                                     \
+    X(joins, nodes[C2].row.state = META_NODE_JOINING, "node.join_unfinished:c2",                   \
+        "b$ journalctl -u tidemq-compute -n 100")                                                  \
+    X(silent, nodes[S1].is_silent = true, "node.unchecked:s1", "$ tidectl cluster health")         \
+    X(storage_lost, LOSE(S2), "storage.lost:s2 segments.short",                                    \
+        "b$ systemctl start tidemq-storage")                                                       \
+    X(under_dev, (LOSE(S2), facts.is_dev = true), "storage.lost:s2 segments.short",                \
+        "$ tidectl dev start s2")                                                                  \
+    X(two_lost, (LOSE(S2), LOSE(S3)),                                                              \
+        "storage.no_quorum storage.lost:s2 storage.lost:s3 segments.short",                        \
+        "b$ systemctl start tidemq-storage")                                                       \
+    X(full, nodes[S1].is_full = true, "storage.full:s1", "$ tidectl token create --role storage")  \
+    X(two_full, nodes[S1].is_full = nodes[S2].is_full = true,                                      \
+        "storage.no_quorum storage.full:s1 storage.full:s2",                                       \
+        "$ tidectl token create --role storage")                                                   \
+    X(failed, nodes[S3].is_failed = true, "storage.failed:s3",                                     \
+        "c$ systemctl restart tidemq-storage")                                                     \
+    X(bad_blocks, nodes[S3].bad_segments = 1, "storage.bad_blocks:s3",                             \
+        "$ tidectl storage scrub s3")                                                              \
+    X(drained, nodes[S3].row.mark = META_MARK_DRAIN, "storage.too_few segments.repair_blocked",    \
+        "$ tidectl token create --role storage")                                                   \
+    X(repairs, segments[0].replicas[1] = GONE, "segments.short", "$ tidectl storage list")         \
+    X(repair_too_early, (segments[0].replicas[1] = GONE, facts.cluster.format = 8),                \
+        "segments.repair_blocked", "$ tidectl cluster upgrade status")                             \
+    X(nobody_takes, (segments[0].replicas[1] = GONE, nodes[S2].is_full = true),                    \
+        "storage.full:s2 segments.repair_blocked", "$ tidectl token create --role storage")        \
+    X(only_copy_away,                                                                              \
+        (segments[0].replica_count = 1, facts.node_count++, LOSE(S4),                              \
+            segments[0].replicas[0] = nodes[S4].row.uuid),                                         \
+        "segments.unreadable storage.lost:s4", "c$ systemctl start tidemq-storage")                \
+    X(only_copy_gone, (segments[0].replica_count = 1, segments[0].replicas[0] = GONE),             \
+        "segments.unreadable", "$ tidectl shard accept-loss 1 --dry-run")                          \
+    X(given_up,                                                                                    \
+        (segments[0].replica_count = 1, segments[0].replicas[0] = GONE, segments[0].lost_end = 10), \
+        "", "")                                                                                    \
+    X(compute_lost, LOSE(C2), "compute.lost:c2", "b$ systemctl start tidemq-compute")              \
+    X(compute_drained, (LOSE(C2), nodes[C2].row.mark = META_MARK_DRAIN), "", "")                   \
+    X(compute_provisioned, (LOSE(C2), facts.cluster.provisioner = POOL_PROCESS), "", "")           \
+    X(no_compute, (LOSE(C1), LOSE(C2)), "compute.none compute.lost:c1 compute.lost:c2",            \
+        "b$ systemctl start tidemq-compute")                                                       \
+    X(provisioner, facts.is_provisioner_late = true, "compute.provisioner_fails",                  \
+        "$ tidectl compute list")                                                                  \
+    X(no_owner, shards[0].row.desired = GONE, "shard.no_owner:shop-s0", "$ tidectl compute list")  \
+    X(asleep, (shards[0].row.desired = GONE, shards[0].row.is_asleep = true), "", "")              \
+    X(closed, shards[0].state = SHARD_REPORT_OPENS, "shard.closed:shop-s0",                        \
+        "a$ journalctl -u tidemq-compute -n 100")                                                  \
+    X(waits, (shards[0].state = SHARD_REPORT_WAITS, shards[0].awaited = nodes[S3].row.uuid),       \
+        "shard.waits:shop-s0", "c$ systemctl start tidemq-storage")                                \
+    X(loss, shards[0].state = SHARD_REPORT_LOST, "shard.data_lost:shop-s0",                        \
+        "$ tidectl shard accept-loss shop-s0 --dry-run")                                           \
+    X(differs, shards[0].state = SHARD_REPORT_DIFFERS, "shard.replicas_differ:shop-s0",            \
+        "$ tidectl shard accept-loss shop-s0 --dry-run")                                           \
+    X(instance_full, (shop.is_full = true, shop.max_storage_bytes = 5u << 20), "instance.full:shop", \
+        "$ tidectl instance update shop --max-storage 10MiB")                                      \
+    X(expires, nodes[C1].seconds_left[HEALTH_OF_NODE]--, "certificate.expires:c1",                 \
+        "a$ journalctl -u tidemq-compute -n 100")                                                  \
+    X(expired, nodes[C1].has_certificate[HEALTH_OF_PUBLIC] = true, "certificate.expired:c1",       \
+        "a$ journalctl -u tidemq-compute -n 100")                                                  \
+    X(clock, nodes[M1].clock_ahead_ms = -5001, "clock.apart:m1", "a$ timedatectl set-ntp true")    \
+    X(slow_answer, (nodes[M1].clock_ahead_ms = 5500, nodes[M1].clock_error_ms = 900), "", "")      \
+    X(time_waits, facts.time_apart_ms = -60001, "clock.time_waits",                                \
+        "$ tidectl cluster time accept")                                                           \
+    X(mixed, (facts.rollout.is_mixed = true, facts.rollout.format = 8), "upgrade.mixed_versions",  \
+        "$ tidectl cluster upgrade status")                                                        \
+    X(not_finalized, facts.rollout.format = 8, "upgrade.not_finalized",                            \
+        "$ tidectl cluster upgrade finalize")
+
+static bool is_seen[HEALTH_KIND_COUNT];
+
+static void expect(const char *name, const char *wanted, const char *command)
+{
+    char found[512] = "", first[2048] = "";
+
+    health_judge(&facts, &report);
+    for (const struct health_finding *one = report.findings; one < report.findings + report.count;
+         one++) {
+        size_t used = strlen(found);
+
+        is_seen[one->kind] = true;
+        cr_expect(one->problem[0] != 0 && one->advice[0] != 0 && one->command[0] != 0, "%s", name);
+        if (one->kind == HEALTH_ZONE)
+            continue;
+        (void)text_format(found + used, sizeof(found) - used, "%s%s%s%s", used == 0 ? "" : " ",
+            health_rules[one->kind].id, one->subject[0] != 0 ? ":" : "", one->subject);
+        if (used == 0)
+            (void)text_format(first, sizeof(first), "%s$ %s", one->host, one->command);
+    }
+    cr_expect_str_eq(found, wanted, "%s: %s", name, found);
+    cr_expect_str_eq(first, command, "%s: %s", name, first);
+}
+
+Test(health, each_fault_and_its_command)
+{
+#define CASE(name, fault, wanted, command)                                                         \
+    make_well();                                                                                   \
+    fault;                                                                                         \
+    expect(#name, wanted, command);
+    FAULTS(CASE)
+#undef CASE
+    for (unsigned kind = 0; kind < HEALTH_KIND_COUNT; kind++)
+        cr_expect(is_seen[kind], "no case finds %s", health_rules[kind].id);
+}
+
+static const char *zones(void)
+{
+    static char text[1024];
+
+    text[0] = 0;
+    health_judge(&facts, &report);
+    for (uint32_t i = 0; i < report.count; i++) {
+        size_t used = strlen(text);
+
+        if (report.findings[i].kind == HEALTH_ZONE)
+            (void)text_format(text + used, sizeof(text) - used, "%s: %s ",
+                report.findings[i].subject, strstr(report.findings[i].problem, "close ") + 6);
+    }
+    return text;
+}
+
+Test(health, what_the_loss_of_a_zone_closes)
+{
+    make_well();
+    cr_assert_str_eq(zones(), "");
+    nodes[S1].row.zone = nodes[S2].row.zone = BYTES_LITERAL("rack");
+    cr_assert_str_eq(zones(), "rack: shards of: shop. ");
+    cr_assert_eq(health_worst(&report), HEALTH_INFO);
+    members[0].zone = members[2].zone = BYTES_LITERAL("rack");
+    cr_assert_str_eq(zones(), "rack: the metadata service, and shards of: shop. ");
+    make_well();
+    LOSE(S3); /* what is lost already counts */
+    cr_assert_str_eq(zones(), "a: shards of: shop. b: shards of: shop. ");
+    segments[1].state = META_SEGMENT_SEALED;
+    cr_assert_str_eq(zones(), "");
+}
+
+Test(health, what_passes_counts_only_if_it_is_seen_twice)
+{
+    static struct health_report first;
+
+    make_well();
+    LOSE(C2);
+    health_judge(&facts, &first);
+    cr_assert(health_may_pass(&first));
+    shards[0].state = SHARD_REPORT_OPENS;
+    nodes[S1].is_failed = true;
+    health_judge(&facts, &report);
+    cr_assert_eq(health_worst(&report), HEALTH_CRITICAL);
+    health_confirm(&first, &report);
+    cr_assert_eq(report.count, 2);
+    cr_assert_eq(report.findings[0].kind, HEALTH_DISK_FAILED);
+    cr_assert_eq(report.findings[1].kind, HEALTH_COMPUTE_LOST);
+}
+
+Test(health, at_the_limit_the_least_severe_are_left_out)
+{
+    make_well();
+    LOSE(C2);
+    facts.rollout.is_mixed = true;
+    facts.shard_count = ARRAY_COUNT(shards);
+    for (uint32_t i = 0; i < facts.shard_count; i++)
+        shards[i] = (struct health_shard){ .row = { .id = { i + 1 } }, .instance = &shop };
+    health_judge(&facts, &report);
+    cr_assert_eq(report.count, HEALTH_FINDINGS_MAX);
+    cr_assert_eq(report.omitted_count, 52);
+    cr_assert_eq(report.findings[HEALTH_FINDINGS_MAX - 1].kind, HEALTH_NO_OWNER);
+}

@@ -1,0 +1,9 @@
+/* Collects the facts that core/health.h judges: the rows, the voters, and each node's gauges. What
+ * does not answer is a fact too, so it never fails. */
+#pragma once
+
+#include "tools/tidectl/core/health.h"
+#include "tools/tidectl/tool_meta.h"
+
+/* `meta` is open. What *out points to lives as long as the run. */
+void health_gather(struct tool_meta *meta, struct health_facts *out);
