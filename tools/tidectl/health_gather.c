@@ -63,8 +63,7 @@ static void copy_shards(
     facts->shards = shards;
 }
 
-static void copy_rows(
-    struct tool_meta *meta, struct health_node *nodes, struct health_facts *facts)
+static void copy_rows(struct tool_meta *meta, struct health_node *nodes, struct health_facts *facts)
 {
     struct meta_instance *instances =
         (struct meta_instance *)array_for(meta, META_TABLE_INSTANCE, sizeof(*instances));
@@ -141,10 +140,9 @@ static bool ask_node(struct tool_meta *meta, struct health_node *node, struct he
 
     if (node->row.format < PROBE_FORMAT)
         return false;
-    node->is_silent =
-        tool_meta_call_node(meta, &node->row, PROBE_GAUGES, BYTES_NONE, NODE_MS, &answer) !=
-            STATUS_OK ||
-        probe_decode(answer, &probe) != STATUS_OK;
+    node->is_silent = tool_meta_call_node(meta, &node->row, PROBE_GAUGES, BYTES_NONE, NODE_MS,
+                          &answer) != STATUS_OK ||
+                      probe_decode(answer, &probe) != STATUS_OK;
     if (node->is_silent)
         return true;
     node->has_answered = true;
@@ -208,8 +206,8 @@ static void ask_voters(struct tool_meta *meta, struct health_facts *facts)
     bool is_listed = true;
 
     for (uint32_t i = 0; i < facts->node_count; i++)
-        is_listed &=
-            facts->nodes[i].row.role != META_ROLE_META || facts->nodes[i].row.format >= PROBE_FORMAT;
+        is_listed &= facts->nodes[i].row.role != META_ROLE_META ||
+                     facts->nodes[i].row.format >= PROBE_FORMAT;
     if (is_listed)
         tool_meta_call(meta, VOTERS_LIST, bytes_make(&is_any, 1), after_ms(meta, NODE_MS), &answer);
     if (answer.status != STATUS_OK || voters_list_decode(answer.result, list) != STATUS_OK)
@@ -241,9 +239,10 @@ void health_gather(struct tool_meta *meta, struct health_facts *out)
                       tool_meta_view(meta, tool_deadline_ns(meta->tool)) == STATUS_OK;
     if (!out->has_leader) {
         ask_voters(meta, out);
-        out->refusal = barrier.status == STATUS_OK
-                           ? "a leader answers, but its rows cannot be read. Is it of a later version?"
-                           : tls_context_refusal(meta->tls);
+        out->refusal =
+            barrier.status == STATUS_OK
+                ? "a leader answers, but its rows cannot be read. Is it of a later version?"
+                : tls_context_refusal(meta->tls);
         return;
     }
     const struct rollout_facts rollout = { .rows = meta->view.rows, .row_count = meta->view.count };

@@ -325,7 +325,9 @@ static MUST_USE enum status peer_of(
     const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     struct rpc_client_options options = { .env = meta->tool->env,
         .tls = meta->tls,
-        .expected_role = node->role == META_ROLE_STORAGE ? TLS_ROLE_STORAGE : node->role == META_ROLE_META ? TLS_ROLE_META : TLS_ROLE_COMPUTE };
+        .expected_role = node->role == META_ROLE_STORAGE ? TLS_ROLE_STORAGE
+                         : node->role == META_ROLE_META  ? TLS_ROLE_META
+                                                         : TLS_ROLE_COMPUTE };
 
     for (const struct tool_peer *peer = meta->peers; peer < meta->peers + meta->peer_count;
          peer++) {

@@ -143,8 +143,9 @@ static bool judge_compute(struct health_judge *judge)
     }
     if (facts->is_provisioner_late) {
         finding = health_add(judge, HEALTH_PROVISIONER, BYTES_NONE);
-        SAY(finding->problem, "Compute nodes that are wanted: %u. There are %u, and the others have"
-                              " had their time.",
+        SAY(finding->problem,
+            "Compute nodes that are wanted: %u. There are %u, and the others have"
+            " had their time.",
             meta_cluster_nodes_wanted(&facts->cluster), there_count);
         SAY(finding->advice, "The provisioner `%s` does not bring them: read its log and theirs.",
             pool_provisioner_name((enum pool_provisioner)facts->cluster.provisioner));
@@ -180,8 +181,9 @@ static void judge_shard(struct health_judge *judge, const struct health_shard *s
         finding = health_add(judge, HEALTH_SHARD_WAITS, name);
         SAY(finding->problem, "It waits for %.*s, which may have blocks that no other replica has.",
             TEXT(awaited->row.name));
-        SAY(finding->advice, "Start that node: nothing is lost then. If its disk is gone: `tidectl"
-                             " shard accept-loss %s --dry-run`.",
+        SAY(finding->advice,
+            "Start that node: nothing is lost then. If its disk is gone: `tidectl"
+            " shard accept-loss %s --dry-run`.",
             text);
         health_say_start(judge, finding, "start", &awaited->row);
     } else if (shard->state == SHARD_REPORT_LOST || shard->state == SHARD_REPORT_DIFFERS) {
@@ -286,8 +288,9 @@ static void judge_versions(struct health_judge *judge)
         SAY(finding->command, "tidectl cluster upgrade status");
     } else if (rollout->format < rollout->newest_format) {
         finding = health_add(judge, HEALTH_NOT_FINALIZED, BYTES_NONE);
-        SAY(finding->problem, "The nodes read format %u, and the cluster has %u: what the new one"
-                              " brings is refused.",
+        SAY(finding->problem,
+            "The nodes read format %u, and the cluster has %u: what the new one"
+            " brings is refused.",
             rollout->newest_format, rollout->format);
         SAY(finding->advice, "End the upgrade when you are content. There is no way back.");
         SAY(finding->command, "tidectl cluster upgrade finalize");

@@ -34,9 +34,9 @@ struct health_shard {
 };
 
 struct health_facts {
-    bool has_leader; /* without one only the members are known */
-    bool is_dev;     /* `tidectl dev` starts its nodes */
-    const char *refusal; /* why TLS to the voters fails; empty: it does not */
+    bool has_leader;                     /* without one only the members are known */
+    bool is_dev;                         /* `tidectl dev` starts its nodes */
+    const char *refusal;                 /* why TLS to the voters fails; empty: it does not */
     const struct voters_member *members; /* without a leader, is_alive: it answers the tool */
     uint32_t member_count;
     struct meta_cluster cluster;

@@ -95,6 +95,8 @@ void health_say_start(const struct health_judge *judge, struct health_finding *f
     if (!judge->facts->is_dev) {
         SAY(finding->command, "systemctl %s tidemq-%s", verb, role_name(node->role));
         SAY(finding->host, "%.*s", TEXT(health_host(node->rpc)));
+    } else if (bytes_equal(node->name, node->rpc)) { /* nobody could tell its name */
+        SAY(finding->command, "tidectl dev status");
     } else if (strcmp(verb, "start") == 0) {
         SAY(finding->command, "tidectl dev start %.*s", TEXT(node->name));
     } else {
@@ -116,8 +118,8 @@ void health_say_log(
 
 void health_say_add(const struct health_judge *judge, struct health_finding *finding, uint8_t role)
 {
-    SAY(finding->command, "tidectl %s %s",
-        judge->facts->is_dev ? "dev add" : "token create --role", role_name(role));
+    SAY(finding->command, "tidectl %s %s", judge->facts->is_dev ? "dev add" : "token create --role",
+        role_name(role));
 }
 
 void health_list_add(char *list, size_t list_bytes, struct bytes name)

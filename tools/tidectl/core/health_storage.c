@@ -82,8 +82,9 @@ static void judge_number(struct health_judge *judge)
     }
     if (refused[0] != 0) {
         finding = health_add(judge, HEALTH_NO_QUORUM, BYTES_NONE);
-        SAY(finding->problem, "Storage nodes that take blocks: %u. That is no ack quorum, so sends"
-                              " fail for: %s.",
+        SAY(finding->problem,
+            "Storage nodes that take blocks: %u. That is no ack quorum, so sends"
+            " fail for: %s.",
             taking_count, refused);
         SAY(finding->advice, "Start the storage nodes that are down, make space, or add nodes.");
         if (lost != NULL)
@@ -130,7 +131,8 @@ static void shortage_add(
     bool must_move = false;
 
     if (segment->state == META_SEGMENT_SEALED &&
-        (segment->length == 0 || (segment->lost_first == 0 && segment->lost_end >= segment->length)))
+        (segment->length == 0 ||
+            (segment->lost_first == 0 && segment->lost_end >= segment->length)))
         return; /* nothing is in it, or a person gave it up */
     for (uint8_t i = 0; i < segment->replica_count; i++) {
         const struct health_node *node = health_node_of(facts, segment->replicas[i]);
@@ -148,9 +150,8 @@ static void shortage_add(
     bool is_copied = !uuid_is_zero(segment->incoming);
     out->short_count += there_count < segment->replica_count;
     out->copying_count += there_count < segment->replica_count && is_copied;
-    out->blocked_count +=
-        must_move && !is_copied &&
-        (facts->cluster.format < META_ZONE_FORMAT || !has_taker(facts, segment));
+    out->blocked_count += must_move && !is_copied &&
+                          (facts->cluster.format < META_ZONE_FORMAT || !has_taker(facts, segment));
 }
 
 static void judge_unreadable(struct health_judge *judge, const struct shortage *shortage)
@@ -197,8 +198,9 @@ static void judge_copies(struct health_judge *judge)
         finding = health_add(judge, HEALTH_SHORT, BYTES_NONE);
         SAY(finding->problem, "Segments that are short of a copy: %llu. Being copied now: %llu.",
             (unsigned long long)shortage.short_count, (unsigned long long)shortage.copying_count);
-        SAY(finding->advice, "Repair runs by itself: at once for a node that was removed, and after"
-                             " `repair-after` for one that is lost, if another node can take them.");
+        SAY(finding->advice,
+            "Repair runs by itself: at once for a node that was removed, and after"
+            " `repair-after` for one that is lost, if another node can take them.");
         SAY(finding->command, "tidectl storage list");
     }
 }

@@ -70,9 +70,11 @@ static void judge_member(struct health_judge *judge, const struct voters_member 
     if (!member->is_alive && (is_voter || !judge->facts->has_leader)) {
         finding = health_add(judge, HEALTH_VOTER_LOST, member->name);
         SAY(finding->problem, "This metadata node does not answer at %.*s.", TEXT(member->rpc));
-        SAY(finding->advice,
-            "Start it. If its disk is gone: `tidectl meta remove %.*s`, and join a new node.",
-            TEXT(member->name));
+        SAY(finding->advice, "Start it.");
+        if (judge->facts->has_leader)
+            SAY(finding->advice,
+                "Start it. If its disk is gone: `tidectl meta remove %.*s`, and join a new node.",
+                TEXT(member->name));
         health_say_start(judge, finding, "start", &node);
     } else if (!judge->facts->has_leader) {
         return;

@@ -128,7 +128,8 @@ static void make_well(void)
     X(only_copy_gone, (segments[0].replica_count = 1, segments[0].replicas[0] = GONE),             \
         "segments.unreadable", "$ tidectl shard accept-loss 1 --dry-run")                          \
     X(given_up,                                                                                    \
-        (segments[0].replica_count = 1, segments[0].replicas[0] = GONE, segments[0].lost_end = 10), \
+        (segments[0].replica_count = 1, segments[0].replicas[0] = GONE,                            \
+            segments[0].lost_end = 10),                                                            \
         "", "")                                                                                    \
     X(compute_lost, LOSE(C2), "compute.lost:c2", "b$ systemctl start tidemq-compute")              \
     X(compute_drained, (LOSE(C2), nodes[C2].row.mark = META_MARK_DRAIN), "", "")                   \
@@ -147,8 +148,8 @@ static void make_well(void)
         "$ tidectl shard accept-loss shop-s0 --dry-run")                                           \
     X(differs, shards[0].state = SHARD_REPORT_DIFFERS, "shard.replicas_differ:shop-s0",            \
         "$ tidectl shard accept-loss shop-s0 --dry-run")                                           \
-    X(instance_full, (shop.is_full = true, shop.max_storage_bytes = 5u << 20), "instance.full:shop", \
-        "$ tidectl instance update shop --max-storage 10MiB")                                      \
+    X(instance_full, (shop.is_full = true, shop.max_storage_bytes = 5u << 20),                     \
+        "instance.full:shop", "$ tidectl instance update shop --max-storage 10MiB")                \
     X(expires, nodes[C1].seconds_left[HEALTH_OF_NODE]--, "certificate.expires:c1",                 \
         "a$ journalctl -u tidemq-compute -n 100")                                                  \
     X(expired, nodes[C1].has_certificate[HEALTH_OF_PUBLIC] = true, "certificate.expired:c1",       \

@@ -1,0 +1,192 @@
+# Alerts for TideMQ. They expect the labels of prometheus.yml: job, cluster and role.
+# critical: clients are affected, or will be soon. warning: a person is needed, in daylight.
+# Whatever fires, begin with `tidectl cluster health`: it names the nodes, and the command.
+# `runbook` is a section of the manual. For a link in a notification, put its address in front.
+groups:
+  - name: tidemq-metadata
+    rules:
+      - alert: TideMQNoLeader
+        expr: max by (cluster) (up{job="tidemq", role="meta"}) unless max by (cluster) (tidemq_meta_raft_leads) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No metadata node leads. Commands and failovers wait."
+          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+      - alert: TideMQVoterLost
+        expr: max by (cluster) (tidemq_meta_voters_lost) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Metadata nodes that are lost: {{ $value }}."
+          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+      - alert: TideMQElectionsFrequent
+        expr: max by (cluster) (changes(tidemq_meta_raft_term[15m])) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The metadata leader keeps changing. Look at disks, links and election-timeout."
+          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+      - alert: TideMQMetadataDiskLow
+        expr: tidemq_meta_free_bytes > 0 and tidemq_meta_free_bytes < 256 * 1024 * 1024
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full. Below 64 MiB a leader refuses commands."
+          runbook: docs/OPERATIONS.md#a-full-disk
+      - alert: TideMQSealKeyMissing
+        expr: tidemq_meta_seal_key_missing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks the key that seals secrets."
+          runbook: docs/OPERATIONS.md#secrets-on-disk
+      - alert: TideMQUpgradeNotFinalized
+        expr: max by (cluster) (tidemq_meta_format_newest - tidemq_meta_format) > 0
+        for: 3d
+        labels: {severity: warning}
+        annotations:
+          summary: "An upgrade was begun three days ago, and is not finalized."
+          runbook: docs/OPERATIONS.md#upgrading
+  - name: tidemq-storage
+    rules:
+      - alert: TideMQStorageLost
+        expr: max by (cluster) (tidemq_meta_storage_lost) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Storage nodes that are lost: {{ $value }}."
+          runbook: docs/OPERATIONS.md#a-storage-node-is-lost-for-ever
+      - alert: TideMQStorageNoQuorum
+        expr: >-
+          max by (cluster) (tidemq_meta_storage_serving) <= max by (cluster) (tidemq_meta_replicas_most) / 2
+          and max by (cluster) (tidemq_meta_replicas_most) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Storage nodes that are there: {{ $value }}. That is no majority of an instance's replicas."
+          runbook: docs/OPERATIONS.md#a-storage-node-is-lost-for-ever
+      - alert: TideMQDiskFailed
+        expr: tidemq_storage_disk_failed == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A write failed on {{ $labels.instance }}, and it takes no more."
+          runbook: docs/OPERATIONS.md#a-storage-nodes-disk
+      - alert: TideMQDiskFull
+        expr: tidemq_storage_disk_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no space for new blocks."
+          runbook: docs/OPERATIONS.md#a-full-disk
+      - alert: TideMQDiskFillsUp
+        expr: predict_linear(tidemq_storage_free_bytes[1h], 6 * 3600) < 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "At this rate the disk of {{ $labels.instance }} is full within six hours."
+          runbook: docs/OPERATIONS.md#a-full-disk
+      - alert: TideMQDiskDecays
+        expr: tidemq_storage_corrupt_segments_count + tidemq_storage_unreadable_pages_count > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has bad blocks or unreadable pages."
+          runbook: docs/OPERATIONS.md#a-storage-nodes-disk
+      - alert: TideMQRepairBlocked
+        expr: max by (cluster) (tidemq_meta_segments_blocked) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Segments that need a new copy, and that no storage node can take: {{ $value }}."
+          runbook: docs/OPERATIONS.md#a-storage-node-is-lost-for-ever
+      - alert: TideMQCopiesShort
+        expr: max by (cluster) (tidemq_meta_segments_short) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "Segments that have been short of a copy for hours: {{ $value }}."
+          runbook: docs/OPERATIONS.md#a-storage-node-is-lost-for-ever
+      - alert: TideMQSegmentsLost
+        expr: max by (cluster) (tidemq_meta_segments_lost) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Segments whose storage nodes were all removed: {{ $value }}."
+          runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+  - name: tidemq-clients
+    rules:
+      - alert: TideMQNoComputeNode
+        expr: max by (cluster) (tidemq_meta_compute_serving) == 0 and max by (cluster) (tidemq_meta_raft_leads) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No compute node serves. Clients reach nobody."
+          runbook: docs/OPERATIONS.md#paged-start-here
+      - alert: TideMQShardsUnowned
+        expr: max by (cluster) (tidemq_meta_shards_unowned) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Shards without an owner: {{ $value }}. Their clients wait."
+          runbook: docs/OPERATIONS.md#shards-and-their-replicas
+      - alert: TideMQShardsClosed
+        expr: sum by (cluster) (tidemq_compute_shards_closed_count) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Shards that do not serve, or lack blocks: {{ $value }}."
+          runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+      - alert: TideMQSendsFail
+        expr: >-
+          sum by (cluster) (rate(tidemq_compute_sends_failed_total[5m]))
+          / sum by (cluster) (rate(tidemq_compute_sends_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the sends are refused. Those that a quota throttles count too."
+          runbook: docs/OPERATIONS.md#paged-start-here
+      - alert: TideMQInstanceFull
+        expr: max by (cluster) (tidemq_meta_instances_full) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Instances whose sends are refused at their limit on storage: {{ $value }}."
+          runbook: docs/OPERATIONS.md#space
+      - alert: TideMQProvisionerFails
+        expr: max by (cluster) (tidemq_meta_compute_late) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compute nodes that are wanted do not come."
+          runbook: docs/OPERATIONS.md#nodes-instances-and-the-bill
+  - name: tidemq-nodes
+    rules:
+      - alert: TideMQNodeNotScraped
+        expr: up{job="tidemq", role!="compute"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gives no metrics, so its other alerts are silent."
+          runbook: docs/OPERATIONS.md#paged-start-here
+      - alert: TideMQCertificateExpires
+        expr: tidemq_certificate_expires_seconds < 7 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
+          runbook: docs/OPERATIONS.md#certificates
+      - alert: TideMQCertificateEnds
+        expr: tidemq_certificate_expires_seconds < 86400
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends within a day, or has ended."
+          runbook: docs/OPERATIONS.md#certificates
+      - alert: TideMQTimeWaits
+        expr: max by (cluster) (tidemq_meta_clocks_apart_ms and tidemq_meta_raft_leads == 1) > 60000
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most clocks have stepped, and cluster time waits for a person."
+          runbook: docs/OPERATIONS.md#clocks

@@ -1,0 +1,186 @@
+# For `promtool test rules`. Each case has half an hour in which the alert must be silent, then its fault.
+rule_files: [alerts.yml]
+evaluation_interval: 10m
+tests:
+  - name: NoLeader
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidemq",role="meta",cluster="c",instance="a"}', values: 1x30 1x30}
+      - {series: 'tidemq_meta_raft_leads{cluster="c",instance="a"}', values: 1x30 0x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNoLeader"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNoLeader",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: VoterLost
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_voters_lost{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQVoterLost"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQVoterLost",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: ElectionsFrequent
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_raft_term{cluster="c",instance="a"}', values: 1x30 2+1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQElectionsFrequent"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQElectionsFrequent",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: MetadataDiskLow
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_free_bytes{cluster="c",instance="a"}', values: 1000000000x30 50000000x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQMetadataDiskLow"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQMetadataDiskLow",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: SealKeyMissing
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_seal_key_missing{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQSealKeyMissing"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQSealKeyMissing",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: UpgradeNotFinalized
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_format{cluster="c",instance="a"}', values: 8x30 8x4350}
+      - {series: 'tidemq_meta_format_newest{cluster="c",instance="a"}', values: 8x30 9x4350}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQUpgradeNotFinalized"})', exp_samples: []}
+      - {eval_time: 4380m, expr: 'count(ALERTS{alertname="TideMQUpgradeNotFinalized",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: StorageLost
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_storage_lost{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQStorageLost"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQStorageLost",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: StorageNoQuorum
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_replicas_most{cluster="c",instance="a"}', values: 3x30 3x30}
+      - {series: 'tidemq_meta_storage_serving{cluster="c",instance="a"}', values: 2x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQStorageNoQuorum"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQStorageNoQuorum",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: DiskFailed
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_storage_disk_failed{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQDiskFailed"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQDiskFailed",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: DiskFull
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_storage_disk_full{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQDiskFull"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQDiskFull",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: DiskFillsUp
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_storage_free_bytes{cluster="c",instance="a"}', values: 100000x30 100000-1000x60}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQDiskFillsUp"})', exp_samples: []}
+      - {eval_time: 90m, expr: 'count(ALERTS{alertname="TideMQDiskFillsUp",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: DiskDecays
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_storage_corrupt_segments_count{cluster="c",instance="a"}', values: 0x30 1x40}
+      - {series: 'tidemq_storage_unreadable_pages_count{cluster="c",instance="a"}', values: 0x30 0x40}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQDiskDecays"})', exp_samples: []}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="TideMQDiskDecays",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: RepairBlocked
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_segments_blocked{cluster="c",instance="a"}', values: 0x30 4x40}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQRepairBlocked"})', exp_samples: []}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="TideMQRepairBlocked",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: CopiesShort
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_segments_short{cluster="c",instance="a"}', values: 0x30 4x390}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQCopiesShort"})', exp_samples: []}
+      - {eval_time: 420m, expr: 'count(ALERTS{alertname="TideMQCopiesShort",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: SegmentsLost
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_segments_lost{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQSegmentsLost"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQSegmentsLost",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: NoComputeNode
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_raft_leads{cluster="c",instance="a"}', values: 1x30 1x30}
+      - {series: 'tidemq_meta_compute_serving{cluster="c",instance="a"}', values: 1x30 0x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNoComputeNode"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNoComputeNode",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: ShardsUnowned
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_shards_unowned{cluster="c",instance="a"}', values: 0x30 2x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQShardsUnowned"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQShardsUnowned",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: ShardsClosed
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_shards_closed_count{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQShardsClosed"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQShardsClosed",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: SendsFail
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_sends_total{cluster="c",instance="a"}', values: 0+100x30 3100+100x40}
+      - {series: 'tidemq_compute_sends_failed_total{cluster="c",instance="a"}', values: 0+1x30 31+20x40}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQSendsFail"})', exp_samples: []}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="TideMQSendsFail",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: InstanceFull
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_instances_full{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQInstanceFull"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQInstanceFull",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: ProvisionerFails
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_compute_late{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQProvisionerFails"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQProvisionerFails",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: NodeNotScraped
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidemq",role="storage",cluster="c",instance="a"}', values: 1x30 0x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNodeNotScraped"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNodeNotScraped",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: CertificateExpires
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_certificate_expires_seconds{cluster="c",instance="a"}', values: 864000x30 500000x40}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQCertificateExpires"})', exp_samples: []}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="TideMQCertificateExpires",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: CertificateEnds
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_certificate_expires_seconds{cluster="c",instance="a"}', values: 500000x30 0x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQCertificateEnds"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQCertificateEnds",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: TimeWaits
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_raft_leads{cluster="c",instance="a"}', values: 1x30 1x30}
+      - {series: 'tidemq_meta_clocks_apart_ms{cluster="c",instance="a"}', values: 900x30 3600000x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQTimeWaits"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQTimeWaits",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
