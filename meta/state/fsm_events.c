@@ -155,7 +155,7 @@ static MUST_USE enum status on_cluster(
 static MUST_USE enum status on_instance(
     struct fsm_call *call, const struct meta_instance *before, const struct meta_instance *now)
 {
-    TRY(add_if_changed(call, now->is_full ? EVENTS_INSTANCE_FULL : EVENTS_INSTANCE_HAS_ROOM,
+    TRY(add_if_changed(call, now->is_full ? EVENTS_INSTANCE_FULL : EVENTS_INSTANCE_NOT_FULL,
         now->name, before->is_full, now->is_full));
     return add_if_changed(call, EVENTS_INSTANCE_SCALED, now->name, before->capacity.threshold,
         now->capacity.threshold);

@@ -54,7 +54,7 @@ enum events_ring {
     X(17, COMPUTE_SCALED, "compute.scaled", SCALING)                                               \
     X(18, INSTANCE_SCALED, "instance.scaled", SCALING)                                             \
     X(19, INSTANCE_FULL, "instance.full", PASSING)                                                 \
-    X(20, INSTANCE_HAS_ROOM, "instance.has_room", PASSING)
+    X(20, INSTANCE_NOT_FULL, "instance.not_full", PASSING)
 
 enum events_type {
 #define EVENTS_ENUM(number, NAME, name, ring) EVENTS_##NAME = number,

@@ -24,7 +24,7 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
         [EVENTS_NODE_SURPLUS] = "it is not needed, and hands its shards over",
         [EVENTS_LOSS_ACCEPTED] = "an operator gave up blocks that no replica has",
         [EVENTS_INSTANCE_FULL] = "it stores more than it may: sends are refused",
-        [EVENTS_INSTANCE_HAS_ROOM] = "sends are taken again",
+        [EVENTS_INSTANCE_NOT_FULL] = "sends are taken again",
     };
     uint16_t type = record->type;
 

@@ -1,4 +1,4 @@
-/* See health.h. Here are the rules for any node, for compute nodes and shards, time and versions. */
+/* See health.h. Here are the rules for any node, for compute and shards, time and versions. */
 #include "tools/tidectl/core/health_private.h"
 
 #define EXPIRES_SECONDS (7u * 86400u) /* as the nodes' own warning */
