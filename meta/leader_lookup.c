@@ -28,7 +28,7 @@ bool meta_leader_address(struct metadata_node *node, char *out, size_t out_bytes
     struct raft_node_status raft = raft_node_status(node->raft);
 
     if (raft.is_leader)
-        return text_copy(out, out_bytes, bytes_from_text(node->config->listen));
+        return text_copy(out, out_bytes, bytes_from_text(node->reached.rpc));
     if (raft.leader_id == 0 || !raft_node_voter_disk(node->raft, raft.leader_id, &visit.disk))
         return false;
     enum status status = store_all(node->store, META_TABLE_NODE, visit_leader, &visit);
@@ -82,6 +82,8 @@ const char *leader_lookup_why_not(
         store_find(store, store_scratch(store), META_TABLE_NODE, 0,
             bytes_make(peer->node_uuid, sizeof(struct uuid)), &row) != STATUS_OK)
         return NULL;
+    if (row.node.state == META_NODE_REMOVED)
+        return "its sender " VOTERS_REMOVED;
     if (!uuid_equal(row.node.disk, envelope->from_disk))
         return "its certificate is another node's than that voter's";
     if (envelope->incarnation < row.node.incarnation)

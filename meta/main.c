@@ -111,6 +111,8 @@ static void on_failed(void *context, const char *reason)
     struct program *program = &((struct meta_main *)context)->program;
 
     program_fail(program, reason);
+    if (metadata_node_is_removed(((struct meta_main *)context)->node))
+        program->exit_code = META_DRAINED_EXIT; /* a supervisor leaves it down */
     stop(program);
 }
 
@@ -208,14 +210,13 @@ static void cluster_check(const struct program *program, const char *cluster)
 
 int main(int argc, char **argv)
 {
-    struct meta_main self = {
-        .program = { .name = "tidemq-meta",
-            .usage = "the metadata node of a TideMQ cluster\n\n"
-                     "  tidemq-meta --data DIR --tls DIR [--bootstrap] [--name value ...]",
-            .role = TLS_ROLE_META,
-            .stop = stop,
-            .on_hangup = secrets_load }
-    };
+    struct meta_main self = { .program = { .name = "tidemq-meta",
+                                  .usage = "the metadata node of a TideMQ cluster\n\n"
+                                           "  tidemq-meta --data DIR --tls DIR [--bootstrap | "
+                                           "--join HOST:PORT] [--name value ...]",
+                                  .role = TLS_ROLE_META,
+                                  .stop = stop,
+                                  .on_hangup = secrets_load } };
     struct program *program = &self.program;
     const struct meta_config *config = &self.config;
 

@@ -108,6 +108,7 @@ static enum status copy_restore(void *context, const char *path, uint64_t index)
         return STATUS_CORRUPT;
     TRY(store_copy_restore(node->store, path));
     watch_restart(node->watch);
+    voters_probe_on_state(node);
     return STATUS_OK;
 }
 
@@ -134,10 +135,47 @@ static enum status row_open(void *context, struct meta_row *row, struct seal_row
     return seal_keeper_open((const struct metadata_node *)context, row, scratch);
 }
 
+static struct raft_node *raft_create(struct metadata_node *node)
+{
+    const struct meta_config *config = node->config;
+
+    return raft_node_create(&(struct raft_node_options){ .env = node->env,
+        .directory = config->data,
+        .id = config->voter,
+        .address = config->raft,
+        .advertised = config->advertise[0] != 0 ? node->reached.raft : NULL,
+        .voters = node->places,
+        .joins = config->join[0] != 0,
+        .election_ms = metadata_node_election_ms(node),
+        .on_members = voters_on_members,
+        .cluster = node->id.identity.cluster,
+        .disk = node->id.identity.disk,
+        .tls = node->options.tls,
+        .bootstrap = node->is_fresh,
+        .applied_index = store_applied_index(node->store),
+        .waiting_limit = (uint32_t)config->waiting_limit,
+        .trailing_entries = config->trailing_entries,
+        .on_open = metadata_node_open_on_raft,
+        .on_ready = metadata_node_open_on_ready,
+        .why_not = leader_lookup_why_not,
+        .apply_begin = propose_apply_begin,
+        .apply = propose_apply,
+        .apply_end = propose_apply_end,
+        .copy_begin = copy_begin,
+        .copy_step = copy_step,
+        .copy_end = copy_end,
+        .copy_verify = copy_verify,
+        .copy_restore = copy_restore,
+        .on_state = leader_duties_on_state,
+        .on_failed = on_raft_failed,
+        .context = node });
+}
+
 void metadata_node_assemble(struct metadata_node *node)
 {
     const struct meta_config *config = node->config;
 
+    voters_probe_on_state(node);
     node->fsm = fsm_create(node->env->mem, node->store);
     fsm_plant(node->fsm, node->env->bug);
     node->propose = (struct propose){ .env = node->env,
@@ -175,32 +213,7 @@ void metadata_node_assemble(struct metadata_node *node)
         .is_alone = leader_lookup_is_alone,
         .open = row_open,
         .context = node });
-    node->raft = raft_node_create(&(struct raft_node_options){ .env = node->env,
-        .directory = config->data,
-        .id = config->voter,
-        .address = config->raft,
-        .voters = node->voters,
-        .cluster = node->id.identity.cluster,
-        .disk = node->id.identity.disk,
-        .tls = node->options.tls,
-        .bootstrap = node->is_fresh,
-        .applied_index = store_applied_index(node->store),
-        .waiting_limit = (uint32_t)config->waiting_limit,
-        .trailing_entries = config->trailing_entries,
-        .on_open = metadata_node_open_on_raft,
-        .on_ready = metadata_node_open_on_ready,
-        .why_not = leader_lookup_why_not,
-        .apply_begin = propose_apply_begin,
-        .apply = propose_apply,
-        .apply_end = propose_apply_end,
-        .copy_begin = copy_begin,
-        .copy_step = copy_step,
-        .copy_end = copy_end,
-        .copy_verify = copy_verify,
-        .copy_restore = copy_restore,
-        .on_state = leader_duties_on_state,
-        .on_failed = on_raft_failed,
-        .context = node });
+    node->raft = raft_create(node);
     node->propose.raft = node->raft;
     node->propose.keeper = node->keeper = seal_keeper_create(node);
 }
@@ -208,16 +221,20 @@ void metadata_node_assemble(struct metadata_node *node)
 /* ---- keeping house --------------------------------------------------------------------------- */
 
 /* What is committed becomes durable; then the log below it may go. */
-static enum status checkpoint(struct metadata_node *node)
+void metadata_node_checkpoint(struct metadata_node *node, uint64_t entries)
 {
-    TRY(store_checkpoint(node->store));
+    enum status status = store_checkpoint(node->store);
+
+    if (status != STATUS_OK) {
+        metadata_node_fail(node, status, "%s: state.db could not be written (%s)",
+            node->config->data, status_text(status));
+        return;
+    }
     node->checkpoint_at_ns = env_now_ns(node->env);
     uint64_t durable = store_durable_index(node->store);
     struct raft_node_status raft = raft_node_status(node->raft);
-    if (durable >= raft.snapshot_index + node->config->snapshot_entries &&
-        durable <= raft.applied_index)
+    if (durable >= raft.snapshot_index + entries && durable <= raft.applied_index)
         raft_node_snapshot(node->raft, durable);
-    return STATUS_OK;
 }
 
 static void on_space(struct env_req *req)
@@ -248,15 +265,10 @@ static void on_housekeeping(struct env_timer *timer)
     bool is_idle_long = env_now_ns(node->env) >= node->checkpoint_at_ns + CHECKPOINT_IDLE_NS;
 
     if (applied >= durable + node->config->checkpoint_entries ||
-        (applied > durable && is_idle_long)) {
-        enum status status = checkpoint(node);
-
-        if (status != STATUS_OK) {
-            metadata_node_fail(node, status, "%s: state.db could not be written (%s)",
-                node->config->data, status_text(status));
-            return;
-        }
-    }
+        (applied > durable && is_idle_long))
+        metadata_node_checkpoint(node, node->config->snapshot_entries);
+    if (node->sm.now != NODE_SERVING)
+        return;
     leader_lookup_look(node);
     events_service_look(node);
     metadata_node_zone_look(node);
@@ -370,6 +382,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
     ASSERT(node->sm.now != NODE_CLOSING);
     sm_move(&node->sm, NODE_CLOSING);
     node->closed = closed;
+    voters_stop(node);
     env_timer_stop(node->env, &node->timer);
     if (node->fsm != NULL) { /* it has its parts */
         scaler_stop(node->scaler);
@@ -403,6 +416,7 @@ struct metadata_node *metadata_node_create(const struct metadata_node_options *o
     node->config = options->config;
     node->env = options->env;
     node->free_bytes = UINT64_MAX;
+    node->is_alone = true;
     sm_init(&node->sm, metadata_node_states, NODE_STATE_COUNT, NODE_CREATED);
     metadata_node_open_begin(node);
     return node;
@@ -438,13 +452,16 @@ const char *metadata_node_not_ready(const struct metadata_node *node)
     if (node->sm.now == NODE_CLOSING)
         return "closing";
     if (node->sm.now == NODE_STARTING_RAFT)
-        return "waiting for the other voters";
+        return node->registration.client != NULL ? "joining: it waits for the leader, or catches up"
+                                                 : "waiting for the other voters";
     if (node->sm.now != NODE_SERVING)
         return "opening";
     if (metadata_node_is_several(node) && node->registration.step != REGISTRATION_RENEW)
         return "no leader has registered this node yet";
     if (leader_lookup_is_missing(node))
         return "nobody leads: are two of three voters there?";
+    if (node->voters.is_outvoted)
+        return "its state differs from that of the other voters";
     if (seal_keeper_is_missing(node))
         return "it lacks the key that seals secrets";
     return NULL;
@@ -455,6 +472,11 @@ struct meta_command metadata_node_cluster_init(const struct metadata_node *node)
     return (struct meta_command){ .type = META_CLUSTER_INIT,
         .row = { .table = META_TABLE_CLUSTER,
             .cluster = { .uuid = node->id.identity.cluster, .format = FORMAT_READ(node->env) } } };
+}
+
+bool metadata_node_is_removed(const struct metadata_node *node)
+{
+    return node->is_removed;
 }
 
 struct store *metadata_node_store(const struct metadata_node *node)

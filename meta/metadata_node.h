@@ -45,6 +45,8 @@ void metadata_node_status(const struct metadata_node *node, struct metadata_node
 const char *metadata_node_not_ready(const struct metadata_node *node);
 /* NULL: its start is over. That needs no quorum, or voters could not be started one by one. */
 const char *metadata_node_waits_for(const struct metadata_node *node);
+/* It has failed because the cluster has removed it: starting it again is in vain. */
+bool metadata_node_is_removed(const struct metadata_node *node);
 /* Its state, to be read; NULL while it does not serve. A follower's may be behind. */
 struct store *metadata_node_store(const struct metadata_node *node);
 /* "host:port" of the leader's rpc; false: nobody is known to lead. Only while it serves. */

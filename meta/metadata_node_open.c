@@ -8,7 +8,8 @@
  *     one here may be of a life that ended before it did
  *   state.db, Raft (brings the state up to date) -> sync names -> node.id, incarnation + 1
  *   -> start Raft (one of several finds the others) -> register by commands of our own -> listen
- *   -> serve. One of several registers while it serves: that takes a leader */
+ *   -> serve. One of several registers while it serves: that takes a leader. A
+ *   newcomer registers first, and listens when it has caught up */
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/metadata_node_private.h"
@@ -118,7 +119,8 @@ static void identity_fail(struct metadata_node *node, enum status status)
 
     if (status == STATUS_NOT_FOUND)
         metadata_node_fail(node, status,
-            "%s: no metadata node is here; make the first one of a cluster with --bootstrap",
+            "%s: no metadata node is here; make the first one of a cluster with --bootstrap, or "
+            "another with --join",
             directory);
     else if (status == STATUS_VERSION)
         metadata_node_fail(node, status,
@@ -142,8 +144,8 @@ static bool list_is_empty(struct metadata_node *node)
             strcmp(name, SEAL_FILE_NAME) != 0 && strcmp(name, "node.id.new") != 0) {
             is_empty = false;
             metadata_node_fail(node, STATUS_CONFLICT,
-                "%s: has %s but no node.id: --bootstrap needs an empty directory",
-                node->config->data, name);
+                "%s: has %s but no node.id: %s needs an empty directory", node->config->data, name,
+                node->config->join[0] != 0 ? "--join" : "--bootstrap");
         }
     }
     for (uint32_t i = 0; i < node->list.count; i++)
@@ -179,16 +181,26 @@ void metadata_node_open_on_ready(void *context)
 
 static void open_start_raft(struct metadata_node *node)
 {
+    struct raft_node *raft = node->raft;
+    const struct raft_voters *members = raft_node_members(raft);
+    const struct raft_voter *us = raft_voters_of_disk(members, node->id.identity.disk);
+    bool has_id = raft_node_status(raft).id != 0;
     uint32_t holder_pid = 0;
-    enum status status = raft_node_start(node->raft, node->id.identity.incarnation, &holder_pid);
 
+    node->is_alone = has_id && members->count == 1;
+    enum status status = raft_node_start(raft, node->id.identity.incarnation, &holder_pid);
     if (status == STATUS_IN_USE && holder_pid != 0)
         metadata_node_fail(
             node, status, "--raft: %s is in use by process %u", node->config->raft, holder_pid);
     else if (status != STATUS_OK)
         metadata_node_fail(node, status, "--raft: %s: %s", node->config->raft, status_text(status));
-    else if (metadata_node_is_several(node)) /* voters ask each other: a leader, in the end */
-        service_register(node, raft_node_server(node->raft));
+    if (node->sm.now != NODE_STARTING_RAFT)
+        return;
+    voters_start(node);
+    if (metadata_node_is_several(node)) /* voters ask each other: a leader, in the end */
+        service_register(node, raft_node_server(raft));
+    if (!has_id || (us != NULL && us->is_standby))
+        metadata_node_register_begin(node);
 }
 
 static void open_state_and_raft(struct metadata_node *node)
@@ -224,6 +236,8 @@ static void on_peer_gone(const struct tls_peer *peer, void *context)
     struct metadata_node *node = (struct metadata_node *)context;
     struct uuid uuid;
 
+    if (peer->role == TLS_ROLE_META) /* it may go on by the Raft port, and renews less often */
+        return;
     memcpy(uuid.bytes, peer->node_uuid, sizeof(uuid.bytes));
     lease_suspect(&node->reconcile.lease, uuid, env_now_ns(node->env));
 }
@@ -286,7 +300,9 @@ static void open_lock(struct metadata_node *node)
 
 static void open_on_identity(struct metadata_node *node, enum status status)
 {
-    if (status == STATUS_NOT_FOUND && node->config->bootstrap) {
+    bool may_begin = node->config->bootstrap || node->config->join[0] != 0;
+
+    if (status == STATUS_NOT_FOUND && may_begin) {
         env_dir_list(node->env, enter(node, NODE_LISTING), node->config->data, &node->list, on_req);
         return;
     }
@@ -297,7 +313,10 @@ static void open_on_identity(struct metadata_node *node, enum status status)
     if (!identity_is_ours(node))
         return;
     node->is_fresh = node->id.identity.incarnation == 0;
-    open_wipe(node);
+    if (node->is_fresh && !may_begin && node->places.count < 2) /* it may have been a newcomer */
+        identity_fail(node, STATUS_NOT_FOUND);
+    else
+        open_wipe(node);
 }
 
 /* The directory is ours alone and has space: who does it belong to? */
@@ -338,14 +357,8 @@ static void open_make_dir(struct metadata_node *node)
 {
     const char *directory = node->config->data;
 
-    if (raft_voters_parse(bytes_from_text(node->config->voters), &node->voters) != STATUS_OK ||
-        (node->voters.count > 0 && raft_voters_find(&node->voters, node->config->voter) == NULL)) {
-        metadata_node_fail(node, STATUS_INVALID,
-            "--voters: %s is not id@host:port[,id@host:port] with --voter %llu among them",
-            node->config->voters, (unsigned long long)node->config->voter);
+    if (!metadata_node_address_read(node))
         return;
-    }
-
     if (directory[0] == 0 || strlen(directory) > ENV_PATH_BYTES_MAX - 64) {
         metadata_node_fail(node, STATUS_INVALID, "--data: names no directory");
         return;

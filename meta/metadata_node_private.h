@@ -11,6 +11,7 @@
 #include "meta/state/store.h"
 #include "meta/summary.h"
 #include "meta/metadata_node.h"
+#include "meta/voters.h"
 #include "meta/watch.h"
 #include "net/meta_client.h"
 #include "net/node_identity.h"
@@ -41,7 +42,12 @@ enum metadata_node_state {
     NODE_STATE_COUNT,
 };
 
-enum registration_step { REGISTRATION_REGISTER, REGISTRATION_ACTIVATE, REGISTRATION_RENEW };
+enum registration_step {
+    REGISTRATION_REGISTER,
+    REGISTRATION_ACTIVATE,
+    REGISTRATION_RENEW,
+    REGISTRATION_JOIN, /* a newcomer asks for its voter id */
+};
 
 struct registration {
     struct propose_command own; /* a sole voter's */
@@ -50,6 +56,8 @@ struct registration {
     struct meta_client_call call;
     struct env_timer timer;
     enum registration_step step; /* RENEW: the cluster knows that it serves */
+    uint8_t join[VOTERS_JOIN_BYTES];
+    uint32_t vain_count; /* calls of a newcomer in a row that nobody answered */
 };
 
 struct leader_duties {
@@ -84,7 +92,12 @@ struct metadata_node {
     struct env_dir_list list;
     struct node_identity_op id;
     uint32_t wiped;
-    struct raft_voters voters; /* of --voters */
+    struct raft_voters places; /* of --voters */
+    struct {
+        char rpc[NAME_BYTES_MAX + 1], raft[NAME_BYTES_MAX + 1], http[NAME_BYTES_MAX + 1];
+    } reached;     /* where others reach it */
+    bool is_alone; /* the only member since its start: it has no Raft port and renews nothing */
+    bool is_removed;
 
     struct store *store;
     struct store_copy *copy; /* being made for a voter that is behind */
@@ -99,6 +112,7 @@ struct metadata_node {
     struct seal_keeper *keeper;
     struct replicator *replicator;
     struct replicator_metrics copies;
+    struct voters voters;
     struct leader_duties duties;
     struct registration registration;
     struct {
@@ -136,8 +150,18 @@ struct meta_command metadata_node_cluster_init(const struct metadata_node *node)
 
 static inline bool metadata_node_is_several(const struct metadata_node *node)
 {
-    return node->voters.count > 1;
+    return !node->is_alone;
 }
+
+/* state.db becomes durable, and a snapshot follows if the last is `entries` behind. May fail the
+ * node. */
+void metadata_node_checkpoint(struct metadata_node *node, uint64_t entries);
+
+/* metadata_node_address.c. Reads the settings into `places` and `reached`. false: it has failed. */
+bool metadata_node_address_read(struct metadata_node *node);
+/* Whom a newcomer asks. false: as above. */
+bool metadata_node_address_join(struct metadata_node *node, struct meta_client_options *out);
+uint32_t metadata_node_election_ms(const struct metadata_node *node);
 
 /* leader_lookup.c. */
 bool leader_lookup_leads(void *context); /* so that its state has all that was ever answered */
@@ -165,7 +189,13 @@ void metadata_node_metrics_register(struct metadata_node *node);
 
 /* metadata_node_register.c. Alone: the cluster's row and ours, then a step of opening. */
 void metadata_node_register_alone(struct metadata_node *node);
-void metadata_node_register_begin(struct metadata_node *node);
+void metadata_node_register_begin(struct metadata_node *node);  /* if it has not yet */
+void metadata_node_register_follow(struct metadata_node *node); /* the members are others */
+/* Another wants to join: a node that was alone is one of several from now on. Else `why` says why
+ * not. */
+MUST_USE enum status metadata_node_grow(struct metadata_node *node, char *why, size_t why_bytes);
+/* Now and then. Beside the row of a join that did not finish, its own would count as silent. */
+void metadata_node_renew_alone(struct metadata_node *node);
 
 /* metadata_node_zone.c. Now and then: tells it, if its row has another. */
 void metadata_node_zone_look(struct metadata_node *node);

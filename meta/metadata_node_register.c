@@ -3,7 +3,9 @@
  *
  *   a sole voter, by commands of its own, before it serves:   CLUSTER_INIT -> REGISTER -> ACTIVATE
  *   one of several, by calls to the leader, while it serves:  REGISTER -> ACTIVATE -> RENEW ...
- *                                                             and again when it was given up */
+ *                                                             and again when it was given up
+ *   a newcomer, before it serves:                             JOIN -> REGISTER -> JOIN -> RENEW ...
+ *                                                             and ACTIVATE when it has caught up */
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/metadata_node_private.h"
@@ -23,8 +25,8 @@ static struct meta_command command_about_us(struct metadata_node *node, enum met
                 .incarnation = id->incarnation,
                 .disk = id->disk,
                 .name = bytes_from_text(node->config->name),
-                .rpc = bytes_from_text(node->config->listen),
-                .http = bytes_from_text(node->config->http),
+                .rpc = bytes_from_text(node->reached.rpc),
+                .http = bytes_from_text(node->reached.http),
                 .version = bytes_from_text(TIDE_VERSION),
                 .format = FORMAT_READ(node->env) } } };
 }
@@ -76,35 +78,98 @@ void metadata_node_register_alone(struct metadata_node *node)
 
 static void on_timer(struct env_timer *timer);
 
+static void refused(struct metadata_node *node, const struct meta_client_call *call)
+{
+    struct bytes reason = call->answer.text;
+
+    if (reason.size_bytes == 0)
+        reason = bytes_from_text(call->status == STATUS_UNSUPPORTED
+                                     ? "it runs an earlier version: upgrade it first"
+                                     : status_text(call->status));
+    node->is_removed =
+        memmem(reason.base, reason.size_bytes, VOTERS_REMOVED, strlen(VOTERS_REMOVED)) != NULL;
+    metadata_node_fail(node, call->status, "%s: the cluster refuses this node: %.*s",
+        node->config->data, (int)reason.size_bytes, (const char *)reason.base);
+}
+
+/* false: the call has to be made again. */
+static bool join_answered(struct metadata_node *node, const struct meta_client_call *call)
+{
+    struct registration *registration = &node->registration;
+    struct reader in = { call->result };
+    uint64_t id = 0;
+
+    if (call->status == STATUS_OK && reader_u64_le(&in, &id) == STATUS_OK && id != 0) {
+        LOG_EVENT(node->env, LOG_INFO, "voter.joined", "voter=%llu", (unsigned long long)id);
+        raft_node_join(node->raft, id);
+    } else if (call->status != STATUS_NOT_FOUND) {
+        uint32_t count = ++registration->vain_count; /* a line for each doubling */
+        const char *refusal =
+            node->options.tls == NULL ? "" : tls_context_refusal(node->options.tls);
+
+        if ((count & (count - 1)) == 0)
+            LOG_EVENT(node->env, LOG_WARN, "voter.join_waits", "join=%s reason=\"%s\"",
+                node->config->join, refusal[0] != 0 ? refusal : status_text(call->status));
+        return false;
+    }
+    registration->step = REGISTRATION_REGISTER;
+    return true;
+}
+
 static void on_done(struct meta_client_call *call)
 {
     struct metadata_node *node = CONTAINER_OF(call, struct metadata_node, registration.call);
     struct registration *registration = &node->registration;
     bool is_final =
-        status_class(call->status) == STATUS_CLASS_FINAL || call->status == STATUS_FENCED;
+        (status_class(call->status) == STATUS_CLASS_FINAL && call->status != STATUS_CANCELLED) ||
+        call->status == STATUS_FENCED;
     uint64_t wait_ms = 1;
 
-    if (node->sm.now == NODE_CLOSING)
+    if (node->sm.now == NODE_CLOSING || node->sm.now == NODE_FAILED)
         return;
-    if (registration->step == REGISTRATION_RENEW) {
-        if (call->status == STATUS_OK && !call->renew_result.is_known)
+    if (call->method == META_RENEW) {
+        if ((call->status == STATUS_OK && !call->renew_result.is_known) ||
+            call->status == STATUS_UNAUTHENTICATED)
             registration->step = REGISTRATION_REGISTER;
         else
-            wait_ms = RENEW_MS;
-    } else if (is_final && call->status != STATUS_CANCELLED) {
-        struct bytes reason = call->answer.text.size_bytes > 0
-                                  ? call->answer.text
-                                  : bytes_from_text(status_text(call->status));
-
-        metadata_node_fail(node, call->status, "%s: the cluster refuses this node: %.*s",
-            node->config->data, (int)reason.size_bytes, (const char *)reason.base);
+            wait_ms = node->sm.now == NODE_SERVING ? RENEW_MS : AGAIN_MS;
+    } else if (is_final && (call->method != VOTERS_JOIN || call->status != STATUS_NOT_FOUND)) {
+        refused(node, call);
         return;
-    } else if (call->status == STATUS_OK) {
-        registration->step = (enum registration_step)(registration->step + 1);
-    } else {
+    } else if (call->method == VOTERS_JOIN) {
+        wait_ms = join_answered(node, call) ? 1 : AGAIN_MS;
+    } else if (call->status != STATUS_OK) {
         wait_ms = AGAIN_MS;
+    } else if (raft_node_status(node->raft).id == 0) {
+        registration->step = REGISTRATION_JOIN;
+    } else {
+        registration->step = (enum registration_step)(registration->step + 1);
     }
     env_timer_after_ms(node->env, &registration->timer, wait_ms, on_timer);
+}
+
+static struct meta_renew renewal(struct metadata_node *node)
+{
+    return (struct meta_renew){ .node = { node->id.identity.node, node->id.identity.incarnation },
+        .state = node->sm.now == NODE_SERVING ? META_NODE_ACTIVE : META_NODE_JOINING,
+        .format = FORMAT_READ(node->env),
+        /* A leader counts its own clock itself. */
+        .wall_ms = leader_lookup_leads(node) ? 0 : env_wall_ms(node->env),
+        .watch_index = watch_index(node->watch) };
+}
+
+static struct bytes join_encode(struct metadata_node *node)
+{
+    struct writer out = writer_make(node->registration.join, sizeof(node->registration.join));
+    const struct voters_join join = { .node = node->id.identity.node,
+        .disk = node->id.identity.disk,
+        .format = FORMAT_READ(node->env),
+        .name = bytes_from_text(node->config->name),
+        .rpc = bytes_from_text(node->reached.rpc),
+        .raft = bytes_from_text(node->reached.raft) };
+
+    voters_join_encode(&out, &join);
+    return writer_slice(&out); /* cut off, it is refused */
 }
 
 static void on_timer(struct env_timer *timer)
@@ -116,15 +181,13 @@ static void on_timer(struct env_timer *timer)
     memset(call, 0, sizeof(*call));
     call->deadline_ns = env_now_ns(node->env) + (uint64_t)CALL_MS * 1000000u;
     call->done = on_done;
-    if (step == REGISTRATION_RENEW) {
+    if (step == REGISTRATION_JOIN) {
+        call->method = VOTERS_JOIN;
+        call->payload = join_encode(node);
+    } else if (step == REGISTRATION_RENEW ||
+               (step == REGISTRATION_ACTIVATE && node->sm.now != NODE_SERVING)) {
         call->method = META_RENEW;
-        call->renew.node =
-            (struct owner_id){ node->id.identity.node, node->id.identity.incarnation };
-        call->renew.state = META_NODE_ACTIVE;
-        call->renew.format = FORMAT_READ(node->env);
-        if (!leader_lookup_leads(node)) /* a leader counts its own clock itself */
-            call->renew.wall_ms = env_wall_ms(node->env);
-        call->renew.watch_index = watch_index(node->watch);
+        call->renew = renewal(node);
     } else {
         call->method = META_COMMAND;
         call->command = command_about_us(
@@ -133,20 +196,84 @@ static void on_timer(struct env_timer *timer)
     meta_client_call(node->registration.client, call);
 }
 
+/* The Raft ports of the members, which answer the service's calls too. false: the log has not come
+ * so far that it names us, and those that it names may be long gone. */
+static bool members_addresses(struct metadata_node *node, struct meta_client_options *out)
+{
+    const struct raft_voters *members = raft_node_members(node->raft);
+    uint64_t own_id = raft_node_status(node->raft).id;
+    bool names_us = false;
+
+    _Static_assert(RAFT_VOTERS_MAX <= META_CLIENT_ADDRESSES_MAX, "the client can ask all of them");
+    out->address_count = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct env_address *address = &out->addresses[out->address_count];
+        const char *text = raft_node_member(node->raft, members->list[i].id).address;
+
+        names_us |= members->list[i].id == own_id;
+        out->address_count += text_parse_address(bytes_from_text(text), address->host,
+                                  sizeof(address->host), &address->port) == STATUS_OK;
+    }
+    return names_us && out->address_count > 0;
+}
+
 void metadata_node_register_begin(struct metadata_node *node)
 {
     struct meta_client_options client = {
         .env = node->env, .tls = node->options.tls, .cluster = node->id.identity.cluster
     };
 
-    _Static_assert(RAFT_VOTERS_MAX <= META_CLIENT_ADDRESSES_MAX, "the client can ask all of them");
-    for (uint32_t i = 0; i < node->voters.count; i++) {
-        struct env_address *address = &client.addresses[client.address_count++];
-        enum status status = text_parse_address(bytes_from_text(node->voters.list[i].address),
-            address->host, sizeof(address->host), &address->port);
-
-        ASSERT(status == STATUS_OK);
+    if (node->registration.client != NULL)
+        return;
+    if (!members_addresses(node, &client)) {
+        if (!metadata_node_address_join(node, &client))
+            return;
+        node->registration.step = REGISTRATION_JOIN;
     }
     node->registration.client = meta_client_create(&client);
     env_timer_after_ms(node->env, &node->registration.timer, 1, on_timer);
+}
+
+void metadata_node_register_follow(struct metadata_node *node)
+{
+    struct meta_client_options now;
+
+    if (node->registration.client != NULL && members_addresses(node, &now))
+        meta_client_set_addresses(node->registration.client, now.addresses, now.address_count);
+}
+
+/* ---- from alone to one of several ------------------------------------------------------------ */
+
+static void renew_here(struct metadata_node *node)
+{
+    struct meta_renew renew = renewal(node);
+
+    (void)reconcile_renew(&node->reconcile, &renew);
+}
+
+void metadata_node_renew_alone(struct metadata_node *node)
+{
+    if (node->is_alone)
+        renew_here(node);
+}
+
+enum status metadata_node_grow(struct metadata_node *node, char *why, size_t why_bytes)
+{
+    uint32_t holder_pid = 0;
+
+    if (!node->is_alone)
+        return STATUS_OK;
+    enum status status = raft_node_listen(node->raft, &holder_pid);
+    if (status != STATUS_OK) {
+        (void)text_format(why, why_bytes,
+            "the leader cannot listen at its --raft %s (%s): start it with another",
+            node->config->raft, status_text(status));
+        return STATUS_CONFLICT;
+    }
+    renew_here(node);
+    node->is_alone = false;
+    node->registration.step = REGISTRATION_RENEW;
+    service_register(node, raft_node_server(node->raft));
+    metadata_node_register_begin(node);
+    return STATUS_OK;
 }

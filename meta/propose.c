@@ -223,6 +223,7 @@ enum status propose_apply(void *context, uint64_t index, uint64_t term, struct b
     TRY(fsm_apply(node->fsm, index, entry, &result));
     if (BUG(node->env, time_of_who_applies))
         store_set_time_ms(node->store, u64_max(store_time_ms(node->store), env_wall_ms(node->env)));
+    voters_rule_history_add(&node->voters.history, index, store_hash(node->store));
     if (proposal != NULL) {
         struct propose_command *op = CONTAINER_OF(proposal, struct propose_command, proposal);
 

@@ -169,6 +169,10 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_COPIES, OPERATOR, on_duty, node);
     rpc_server_handle(server, META_METER, NODES, on_duty, node);
     rpc_server_handle(server, META_SEAL_KEY, META, seal_keeper_on_request, node);
+    rpc_server_handle(server, VOTERS_LIST, OPERATOR, voters_on_list, node);
+    rpc_server_handle(server, VOTERS_JOIN, META, voters_change_on_request, node);
+    rpc_server_handle(server, VOTERS_CHANGE, OPERATOR, voters_change_on_request, node);
+    rpc_server_handle(server, VOTERS_PROBE, META, voters_probe_on_request, node);
     rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);
     rpc_server_handle(server, EVENTS_READ, OPERATOR, events_service_on_read, node);
     rpc_server_handle(server, PROBE_GAUGES, OPERATOR, on_gauges, node);

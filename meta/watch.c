@@ -49,7 +49,7 @@ struct watch {
     struct watcher *watchers;
     uint32_t count;
     uint64_t snapshot_count;
-    bool is_stopped;
+    bool is_stopped, is_suspended;
     uint64_t time_at_ns; /* when the next TIME item is due */
     struct env_timer timer;
     uint8_t *item; /* ITEM_BYTES and one row */
@@ -430,7 +430,8 @@ void watch_begin(struct watch *watch, struct rpc_request *request)
     /* Who has seen more than we have would go back in time; only a leader may say that it must. */
     bool is_behind =
         wanted.from_index > watch->index && !watch->options.leads(watch->options.context);
-    if (watch->index == 0 || is_behind) { /* 0: nothing was ever decided here */
+    if (watch->index == 0 || is_behind ||
+        watch->is_suspended) { /* 0: nothing was ever decided here */
         rpc_request_answer(request, STATUS_UNAVAILABLE, BYTES_NONE);
         return;
     }
@@ -459,6 +460,13 @@ void watch_send_away(struct watch *watch)
 {
     while (watch->watchers != NULL)
         watcher_end(watch->watchers, STATUS_UNAVAILABLE);
+}
+
+void watch_suspend(struct watch *watch, bool is_suspended)
+{
+    watch->is_suspended = is_suspended;
+    if (is_suspended)
+        watch_send_away(watch);
 }
 
 void watch_stop(struct watch *watch)

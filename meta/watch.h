@@ -39,5 +39,7 @@ void watch_begin(struct watch *watch, struct rpc_request *request);
 void watch_stop(struct watch *watch); /* answers all, takes no more */
 /* All go elsewhere: this voter hears of nothing new. */
 void watch_send_away(struct watch *watch);
+/* The same, and none is taken while it lasts: the state is not to be believed. */
+void watch_suspend(struct watch *watch, bool is_suspended);
 uint32_t watch_count(const struct watch *watch);
 uint64_t watch_snapshot_count(const struct watch *watch);

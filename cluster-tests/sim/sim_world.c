@@ -100,6 +100,7 @@ static void configure_meta(struct sim_node *node)
     SET(config->listen, "m%u:9701", node->number);
     SET(config->raft, "m%u:9700", node->number);
     config->bootstrap = true;
+    config->election_ms = 250;
     config->bill_speed = SIM_BILL_SPEED;
     config->voter = node->number;
     if (node->world->options.meta > 1)

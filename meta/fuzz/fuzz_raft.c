@@ -87,7 +87,12 @@ static void check_message(const uint8_t *base, size_t size_bytes)
     struct raft_log log = { .cache_first = 1 };
     uint8_t again[INPUT_BYTES_MAX + 64];
     struct writer out = writer_make(again, sizeof(again));
+    struct raft_envelope envelope;
+    struct raft_voter sender;
 
+    if (raft_codec_introduction_decode(bytes_make(base, size_bytes), &envelope, &sender) ==
+        STATUS_OK)
+        ASSERT(sender.id > 0);
     mem_init(&mem, 0);
     if (raft_codec_decode(&mem, bytes_make(base, size_bytes), &got) != STATUS_OK)
         return;

@@ -53,29 +53,30 @@ static void entry_stage(struct raft_node *node, struct bytes configuration)
     raft_log_append(&node->log, 1, RAFT_RECORD_CHANGE, configuration);
 }
 
-void raft_bootstrap_stage(struct raft_node *node, const struct raft_voters *voters)
+/* As every version has written it: without a disk. */
+static struct raft_buffer sole_voter_encode(struct raft_node *node)
 {
     struct raft_configuration conf;
     struct raft_buffer bytes;
-    char address[RAFT_VOTERS_ADDRESS_BYTES + TEXT_UUID_BYTES];
-    int code = 0;
 
     raft_node_heap_enter(node);
     raft_configuration_init(&conf);
-    if (voters == NULL)
-        code = raft_configuration_add(&conf, node->options.id, node->options.address, RAFT_VOTER);
-    for (uint32_t i = 0; voters != NULL && i < voters->count && code == 0; i++) {
-        ASSERT(!uuid_is_zero(voters->list[i].disk));
-        raft_voters_address(&voters->list[i], address, sizeof(address));
-        code = raft_configuration_add(&conf, voters->list[i].id, address, RAFT_VOTER);
-    }
+    int code = raft_configuration_add(&conf, node->options.id, node->options.address, RAFT_VOTER);
     ASSERT(code == 0);
     code = raft_configuration_encode(&conf, &bytes);
     ASSERT(code == 0);
-    entry_stage(node, bytes_make(bytes.base, bytes.len));
-    raft_free(bytes.base);
     raft_configuration_close(&conf);
     raft_node_heap_leave();
+    return bytes;
+}
+
+void raft_bootstrap_stage(struct raft_node *node, const struct raft_voters *voters)
+{
+    struct raft_buffer bytes =
+        voters == NULL ? sole_voter_encode(node) : raft_members_encode(node, voters);
+
+    entry_stage(node, bytes_make(bytes.base, bytes.len));
+    raft_members_free(node, bytes);
 }
 
 /* All are blank and known: the lowest id decides who they are. */
@@ -109,10 +110,10 @@ static void adopt(struct raft_node *node, const struct answer *answer)
     if (us == NULL || !uuid_equal(us->disk, node->options.disk)) {
         (void)text_format(reason, sizeof(reason),
             us == NULL
-                ? "the cluster has no voter %llu: %s says so"
+                ? "the cluster has no voter %llu, says %s: a new node comes with --join"
                 : "voter %llu of this cluster has another disk, says %s: this one was emptied or"
                   " exchanged and has forgotten what it voted for, so it has no vote. Put the old"
-                  " disk back, or let a voter with a new id take its place",
+                  " disk back; or remove it (tidectl meta remove), and let a new node join",
             (unsigned long long)node->options.id, them->address);
         raft_node_fail(node, STATUS_CONFLICT, reason);
         return;
@@ -271,7 +272,7 @@ static MUST_USE enum status hello_check(struct raft_node *node, struct bytes pay
     TRY(reader_u64_le(&in, &digest));
     if (reader_left(&in) != 0 || from == 0)
         return STATUS_INVALID;
-    if (to != node->options.id)
+    if (to != node->options.id || to == 0)
         return STATUS_DENIED;
     const struct raft_voter *voter = raft_voters_find(&node->voters, from);
     if (node->voters.count == 0)
@@ -282,26 +283,12 @@ static MUST_USE enum status hello_check(struct raft_node *node, struct bytes pay
     return STATUS_OK;
 }
 
-static struct bytes newest_configuration(const struct raft_node *node)
-{
-    struct bytes newest = node->log.snapshot.configuration;
-
-    for (uint64_t i = raft_log_last(&node->log); i >= raft_log_first(&node->log); i--) {
-        const struct raft_log_entry *entry = raft_log_at(&node->log, i);
-
-        if (entry == NULL || i == 0)
-            break;
-        if (entry->type == RAFT_RECORD_CHANGE)
-            return entry->payload;
-    }
-    return newest;
-}
-
 void raft_bootstrap_on_hello(struct rpc_request *request, void *context)
 {
     struct raft_node *node = (struct raft_node *)context;
     const struct raft_log_entry *first = raft_log_at(&node->log, 1);
-    struct bytes newest = newest_configuration(node);
+    uint64_t newest_index;
+    struct bytes newest = raft_members_at(node, raft_log_last(&node->log), &newest_index);
     uint8_t bytes[ANSWER_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
     enum status status = STATUS_UNAVAILABLE;

@@ -39,13 +39,13 @@ static void check_start(struct raft_check *check, const struct raft_event *event
 static void check_submit(const struct raft *raft, const struct raft_event *event)
 {
     ASSERT(event->submit.n > 0);
+    ASSERT(raft_transferee(raft) == 0); /* T5 */
     for (unsigned i = 0; i < event->submit.n; i++) {
         const struct raft_entry *entry = &event->submit.entries[i];
 
         ASSERT(entry->term == raft_current_term(raft));
         ASSERT(entry->batch != NULL);
-        /* T2, T7, T8: the voters stay who they are, so no CHANGE goes in. */
-        ASSERT(entry->type == RAFT_COMMAND || entry->type == RAFT_BARRIER);
+        ASSERT_IF(entry->type == RAFT_CHANGE, event->submit.n == 1); /* T2 */
         ASSERT_IF(entry->type == RAFT_BARRIER, entry->buf.len == 8);
     }
 }
@@ -116,9 +116,12 @@ void raft_check_before(struct raft_check *check, struct raft *raft, const struct
         return;
     case RAFT_TIMEOUT:
         return;
+    case RAFT_TRANSFER:
+        ASSERT(event->transfer.server_id != 0);
+        ASSERT(raft_transferee(raft) == 0);
+        return;
     case RAFT_START:
     case RAFT_CATCH_UP:
-    case RAFT_TRANSFER:
         break;
     }
     ASSERT(false && "an event that nobody makes");
@@ -178,6 +181,28 @@ void raft_check_after(struct raft_check *check, struct raft *raft, const struct 
     check->commit = raft_commit_index(raft);
     check->last = last;
     check->state = (enum raft_state)raft_state(raft);
+}
+
+void raft_check_change(
+    struct raft_check *check, const struct raft_voters *before, const struct raft_voters *after)
+{
+    uint32_t kept = 0, promoted = 0;
+    bool is_leader_kept = false;
+
+    for (uint32_t i = 0; i < after->count; i++) {
+        const struct raft_voter *now = &after->list[i];
+
+        ASSERT(i == 0 || now->id > after->list[i - 1].id);
+        is_leader_kept |= now->id == check->id && !now->is_standby;
+        for (uint32_t k = 0; k < before->count; k++) {
+            kept += before->list[k].id == now->id;
+            promoted +=
+                before->list[k].id == now->id && before->list[k].is_standby != now->is_standby;
+        }
+    }
+    ASSERT(before->count - kept + after->count - kept + promoted == 1);
+    ASSERT(is_leader_kept);
+    check->is_sole_voter = false;
 }
 
 void raft_check_outgoing(struct raft_message *message, raft_term term, bool is_stale)

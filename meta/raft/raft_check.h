@@ -1,16 +1,16 @@
 /* The assertions that the packaged libraft lacks (it is built with NDEBUG): what we feed it and
- * what it gives back: the guards of T1, T3, T4, T6, T9 to T13 and T14's precondition. No change of
- * members is submitted yet (T2, T5, T7, T8 cannot come up): such an event is a mistake of ours. */
+ * what it gives back: the guards of the traps in docs/adr/0002-libraft-by-step.md. */
 #pragma once
 
 #include "base/bytes.h"
 #include "base/status.h"
 #include "meta/raft/raft_private.h"
+#include "meta/raft/raft_voters.h"
 
 struct raft_check {
     /* set by the node before START */
     raft_id id;
-    bool is_sole_voter;
+    bool is_sole_voter; /* and there is no other member; a change ends that */
     unsigned inflight_max;
 
     /* private */
@@ -28,6 +28,10 @@ struct raft_check {
 void raft_check_before(struct raft_check *check, struct raft *raft, const struct raft_event *event);
 void raft_check_after(struct raft_check *check, struct raft *raft, const struct raft_event *event,
     const struct raft_update *update, int code);
+/* Before a change is submitted. T7: one member comes, goes or is promoted, and the order stays. T8:
+ * the leader stays a voter. */
+void raft_check_change(
+    struct raft_check *check, const struct raft_voters *before, const struct raft_voters *after);
 /* T9: a refused pre-vote carries our term if it is higher than the asker's, or two of three may
  * never elect. A refusal of a stale leader's message (`is_stale`) has fields that nobody set. */
 void raft_check_outgoing(struct raft_message *message, raft_term term, bool is_stale);

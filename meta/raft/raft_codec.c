@@ -2,6 +2,7 @@
 #include "meta/raft/raft_codec.h"
 
 #include "base/assert.h"
+#include "base/text.h"
 #include "meta/raft/raft_check.h"
 #include "net/proto/fields.h"
 
@@ -322,6 +323,33 @@ enum status raft_codec_decode(struct mem *mem, struct bytes bytes, struct raft_r
     }
     *out = received;
     return STATUS_OK;
+}
+
+void raft_codec_introduction_encode(
+    struct writer *out, const struct raft_envelope *envelope, const char *address)
+{
+    writer_u8(out, VERSION);
+    writer_u8(out, 0);
+    fields_encode(out, FIELDS(envelope_fields), envelope);
+    writer_blob(out, bytes_from_text(address));
+}
+
+enum status raft_codec_introduction_decode(
+    struct bytes bytes, struct raft_envelope *envelope, struct raft_voter *sender)
+{
+    struct reader in = { bytes };
+    struct env_address parsed;
+    struct bytes address;
+    uint8_t kind;
+
+    TRY(decode_envelope(&in, envelope, &kind));
+    TRY(reader_blob(&in, RAFT_VOTERS_ADDRESS_BYTES - 1, &address));
+    TRY(text_parse_address(address, parsed.host, sizeof(parsed.host), &parsed.port));
+    if (kind != 0 || reader_left(&in) != 0 || uuid_is_zero(envelope->from_disk))
+        return STATUS_INVALID;
+    *sender = (struct raft_voter){ .id = envelope->from_id, .disk = envelope->from_disk };
+    return text_copy(sender->address, sizeof(sender->address), address) ? STATUS_OK
+                                                                        : STATUS_INVALID;
 }
 
 void raft_codec_free(struct mem *mem, struct raft_received *received)

@@ -11,6 +11,7 @@
  *   install   term, index, index's term, configuration index u64, configuration blob, then the
  *             ticket: chain u32, size u64, state hash u64
  *   timeout now     term, last index, last term u64
+ *   introduction    (kind 0, a call of its own) the sender's "host:port" blob
  *
  * The bytes are a peer's: they are checked and refused. A chain is raft_log.h's: it covers all
  * entries before it, so two logs that agree on (index, term) and differ in what they hold are
@@ -21,6 +22,7 @@
 #include "base/mem.h"
 #include "meta/raft/raft_log.h"
 #include "meta/raft/raft_private.h"
+#include "meta/raft/raft_voters.h"
 #include "net/proto/ids.h"
 
 #define RAFT_CODEC_ENTRIES_MAX 1024
@@ -72,4 +74,9 @@ void raft_codec_encode(struct writer *out, const struct raft_envelope *envelope,
 /* INVALID, VERSION. *out comes from `mem` and has a copy of the bytes. */
 MUST_USE enum status raft_codec_decode(
     struct mem *mem, struct bytes bytes, struct raft_received **out);
+void raft_codec_introduction_encode(
+    struct writer *out, const struct raft_envelope *envelope, const char *address);
+/* INVALID, VERSION. */
+MUST_USE enum status raft_codec_introduction_decode(
+    struct bytes bytes, struct raft_envelope *envelope, struct raft_voter *sender);
 void raft_codec_free(struct mem *mem, struct raft_received *received);

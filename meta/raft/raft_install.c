@@ -134,8 +134,8 @@ void raft_install_written(struct raft_install *install)
     if (!raft_node_remember(
             node, install->record.configuration_index, install->record.configuration))
         return;
-    if (raft_voters_read(install->record.configuration, &node->voters) == STATUS_OK)
-        raft_peers_set(node->peers, &node->voters, &node->options.voters);
+    if (!raft_members_follow(node))
+        return;
     struct raft_event event = { .type = RAFT_PERSISTED_SNAPSHOT };
     if (!raft_node_metadata(node, &install->record, &event.persisted_snapshot.metadata))
         return;

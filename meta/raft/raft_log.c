@@ -411,6 +411,7 @@ static void batch_on_head(struct raft_head_file *head, enum status status)
     written.last_index = u64_min(written.last_index, log->pending_first - 1);
     log->durable_index = u64_max(log->durable_index, written.last_index);
     log->written_count++;
+    log->written_ns += env_now_ns(log->env) - log->batch_begun_ns;
     batch_destroy(batch);
     log->batch = NULL;
     if (log->closing) {
@@ -491,6 +492,7 @@ void raft_log_flush(struct raft_log *log)
     log->pending_cut = log->pending_trim = 0;
     log->pending_vote = log->pending_snapshot = false;
     log->batch = batch;
+    log->batch_begun_ns = env_now_ns(log->env);
     env_sql(log->env, &log->req, log->thread, job_write, batch, batch_on_sql);
 }
 

@@ -53,6 +53,7 @@ struct raft_log {
     struct raft_record_snapshot snapshot; /* index 0: none; configuration in snapshot_bytes */
     uint64_t durable_index;             /* entries up to here are in raft.db, proven by the head */
     uint64_t written_count;             /* batches */
+    uint64_t written_ns;                /* what they took */
     char reason[RAFT_LOG_REASON_BYTES]; /* for a person, when a status is not OK */
 
     /* private */
@@ -74,6 +75,7 @@ struct raft_log {
     bool pending_vote;
     bool pending_snapshot;
     struct raft_log_batch *batch; /* in flight, or opening */
+    uint64_t batch_begun_ns;
     bool failed;
     bool closing;
     void (*closed)(void *context);

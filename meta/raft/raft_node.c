@@ -193,16 +193,21 @@ bool raft_node_remember(struct raft_node *node, uint64_t index, struct bytes con
     return true;
 }
 
+void raft_node_commit_change(struct raft_node *node, uint64_t index)
+{
+    struct raft_event event = { .type = RAFT_CONFIGURATION, .configuration = { .index = index } };
+
+    if (raft_node_decode(node, raft_log_at(&node->log, index)->payload, &event.configuration.conf))
+        raft_node_step(node, &event);
+}
+
 /* A committed configuration goes back in. */
 static void take_change(struct raft_node *node, const struct raft_log_entry *entry)
 {
-    struct raft_event event = { .type = RAFT_CONFIGURATION };
-
-    if (!raft_node_remember(node, entry->index, entry->payload) ||
-        !raft_node_decode(node, entry->payload, &event.configuration.conf))
+    if (!raft_node_remember(node, entry->index, entry->payload))
         return;
-    event.configuration.index = entry->index;
-    raft_node_step(node, &event);
+    raft_node_commit_change(node, entry->index);
+    raft_members_on_committed(node, node->conf_index);
 }
 
 static struct raft_proposal *waiting_for(struct raft_node *node, uint64_t index, uint64_t term)
@@ -359,7 +364,7 @@ static void node_arm(struct raft_node *node)
 {
     uint64_t now_ms = env_now_ms(node->env);
     uint64_t wake_ms = raft_check_wake_ms((enum raft_state)raft_state(&node->raft),
-        raft_timeout(&node->raft), now_ms, RAFT_NODE_HEARTBEAT_MS);
+        raft_timeout(&node->raft), now_ms, raft_node_heartbeat_ms(node));
 
     env_timer_start(node->env, &node->timer, wake_ms * 1000000u, on_timer);
 }
@@ -387,6 +392,8 @@ static bool node_take_entries(struct raft_node *node, const struct raft_update *
             " had answered");
         return false;
     }
+    bool has_change = update->entries.index <= node->voters_index;
+
     ASSERT(!node->is_installing);
     raft_log_cut(&node->log, update->entries.index);
     node->conf_seen = u64_min(node->conf_seen, update->entries.index - 1);
@@ -396,8 +403,9 @@ static bool node_take_entries(struct raft_node *node, const struct raft_update *
 
         raft_log_append(&node->log, entry->term, (enum raft_record_type)entry->type,
             bytes_make(entry->buf.base, entry->buf.len));
+        has_change |= entry->type == RAFT_CHANGE;
     }
-    return true;
+    return !has_change || raft_members_follow(node);
 }
 
 static void node_stage_messages(
@@ -501,7 +509,7 @@ void raft_node_restart(struct raft_node *node)
     memset(&node->raft, 0, sizeof(node->raft));
     raft_node_heap_leave();
     node->is_init = node->is_installing = false;
-    node->has_snapshot_row = node->is_snapshotting = false;
+    node->has_snapshot_row = node->is_snapshotting = node->starts_again = false;
     raft_start_run(node);
 }
 
@@ -510,8 +518,15 @@ static void on_timer(struct env_timer *timer)
     struct raft_node *node = CONTAINER_OF(timer, struct raft_node, timer);
     struct raft_event event = { .type = RAFT_TIMEOUT };
 
-    if (!node->is_voting) /* else armed again when it is durable */
+    if (node->is_voting) /* armed again when it is durable */
+        return;
+    uint64_t again_ms = raft_members_on_timeout(node);
+    if (again_ms != 0)
+        env_timer_after_ms(node->env, &node->timer, again_ms, on_timer);
+    else if (node->phase == RUNNING)
         raft_node_step(node, &event);
+    if (node->transfer.id != 0)
+        raft_node_turn(node);
 }
 
 static void close_begin(struct raft_node *node);
@@ -544,6 +559,15 @@ static void turn_run(struct raft_node *node)
         apply_some(node);
 }
 
+static bool is_ready(struct raft_node *node)
+{
+    const struct raft_voter *us = raft_voters_find(&node->voters, node->options.id);
+
+    if (node->is_sole_voter)
+        return node->applied_index >= raft_commit_index(&node->raft);
+    return us != NULL && (!us->is_standby || node->applied_index >= node->voters_index);
+}
+
 static void turn(struct env_req *req)
 {
     struct raft_node *node = CONTAINER_OF(req, struct raft_node, turn);
@@ -555,16 +579,16 @@ static void turn(struct env_req *req)
     }
     if (node->phase == RUNNING)
         turn_run(node);
-    if (node->phase == RUNNING && !node->is_ready_told &&
-        (!node->is_sole_voter || node->applied_index >= raft_commit_index(&node->raft))) {
+    if (node->phase == RUNNING && !node->is_ready_told && is_ready(node)) {
         node->is_ready_told = true;
         node->options.on_ready(node->options.context);
     }
-    if (node->phase == RUNNING && !node->is_voting)
-        proposals_submit(node);
-    else if (node->phase != RUNNING)
+    bool is_held = node->phase == RUNNING && (node->is_voting || raft_members_transfer_step(node));
+    if (node->phase != RUNNING)
         proposals_refuse(node);
-    if ((node->staged != NULL && !node->is_voting) || node->phase == CLOSING)
+    else if (!is_held)
+        proposals_submit(node);
+    if ((node->staged != NULL && !is_held && !node->is_voting) || node->phase == CLOSING)
         raft_node_turn(node);
 }
 
@@ -598,6 +622,10 @@ static void log_on_written(void *context, const struct raft_log_written *written
         return;
     if (written->has_vote) {
         node->is_voting = false;
+        if (node->starts_again) {
+            raft_node_restart(node);
+            return;
+        }
         if (node->peers != NULL)
             raft_peers_release(node->peers);
         node_arm(node);
@@ -618,6 +646,7 @@ struct raft_node *raft_node_create(const struct raft_node_options *options)
     struct raft_node *node = (struct raft_node *)mem_alloc(options->env->mem, sizeof(*node));
 
     ASSERT(options->id > 0);
+    ASSERT(options->election_ms >= 10);
     ASSERT(options->trailing_entries > RAFT_NODE_INFLIGHT_MAX); /* T11 */
     ASSERT(raft_version_number() == RAFT_VERSION_NUMBER);
     node->options = *options;
@@ -641,14 +670,14 @@ void raft_node_open(struct raft_node *node)
     raft_log_open(&node->log, &log);
 }
 
-enum status raft_node_start(struct raft_node *node, uint64_t incarnation, uint32_t *holder_pid)
+enum status raft_node_listen(struct raft_node *node, uint32_t *holder_pid)
 {
     struct raft_peers_options peers = { .env = node->env,
         .tls = node->options.tls,
         .cluster = node->options.cluster,
         .id = node->options.id,
         .disk = node->options.disk,
-        .incarnation = incarnation,
+        .incarnation = node->incarnation,
         .listen = node->options.address,
         .on_message = raft_receive_on_message,
         .why_not = node->options.why_not,
@@ -657,21 +686,43 @@ enum status raft_node_start(struct raft_node *node, uint64_t incarnation, uint32
         .on_fetch = raft_snapshot_on_fetch,
         .context = node };
 
-    ASSERT(node->phase == OPEN);
-    if (node->options.voters.count > 1) {
+    if (node->peers == NULL) {
         node->snapshot = raft_snapshot_create(node);
         node->install = raft_install_create(node);
         node->peers = raft_peers_create(&peers);
-        TRY(raft_peers_listen(node->peers, holder_pid));
     }
-    if (node->voters.count > 0) {
+    if (node->phase == RUNNING)
+        raft_members_place(node);
+    return raft_peers_server(node->peers) != NULL ? STATUS_OK
+                                                  : raft_peers_listen(node->peers, holder_pid);
+}
+
+enum status raft_node_start(struct raft_node *node, uint64_t incarnation, uint32_t *holder_pid)
+{
+    ASSERT(node->phase == OPEN);
+    node->incarnation = incarnation;
+    if (!node->is_sole_voter)
+        TRY(raft_node_listen(node, holder_pid));
+    if (node->options.id != 0 && node->voters.count > 0) {
         raft_start_run(node);
         return STATUS_OK;
     }
     node->phase = BOOTSTRAPPING;
+    if (node->options.id == 0)
+        return STATUS_OK;
     raft_peers_set(node->peers, &node->options.voters, &node->options.voters);
     raft_bootstrap_begin(node);
     return STATUS_OK;
+}
+
+void raft_node_join(struct raft_node *node, uint64_t id)
+{
+    ASSERT(node->options.id == 0);
+    ASSERT(id != 0);
+    if (node->phase != BOOTSTRAPPING)
+        return;
+    node->options.id = id;
+    raft_start_run(node);
 }
 
 struct raft_node_status raft_node_status(struct raft_node *node)
@@ -684,6 +735,8 @@ struct raft_node_status raft_node_status(struct raft_node *node)
         .last_index = raft_log_last(&node->log),
         .snapshot_index = node->log.snapshot.index,
         .batch_count = node->log.written_count,
+        .batch_ns = node->log.written_ns,
+        .is_snapshotting = node->is_snapshotting,
         .install_count = node->install_count };
 
     if (node->is_init && node->phase == RUNNING) {
@@ -716,7 +769,7 @@ uint32_t raft_node_others(struct raft_node *node, struct rpc_client *out[RAFT_VO
     for (uint32_t i = 0; i < node->voters.count; i++) {
         uint64_t id = node->voters.list[i].id;
 
-        if (id != node->options.id)
+        if (id != node->options.id && !node->voters.list[i].is_standby)
             out[count++] = node->peers == NULL ? NULL : raft_peers_client(node->peers, id);
     }
     return count;

@@ -1,7 +1,7 @@
 /* Drives libraft by raft_step() alone: events in, consequences out in order. Owns the log, its head
  * file and the lines to the other voters; knows the commands that wait for (index, term), and read
  * barriers. A sole voter makes term + 1 and its own vote durable before it starts (T3), then leads
- * at once; several elect.
+ * at once; several elect. A newcomer waits for its id, and is then sent the log like any member.
  *
  * Invariants
  *  - term and vote are durable before anything else of that or a later update leaves
@@ -26,9 +26,12 @@ struct raft_node_copy { /* what a copy of the state holds */
 struct raft_node_options {
     struct env *env;
     const char *directory;     /* borrowed until on_open */
-    uint64_t id;               /* of this voter, > 0, never reused */
+    uint64_t id;               /* of a first voter, > 0; a log that is there says it itself */
     const char *address;       /* "host:port" for the peers; borrowed while the node lives */
-    struct raft_voters voters; /* where they are; fewer than two: this voter is alone */
+    const char *advertised;    /* the same, where they reach it if that is another; or NULL */
+    struct raft_voters voters; /* the first ones (fewer than two: this one), and where they are */
+    bool joins;                /* if the log does not name it: it waits for raft_node_join() */
+    uint32_t election_ms;
     struct uuid cluster;
     struct uuid disk;          /* the one that its votes are kept on */
     struct tls_context *tls;   /* borrowed; NULL: clear, tests only */
@@ -40,8 +43,8 @@ struct raft_node_options {
     /* OK: what is on disk is whole, and nothing was said to anybody yet. Else `reason` is one
      * sentence. */
     void (*on_open)(void *context, enum status status, const char *reason);
-    /* After raft_node_start(): a sole voter leads and has applied all; one of several takes part.
-     */
+    /* After raft_node_start(): a sole voter leads and has applied all; one of several takes part;
+     * a newcomer has applied the entry that names it. */
     void (*on_ready)(void *context);
     /* The state machine: a group of entries between begin and end. A failure stops the node. */
     enum status (*apply_begin)(void *context);
@@ -49,6 +52,9 @@ struct raft_node_options {
         struct raft_proposal *proposal);
     enum status (*apply_end)(void *context, uint64_t index, uint64_t term);
     void (*on_state)(void *context, bool is_leader, uint64_t term);
+    /* A configuration came into the log, left it, or was committed. Nothing may be changed from in
+     * there. May be NULL. */
+    void (*on_members)(void *context);
     /* The state as a file, between groups of entries: made in steps, proven, put in place of ours
      * (durable when it returns). One of several voters has them. */
     enum status (*copy_begin)(void *context, const char *path);
@@ -78,7 +84,7 @@ struct raft_proposal {
 };
 
 struct raft_node_status {
-    uint64_t id;
+    uint64_t id;        /* 0: a newcomer has none yet */
     uint64_t leader_id; /* 0: none */
     uint64_t term;
     uint64_t commit_index;
@@ -87,6 +93,8 @@ struct raft_node_status {
     uint64_t last_index;
     uint64_t snapshot_index;
     uint64_t batch_count; /* transactions of raft.db */
+    uint64_t batch_ns;    /* what they took */
+    bool is_snapshotting; /* snapshot_index is not durable yet */
     bool is_leader;
     struct raft_peers_counts peers;
     uint64_t install_count; /* snapshots of others put in place, since the start */
@@ -98,7 +106,11 @@ void raft_node_open(struct raft_node *node);
  * INVALID: the address cannot be listened at. */
 MUST_USE enum status raft_node_start(
     struct raft_node *node, uint64_t incarnation, uint32_t *holder_pid);
-/* What the voters' port answers besides; NULL: this voter is alone. */
+/* A sole voter has no port until it needs one: before a member is added. Fails as above. */
+MUST_USE enum status raft_node_listen(struct raft_node *node, uint32_t *holder_pid);
+/* A newcomer's id, once the entry that gives it is committed. */
+void raft_node_join(struct raft_node *node, uint64_t id);
+/* What the voters' port answers besides; NULL: there is none yet. */
 struct rpc_server *raft_node_server(struct raft_node *node);
 /* false: no such voter, or its disk is not known. */
 bool raft_node_voter_disk(struct raft_node *node, uint64_t id, struct uuid *out);
@@ -111,3 +123,27 @@ void raft_node_snapshot(struct raft_node *node, uint64_t index);
 struct raft_node_status raft_node_status(struct raft_node *node);
 /* Waiting proposals end DEPOSED; the node is freed when `closed` fires. */
 void raft_node_close(struct raft_node *node, void (*closed)(void *context));
+
+/* ---- members (raft_members.c) ---------------------------------------------------------------- */
+
+struct raft_node_member {
+    const char *address;       /* where it is looked for; borrowed for this turn, as is */
+    struct rpc_client *client; /* the connection to it; NULL: it is us */
+    uint64_t heard_ns;         /* its last message; 0: none */
+    uint64_t match_index;      /* a leader knows that it has the log up to here */
+    bool has_configuration;    /* ... and so the newest one */
+};
+
+/* By the newest configuration in the log, committed or not. */
+const struct raft_voters *raft_node_members(const struct raft_node *node);
+struct raft_node_member raft_node_member(struct raft_node *node, uint64_t id); /* one of them */
+const char *raft_node_own_address(struct raft_node *node);
+/* We lead, have committed in this term, and no change or transfer is under way. Only then one of
+ * the four below may be called. None tells how it went: the members, or who leads, show that. */
+bool raft_node_may_change(struct raft_node *node);
+/* As a standby; its id is above all others. */
+void raft_node_add(struct raft_node *node, const struct raft_voter *newcomer);
+void raft_node_promote(struct raft_node *node, uint64_t id);
+void raft_node_remove(struct raft_node *node, uint64_t id); /* not us */
+/* To a voter. Proposals are held meanwhile, for two election timeouts at most. */
+void raft_node_transfer(struct raft_node *node, uint64_t id);

@@ -6,8 +6,6 @@
 #include "meta/raft/raft_node.h"
 #include "meta/raft/raft_private.h"
 
-#define RAFT_NODE_ELECTION_MS  250
-#define RAFT_NODE_HEARTBEAT_MS 50
 #define RAFT_NODE_INFLIGHT_MAX 256
 
 #define RAFT_NODE_INSTALL_MS 60000
@@ -16,7 +14,7 @@ enum raft_node_phase {
     OPENING,
     PREPARING,     /* a sole voter's term and vote, or a first entry, is on its way to disk */
     OPEN,          /* told; waits for raft_node_start() */
-    BOOTSTRAPPING, /* a blank voter learns who is there, see raft_bootstrap.c */
+    BOOTSTRAPPING, /* a blank voter learns who is there (raft_bootstrap.c), a newcomer its id */
     RUNNING,
     FAILED,
     CLOSING,
@@ -36,10 +34,21 @@ struct raft_node {
     enum raft_node_phase phase;
     bool is_opened; /* on_open was told */
     bool is_ready_told;
-    bool is_sole_voter;
+    bool is_sole_voter; /* and there is no other member */
+    bool starts_again;  /* the core, when its new term is durable */
+    uint64_t incarnation;
     bool is_leader;
     bool is_voting;                 /* term or vote is on its way to disk: events wait */
     struct raft_voters voters;      /* of the newest configuration in the log; empty: blank */
+    uint64_t voters_index;          /* of that entry */
+    struct {
+        uint64_t id, term; /* term 0: none, or it is committed */
+    } second_voter;        /* that we promoted as the sole one */
+    struct {
+        uint64_t id; /* who is to lead; 0: nobody */
+        uint64_t until_ms;
+        bool is_told; /* the core */
+    } transfer;
     struct raft_peers *peers;       /* NULL: alone */
     struct raft_bootstrap *bootstrap; /* while BOOTSTRAPPING */
     struct raft_received *received; /* not fed yet */
@@ -68,6 +77,14 @@ struct raft_node {
     void (*closed)(void *context);
 };
 
+/* Ten to a timeout. A short timeout gets five: more would be work for nothing. */
+static inline uint32_t raft_node_heartbeat_ms(const struct raft_node *node)
+{
+    uint32_t election_ms = node->options.election_ms;
+
+    return u32_max(election_ms / 10, (uint32_t)u64_min(election_ms / 5, 50));
+}
+
 /* libraft's heap is process-wide: this node's, for the calls between. */
 void raft_node_heap_enter(struct raft_node *node);
 void raft_node_heap_leave(void);
@@ -79,6 +96,8 @@ MUST_USE bool raft_node_decode(
     struct raft_node *node, struct bytes configuration, struct raft_configuration *out);
 MUST_USE bool raft_node_metadata(struct raft_node *node,
     const struct raft_record_snapshot *snapshot, struct raft_snapshot_metadata *out);
+/* Tells the core that the configuration at `index` is committed. */
+void raft_node_commit_change(struct raft_node *node, uint64_t index);
 /* Stops the node; on_open or on_failed tells. */
 void raft_node_fail(struct raft_node *node, enum status status, const char *reason);
 /* One event in, its consequences out: libraft's code of a refusal, 0: done. */
@@ -99,6 +118,20 @@ void raft_bootstrap_stage(struct raft_node *node, const struct raft_voters *vote
 void raft_bootstrap_begin(struct raft_node *node);                        /* phase BOOTSTRAPPING */
 void raft_bootstrap_stop(struct raft_node *node);                         /* safe at any time */
 void raft_bootstrap_on_hello(struct rpc_request *request, void *context); /* the node */
+
+/* raft_members.c. The configuration that counts at `index` (>= the snapshot's); empty: none. */
+struct bytes raft_members_at(const struct raft_node *node, uint64_t index, uint64_t *out_index);
+MUST_USE enum status raft_members_read(struct raft_node *node); /* node->voters from the log */
+void raft_members_place(struct raft_node *node);                /* the peers from node->voters */
+/* Both, after the log has changed. false: the node has failed. */
+MUST_USE bool raft_members_follow(struct raft_node *node);
+void raft_members_on_committed(struct raft_node *node, uint64_t index);
+struct raft_buffer raft_members_encode(struct raft_node *node, const struct raft_voters *voters);
+void raft_members_free(struct raft_node *node, struct raft_buffer bytes);
+bool raft_members_transfer_step(struct raft_node *node); /* true: proposals are held */
+/* 0: the core gets the timeout. Else it does not: look again after so many ms. */
+uint64_t raft_members_on_timeout(struct raft_node *node);
+void raft_members_step_vote(struct raft_node *node, struct raft_event *event);
 
 /* raft_receive.c */
 bool raft_receive_on_message(void *context, struct raft_received *received); /* the node */

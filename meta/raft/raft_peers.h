@@ -5,7 +5,11 @@
  * What comes in is believed only if the certificate is a metadata node's of this cluster, the frame
  * is for this voter on this disk, its sender is a voter that the configuration names with that
  * disk, its certificate is that node's, and its sequence is higher than all seen of that start:
- * frames that are forged, late, repeated or for somebody else are refused with a reason. */
+ * frames that are forged, late, repeated or for somebody else are refused with a reason.
+ *
+ * A member that is behind does not know who has joined or moved since, and may be led by just that
+ * one. It asks such a sender to introduce itself, and then has it as a guest: believed like a
+ * member, and answered at the address that it gave, for as long as that works and is needed. */
 #pragma once
 
 #include "meta/raft/raft_codec.h"
@@ -20,6 +24,7 @@ enum raft_method {
     RAFT_METHOD_MESSAGE = 0x0181, /* raft_codec.h; the answer is the verdict, a sentence with it */
     RAFT_METHOD_HELLO = 0x0182,   /* raft_bootstrap.c */
     RAFT_METHOD_FETCH = 0x0183,   /* raft_snapshot.h */
+    RAFT_METHOD_INTRODUCE = 0x0184, /* raft_codec.h; after NOT_FOUND, or an OK that is not empty */
 };
 
 struct raft_peers;
@@ -28,7 +33,7 @@ struct raft_peers_options {
     struct env *env;
     struct tls_context *tls; /* borrowed; NULL: clear, tests only */
     struct uuid cluster;
-    uint64_t id;
+    uint64_t id; /* 0: none yet */
     struct uuid disk;
     uint64_t incarnation;
     const char *listen; /* "host:port" */
@@ -55,6 +60,11 @@ struct rpc_server *raft_peers_server(struct raft_peers *peers);
 /* Who the peers are from now on; we are among them or not. Addresses of `places` go before. */
 void raft_peers_set(
     struct raft_peers *peers, const struct raft_voters *voters, const struct raft_voters *places);
+/* Who we are, and where others reach us. */
+void raft_peers_set_own(struct raft_peers *peers, uint64_t id, const char *address);
+/* Of a peer that has a client: where that goes, and when its last message came (0: never). */
+const char *raft_peers_address(struct raft_peers *peers, uint64_t id);
+uint64_t raft_peers_heard_ns(struct raft_peers *peers, uint64_t id);
 /* Of the peer; NULL: no such one. For calls of other methods. */
 struct rpc_client *raft_peers_client(struct raft_peers *peers, uint64_t id);
 /* Encoded now, sent by raft_peers_release(). */

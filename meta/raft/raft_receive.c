@@ -114,6 +114,29 @@ static void ask_at_snapshot(const struct raft_node *node, struct raft_append_ent
     append->prev_log_term = snapshot->term;
 }
 
+/* T15: the core knows one configuration that is not committed. If another comes first, and is cut
+ * off again, it falls back to the one before both. No log has a change behind one that is not
+ * committed, so the core is told of that before. true: a step towards it was taken. */
+static bool commit_change_before(struct raft_node *node, const struct raft_message *message)
+{
+    struct raft_message empty = *message;
+    struct raft_append_entries *append = &empty.append_entries;
+    struct raft_event event = { .type = RAFT_RECEIVE, .receive = { &empty } };
+    uint64_t index = node->raft.configuration_uncommitted_index;
+
+    if (index == 0 || index > append->prev_log_index || node->is_installing ||
+        append->term < raft_current_term(&node->raft) ||
+        !is_had(node, append->prev_log_index, append->prev_log_term))
+        return false;
+    if (index <= raft_commit_index(&node->raft)) {
+        raft_node_commit_change(node, index);
+        return true;
+    }
+    append->leader_commit = index;
+    raft_node_step(node, &event);
+    return true;
+}
+
 /* One part. true: the message is done with. */
 static bool feed_append(struct raft_node *node, struct raft_received *received)
 {
@@ -137,6 +160,11 @@ static bool feed_append(struct raft_node *node, struct raft_received *received)
     append->prev_log_index = prev + at;
     if (at > 0)
         append->prev_log_term = received->entries[at - 1].term;
+    if (end > at && received->entries[at].type == RAFT_RECORD_CHANGE &&
+        commit_change_before(node, &message))
+        return false;
+    if (prev + end < raft_commit_index(&node->raft)) /* the core would lower its own to that */
+        append->leader_commit = 0;
     raft_node_heap_enter(node);
     if (end > at)
         entries = part_make(received, at, end);
@@ -229,7 +257,10 @@ static bool feed(struct raft_node *node, struct raft_received *received)
         feed_install(node, received);
         return true;
     }
-    raft_node_step(node, &event);
+    if (received->message.type == RAFT_REQUEST_VOTE)
+        raft_members_step_vote(node, &event);
+    else
+        raft_node_step(node, &event);
     return true;
 }
 

@@ -149,17 +149,19 @@ static void copy_some(struct raft_snapshots *snapshot)
     }
     node->options.copy_end(node->options.context);
     if (status == STATUS_OK && (raft_log_at(&node->log, copied.index) == NULL ||
-                                   node->conf_index > copied.index || node->is_installing))
+                                   copied.index < node->log.snapshot.index || node->is_installing))
         status = STATUS_AGAIN;
     if (status != STATUS_OK) {
         make_fail(snapshot, status);
         return;
     }
-    memcpy(snapshot->configuration, node->conf, node->conf_bytes);
+    uint64_t members_index;
+    struct bytes members = raft_members_at(node, copied.index, &members_index);
+    memcpy(snapshot->configuration, members.base, members.size_bytes);
     snapshot->record = (struct raft_record_snapshot){ .index = copied.index,
         .term = raft_log_at(&node->log, copied.index)->term,
-        .configuration_index = node->conf_index,
-        .configuration = bytes_make(snapshot->configuration, node->conf_bytes) };
+        .configuration_index = members_index,
+        .configuration = bytes_make(snapshot->configuration, members.size_bytes) };
     snapshot->ticket = (struct raft_ticket){ .chain = raft_log_chain(&node->log, copied.index),
         .state_hash = copied.hash };
     env_file_open(snapshot->env, enter(snapshot, OPENING_FILE), snapshot->path, ENV_FILE_READ,

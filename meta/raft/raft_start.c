@@ -10,29 +10,10 @@ static bool is_blank(const struct raft_node *node)
     return raft_log_last(&node->log) == 0 && node->log.snapshot.index == 0;
 }
 
+/* It is one of several that make a new cluster, if its log is blank. */
 static bool is_several(const struct raft_node *node)
 {
-    return node->options.voters.count > 1;
-}
-
-/* The newest configuration on disk: who votes, by its word. */
-static enum status configuration_find(struct raft_node *node)
-{
-    struct bytes bytes = node->log.snapshot.configuration;
-
-    for (uint64_t i = raft_log_first(&node->log); i <= raft_log_last(&node->log); i++) {
-        const struct raft_log_entry *entry = raft_log_at(&node->log, i);
-
-        ASSERT(entry != NULL);
-        if (entry->type != RAFT_RECORD_CHANGE)
-            continue;
-        TRY(raft_check_configuration(entry->payload));
-        bytes = entry->payload;
-    }
-    if (bytes.size_bytes == 0)
-        return STATUS_CORRUPT; /* the first entry is one, and a snapshot has one */
-    TRY(raft_check_configuration(bytes));
-    return raft_voters_read(bytes, &node->voters);
+    return node->options.voters.count > 1 && !node->options.joins;
 }
 
 static struct raft_entry *entries_for_start(struct raft_node *node, unsigned *count)
@@ -66,8 +47,8 @@ static void raft_set_up(struct raft_node *node)
     node->raft.tracer = NULL;
     raft_seed(&node->raft, (unsigned)env_random(node->env));
     raft_set_pre_vote(&node->raft, true);
-    raft_set_election_timeout(&node->raft, RAFT_NODE_ELECTION_MS);
-    raft_set_heartbeat_timeout(&node->raft, RAFT_NODE_HEARTBEAT_MS);
+    raft_set_election_timeout(&node->raft, node->options.election_ms);
+    raft_set_heartbeat_timeout(&node->raft, raft_node_heartbeat_ms(node));
     raft_set_install_snapshot_timeout(&node->raft, RAFT_NODE_INSTALL_MS);
     raft_set_max_inflight_entries(&node->raft, RAFT_NODE_INFLIGHT_MAX);
     node->check = (struct raft_check){ .id = node->options.id,
@@ -83,13 +64,15 @@ void raft_start_run(struct raft_node *node)
     const struct raft_record_snapshot *snapshot = &node->log.snapshot;
     unsigned count;
 
-    if (node->peers != NULL)
-        raft_peers_set(node->peers, &node->voters, &node->options.voters);
+    if (node->peers != NULL) /* before it is among them: nobody connects to itself */
+        raft_peers_set_own(node->peers, node->options.id, raft_node_own_address(node));
+    raft_members_place(node);
     raft_set_up(node);
     event.start.term = node->log.state.term;
     event.start.voted_for = node->log.state.vote;
     event.start.start_index = raft_log_first(&node->log);
     node->conf_seen = raft_log_first(&node->log) - 1;
+    node->conf_index = 0;
     if (snapshot->index > 0) {
         event.start.metadata = &metadata;
         if (!raft_node_remember(node, snapshot->configuration_index, snapshot->configuration) ||
@@ -105,27 +88,34 @@ void raft_start_run(struct raft_node *node)
     raft_node_turn(node);
 }
 
-/* Are we who the configuration says, and is it of the kind that this program was told to run? */
+static enum status blank_verify(struct raft_node *node, const char **reason)
+{
+    if (node->options.joins) {
+        node->options.id = 0;
+        return STATUS_OK;
+    }
+    *reason = "this node is no member of a cluster yet: start it with --join, or with the --voters"
+              " and --voter that it was to begin with";
+    return is_several(node) && raft_voters_find(&node->options.voters, node->options.id) != NULL
+               ? STATUS_OK
+               : STATUS_INVALID;
+}
+
+/* Who we are is the configuration's word, by our disk. The first entry of a sole voter names no
+ * disk. A newcomer may have no more than that entry, but it has never voted. */
 static enum status voters_verify(struct raft_node *node, const char **reason)
 {
-    const struct raft_voter *us = raft_voters_find(&node->voters, node->options.id);
+    const struct raft_voter *first = &node->voters.list[0];
+    const struct raft_voter *us = raft_voters_of_disk(&node->voters, node->options.disk);
 
-    if (us == NULL) {
-        *reason = "raft.db names no voter of this id: it is another voter's, or --voter is wrong";
-        return STATUS_CONFLICT;
-    }
-    if (node->voters.count > 1 && !uuid_equal(us->disk, node->options.disk)) {
-        *reason = "raft.db is of a voter with another disk: it was copied from another directory";
-        return STATUS_CONFLICT;
-    }
-    if (is_several(node) != (node->voters.count > 1)) {
-        *reason = is_several(node)
-                      ? "raft.db is of a voter that is alone, and --voters names several: a cluster"
-                        " of one is not made larger yet"
-                      : "raft.db is of a voter with peers: --voters must say where they are";
-        return STATUS_UNSUPPORTED;
-    }
-    return STATUS_OK;
+    if (node->voters.count == 1 && uuid_is_zero(first->disk) &&
+        (node->options.bootstrap || node->log.state.vote == first->id))
+        us = first;
+    node->options.id = us == NULL ? 0 : us->id;
+    *reason =
+        "raft.db is of a voter with another disk (it was copied from another directory), or of"
+        " a join that is not finished: --join goes on with that";
+    return us != NULL || node->options.joins ? STATUS_OK : STATUS_CONFLICT;
 }
 
 /* raft.db holds a snapshot that state.db does not: was the power cut between the two? Then the file
@@ -153,17 +143,17 @@ static enum status open_verify(struct raft_node *node, const char **reason)
                   "directory." RAFT_LOG_ADVICE;
         return STATUS_CORRUPT;
     }
-    if (applied < node->log.state.base_index && is_several(node))
+    if (applied < node->log.state.base_index && node->options.copy_restore != NULL)
         applied = install_go_on(node);
     if (applied < u64_max(node->log.state.base_index, node->log.snapshot.index)) {
         *reason =
             "state.db is older than the log goes back: it was restored or lost." RAFT_LOG_ADVICE;
         return STATUS_CORRUPT;
     }
-    if (is_blank(node) && is_several(node))
-        return STATUS_OK;
+    if (is_blank(node))
+        return blank_verify(node, reason);
     *reason = "raft.db names no configuration that can be read";
-    TRY(configuration_find(node));
+    TRY(raft_members_read(node));
     return voters_verify(node, reason);
 }
 
@@ -179,7 +169,7 @@ void raft_start_on_open(void *context, enum status status)
     struct raft_node *node = (struct raft_node *)context;
     const char *reason = node->log.reason;
 
-    if (status == STATUS_OK && node->options.bootstrap && !is_several(node))
+    if (status == STATUS_OK && node->options.bootstrap && !is_several(node) && !node->options.joins)
         raft_bootstrap_stage(node, NULL);
     if (status == STATUS_OK)
         status = open_verify(node, &reason);
@@ -187,9 +177,10 @@ void raft_start_on_open(void *context, enum status status)
         raft_node_fail(node, status, reason);
         return;
     }
-    node->is_sole_voter = node->voters.count == 1;
+    const struct raft_voter *us = raft_voters_find(&node->voters, node->options.id);
+    node->is_sole_voter = us != NULL && node->voters.count == 1;
     node->phase = PREPARING;
-    if (node->is_sole_voter)
+    if (us != NULL && !us->is_standby && raft_voters_voting_count(&node->voters) == 1)
         raft_log_vote(&node->log, node->log.state.term + 1, node->options.id); /* T3 */
     else if (is_blank(node)) /* the head file proves from now on that there is a log */
         raft_log_vote(&node->log, node->log.state.term, node->log.state.vote);

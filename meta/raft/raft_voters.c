@@ -5,9 +5,10 @@
 #include "base/checksum.h"
 #include "base/reader.h"
 #include "base/text.h"
+#include "meta/raft/raft_private.h"
 
-static MUST_USE enum status voters_add(
-    struct raft_voters *voters, uint64_t id, struct bytes address, struct uuid disk)
+static MUST_USE enum status voters_add(struct raft_voters *voters, uint64_t id,
+    struct bytes address, struct uuid disk, bool is_standby)
 {
     char host[ENV_HOST_BYTES_MAX];
     uint16_t port;
@@ -23,6 +24,7 @@ static MUST_USE enum status voters_add(
     memset(&voters->list[at], 0, sizeof(struct raft_voter));
     voters->list[at].id = id;
     voters->list[at].disk = disk;
+    voters->list[at].is_standby = is_standby;
     if (!text_copy(voters->list[at].address, RAFT_VOTERS_ADDRESS_BYTES, address))
         return STATUS_INVALID;
     voters->count++;
@@ -53,7 +55,7 @@ enum status raft_voters_parse(struct bytes text, struct raft_voters *out)
         uint64_t id;
 
         TRY(text_parse_u64(number, &id));
-        TRY(voters_add(&voters, id, address, none));
+        TRY(voters_add(&voters, id, address, none, false));
     }
     *out = voters;
     return STATUS_OK;
@@ -86,7 +88,7 @@ enum status raft_voters_read(struct bytes configuration, struct raft_voters *out
         if (address.size_bytes > 0 &&
             text_parse_hex(address, disk.bytes, sizeof(disk.bytes)) != STATUS_OK)
             return STATUS_INVALID;
-        TRY(voters_add(&voters, id, place, disk));
+        TRY(voters_add(&voters, id, place, disk, role != RAFT_VOTER));
     }
     *out = voters;
     return STATUS_OK;
@@ -108,6 +110,24 @@ struct raft_voter *raft_voters_find(struct raft_voters *voters, uint64_t id)
             return &voters->list[i];
     }
     return NULL;
+}
+
+const struct raft_voter *raft_voters_of_disk(const struct raft_voters *voters, struct uuid disk)
+{
+    for (uint32_t i = 0; i < voters->count && !uuid_is_zero(disk); i++) {
+        if (uuid_equal(voters->list[i].disk, disk))
+            return &voters->list[i];
+    }
+    return NULL;
+}
+
+uint32_t raft_voters_voting_count(const struct raft_voters *voters)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < voters->count; i++)
+        count += !voters->list[i].is_standby;
+    return count;
 }
 
 uint64_t raft_voters_digest(const struct raft_voters *voters)

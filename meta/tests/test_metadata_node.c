@@ -56,8 +56,8 @@ Test(voter, refuses_what_is_not_its_own)
     meta_fixture_init(&fixture, 2);
     fixture.config.bootstrap = false;
     cr_assert(!meta_fixture_start(&fixture));
-    cr_assert_str_eq(fixture.reason,
-        "/meta: no metadata node is here; make the first one of a cluster with --bootstrap");
+    cr_assert_str_eq(fixture.reason, "/meta: no metadata node is here; make the first one of a "
+                                     "cluster with --bootstrap, or another with --join");
     meta_fixture_close(&fixture);
 
     fixture.config.bootstrap = true;

@@ -130,26 +130,20 @@ Test(voters_bad, an_emptied_disk_alone_waits)
     voters_fixture_destroy(fixture);
 }
 
-/* Another voter's whole directory, with its own id or with this one's. */
-Test(voters_bad, an_exchanged_disk_is_refused)
+/* Goal: the disk says who a voter is. Its directory under another's id is still itself, so two
+ * processes are never one voter. */
+Test(voters_bad, a_wrong_id_does_no_harm)
 {
     struct voters_fixture *fixture = three(13);
     struct voters_one *one = &fixture->ones[1];
 
     work(fixture, 5);
     voters_fixture_kill(fixture, 1);
-    one->config.voter = 3; /* its disk, under another voter's id */
-    one->may_fail = true;
-    voters_fixture_start(fixture, 1);
-    run_for(fixture, 3000);
-    cr_assert(one->is_failed);
-    cr_assert_not_null(strstr(one->reason, "another disk"), "%s", one->reason);
-    cr_assert(voters_fixture_leader(fixture) >= 0);
-    voters_fixture_kill(fixture, 1);
-    one->config.voter = 2;
-    one->may_fail = false;
+    one->config.voter = 3;
     voters_fixture_start(fixture, 1);
     cr_assert(voters_fixture_settle(fixture, SETTLE_NS));
+    cr_assert_eq(raft_node_status(one->voter->raft).id, 2);
+    work(fixture, 5);
     voters_fixture_destroy(fixture);
 }
 
@@ -262,8 +256,9 @@ Test(voters_bad, frames_of_liars)
     for (unsigned i = 0; i < ARRAY_COUNT(wrong); i++) {
         enum status status = shoot(fixture, client, &shot, &wrong[i], 1000000);
 
-        cr_assert_eq(
-            status, i == 6 ? STATUS_INVALID : STATUS_DENIED, "%u: %s", i, status_name(status));
+        enum status refusal = i == 2 ? STATUS_NOT_FOUND : STATUS_DENIED; /* who is it? */
+
+        cr_assert_eq(status, i == 6 ? STATUS_INVALID : refusal, "%u: %s", i, status_name(status));
         cr_assert_gt(strlen(shot.why), 10);
         run_for(fixture, 50);
         cr_assert_eq(to->log.state.term, term, "%u", i);

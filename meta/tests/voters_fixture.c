@@ -107,6 +107,7 @@ struct voters_fixture *voters_fixture_create(uint64_t seed)
             config->voters, sizeof(config->voters), BYTES_LITERAL("1@m1:9700,2@m2:9700,3@m3:9700"));
         config->voter = i + 1;
         config->bootstrap = true;
+        config->election_ms = 250;
         config->replicas = config->ack_quorum = 1;
         config->create_wait_ms = 0;
         config->snapshot_entries = snapshot_entries;

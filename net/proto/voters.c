@@ -48,6 +48,12 @@ static const struct fields_entry change_fields[] = {
     FIXED_FIELD(voters_change, index, 8),
 };
 
+static const struct fields_entry state_fields[] = {
+    FIXED_FIELD(voters_state, applied_index, 8),
+    FIXED_FIELD(voters_state, hash, 8),
+    FLAG_FIELD(voters_state, serves),
+};
+
 _Static_assert(NAME_BYTES_MAX < VOTERS_TEXT_BYTES, "what a node registers can be listed");
 
 void voters_list_encode(struct writer *out, const struct voters_list *list)
@@ -110,6 +116,21 @@ enum status voters_change_decode(struct bytes in, struct voters_change *out)
     if (change.action < VOTERS_PROMOTE || change.action > VOTERS_SNAPSHOT)
         return STATUS_INVALID;
     *out = change;
+    return STATUS_OK;
+}
+
+void voters_state_encode(struct writer *out, const struct voters_state *state)
+{
+    fields_encode(out, FIELDS(state_fields), state);
+}
+
+enum status voters_state_decode(struct bytes in, struct voters_state *out)
+{
+    struct reader reader = { in };
+    struct voters_state state = { 0 };
+
+    TRY(fields_decode(&reader, FIELDS(state_fields), &state));
+    *out = state;
     return STATUS_OK;
 }
 

@@ -11,6 +11,7 @@ enum voters_method {
     VOTERS_LIST = 0x0130,   /* u8: 1 if who does not lead may answer; answer: voters_list */
     VOTERS_JOIN = 0x0131,   /* voters_join; answer: the voter id, u64. NOT_FOUND: register first */
     VOTERS_CHANGE = 0x0132, /* voters_change; the answer is empty */
+    VOTERS_PROBE = 0x0133,  /* between members, empty; answer: voters_state */
 };
 
 #define VOTERS_FORMAT       9u /* members change from this format on */
@@ -19,6 +20,7 @@ enum voters_method {
 #define VOTERS_LIST_BYTES   (64u + VOTERS_LISTED_MAX * (96u + 4u * VOTERS_TEXT_BYTES))
 #define VOTERS_TEXT_BYTES   320u
 #define VOTERS_JOIN_BYTES   (64u + 3u * VOTERS_TEXT_BYTES)
+#define VOTERS_STATE_BYTES  17u
 #define VOTERS_CHANGE_BYTES 40u
 
 enum voters_role {
@@ -74,6 +76,11 @@ struct voters_change {
     uint64_t index;   /* SNAPSHOT: it is to hold this entry. TRANSFER to any: the term to leave */
 };
 
+struct voters_state {
+    uint64_t applied_index, hash;
+    bool serves; /* it could lead: it is open, has the key that seals secrets, is not outvoted */
+};
+
 /* Decoders: INVALID. Slices are borrowed. What a later version puts behind the end is left. */
 void voters_list_encode(struct writer *out, const struct voters_list *list);
 MUST_USE enum status voters_list_decode(struct bytes in, struct voters_list *out);
@@ -81,6 +88,8 @@ void voters_join_encode(struct writer *out, const struct voters_join *join);
 MUST_USE enum status voters_join_decode(struct bytes in, struct voters_join *out);
 void voters_change_encode(struct writer *out, const struct voters_change *change);
 MUST_USE enum status voters_change_decode(struct bytes in, struct voters_change *out);
+void voters_state_encode(struct writer *out, const struct voters_state *state);
+MUST_USE enum status voters_state_decode(struct bytes in, struct voters_state *out);
 
 /* Whom the host of "host:port" stands for. */
 enum voters_reach { VOTERS_REACH_NOBODY, VOTERS_REACH_LOOPBACK, VOTERS_REACH_NETWORK };

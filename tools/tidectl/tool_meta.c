@@ -223,7 +223,7 @@ static void on_done(struct meta_client_call *call)
     struct waiting *waiting = (struct waiting *)call->context;
 
     waiting->out->status = call->status;
-    if (call->method == META_COMMAND)
+    if (call->method == META_COMMAND || call->status != STATUS_OK)
         answer_keep(waiting->meta, &call->answer, waiting->out);
     else if (call->method == META_STATUS)
         waiting->out->meta = call->status_result;
@@ -276,7 +276,15 @@ int tool_meta_submit(struct tool_meta *meta, const struct meta_command *command,
 void tool_meta_status_of(
     struct tool_meta *meta, struct bytes address, uint64_t deadline_ns, struct tool_answer *out)
 {
-    struct meta_client_call call = { .method = META_STATUS, .deadline_ns = deadline_ns };
+    tool_meta_call_at(meta, address, META_STATUS, BYTES_NONE, deadline_ns, out);
+}
+
+void tool_meta_call_at(struct tool_meta *meta, struct bytes address, uint16_t method,
+    struct bytes payload, uint64_t deadline_ns, struct tool_answer *out)
+{
+    struct meta_client_call call = {
+        .method = method, .payload = payload, .deadline_ns = deadline_ns
+    };
     struct meta_client_options options = {
         .env = meta->tool->env, .tls = meta->tls, .address_count = 1
     };

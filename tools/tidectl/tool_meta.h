@@ -64,6 +64,9 @@ int tool_meta_submit(struct tool_meta *meta, const struct meta_command *command,
 /* META_STATUS of one node at "host:port". */
 void tool_meta_status_of(
     struct tool_meta *meta, struct bytes address, uint64_t deadline_ns, struct tool_answer *out);
+/* Any method, of that node alone. */
+void tool_meta_call_at(struct tool_meta *meta, struct bytes address, uint16_t method,
+    struct bytes payload, uint64_t deadline_ns, struct tool_answer *out);
 /* Any other method. */
 void tool_meta_call(struct tool_meta *meta, uint16_t method, struct bytes payload,
     uint64_t deadline_ns, struct tool_answer *out);

@@ -165,9 +165,29 @@ static void submit_without_batch(struct fixture *f)
     submit_wrong(f, 2, RAFT_COMMAND, 8, false, 1);
 }
 
-static void t2_t7_t8_submit_change(struct fixture *f)
+static void t2_change_not_alone(struct fixture *f)
 {
-    submit_wrong(f, 2, RAFT_CHANGE, 8, true, 1);
+    submit_wrong(f, 2, RAFT_CHANGE, 8, true, 2);
+}
+
+static void change(struct fixture *f, const char *before_text, const char *after_text)
+{
+    struct raft_voters old_voters, new_voters;
+
+    set_up(f);
+    cr_assert_eq(raft_voters_parse(bytes_from_text(before_text), &old_voters), STATUS_OK);
+    cr_assert_eq(raft_voters_parse(bytes_from_text(after_text), &new_voters), STATUS_OK);
+    raft_check_change(&f->check, &old_voters, &new_voters);
+}
+
+static void t7_exchanged(struct fixture *f)
+{
+    change(f, "1@a:1,2@b:1", "1@a:1,3@c:1");
+}
+
+static void t8_leader_removed(struct fixture *f)
+{
+    change(f, "1@a:1,2@b:1", "2@b:1");
 }
 
 static void submit_long_barrier(struct fixture *f)
@@ -405,7 +425,9 @@ static const struct broken broken[] = {
     { submit_nothing, "event->submit.n > 0" },
     { submit_old_term, "entry->term == raft_current_term(raft)" },
     { submit_without_batch, "entry->batch != NULL" },
-    { t2_t7_t8_submit_change, "entry->type == RAFT_COMMAND || entry->type == RAFT_BARRIER" },
+    { t2_change_not_alone, "!(entry->type == RAFT_CHANGE) || (event->submit.n == 1)" },
+    { t7_exchanged, "before->count - kept + after->count - kept + promoted == 1" },
+    { t8_leader_removed, "is_leader_kept" },
     { submit_long_barrier, "!(entry->type == RAFT_BARRIER) || (entry->buf.len == 8)" },
     { persisted_twice, "event->persisted_entries.index > check->persisted" },
     { persisted_ahead, "event->persisted_entries.index <= raft_last_index(raft)" },
@@ -417,7 +439,7 @@ static const struct broken broken[] = {
     { snapshot_not_durable, "event->snapshot.metadata.index <= check->persisted" },
     { received, "message != NULL" },
     { received_alone, "!check->is_sole_voter" },
-    { transferred, "false && \"an event that nobody makes\"" },
+    { transferred, "event->transfer.server_id != 0" },
     { caught_up, "false && \"an event that nobody makes\"" },
     { installed, "check->is_installing" },
     { refused_a_timeout, "!(code == RAFT_NOTLEADER || code == RAFT_NOSPACE || code == "

@@ -109,6 +109,7 @@ static void start(struct fixture *fixture, bool bootstrap)
     struct raft_node_options options = { .env = fixture->env,
         .directory = "/d",
         .id = 1,
+        .election_ms = 250,
         .address = "n:1",
         .bootstrap = bootstrap,
         .applied_index = fixture->applied_index,

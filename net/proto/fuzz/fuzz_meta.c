@@ -38,7 +38,10 @@ static void check_voters(struct bytes in)
     struct voters_list list;
     struct voters_join join;
     struct voters_change change;
+    struct voters_state state;
 
+    if (voters_state_decode(in, &state) == STATUS_OK)
+        ASSERT(in.size_bytes >= VOTERS_STATE_BYTES);
     if (voters_list_decode(in, &list) == STATUS_OK)
         ASSERT(list.count <= VOTERS_LISTED_MAX);
     if (voters_join_decode(in, &join) == STATUS_OK)

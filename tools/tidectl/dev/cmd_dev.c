@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "net/meta_client.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_cluster.h"
 #include "tools/tidectl/dev/dev_elastic.h"
@@ -250,15 +251,18 @@ static int add_node(struct tool *tool, const struct tool_args *args)
     char text[DEV_ORDER_BYTES];
     uint64_t begun_ns = env_now_ns(tool->env);
 
-    /* Voters are named when a cluster is made. */
-    if (!dev_role_parse(args->words[0], &role) || role == META_ROLE_META)
-        return tool_fail(TOOL_USAGE, "dev add", "`dev add compute`, `dev add storage`",
+    if (!dev_role_parse(args->words[0], &role))
+        return tool_fail(TOOL_USAGE, "dev add",
+            "`dev add compute`, `dev add storage`, `dev add meta`",
             "%s is no role that can be added", args->words[0]);
     int code = dev_cluster_open(tool, &cluster);
     if (code != TOOL_DONE)
         return code;
     if (cluster.node_count == DEV_NODES_MAX)
         return tool_fail(TOOL_REFUSED, "dev add", NULL, "%u nodes are the limit", DEV_NODES_MAX);
+    if (role == META_ROLE_META && dev_role_count(&cluster, role) == META_CLIENT_ADDRESSES_MAX)
+        return tool_fail(TOOL_REFUSED, "dev add", NULL,
+            "%u metadata nodes, removed ones too, are the limit here", META_CLIENT_ADDRESSES_MAX);
     struct dev_node *node = dev_node_add(tool, &cluster, role);
     code = dev_certificate_join(tool, &cluster, node, text);
     return code != TOOL_DONE ? code : bring(tool, args, &cluster, node, text, "added", begun_ns);
@@ -359,7 +363,7 @@ const struct tool_command tool_cmd_dev[] = {
         kill_flags, 1, 1, NULL, kill_node },
     { "dev", "start", "NODE [--no-wait]", "Starts a node again on its data",
         "tidectl dev start compute-1", start_flags, 1, 1, NULL, start_node },
-    { "dev", "add", "compute|storage [--no-wait]", "Starts one more node of a role; it joins",
+    { "dev", "add", "compute|storage|meta [--no-wait]", "Starts one more node of a role; it joins",
         "tidectl dev add compute", start_flags, 1, 1, NULL, add_node },
     { "dev", "logs", "NODE [-f]", "Prints a node's log", "tidectl dev logs storage-1 -f",
         logs_flags, 1, 1, NULL, logs },

@@ -236,6 +236,8 @@ static struct json_value *node_json(const struct dev_node *node)
     json_put_text(object, "http", node->http);
     json_put_bool(object, "held", node->is_held);
     json_put_text(object, "uuid", uuid);
+    if (node->is_added)
+        json_put_bool(object, "added", true);
     return object;
 }
 
@@ -280,6 +282,7 @@ static MUST_USE enum status node_read(const struct json_value *object, struct de
         return STATUS_CORRUPT;
     out->id = (uint32_t)json_get_u64(object, "id", 0);
     out->pid = (int)u64_min(json_get_u64(object, "pid", 0), INT_MAX);
+    out->is_added = json_get_bool(object, "added", false);
     out->is_held = json_get_bool(object, "held", false);
     return STATUS_OK;
 }

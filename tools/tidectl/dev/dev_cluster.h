@@ -20,6 +20,7 @@ struct dev_node {
     struct uuid uuid; /* in its certificate */
     uint32_t id;      /* given by the metadata service; 0: not known yet */
     int pid;          /* 0: does not run */
+    bool is_added;    /* meta: none of the first voters; it joins */
     bool is_held;     /* killed by name: not started again until `dev start` */
     char rpc[DEV_ADDRESS_BYTES], http[DEV_ADDRESS_BYTES];
     char raft[DEV_ADDRESS_BYTES];                            /* meta */

@@ -71,10 +71,12 @@ void dev_count_meta(const struct dev_cluster *cluster, bool as_voters, char *out
         size_t used = strlen(out);
         const char *comma = used > 0 ? "," : "";
 
-        if (node->role == META_ROLE_META && as_voters)
+        if (node->role != META_ROLE_META || (as_voters && node->is_added))
+            continue;
+        if (as_voters)
             (void)text_format(
                 out + used, out_bytes - used, "%s%u@%s", comma, node->number, node->raft);
-        else if (node->role == META_ROLE_META)
+        else
             (void)text_format(out + used, out_bytes - used, "%s%s", comma, node->rpc);
     }
 }

@@ -57,6 +57,15 @@ static void number(struct command_line *line, const char *name, uint64_t value)
         pair(line, name, text);
 }
 
+static bool has_grown(const struct dev_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (cluster->nodes[i].is_added)
+            return true;
+    }
+    return false;
+}
+
 static void line_make(struct command_line *line, const struct tool *tool,
     const struct dev_cluster *cluster, const struct dev_node *node)
 {
@@ -78,15 +87,18 @@ static void line_make(struct command_line *line, const struct tool *tool,
         pair(line, "--listen", node->rpc);
         pair(line, "--raft", node->raft);
         dev_count_meta(cluster, true, text, sizeof(text));
-        pair(line, "--voters", text);
-        number(line, "--voter", node->number);
+        if (!node->is_added) {
+            pair(line, "--voters", text);
+            number(line, "--voter", node->number);
+        }
+        if (has_grown(cluster)) /* an emptied first voter must not make the cluster anew */
+            pair(line, "--join", meta);
         if (cluster->elastic.max_compute != 0)
             pair(line, "--provisioner", pool_provisioner_name(POOL_PROCESS));
         number(line, "--min-compute", cluster->elastic.min_compute);
         number(line, "--max-compute", cluster->elastic.max_compute);
         number(line, "--node-tps", cluster->elastic.node_tps);
-        dev_path(cluster, text, sizeof(text), "%s/data/node.id", node->name);
-        if (access(text, F_OK) != 0) {
+        if (!node->is_added) { /* it matters only until the directory is made */
             word(line, "--bootstrap");
             text_hex(cluster->uuid.bytes, sizeof(cluster->uuid.bytes), false, text);
             pair(line, "--cluster", text);

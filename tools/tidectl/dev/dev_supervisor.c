@@ -108,9 +108,10 @@ static void node_start(struct supervisor *supervisor, struct kept *kept)
     note(supervisor, kept->state == RUNNING ? "node.started" : "node.fork_failed", kept, "");
 }
 
+/* Or, of a metadata node: removed. */
 static bool is_drained(const struct kept *kept)
 {
-    return kept->node->role == META_ROLE_COMPUTE && WIFEXITED(kept->exit_status) &&
+    return kept->node->role != META_ROLE_STORAGE && WIFEXITED(kept->exit_status) &&
            WEXITSTATUS(kept->exit_status) == META_DRAINED_EXIT;
 }
 
@@ -412,6 +413,7 @@ static void order_add(
     struct kept *kept = &supervisor->kept[cluster->node_count];
     struct dev_node *node = dev_node_add(supervisor->tool, cluster, role);
     node->uuid = uuid;
+    node->is_added = role == META_ROLE_META;
     dev_cluster_place(cluster);
     *kept = (struct kept){ .node = node, .waiter = -1 };
     node_start(supervisor, kept);

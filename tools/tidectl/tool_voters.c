@@ -1,0 +1,78 @@
+/* See tool_voters.h. */
+#include "tools/tidectl/tool_voters.h"
+
+#include <inttypes.h>
+
+#include "base/text.h"
+
+#define LEADER_NS 3000000000u /* an election is over by then */
+
+enum status tool_voters_get(struct tool_meta *meta, uint64_t deadline_ns, struct voters_list *out)
+{
+    static const uint8_t leader = 0, any = 1;
+    uint64_t now_ns = env_now_ns(meta->tool->env);
+    uint64_t left_ns = deadline_ns - u64_min(deadline_ns, now_ns);
+    struct tool_answer answer;
+
+    tool_meta_call(meta, VOTERS_LIST, bytes_make(&leader, 1),
+        now_ns + u64_min(LEADER_NS, left_ns / 2), &answer);
+    if (answer.status != STATUS_OK && status_class(answer.status) != STATUS_CLASS_FINAL)
+        tool_meta_call(meta, VOTERS_LIST, bytes_make(&any, 1), deadline_ns, &answer);
+    if (status_class(answer.status) == STATUS_CLASS_UNCERTAIN) /* nothing was to happen */
+        return STATUS_UNAVAILABLE;
+    TRY(answer.status);
+    return voters_list_decode(answer.result, out);
+}
+
+const char *tool_voters_role(const struct voters_list *list, const struct voters_member *member)
+{
+    if (member->role == VOTERS_ROLE_VOTER)
+        return member->id == list->leader_id ? "leader" : "voter";
+    return member->role == VOTERS_ROLE_NON_VOTER ? "non-voter" : "joining";
+}
+
+static void put_text(struct json_value *object, const char *key, struct bytes text)
+{
+    if (text.size_bytes > 0)
+        json_put_bytes(object, key, text);
+    else
+        json_put_text(object, key, NULL);
+}
+
+struct json_value *tool_voters_json(
+    const struct voters_list *list, const struct voters_member *member)
+{
+    static const char *const verdicts[] = { "unknown", "same", "differs" };
+    struct json_value *object = json_make_object();
+    char hash[17];
+
+    (void)text_format(hash, sizeof(hash), "%016" PRIx64, member->state_hash);
+    put_text(object, "name", member->name);
+    json_put_u64(object, "voter", member->id);
+    json_put_text(object, "role", tool_voters_role(list, member));
+    json_put_bool(object, "alive", member->is_alive);
+    json_put_bool(object, "caughtUp", member->is_caught_up);
+    json_put_u64(object, "lag", member->lag);
+    json_put_u64(object, "appliedIndex", member->applied_index);
+    json_put_text(object, "stateHash", member->applied_index == 0 ? NULL : hash);
+    json_put_text(object, "state", verdicts[member->hash]);
+    put_text(object, "address", member->rpc);
+    put_text(object, "raftAddress", member->raft);
+    put_text(object, "zone", member->zone);
+    return object;
+}
+
+struct tool_voters_count tool_voters_count(const struct voters_list *list)
+{
+    struct tool_voters_count count = { 0 };
+
+    for (uint32_t i = 0; i < list->count; i++) {
+        bool votes = list->members[i].role == VOTERS_ROLE_VOTER;
+
+        count.voters += votes;
+        count.alive += votes && list->members[i].is_alive;
+    }
+    uint32_t majority = count.voters / 2 + 1;
+    count.spare = count.alive > majority ? count.alive - majority : 0;
+    return count;
+}
