@@ -88,6 +88,15 @@ static uint64_t size_of(struct replicator *self, const struct meta_segment *segm
     return space_segment_bytes(self->space, segment->id);
 }
 
+static struct replica_step step_of(struct replicator *self, const struct meta_segment *row)
+{
+    struct meta_segment segment = *row;
+
+    if (BUG(self->env, open_segment_moved))
+        segment.state = META_SEGMENT_SEALED;
+    return replica_plan_step(&self->plan, &segment, size_of(self, row));
+}
+
 static void term_end(struct replicator *self)
 {
     mem_free(self->env->mem, self->nodes);
@@ -325,7 +334,7 @@ static void backlog_work(struct replicator *self)
 
     while (at > 0 && end - at < LOOKS_MAX && self->change_count < CHANGES_MAX) {
         const struct meta_segment *row = &self->backlog[--at].row;
-        struct replica_step step = replica_plan_step(&self->plan, row, size_of(self, row));
+        struct replica_step step = step_of(self, row);
 
         if (step.verdict == REPLICA_WAIT)
             continue;
@@ -393,7 +402,7 @@ static bool segment_visit(void *context, const struct meta_row *row, UNUSED stru
     const struct meta_segment *segment = &row->segment;
     struct pass *pass = &self->pass;
     uint64_t size_bytes = size_of(self, segment);
-    struct replica_step step = replica_plan_step(&self->plan, segment, size_bytes);
+    struct replica_step step = step_of(self, segment);
 
     for (uint8_t i = 0; i < segment->replica_count; i++)
         count_at(self, segment->replicas[i],
@@ -547,9 +556,8 @@ void replicator_on_row(struct replicator *self, const struct meta_row *row)
             self->notes[to].progress_ms = env_now_ms(self->env);
         change_drop(self, change);
     } else {
-        self->is_dirty |=
-            names_one_that_leaves(self, segment) ||
-            (!row->deleted && replica_plan_step(&self->plan, segment, 0).verdict != REPLICA_STAY);
+        self->is_dirty |= names_one_that_leaves(self, segment) ||
+                          (!row->deleted && step_of(self, segment).verdict != REPLICA_STAY);
     }
 }
 
