@@ -467,6 +467,7 @@ static void story(struct run *run)
     if (run->world.options.elastic != 0) /* it has started the voters again */
         run->healed_ms = sim_world_now_ms(&run->world);
     settle(run);
+    check_text(run, sim_turnover_served(&run->nemesis.turnover));
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
     if (run->world.options.sleep_ms != 0) {

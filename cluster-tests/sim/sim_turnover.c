@@ -11,6 +11,7 @@
 #define CALL_MS       1000u
 #define END_MS_MAX    200000u /* a node that was nearly full takes nothing for 70 s */
 #define READ_AGAIN_MS 12000u  /* a replica waits 10 s for the owner before it fetches */
+#define ROLL_MS_MAX   5000u   /* also: an owner that was cut off has given up by then */
 #define LOSSES_ONLY   2u
 
 uint32_t sim_turnover_spares(const struct sim_options *options)
@@ -288,6 +289,35 @@ void sim_turnover_heal(struct sim_turnover *turnover)
         wait_ms(turnover, 200);
     }
     fill_up(turnover);
+}
+
+const char *sim_turnover_served(struct sim_turnover *turnover)
+{
+    struct sim_operator *op = turnover->op;
+    const struct sim_world *world = op->world;
+    uint32_t spares = 0, leaving = op->drained;
+
+    if (world->options.turnover == 0)
+        return NULL;
+    for (uint32_t i = 0; i < world->count; i++) {
+        spares |= (uint32_t)(op->storages[i] == META_NODE_ACTIVE && (op->drained >> i & 1) == 0)
+                  << i;
+        leaving |= (uint32_t)(op->storages[i] == META_NODE_REMOVED) << i;
+    }
+    wait_ms(turnover, ROLL_MS_MAX);
+    for (uint32_t i = 0; i < op->segment_count; i++) {
+        uint32_t used = 0, free_nodes = 0;
+
+        for (uint32_t k = 0; k < world->count; k++) {
+            used |= (uint32_t)(meta_segment_place(&op->segments[i], world->nodes[k].uuid) >= 0)
+                    << k;
+            free_nodes |= (uint32_t)(op->storages[k] == META_NODE_ACTIVE) << k;
+        }
+        if (op->segments[i].state == META_SEGMENT_OPEN && (used & leaving) != 0 &&
+            (spares & free_nodes & ~used) != 0)
+            return "an open segment stays on a node that leaves, beside a spare";
+    }
+    return NULL;
 }
 
 /* NULL: its row is as it should end. */

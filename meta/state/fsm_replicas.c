@@ -84,7 +84,7 @@ enum status fsm_segment_copied(struct fsm_call *call)
     if (meta_segment_place(segment, told->incoming) >= 0)
         return fsm_call_unchanged(call, &row);
     if (uuid_is_zero(segment->incoming) || !uuid_equal(segment->incoming, told->incoming) ||
-        (segment->set_index != told->set_index && !BUG(call, report_of_any_change)))
+        segment->set_index != told->set_index)
         return refuse_stale(call);
     TRY(incoming_check(call, told->incoming));
     int place = meta_segment_place(segment, segment->outgoing);

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "tools/tidectl/cmd_storage_scrub.h"
 
+#define MEMBERS_MAX 1024u
 #define COPIES_NS 2000000000u /* a new leader hears the storage nodes within it */
 
 /* ---- what the rows say ----------------------------------------------------------------------- */
@@ -16,11 +17,39 @@ bool cmd_storage_is_there(const struct meta_node *node)
     return node != NULL && (node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING);
 }
 
+/* The storage nodes that were not removed: the view would walk all its rows for each. */
+struct members {
+    const struct meta_node *nodes[MEMBERS_MAX];
+    uint32_t count;
+};
+
+static void members_take(const struct tool_view *view, struct members *out)
+{
+    const struct meta_row *row = NULL;
+
+    out->count = 0;
+    while (out->count < MEMBERS_MAX && (row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        if (row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_REMOVED)
+            out->nodes[out->count++] = &row->node;
+    }
+}
+
+static const struct meta_node *member_of(const struct members *members, struct uuid uuid)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (uuid_equal(members->nodes[i]->uuid, uuid))
+            return members->nodes[i];
+    }
+    return NULL;
+}
+
 struct cmd_storage_holding cmd_storage_holding(const struct tool_view *view, struct uuid node)
 {
     struct cmd_storage_holding holding = { 0 };
     const struct meta_row *row = NULL;
+    struct members members;
 
+    members_take(view, &members);
     while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
         const struct meta_segment *segment = &row->segment;
         int place = meta_segment_place(segment, node);
@@ -31,9 +60,9 @@ struct cmd_storage_holding cmd_storage_holding(const struct tool_view *view, str
         if (place < 0)
             continue;
         for (int i = 0; i < segment->replica_count; i++) {
-            const struct meta_node *other = tool_view_node(view, segment->replicas[i]);
+            const struct meta_node *other = member_of(&members, segment->replicas[i]);
 
-            is_only &= i == place || other == NULL || other->state == META_NODE_REMOVED;
+            is_only &= i == place || other == NULL;
             is_alone &= i == place || !cmd_storage_is_there(other);
         }
         holding.count++;
@@ -48,12 +77,14 @@ uint64_t cmd_storage_repairing(const struct tool_view *view)
 {
     const struct meta_row *row = NULL;
     uint64_t count = 0;
+    struct members members;
 
+    members_take(view, &members);
     while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
         bool moves = !uuid_is_zero(row->segment.incoming);
 
         for (uint8_t i = 0; i < row->segment.replica_count; i++) {
-            const struct meta_node *node = tool_view_node(view, row->segment.replicas[i]);
+            const struct meta_node *node = member_of(&members, row->segment.replicas[i]);
 
             moves |= node == NULL || meta_node_is_leaving(node);
         }

@@ -8,6 +8,7 @@
 
 #define LOOK_MS  250u
 #define TELL_MS  2000u  /* between two lines of progress */
+#define BLOCKED_MS 10000u /* between two questions whether anything can still move */
 #define STILL_MS 30000u /* ... that say the same */
 
 struct progress {
@@ -45,7 +46,8 @@ static int progress_step(struct progress *progress, uint64_t count, const char *
     struct tool *tool = progress->meta->tool;
     uint64_t now_ms = env_now_ms(tool->env);
 
-    if (now_ms >= progress->told_ms + (count == progress->told_count ? STILL_MS : TELL_MS)) {
+    if (progress->meta->view.is_whole &&
+        now_ms >= progress->told_ms + (count == progress->told_count ? STILL_MS : TELL_MS)) {
         tool_say("%s: %" PRIu64 " segments %s; %.1f MiB copied in %" PRIu64 " s", progress->what,
             count, state,
             (double)(moved_bytes(&progress->meta->view) - progress->moved_bytes) / (double)MIB(1),
@@ -76,33 +78,50 @@ static int refuse_last_copies(const char *what, uint64_t count)
         "it is down, and no other node that serves has %" PRIu64 " of its segments", count);
 }
 
+/* What it waits for. Segments that are lost with a removed node never go. */
+static uint64_t left_count(const struct meta_node *node, struct cmd_storage_holding holding)
+{
+    return holding.count + holding.incoming_count -
+           (node->state == META_NODE_REMOVED ? holding.only_count : 0);
+}
+
+static const char *left_words(const struct meta_node *node, struct cmd_storage_holding holding)
+{
+    if (node->state == META_NODE_LOST && holding.alone_count > 0)
+        return "are left, some of them on no node that serves";
+    return holding.open_count > 0 ? "are left, some of them still open" : "are left";
+}
+
+/* The watch keeps the view current, but it may lag or begin again: a barrier confirms the end. */
 static int wait_empty(struct progress *progress, struct uuid uuid)
 {
     struct tool_meta *meta = progress->meta;
-    int code = tool_meta_look(meta, progress->what);
+    uint64_t ask_ms = progress->begun_ms + BLOCKED_MS, count = 0;
+    int code = TOOL_DONE;
 
     while (code == TOOL_DONE) {
-        const struct meta_node *node = tool_view_node(&meta->view, uuid);
-        struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, uuid);
+        bool is_confirmed = count == 0 || !meta->view.is_whole || meta->view_status != STATUS_OK;
         struct copies copies;
 
-        if (node == NULL || !meta_node_is_leaving(node))
+        if (is_confirmed && (code = tool_meta_look(meta, progress->what)) != TOOL_DONE)
+            break;
+        const struct meta_node *node = tool_view_node(&meta->view, uuid);
+        bool is_leaving = node != NULL && meta_node_is_leaving(node);
+        if (!is_leaving && is_confirmed)
             return tool_fail(TOOL_CONFLICT, progress->what, NULL, "somebody took the drain back");
-        bool is_removed = node->state == META_NODE_REMOVED;
-        if (is_removed)
-            holding.count -= holding.only_count; /* they are lost */
-        if (holding.count + holding.incoming_count == 0 &&
-            (is_removed || uuid_is_zero(node->replaced_by)))
-            return TOOL_DONE;
-        bool waits = !cmd_storage_is_there(node) && holding.alone_count > 0 && !is_removed;
-        if (holding.count > holding.open_count && cmd_storage_copies(meta, &copies) &&
-            copies.is_settled && copies.blocked_count > 0 &&
-            env_now_ms(meta->tool->env) >= progress->begun_ms + STILL_MS / 3)
-            return refuse_blocked(progress->what, copies.blocked_count);
-        code = progress_step(progress, holding.count,
-            waits                    ? "are left, some of them on no node that serves"
-            : holding.open_count > 0 ? "are left, some of them still open"
-                                     : "are left");
+        struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, uuid);
+        count = is_leaving ? left_count(node, holding) : 0;
+        if (count == 0 && !is_confirmed)
+            continue;
+        if (count == 0 && (node->state == META_NODE_REMOVED || uuid_is_zero(node->replaced_by)))
+            break;
+        const char *words = left_words(node, holding);
+        if (env_now_ms(meta->tool->env) >= ask_ms) {
+            ask_ms += BLOCKED_MS;
+            if (cmd_storage_copies(meta, &copies) && copies.is_settled && copies.blocked_count > 0)
+                return refuse_blocked(progress->what, copies.blocked_count);
+        }
+        code = progress_step(progress, count, words);
     }
     return code;
 }
@@ -209,6 +228,10 @@ static int wait_even(struct progress *progress)
 
     while (code == TOOL_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled))
         code = progress_step(progress, cmd_storage_repairing(&meta->view), "are on their way");
+    if (code == TOOL_DONE)
+        code = tool_meta_look(meta, progress->what);
+    if (code == TOOL_DONE && copies.blocked_count > 0)
+        return refuse_blocked(progress->what, copies.blocked_count);
     if (code == TOOL_DONE && !copies.rebalances)
         return tool_fail(TOOL_CONFLICT, progress->what, NULL, "somebody switched it off");
     for (const struct meta_row *row = NULL;

@@ -85,6 +85,10 @@ static MUST_USE enum status row_copy(
     uint8_t buffer[META_ROW_BYTES_MAX];
     struct writer writer = writer_make(buffer, sizeof(buffer));
 
+    if (row->table == META_TABLE_SEGMENT) { /* it has none, and a drain changes many */
+        *out = *row;
+        return STATUS_OK;
+    }
     meta_row_encode(&writer, row);
     TRY(writer_done(&writer));
     struct reader in = { arena_copy(&meta->arena, writer_slice(&writer)) };
