@@ -44,9 +44,10 @@ int main(int argc, char **argv)
 {
     struct compute_main self = {
         .program = { .name = "tidemq-compute",
-            .usage =
-                "serves RocketMQ clients; keeps no data of its own\n\n"
-                "example: tidemq-compute --tls DIR --meta 127.0.0.1:9701 --listen 127.0.0.1:8081",
+            .usage = "serves RocketMQ clients; keeps no data of its own\n\n"
+                     "  tidemq-compute --data DIR --join HOST --token TOKEN --advertise HOST\n"
+                     "  tidemq-compute --data DIR\n"
+                     "  tidemq-compute --tls DIR --meta 127.0.0.1:9701 --listen 127.0.0.1:8081",
             .role = TLS_ROLE_COMPUTE,
             .stop = stop }
     };
@@ -56,8 +57,8 @@ int main(int argc, char **argv)
 
     program_parse(program, &compute_config_table, &self.config, argc, argv);
     if (config->tls[0] == 0)
-        program_die(
-            program, "--tls DIR is needed: node.pem, node.key, ca.pem, public.pem, public.key");
+        program_die(program, "--tls DIR is needed: node.pem, node.key, ca.pem, public.pem, "
+                             "public.key; or --data DIR with --join and --token");
     program_open(
         program, program_log_level(program, config->log_level), config->tls, config->core_dumps);
     struct tls_context *tls_public = program_context(program, of_port, "public.pem", "public.key");
@@ -71,7 +72,9 @@ int main(int argc, char **argv)
         .tls_public = tls_public,
         .cluster = program->cluster,
         .uuid = program->node,
-        .on_stopped = on_stopped };
+        .on_stopped = on_stopped,
+        .on_meta = program_on_voters,
+        .meta_context = program };
     self.node = compute_node_create(&options);
     program->waits_for = waits_for;
     program_run(program);

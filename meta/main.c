@@ -1,11 +1,13 @@
 /* tidemq-meta: one metadata node with its console. SIGTERM and SIGINT close it in order. */
 #include "base/sql.h"
 #include "base/text.h"
+#include "meta/authority.h"
 #include "meta/elastic/autoscaler.h"
 #include "meta/console/console.h"
 #include "meta/metadata_node.h"
 #include "meta/upgrade.h"
 #include "net/program.h"
+#include "net/tls_key.h"
 
 #define PASSWORD_FILE_BYTES_MAX 4096
 
@@ -18,6 +20,7 @@ struct meta_main {
     struct http_admin *secure;      /* --https */
     struct tls_context *public_tls; /* it proves a pair before that port gets it; NULL: no port */
     char *public_pem, *public_key;
+    char *ca_pem, *ca_key; /* of a new cluster, until its state has them */
     bool is_closing;
 };
 
@@ -70,6 +73,44 @@ static void secrets_load(struct program *program)
     if (text != NULL)
         explicit_bzero(text, text_bytes);
     mem_free(program->env->mem, text);
+}
+
+/* ---- the cluster's CA ------------------------------------------------------------------------ */
+
+/* The key that `tidectl cluster init` has left says that a cluster is to be made here. */
+static struct enrol_authority founding_load(struct meta_main *self)
+{
+    struct enrol_authority founding = { .key = BYTES_NONE };
+    char path[PROGRAM_PATH_BYTES];
+
+    (void)text_format(path, sizeof(path), "%s/ca.key", self->config.tls);
+    if (self->program.data == NULL || !env_uv_store_exists(path))
+        return founding;
+    self->ca_key = program_load(&self->program, "ca.key", &founding.key);
+    self->ca_pem = program_load(&self->program, "ca.pem", &founding.certificate);
+    self->config.bootstrap = true;
+    return founding;
+}
+
+static void on_founded(void *context)
+{
+    struct meta_main *self = (struct meta_main *)context;
+    char path[PROGRAM_PATH_BYTES];
+
+    explicit_bzero(self->ca_key, strlen(self->ca_key));
+    (void)text_format(path, sizeof(path), "%s/ca.key", self->config.tls);
+    enum status status = env_uv_store_remove(path);
+    if (status != STATUS_OK)
+        LOG_EVENT(self->program.env, LOG_WARN, "authority.key_left", "path=%s reason=\"%s\"", path,
+            status_text(status));
+}
+
+static enum status certify(
+    struct program *program, struct bytes request, struct writer *out, const char **why)
+{
+    struct meta_main *self = CONTAINER_OF(program, struct meta_main, program);
+
+    return self->is_closing ? STATUS_AGAIN : authority_certify_own(self->node, request, out, why);
 }
 
 /* ---- the node's callbacks -------------------------------------------------------------------- */
@@ -210,13 +251,17 @@ static void cluster_check(const struct program *program, const char *cluster)
 
 int main(int argc, char **argv)
 {
-    struct meta_main self = { .program = { .name = "tidemq-meta",
-                                  .usage = "the metadata node of a TideMQ cluster\n\n"
-                                           "  tidemq-meta --data DIR --tls DIR [--bootstrap | "
-                                           "--join HOST:PORT] [--name value ...]",
-                                  .role = TLS_ROLE_META,
-                                  .stop = stop,
-                                  .on_hangup = secrets_load } };
+    struct meta_main self = {
+        .program = { .name = "tidemq-meta",
+            .usage = "the metadata node of a TideMQ cluster\n\n"
+                     "  tidemq-meta --data DIR --join HOST --token TOKEN --advertise HOST\n"
+                     "  tidemq-meta --data DIR            (also after tidectl cluster init)\n"
+                     "  tidemq-meta --data DIR --tls DIR [--bootstrap] [--name value ...]",
+            .role = TLS_ROLE_META,
+            .stop = stop,
+            .certify = certify,
+            .on_hangup = secrets_load }
+    };
     struct program *program = &self.program;
     const struct meta_config *config = &self.config;
 
@@ -245,6 +290,8 @@ int main(int argc, char **argv)
         .tls = program->tls,
         .cluster = program->cluster,
         .node = program->node,
+        .founding = founding_load(&self),
+        .on_founded = on_founded,
         .on_open = on_open,
         .on_failed = on_failed,
         .context = &self };
@@ -258,6 +305,8 @@ int main(int argc, char **argv)
     tls_context_destroy(self.public_tls);
     mem_free(program->env->mem, self.public_pem);
     mem_free(program->env->mem, self.public_key);
+    mem_free(program->env->mem, self.ca_pem);
+    tls_key_free(program->env->mem, self.ca_key);
     env_uv_destroy(program->env);
     return program->exit_code;
 }

@@ -270,6 +270,7 @@ static void on_housekeeping(struct env_timer *timer)
     if (node->sm.now != NODE_SERVING)
         return;
     leader_lookup_look(node);
+    authority_duty_look(node);
     events_service_look(node);
     metadata_node_zone_look(node);
     if (node->options.tls != NULL)
@@ -293,6 +294,7 @@ void metadata_node_serve(struct metadata_node *node)
         node->address.host, (unsigned)node->address.port,
         (unsigned long long)node->id.identity.incarnation,
         (unsigned long long)store_applied_index(node->store));
+    authority_duty_look(node);
     node->is_open_told = true;
     node->options.on_open(node->options.context, STATUS_OK, "");
 }
@@ -372,7 +374,8 @@ void metadata_node_close_step(struct metadata_node *node)
         node->is_raft_closing = true;
         return;
     }
-    if (node->registration.has_own || node->duties.is_busy || seal_keeper_is_busy(node->keeper))
+    if (node->registration.has_own || node->authority.duty_count > 0 || node->duties.is_busy ||
+        seal_keeper_is_busy(node->keeper))
         return;
     close_store(node);
 }

@@ -6,7 +6,7 @@
 #include "base/env.h"
 #include "meta/raft/raft_node.h"
 #include "net/tls_context.h"
-#include "net/proto/ids.h"
+#include "net/proto/enrol.h"
 
 #define CONFIG_NAME meta_config
 #define CONFIG_DEF  "meta/config.def"
@@ -20,6 +20,9 @@ struct metadata_node_options {
     struct tls_context *tls;          /* borrowed; NULL: clear, tests only */
     struct uuid cluster;              /* zero: drawn at bootstrap, else what the directory says */
     struct uuid node;                 /* zero: drawn at bootstrap, else what the directory says */
+    /* Borrowed; without a key: none. The CA of a new cluster, not sealed: see authority_duty.c. */
+    struct enrol_authority founding;
+    void (*on_founded)(void *context); /* the state has it */
     /* Once: OK, it serves; or not, with a sentence for a person. */
     void (*on_open)(void *context, enum status status, const char *reason);
     /* Once, after on_open(OK): the disk failed; close it. */

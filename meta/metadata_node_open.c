@@ -141,7 +141,9 @@ static bool list_is_empty(struct metadata_node *node)
         const char *name = node->list.names[i];
 
         if (is_empty && strcmp(name, "LOCK") != 0 && strcmp(name, "lost+found") != 0 &&
-            strcmp(name, SEAL_FILE_NAME) != 0 && strcmp(name, "node.id.new") != 0) {
+            strcmp(name, SEAL_FILE_NAME) != 0 && strcmp(name, "node.id.new") != 0 &&
+            strcmp(name, "tls") != 0 && strcmp(name, "operator") != 0 &&
+            strcmp(name, "node.conf") != 0) {
             is_empty = false;
             metadata_node_fail(node, STATUS_CONFLICT,
                 "%s: has %s but no node.id: %s needs an empty directory", node->config->data, name,
@@ -236,7 +238,8 @@ static void on_peer_gone(const struct tls_peer *peer, void *context)
     struct metadata_node *node = (struct metadata_node *)context;
     struct uuid uuid;
 
-    if (peer->role == TLS_ROLE_META) /* it may go on by the Raft port, and renews less often */
+    /* A voter may go on by the Raft port, and renews less often. DIR/operator has its id. */
+    if (peer->role == TLS_ROLE_META || peer->role == TLS_ROLE_OPERATOR)
         return;
     memcpy(uuid.bytes, peer->node_uuid, sizeof(uuid.bytes));
     lease_suspect(&node->reconcile.lease, uuid, env_now_ns(node->env));
@@ -255,6 +258,7 @@ static void listen_begin(struct metadata_node *node)
         metadata_node_fail(node, status, "--listen: %s is not host:port", node->config->listen);
         return;
     }
+    options.admits_newcomers = true;
     memcpy(options.cluster_uuid, node->id.identity.cluster.bytes, sizeof(options.cluster_uuid));
     status = rpc_server_open(&options, &node->server, &holder_pid);
     if (status == STATUS_IN_USE && holder_pid != 0)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/sm.h"
+#include "meta/authority.h"
 #include "meta/billing/biller.h"
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
@@ -113,6 +114,7 @@ struct metadata_node {
     struct replicator *replicator;
     struct replicator_metrics copies;
     struct voters voters;
+    struct authority authority;
     struct leader_duties duties;
     struct registration registration;
     struct {

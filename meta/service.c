@@ -155,6 +155,7 @@ static void on_duty(struct rpc_request *request, void *context)
 
 void service_register(struct metadata_node *node, struct rpc_server *server)
 {
+    authority_register(node, server);
     rpc_server_handle(server, META_COMMAND, NODES | OPERATOR, propose_on_request, node);
     rpc_server_handle(server, META_WATCH, NODES | OPERATOR, on_watch, node);
     rpc_server_handle(server, META_RENEW, NODES, on_renew, node);

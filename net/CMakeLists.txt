@@ -1,14 +1,17 @@
 # Bytes to messages and back. Floors: base <- net. tide_net links without libuv and microhttpd, so
 # that simulation and tests of the peers need neither.
 tide_library(tide_net
-    SOURCES conn.c frame.c hmac.c listener.c rpc_client.c rpc_server.c sniff.c tls*.c
+    SOURCES address.c conn.c frame.c hmac.c listener.c rpc_client.c rpc_server.c sniff.c tls*.c
     USES tide_base PkgConfig::openssl PkgConfig::zlib)
 
 # Admin pages: libmicrohttpd is linked by programs alone.
 tide_library(tide_http_admin SOURCES http_admin.c USES tide_base PkgConfig::libmicrohttpd)
 
+# The keys and certificates of who has joined.
+tide_library(tide_node_files SOURCES node_files.c USES tide_clients tide_env_uv)
+
 # What the three main.c share.
-tide_library(tide_program SOURCES program*.c USES tide_net tide_http_admin tide_env_uv)
+tide_library(tide_program SOURCES program*.c USES tide_node_files tide_http_admin tide_env_uv)
 tide_test(program_tests SOURCES tests/test_program*.c USES tide_program)
 
 # What peers agree on byte for byte: target tide_proto.
@@ -17,7 +20,7 @@ if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/proto/CMakeLists.txt")
 endif()
 
 # Typed calls that several peers and tools make, and the identity of a data directory.
-tide_library(tide_clients SOURCES node_identity.c meta_client.c rpc_peers.c probe_service.c
+tide_library(tide_clients SOURCES enrol_client.c node_identity.c meta_client.c rpc_peers.c probe_service.c
     USES tide_net tide_proto)
 # It calls meta_client, which tests replace.
 tide_library(tide_bill_link SOURCES bill_link.c USES tide_proto)

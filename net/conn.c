@@ -529,6 +529,8 @@ struct conn *conn_create(const struct conn_options *options)
         options->tls != NULL ? HANDSHAKING : OPEN);
     if (options->tls != NULL)
         conn_start_tls(conn, options->tls, options->is_client, options->server_name);
+    if (options->tls != NULL && options->admits_newcomers)
+        tls_admit_newcomers(conn->tls);
     conn_read_start(conn);
     return conn;
 }

@@ -18,6 +18,7 @@ enum tls_role {
     TLS_ROLE_STORAGE,
     TLS_ROLE_COMPUTE,
     TLS_ROLE_OPERATOR,
+    TLS_ROLE_NEWCOMER,    /* it showed no certificate, at a port that admits such */
     TLS_ROLE_CLIENT_PORT, /* the public port's certificate: says nothing about a peer */
 };
 
@@ -45,6 +46,7 @@ struct conn_options {
     struct env_stream *stream;            /* becomes the conn's */
     struct tls_context *tls;              /* borrowed; NULL: clear */
     bool is_client;                       /* TLS role */
+    bool admits_newcomers;                /* server: a peer may come without a certificate */
     const char *server_name;              /* client: SNI; NULL for none */
     const struct conn_handlers *handlers; /* borrowed, static */
     void *context;

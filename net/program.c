@@ -1,18 +1,16 @@
 /* See program.h. tidemq-compute words some refusals in its own way; scripts may look for them. */
-#include "net/program.h"
+#include "net/program_private.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/text.h"
+#include "base/assert.h"
 #include "net/proto/meta_rpc.h"
 
 #define DESCRIPTORS_MIN       256
 #define CLOCK_EARLIEST_MS     1577836800000u /* 2020: a clock before it was never set */
 #define ERROR_BYTES           256
-#define CONFIG_FILE_BYTES_MAX (64u << 10)
-#define CONFIG_ARGUMENTS_MAX  256
 
 static bool is_compute(const struct program *program)
 {
@@ -48,10 +46,10 @@ static NO_RETURN void config_die(const struct program *program, const char *path
     program_die(program, "%s", error.text);
 }
 
-/* `text` has TEXT_DECODED_BYTES(CONFIG_FILE_BYTES_MAX). */
+/* `text` has TEXT_DECODED_BYTES(PROGRAM_CONFIG_BYTES_MAX). */
 static void config_read(const struct program *program, const char *path, char *text)
 {
-    char raw[CONFIG_FILE_BYTES_MAX];
+    char raw[PROGRAM_CONFIG_BYTES_MAX];
     FILE *file = fopen(path, "re");
 
     if (file == NULL)
@@ -86,12 +84,9 @@ static void answer_questions(
     }
 }
 
-void program_parse(const struct program *program, const struct config_table *table, void *config,
-    int argc, char **argv)
+void program_sources_read(const struct program *program, const struct config_table *table, int argc,
+    char **argv, struct program_sources *out)
 {
-    char *rest[CONFIG_ARGUMENTS_MAX];
-    char text[TEXT_DECODED_BYTES(CONFIG_FILE_BYTES_MAX)] = "";
-    struct config_error error;
     const char *path = NULL;
     int count = 0;
 
@@ -108,16 +103,67 @@ void program_parse(const struct program *program, const struct config_table *tab
             path = is_pair ? argv[++i] : argv[i] + 9;
             continue;
         }
-        if (count == CONFIG_ARGUMENTS_MAX)
+        if (count == PROGRAM_ARGUMENTS_MAX)
             config_die(program, "", "too many arguments");
-        rest[count++] = argv[i];
+        out->arguments[count++] = argv[i];
     }
+    out->argument_count = count;
+    out->text[0] = 0;
     if (path != NULL)
-        config_read(program, path, text);
+        config_read(program, path, out->text);
+}
+
+static const struct config_entry *setting_find(const struct config_table *table, const char *name)
+{
+    for (uint32_t i = 0; i < table->count; i++) {
+        if (strcmp(table->entries[i].name, name) == 0)
+            return &table->entries[i];
+    }
+    return NULL;
+}
+
+void *program_setting(const struct program_settings *settings, const char *name)
+{
+    const struct config_entry *entry = setting_find(settings->table, name);
+
+    return entry == NULL ? NULL : (char *)settings->config + entry->offset;
+}
+
+bool program_setting_is_said(const struct program_settings *settings, const char *name)
+{
+    const struct config_entry *entry = setting_find(settings->table, name);
+
+    return entry != NULL && settings->is_said[entry - settings->table->entries];
+}
+
+/* No setting can be given a control character: a text that still is one was not given at all. */
+void program_sources_apply(
+    struct program_settings *settings, struct program_sources *sources, const char *remembered)
+{
+    const struct config_table *table = settings->table;
+    char *config = (char *)settings->config;
+    struct config_error error;
+
+    ASSERT(table->count <= ARRAY_COUNT(settings->is_said));
     program_memory_defaults(table, config);
-    if (config_parse_text(table, config, text, &error) != STATUS_OK ||
-        config_parse_args(table, config, count, rest, &error) != STATUS_OK)
-        program_die(program, "%s", error.text);
+    for (uint32_t i = 0; i < table->count; i++) {
+        if (table->entries[i].type == CONFIG_TYPE_TEXT)
+            config[table->entries[i].offset] = '\n';
+    }
+    if (config_parse_text(table, config, remembered, &error) != STATUS_OK)
+        program_die(settings->program, "node.conf: %s", error.text);
+    if (config_parse_text(table, config, sources->text, &error) != STATUS_OK ||
+        config_parse_args(table, config, sources->argument_count, sources->arguments, &error) !=
+            STATUS_OK)
+        program_die(settings->program, "%s", error.text);
+    for (uint32_t i = 0; i < table->count; i++) {
+        const struct config_entry *entry = &table->entries[i];
+        char *text = config + entry->offset;
+
+        settings->is_said[i] = entry->type == CONFIG_TYPE_TEXT && text[0] != '\n' && text[0] != 0;
+        if (entry->type == CONFIG_TYPE_TEXT && text[0] == '\n')
+            (void)text_copy(text, CONFIG_TEXT_BYTES_MAX, bytes_from_text(entry->default_text));
+    }
 }
 
 void program_zone(const struct program *program, char zone[CONFIG_TEXT_BYTES_MAX])
@@ -158,8 +204,7 @@ void program_open(
 
     tls_process_init();
     if (env_uv_create(&options, &program->env) != STATUS_OK)
-        program_die(
-            program, "the event loop could not be made: too few descriptors or too little memory");
+        program_die(program, PROGRAM_NO_LOOP);
     if (!may_dump_core)
         env_uv_process_seal();
     if (env_uv_descriptor_limit() < DESCRIPTORS_MIN)
@@ -267,6 +312,7 @@ void program_run(struct program *program)
     env_uv_on_signal(program->env, on_signal, program);
     program_memory_log(program);
     program_notify_start(program);
+    program_renew_start(program);
     env_uv_run(program->env);
     tls_files_destroy(program->files);
 }
@@ -276,8 +322,13 @@ static void on_files_closed(void *context)
     env_uv_stop((struct env *)context);
 }
 
+static void on_renewal_closed(struct program *program)
+{
+    tls_files_close(program->files, on_files_closed, program->env);
+}
+
 void program_stopped(struct program *program)
 {
     program_notify_stop(program);
-    tls_files_close(program->files, on_files_closed, program->env);
+    program_renew_close(program, on_renewal_closed);
 }

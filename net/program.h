@@ -5,7 +5,7 @@
 
 #include "base/env_uv/env_uv.h"
 #include "net/http_admin.h"
-#include "net/proto/ids.h"
+#include "net/proto/enrol.h"
 #include "net/tls_files.h"
 
 #define PROGRAM_PATH_BYTES   (ENV_PATH_BYTES_MAX + CONFIG_TEXT_BYTES_MAX)
@@ -26,6 +26,14 @@ struct program {
     int exit_code;             /* out */
     /* in: what the start still waits for, static text; NULL: systemd is told that it is over */
     const char *(*waits_for)(struct program *program);
+    /* in, of a voter: answers a META_CERTIFY from its own state. Not OK: *why */
+    enum status (*certify)(
+        struct program *program, struct bytes request, struct writer *out, const char **why);
+    const char *data;                 /* out, borrowed: where node.conf is; NULL: it has none */
+    const char *meta;                 /* private: the setting */
+    char hosts[ENROL_TEXT_BYTES_MAX]; /* private: of its public certificate */
+    bool renews;                      /* private */
+    struct program_renewal *renewal;  /* private */
     struct env_timer notify_timer; /* private */
     const char *notified;          /* private */
 };
@@ -35,10 +43,11 @@ NO_RETURN void program_die(const struct program *program, const char *format, ..
 /* Says why the node stops: the exit code will be 1. */
 void program_fail(struct program *program, const char *reason);
 
-/* First in main. `config` gets its defaults, then `--config FILE`, then the rest of the command
- * line. --help and --version end here. */
-void program_parse(const struct program *program, const struct config_table *table, void *config,
-    int argc, char **argv);
+/* First in main. `config` gets its defaults, then DIR/node.conf, then `--config FILE`, then the
+ * rest of the command line. A node that has not joined yet does so here, and its setting `tls` is
+ * filled in. --help, --version and --enrol-only end here. */
+void program_parse(
+    struct program *program, const struct config_table *table, void *config, int argc, char **argv);
 /* Checks the setting `zone`, and puts the name of the host into an empty one. */
 void program_zone(const struct program *program, char zone[CONFIG_TEXT_BYTES_MAX]);
 enum log_level program_log_level(const struct program *program, const char *text);
@@ -61,6 +70,8 @@ MUST_USE bool program_open_admin(const struct program *program, struct http_admi
 /* Until program_stopped(). The role destroys what it has, and the env last. */
 void program_run(struct program *program);
 void program_stopped(struct program *program);
+/* The metadata nodes are others now; `context` is the program. They go into node.conf. */
+void program_on_voters(void *context, const char *addresses);
 
 /* For a unit of Type=notify: STATUS= while the start waits, READY=1, STOPPING=1. */
 void program_notify_start(struct program *program);

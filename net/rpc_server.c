@@ -21,6 +21,9 @@
 #define RPC_CLOSE_LINGER_MS           250         /* answers that are on their way */
 #define RPC_PAUSED_MS                 1000        /* half of what a client takes for a dead link */
 #define RPC_ROLES_ALL                 UINT32_MAX
+#define RPC_NEWCOMERS_MAX             64u
+#define RPC_NEWCOMER_MS               10000u
+#define RPC_NEWCOMER_BYTES_MAX        (32u << 10)
 
 struct rpc_method {
     uint16_t method;
@@ -57,6 +60,9 @@ struct rpc_session {
     bool is_paused;
     struct env_timer timer; /* while it is */
     uint32_t refused_count; /* calls that this peer may not make */
+    bool is_newcomer;
+    uint64_t newcomer_bytes;
+    struct env_timer newcomer_timer;
     struct rpc_session *prev, *next;
 };
 
@@ -191,9 +197,11 @@ static void session_on_close(struct conn *conn, UNUSED enum status reason, void 
     ASSERT(session->conn == conn);
     if (server->listener != NULL)
         listener_released(server->listener, &session->peer_address);
-    if (server->options.on_peer_gone != NULL && !server->is_closing && conn_is_secure(conn))
+    if (server->options.on_peer_gone != NULL && !server->is_closing && conn_is_secure(conn) &&
+        conn_peer(conn)->role != TLS_ROLE_NEWCOMER)
         server->options.on_peer_gone(conn_peer(conn), server->options.context);
     env_timer_stop(server->env, &session->timer);
+    env_timer_stop(server->env, &session->newcomer_timer);
     session_cancel_all(session);
     session->conn = NULL; /* only now: a session that is answered in on_cancel stays */
     session_end(session);
@@ -331,7 +339,7 @@ static bool session_is_ours(const struct rpc_session *session, const uint8_t uui
     bool is_operator = (session_roles(session) & (1u << TLS_ROLE_OPERATOR)) != 0;
 
     return memcmp(session->server->options.cluster_uuid, uuid, 16) == 0 ||
-           (is_operator && memcmp(unknown, uuid, 16) == 0);
+           ((is_operator || session->is_newcomer) && memcmp(unknown, uuid, 16) == 0);
 }
 
 /* NULL: memory is at its limit. Takes the frame's buffer. */
@@ -422,12 +430,40 @@ static enum status session_on_frame(struct rpc_session *session, struct frame *f
     return STATUS_INVALID;
 }
 
+static void newcomer_on_late(struct env_timer *timer)
+{
+    conn_close(CONTAINER_OF(timer, struct rpc_session, newcomer_timer)->conn, 0);
+}
+
+/* The oldest makes room: who only sits there cannot keep out who has something to say. */
+static void session_on_secured(struct conn *conn, void *context)
+{
+    struct rpc_session *session = (struct rpc_session *)context, *other, *oldest = NULL;
+    uint32_t count = 0;
+
+    if (conn_peer(conn)->role != TLS_ROLE_NEWCOMER)
+        return;
+    DL_FOREACH(session->server->sessions, other)
+    {
+        if (other->is_newcomer && other->conn != NULL && conn_is_open(other->conn) && count++ == 0)
+            oldest = other;
+    }
+    if (count >= RPC_NEWCOMERS_MAX)
+        conn_close(oldest->conn, 0);
+    session->is_newcomer = true;
+    env_timer_after_ms(
+        session->server->env, &session->newcomer_timer, RPC_NEWCOMER_MS, newcomer_on_late);
+}
+
 static void session_on_data(struct conn *conn, struct bytes data, void *context)
 {
     struct rpc_session *session = (struct rpc_session *)context;
     struct mem *mem = session->server->env->mem;
     enum status status = STATUS_OK;
 
+    session->newcomer_bytes += session->is_newcomer ? data.size_bytes : 0;
+    if (session->newcomer_bytes > RPC_NEWCOMER_BYTES_MAX)
+        status = STATUS_TOO_LARGE;
     while (status == STATUS_OK && conn_is_open(conn)) {
         struct frame frame;
         bool is_ready;
@@ -450,6 +486,7 @@ static void session_on_data(struct conn *conn, struct bytes data, void *context)
 }
 
 static const struct conn_handlers session_handlers = {
+    .on_secured = session_on_secured,
     .on_data = session_on_data,
     .on_drain = session_on_drain,
     .on_close = session_on_close,
@@ -467,6 +504,7 @@ static void server_on_stream(
         .env = server->env,
         .stream = stream,
         .tls = server->options.tls,
+        .admits_newcomers = server->options.admits_newcomers,
         .handlers = &session_handlers,
         .context = session,
         .write_limit_bytes = FRAME_WRITE_LIMIT_BYTES,

@@ -35,6 +35,9 @@ struct rpc_server_options {
     uint8_t cluster_uuid[16];
     uint32_t inflight_limit;   /* 0: 4,096 */
     uint32_t connection_limit; /* 0: 1,024 */
+    /* Peers without a certificate may call the methods of TLS_ROLE_NEWCOMER: a few of them at a
+     * time, for a few seconds and bytes each. */
+    bool admits_newcomers;
     /* A connection that had shown a certificate is gone. May be NULL. */
     void (*on_peer_gone)(const struct tls_peer *peer, void *context);
     void *context;

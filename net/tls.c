@@ -199,6 +199,12 @@ struct tls *tls_create(
     return tls;
 }
 
+void tls_admit_newcomers(struct tls *tls)
+{
+    SSL_set_verify(tls->ssl, SSL_VERIFY_PEER, NULL);
+    tls->peer.role = TLS_ROLE_NEWCOMER; /* until a certificate says otherwise */
+}
+
 void tls_destroy(struct tls *tls)
 {
     SSL_free(tls->ssl);

@@ -9,6 +9,9 @@ struct tls;
 struct tls *tls_create(
     struct mem *mem, struct tls_context *context, bool is_client, const char *server_name);
 void tls_destroy(struct tls *tls);
+/* Before a server's handshake: a peer without a certificate is let in, as TLS_ROLE_NEWCOMER. One
+ * that shows a certificate is judged by it, as ever. */
+void tls_admit_newcomers(struct tls *tls);
 /* Cipher bytes that came from the peer; they are judged by the next step or read. */
 void tls_feed_cipher(struct tls *tls, struct bytes cipher);
 /* Steps the handshake; call after creating (client) and after each feed. */

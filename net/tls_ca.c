@@ -1,4 +1,4 @@
-/* A CA in memory: for `tidectl dev` and tests. Keys are EC P-256, signatures SHA-256. Times and
+/* A CA in memory. Keys are EC P-256, signatures SHA-256. Times and
  * serials come from the env. */
 #include "net/tls_context.h"
 
@@ -14,7 +14,7 @@
 
 #define TLS_CA_DAYS          3650
 #define TLS_BACKDATE_SECONDS ((time_t)(TLS_BACKDATE_MS / 1000))
-#define TLS_DAY_SECONDS      86400
+#define TLS_DAY_MS           UINT64_C(86400000)
 #define TLS_SERIAL_BYTES     16
 #define TLS_NAME_BYTES_MAX   64 /* X.509's limit of a common name */
 
@@ -38,28 +38,36 @@ static bool tls_ca_extension(X509 *certificate, X509 *issuer, int nid, const cha
     return added == 1;
 }
 
-/* Subject, key, serial, validity; issuer still open. */
-static X509 *tls_ca_blank(struct env *env, const char *common_name, uint32_t days, EVP_PKEY *key)
+/* A new serial number, and dates. */
+static bool tls_ca_stamp(struct env *env, X509 *certificate, uint64_t now_ms, uint64_t life_ms)
 {
-    X509 *certificate = X509_new();
     uint8_t serial[TLS_SERIAL_BYTES];
-    time_t start = (time_t)(env_wall_ms(env) / 1000) - TLS_BACKDATE_SECONDS;
-    time_t end = start + TLS_BACKDATE_SECONDS + (time_t)days * TLS_DAY_SECONDS;
+    time_t start = (time_t)(now_ms / 1000) - TLS_BACKDATE_SECONDS;
+    time_t end = start + TLS_BACKDATE_SECONDS + (time_t)(life_ms / 1000);
 
-    ASSERT(certificate != NULL);
     env_secret(env, serial, sizeof(serial));
     serial[0] = (uint8_t)((serial[0] & 0x7F) | 0x40); /* positive, full length */
     BIGNUM *number = BN_bin2bn(serial, sizeof(serial), NULL);
-    X509_NAME *name = X509_get_subject_name(certificate);
-    bool made = number != NULL && X509_set_version(certificate, X509_VERSION_3) == 1 &&
+    bool made = number != NULL &&
                 BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate)) != NULL &&
                 ASN1_TIME_adj(X509_getm_notBefore(certificate), start, 0, 0) != NULL &&
-                ASN1_TIME_adj(X509_getm_notAfter(certificate), end, 0, 0) != NULL &&
-                X509_NAME_add_entry_by_NID(name, NID_commonName, MBSTRING_UTF8,
-                    (const unsigned char *)common_name, -1, -1, 0) == 1 &&
-                X509_set_pubkey(certificate, key) == 1;
+                ASN1_TIME_adj(X509_getm_notAfter(certificate), end, 0, 0) != NULL;
     BN_free(number);
-    if (made)
+    return made;
+}
+
+/* Subject, key, serial, validity; issuer still open. */
+static X509 *tls_ca_blank(struct env *env, const struct tls_issue *issue, EVP_PKEY *key)
+{
+    X509 *certificate = X509_new();
+
+    ASSERT(certificate != NULL);
+    if (X509_set_version(certificate, X509_VERSION_3) == 1 &&
+        tls_ca_stamp(env, certificate, issue->now_ms != 0 ? issue->now_ms : env_wall_ms(env),
+            issue->life_ms != 0 ? issue->life_ms : issue->days * TLS_DAY_MS) &&
+        X509_NAME_add_entry_by_NID(X509_get_subject_name(certificate), NID_commonName,
+            MBSTRING_UTF8, (const unsigned char *)issue->common_name, -1, -1, 0) == 1 &&
+        X509_set_pubkey(certificate, key) == 1)
         return certificate;
     X509_free(certificate);
     return NULL;
@@ -68,7 +76,8 @@ static X509 *tls_ca_blank(struct env *env, const char *common_name, uint32_t day
 /* Signed by its own key; NULL if that could not be made. */
 static X509 *tls_ca_sign_own(struct env *env, const char *common_name, EVP_PKEY *key)
 {
-    X509 *certificate = tls_ca_blank(env, common_name, TLS_CA_DAYS, key);
+    const struct tls_issue issue = { .common_name = common_name, .days = TLS_CA_DAYS };
+    X509 *certificate = tls_ca_blank(env, &issue, key);
 
     if (certificate != NULL &&
         X509_set_issuer_name(certificate, X509_get_subject_name(certificate)) == 1 &&
@@ -100,14 +109,15 @@ enum status tls_ca_create(struct env *env, const char *common_name, struct tls_c
 
 enum status tls_ca_renew(struct tls_ca *ca)
 {
-    char name[TLS_NAME_BYTES_MAX + 1];
+    X509 *certificate = X509_dup(ca->certificate);
 
-    if (X509_NAME_get_text_by_NID(
-            X509_get_subject_name(ca->certificate), NID_commonName, name, (int)sizeof(name)) <= 0)
+    if (certificate == NULL ||
+        !tls_ca_stamp(ca->env, certificate, env_wall_ms(ca->env), TLS_CA_DAYS * TLS_DAY_MS) ||
+        X509_sign(certificate, ca->key, EVP_sha256()) == 0) {
+        X509_free(certificate);
+        ERR_clear_error();
         return STATUS_INVALID;
-    X509 *certificate = tls_ca_sign_own(ca->env, name, ca->key);
-    if (certificate == NULL)
-        return STATUS_INVALID;
+    }
     X509_free(ca->certificate);
     ca->certificate = certificate;
     return STATUS_OK;
@@ -163,7 +173,7 @@ static char *tls_ca_certificate_text(struct mem *mem, X509 *certificate)
     return tls_ca_text(mem, bio);
 }
 
-static char *tls_ca_key_text(struct mem *mem, EVP_PKEY *key)
+char *tls_ca_key_text(struct mem *mem, EVP_PKEY *key)
 {
     BIO *bio = BIO_new(BIO_s_secmem());
 
@@ -212,6 +222,7 @@ static bool tls_ca_push_text(GENERAL_NAMES *names, int type, const char *text)
 
 static bool tls_ca_push_names(GENERAL_NAMES *names, const struct tls_issue *issue)
 {
+    char host[ENV_HOST_BYTES_MAX];
     bool fine = tls_ca_push_text(names, GEN_DNS, "localhost") &&
                 tls_ca_push_name(names, GEN_IPADD, a2i_IPADDRESS("127.0.0.1")) &&
                 tls_ca_push_name(names, GEN_IPADD, a2i_IPADDRESS("::1"));
@@ -220,6 +231,12 @@ static bool tls_ca_push_names(GENERAL_NAMES *names, const struct tls_issue *issu
         fine = tls_ca_push_text(names, GEN_DNS, issue->dns_names[i]);
     for (unsigned i = 0; fine && i < issue->ip_address_count; i++)
         fine = tls_ca_push_name(names, GEN_IPADD, a2i_IPADDRESS(issue->ip_addresses[i]));
+    for (struct bytes hosts = issue->hosts; fine && tls_hosts_next(&hosts, host);) {
+        ASN1_OCTET_STRING *address = a2i_IPADDRESS(host);
+
+        fine = address != NULL ? tls_ca_push_name(names, GEN_IPADD, address)
+                               : tls_ca_push_text(names, GEN_DNS, host);
+    }
     const char *role = tls_role_names[issue->role];
     if (!fine || role == NULL)
         return fine;
@@ -242,7 +259,7 @@ static bool tls_ca_add_names(X509 *certificate, const struct tls_issue *issue)
 
 static X509 *tls_ca_make(struct tls_ca *ca, const struct tls_issue *issue, EVP_PKEY *key)
 {
-    X509 *certificate = tls_ca_blank(ca->env, issue->common_name, issue->days, key);
+    X509 *certificate = tls_ca_blank(ca->env, issue, key);
 
     if (certificate != NULL &&
         X509_set_issuer_name(certificate, X509_get_subject_name(ca->certificate)) == 1 &&
@@ -253,8 +270,7 @@ static X509 *tls_ca_make(struct tls_ca *ca, const struct tls_issue *issue, EVP_P
         tls_ca_extension(certificate, ca->certificate, NID_ext_key_usage,
             issue->role == TLS_ROLE_CLIENT_PORT ? "serverAuth" : "serverAuth,clientAuth") &&
         tls_ca_extension(certificate, ca->certificate, NID_subject_key_identifier, "hash") &&
-        tls_ca_extension(
-            certificate, ca->certificate, NID_authority_key_identifier, "keyid:always") &&
+        tls_ca_extension(certificate, ca->certificate, NID_authority_key_identifier, "keyid") &&
         tls_ca_add_names(certificate, issue) && X509_sign(certificate, ca->key, EVP_sha256()) != 0)
         return certificate;
     X509_free(certificate);
@@ -280,5 +296,21 @@ enum status tls_ca_issue(
     *key_pem = tls_ca_key_text(ca->env->mem, key);
     X509_free(certificate);
     EVP_PKEY_free(key);
+    return STATUS_OK;
+}
+
+enum status tls_ca_certify(
+    struct tls_ca *ca, const struct tls_issue *issue, struct bytes public_key, char **out)
+{
+    EVP_PKEY *key = tls_key_decode(public_key);
+    X509 *certificate = key == NULL ? NULL : tls_ca_make(ca, issue, key);
+
+    ASSERT(issue->role != TLS_ROLE_NONE);
+    EVP_PKEY_free(key);
+    ERR_clear_error();
+    if (certificate == NULL)
+        return STATUS_INVALID;
+    *out = tls_ca_certificate_text(ca->env->mem, certificate);
+    X509_free(certificate);
     return STATUS_OK;
 }

@@ -203,3 +203,82 @@ bool tls_certificate_is_fresh(const struct tls_certificate *certificate, uint64_
         return false;
     return (certificate->ends_ms - wall_ms) * 3 > certificate->ends_ms - certificate->begins_ms;
 }
+
+uint64_t tls_certificate_life_ms(const struct tls_certificate *certificate)
+{
+    uint64_t all_ms = certificate->ends_ms - u64_min(certificate->begins_ms, certificate->ends_ms);
+
+    return all_ms > TLS_BACKDATE_MS ? all_ms - TLS_BACKDATE_MS : all_ms; /* else: made by hand */
+}
+
+uint64_t tls_certificate_due_ms(const struct tls_certificate *certificate)
+{
+    return certificate->ends_ms - tls_certificate_life_ms(certificate) / 3;
+}
+
+/* ---- for those who issue --------------------------------------------------------------------- */
+
+bool tls_certificate_is_of(struct bytes certificate_pem, struct bytes ca_pem)
+{
+    X509 *certificate = tls_pem_certificate(certificate_pem);
+    X509 *ca = tls_pem_certificate(ca_pem);
+    bool is_of =
+        certificate != NULL && ca != NULL && X509_verify(certificate, X509_get0_pubkey(ca)) == 1;
+
+    X509_free(certificate);
+    X509_free(ca);
+    ERR_clear_error();
+    return is_of;
+}
+
+bool tls_hosts_next(struct bytes *hosts, char out[ENV_HOST_BYTES_MAX])
+{
+    if (hosts->size_bytes == 0)
+        return false;
+    const uint8_t *comma = (const uint8_t *)memchr(hosts->base, ',', hosts->size_bytes);
+    size_t size_bytes = comma == NULL ? hosts->size_bytes : (size_t)(comma - hosts->base);
+
+    if (!text_copy(out, ENV_HOST_BYTES_MAX, bytes_make(hosts->base, size_bytes)))
+        out[0] = 0;
+    *hosts = bytes_after(*hosts, size_bytes + (comma != NULL));
+    return true;
+}
+
+bool tls_certificate_covers(struct bytes certificate_pem, struct bytes hosts)
+{
+    X509 *certificate = tls_pem_certificate(certificate_pem);
+    char host[ENV_HOST_BYTES_MAX];
+    bool covers = certificate != NULL;
+
+    while (covers && tls_hosts_next(&hosts, host))
+        covers = X509_check_ip_asc(certificate, host, 0) == 1 ||
+                 X509_check_host(certificate, host, 0, 0, NULL) == 1;
+    X509_free(certificate);
+    ERR_clear_error();
+    return covers;
+}
+
+enum status tls_certificate_key(struct bytes certificate_pem, struct writer *out)
+{
+    X509 *certificate = tls_pem_certificate(certificate_pem);
+    enum status status =
+        tls_key_encode(certificate == NULL ? NULL : X509_get0_pubkey(certificate), out);
+
+    X509_free(certificate);
+    return status;
+}
+
+enum status tls_certificate_digest(struct bytes pem, uint8_t out[TLS_DIGEST_BYTES])
+{
+    BIO *bio = tls_pem_open(pem);
+    X509 *certificate = tls_pem_next(bio);
+    X509 *second = certificate == NULL ? NULL : tls_pem_next(bio);
+    bool is_one = certificate != NULL && second == NULL &&
+                  X509_digest(certificate, EVP_sha256(), out, NULL) == 1;
+
+    X509_free(certificate);
+    X509_free(second);
+    BIO_free(bio);
+    ERR_clear_error();
+    return is_one ? STATUS_OK : STATUS_INVALID;
+}

@@ -2,6 +2,9 @@
 #pragma once
 
 #include "net/conn.h"
+#include "net/tls_key.h"
+
+#define TLS_BACKDATE_MS (48u * 3600u * 1000u) /* how far clocks of nodes may differ */
 
 struct tls_certificate {
     uint64_t begins_ms, ends_ms; /* notBefore, notAfter: milliseconds since 1970 */
@@ -16,3 +19,16 @@ MUST_USE enum status tls_certificate_read(struct bytes pem, struct tls_certifica
 bool tls_certificate_fits(struct bytes certificate_pem, struct bytes key_pem, struct bytes ca_pem);
 /* Valid now, with more than a third of its life before it: else it is time for the next one. */
 bool tls_certificate_is_fresh(const struct tls_certificate *certificate, uint64_t wall_ms);
+/* When two thirds of its life are over. Its life began when it was made, not at notBefore. */
+uint64_t tls_certificate_due_ms(const struct tls_certificate *certificate);
+uint64_t tls_certificate_life_ms(const struct tls_certificate *certificate);
+
+/* Dates are not looked at by any of these. */
+bool tls_certificate_is_of(struct bytes certificate_pem, struct bytes ca_pem);
+/* Is it for each of these hosts? Names and addresses, with commas between. */
+bool tls_certificate_covers(struct bytes certificate_pem, struct bytes hosts);
+/* Appends its public key as DER. INVALID, TOO_LARGE. */
+MUST_USE enum status tls_certificate_key(struct bytes certificate_pem, struct writer *out);
+/* SHA-256 of it as DER. INVALID unless the text holds exactly one: else trust in the first would
+ * let the others in. */
+MUST_USE enum status tls_certificate_digest(struct bytes pem, uint8_t out[TLS_DIGEST_BYTES]);

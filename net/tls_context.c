@@ -141,7 +141,7 @@ static enum status tls_load(const struct tls_context *context, SSL_CTX *ssl,
 {
     if (context->verify_internal && options->ca_pem.size_bytes == 0)
         return tls_say(error, "Internal connections need the CA of the cluster");
-    if ((context->verify_internal || context->is_public_port) &&
+    if ((context->verify_internal || context->is_public_port) && !options->is_newcomer &&
         options->certificate_pem.size_bytes == 0)
         return tls_say(error, "A certificate is needed and none was given");
     if (options->certificate_pem.size_bytes > 0) {
@@ -264,6 +264,16 @@ bool tls_context_self(const struct tls_context *context, struct tls_peer *out)
         return false;
     *out = context->own.peer;
     return true;
+}
+
+bool tls_context_is_of(const struct tls_context *context, struct bytes ca_pem)
+{
+    X509 *own = SSL_CTX_get0_certificate(context->ssl), *ca = tls_pem_certificate(ca_pem);
+    bool is_of = own != NULL && ca != NULL && X509_verify(own, X509_get0_pubkey(ca)) == 1;
+
+    X509_free(ca);
+    ERR_clear_error();
+    return is_of;
 }
 
 uint64_t tls_context_ends_ms(const struct tls_context *context)

@@ -15,6 +15,7 @@ struct tls_context_options {
     bool is_public_port;      /* no client certificate is asked for */
     bool wants_h2;            /* ALPN h2 is offered (client) or answered (server) */
     bool verify_internal;     /* the peer must carry a tidemq:// SAN of this cluster */
+    bool is_newcomer;         /* with verify_internal: we have no certificate yet */
     uint8_t cluster_uuid[16]; /* with verify_internal; all zero: our own certificate's */
 };
 
@@ -36,9 +37,11 @@ uint64_t tls_context_ca_ends_ms(const struct tls_context *context);
 const char *tls_context_refusal(const struct tls_context *context);
 /* Who our own certificate says we are: role, cluster, node. False: it has no tidemq:// SAN. */
 bool tls_context_self(const struct tls_context *context, struct tls_peer *out);
+/* Has this CA signed our own certificate? */
+bool tls_context_is_of(const struct tls_context *context, struct bytes ca_pem);
 void tls_context_set_time(struct tls_context *context, uint64_t wall_ms); /* cluster time */
 
-/* ---- making certificates (dev CA, `tidectl dev`) --------------------------------------------- */
+/* ---- making certificates --------------------------------------------------------------------- */
 
 struct tls_ca; /* a CA's key and certificate in memory */
 
@@ -61,8 +64,14 @@ struct tls_issue {
     unsigned dns_name_count;
     const char *const *ip_addresses;
     unsigned ip_address_count;
-    uint32_t days; /* notBefore is 48 h back */
+    struct bytes hosts; /* more of both kinds, with commas between */
+    uint32_t days;      /* notBefore is 48 h back */
+    uint64_t life_ms;   /* in place of days, if not 0 */
+    uint64_t now_ms;    /* 0: the wall clock */
 };
 
 MUST_USE enum status tls_ca_issue(
     struct tls_ca *ca, const struct tls_issue *issue, char **certificate_pem, char **key_pem);
+/* The same for a key that somebody else has: `public_key` is DER (tls_key.h). INVALID. */
+MUST_USE enum status tls_ca_certify(
+    struct tls_ca *ca, const struct tls_issue *issue, struct bytes public_key, char **out);

@@ -12,7 +12,6 @@ struct evp_pkey_st;
 struct x509_st;
 struct x509_store_st;
 
-#define TLS_BACKDATE_MS   (48u * 3600u * 1000u) /* how far clocks of nodes may differ */
 #define TLS_REFUSAL_BYTES 192
 
 struct tls_context {
@@ -43,6 +42,12 @@ struct bio_st *tls_pem_open(struct bytes pem);
 struct x509_st *tls_pem_next(struct bio_st *bio);
 struct x509_st *tls_pem_certificate(struct bytes pem);
 struct evp_pkey_st *tls_pem_key(struct bytes pem);
+char *tls_ca_key_text(struct mem *mem, struct evp_pkey_st *key); /* PEM */
+/* A public key as DER. NULL: it is none, or too weak. */
+MUST_USE enum status tls_key_encode(const struct evp_pkey_st *key, struct writer *out);
+struct evp_pkey_st *tls_key_decode(struct bytes public_key);
+/* Takes the first of a list with commas; one that is too long comes out empty. */
+bool tls_hosts_next(struct bytes *hosts, char out[ENV_HOST_BYTES_MAX]);
 /* From a certificate's SAN; false: it has none of ours. */
 bool tls_certificate_peer(const struct x509_st *certificate, struct tls_peer *out);
 void tls_certificate_of(const struct x509_st *certificate, struct tls_certificate *out);

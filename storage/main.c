@@ -45,6 +45,8 @@ int main(int argc, char **argv)
     struct storage_main self = {
         .program = { .name = "tidemq-storage",
             .usage = "a storage node of a TideMQ cluster\n\n"
+                     "  tidemq-storage --data DIR --join HOST --token TOKEN --advertise HOST\n"
+                     "  tidemq-storage --data DIR\n"
                      "  tidemq-storage --data DIR --tls DIR --meta HOST:PORT [--name value ...]",
             .role = TLS_ROLE_STORAGE,
             .stop = stop }
@@ -71,7 +73,9 @@ int main(int argc, char **argv)
         .cluster = program->cluster,
         .node = program->node,
         .on_stopped = on_stopped,
-        .context = &self };
+        .context = &self,
+        .on_meta = program_on_voters,
+        .meta_context = program };
     self.node = storage_node_create(&options);
     const struct http_admin_options admin = {
         .not_ready = not_ready, .on_scrape = on_scrape, .context = self.node

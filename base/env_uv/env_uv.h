@@ -40,3 +40,18 @@ void env_uv_process_seal(void);
 void env_uv_process_own(struct env *env, const char *path);
 /* The name of the host; empty if it has none that fits. */
 void env_uv_process_host(char *out, size_t out_bytes);
+
+/* Small files, whole. These calls block and need no env: for a start, a tool, or env_work(). What
+ * they change is durable when they return. Files and the last directory are their maker's alone;
+ * made by root, they belong to the owner of the directory that they are in. */
+
+/* Written beside and renamed: the old text or the new one, never half. */
+MUST_USE enum status env_uv_store_replace(const char *path, struct bytes text);
+MUST_USE enum status env_uv_store_remove(const char *path); /* a missing one is fine */
+/* NUL-terminated; empty after a failure. NOT_FOUND, DENIED, TOO_LARGE, IO. */
+MUST_USE enum status env_uv_store_read(const char *path, char *out, size_t out_bytes);
+bool env_uv_store_exists(const char *path);
+MUST_USE enum status env_uv_store_directory(const char *path); /* and those above it */
+/* IN_USE: another process has it. */
+MUST_USE enum status env_uv_store_lock(const char *directory, int *out);
+void env_uv_store_unlock(int lock);

@@ -98,7 +98,10 @@ MUST_USE enum status store_segments(
 
 /* Numbers are stored: never changed or reused. */
 enum store_kind {
-    STORE_KIND_BILL_LAST = 15,     /* up to here: enum ledger_kind */
+    STORE_KIND_BILL_LAST = 15, /* up to here: enum ledger_kind */
+    STORE_KIND_AUTHORITY = 16, /* key 0; these three are in net/proto/enrol.h */
+    STORE_KIND_TICKET = 17,
+    STORE_KIND_MEMBER = 18,
     STORE_KIND_SEAL = 24,          /* fsm_seal.h */
     STORE_KIND_VOTER = 28,         /* by voter id: the disk that it was given to */
     STORE_KIND_REBALANCE_OFF = 32, /* key 0, one byte: there while an operator wants none */

@@ -1,6 +1,6 @@
 # The vocabulary that peers share: what is on the wire and on disk at once.
 tide_library(tide_proto SOURCES block.c storage.c meta.c meta_row.c record.c
-        bill.c capacity.c copies.c disk.c events.c fields.c pool.c probe.c quota.c shard_report.c space.c voters.c
+        bill.c capacity.c copies.c disk.c enrol.c events.c fields.c pool.c probe.c quota.c shard_report.c space.c voters.c
     USES tide_base)
 
 tide_test(record_tests SOURCES tests/test_record.c tests/test_record_message.c USES tide_proto)

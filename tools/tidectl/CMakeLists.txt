@@ -17,7 +17,7 @@ tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/cor
 tide_library(tide_ctl
     SOURCES *.c core/*.c dev/*.c
     EXCEPT main.c
-    USES tide_api_json tide_billing tide_elastic tide_clients tide_grpc tide_env_uv)
+    USES tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv)
 set_source_files_properties(main.c PROPERTIES COMPILE_DEFINITIONS
     "TIDE_COMMIT=\"${tide_commit}\";TIDE_LIBRARIES=\"${tide_libraries}\"")
 tide_program(tidectl SOURCES main.c USES tide_ctl)

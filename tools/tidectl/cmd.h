@@ -30,3 +30,8 @@ void cmd_shard_name(
 const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *wanted);
 
 int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args);
+
+extern const struct tool_command tool_cmd_login[], tool_cmd_token[];
+extern const struct tool_flag cmd_cluster_init_flags[], cmd_cluster_adopt_flags[];
+int cmd_cluster_init(struct tool *tool, const struct tool_args *args);
+int cmd_cluster_adopt_ca(struct tool *tool, const struct tool_args *args);

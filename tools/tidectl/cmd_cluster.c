@@ -282,6 +282,14 @@ static int region(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_command tool_cmd_cluster[] = {
+    { "cluster", "init", "--data DIR --advertise HOST [--name NAME] [--zone ZONE] [--region NAME]",
+        "Makes the first metadata node of a new cluster, and a context for it on this host",
+        "tidectl cluster init --data /var/lib/tidemq/meta --advertise a.example.com",
+        cmd_cluster_init_flags, 0, 0, NULL, cmd_cluster_init },
+    { "cluster", "adopt-ca", "--ca-key FILE",
+        "Hands the CA's key to a cluster that was made without `init`, so that nodes can join it",
+        "tidectl cluster adopt-ca --ca-key ca.key", cmd_cluster_adopt_flags, 0, 0, NULL,
+        cmd_cluster_adopt_ca },
     { "cluster", "status", "", "Shows the nodes, who leads and which shards they serve",
         "tidectl cluster status -o json", NULL, 0, 0, &nodes, status },
     { "cluster", "health", "",

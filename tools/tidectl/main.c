@@ -27,8 +27,8 @@ static const struct tool_flag global_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
-static const struct tool_command *const nouns[] = { tool_cmd_dev, tool_cmd_cluster,
-    tool_cmd_upgrade, tool_cmd_audit, tool_cmd_instance, tool_cmd_shard, tool_cmd_meta,
+static const struct tool_command *const nouns[] = { tool_cmd_dev, tool_cmd_cluster, tool_cmd_token,
+    tool_cmd_login, tool_cmd_upgrade, tool_cmd_audit, tool_cmd_instance, tool_cmd_shard, tool_cmd_meta,
     tool_cmd_compute, tool_cmd_storage, tool_cmd_topic, tool_cmd_group, tool_cmd_user,
     tool_cmd_message, tool_cmd_bill, tool_cmd_whatif };
 
@@ -117,8 +117,9 @@ static void flags_print(const struct tool_flag *flags)
 
 static void help_command(const struct tool_command *command)
 {
-    printf("usage: tidectl %s %s %s\n\n%s.\n\nexample: %s\n", command->noun, command->verb,
-        command->synopsis, command->about, command->example);
+    printf("usage: tidectl %s%s%s %s\n\n%s.\n\nexample: %s\n", command->noun,
+        command->verb[0] != 0 ? " " : "", command->verb, command->synopsis, command->about,
+        command->example);
     if (command->flags != NULL) {
         printf("\nflags:\n");
         flags_print(command->flags);
@@ -175,6 +176,8 @@ static const struct tool_command *choose(int *argc, char **argv, int *code)
     }
     if (strcmp(noun, "status") == 0) /* the one everybody types first */
         return find(tool_cmd_cluster, "status");
+    if (strcmp(noun, "login") == 0) /* it has no verb */
+        return tool_cmd_login;
     const char *verb = tool_args_take_word(global_flags, argc, argv, &stopped);
     if (strcmp(noun, "help") == 0) {
         *code = help_all(verb);
@@ -257,7 +260,8 @@ int main(int argc, char **argv)
     tool.command = choose(&argc, argv, &code);
     if (tool.command == NULL)
         return code;
-    (void)text_format(name, sizeof(name), "%s %s", tool.command->noun, tool.command->verb);
+    (void)text_format(name, sizeof(name), "%s%s%s", tool.command->noun,
+        tool.command->verb[0] != 0 ? " " : "", tool.command->verb);
     if (tool_args_parse(&args, tool.command->flags, global_flags, argc, argv, error) != STATUS_OK)
         return tool_fail(TOOL_USAGE, name, "-h shows what it takes", "%s", error);
     if (args.wants_help) {

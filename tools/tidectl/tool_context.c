@@ -154,6 +154,45 @@ void tool_context_write(struct tool *tool, const char *name, const struct tool_c
     mem_free(tool->mem, edited);
 }
 
+bool tool_context_path(char *out, size_t out_bytes)
+{
+    return config_path(out, out_bytes, false);
+}
+
+enum status tool_context_select(struct tool *tool, const struct tool_context *context)
+{
+    char path[TOOL_PATH_BYTES], before[TOOL_PATH_BYTES];
+    char *text = NULL, *kept = NULL;
+    size_t text_bytes, kept_bytes = 0;
+    struct bytes line, name, value;
+    bool is_top = true;
+
+    if (!config_path(path, sizeof(path), true))
+        return STATUS_NOT_FOUND;
+    enum status status = tool_file_load(tool, path, &text, &text_bytes);
+    if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+        return status;
+    text_add(tool->mem, &kept, &kept_bytes, BYTES_NONE);
+    for (const char *at = text == NULL ? "" : text; line_next(&at, &line);) {
+        is_top = is_top && !line_is_section(line);
+        if (is_top && config_split_line(line, &name, &value) == STATUS_OK &&
+            bytes_equal_text(name, "current"))
+            continue;
+        text_add(tool->mem, &kept, &kept_bytes, line);
+        text_add(tool->mem, &kept, &kept_bytes, BYTES_LITERAL("\n"));
+    }
+    if (tool_context_read(kept, context->name, "tls", before, sizeof(before)) &&
+        strcmp(before, context->tls) != 0)
+        tool_say("note: context %s named another cluster; the keys for that one stay in %s",
+            context->name, before);
+    char *edited = tool_context_edit(tool->mem, kept, context->name, context);
+    status = tool_file_replace(path, bytes_from_text(edited), 0600);
+    mem_free(tool->mem, text);
+    mem_free(tool->mem, kept);
+    mem_free(tool->mem, edited);
+    return status;
+}
+
 static bool context_named(const char *text, const char *name, struct tool_context *out)
 {
     bool has_meta = tool_context_read(text, name, "meta", out->meta, sizeof(out->meta));

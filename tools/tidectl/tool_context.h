@@ -31,6 +31,9 @@ void tool_context_write(struct tool *tool, const char *name, const struct tool_c
 
 /* The metadata nodes are at `addresses` now. A context of config.toml keeps that. */
 void tool_context_learn(struct tool *tool, struct tool_context *context, const char *addresses);
+/* Writes or replaces the context of that name, and selects it. */
+MUST_USE enum status tool_context_select(struct tool *tool, const struct tool_context *context);
+bool tool_context_path(char *out, size_t out_bytes); /* of config.toml; false: there is no home */
 
 /* ---- for tests ------------------------------------------------------------------------------- */
 

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "net/rpc_client.h"
 #include "net/tls_context.h"
+#include "tools/tidectl/tool_operator.h"
 
 #define TOOL_META_ARENA_BYTES (256u << 20)
 
@@ -73,6 +74,7 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
     options.on_addresses = on_addresses;
     options.addresses_context = meta;
     meta->client = meta_client_create(&options);
+    tool_operator_renew(meta);
     return TOOL_DONE;
 }
 
@@ -161,12 +163,15 @@ const struct meta_row *tool_view_next(
 const struct meta_row *tool_view_find(const struct tool_view *view, enum meta_table table,
     struct instance_id instance, const char *name)
 {
-    const struct meta_row *row = NULL;
+    const struct meta_row *row = NULL, *found = NULL;
 
-    do
-        row = tool_view_next_of(view, table, instance, row);
-    while (row != NULL && !bytes_equal_text(row_name(row), name));
-    return row;
+    /* A node may have been given the name of one that is gone: the newest is meant. */
+    while ((row = tool_view_next_of(view, table, instance, row)) != NULL) {
+        if (bytes_equal_text(row_name(row), name) &&
+            (found == NULL || (table == META_TABLE_NODE && row->node.id > found->node.id)))
+            found = row;
+    }
+    return found;
 }
 
 const struct meta_instance *tool_view_instance(const struct tool_view *view, struct instance_id id)
