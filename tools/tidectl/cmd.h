@@ -35,3 +35,5 @@ extern const struct tool_command tool_cmd_login[], tool_cmd_token[];
 extern const struct tool_flag cmd_cluster_init_flags[], cmd_cluster_adopt_flags[];
 int cmd_cluster_init(struct tool *tool, const struct tool_args *args);
 int cmd_cluster_adopt_ca(struct tool *tool, const struct tool_args *args);
+/* Notes on the nodes that a new cluster still needs before it takes messages. */
+void cmd_cluster_say_lacks(const struct tool_view *view);

@@ -145,7 +145,10 @@ static int status(struct tool *tool, const struct tool_args *args)
         printf("cluster %s  leader %s  term %" PRIu64 "  index %" PRIu64 "  region %s\n",
             json_get_text(object, "clusterId", ""), json_get_text(object, "leader", "-"),
             answer.meta.term, answer.meta.applied_index, json_get_text(object, "region", ""));
-    return tool_print(tool, columns, object, "nodes");
+    int code = tool_print(tool, columns, object, "nodes");
+    if (tool->output != TOOL_JSON)
+        cmd_cluster_say_lacks(&meta->view);
+    return code;
 }
 
 /* ---- time ------------------------------------------------------------------------------------ */

@@ -82,6 +82,29 @@ int cmd_cluster_init(struct tool *tool, const struct tool_args *args)
     return TOOL_DONE;
 }
 
+void cmd_cluster_say_lacks(const struct tool_view *view)
+{
+    const struct meta_row *row = NULL;
+    unsigned storage_count = 0, compute_count = 0;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        storage_count += row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_REMOVED;
+        compute_count += row->node.role == META_ROLE_COMPUTE;
+    }
+    (void)fflush(stdout);
+    while ((row = tool_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
+        if (storage_count < row->instance.replicas) {
+            tool_say("note: instance %.*s takes no messages: it has %u of %u storage nodes. Invite "
+                     "more: tidectl token create --role storage --uses %u",
+                (int)row->instance.name.size_bytes, (const char *)row->instance.name.base,
+                storage_count, row->instance.replicas, row->instance.replicas - storage_count);
+            break;
+        }
+    }
+    if (compute_count == 0)
+        tool_say("note: no compute node has joined. Invite one: tidectl token create --role compute");
+}
+
 static int adopt_print(struct tool *tool, const char *outcome)
 {
     if (tool->output == TOOL_JSON) {

@@ -453,6 +453,7 @@ static int endpoints(struct tool *tool, const struct tool_args *args)
         for (size_t i = 0; i < json_count(array); i++)
             printf("endpoint  %s\n", json_at_text(array, i, ""));
         printf("ca        %s\n", ca_path);
+        cmd_cluster_say_lacks(&meta->view);
         return TOOL_DONE;
     }
     enum status status = tool_file_load(tool, ca_path, &ca, &ca_bytes);
