@@ -23,9 +23,16 @@ enum status authority_leads(struct metadata_node *node)
 {
     if (node->sm.now == NODE_CLOSING || !raft_node_status(node->raft).is_leader)
         return STATUS_NOT_LEADER;
-    return node->reconcile.is_leading && cluster_clock_is_known(&node->propose.clock)
-               ? STATUS_OK
-               : STATUS_AGAIN;
+    return node->reconcile.is_leading ? STATUS_OK : STATUS_AGAIN;
+}
+
+uint64_t authority_now_ms(struct metadata_node *node)
+{
+    struct cluster_clock *clock = &node->propose.clock;
+
+    if (!cluster_clock_is_known(clock) || !clock->time.has_clocks)
+        return env_wall_ms(node->env);
+    return (uint64_t)((int64_t)cluster_clock_ms(clock) + clock->time.apart_ms);
 }
 
 /* ---- the key --------------------------------------------------------------------------------- */
@@ -154,9 +161,7 @@ enum status authority_grant(struct metadata_node *node, const struct authority_o
     struct writer *out, const char **why)
 {
     struct issuing issuing = { .node = node,
-        .now_ms = cluster_clock_is_known(&node->propose.clock)
-                      ? cluster_clock_ms(&node->propose.clock)
-                      : env_wall_ms(node->env),
+        .now_ms = authority_now_ms(node),
         .due_ms = UINT64_MAX,
         .why = "the state cannot be read" };
     char list[ENROL_TEXT_BYTES_MAX], *own = NULL, *public_one = NULL;

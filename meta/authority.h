@@ -55,5 +55,8 @@ MUST_USE enum status authority_open(
 /* Appends the payload of AUTHORITY_SET for a CA whose key is not sealed yet. Not OK: *why. */
 MUST_USE enum status authority_seal(struct metadata_node *node, const struct enrol_authority *clear,
     struct writer *out, const char **why);
-/* It leads, its state is the newest, and it knows the cluster's time. Else NOT_LEADER or AGAIN. */
+/* What the nodes' clocks say, by which they will judge a certificate: their median where the leader
+ * knows it, else ours. Cluster time would not do: it may wait for a person, or for more nodes. */
+uint64_t authority_now_ms(struct metadata_node *node);
+/* It leads, and its state is the newest. Else NOT_LEADER or AGAIN. */
 MUST_USE enum status authority_leads(struct metadata_node *node);

@@ -104,7 +104,7 @@ static bool is_due(struct metadata_node *node, struct bytes pem)
 
     /* Both clocks: dates from a clock that has leapt would be refused by every node. */
     return tls_certificate_read(pem, &ca) == STATUS_OK &&
-           now_ms < cluster_clock_ms(&node->propose.clock) + TLS_BACKDATE_MS / 2 &&
+           now_ms < authority_now_ms(node) + TLS_BACKDATE_MS / 2 &&
            (now_ms >= tls_certificate_due_ms(&ca) ||
                now_ms + node->config->certificate_life_ms >= ca.ends_ms);
 }

@@ -76,7 +76,7 @@ static void on_greet(struct rpc_request *rpc, void *context)
         enrol_greeting_encode(
             &out, &(struct enrol_greeting){ .cluster = node->id.identity.cluster,
                       .ca = is_before ? stored.before : stored.certificate,
-                      .wall_ms = env_wall_ms(node->env),
+                      .wall_ms = authority_now_ms(node),
                       .life_ms = config->certificate_life_ms,
                       .is_local = address_is_loopback(
                           config->advertise[0] != 0 ? config->advertise : node->address.host) });
@@ -182,8 +182,8 @@ static MUST_USE enum status admit(struct metadata_node *node, const struct enrol
     *why = "the leader has only just begun";
     TRY(authority_leads(node));
     member_of(request, out);
-    TRY(token_judge(node->store, store_scratch(node->store), out,
-        cluster_clock_ms(&node->propose.clock), &ticket, why));
+    out->enrolled_ms = authority_now_ms(node);
+    TRY(token_judge(node->store, store_scratch(node->store), out, &ticket, why));
     *why = "the metadata node's disk is full: free some space";
     if (node->free_bytes < NODE_DISK_STOP_BYTES)
         return STATUS_FULL;
@@ -266,7 +266,7 @@ static void on_tokens(struct rpc_request *rpc, void *context)
     enum status status = authority_leads(node);
 
     if (status == STATUS_OK) {
-        writer_u64_le(&out, cluster_clock_ms(&node->propose.clock));
+        writer_u64_le(&out, authority_now_ms(node));
         status = store_item_each(node->store,
             &(struct bill_keys){ STORE_KIND_TICKET, 0, UINT64_MAX }, ticket_visit, &out);
     }

@@ -3,7 +3,9 @@
  *
  * A member is remembered so that it gets the same answer when it asks again, and so that nobody
  * takes its name before it has registered. It goes with its token, or an hour after it came once
- * it has a node's row. Whatever is over goes with the next command that succeeds. */
+ * it has a node's row. Whatever is over goes with the next command that succeeds.
+ *
+ * Times are those of the payloads, by the nodes' clocks: see authority_now_ms(). */
 #include "base/text.h"
 #include "meta/state/fsm_call.h"
 #include "meta/state/token.h"
@@ -41,15 +43,16 @@ static MUST_USE enum status ticket_put(struct fsm_call *call, const struct enrol
         call->store, STORE_KIND_TICKET, enrol_id(ticket->hash), writer_slice(&out));
 }
 
-static bool ticket_is_valid(const struct fsm_call *call, const struct enrol_ticket *ticket)
+static bool ticket_is_valid(const struct enrol_ticket *ticket, uint64_t now_ms)
 {
-    return !ticket->is_revoked && call->command->time_ms < ticket->expires_ms;
+    return !ticket->is_revoked && now_ms < ticket->expires_ms;
 }
 
 /* ---- what is over goes ----------------------------------------------------------------------- */
 
 /* `is_full`: whatever is expired or revoked makes room at once. *left: those that stay. */
-static MUST_USE enum status tickets_sweep(struct fsm_call *call, bool is_full, uint32_t *left)
+static MUST_USE enum status tickets_sweep(
+    struct fsm_call *call, uint64_t now_ms, bool is_full, uint32_t *left)
 {
     struct enrol_ticket ticket;
     struct keys keys;
@@ -58,8 +61,8 @@ static MUST_USE enum status tickets_sweep(struct fsm_call *call, bool is_full, u
     *left = keys.count;
     for (uint32_t i = 0; i < keys.count; i++) {
         TRY(token_ticket(call->store, call->arena, keys.list[i], &ticket));
-        if (call->command->time_ms < ticket.expires_ms + TOKEN_KEPT_MS &&
-            (!is_full || ticket_is_valid(call, &ticket)))
+        if (now_ms < (ticket.is_revoked ? ticket.created_ms : ticket.expires_ms) + TOKEN_KEPT_MS &&
+            (!is_full || ticket_is_valid(&ticket, now_ms)))
             continue;
         TRY(store_item_put(call->store, STORE_KIND_TICKET, keys.list[i], BYTES_NONE));
         --*left;
@@ -69,7 +72,7 @@ static MUST_USE enum status tickets_sweep(struct fsm_call *call, bool is_full, u
 
 /* Is there still a reason to remember it? `arena` is emptied. */
 static MUST_USE enum status member_look(
-    struct fsm_call *call, uint64_t key, struct enrol_member *out, bool *is_kept)
+    struct fsm_call *call, uint64_t now_ms, uint64_t key, struct enrol_member *out, bool *is_kept)
 {
     struct arena *arena = store_scratch(call->store);
     struct enrol_ticket ticket;
@@ -83,8 +86,8 @@ static MUST_USE enum status member_look(
     enum status status = token_ticket(call->store, arena, enrol_id(out->hash), &ticket);
     if (status != STATUS_OK)
         return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-    *is_kept = ticket_is_valid(call, &ticket);
-    if (!*is_kept || call->command->time_ms < out->enrolled_ms + TOKEN_KEPT_MS)
+    *is_kept = ticket_is_valid(&ticket, now_ms);
+    if (!*is_kept || now_ms < out->enrolled_ms + TOKEN_KEPT_MS)
         return STATUS_OK;
     status = store_node(call->store, arena, out->node, &row);
     *is_kept = status == STATUS_NOT_FOUND && out->role != ENROL_OPERATOR;
@@ -108,7 +111,7 @@ static MUST_USE enum status members_look(
     TRY(keys_of(call, STORE_KIND_MEMBER, &keys));
     *out = (struct members){ .over = { keys.list, 0 } };
     for (uint32_t i = 0; i < keys.count; i++) {
-        TRY(member_look(call, keys.list[i], &member, &is_kept));
+        TRY(member_look(call, asked->enrolled_ms, keys.list[i], &member, &is_kept));
         if (!is_kept) {
             out->over.list[out->over.count++] = keys.list[i];
             continue;
@@ -173,8 +176,9 @@ enum status fsm_token_create(struct fsm_call *call)
     uint32_t count;
 
     if (enrol_ticket_decode(&in, &ticket) != STATUS_OK || ticket.uses == 0 ||
-        ticket.uses > ENROL_USES_MAX || ticket.expires_ms == 0 ||
-        ticket.expires_ms > ENROL_TTL_MS_MAX)
+        ticket.uses > ENROL_USES_MAX || ticket.expires_ms > INT64_MAX ||
+        ticket.expires_ms <= ticket.created_ms ||
+        ticket.expires_ms - ticket.created_ms > ENROL_TTL_MS_MAX)
         return fsm_call_refuse(call, STATUS_INVALID,
             "a token has a role, 1 to %u uses, and lives 366 days at most", ENROL_USES_MAX);
     enum status status = token_ticket(call->store, call->arena, enrol_id(ticket.hash), &before);
@@ -183,16 +187,14 @@ enum status fsm_token_create(struct fsm_call *call)
     if (status != STATUS_NOT_FOUND)
         return status;
     /* A sweep that makes no room has written nothing. */
-    TRY(tickets_sweep(call, false, &count));
+    TRY(tickets_sweep(call, ticket.created_ms, false, &count));
     if (count == ENROL_TOKENS_MAX)
-        TRY(tickets_sweep(call, true, &count));
+        TRY(tickets_sweep(call, ticket.created_ms, true, &count));
     if (count == ENROL_TOKENS_MAX)
         return fsm_call_refuse(call, STATUS_THROTTLED,
             "%u tokens have not expired, the limit: revoke some first", ENROL_TOKENS_MAX);
     ticket.is_revoked = false;
     ticket.used_count = 0;
-    ticket.created_ms = call->command->time_ms;
-    ticket.expires_ms += call->command->time_ms;
     return ticket_put(call, &ticket);
 }
 
@@ -209,7 +211,6 @@ enum status fsm_token_revoke(struct fsm_call *call)
     if (ticket.is_revoked)
         return fsm_call_unchanged(call, NULL);
     ticket.is_revoked = true;
-    ticket.expires_ms = u64_min(ticket.expires_ms, call->command->time_ms); /* it goes sooner */
     return ticket_put(call, &ticket);
 }
 
@@ -310,8 +311,7 @@ enum status fsm_token_use(struct fsm_call *call)
 
     if (enrol_member_decode(call->command->payload, &member) != STATUS_OK)
         return fsm_call_refuse(call, STATUS_INVALID, "the newcomer is not named");
-    enum status status =
-        token_judge(call->store, call->arena, &member, call->command->time_ms, &ticket, &why);
+    enum status status = token_judge(call->store, call->arena, &member, &ticket, &why);
     if (status == STATUS_DENIED)
         return fsm_call_refuse(call, status, "%s", why);
     TRY(status);
@@ -331,10 +331,9 @@ enum status fsm_token_use(struct fsm_call *call)
     TRY(keys_drop(call, STORE_KIND_MEMBER, &members.over));
     if (!is_known && member.name.size_bytes == 0)
         TRY(name_count(call, &member));
-    member.enrolled_ms = call->command->time_ms;
     ticket.used_count += !is_repeat;
     TRY(member_put(call, &member));
     TRY(ticket_put(call, &ticket));
     (void)text_format(call->text, sizeof(call->text), "%.*s", FSM_NAME(member.name));
-    return tickets_sweep(call, false, &count);
+    return tickets_sweep(call, member.enrolled_ms, false, &count);
 }

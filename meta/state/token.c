@@ -30,12 +30,12 @@ enum status token_authority(struct store *store, struct arena *arena, struct enr
 }
 
 enum status token_judge(struct store *store, struct arena *arena, const struct enrol_member *asked,
-    uint64_t now_ms, struct enrol_ticket *out, const char **why)
+    struct enrol_ticket *out, const char **why)
 {
     struct enrol_member member;
     enum status status = token_ticket(store, arena, enrol_id(asked->hash), out);
 
-    *why = "the cluster does not know this token, or it expired long ago" NEW_ONE;
+    *why = "the cluster does not know this token, or not any more" NEW_ONE;
     if (status != STATUS_OK)
         return status == STATUS_NOT_FOUND ? STATUS_DENIED : status;
     /* Not in constant time: how much of a hash is right says nothing of the secret. */
@@ -48,7 +48,7 @@ enum status token_judge(struct store *store, struct arena *arena, const struct e
                      memcmp(member.hash, asked->hash, sizeof(member.hash)) == 0;
     if (out->is_revoked)
         *why = "the token was revoked" NEW_ONE;
-    else if (now_ms >= out->expires_ms)
+    else if (asked->enrolled_ms >= out->expires_ms)
         *why = "the token has expired" NEW_ONE;
     else if (out->role != asked->role)
         *why = "the token is for another role" NEW_ONE;

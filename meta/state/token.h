@@ -8,11 +8,11 @@
 #define TOKEN_MEMBERS_MAX 4096u
 #define TOKEN_KEPT_MS     3600000u /* an expired token is known so long, to say what is wrong */
 
-/* May `asked` (node, role, hash) spend a use at `now_ms`? OK with the ticket. DENIED with *why, a
+/* May `asked` spend a use, at its enrolled_ms? OK with the ticket. DENIED with *why, a
  * static sentence. Anything else is a failure of the store. Who has spent a use of this token may
  * ask again: its answer may have been lost. */
 MUST_USE enum status token_judge(struct store *store, struct arena *arena,
-    const struct enrol_member *asked, uint64_t now_ms, struct enrol_ticket *out, const char **why);
+    const struct enrol_member *asked, struct enrol_ticket *out, const char **why);
 /* NOT_FOUND. *out borrows from the arena. */
 MUST_USE enum status token_member(
     struct store *store, struct arena *arena, struct uuid node, struct enrol_member *out);

@@ -56,7 +56,7 @@ void enrol_token_format(const struct enrol_token *token, char out[ENROL_TOKEN_TE
 MUST_USE enum status enrol_token_parse(struct bytes text, struct enrol_token *out);
 
 /* What the cluster knows of a token: an item of the state, an entry of the answer to META_TOKENS,
- * and the payload of TOKEN_CREATE, where `expires_ms` counts from the command's time. */
+ * and the payload of TOKEN_CREATE. */
 struct enrol_ticket {
     uint8_t hash[ENROL_DIGEST_BYTES]; /* SHA-256 of the secret */
     uint8_t role;

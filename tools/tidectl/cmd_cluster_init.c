@@ -88,7 +88,8 @@ void cmd_cluster_say_lacks(const struct tool_view *view)
     unsigned storage_count = 0, compute_count = 0;
 
     while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
-        storage_count += row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_REMOVED;
+        storage_count +=
+            row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_REMOVED;
         compute_count += row->node.role == META_ROLE_COMPUTE;
     }
     (void)fflush(stdout);
@@ -102,7 +103,8 @@ void cmd_cluster_say_lacks(const struct tool_view *view)
         }
     }
     if (compute_count == 0)
-        tool_say("note: no compute node has joined. Invite one: tidectl token create --role compute");
+        tool_say(
+            "note: no compute node has joined. Invite one: tidectl token create --role compute");
 }
 
 static int adopt_print(struct tool *tool, const char *outcome)

@@ -142,36 +142,30 @@ static int create(struct tool *tool, const struct tool_args *args)
 {
     uint8_t bytes[ENROL_TICKET_BYTES];
     struct writer payload = writer_make(bytes, sizeof(bytes));
-    struct enrol_ticket wish, stored;
+    struct enrol_ticket wish;
     struct enrol_token token;
     struct tool_meta meta;
     struct reader tickets;
-    uint64_t now_ms = 0;
     int code = wish_read(args, &wish);
 
     if (code == TOOL_DONE)
         code = tool_meta_open(tool, &meta);
     if (code == TOOL_DONE)
         code = token_draw(&meta, &token);
+    if (code == TOOL_DONE) /* for the cluster's clock: ours may be wrong */
+        code = tickets_ask(&meta, &wish.created_ms, &tickets);
     if (code != TOOL_DONE)
         return code;
     if (tool->is_dry_run)
         return outcome_print(tool, "role", enrol_role_name(wish.role), "would be created");
     token.role = wish.role;
     tls_digest(bytes_make(token.secret, sizeof(token.secret)), wish.hash);
+    wish.expires_ms += wish.created_ms;
     enrol_ticket_encode(&payload, &wish);
     code = tool_meta_submit(&meta,
         &(struct meta_command){ .type = META_TOKEN_CREATE, .payload = writer_slice(&payload) },
         tool_deadline_ns(tool), "token create");
-    if (code == TOOL_DONE)
-        code = tickets_ask(&meta, &now_ms, &tickets);
-    if (code != TOOL_DONE)
-        return code;
-    while (enrol_ticket_decode(&tickets, &stored) == STATUS_OK) {
-        if (memcmp(stored.hash, wish.hash, sizeof(wish.hash)) == 0)
-            return created_print(&meta, &token, &stored);
-    }
-    return tool_fail(TOOL_FAILED, "token create", "try again", "the token is gone already");
+    return code != TOOL_DONE ? code : created_print(&meta, &token, &wish);
 }
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
