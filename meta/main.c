@@ -89,6 +89,7 @@ static struct enrol_authority founding_load(struct meta_main *self)
     self->ca_key = program_load(&self->program, "ca.key", &founding.key);
     self->ca_pem = program_load(&self->program, "ca.pem", &founding.certificate);
     self->config.bootstrap = true;
+    self->config.join[0] = 0; /* all voters may share one file of settings */
     return founding;
 }
 

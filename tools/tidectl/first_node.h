@@ -1,5 +1,5 @@
-/* The directory of a new cluster's first metadata node, and an operator's context on this host: what
- * `cluster init` and `cluster restore` both begin with. net/node_files.h lists the files.
+/* The directory of a new cluster's first metadata node, and an operator's context on this host:
+ * what `cluster init` and `cluster restore` both begin with. net/node_files.h lists the files.
  *
  * node.conf is written last, and no node starts without it. So a run that was cut off has made
  * nothing that counts, and the next one begins again. When `tidemq-meta --data DIR` first leads, it
