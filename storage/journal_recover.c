@@ -1,8 +1,9 @@
-/* LIST -> (OPEN -> SIZE -> HEAD | UNLINK)* -> DIR_SYNC
+/* LIST -> UNLINK* -> (OPEN -> SIZE -> HEAD)* -> DIR_SYNC
  *      -> FIND* -> APPLY* -> (FOOTER | FILL)* -> SYNC -> DONE
  *
  * FIND goes down from the highest generation to the first volume whose TABLE is whole (the base);
- * APPLY follows the log from there; the other volumes are only asked where their blocks lie. */
+ * APPLY follows the log from there; the other volumes are only asked where their blocks lie. Heads
+ * and footers come in batches (journal_ahead.h); the steps for them are for those that did not. */
 #include "storage/journal_recover.h"
 
 #include <stdarg.h>
@@ -17,7 +18,9 @@
 
 static void recover_step(struct journal_recover *op);
 static void recover_next_find(struct journal_recover *op);
-static void recover_next_fill(struct journal_recover *op);
+static void recover_fill_from(struct journal_recover *op, struct volume *from);
+static void recover_heads_from(struct journal_recover *op, struct volume *from);
+static void recover_applied(struct journal_recover *op);
 
 static void recover_on_io(struct env_req *req)
 {
@@ -59,6 +62,7 @@ static void recover_finish(struct journal_recover *op, enum status status)
         mem_free(mem, op->names.names[i]);
     mem_free(mem, op->names.names);
     op->names = (struct env_dir_list){ NULL, 0 };
+    journal_ahead_clear(&op->ahead);
     mem_free(mem, op->buffer);
     op->buffer = NULL;
     op->status = status;
@@ -145,25 +149,32 @@ static void recover_next_name(struct journal_recover *op)
             env_path_unlink(op->env, &op->req, path, recover_on_io);
             return;
         }
-        op->volume = volumes_add(op->volumes, number);
-        op->step = RECOVER_OPEN;
-        recover_open(op);
-        return;
+        (void)volumes_add(op->volumes, number);
     }
-    op->step = RECOVER_DIR_SYNC;
-    env_dir_sync(op->env, &op->req, op->volumes->dir, recover_on_io);
+    recover_heads_from(op, op->volumes->set.list);
 }
 
 /* False: refused. */
-static bool recover_take_head(struct journal_recover *op)
+static bool recover_take_size(struct journal_recover *op, uint64_t file_bytes)
+{
+    volume_set_bytes(op->volume, file_bytes - file_bytes % JOURNAL_PAGE_BYTES);
+    if (op->volume->bytes >= JOURNAL_VOLUME_BYTES_MIN &&
+        op->volume->bytes <= JOURNAL_VOLUME_BYTES_MAX)
+        return true;
+    recover_refuse(op, STATUS_CORRUPT,
+        "volume %08x of %s has a size of %llu bytes, which no volume has", op->volume->number,
+        op->volumes->dir, (unsigned long long)file_bytes);
+    return false;
+}
+
+/* False: refused. */
+static bool recover_take_head(struct journal_recover *op, struct bytes page)
 {
     struct volume *volume = op->volume;
     const struct volume_options *mine = &op->volumes->options;
     struct journal_head head;
-    enum status status = STATUS_INVALID;
+    enum status status = journal_format_head_decode(page, &head);
 
-    if (op->req.result == JOURNAL_PAGE_BYTES)
-        status = journal_format_head_decode(bytes_make(op->buffer, JOURNAL_PAGE_BYTES), &head);
     volume_set_state(volume, VOLUME_FREE);
     if (status == STATUS_VERSION) {
         recover_refuse(op, status, "volume %08x of %s was written by a newer version",
@@ -184,6 +195,53 @@ static bool recover_take_head(struct journal_recover *op)
     volumes_identify(volume, head.volume, head.generation);
     op->head_count++;
     return true;
+}
+
+static void recover_ask_size(struct journal_recover *op)
+{
+    op->step = RECOVER_SIZE;
+    env_file_size(op->env, &op->req, op->volume->file, recover_on_io);
+}
+
+/* All that have come at once: then their files can be spared for those that have not. */
+static void recover_on_heads(struct journal_ahead *ahead)
+{
+    struct journal_recover *op = CONTAINER_OF(ahead, struct journal_recover, ahead);
+    struct volume *first = op->volume;
+    const struct journal_ahead_slot *slot;
+
+    for (; (slot = journal_ahead_find(ahead, op->volume)) != NULL; op->volume = op->volume->next) {
+        if (slot->bytes != NULL &&
+            (!recover_take_size(op, slot->file_bytes) ||
+                !recover_take_head(op, bytes_make(slot->bytes, slot->size_bytes))))
+            return;
+    }
+    recover_heads_from(op, first);
+}
+
+static void recover_heads_from(struct journal_recover *op, struct volume *from)
+{
+    while (from != NULL && from->state == VOLUME_FREE) /* its head was taken */
+        from = from->next;
+    op->volume = from;
+    if (from != NULL && journal_ahead_find(&op->ahead, from) != NULL) {
+        op->step = RECOVER_OPEN;
+        if (from->file == NULL)
+            recover_open(op);
+        else
+            recover_ask_size(op);
+        return;
+    }
+    journal_ahead_clear(&op->ahead);
+    if (from == NULL) {
+        op->step = RECOVER_DIR_SYNC;
+        env_dir_sync(op->env, &op->req, op->volumes->dir, recover_on_io);
+        return;
+    }
+    while (from != NULL && journal_ahead_add(&op->ahead, from, 0, JOURNAL_PAGE_BYTES))
+        from = from->next;
+    op->ahead.done = recover_on_heads;
+    journal_ahead_read(&op->ahead);
 }
 
 /* ---- whole volumes --------------------------------------------------------------------------- */
@@ -223,7 +281,8 @@ static void recover_load(
     op->step_bytes = RECOVER_READ_BYTES;
     if (volume->bytes > op->buffer_bytes) {
         mem_free(op->env->mem, op->buffer);
-        op->buffer = (uint8_t *)mem_alloc_aligned(op->env->mem, volume->bytes, JOURNAL_PAGE_BYTES);
+        op->buffer =
+            (uint8_t *)mem_alloc_aligned_raw(op->env->mem, volume->bytes, JOURNAL_PAGE_BYTES);
         op->buffer_bytes = volume->bytes;
     }
     recover_use_file(op);
@@ -331,7 +390,12 @@ static void recover_apply_from(struct journal_recover *op, struct volume *base)
     op->base = base;
     op->scan.table = op->table;
     op->scan.volumes = op->volumes;
-    recover_load(op, base, RECOVER_APPLY);
+    if (base != op->volume) {
+        recover_load(op, base, RECOVER_APPLY);
+        return;
+    }
+    op->step = RECOVER_APPLY; /* FIND has left it in the buffer */
+    recover_applied(op);
 }
 
 /* Nothing was ever durable: what is there can be used. A volume gets its name after its head, so
@@ -434,63 +498,87 @@ static void recover_applied(struct journal_recover *op)
         segment_table_fold(op->table); /* a tail lies in one volume */
         recover_load(op, next, RECOVER_APPLY);
     } else {
-        recover_next_fill(op);
+        recover_fill_from(op, op->volumes->set.list);
     }
+}
+
+static struct volume *next_to_fill(struct volume *from)
+{
+    while (from != NULL && (from->state != VOLUME_FULL || from->is_applied))
+        from = from->next;
+    return from;
+}
+
+static bool has_footer(const struct journal_recover *op, const struct volume *volume)
+{
+    return volume->footer_position != 0 && volume->footer_bytes != 0 &&
+           volume->footer_position <= volume->bytes &&
+           volume->footer_bytes <= volume->bytes - volume->footer_position &&
+           volume->footer_bytes % JOURNAL_PAGE_BYTES == 0 &&
+           volume->footer_position % JOURNAL_PAGE_BYTES == 0 &&
+           volume->footer_bytes <= op->buffer_bytes;
+}
+
+static void recover_on_footers(struct journal_ahead *ahead)
+{
+    struct journal_recover *op = CONTAINER_OF(ahead, struct journal_recover, ahead);
+
+    recover_fill_from(op, op->volume);
+}
+
+static void recover_read_footers(struct journal_recover *op)
+{
+    journal_ahead_clear(&op->ahead);
+    for (struct volume *volume = op->volume; volume != NULL; volume = next_to_fill(volume->next)) {
+        if (!has_footer(op, volume) ||
+            !journal_ahead_add(&op->ahead, volume, volume->footer_position, volume->footer_bytes))
+            break;
+    }
+    op->ahead.done = recover_on_footers;
+    journal_ahead_read(&op->ahead);
+}
+
+/* False: it is not to be trusted, and the whole volume is being read. */
+static bool recover_take_footer(struct journal_recover *op, struct bytes bytes)
+{
+    if (bytes.size_bytes == op->volume->footer_bytes &&
+        journal_fill_footer(&op->scan, op->volume, bytes))
+        return true;
+    LOG_EVENT(op->env, LOG_WARN, "volume.footer_lost", "volume=%u", op->volume->number);
+    recover_load(op, op->volume, RECOVER_FILL);
+    return false;
 }
 
 /* From the oldest one up: of two places of a block the later one counts, and mostly a run is put
  * behind the others. */
-static void recover_next_fill(struct journal_recover *op)
+static void recover_fill_from(struct journal_recover *op, struct volume *from)
 {
-    struct volume *next = op->step == RECOVER_APPLY ? op->volumes->set.list : op->volume->next;
+    for (op->volume = next_to_fill(from); op->volume != NULL;
+         op->volume = next_to_fill(op->volume->next)) {
+        const struct journal_ahead_slot *slot = journal_ahead_find(&op->ahead, op->volume);
 
-    while (next != NULL && (next->state != VOLUME_FULL || next->is_applied))
-        next = next->next;
-    if (next == NULL) {
-        if (journal_scan_finish(&op->scan) || op->scan.is_end_lost)
-            op->tail.must_switch = true; /* what lies behind the tail is evidence */
-        op->step = RECOVER_SYNC;
-        op->volume = op->tail.volume;
-        recover_use_file(op);
+        op->step = RECOVER_FOOTER;
+        if (!has_footer(op, op->volume))
+            recover_load(op, op->volume, RECOVER_FILL);
+        else if (slot == NULL)
+            recover_read_footers(op);
+        else if (slot->bytes == NULL)
+            recover_use_file(op);
+        else if (recover_take_footer(op, bytes_make(slot->bytes, slot->size_bytes)))
+            continue;
         return;
     }
-    if (next->footer_position == 0 || next->footer_bytes == 0 ||
-        next->footer_position > next->bytes ||
-        next->footer_bytes > next->bytes - next->footer_position ||
-        next->footer_bytes % JOURNAL_PAGE_BYTES != 0 ||
-        next->footer_position % JOURNAL_PAGE_BYTES != 0 || next->footer_bytes > op->buffer_bytes) {
-        recover_load(op, next, RECOVER_FILL);
-        return;
-    }
-    op->step = RECOVER_FOOTER;
-    op->volume = next;
+    if (journal_scan_finish(&op->scan) || op->scan.is_end_lost)
+        op->tail.must_switch = true; /* what lies behind the tail is evidence */
+    op->step = RECOVER_SYNC;
+    op->volume = op->tail.volume;
     recover_use_file(op);
-}
-
-static void recover_footer(struct journal_recover *op)
-{
-    struct volume *volume = op->volume;
-
-    if (op->req.result == volume->footer_bytes &&
-        journal_fill_footer(&op->scan, volume, bytes_make(op->buffer, volume->footer_bytes))) {
-        recover_next_fill(op);
-        return;
-    }
-    LOG_EVENT(op->env, LOG_WARN, "volume.footer_lost", "volume=%u", volume->number);
-    recover_load(op, volume, RECOVER_FILL);
 }
 
 static void recover_read_head(struct journal_recover *op)
 {
-    volume_set_bytes(op->volume, op->req.result - op->req.result % JOURNAL_PAGE_BYTES);
-    if (op->volume->bytes < JOURNAL_VOLUME_BYTES_MIN ||
-        op->volume->bytes > JOURNAL_VOLUME_BYTES_MAX) {
-        recover_refuse(op, STATUS_CORRUPT,
-            "volume %08x of %s has a size of %llu bytes, which no "
-            "volume has",
-            op->volume->number, op->volumes->dir, (unsigned long long)op->req.result);
+    if (!recover_take_size(op, op->req.result))
         return;
-    }
     op->step = RECOVER_HEAD;
     env_file_read(
         op->env, &op->req, op->volume->file, op->buffer, JOURNAL_PAGE_BYTES, 0, recover_on_io);
@@ -522,15 +610,14 @@ static void recover_step(struct journal_recover *op)
         return;
     case RECOVER_OPEN:
         volumes_file_adopt(op->volume);
-        op->step = RECOVER_SIZE;
-        env_file_size(op->env, &op->req, op->volume->file, recover_on_io);
+        recover_ask_size(op);
         return;
     case RECOVER_SIZE:
         recover_read_head(op);
         return;
     case RECOVER_HEAD:
-        if (recover_take_head(op))
-            recover_next_name(op);
+        if (recover_take_head(op, bytes_make(op->buffer, op->req.result)))
+            recover_heads_from(op, op->volume->next);
         return;
     case RECOVER_DIR_SYNC:
         volumes_sort(op->volumes);
@@ -546,12 +633,13 @@ static void recover_step(struct journal_recover *op)
             recover_applied(op);
         return;
     case RECOVER_FOOTER:
-        recover_footer(op);
+        if (recover_take_footer(op, bytes_make(op->buffer, op->req.result)))
+            recover_fill_from(op, op->volume->next);
         return;
     case RECOVER_FILL:
         if (recover_is_loaded(op)) {
             journal_fill_blocks(&op->scan, op->volume, recover_bytes(op));
-            recover_next_fill(op);
+            recover_fill_from(op, op->volume->next);
         }
         return;
     case RECOVER_SYNC:
@@ -567,6 +655,7 @@ void journal_recover_start(struct journal_recover *op)
 {
     op->buffer = (uint8_t *)mem_alloc_aligned(op->env->mem, RECOVER_READ_BYTES, JOURNAL_PAGE_BYTES);
     op->buffer_bytes = RECOVER_READ_BYTES;
+    op->ahead.env = op->env;
     op->step = RECOVER_LIST;
     env_dir_list(op->env, &op->req, op->volumes->dir, &op->names, recover_on_io);
 }

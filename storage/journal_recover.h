@@ -4,6 +4,7 @@
  * and have their states, and `tail` says where the journal goes on. */
 #pragma once
 
+#include "storage/journal_ahead.h"
 #include "storage/journal_scan.h"
 
 enum journal_recover_step {
@@ -48,6 +49,7 @@ struct journal_recover {
     uint8_t *buffer;
     uint64_t buffer_bytes, read_bytes;
     uint64_t step_bytes; /* of the next read: smaller around what cannot be read */
+    struct journal_ahead ahead;
     struct env_req req;
     struct env_timer timer; /* until a file that is spared is closed */
 };

@@ -52,6 +52,7 @@ struct file_op {
     struct env_file **out_file;
     struct env_space *out_space;
     int error;
+    bool has_left_direct;
 };
 static_assert(sizeof(struct file_op) <= ENV_REQ_IMPL_BYTES, "a file request lives in impl");
 
@@ -271,6 +272,21 @@ static size_t resume_at(const struct file_op *op, size_t done_bytes)
     return is_direct ? done_bytes - done_bytes % ENV_DIRECT_ALIGN_BYTES : done_bytes;
 }
 
+/* A disk whose sectors are larger than our alignment lets a file be opened for direct transfers,
+ * and refuses each. They go through the page cache then, and DSYNC still holds. Other threads may
+ * meet the same at the same time. False: it is another error. */
+static bool leave_direct(struct file_op *op)
+{
+    int error = errno, descriptor = op->file->descriptor;
+
+    if (error != EINVAL || !(op->file->flags & ENV_FILE_DIRECT) || op->has_left_direct)
+        return false;
+    int flags = fcntl(descriptor, F_GETFL);
+    op->has_left_direct = flags >= 0 && fcntl(descriptor, F_SETFL, flags & ~O_DIRECT) == 0;
+    errno = error;
+    return op->has_left_direct;
+}
+
 static int write_run(struct file_op *op)
 {
     size_t done_bytes = 0;
@@ -279,7 +295,7 @@ static int write_run(struct file_op *op)
     while (done_bytes < op->size_bytes) {
         ssize_t wrote = pwrite(op->file->descriptor, op->buffer + done_bytes,
             op->size_bytes - done_bytes, (off_t)(op->position + done_bytes));
-        if (wrote < 0 && errno == EINTR)
+        if (wrote < 0 && (errno == EINTR || leave_direct(op)))
             continue;
         if (wrote < 0)
             return errno;
@@ -301,7 +317,7 @@ static int read_run(struct file_op *op)
     while (done_bytes < op->size_bytes) {
         ssize_t got = pread(op->file->descriptor, op->buffer + done_bytes,
             op->size_bytes - done_bytes, (off_t)(op->position + done_bytes));
-        if (got < 0 && errno == EINTR)
+        if (got < 0 && (errno == EINTR || leave_direct(op)))
             continue;
         if (got < 0)
             return errno;
@@ -331,6 +347,10 @@ static void file_leave(struct file_op *op)
 {
     ASSERT(op->file->inflight_count > 0);
     op->file->inflight_count--;
+    if (op->has_left_direct && !op->file->is_direct_refused)
+        LOG_EVENT(&op->uv->env, LOG_WARN, "file.direct_refused", "position=%llu",
+            (unsigned long long)op->position);
+    op->file->is_direct_refused |= op->has_left_direct;
 }
 
 static struct file_op *file_begin(
