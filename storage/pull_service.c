@@ -14,7 +14,7 @@ struct pull {
     struct pull_service *service;
     struct rpc_request *request;
     struct segment_store_read read;
-    uint64_t rate, asked_ns, next_ns;
+    uint64_t rate, next_ns;
     uint8_t *blocks; /* NULL: they are being read */
     size_t size_bytes, sent_bytes;
     bool is_cancelled;
@@ -50,7 +50,7 @@ static void pull_send(struct pull *pull, uint64_t now_ns)
         pull->sent_bytes < pull->size_bytes && u64_max(pull->next_ns, service->next_ns) <= now_ns) {
         size_t size_bytes = (size_t)u64_min(pull->size_bytes - pull->sent_bytes, PART_BYTES);
         const struct disk_pull_item item = { (uint32_t)pull->size_bytes,
-            env_now_ns(service->env) - pull->asked_ns,
+            env_now_ns(service->env),
             bytes_make(pull->blocks + pull->sent_bytes, size_bytes) };
         struct writer out = writer_make(bytes, sizeof(bytes));
 
@@ -126,7 +126,6 @@ static void on_request(struct rpc_request *request, void *context)
     pull->service = service;
     pull->request = request;
     pull->rate = asked.rate;
-    pull->asked_ns = env_now_ns(service->env);
     pull->read.request = asked.read;
     pull->read.done = on_read;
     request->context = pull;

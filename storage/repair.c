@@ -37,7 +37,8 @@ struct job {
     uint8_t tried_count; /* for this piece */
     bool is_asked;       /* one of them was */
     struct rpc_call call;
-    uint64_t asked_ns, rate, delay_ns;
+    uint64_t rate;
+    int64_t delay_ns; /* as pace_on_piece() takes it */
     uint64_t booked_bytes; /* of the link's time */
     uint8_t *blocks;
     size_t size_bytes, got_bytes, put_bytes;
@@ -211,7 +212,6 @@ static void job_take(struct job *job, size_t total_bytes, struct bytes part)
 static void on_item(struct rpc_call *call, struct bytes bytes)
 {
     struct job *job = (struct job *)call->context;
-    uint64_t taken_ns = env_now_ns(job->repair->env) - job->asked_ns;
     struct disk_pull_item item;
 
     if (disk_pull_item_decode(bytes, &item) != STATUS_OK) {
@@ -219,8 +219,9 @@ static void on_item(struct rpc_call *call, struct bytes bytes)
         return;
     }
     job_take(job, item.total_bytes, item.part);
-    if (job->got_bytes * 2 > job->size_bytes) /* a queue grows while the piece comes */
-        job->delay_ns = u64_min(job->delay_ns, taken_ns - u64_min(taken_ns, item.held_ns));
+    int64_t delay_ns = (int64_t)(env_now_ns(job->repair->env) - item.sent_ns);
+    if (job->got_bytes * 2 > job->size_bytes && delay_ns < job->delay_ns) /* a queue grows meanwhile */
+        job->delay_ns = delay_ns;
 }
 
 static void on_call(struct rpc_call *call)
@@ -269,8 +270,7 @@ static void job_ask(struct job *job, uint64_t now_ns)
     job->state = ASKING;
     job->is_asked = true;
     job->is_garbled = false;
-    job->asked_ns = now_ns;
-    job->delay_ns = UINT64_MAX;
+    job->delay_ns = INT64_MAX;
     job->rate = rate;
     job->booked_bytes = 0;
     repair->next_ns = now_ns;

@@ -24,7 +24,7 @@ enum status disk_pull_decode(struct bytes in, struct disk_pull *out)
 void disk_pull_item_encode(struct writer *out, const struct disk_pull_item *item)
 {
     writer_u32_le(out, item->total_bytes);
-    writer_u64_le(out, item->held_ns);
+    writer_u64_le(out, item->sent_ns);
     writer_bytes(out, item->part);
 }
 
@@ -34,7 +34,7 @@ enum status disk_pull_item_decode(struct bytes in, struct disk_pull_item *out)
     struct disk_pull_item item;
 
     TRY(reader_u32_le(&rest, &item.total_bytes));
-    TRY(reader_u64_le(&rest, &item.held_ns));
+    TRY(reader_u64_le(&rest, &item.sent_ns));
     item.part = rest.rest;
     if (item.total_bytes > BLOCK_BYTES_MAX || item.part.size_bytes == 0 ||
         item.part.size_bytes > item.total_bytes)

@@ -2,7 +2,7 @@
  *
  *   DISK_PULL   a READ (storage_rpc.h) whose blocks come in small items, at a rate that the caller
  *               names. Request: that of READ, bytes a second u64. Item: the size of all blocks u32,
- *               how long the node has had the request in ns u64, the next bytes. The answer is
+ *               the node's steady clock in ns u64, the next bytes. The answer is
  *               empty, with READ's status
  *   DISK_SCRUB  action u8, segment, index u64. Answer: struct disk_state, field by field, and a
  *               reader leaves what it does not know at the end. */
@@ -27,7 +27,7 @@ struct disk_pull {
 
 struct disk_pull_item {
     uint32_t total_bytes;
-    uint64_t held_ns;
+    uint64_t sent_ns;
     struct bytes part; /* borrowed */
 };
 

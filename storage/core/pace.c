@@ -5,12 +5,13 @@
 
 #define RATE_MIN    MIB(4)       /* copies have to be made on a busy link, too */
 #define QUEUE_NS    1000000u     /* of delay above the least */
-#define LATE_PIECES 2u           /* in a row: one alone may have met a busy processor */
+#define LATE_PIECES 3u /* in a row: fewer may have met a busy processor */
 #define RISE_MS     3000u        /* from a fall until the rate is what it was */
-#define START_MS    400u         /* as that, before the first fall */
+#define START_MS    250u         /* as that, before the first fall */
 #define SETTLE_NS   50000000u    /* after a fall: what comes was asked for before it */
 #define IDLE_NS     10000000000u /* then nothing is known of the link */
-#define WINDOW_NS   30000000000u
+#define DRIFT_PARTS 5000u /* the least delay rises by one in so many: clocks drift, routes change */
+#define RESTART_NS 2000000000u /* no queue is so long: that clock has begun anew */
 
 uint64_t pace_rate(struct pace *pace, uint64_t now_ns)
 {
@@ -30,30 +31,32 @@ uint64_t pace_rate(struct pace *pace, uint64_t now_ns)
 }
 
 /* Its place, or that of the one heard longest ago. */
-static struct pace_peer *peer_of(struct pace *pace, struct uuid node, uint64_t now_ns)
+static struct pace_peer *peer_of(struct pace *pace, struct uuid node)
 {
     struct pace_peer *oldest = &pace->peers[0];
 
     for (uint32_t i = 0; i < PACE_PEERS; i++) {
         if (uuid_equal(pace->peers[i].node, node))
             return &pace->peers[i];
-        if (pace->peers[i].since_ns < oldest->since_ns)
+        if (pace->peers[i].heard_ns < oldest->heard_ns)
             oldest = &pace->peers[i];
     }
-    *oldest = (struct pace_peer){ node, { UINT64_MAX, UINT64_MAX }, now_ns };
     return oldest;
 }
 
-void pace_on_piece(struct pace *pace, struct uuid node, uint64_t delay_ns, uint64_t now_ns)
+void pace_on_piece(struct pace *pace, struct uuid node, int64_t delay_ns, uint64_t now_ns)
 {
-    struct pace_peer *peer = peer_of(pace, node, now_ns);
+    struct pace_peer *peer = peer_of(pace, node);
+    uint64_t least_ns = peer->least_ns + (now_ns - peer->heard_ns) / DRIFT_PARTS;
+    uint64_t queue_ns = (uint64_t)delay_ns - least_ns; /* a new least one is a huge number */
 
-    if (now_ns - peer->since_ns > WINDOW_NS) /* a route may change */
-        *peer = (struct pace_peer){ node, { UINT64_MAX, peer->least_ns[0] }, now_ns };
-    peer->least_ns[0] = u64_min(peer->least_ns[0], delay_ns);
-    bool is_late = delay_ns - u64_min(peer->least_ns[0], peer->least_ns[1]) > QUEUE_NS;
-
-    pace->late_count = is_late && now_ns - pace->fell_ns >= SETTLE_NS ? pace->late_count + 1 : 0;
+    if (queue_ns > RESTART_NS || !uuid_equal(peer->node, node)) {
+        least_ns = (uint64_t)delay_ns;
+        queue_ns = 0;
+    }
+    *peer = (struct pace_peer){ node, least_ns, now_ns };
+    bool is_late = queue_ns > QUEUE_NS && now_ns - pace->fell_ns >= SETTLE_NS;
+    pace->late_count = is_late ? pace->late_count + 1 : 0;
     if (pace->late_count < LATE_PIECES)
         return;
     pace->late_count = 0;

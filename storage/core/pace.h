@@ -10,8 +10,8 @@
 
 struct pace_peer {
     struct uuid node;
-    uint64_t least_ns[2]; /* of its delays: since `since_ns`, and in the window before */
-    uint64_t since_ns;
+    uint64_t least_ns; /* its delay on an empty link, modulo 2^64 */
+    uint64_t heard_ns;
 };
 
 struct pace {
@@ -27,6 +27,6 @@ struct pace {
 
 /* For the piece that is asked for now. */
 uint64_t pace_rate(struct pace *pace, uint64_t now_ns);
-/* A piece has come. `delay_ns`: the shortest that one of its last items was on the way, with the
- * way of the request. */
-void pace_on_piece(struct pace *pace, struct uuid node, uint64_t delay_ns, uint64_t now_ns);
+/* A piece has come. `delay_ns`: the least, among its last items, of our clock when one came less the
+ * sender's when it left. The clocks may be any time apart. */
+void pace_on_piece(struct pace *pace, struct uuid node, int64_t delay_ns, uint64_t now_ns);

@@ -31,13 +31,13 @@ Test(disk, an_item_is_a_part_of_its_whole)
     for (size_t i = 0; i < ARRAY_COUNT(totals); i++) {
         uint8_t bytes[DISK_PULL_ITEM_BYTES + 3];
         struct writer out = writer_make(bytes, sizeof(bytes));
-        struct disk_pull_item got = { .held_ns = 0 };
+        struct disk_pull_item got = { .sent_ns = 0 };
 
         disk_pull_item_encode(&out, &(struct disk_pull_item){ totals[i], 7, BYTES_LITERAL("abc") });
         cr_assert_eq(out.used_bytes, sizeof(bytes));
         cr_assert_eq(
             disk_pull_item_decode(writer_slice(&out), &got), i == 0 ? STATUS_OK : STATUS_INVALID);
-        cr_assert_eq(got.held_ns, i == 0 ? 7 : 0);
+        cr_assert_eq(got.sent_ns, i == 0 ? 7 : 0);
     }
 }
 

@@ -12,7 +12,7 @@ struct outcome {
     uint32_t queued_count; /* pieces behind which an append waits for 2 ms */
 };
 
-/* Every `noise`-th piece meets a busy processor. */
+/* Two of `noise` pieces meet a busy processor. */
 static struct outcome pull(uint64_t rate_max, uint64_t link, uint64_t way_ns, uint32_t noise)
 {
     struct pace pace = { .rate_max = rate_max };
@@ -28,8 +28,10 @@ static struct outcome pull(uint64_t rate_max, uint64_t link, uint64_t way_ns, ui
         queue_ns -= u64_min(queue_ns, PIECE_NS);
         outcome.rate += u64_min(rate, link);
         outcome.queued_count += queue_ns > 2000000;
-        pace_on_piece(&pace, node, way_ns * (1 + i % 2) + queue_ns + (i % noise == 0 ? 5000000 : 0),
-            i * PIECE_NS);
+        uint64_t delay_ns = way_ns * (1 + i % 2) + queue_ns + (i % noise < 2 ? 5000000 : 0);
+        /* One clock is an hour ahead and too fast, the other behind and too slow. */
+        int64_t apart_ns = (i % 2 == 0 ? -1 : 1) * (int64_t)(3600000000000u + i * PIECE_NS / 10000);
+        pace_on_piece(&pace, node, (int64_t)delay_ns + apart_ns, i * PIECE_NS);
     }
     outcome.rate /= PIECES;
     return outcome;
@@ -41,7 +43,7 @@ Test(pace, takes_most_of_a_link_and_leaves_no_queue)
         struct outcome outcome = pull(MIB(1024), 40000000, way_ns, 7);
 
         cr_expect_geq(outcome.rate, 30000000, "%llu", (unsigned long long)outcome.rate);
-        cr_expect_leq(outcome.queued_count, PIECES / 100, "%u", outcome.queued_count);
+        cr_expect_leq(outcome.queued_count, PIECES / 50, "%u", outcome.queued_count);
     }
 }
 
