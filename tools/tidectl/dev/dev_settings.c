@@ -31,7 +31,7 @@
 #include "base/config_table.h"
 
 #define HINT        "`tidectl dev down` first, or leave it out"
-#define ENTRIES_MAX 64 /* of one role */
+#define ENTRIES_MAX 128 /* of one role */
 #define NAME_BYTES  64
 #define LINE_BYTES  (NAME_BYTES + CONFIG_TEXT_BYTES_MAX + 16)
 
