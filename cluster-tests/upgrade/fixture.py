@@ -107,6 +107,13 @@ class Checks:
             return command, difference(self.wanted["settings"][command], self.cluster.ask(*command.split()))
         self.each(look, self.wanted["settings"])
 
+    def records(self):
+        """Events and audit begin as they did; more have come since."""
+        def look(command):
+            wanted = self.wanted["records"][command]
+            return command, difference(wanted, self.cluster.ask(*command.split())[:len(wanted)])
+        self.each(look, self.wanted.get("records", {}))
+
     def messages(self, more=0):
         """Each one that was answered, with its bytes, at its offset. What was under way at the end may
         be there or not; `more` were sent to each topic since."""
@@ -173,6 +180,7 @@ class Checks:
 def check_all(checks):
     """In this order: what is asked for before anything is taken."""
     checks.settings()
+    checks.records()
     checks.messages()
     checks.offsets()
     checks.deliveries()

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "tools/tidectl/cmd.h"
+#include "tools/tidectl/cmd_storage_scrub.h"
 #include "tools/tidectl/core/rollout.h"
 
 #define VOTER_MS   2000u
@@ -35,6 +36,20 @@ static void ask_voters(struct tool_meta *meta, struct rollout_facts *facts)
     }
 }
 
+/* One that has just come back fetches what was sealed without it. Until then that has two copies. */
+static void ask_storage(struct tool_meta *meta, struct rollout_facts *facts)
+{
+    for (unsigned i = 0; i < meta->view.count; i++) {
+        const struct meta_row row = meta->view.rows[i];
+        struct disk_state state;
+
+        if (row.table == META_TABLE_NODE && row.node.role == META_ROLE_STORAGE &&
+            row.node.state == META_NODE_ACTIVE &&
+            cmd_storage_state(meta, &row.node, &state) == STATUS_OK && state.short_segments > 0)
+            facts->behind_id = row.node.id;
+    }
+}
+
 static int plan(struct tool *tool, struct tool_meta *meta, struct rollout *out, uint32_t *leader_id)
 {
     struct rollout_facts facts = { .version = BYTES_LITERAL(TIDE_VERSION) };
@@ -42,6 +57,7 @@ static int plan(struct tool *tool, struct tool_meta *meta, struct rollout *out, 
 
     if (code != TOOL_DONE)
         return code;
+    ask_storage(meta, &facts);
     ask_voters(meta, &facts);
     facts.rows = meta->view.rows;
     facts.row_count = meta->view.count;

@@ -126,6 +126,7 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
     node->is_failed = probe_gauge(probe, "tidemq_storage_disk_failed", "", 0) != 0;
     node->lacks_key = probe_gauge(probe, "tidemq_meta_seal_key_missing", "", 0) != 0;
     node->bad_segments = probe_gauge(probe, "tidemq_storage_corrupt_segments_count", "", 0);
+    node->lost_blocks = probe_gauge(probe, "tidemq_storage_scrub_lost_blocks_count", "", 0);
     node->unreadable_pages = probe_gauge(probe, "tidemq_storage_unreadable_pages_count", "", 0);
 }
 

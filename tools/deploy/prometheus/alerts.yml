@@ -114,6 +114,20 @@ groups:
         annotations:
           summary: "Segments whose storage nodes were all removed: {{ $value }}."
           runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+      - alert: TideMQScrubFindsBadBlocks
+        expr: increase(tidemq_storage_scrub_bad_blocks_total[1d]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The scrub found bad blocks on {{ $labels.instance }}. If that repeats, replace the disk."
+          runbook: docs/OPERATIONS.md#a-storage-nodes-disk
+      - alert: TideMQBlocksLost
+        expr: tidemq_storage_scrub_lost_blocks_count > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has bad blocks that no other replica has."
+          runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
   - name: tidemq-clients
     rules:
       - alert: TideMQNoComputeNode

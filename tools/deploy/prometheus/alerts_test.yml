@@ -111,6 +111,20 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQSegmentsLost"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQSegmentsLost",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: ScrubFindsBadBlocks
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_storage_scrub_bad_blocks_total{cluster="c",instance="a"}', values: 2x30 3x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQScrubFindsBadBlocks"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQScrubFindsBadBlocks",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: BlocksLost
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_storage_scrub_lost_blocks_count{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQBlocksLost"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQBlocksLost",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: NoComputeNode
     interval: 1m
     input_series:

@@ -24,6 +24,7 @@ struct health_node {
     uint64_t seconds_left[HEALTH_CERTIFICATES];
     bool is_full, is_failed, lacks_key;
     uint64_t bad_segments, unreadable_pages;
+    uint64_t lost_blocks; /* of the last scrub: no replica had them */
 };
 
 struct health_shard {

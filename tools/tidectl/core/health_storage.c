@@ -47,13 +47,33 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
                              " NAME --retention 24h`), or add a storage node.");
         health_say_add(judge, finding, META_ROLE_STORAGE);
     }
+}
+
+static void judge_blocks(struct health_judge *judge, const struct health_node *node)
+{
+    const struct meta_node *row = &node->row;
+    struct health_finding *finding;
+
+    if (node->lost_blocks > 0) {
+        finding = health_add(judge, HEALTH_BLOCKS_LOST, row->name);
+        SAY(finding->problem, "Bad blocks of its last scrub that no other replica had: %llu.",
+            (unsigned long long)node->lost_blocks);
+        SAY(finding->advice, "Its log names their shards. See what is lost with `tidectl shard"
+                             " accept-loss SHARD --dry-run`, accept it, and scrub again.");
+        health_say_log(judge, finding, row);
+        return;
+    }
     if (node->bad_segments == 0 && node->unreadable_pages == 0)
         return;
     finding = health_add(judge, HEALTH_BAD_BLOCKS, row->name);
     SAY(finding->problem, "%llu of its segments have a bad block, and %llu pages cannot be read.",
         (unsigned long long)node->bad_segments, (unsigned long long)node->unreadable_pages);
-    SAY(finding->advice, "A scrub mends them from other replicas. If more come, replace the disk.");
-    SAY(finding->command, "tidectl storage scrub %.*s", TEXT(row->name));
+    SAY(finding->advice, "%s",
+        node->unreadable_pages > 0
+            ? "The disk is failing. Join a new node, drain this one, and remove it."
+            : "A scrub mends them from other replicas. If more come, replace the disk.");
+    SAY(finding->command, "tidectl storage %s %.*s", node->unreadable_pages > 0 ? "drain" : "scrub",
+        TEXT(row->name));
 }
 
 static void judge_number(struct health_judge *judge)
@@ -209,8 +229,10 @@ void health_judge_storage(struct health_judge *judge)
 {
     judge_number(judge);
     for (uint32_t i = 0; i < judge->facts->node_count; i++) {
-        if (is_storage(&judge->facts->nodes[i]))
-            judge_node(judge, &judge->facts->nodes[i]);
+        if (!is_storage(&judge->facts->nodes[i]))
+            continue;
+        judge_node(judge, &judge->facts->nodes[i]);
+        judge_blocks(judge, &judge->facts->nodes[i]);
     }
     judge_copies(judge);
 }

@@ -135,7 +135,7 @@ static bool must_wait(const struct rollout_facts *facts, struct rollout *out)
                  node->surplus == META_SURPLUS_NONE)
             SAY(out->why, "%.*s is stopping", NAME(node));
         else if (node->id == facts->behind_id)
-            SAY(out->why, "%.*s has not caught up with the leader", NAME(node));
+            SAY(out->why, "%.*s has not caught up with the others", NAME(node));
     }
     return out->why[0] != 0;
 }

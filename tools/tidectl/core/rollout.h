@@ -14,7 +14,7 @@ struct rollout_facts {
     const struct meta_row *rows; /* borrowed */
     unsigned row_count;
     uint32_t leader_id;   /* a node's id */
-    uint32_t behind_id;   /* a voter that does not answer or lags; 0: none */
+    uint32_t behind_id;   /* a voter or storage node that lacks what others have; 0: none */
     struct bytes version; /* of the tool: the nodes are to reach it, or the newest of theirs */
 };
 

@@ -114,6 +114,10 @@ static void make_well(void)
         "c$ systemctl restart tidemq-storage")                                                     \
     X(bad_blocks, nodes[S3].bad_segments = 1, "storage.bad_blocks:s3",                             \
         "$ tidectl storage scrub s3")                                                              \
+    X(bad_pages, nodes[S3].unreadable_pages = 1, "storage.bad_blocks:s3",                          \
+        "$ tidectl storage drain s3")                                                              \
+    X(blocks_lost, nodes[S3].bad_segments = nodes[S3].lost_blocks = 1, "storage.blocks_lost:s3",   \
+        "c$ journalctl -u tidemq-storage -n 100")                                                  \
     X(drained, nodes[S3].row.mark = META_MARK_DRAIN, "storage.too_few segments.repair_blocked",    \
         "$ tidectl token create --role storage")                                                   \
     X(repairs, segments[0].replicas[1] = GONE, "segments.short", "$ tidectl storage list")         \
