@@ -98,9 +98,9 @@ void events_service_refused(
     struct metadata_node *node, const struct meta_command *command, enum status status)
 {
     struct events_record record;
+    bool is_final = status_class(status) == STATUS_CLASS_FINAL || status == STATUS_OK;
 
-    if (uuid_is_zero(command->caller) || status_class(status) != STATUS_CLASS_FINAL ||
-        !may_note(node) ||
+    if (uuid_is_zero(command->caller) || !is_final || !may_note(node) ||
         audit_describe(node->store, store_scratch(node->store), command, &record) != STATUS_OK)
         return;
     record.status = (uint16_t)status;

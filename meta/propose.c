@@ -150,7 +150,10 @@ static MUST_USE enum status prepare(struct propose *propose, const struct tls_pe
     command->time_ms = cluster_clock_ms(&propose->clock);
     if (command->time_ms == 0 && command->type == META_CLUSTER_INIT)
         command->time_ms = env_wall_ms(propose->env); /* counts if there is no time yet */
-    meta_command_encode(entry, command);
+    struct meta_command logged = *command;
+    if (BUG(propose->env, audit_after_answer))
+        logged.caller = (struct uuid){ 0 };
+    meta_command_encode(entry, &logged);
     return writer_done(entry);
 }
 
@@ -293,7 +296,7 @@ static void request_on_done(struct propose_command *op)
     struct metadata_node *node = request->node;
 
     log_change(node->env, &request->rpc->peer, &op->command, op->status, op->index);
-    if (op->index == 0)
+    if (op->index == 0 || BUG(node->env, audit_after_answer))
         events_service_refused(node, &op->command, op->status);
     if (op->status != STATUS_OK || op->index == 0 || request->is_cancelled ||
         request->rpc->peer.role == TLS_ROLE_COMPUTE || !command_waits_for_nodes(op->command.type)) {

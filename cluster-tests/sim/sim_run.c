@@ -4,6 +4,7 @@
 #include <stdarg.h>
 
 #include "base/text.h"
+#include "cluster-tests/sim/sim_audit.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_elastic.h"
 #include "cluster-tests/sim/sim_neighbour.h"
@@ -33,6 +34,7 @@ struct run {
     struct sim_operator op;
     struct sim_nemesis nemesis;
     struct sim_watch watch;
+    struct sim_audit audit;
     struct sim_quota quota;
     struct sim_elastic elastic;
     struct sim_clients *clients;
@@ -452,10 +454,12 @@ static void story(struct run *run)
     check_text(run, sim_neighbour_start(&run->neighbour, &run->op, run->clients));
     check_text(run, sim_quota_begin(&run->quota, &run->op));
     check_text(run, sim_elastic_begin(&run->elastic));
+    sim_audit_start(&run->audit, &run->op);
     sim_client_start(run->clients);
     sim_sleep_start(&run->sleep, &run->op, run->clients);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     check_text(run, sim_neighbour_judge(&run->neighbour));
+    sim_audit_stop(&run->audit);
     check_text(run, sim_sleep_end(&run->sleep));
     sim_nemesis_heal(&run->nemesis);
     sim_turnover_heal(&run->nemesis.turnover);
@@ -468,6 +472,7 @@ static void story(struct run *run)
         run->healed_ms = sim_world_now_ms(&run->world);
     settle(run);
     check_text(run, sim_turnover_served(&run->nemesis.turnover));
+    check_text(run, sim_audit_judge(&run->audit));
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
     if (run->world.options.sleep_ms != 0) {
