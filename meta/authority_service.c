@@ -307,7 +307,8 @@ static MUST_USE enum status adopt_check(
         tls_ca_destroy(ca);
         return STATUS_EXISTS;
     }
-    *why = "the cluster's format is below 9: it rises by itself when every node runs this version";
+    *why = "the cluster's format is below 9: upgrade every node, then run `tidectl cluster upgrade "
+           "finalize`";
     if (store_format(node->store) < 9)
         return STATUS_VERSION;
     return authority_seal(node, &offered, out, why);

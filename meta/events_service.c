@@ -106,3 +106,15 @@ void events_service_refused(
     record.status = (uint16_t)status;
     note(node, &record, NULL);
 }
+
+void events_service_operated(struct metadata_node *node, const struct tls_peer *peer,
+    uint16_t action, struct uuid subject, enum status status)
+{
+    const struct meta_row row = { .table = META_TABLE_NODE, .node = { .uuid = subject } };
+    struct events_record record = { .type = action, .status = (uint16_t)status };
+
+    memcpy(record.caller.bytes, peer->node_uuid, sizeof(record.caller.bytes));
+    if (!uuid_is_zero(record.caller) && may_note(node) &&
+        audit_name(node->store, store_scratch(node->store), &row, &record) == STATUS_OK)
+        note(node, &record, NULL);
+}

@@ -21,3 +21,6 @@ void events_service_look(struct metadata_node *node);
 /* For the audit: a command with a caller ended before it reached the log. */
 void events_service_refused(
     struct metadata_node *node, const struct meta_command *command, enum status status);
+/* For the audit: an operator's call that is no command (enum events_action) has its outcome. */
+void events_service_operated(struct metadata_node *node, const struct tls_peer *peer,
+    uint16_t action, struct uuid subject, enum status status);

@@ -434,8 +434,8 @@ static MUST_USE enum status request_step(
         return STATUS_AGAIN;
     if (store_format(node->store) < VOTERS_FORMAT && asking->change.action != VOTERS_TRANSFER)
         return say(asking, STATUS_VERSION,
-            "members change from format %u on, and the cluster is at %u: it rises by itself when "
-            "every node runs a version that reads it",
+            "members change from format %u on, and the cluster is at %u: upgrade every node, then "
+            "run `tidectl cluster upgrade finalize`",
             VOTERS_FORMAT, store_format(node->store));
     return joins ? join_step(asking, &join, out_id) : change_step(asking);
 }
@@ -443,6 +443,8 @@ static MUST_USE enum status request_step(
 static void log_change(const struct asking *asking, const struct tls_peer *peer, enum status status)
 {
     static const char *const names[] = { "", "promote", "remove", "transfer", "snapshot" };
+    static const uint16_t actions[] = { 0, EVENTS_META_PROMOTE, EVENTS_META_REMOVE,
+        EVENTS_META_TRANSFER, EVENTS_META_SNAPSHOT };
     char caller[TEXT_UUID_BYTES];
 
     text_hex(peer->node_uuid, sizeof(peer->node_uuid), false, caller);
@@ -450,6 +452,8 @@ static void log_change(const struct asking *asking, const struct tls_peer *peer,
         "caller=%s command=meta_%s instance=0 name=\"%llu\" outcome=%s index=%llu", caller,
         names[asking->change.action], (unsigned long long)asking->change.id, status_name(status),
         (unsigned long long)store_applied_index(asking->node->store));
+    events_service_operated(
+        asking->node, peer, actions[asking->change.action], asking->change.node, status);
 }
 
 void voters_change_on_request(struct rpc_request *request, void *context)

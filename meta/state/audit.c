@@ -2,6 +2,7 @@
 #include "meta/state/audit.h"
 
 #include "base/text.h"
+#include "net/proto/enrol.h"
 
 /* *out is all zero if there is no such row. */
 static MUST_USE enum status get(struct store *store, struct arena *arena, enum meta_table table,
@@ -69,6 +70,27 @@ enum status audit_name(struct store *store, struct arena *arena, const struct me
     return STATUS_OK;
 }
 
+/* By its id, as `token list` shows it. */
+static MUST_USE enum status name_token(
+    struct arena *arena, const struct meta_command *command, struct events_record *record)
+{
+    struct reader in = { command->payload };
+    struct enrol_ticket ticket;
+    uint64_t id = command->position;
+    char text[17];
+
+    if (command->type == META_TOKEN_CREATE) {
+        if (enrol_ticket_decode(&in, &ticket) != STATUS_OK)
+            return STATUS_OK;
+        id = enrol_id(ticket.hash);
+        record->from = ticket.role;
+        record->to = ticket.uses;
+    }
+    (void)text_format(text, sizeof(text), "%016llx", (unsigned long long)id);
+    record->subject = arena_copy(arena, bytes_from_text(text));
+    return record->subject.base == NULL ? STATUS_NO_MEMORY : STATUS_OK;
+}
+
 enum status audit_describe(struct store *store, struct arena *arena,
     const struct meta_command *command, struct events_record *out)
 {
@@ -79,6 +101,8 @@ enum status audit_describe(struct store *store, struct arena *arena,
     *out = (struct events_record){
         .type = (uint16_t)command->type, .caller = command->caller, .to = command->position
     };
+    if (command->type == META_TOKEN_CREATE || command->type == META_TOKEN_REVOKE)
+        return name_token(arena, command, out);
     if (shown.table == (enum meta_table)0)
         return command->shard.value == 0 ? STATUS_OK
                                          : name_shard(store, arena, command->shard, out);

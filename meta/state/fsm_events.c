@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/state/audit.h"
 #include "meta/state/fsm_call.h"
+#include "net/proto/enrol.h"
 #include "net/proto/fields.h"
 
 #define HEAD_BYTES (8 + 4 * EVENTS_RING_COUNT)
@@ -205,10 +206,31 @@ static MUST_USE enum status add_audit(struct fsm_call *call, struct events_recor
     return add(call, *record);
 }
 
+static MUST_USE enum status add_loss(struct fsm_call *call)
+{
+    struct events_record record = { .type = EVENTS_LOSS_ACCEPTED };
+
+    TRY(audit_name(call->store, call->arena, &call->command->row, &record));
+    return add(call, record);
+}
+
+/* An operator has no row. This ties its identity to its name and to the token that let it in. */
+static MUST_USE enum status add_operator(struct fsm_call *call)
+{
+    struct enrol_member member;
+
+    if (enrol_member_decode(call->command->payload, &member) != STATUS_OK ||
+        member.role != ENROL_OPERATOR)
+        return STATUS_OK;
+    return add(call, (struct events_record){ .type = EVENTS_OPERATOR_JOINED,
+                         .from = enrol_id(member.hash),
+                         .subject = bytes_make(call->text, strnlen(call->text, NAME_BYTES_MAX)),
+                         .detail = bytes_make(member.node.bytes, sizeof(member.node.bytes)) });
+}
+
 enum status fsm_events_around(struct fsm_call *call, enum status (*run)(struct fsm_call *call))
 {
     const struct meta_command *command = call->command;
-    struct events_record record = { .type = EVENTS_LOSS_ACCEPTED };
     bool is_audited = !uuid_is_zero(command->caller);
     struct events_record audit;
 
@@ -222,8 +244,8 @@ enum status fsm_events_around(struct fsm_call *call, enum status (*run)(struct f
     TRY(status);
     if (is_audited)
         TRY(add_audit(call, &audit));
-    if (command->type != META_SHARD_ACCEPT_LOSS || store_changes(call->store)->row_count == 0)
-        return STATUS_OK;
-    TRY(audit_name(call->store, call->arena, &command->row, &record));
-    return add(call, record);
+    if (command->type == META_SHARD_ACCEPT_LOSS && store_changes(call->store)->row_count > 0)
+        return add_loss(call);
+    return command->type == META_TOKEN_USE && call->status == STATUS_OK ? add_operator(call)
+                                                                        : STATUS_OK;
 }

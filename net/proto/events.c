@@ -91,10 +91,23 @@ const char *events_name(uint16_t type)
     return is_known(type) ? types[type].name : "unknown";
 }
 
+const char *events_command_name(uint16_t type)
+{
+    static const char *const actions[] = { "meta_promote", "meta_remove", "meta_transfer",
+        "meta_snapshot" };
+
+    if (type >= EVENTS_META_PROMOTE && type <= EVENTS_META_SNAPSHOT)
+        return actions[type - EVENTS_META_PROMOTE];
+    return meta_command_name((enum meta_command_type)type);
+}
+
 enum events_ring events_ring_of(const struct events_record *record)
 {
     if (!uuid_is_zero(record->caller))
         return EVENTS_AUDIT;
+    if ((record->type == EVENTS_NODE_JOINED || record->type == EVENTS_NODE_REMOVED) &&
+        record->to == META_ROLE_COMPUTE) /* they may come and go with the traffic */
+        return EVENTS_SCALING;
     return is_known(record->type) ? types[record->type].ring : EVENTS_PASSING;
 }
 

@@ -33,6 +33,7 @@ enum events_ring {
  *   node.*            to: its role. joined, back, restarted: detail is its version
  *   node.version      detail: "0.8.1 to 0.9.0"
  *   leader.changed    to: the term
+ *   operator.joined   from: the id of its token; detail: its identity, 16 bytes
  *   cluster.format, compute.scaled, instance.scaled: from, to */
 #define EVENTS_LIST(X)                                                                             \
     X(1, NODE_JOINED, "node.joined", LASTING)                                                      \
@@ -54,7 +55,8 @@ enum events_ring {
     X(17, COMPUTE_SCALED, "compute.scaled", SCALING)                                               \
     X(18, INSTANCE_SCALED, "instance.scaled", SCALING)                                             \
     X(19, INSTANCE_FULL, "instance.full", PASSING)                                                 \
-    X(20, INSTANCE_NOT_FULL, "instance.not_full", PASSING)
+    X(20, INSTANCE_NOT_FULL, "instance.not_full", PASSING)                                         \
+    X(21, OPERATOR_JOINED, "operator.joined", LASTING)
 
 enum events_type {
 #define EVENTS_ENUM(number, NAME, name, ring) EVENTS_##NAME = number,
@@ -62,16 +64,24 @@ enum events_type {
 #undef EVENTS_ENUM
 };
 
+/* What an operator has done by a call that is no command. Beyond the numbers of commands. */
+enum events_action {
+    EVENTS_META_PROMOTE = 1001,
+    EVENTS_META_REMOVE,
+    EVENTS_META_TRANSFER,
+    EVENTS_META_SNAPSHOT,
+};
+
 /* Slices are borrowed. With a caller it is a record of the audit. */
 struct events_record {
     uint64_t key;     /* counts up over all rings */
     uint64_t time_ms; /* cluster time */
     uint64_t index;   /* of the metadata log */
-    uint16_t type;    /* enum events_type; audit: enum meta_command_type */
+    uint16_t type;    /* enum events_type; audit: enum meta_command_type or events_action */
     uint16_t status;  /* audit: the outcome */
     bool is_unchanged;
     struct uuid caller;
-    uint64_t from, to;     /* audit: `to` is the command's position */
+    uint64_t from, to;     /* audit: `to` is the command's position; a token's role and uses */
     struct bytes subject;  /* its name */
     struct bytes instance; /* that the subject is of; may be empty */
     struct bytes detail;   /* a text; audit: the command's row, encoded, without its secrets */
@@ -92,5 +102,6 @@ MUST_USE enum status events_request_decode(struct bytes in, struct events_reques
 MUST_USE enum status events_page_next(struct reader *page, struct events_record *out);
 
 const char *events_name(uint16_t type); /* "node.lost"; "unknown" for one of a later version */
+const char *events_command_name(uint16_t type); /* of a record of the audit */
 enum events_ring events_ring_of(const struct events_record *record);
 uint32_t events_ring_limit(enum events_ring ring); /* of records; part of the format */

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "base/config.h"
+#include "base/text.h"
+#include "net/proto/enrol.h"
 #include "net/proto/events.h"
 #include "tools/tidectl/cmd.h"
 #include "tools/tidectl/events_text.h"
@@ -14,6 +16,13 @@
 #define FOLLOW_MS     500u
 #define RECORDS_MAX   65536u /* more than all rings hold */
 
+#define OPERATORS_MAX 2048u /* as many as have an event */
+
+struct operator_name {
+    struct uuid identity;
+    char name[ENROL_NAME_BYTES_MAX + 1];
+};
+
 struct reading {
     struct tool_meta meta;
     const char *what;
@@ -23,6 +32,8 @@ struct reading {
     struct events_record *records; /* RECORDS_MAX; slices are in meta.arena */
     uint32_t count;
     bool is_leaderless;
+    struct operator_name operators[OPERATORS_MAX];
+    uint32_t operator_count;
 };
 
 const struct tool_flag cmd_events_flags[] = {
@@ -48,13 +59,13 @@ static int parse_since(struct tool *tool, const char *text, uint64_t *out)
 }
 
 /* Records beyond `index` are left for the next turn: another ring may have older ones by then. */
-static MUST_USE enum status read_ring(struct reading *reading, uint8_t ring, uint64_t index)
+static MUST_USE enum status read_ring(
+    struct reading *reading, uint8_t ring, uint64_t since_ms, uint64_t index)
 {
     uint8_t has_more = 1;
 
     while (has_more != 0) {
-        const struct events_request request = { ring, reading->after[ring], reading->since_ms,
-            index };
+        const struct events_request request = { ring, reading->after[ring], since_ms, index };
         uint8_t bytes[32];
         struct writer out = writer_make(bytes, sizeof(bytes));
         struct events_record record;
@@ -81,6 +92,35 @@ static MUST_USE enum status read_ring(struct reading *reading, uint8_t ring, uin
     return STATUS_OK;
 }
 
+/* For the audit: the names of those who came by `tidectl login`. */
+static MUST_USE enum status read_operators(struct reading *reading, uint64_t index)
+{
+    enum status status = read_ring(reading, EVENTS_LASTING, 0, index);
+
+    for (uint32_t i = 0; i < reading->count && reading->operator_count < OPERATORS_MAX; i++) {
+        const struct events_record *record = &reading->records[i];
+        struct operator_name *known = &reading->operators[reading->operator_count];
+
+        if (record->type != EVENTS_OPERATOR_JOINED ||
+            record->detail.size_bytes != sizeof(struct uuid))
+            continue;
+        memcpy(known->identity.bytes, record->detail.base, sizeof(struct uuid));
+        (void)text_copy(known->name, sizeof(known->name), record->subject);
+        reading->operator_count++;
+    }
+    reading->count = 0;
+    return status;
+}
+
+static const char *operator_name(const struct reading *reading, struct uuid identity)
+{
+    for (uint32_t i = 0; i < reading->operator_count; i++) {
+        if (uuid_equal(reading->operators[i].identity, identity))
+            return reading->operators[i].name;
+    }
+    return NULL;
+}
+
 static int by_key(const void *a, const void *b)
 {
     uint64_t of_a = ((const struct events_record *)a)->key;
@@ -101,8 +141,11 @@ static MUST_USE enum status read_all(struct reading *reading)
     tool_meta_call(&reading->meta, META_BARRIER, BYTES_NONE,
         u64_min(tool_deadline_ns(tool), env_now_ns(tool->env) + LEADER_MS * 1000000ull), &barrier);
     bool is_leaderless = barrier.status != STATUS_OK;
+    uint64_t index = is_leaderless ? 0 : barrier.barrier_index;
+    if (reading->first == EVENTS_AUDIT)
+        status = read_operators(reading, index);
     for (unsigned ring = reading->first; ring <= reading->last && status == STATUS_OK; ring++)
-        status = read_ring(reading, (uint8_t)ring, is_leaderless ? 0 : barrier.barrier_index);
+        status = read_ring(reading, (uint8_t)ring, reading->since_ms, index);
     qsort(reading->records, reading->count, sizeof(reading->records[0]), by_key);
     if (status == STATUS_OK && is_leaderless && !reading->is_leaderless)
         tool_say("no metadata leader answers: this is what one voter has, and may lack the newest");
@@ -118,7 +161,8 @@ static void print(struct reading *reading, uint64_t limit, bool follows)
 
     for (uint32_t i = reading->count - (uint32_t)u64_min(limit, reading->count); i < reading->count;
          i++)
-        json_append(array, events_text_json(&reading->records[i], NULL));
+        json_append(array, events_text_json(&reading->records[i],
+                               operator_name(reading, reading->records[i].caller)));
     if (tool->output == TOOL_JSON && !follows) {
         (void)tool_print_json(tool, array);
         return;
@@ -152,8 +196,10 @@ static int follow(struct reading *reading)
     return TOOL_DONE;
 }
 
-static int list(struct tool *tool, const struct tool_args *args, struct reading *reading)
+static int list(
+    struct tool *tool, const struct tool_args *args, enum events_ring first, enum events_ring last)
 {
+    struct reading *reading = (struct reading *)mem_alloc(tool->mem, sizeof(*reading));
     const char *since = tool_args_text(args, "since", NULL);
     bool follows = tool_args_has(args, "follow");
     int code = since == NULL ? TOOL_DONE : parse_since(tool, since, &reading->since_ms);
@@ -162,6 +208,9 @@ static int list(struct tool *tool, const struct tool_args *args, struct reading 
         code = tool_meta_open(tool, &reading->meta);
     if (code != TOOL_DONE)
         return code;
+    reading->what = first == EVENTS_AUDIT ? "audit" : "events";
+    reading->first = first;
+    reading->last = last;
     reading->records =
         (struct events_record *)mem_alloc(tool->mem, RECORDS_MAX * sizeof(reading->records[0]));
     enum status status = read_all(reading);
@@ -171,7 +220,7 @@ static int list(struct tool *tool, const struct tool_args *args, struct reading 
     if (status != STATUS_OK)
         return tool_meta_report(status, reading->what, NULL);
     if (reading->count == 0 && since == NULL)
-        tool_say("nothing is recorded; records begin with `tidectl cluster upgrade finalize`");
+        tool_say("nothing is recorded yet; an upgraded cluster begins with `upgrade finalize`");
     print(reading, tool_args_number(args, "limit", since == NULL ? LIMIT_DEFAULT : UINT64_MAX),
         follows);
     return follows ? follow(reading) : TOOL_DONE;
@@ -179,20 +228,12 @@ static int list(struct tool *tool, const struct tool_args *args, struct reading 
 
 int cmd_events(struct tool *tool, const struct tool_args *args)
 {
-    static struct reading reading = {
-        .what = "events", .first = EVENTS_LASTING, .last = EVENTS_SCALING
-    };
-
-    return list(tool, args, &reading);
+    return list(tool, args, EVENTS_LASTING, EVENTS_SCALING);
 }
 
 static int audit_list(struct tool *tool, const struct tool_args *args)
 {
-    static struct reading reading = {
-        .what = "audit", .first = EVENTS_AUDIT, .last = EVENTS_AUDIT
-    };
-
-    return list(tool, args, &reading);
+    return list(tool, args, EVENTS_AUDIT, EVENTS_AUDIT);
 }
 
 const struct tool_command tool_cmd_audit[] = {

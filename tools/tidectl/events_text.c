@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "meta/console/api_json.h"
+#include "net/proto/enrol.h"
 
 #define TEXT(slice) (int)(slice).size_bytes, (const char *)(slice).base
 #define SAY(...)    (void)text_format(out, out_bytes, __VA_ARGS__)
@@ -27,11 +28,16 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
         [EVENTS_INSTANCE_NOT_FULL] = "sends are taken again",
     };
     uint16_t type = record->type;
+    char identity[TEXT_UUID_BYTES];
 
+    text_hex(record->detail.base, u64_min(record->detail.size_bytes, sizeof(struct uuid)), false,
+        identity);
     if (type == EVENTS_NODE_JOINED || type == EVENTS_NODE_BACK || type == EVENTS_NODE_RESTARTED)
         SAY("with version %.*s", TEXT(record->detail));
     else if (type == EVENTS_NODE_VERSION)
         SAY("from %.*s", TEXT(record->detail));
+    else if (type == EVENTS_OPERATOR_JOINED)
+        SAY("as %s, by token %016" PRIx64, identity, record->from);
     else if (type == EVENTS_LEADER_CHANGED)
         SAY("it leads in term %" PRIu64, record->to);
     else if (type == EVENTS_CLUSTER_FORMAT)
@@ -76,10 +82,18 @@ static void arguments(const struct events_record *record, char *out, size_t out_
     out[0] = 0;
     if (record->type == META_STORAGE_REBALANCE)
         SAY("%s", record->to != 0 ? "on" : "off");
+    if (record->type == META_TOKEN_CREATE && enrol_role_name((uint8_t)record->from) != NULL)
+        SAY("role=%s uses=%" PRIu64, enrol_role_name((uint8_t)record->from), record->to);
     if (meta_row_decode(&in, &row) != STATUS_OK)
         return;
     if (record->type == META_NODE_MARK && row.table == META_TABLE_NODE) {
         SAY("%s", api_json_word(marks, ARRAY_COUNT(marks), row.node.mark));
+        return;
+    }
+    if (record->type == META_STORAGE_DRAIN && row.table == META_TABLE_NODE) {
+        SAY("%s", !uuid_is_zero(row.node.replaced_by) ? "replace"
+                  : row.node.mark != 0                ? "drain"
+                                                      : "undrain");
         return;
     }
     meta_row_text(&row, text, sizeof(text));
@@ -120,7 +134,7 @@ struct json_value *events_text_json(const struct events_record *record, const ch
     text_hex(record->caller.bytes, sizeof(record->caller.bytes), false, text);
     json_put_text(object, "operator", text);
     json_put_text(object, "operatorName", name);
-    json_put_text(object, "command", meta_command_name((enum meta_command_type)record->type));
+    json_put_text(object, "command", events_command_name(record->type));
     put_name(object, "object", record->subject);
     put_name(object, "instance", record->instance);
     arguments(record, text, sizeof(text));

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "net/proto/enrol.h"
 #include "net/proto/probe.h"
 #include "net/tls_context.h"
 
@@ -230,6 +231,18 @@ static void ask_voters(struct tool_meta *meta, struct health_facts *facts)
     facts->member_count = list->count;
 }
 
+static void ask_authority(struct tool_meta *meta, struct health_facts *facts)
+{
+    struct enrol_greeting greeting;
+    struct tool_answer answer;
+
+    if (facts->cluster.format < PROBE_FORMAT)
+        return;
+    tool_meta_call(meta, META_GREET, BYTES_NONE, after_ms(meta, NODE_MS), &answer);
+    if (answer.status == STATUS_OK && enrol_greeting_decode(answer.result, &greeting) == STATUS_OK)
+        facts->certificate_life_ms = greeting.life_ms;
+}
+
 void health_gather(struct tool_meta *meta, struct health_facts *out)
 {
     struct tool_answer barrier;
@@ -257,5 +270,6 @@ void health_gather(struct tool_meta *meta, struct health_facts *out)
     copy_rows(meta, nodes, out);
     copy_shards(meta, shards, out);
     ask_voters(meta, out);
+    ask_authority(meta, out);
     ask_nodes(meta, nodes, shards, out);
 }

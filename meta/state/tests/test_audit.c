@@ -120,7 +120,7 @@ Test(audit, events_begin_with_finalize)
     node(META_NODE_LOSE, 3, "2");
     node(META_NODE_REMOVE, 3, "2");
     cr_assert_eq(
-        apply(meta_fixture_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 0x30, 0)), STATUS_OK);
+        apply(meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 0x30, 0)), STATUS_OK);
     cr_assert_str_eq(list(EVENTS_AUDIT), "cluster_finalize:/:OK ");
     cr_assert_str_eq(list(EVENTS_PASSING), "node.back node.restarted node.lost ");
     cr_assert_str_eq(list(EVENTS_LASTING), "cluster.format node.version node.removed node.joined ");

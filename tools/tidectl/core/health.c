@@ -39,6 +39,14 @@ bool health_is_there(const struct health_node *node)
 
 /* ---- any node -------------------------------------------------------------------------------- */
 
+/* The cluster renews what it issues when a third of its life is left. */
+static uint64_t seconds_wanted(const struct health_facts *facts, unsigned certificate)
+{
+    if (certificate == HEALTH_OF_CA || facts->certificate_life_ms == 0)
+        return EXPIRES_SECONDS;
+    return u64_min(EXPIRES_SECONDS, u64_max(facts->certificate_life_ms / 4000, 1));
+}
+
 static void judge_certificates(struct health_judge *judge, const struct health_node *node)
 {
     static const char *const files[] = { "node.pem", "public.pem", "ca.pem" };
@@ -46,7 +54,7 @@ static void judge_certificates(struct health_judge *judge, const struct health_n
     for (unsigned i = 0; i < HEALTH_CERTIFICATES; i++) {
         uint64_t seconds = node->seconds_left[i];
 
-        if (!node->has_certificate[i] || seconds >= EXPIRES_SECONDS)
+        if (!node->has_certificate[i] || seconds >= seconds_wanted(judge->facts, i))
             continue;
         struct health_finding *finding =
             health_add(judge, seconds == 0 ? HEALTH_EXPIRED : HEALTH_EXPIRES, node->row.name);

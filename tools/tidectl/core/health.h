@@ -51,6 +51,7 @@ struct health_facts {
     uint32_t segment_count;
     int64_t time_apart_ms; /* how much later than cluster time it is by the clocks */
     bool is_provisioner_late;
+    uint64_t certificate_life_ms; /* of those that the cluster issues; 0: it issues none */
     struct rollout rollout;
 };
 

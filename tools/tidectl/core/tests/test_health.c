@@ -156,6 +156,8 @@ static void make_well(void)
         "instance.full:shop", "$ tidectl instance update shop --max-storage 10MiB")                \
     X(expires, nodes[C1].seconds_left[HEALTH_OF_NODE]--, "certificate.expires:c1",                 \
         "a$ journalctl -u tidemq-compute -n 100")                                                  \
+    X(lives_briefly,                                                                               \
+        (nodes[C1].seconds_left[HEALTH_OF_NODE] = 25, facts.certificate_life_ms = 100000), "", "") \
     X(expired, nodes[C1].has_certificate[HEALTH_OF_PUBLIC] = true, "certificate.expired:c1",       \
         "a$ journalctl -u tidemq-compute -n 100")                                                  \
     X(clock, nodes[M1].clock_ahead_ms = -5001, "clock.apart:m1", "a$ timedatectl set-ntp true")    \
