@@ -47,6 +47,20 @@ groups:
         annotations:
           summary: "An upgrade was begun three days ago, and is not finalized."
           runbook: docs/OPERATIONS.md#upgrading
+      - alert: TideMQStatesDiffer
+        expr: max by (cluster) (tidemq_meta_states_differing) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The voters' states differ after the same commands."
+          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+      - alert: TideMQVotersEven
+        expr: max by (cluster) (tidemq_meta_voters) % 2 == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} voters outlast no more losses than one fewer would."
+          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
   - name: tidemq-storage
     rules:
       - alert: TideMQStorageLost

@@ -46,6 +46,20 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQUpgradeNotFinalized"})', exp_samples: []}
       - {eval_time: 4380m, expr: 'count(ALERTS{alertname="TideMQUpgradeNotFinalized",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: StatesDiffer
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_states_differing{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQStatesDiffer"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQStatesDiffer",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: VotersEven
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_voters{cluster="c",instance="a"}', values: 3x30 4x90}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQVotersEven"})', exp_samples: []}
+      - {eval_time: 120m, expr: 'count(ALERTS{alertname="TideMQVotersEven",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: StorageLost
     interval: 1m
     input_series:
