@@ -87,6 +87,7 @@ enum status fsm_storage_drain(struct fsm_call *call)
 
     if (call->command->row.table != META_TABLE_NODE)
         return fsm_call_refuse(call, STATUS_INVALID, "the node is not named");
+    call->is_read = call->command->epoch != 0; /* only asked whether it may */
     TRY(storage_get(call, wanted->uuid, &row));
     if (row.node.state == META_NODE_REMOVED && uuid_is_zero(successor))
         return fsm_call_refuse(call, STATUS_CONFLICT,
@@ -100,8 +101,7 @@ enum status fsm_storage_drain(struct fsm_call *call)
         TRY(check_enough(call, &row.node));
     row.node.mark = mark;
     row.node.replaced_by = successor;
-    if (call->command->epoch != 0) { /* only asked whether it may */
-        call->is_read = true;
+    if (call->is_read) {
         fsm_call_add(call, &row);
         return STATUS_OK;
     }

@@ -36,7 +36,7 @@ static void ask_voters(struct tool_meta *meta, struct rollout_facts *facts)
     }
 }
 
-/* One that has just come back fetches what was sealed without it. Until then that has two copies. */
+/* One that has just come back fetches what was sealed without it: until then a copy is missing. */
 static void ask_storage(struct tool_meta *meta, struct rollout_facts *facts)
 {
     for (unsigned i = 0; i < meta->view.count; i++) {

@@ -9,6 +9,7 @@
 
 #define TEXT(slice) (int)(slice).size_bytes, (const char *)(slice).base
 #define SAY(...)    (void)text_format(out, out_bytes, __VA_ARGS__)
+#define IDENTITY_DIGITS 12 /* in a line; JSON has all */
 #define TEXT_BYTES  1024
 
 static void sentence(const struct events_record *record, char *out, size_t out_bytes)
@@ -150,14 +151,15 @@ void events_text_line(const struct json_value *record, char out[EVENTS_LINE_BYTE
     const char *at = json_get_text(record, "at", "-");
     const char *object = json_get_text(record, "object", "-");
     const char *instance = json_get_text(record, "instance", object);
+    const char *name = json_get_text(record, "operatorName", NULL);
     bool is_within = strcmp(instance, object) != 0;
 
     if (json_get(record, "event") != NULL)
         SAY("%s  %-17s  %-12s  %s", at, json_get_text(record, "event", ""),
             json_get_text(record, "subject", "-"), json_get_text(record, "message", ""));
     else
-        SAY("%s  %-12s  %-9s  %s %s%s%s  %s", at,
-            json_get_text(record, "operatorName", json_get_text(record, "operator", "")),
+        SAY("%s  %-12.*s  %-9s  %s %s%s%s  %s", at, name != NULL ? NAME_BYTES_MAX : IDENTITY_DIGITS,
+            name != NULL ? name : json_get_text(record, "operator", ""),
             json_get_text(record, "outcome", ""), json_get_text(record, "command", ""),
             is_within ? instance : "", is_within ? "/" : "", object,
             json_get_text(record, "arguments", ""));

@@ -282,17 +282,23 @@ static bool closes_segment(const struct health_facts *facts, const struct meta_s
     return left_count < needed && there_count >= needed;
 }
 
-static bool closes_instance(
-    const struct health_facts *facts, const struct meta_instance *instance, struct bytes zone)
+static void list_closed(
+    const struct health_facts *facts, struct bytes zone, char names[NAMES_BYTES])
 {
-    for (uint32_t i = 0; i < facts->segment_count; i++) {
-        const struct health_shard *shard = health_shard_of(facts, facts->segments[i].id.shard);
+    const struct meta_instance *listed[NAMES_BYTES / 2]; /* more than fit */
+    uint32_t count = 0;
 
-        if (shard != NULL && shard->instance == instance &&
-            closes_segment(facts, &facts->segments[i], instance, zone))
-            return true;
+    for (uint32_t i = 0; i < facts->segment_count && count < ARRAY_COUNT(listed); i++) {
+        const struct health_shard *shard = health_shard_of(facts, facts->segments[i].id.shard);
+        bool is_new = shard != NULL;
+
+        for (uint32_t k = 0; k < count && is_new; k++)
+            is_new = listed[k] != shard->instance;
+        if (!is_new || !closes_segment(facts, &facts->segments[i], shard->instance, zone))
+            continue;
+        listed[count++] = shard->instance;
+        health_list_add(names, NAMES_BYTES, shard->instance->name);
     }
-    return false;
 }
 
 static void judge_zone(struct health_judge *judge, struct bytes zone)
@@ -301,18 +307,16 @@ static void judge_zone(struct health_judge *judge, struct bytes zone)
     bool is_metadata = closes_metadata(facts, zone);
     char names[NAMES_BYTES] = "";
 
-    for (uint32_t i = 0; i < facts->instance_count; i++) {
-        if (closes_instance(facts, &facts->instances[i], zone))
-            health_list_add(names, sizeof(names), facts->instances[i].name);
-    }
+    list_closed(facts, zone, names);
     if (!is_metadata && names[0] == 0)
         return;
     struct health_finding *finding = health_add(judge, HEALTH_ZONE, zone);
     SAY(finding->problem, "The loss of this zone would close %s%s%s%s.",
         is_metadata ? "the metadata service" : "", is_metadata && names[0] != 0 ? ", and " : "",
         names[0] != 0 ? "shards of: " : "", names);
-    SAY(finding->advice, "To outlast any one zone, run voters and storage nodes in three (--zone),"
-                         " and give instances three replicas. Copies then move by themselves.");
+    SAY(finding->advice, "%s",
+        is_metadata ? "Run voters and storage nodes in three zones (--zone)."
+                    : "Three replicas move apart by themselves, with storage in three zones.");
     health_say_add(judge, finding, is_metadata ? META_ROLE_META : META_ROLE_STORAGE);
 }
 
