@@ -63,6 +63,8 @@ static struct json_value *node_json(struct tool_meta *meta, const struct meta_no
     json_put_bytes(object, "version", node->version);
     json_put_u64(object, "incarnation", node->incarnation);
     json_put_u64(object, "shards", shard_count);
+    if (node->zone.size_bytes > 0)
+        json_put_bytes(object, "zone", node->zone);
     if (node->role == META_ROLE_META)
         json_put(object, "raft", voter_json(meta, *node));
     return object;
