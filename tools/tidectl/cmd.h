@@ -33,6 +33,8 @@ int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args);
 
 extern const struct tool_command tool_cmd_login[], tool_cmd_token[];
 extern const struct tool_flag cmd_cluster_init_flags[], cmd_cluster_adopt_flags[];
+/* `args` has the flags --ttl and --uses. */
+int cmd_token_create(struct tool *tool, const struct tool_args *args, const char *role);
 int cmd_cluster_init(struct tool *tool, const struct tool_args *args);
 int cmd_cluster_adopt_ca(struct tool *tool, const struct tool_args *args);
 /* Notes on the nodes that a new cluster still needs before it takes messages. */

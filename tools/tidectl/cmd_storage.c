@@ -5,9 +5,11 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/cmd_storage_scrub.h"
 
 #define MEMBERS_MAX 1024u
+#define LOOK_MS     200u
 #define COPIES_NS 2000000000u /* a new leader hears the storage nodes within it */
 
 /* ---- what the rows say ----------------------------------------------------------------------- */
@@ -247,6 +249,43 @@ static int list(struct tool *tool, const struct tool_args *args)
     return tool_print(tool, columns, array, NULL);
 }
 
+/* ---- join ------------------------------------------------------------------------------------ */
+
+static const struct meta_node *find_serving(const struct tool_view *view, const char *name)
+{
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        if (row->node.role == META_ROLE_STORAGE && cmd_storage_is_there(&row->node) &&
+            bytes_equal_text(row->node.name, name))
+            return &row->node;
+    }
+    return NULL;
+}
+
+static int join(struct tool *tool, const struct tool_args *args)
+{
+    uint64_t deadline_ns = tool_deadline_ns(tool);
+    const struct meta_node *node;
+    struct tool_meta meta;
+
+    if (args->word_count == 0)
+        return cmd_token_create(tool, args, "storage");
+    int code = tool_meta_begin(tool, &meta);
+    if (code != TOOL_DONE)
+        return code;
+    while ((node = find_serving(&meta.view, args->words[0])) == NULL) {
+        if (!tool_pause(tool, LOOK_MS, deadline_ns))
+            return tool_fail(TOOL_NOT_FOUND, "storage join",
+                "the node's own log says why; `tidectl storage join` makes a token",
+                "no storage node %s serves yet", args->words[0]);
+    }
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, cmd_storage_json(&meta.view, node));
+    printf("node %s serves\n", args->words[0]);
+    return TOOL_DONE;
+}
+
 /* ---- remove ---------------------------------------------------------------------------------- */
 
 static int remove_one(struct tool *tool, const struct tool_args *args)
@@ -298,6 +337,11 @@ static const struct tool_flag list_flags[] = {
     { "all", 0, TOOL_FLAG_BOOL, "", "also removed nodes that no segment names" },
     { 0 },
 };
+static const struct tool_flag join_flags[] = {
+    { "ttl", 0, TOOL_FLAG_DURATION, "TIME", "how long the token is good (default 15m)" },
+    { "uses", 0, TOOL_FLAG_NUMBER, "N", "how many nodes may join with it (default 1)" },
+    { 0 },
+};
 static const struct tool_flag wait_flags[] = { FLAG_NO_WAIT, { 0 } };
 static const struct tool_flag rebalance_flags[] = {
     FLAG_NO_WAIT,
@@ -308,6 +352,9 @@ static const struct tool_flag rebalance_flags[] = {
 const struct tool_command tool_cmd_storage[] = {
     { "storage", "list", "[--all]", "Shows the storage nodes: state, zone, segments and space",
         "tidectl storage list -o json", list_flags, 0, 0, &nodes, list },
+    { "storage", "join", "[NODE]",
+        "Makes a token and says how a new node is started; with NODE, waits until that one serves",
+        "tidectl storage join --uses 2", join_flags, 0, 1, NULL, join },
     { "storage", "drain", "NODE [--no-wait]",
         "Copies all that a node holds to the others, and gives it nothing new",
         "tidectl storage drain storage-1", wait_flags, 1, 1, &nodes, cmd_storage_drain },

@@ -66,12 +66,11 @@ static int list(struct tool *tool, UNUSED const struct tool_args *args)
 
 /* ---- create ---------------------------------------------------------------------------------- */
 
-static int wish_read(const struct tool_args *args, struct enrol_ticket *out)
+static int wish_read(const struct tool_args *args, const char *role, struct enrol_ticket *out)
 {
     uint64_t uses = tool_args_number(args, "uses", 1);
 
-    *out = (struct enrol_ticket){ .role = enrol_role_parse(
-                                      bytes_from_text(tool_args_text(args, "role", ""))),
+    *out = (struct enrol_ticket){ .role = enrol_role_parse(bytes_from_text(role)),
         .uses = (uint32_t)uses,
         .expires_ms = tool_args_number(args, "ttl", TTL_MS_DEFAULT) };
     if (out->role == 0)
@@ -138,7 +137,7 @@ static int outcome_print(struct tool *tool, const char *key, const char *value, 
     return tool_print_json(tool, object);
 }
 
-static int create(struct tool *tool, const struct tool_args *args)
+int cmd_token_create(struct tool *tool, const struct tool_args *args, const char *role)
 {
     uint8_t bytes[ENROL_TICKET_BYTES];
     struct writer payload = writer_make(bytes, sizeof(bytes));
@@ -146,7 +145,7 @@ static int create(struct tool *tool, const struct tool_args *args)
     struct enrol_token token;
     struct tool_meta meta;
     struct reader tickets;
-    int code = wish_read(args, &wish);
+    int code = wish_read(args, role, &wish);
 
     if (code == TOOL_DONE)
         code = tool_meta_open(tool, &meta);
@@ -166,6 +165,11 @@ static int create(struct tool *tool, const struct tool_args *args)
         &(struct meta_command){ .type = META_TOKEN_CREATE, .payload = writer_slice(&payload) },
         tool_deadline_ns(tool), "token create");
     return code != TOOL_DONE ? code : created_print(&meta, &token, &wish);
+}
+
+static int create(struct tool *tool, const struct tool_args *args)
+{
+    return cmd_token_create(tool, args, tool_args_text(args, "role", ""));
 }
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
