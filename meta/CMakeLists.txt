@@ -41,6 +41,8 @@ tide_test(meta_sim_tests
         elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_metadata_node.c tests/test_watch.c tests/test_summary.c tests/test_upgrade.c tests/test_events_service.c
         ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
+tide_test(authority_tests
+    SOURCES tests/test_authority.c tests/meta_fixture.c USES tide_meta tide_env_sim LABEL sim)
 tide_test(voters_sim_tests
     SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/voters_fixture.c
     USES tide_meta tide_env_sim LABEL sim)

@@ -166,7 +166,7 @@ static MUST_USE enum status prove(
         memcmp(old.peer.cluster_uuid, node->id.identity.cluster.bytes, sizeof(struct uuid)) != 0 ||
         !tls_certificate_is_of(request->certificate, stored.certificate) ||
         tls_certificate_key(request->certificate, &key) != STATUS_OK ||
-        !bytes_equal(writer_slice(&key), request->key))
+        (!bytes_equal(writer_slice(&key), request->key) && !BUG(node->env, old_key_not_proven)))
         return STATUS_DENIED;
     return STATUS_OK;
 }

@@ -13,6 +13,9 @@ tide_library(tide_node_files SOURCES node_files.c USES tide_clients tide_env_uv)
 # What the three main.c share.
 tide_library(tide_program SOURCES program*.c USES tide_node_files tide_http_admin tide_env_uv)
 tide_test(program_tests SOURCES tests/test_program*.c USES tide_program)
+tide_test(join_tests SOURCES tests/test_address.c tests/test_enrol_client.c tests/test_node_files.c
+    USES tide_node_files tide_env_sim)
+tide_fuzz(fuzz_enrol SOURCES fuzz/fuzz_enrol.c CORPUS fuzz/corpus_enrol USES tide_clients)
 
 # What peers agree on byte for byte: target tide_proto.
 if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/proto/CMakeLists.txt")

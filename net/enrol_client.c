@@ -1,6 +1,6 @@
 /* See enrol_client.h. Each call has a connection of its own:
  *
- *   IDLE -> WAITING -> CALLING -> CLOSING -> WAITING ... -> CLOSING -> IDLE
+ *   IDLE -> WAITING -> CALLING -> CLOSING -> WAITING ... -> IDLE
  *
  * Until the CA is known, the call is GREET, and its connection proves nothing. From then on it is
  * ENROL, and only to a metadata node of that CA and of the token's cluster. */
@@ -27,7 +27,7 @@ static const struct sm_state enrol_states[] = {
     [IDLE] = { "idle", SM_TO(WAITING) },
     [WAITING] = { "waiting", SM_TO(CALLING) | SM_TO(IDLE) },
     [CALLING] = { "calling", SM_TO(CLOSING) },
-    [CLOSING] = { "closing", SM_TO(WAITING) | SM_TO(IDLE) },
+    [CLOSING] = { "closing", SM_TO(WAITING) },
 };
 
 static void on_timer(struct env_timer *timer);
@@ -147,7 +147,7 @@ static void on_greeting(struct enrol_client *client, struct bytes answer)
 
     if (enrol_greeting_decode(answer, &greeting) != STATUS_OK ||
         tls_certificate_digest(greeting.ca, pin) != STATUS_OK ||
-        memcmp(pin, client->token.pin, sizeof(pin)) != 0) {
+        (memcmp(pin, client->token.pin, sizeof(pin)) != 0 && !BUG(client->env, pin_not_checked))) {
         note(client, STATUS_DENIED,
             " is not of the cluster that made this token: its CA is another one. Check the "
             "address; the token's secret was not sent");
@@ -216,8 +216,6 @@ static void on_refusal(struct enrol_client *client, enum status status, struct b
 static void finish(struct enrol_client *client)
 {
     sm_move(&client->sm, IDLE);
-    tls_context_destroy(client->tls);
-    client->tls = NULL;
     client->done(client);
 }
 
@@ -229,19 +227,15 @@ static void on_closed(void *context)
 
     wait_ms =
         client->is_told && count < SAID_FROM ? 0 : wait_ms / 2 + env_random(client->env) % wait_ms;
-    if (client->is_over || env_now_ns(client->env) + wait_ms * 1000000u >= client->deadline_ns) {
-        finish(client);
-        return;
-    }
-    if (count >= SAID_FROM && (count & (count - 1)) == 0)
+    client->is_over =
+        client->is_over || env_now_ns(client->env) + wait_ms * 1000000u >= client->deadline_ns;
+    if (!client->is_over && count >= SAID_FROM && (count & (count - 1)) == 0)
         LOG_EVENT(client->env, LOG_WARN, "enrolment.waiting", "attempts=%u reason=\"%s\"", count,
             client->why);
     if (!client->is_told)
         client->target = client->addresses[count % client->address_count];
-    tls_context_destroy(client->tls);
-    client->tls = NULL;
     sm_move(&client->sm, WAITING);
-    env_timer_after_ms(client->env, &client->timer, wait_ms, on_timer);
+    env_timer_after_ms(client->env, &client->timer, client->is_over ? 0 : wait_ms, on_timer);
 }
 
 static void on_answer(struct rpc_call *call)
@@ -283,6 +277,12 @@ static void on_timer(struct env_timer *timer)
     char error[256] = "Our key cannot be read.";
     enum status status = STATUS_OK;
 
+    tls_context_destroy(client->tls); /* not before: a session outlasts the word of its close */
+    client->tls = NULL;
+    if (client->is_over) {
+        finish(client);
+        return;
+    }
     if (client->is_greeted) {
         tls.verify_internal = true;
         tls.ca_pem = bytes_from_text(client->ca);

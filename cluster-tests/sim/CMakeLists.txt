@@ -9,6 +9,7 @@ set(sim_whole sim_bill.c sim_client.c sim_consumer.c sim_drain.c sim_dump.c sim_
 list(APPEND sim_whole sim_audit.c)
 list(APPEND sim_whole sim_elastic.c sim_isolation.c)
 list(APPEND sim_whole sim_quota.c sim_quota_check.c sim_threshold.c)
+list(APPEND sim_whole sim_join.c)
 list(APPEND sim_whole sim_sleep.c)
 list(APPEND sim_whole sim_turnover.c)
 tide_library(tide_sim SOURCES ${sim_whole}

@@ -7,6 +7,7 @@
 #include "cluster-tests/sim/sim_audit.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_elastic.h"
+#include "cluster-tests/sim/sim_join.h"
 #include "cluster-tests/sim/sim_neighbour.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "cluster-tests/sim/sim_retention.h"
@@ -457,6 +458,7 @@ static void story(struct run *run)
     sim_audit_start(&run->audit, &run->op);
     sim_client_start(run->clients);
     sim_sleep_start(&run->sleep, &run->op, run->clients);
+    struct sim_join *join = sim_join_start(&run->op);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     check_text(run, sim_neighbour_judge(&run->neighbour));
     sim_audit_stop(&run->audit);
@@ -473,6 +475,7 @@ static void story(struct run *run)
     settle(run);
     check_text(run, sim_turnover_served(&run->nemesis.turnover));
     check_text(run, sim_audit_judge(&run->audit));
+    check_text(run, sim_join_end(join));
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
     if (run->world.options.sleep_ms != 0) {

@@ -39,7 +39,7 @@ static void take_random(uint64_t seed)
 
 bool sim_tls_is_on(const struct sim_world *world)
 {
-    return world->options.tls == 7;
+    return world->options.tls == 7 || world->options.joins != 0;
 }
 
 static struct tls_context *make(

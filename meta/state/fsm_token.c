@@ -210,7 +210,7 @@ enum status fsm_token_revoke(struct fsm_call *call)
     TRY(status);
     if (ticket.is_revoked)
         return fsm_call_unchanged(call, NULL);
-    ticket.is_revoked = true;
+    ticket.is_revoked = !BUG(call, revocation_not_stored);
     return ticket_put(call, &ticket);
 }
 
@@ -253,6 +253,7 @@ static MUST_USE enum status name_count(struct fsm_call *call, struct enrol_membe
         member->name = bytes_from_text(name);
         search = (struct name_search){ .name = member->name };
         TRY(store_all(call->store, META_TABLE_NODE, name_visit, &search));
+        search.was_used = search.was_used && !BUG(call, name_of_a_node_counted);
         if (!search.was_used)
             TRY(members_look(call, member, &members));
     }
@@ -312,6 +313,8 @@ enum status fsm_token_use(struct fsm_call *call)
     if (enrol_member_decode(call->command->payload, &member) != STATUS_OK)
         return fsm_call_refuse(call, STATUS_INVALID, "the newcomer is not named");
     enum status status = token_judge(call->store, call->arena, &member, &ticket, &why);
+    if (status == STATUS_DENIED && BUG(call, token_judged_once))
+        status = STATUS_OK;
     if (status == STATUS_DENIED)
         return fsm_call_refuse(call, status, "%s", why);
     TRY(status);
@@ -331,7 +334,7 @@ enum status fsm_token_use(struct fsm_call *call)
     TRY(keys_drop(call, STORE_KIND_MEMBER, &members.over));
     if (!is_known && member.name.size_bytes == 0)
         TRY(name_count(call, &member));
-    ticket.used_count += !is_repeat;
+    ticket.used_count += !is_repeat || BUG(call, repeat_spends_use);
     TRY(member_put(call, &member));
     TRY(ticket_put(call, &ticket));
     (void)text_format(call->text, sizeof(call->text), "%.*s", FSM_NAME(member.name));
