@@ -44,10 +44,10 @@ tide_test(meta_sim_tests
 tide_test(authority_tests
     SOURCES tests/test_authority.c tests/meta_fixture.c USES tide_meta tide_env_sim LABEL sim)
 tide_test(voters_sim_tests
-    SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/voters_fixture.c
+    SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/test_voters_change.c tests/voters_fixture.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
-    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_lease.c tests/test_space_rule.c
+    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_lease.c tests/test_space_rule.c tests/test_voters_rule.c
     EXCEPT state/tests/test_fsm_bill.c elastic/tests/test_sleep.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_raft SOURCES fuzz/fuzz_raft.c CORPUS fuzz/corpus_raft USES tide_meta)

@@ -34,14 +34,15 @@ struct uuid voters_disk(const struct metadata_node *node, const struct raft_vote
     return member->id == raft_node_status(node->raft).id ? node->id.identity.disk : member->disk;
 }
 
-uint64_t voters_lately_ns(const struct metadata_node *node)
+/* Who was heard since then lives. */
+static uint64_t lately_ns(const struct metadata_node *node)
 {
     uint64_t now_ns = env_now_ns(node->env);
 
     return now_ns - u64_min(now_ns - 1, metadata_node_election_ms(node) * 1000000ull);
 }
 
-struct voters_rule voters_look(struct metadata_node *node, uint64_t since_ns)
+struct voters_rule voters_look(struct metadata_node *node, uint64_t index)
 {
     const struct raft_voters *members = raft_node_members(node->raft);
     struct raft_node_status raft = raft_node_status(node->raft);
@@ -58,7 +59,8 @@ struct voters_rule voters_look(struct metadata_node *node, uint64_t since_ns)
 
         rule.members[i] = (struct voters_rule_member){ .id = id,
             .is_voter = !members->list[i].is_standby,
-            .is_fit = serves && member.heard_ns >= since_ns && member.has_configuration &&
+            .is_fit = serves && member.heard_ns >= lately_ns(node) && member.match_index >= index &&
+                      member.has_configuration &&
                       member.match_index + BEHIND_MAX >= raft.commit_index,
             .match_index = member.match_index };
     }
@@ -96,7 +98,7 @@ static void list_member(
 
     *out = (struct voters_member){ .id = voter->id,
         .role = voter->is_standby ? VOTERS_ROLE_NON_VOTER : VOTERS_ROLE_VOTER,
-        .is_alive = member.heard_ns >= voters_lately_ns(node),
+        .is_alive = member.heard_ns >= lately_ns(node),
         .is_caught_up = leads && seen->is_fit,
         .raft = bytes_from_text(member.address) };
     if (is_own) {
@@ -143,7 +145,7 @@ void voters_on_list(struct rpc_request *request, void *context)
         service_refuse(node, request, STATUS_NOT_LEADER);
         return;
     }
-    struct voters_rule rule = voters_look(node, voters_lately_ns(node));
+    struct voters_rule rule = voters_look(node, 0);
     struct listing listing = { .node = node,
         .list = { .own_id = raft.id,
             .leader_id = raft.leader_id,

@@ -41,7 +41,12 @@ struct voters {
     /* voters_change.c */
     uint32_t command_count;      /* in flight */
     uint64_t swept_term;         /* rows of former members were looked for; 0: they have to be */
-    uint64_t proof_ns, asked_ns; /* a change waits for signs of life since; it was asked for last */
+    struct {                     /* that members are well: they have stored an entry made for it */
+        uint64_t term, index;    /* term 0: none is asked for */
+        uint64_t begun_ns, asked_ns;
+        struct raft_proposal entry;
+        bool has_entry;
+    } proof;
 };
 
 /* voters.c */
@@ -54,9 +59,8 @@ void voters_on_list(struct rpc_request *request, void *context); /* VOTERS_LIST 
 MUST_USE enum status voters_row(struct metadata_node *node, struct uuid disk, struct meta_row *out);
 /* A sole voter's first entry names none. */
 struct uuid voters_disk(const struct metadata_node *node, const struct raft_voter *member);
-/* As the leader sees them: who was not heard since `since_ns` is not fit. */
-struct voters_rule voters_look(struct metadata_node *node, uint64_t since_ns);
-uint64_t voters_lately_ns(const struct metadata_node *node); /* who was heard since then lives */
+/* As the leader sees them: who lacks the entry at `index` is not fit. */
+struct voters_rule voters_look(struct metadata_node *node, uint64_t index);
 
 /* voters_probe.c */
 void voters_probe_turn(struct metadata_node *node);

@@ -9,7 +9,7 @@
  *  - before any change, the state has noted id and disk of each member: no id is given twice
  *  - a row is REMOVED only when no committed configuration needs its vote: its certificate is
  *    refused from then on
- *  - an operator's change leaves a majority of voters that have answered since it was asked for */
+ *  - an operator's change leaves a majority that has stored an entry since it was asked for */
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -249,19 +249,34 @@ static struct label label_of(struct metadata_node *node, const struct raft_voter
     return label;
 }
 
-/* Who died a moment ago was heard lately. So only those count that have answered since the change
- * was first asked for. `*out_no`: what not being fit means by now, AGAIN or CONFLICT. */
+static void proof_on_done(struct raft_proposal *proposal)
+{
+    CONTAINER_OF(proposal, struct voters, proof.entry)->proof.has_entry = false;
+}
+
+/* Who died a moment ago was heard lately, and its last words may still be on their way. So only
+ * those count that have stored an entry which was made after the change was asked for. `*out_no`:
+ * what not being fit means by now, AGAIN or CONFLICT. */
 static struct voters_rule look_with_proof(struct metadata_node *node, enum status *out_no)
 {
     struct voters *voters = &node->voters;
+    struct raft_node_status raft = raft_node_status(node->raft);
     uint64_t now_ns = env_now_ns(node->env);
     uint64_t patience_ns = (1000u + metadata_node_election_ms(node)) * 1000000ull;
 
-    if (voters->proof_ns == 0 || now_ns - voters->asked_ns > ASKED_AGAIN_NS)
-        voters->proof_ns = now_ns;
-    voters->asked_ns = now_ns;
-    *out_no = now_ns - voters->proof_ns < patience_ns ? STATUS_AGAIN : STATUS_CONFLICT;
-    return voters_look(node, u64_max(voters->proof_ns, voters_lately_ns(node)));
+    if (voters->proof.term != raft.term || now_ns - voters->proof.asked_ns > ASKED_AGAIN_NS) {
+        voters->proof.term = raft.term;
+        voters->proof.index = raft.last_index + 1;
+        voters->proof.begun_ns = now_ns;
+    }
+    voters->proof.asked_ns = now_ns;
+    if (raft.last_index < voters->proof.index && !voters->proof.has_entry) {
+        voters->proof.has_entry = true;
+        voters->proof.entry = (struct raft_proposal){ .done = proof_on_done };
+        raft_node_propose(node->raft, &voters->proof.entry);
+    }
+    *out_no = now_ns - voters->proof.begun_ns < patience_ns ? STATUS_AGAIN : STATUS_CONFLICT;
+    return voters_look(node, voters->proof.index);
 }
 
 static MUST_USE enum status quorum_refuse(struct asking *asking, enum status status,
@@ -469,7 +484,7 @@ void voters_change_on_request(struct rpc_request *request, void *context)
         return;
     }
     if (status != STATUS_AGAIN && asking.change.action != 0) {
-        asking.node->voters.proof_ns = 0;
+        asking.node->voters.proof.term = 0;
         if (!asking.change.is_dry_run)
             log_change(&asking, &request->peer, status);
     }
@@ -526,7 +541,7 @@ void voters_change_turn(struct metadata_node *node)
     if (node->voters.swept_term != term && sweep_former(node) != STATUS_OK)
         return;
     node->voters.swept_term = term;
-    struct voters_rule rule = voters_look(node, voters_lately_ns(node));
+    struct voters_rule rule = voters_look(node, 0);
     uint64_t successor = voters_rule_successor(&rule);
     uint64_t promoted = voters_rule_next_promotion(&rule);
     if (node->voters.is_outvoted && successor != 0)

@@ -12,6 +12,7 @@ list(APPEND sim_whole sim_quota.c sim_quota_check.c sim_threshold.c)
 list(APPEND sim_whole sim_join.c)
 list(APPEND sim_whole sim_sleep.c)
 list(APPEND sim_whole sim_turnover.c)
+list(APPEND sim_whole sim_voters.c)
 tide_library(tide_sim SOURCES ${sim_whole}
     USES tide_checkers tide_compute tide_shard tide_meta tide_storage tide_clients tide_grpc
         tide_http_admin tide_env_sim)

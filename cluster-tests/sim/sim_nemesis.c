@@ -410,6 +410,7 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
     for (uint64_t now_us = 0; now_us < end_us;) {
         uint64_t next_us = u64_min(end_us, sim_drain_step(&nemesis->drain, now_us));
 
+        next_us = u64_min(next_us, sim_voters_step(&nemesis->voters, now_us));
         next_us = u64_min(next_us, sim_turnover_step(&nemesis->turnover, now_us));
         for (uint32_t i = 0; i < nemesis->count; i++) {
             struct sim_op *op = &nemesis->ops[i];

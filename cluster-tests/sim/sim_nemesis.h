@@ -4,6 +4,7 @@
 
 #include "cluster-tests/sim/sim_drain.h"
 #include "cluster-tests/sim/sim_turnover.h"
+#include "cluster-tests/sim/sim_voters.h"
 #include "cluster-tests/sim/sim_world.h"
 
 #define SIM_OPS_MAX 1024
@@ -28,6 +29,7 @@ struct sim_nemesis {
     uint32_t clocks; /* the set of those that step */
     uint32_t full;   /* whose disks stay full, with stays_full */
     struct sim_drain drain;
+    struct sim_voters voters;
     struct sim_turnover turnover;
 };
 

@@ -78,7 +78,7 @@ static void describe(struct run *run, char *out, size_t out_bytes)
                           : node->compute->is_registered ? NULL
                                                          : "not registered";
 
-        if (why == NULL)
+        if (why == NULL || node->is_absent)
             continue;
         (void)text_format(out + used, out_bytes - used, " %s: %.60s", node->name, why);
         used = strlen(out);
@@ -431,7 +431,7 @@ static void account(struct run *run)
     result->time_apart_ms = run->watch.time_apart_ms;
     result->unserved_ms = run->watch.unserved_ms;
     for (uint32_t i = 0; i < run->world.count; i++)
-        result->restarts += run->world.nodes[i].starts - 1;
+        result->restarts += u32_max(run->world.nodes[i].starts, 1) - 1;
     memcpy(result->begun, run->nemesis.begun, sizeof(result->begun));
     if (run->options->history_path != NULL) {
         FILE *out = fopen(run->options->history_path, "w");
@@ -464,6 +464,7 @@ static void story(struct run *run)
     sim_audit_stop(&run->audit);
     check_text(run, sim_sleep_end(&run->sleep));
     sim_nemesis_heal(&run->nemesis);
+    check_text(run, sim_voters_end(&run->nemesis.voters));
     sim_turnover_heal(&run->nemesis.turnover);
     sim_operator_replace(&run->op);
     run->healed_ms = sim_world_now_ms(&run->world);
@@ -530,6 +531,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_elastic_open(&run->elastic, &run->op);
     sim_nemesis_draw(&run->nemesis, &run->world);
     sim_drain_begin(&run->nemesis.drain, &run->op);
+    sim_voters_begin(&run->nemesis.voters, &run->op);
     sim_turnover_begin(&run->nemesis.turnover, &run->op, run->nemesis.atlas);
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)

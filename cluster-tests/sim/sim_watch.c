@@ -127,7 +127,8 @@ static uint32_t count_down(const struct sim_world *world, enum sim_role role)
     for (uint32_t i = 0; i < world->count; i++) {
         const struct sim_node *node = &world->nodes[i];
 
-        count += node->role == role && !is_up(node) && !(node->has_other_disk && node->is_held);
+        count += node->role == role && !is_up(node) && !node->is_removed &&
+                 !(node->has_other_disk && node->is_held);
     }
     return count;
 }
@@ -216,7 +217,8 @@ static void look(void *context)
     look_at_leader(watch);
     uint32_t voters = count_down(world, SIM_META), storages = count_down(world, SIM_STORAGE);
     bool is_quiet = sim_nemesis_is_calm(watch->nemesis);
-    bool can_roll = is_quiet && 2 * voters < world->options.meta &&
+    bool can_roll = is_quiet &&
+                    2 * voters < (world->options.voters != 0 ? 1 : world->options.meta) &&
                     storages + world->options.quorum <= world->options.storage;
     if (!is_quiet || voters + storages + count_down(world, SIM_COMPUTE) > 0)
         watch->calm_ns = 0;

@@ -11,6 +11,7 @@
 #include "cluster-tests/sim/sim_tls.h"
 #include "cluster-tests/sim/sim_turnover.h"
 #include "cluster-tests/sim/sim_upgrade.h"
+#include "cluster-tests/sim/sim_voters.h"
 #include "compute/membership.h"
 
 #define SLICE_NS       20000000u /* how soon a supervisor notices */
@@ -204,6 +205,8 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
         world->options.sleep_ms = 0; /* their judges count on clients that go on */
     if (options->turnover != 0)
         world->options.stays_full = 0; /* its copies could never be made whole */
+    if (options->voters != 0)
+        world->options.clocks = 1; /* how many there are in all changes */
     world->is_verbose = is_verbose;
     sql_process_init();
     env_sim_options_default(&sim, options->seed);
@@ -220,6 +223,10 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
     for (int role = SIM_META; role <= SIM_COMPUTE; role++) {
         for (uint32_t i = 1; i <= counts[role]; i++)
             add_node(world, (enum sim_role)role, i);
+    }
+    for (uint32_t i = 1; i <= sim_voters_spares(options); i++) {
+        add_node(world, SIM_META, (uint32_t)options->meta + i);
+        world->nodes[world->count - 1].is_absent = world->nodes[world->count - 1].is_removed = true;
     }
     add_machines(world);
     sim_tls_open(world);
@@ -278,6 +285,17 @@ static void compute_on_stopped(struct compute_node *compute, enum status status,
     note_stop(node, status, text);
 }
 
+/* As a program keeps them for its next start. */
+static void on_meta(void *context, const char *addresses)
+{
+    struct sim_node *node = (struct sim_node *)context;
+
+    if (node->role == SIM_STORAGE)
+        SET(node->storage_config.meta, "%s", addresses);
+    else
+        SET(node->compute_config.meta, "%s", addresses);
+}
+
 static void start_meta(struct sim_node *node)
 {
     const struct metadata_node_options options = { .env = node->env,
@@ -300,6 +318,8 @@ static void start_storage(struct sim_node *node)
         .cluster = node->world->cluster,
         .node = node->uuid,
         .on_stopped = storage_on_stopped,
+        .on_meta = on_meta,
+        .meta_context = node,
         .context = node };
 
     node->storage = storage_node_create(&options);
@@ -313,6 +333,8 @@ static void start_compute(struct sim_node *node)
         .uuid = node->uuid,
         .tls_internal = node->tls,
         .tls_public = sim_tls_public(node),
+        .on_meta = on_meta,
+        .meta_context = node,
         .on_stopped = compute_on_stopped };
 
     node->compute = compute_node_create(&options);
@@ -320,7 +342,7 @@ static void start_compute(struct sim_node *node)
 
 void sim_world_start(struct sim_node *node)
 {
-    if (node->env != NULL)
+    if (node->env != NULL || node->is_absent)
         return;
     node->env = env_sim_node_start(node->machine);
     node->env->bug = sim_upgrade_bug(node);

@@ -43,6 +43,8 @@ struct sim_node {
     uint64_t restart_ns;  /* when it is down: not before */
     uint32_t vain_starts; /* in a row: it gave up at once */
     bool is_held;         /* down until the nemesis lets it go */
+    bool is_absent;       /* its host is switched off: nobody starts it */
+    bool is_removed;      /* a metadata node: nobody needs it any more */
     bool is_surplus;      /* it ended as that: down until a provisioner starts it */
     bool has_other_disk;  /* and was refused for it */
     bool was_cut;         /* it lost its power at least once */

@@ -205,6 +205,18 @@ void raft_check_change(
     check->is_sole_voter = false;
 }
 
+void raft_check_members(const struct raft *raft, const struct raft_voters *voters)
+{
+    ASSERT(raft->configuration.n == voters->count);
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        const struct raft_server *server = &raft->configuration.servers[i];
+
+        for (uint32_t k = 0; k < voters->count; k++)
+            ASSERT_IF(server->id == voters->list[k].id,
+                (server->role != RAFT_VOTER) == voters->list[k].is_standby);
+    }
+}
+
 void raft_check_outgoing(struct raft_message *message, raft_term term, bool is_stale)
 {
     struct raft_request_vote_result *vote = &message->request_vote_result;

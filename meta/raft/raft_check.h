@@ -32,6 +32,8 @@ void raft_check_after(struct raft_check *check, struct raft *raft, const struct 
  * the leader stays a voter. */
 void raft_check_change(
     struct raft_check *check, const struct raft_voters *before, const struct raft_voters *after);
+/* T15: after the log has changed, the core has the configuration that is the newest in it. */
+void raft_check_members(const struct raft *raft, const struct raft_voters *voters);
 /* T9: a refused pre-vote carries our term if it is higher than the asker's, or two of three may
  * never elect. A refusal of a stale leader's message (`is_stale`) has fields that nobody set. */
 void raft_check_outgoing(struct raft_message *message, raft_term term, bool is_stale);

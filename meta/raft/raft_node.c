@@ -405,7 +405,11 @@ static bool node_take_entries(struct raft_node *node, const struct raft_update *
             bytes_make(entry->buf.base, entry->buf.len));
         has_change |= entry->type == RAFT_CHANGE;
     }
-    return !has_change || raft_members_follow(node);
+    if (has_change && !raft_members_follow(node))
+        return false;
+    if (has_change)
+        raft_check_members(&node->raft, &node->voters);
+    return true;
 }
 
 static void node_stage_messages(

@@ -297,6 +297,7 @@ static int snapshot(struct tool *tool, const struct tool_args *args)
         if (args->word_count > 0 ? !uuid_equal(one->node, member.node) : !one->is_caught_up)
             continue;
         wanted.id = one->id;
+        wanted.node = one->node;
         code = ask(&run, wanted, one->rpc, one->name);
         json_append_bytes(names, one->name);
         if (code == TOOL_DONE && tool->output != TOOL_JSON)
