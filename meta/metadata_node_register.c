@@ -234,12 +234,22 @@ void metadata_node_register_begin(struct metadata_node *node)
     env_timer_after_ms(node->env, &node->registration.timer, 1, on_timer);
 }
 
+/* Without a leader it asks at --join, too: all that its log names may be gone, and it removed. */
 void metadata_node_register_follow(struct metadata_node *node)
 {
-    struct meta_client_options now;
+    struct env_address all[2 * META_CLIENT_ADDRESSES_MAX];
+    struct meta_client_options some;
 
-    if (node->registration.client != NULL && members_addresses(node, &now))
-        meta_client_set_addresses(node->registration.client, now.addresses, now.address_count);
+    if (node->registration.client == NULL || !members_addresses(node, &some))
+        return;
+    uint32_t count = some.address_count;
+    memcpy(all, some.addresses, count * sizeof(all[0]));
+    if (leader_lookup_is_missing(node) &&
+        meta_client_parse(node->config->join, &some) == STATUS_OK) {
+        memcpy(all + count, some.addresses, some.address_count * sizeof(all[0]));
+        count += some.address_count;
+    }
+    meta_client_set_addresses(node->registration.client, all, count);
 }
 
 /* ---- from alone to one of several ------------------------------------------------------------ */

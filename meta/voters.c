@@ -178,8 +178,10 @@ static void on_timer(struct env_timer *timer)
         node->env, timer, node->voters.has_new_members ? SOON_MS : TURN_MS, on_timer);
     node->voters.voter_count = raft_voters_voting_count(members);
     node->voters.non_voter_count = members->count - node->voters.voter_count;
-    if (node->voters.has_new_members)
+    if (node->voters.has_new_members ||
+        node->voters.was_leaderless != leader_lookup_is_missing(node))
         metadata_node_register_follow(node);
+    node->voters.was_leaderless = leader_lookup_is_missing(node);
     node->voters.has_new_members = false;
     if (node->sm.now != NODE_SERVING)
         return;

@@ -26,6 +26,7 @@ struct voters_probe { /* of one other member */
 struct voters {
     struct env_timer timer;
     bool is_stopped;
+    bool was_leaderless;
     bool has_new_members; /* since the last turn */
 
     /* voters_probe.c */

@@ -541,6 +541,8 @@ void voters_change_turn(struct metadata_node *node)
     if (node->voters.swept_term != term && sweep_former(node) != STATUS_OK)
         return;
     node->voters.swept_term = term;
+    if (raft_node_members(node->raft)->count == 1)
+        return;
     struct voters_rule rule = voters_look(node, 0);
     uint64_t successor = voters_rule_successor(&rule);
     uint64_t promoted = voters_rule_next_promotion(&rule);
