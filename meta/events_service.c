@@ -94,6 +94,18 @@ void events_service_look(struct metadata_node *node)
         note(node, &record, leader_on_done);
 }
 
+void events_service_backup(struct metadata_node *node, struct uuid caller, uint32_t secret_count)
+{
+    if (!may_note(node))
+        return;
+    struct propose_command *op = (struct propose_command *)propose_create(
+        &node->propose, sizeof(*op), &node->events.inflight_count, NULL, node);
+    op->command = (struct meta_command){
+        .type = META_CLUSTER_BACKUP, .caller = caller, .position = secret_count
+    };
+    propose_submit(&node->propose, NULL, op);
+}
+
 void events_service_refused(
     struct metadata_node *node, const struct meta_command *command, enum status status)
 {

@@ -18,6 +18,8 @@ struct events_service {
 void events_service_on_read(struct rpc_request *request, void *context);
 /* Now and then: a new leader says so. */
 void events_service_look(struct metadata_node *node);
+/* For the audit: an operator takes a backup. */
+void events_service_backup(struct metadata_node *node, struct uuid caller, uint32_t secret_count);
 /* For the audit: a command with a caller ended before it reached the log. */
 void events_service_refused(
     struct metadata_node *node, const struct meta_command *command, enum status status);

@@ -183,6 +183,7 @@ void service_refuse(struct metadata_node *node, struct rpc_request *request, enu
 void service_note_denied(struct metadata_node *node, const struct tls_peer *peer, const char *why);
 
 /* service_barrier.c */
+void service_backup_on_request(struct rpc_request *request, void *context);
 void service_barrier_on_request(struct rpc_request *request, void *context);
 void service_barrier_submit(struct metadata_node *node); /* of a closing node: they are refused */
 

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "meta/metadata_node_private.h"
 #include "net/probe_service.h"
+#include "net/proto/backup.h"
 
 #define STORAGE  (1u << TLS_ROLE_STORAGE)
 #define COMPUTE  (1u << TLS_ROLE_COMPUTE)
@@ -174,6 +175,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, VOTERS_JOIN, META, voters_change_on_request, node);
     rpc_server_handle(server, VOTERS_CHANGE, OPERATOR, voters_change_on_request, node);
     rpc_server_handle(server, VOTERS_PROBE, META, voters_probe_on_request, node);
+    rpc_server_handle(server, BACKUP_META, OPERATOR, service_backup_on_request, node);
     rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);
     rpc_server_handle(server, EVENTS_READ, OPERATOR, events_service_on_read, node);
     rpc_server_handle(server, PROBE_GAUGES, OPERATOR, on_gauges, node);

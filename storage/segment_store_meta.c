@@ -191,6 +191,11 @@ void segment_store_shards_deleted_max(struct segment_store *store, uint64_t id)
     store->deleted_shard_max = id;
 }
 
+bool segment_store_shards_is_named(const struct segment_store *store, struct shard_id id)
+{
+    return shard_find(store, id) != NULL;
+}
+
 bool segment_store_shards_is_deleted(const struct segment_store *store, struct shard_id id)
 {
     return id.value <= store->deleted_shard_max && !store->is_naming &&

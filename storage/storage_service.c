@@ -3,7 +3,10 @@
 #include "storage/storage_service.h"
 
 #include "base/assert.h"
+#include "base/text.h"
+#include "net/proto/backup.h"
 
+#define READER_MS     60000u
 #define ROLES_OWNERS  (1u << TLS_ROLE_COMPUTE)
 #define ROLES_READERS (1u << TLS_ROLE_COMPUTE | 1u << TLS_ROLE_STORAGE | 1u << TLS_ROLE_OPERATOR)
 
@@ -63,6 +66,35 @@ static bool service_is_owner(const struct rpc_request *request, const struct own
            memcmp(request->peer.node_uuid, owner->node.bytes, sizeof(owner->node.bytes)) == 0;
 }
 
+/* A restore writes no shard that metadata names, and in no epoch that a compute node can get. */
+static bool service_is_restore(
+    const struct storage_service *service, const struct storage_append_part *part)
+{
+    return owner_equal(part->owner, backup_restore_owner()) && part->epoch == RESTORE_EPOCH &&
+           part->segment.epoch == RESTORE_EPOCH &&
+           !segment_store_shards_is_named(service->store, part->segment.shard);
+}
+
+/* An operator can read every message here: a line a minute for each who does. */
+static void service_note_reader(struct storage_service *service, const struct tls_peer *peer)
+{
+    uint64_t now_ms = env_now_ms(service->env);
+    char caller[TEXT_UUID_BYTES];
+
+    if (peer->role != TLS_ROLE_OPERATOR)
+        return;
+    for (size_t i = 0; i < ARRAY_COUNT(service->readers); i++) {
+        if (now_ms < service->readers[i].until_ms &&
+            memcmp(service->readers[i].uuid.bytes, peer->node_uuid, sizeof(peer->node_uuid)) == 0)
+            return;
+    }
+    size_t at = service->reader_count++ % ARRAY_COUNT(service->readers);
+    memcpy(service->readers[at].uuid.bytes, peer->node_uuid, sizeof(peer->node_uuid));
+    service->readers[at].until_ms = now_ms + READER_MS;
+    text_hex(peer->node_uuid, sizeof(peer->node_uuid), false, caller);
+    LOG_EVENT(service->env, LOG_INFO, "operator.reads_blocks", "caller=%s", caller);
+}
+
 /* ---- APPEND and FENCE ------------------------------------------------------------------------ */
 
 static void service_answer_parts(struct service_request *own)
@@ -111,7 +143,10 @@ static enum status service_decode_parts(struct service_request *own)
     for (uint16_t i = 0; i < own->part_count; i++) {
         TRY(own->is_append ? storage_append_decode_part(&in, &appends[i])
                            : storage_fence_decode_part(&in, &fences[i]));
-        if (!service_is_owner(own->request, own->is_append ? &appends[i].owner : &fences[i].owner))
+        if (own->request->method == BACKUP_APPEND
+                ? !service_is_restore(own->service, &appends[i])
+                : !service_is_owner(
+                      own->request, own->is_append ? &appends[i].owner : &fences[i].owner))
             return STATUS_DENIED;
     }
     return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
@@ -122,7 +157,7 @@ static void service_parts(struct rpc_request *request, void *context)
     struct storage_service *service = (struct storage_service *)context;
     struct service_request *own = service_take(service, request);
 
-    own->is_append = request->method == STORAGE_APPEND;
+    own->is_append = request->method != STORAGE_FENCE;
     enum status status = service_decode_parts(own);
     if (status != STATUS_OK) {
         service_refuse(own, status);
@@ -179,6 +214,7 @@ static void service_read(struct rpc_request *request, void *context)
         service_refuse(own, STATUS_INVALID);
         return;
     }
+    service_note_reader(service, &request->peer);
     own->read.done = service_on_read;
     segment_store_read(service->store, &own->read);
 }
@@ -187,5 +223,6 @@ void storage_service_attach(struct storage_service *service, struct rpc_server *
 {
     rpc_server_handle(server, STORAGE_APPEND, ROLES_OWNERS, service_parts, service);
     rpc_server_handle(server, STORAGE_FENCE, ROLES_OWNERS, service_parts, service);
+    rpc_server_handle(server, BACKUP_APPEND, 1u << TLS_ROLE_OPERATOR, service_parts, service);
     rpc_server_handle(server, STORAGE_READ, ROLES_READERS, service_read, service);
 }

@@ -9,6 +9,11 @@ struct storage_service {
     struct env *env;             /* borrowed */
     struct segment_store *store; /* borrowed */
     uint64_t requests, refused;
+    struct {
+        struct uuid uuid;
+        uint64_t until_ms;
+    } readers[8]; /* operators whose reading was logged last */
+    uint64_t reader_count;
 };
 
 /* Adds the handlers; before the server's first call. The service outlives the server. */

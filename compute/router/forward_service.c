@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/compute_node.h"
+#include "compute/committed.h"
 #include "compute/metering.h"
 #include "compute/ownership.h"
 #include "net/probe_service.h"
@@ -282,6 +283,7 @@ enum status forward_service_open(struct compute_node *node, const struct env_add
     rpc_server_handle(
         service->server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR, service_on_gauges, node);
     metering_serve(node->metering, service->server);
+    committed_serve(node, service->server);
     *out = service;
     return STATUS_OK;
 }

@@ -613,3 +613,8 @@ void shard_meter_cut(struct shard *shard, const struct bill_ask *ask, struct bil
     (void)shard;
     BILL_PUT(out, BILL_CUT, cut);
 }
+
+void shard_figures(UNUSED const struct shard *shard, struct shard_figures *out)
+{
+    *out = (struct shard_figures){ .epoch = FAKE_EPOCH, .lac = 6, .state = "serving" };
+}

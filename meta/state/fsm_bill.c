@@ -255,6 +255,8 @@ enum status fsm_bill_turn(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the hour is not over");
     if (head->is_gone != 0)
         return drop_hours(books, 0);
+    if (status == STATUS_NOT_FOUND)
+        TRY(fsm_restore_cursors(call, turn.instance, &books->account));
     head->open_seq++;
     head->is_gone = !has_instance;
     if (has_instance)

@@ -68,6 +68,20 @@ MUST_USE enum status fsm_events_around(
 /* After each command: the open hour keeps the most of what it made an instance hold. */
 MUST_USE enum status fsm_bill_observe(struct fsm_call *call);
 
+/* What a create and a restore check alike. NULL, or what is wrong with the settings. */
+const char *fsm_topic_check(const struct meta_topic *topic);
+const char *fsm_group_check(const struct meta_group *group);
+/* `row`, a copy of the command's, becomes that of a new instance. `history` has
+ * CAPACITY_HISTORY_BYTES. */
+MUST_USE enum status fsm_instance_new(
+    struct fsm_call *call, struct meta_row *row, uint8_t *history);
+/* Refuses while a restore is under way. */
+MUST_USE enum status fsm_restore_check_none(struct fsm_call *call);
+/* The new account of a restored instance begins behind what its logs brought. */
+struct ledger_account;
+MUST_USE enum status fsm_restore_cursors(
+    struct fsm_call *call, uint64_t instance, struct ledger_account *account);
+
 /* One function for each command: fsm_topic_create() and so on. */
 #define META_COMMAND(number, NAME, name, ...)                                                      \
     MUST_USE enum status fsm_##name(struct fsm_call *call);

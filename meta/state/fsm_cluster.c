@@ -52,6 +52,12 @@ enum status fsm_cluster_time(UNUSED struct fsm_call *call)
     return STATUS_OK;
 }
 
+/* Its record in the audit is the command (fsm_events.c). */
+enum status fsm_cluster_backup(UNUSED struct fsm_call *call)
+{
+    return STATUS_OK;
+}
+
 /* A name for people and programs, on which nothing inside depends. Which names there are is a
  * setting of the leader, so it has checked that before (command.c). */
 enum status fsm_cluster_region(struct fsm_call *call)

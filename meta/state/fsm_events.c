@@ -228,10 +228,17 @@ static MUST_USE enum status add_operator(struct fsm_call *call)
                          .detail = bytes_make(member.node.bytes, sizeof(member.node.bytes)) });
 }
 
+/* Of a restore the audit keeps its beginning, its instances and its end: the steps between would
+ * push all else out of the ring. */
+static bool is_restore_step(enum meta_command_type type)
+{
+    return type >= META_RESTORE_TOPIC && type <= META_RESTORE_SHARD;
+}
+
 enum status fsm_events_around(struct fsm_call *call, enum status (*run)(struct fsm_call *call))
 {
     const struct meta_command *command = call->command;
-    bool is_audited = !uuid_is_zero(command->caller);
+    bool is_audited = !uuid_is_zero(command->caller) && !is_restore_step(command->type);
     struct events_record audit;
 
     if (call->format < EVENTS_FORMAT && command->type != META_CLUSTER_FINALIZE)

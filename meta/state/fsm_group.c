@@ -7,7 +7,7 @@
 #define RENEW_MS_MAX    (12ull * 3600 * 1000)
 #define FIXED_RETRY_MAX (24ull * 3600 * 1000)
 
-static const char *check_settings(const struct meta_group *group)
+const char *fsm_group_check(const struct meta_group *group)
 {
     if (group->max_attempts < 1 || group->max_attempts > ATTEMPTS_MAX)
         return "a group's messages are delivered 1 to 1000 times";
@@ -44,7 +44,7 @@ enum status fsm_group_create(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, "a group's settings are missing");
     why = name_rule_group(row.group.name);
     if (why == NULL)
-        why = check_settings(&row.group);
+        why = fsm_group_check(&row.group);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.group.instance.value, &instance));
@@ -73,7 +73,7 @@ enum status fsm_group_update(struct fsm_call *call)
 
     if (wanted.table != META_TABLE_GROUP)
         return fsm_call_refuse(call, STATUS_INVALID, "a group's settings are missing");
-    const char *why = check_settings(&wanted.group);
+    const char *why = fsm_group_check(&wanted.group);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     TRY(fsm_call_find(call, META_TABLE_GROUP, &before));

@@ -89,7 +89,7 @@ static MUST_USE enum status specify(
     const struct capacity_change change = { .at_ms = command->time_ms,
         .from = before.threshold,
         .to = instance->capacity.threshold,
-        .reason = command->type == META_INSTANCE_CREATE ? CAPACITY_CREATED : CAPACITY_UPDATED };
+        .reason = command->type == META_INSTANCE_UPDATE ? CAPACITY_UPDATED : CAPACITY_CREATED };
     if (instance->capacity.revision != before.revision && (change.from != 0 || change.to != 0))
         instance->history = capacity_history_add(instance->history, &change, buffer);
     return STATUS_OK;
@@ -108,33 +108,39 @@ static MUST_USE enum status limit_storage(struct fsm_call *call, struct meta_ins
     return STATUS_OK;
 }
 
+enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_t *history)
+{
+    const char *why;
+
+    if (row->table != META_TABLE_INSTANCE)
+        return fsm_call_refuse(call, STATUS_INVALID, "an instance's settings are missing");
+    why = name_rule_instance(row->instance.name);
+    if (why != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    if (row->instance.shard_count < 1 || row->instance.shard_count > SHARDS_PER_INSTANCE_MAX)
+        return fsm_call_refuse(
+            call, STATUS_INVALID, "an instance has 1 to %d shards", SHARDS_PER_INSTANCE_MAX);
+    if (row->instance.replicas < 1 || row->instance.ack_quorum < 1 ||
+        row->instance.ack_quorum > row->instance.replicas ||
+        row->instance.ack_quorum * 2 <= row->instance.replicas)
+        return fsm_call_refuse(call, STATUS_INVALID,
+            "an instance has 1 to %d replicas and a majority of them as its quorum", REPLICAS_MAX);
+    row->instance.capacity = (struct capacity){ 0 };
+    row->instance.history = BYTES_NONE;
+    row->instance.is_full = false;
+    row->instance.is_asleep = false;
+    row->instance.asleep_at_ms = 0;
+    TRY(specify(call, &row->instance, history));
+    return limit_storage(call, &row->instance);
+}
+
 enum status fsm_instance_create(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
     struct meta_row before;
     uint8_t history[CAPACITY_HISTORY_BYTES];
-    const char *why;
 
-    if (row.table != META_TABLE_INSTANCE)
-        return fsm_call_refuse(call, STATUS_INVALID, "an instance's settings are missing");
-    why = name_rule_instance(row.instance.name);
-    if (why != NULL)
-        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
-    if (row.instance.shard_count < 1 || row.instance.shard_count > SHARDS_PER_INSTANCE_MAX)
-        return fsm_call_refuse(
-            call, STATUS_INVALID, "an instance has 1 to %d shards", SHARDS_PER_INSTANCE_MAX);
-    if (row.instance.replicas < 1 || row.instance.ack_quorum < 1 ||
-        row.instance.ack_quorum > row.instance.replicas ||
-        row.instance.ack_quorum * 2 <= row.instance.replicas)
-        return fsm_call_refuse(call, STATUS_INVALID,
-            "an instance has 1 to %d replicas and a majority of them as its quorum", REPLICAS_MAX);
-    row.instance.capacity = (struct capacity){ 0 };
-    row.instance.history = BYTES_NONE;
-    row.instance.is_full = false;
-    row.instance.is_asleep = false;
-    row.instance.asleep_at_ms = 0;
-    TRY(specify(call, &row.instance, history));
-    TRY(limit_storage(call, &row.instance));
+    TRY(fsm_instance_new(call, &row, history));
     enum status status =
         store_find(call->store, call->arena, META_TABLE_INSTANCE, 0, row.instance.name, &before);
     if (status == STATUS_OK) {
@@ -148,6 +154,7 @@ enum status fsm_instance_create(struct fsm_call *call)
     }
     if (status != STATUS_NOT_FOUND)
         return status;
+    TRY(fsm_restore_check_none(call));
     TRY(store_count(call->store, BYTES_LITERAL("instance"), 1, &row.instance.id.value));
     row.instance.created_ms = call->command->time_ms;
     TRY(fsm_call_put(call, &row));

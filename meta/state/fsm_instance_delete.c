@@ -179,6 +179,7 @@ enum status fsm_instance_delete(struct fsm_call *call)
 
     if (asked->table != META_TABLE_INSTANCE)
         return fsm_call_refuse(call, STATUS_INVALID, "the instance is not named");
+    TRY(fsm_restore_check_none(call));
     TRY(fsm_call_get(call, META_TABLE_CLUSTER, 1, &cluster));
     struct batch *batch = (struct batch *)arena_alloc(call->arena, sizeof(*batch));
     if (batch == NULL)

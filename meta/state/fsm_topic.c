@@ -6,8 +6,7 @@
 
 #define CAP_TOO_LARGE "a topic's cap is 1 to 100000000 TPS"
 
-/* NULL, or what is wrong with the wanted settings. */
-static const char *check_settings(const struct meta_topic *topic)
+const char *fsm_topic_check(const struct meta_topic *topic)
 {
     if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_PRIORITY)
         return "a topic's type is NORMAL, FIFO, DELAY, TRANSACTION, LITE or PRIORITY";
@@ -29,7 +28,7 @@ enum status fsm_topic_create(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic's settings are missing");
     why = name_rule_topic(row.topic.name);
     if (why == NULL)
-        why = check_settings(&row.topic);
+        why = fsm_topic_check(&row.topic);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.topic.instance.value, &instance));

@@ -668,6 +668,18 @@ enum status store_segments(
 
 /* ---- counters and answers -------------------------------------------------------------------- */
 
+enum status store_count_get(struct store *store, struct bytes name, uint64_t *out)
+{
+    struct sql_stmt *stmt =
+        sql_prepare(store->sql, "SELECT value FROM counter WHERE name = ? ORDER BY name");
+
+    sql_bind_bytes(stmt, 0, name);
+    enum status status = sql_step(stmt);
+    *out = status == STATUS_OK ? sql_column_u64(stmt, 0) : 0;
+    sql_reset(stmt);
+    return status == STATUS_END ? STATUS_OK : status;
+}
+
 enum status store_count(struct store *store, struct bytes name, uint64_t add, uint64_t *out)
 {
     struct sql_stmt *stmt =

@@ -107,6 +107,8 @@ enum store_kind {
     STORE_KIND_REBALANCE_OFF = 32, /* key 0, one byte: there while an operator wants none */
     STORE_KIND_EVENTS = 44,        /* and the next three: enum events_ring */
     STORE_KIND_EVENTS_HEAD = 48,
+    STORE_KIND_RESTORE = 40, /* this and the next: meta/state/fsm_restore.c */
+    STORE_KIND_RESTORED_SHARD = 41,
 };
 
 /* NOT_FOUND. *out borrows from the arena. */
@@ -124,6 +126,8 @@ MUST_USE enum status store_item_each(struct store *store, const struct bill_keys
 /* Adds and answers the sum; a counter begins at 0. Never reused: ids come from here. */
 MUST_USE enum status store_count(
     struct store *store, struct bytes name, uint64_t add, uint64_t *out);
+/* Writes nothing: also outside a transaction. */
+MUST_USE enum status store_count_get(struct store *store, struct bytes name, uint64_t *out);
 MUST_USE enum status store_count_drop(struct store *store, struct bytes name);
 /* NOT_FOUND. *out borrows from the arena. */
 MUST_USE enum status store_request_get(

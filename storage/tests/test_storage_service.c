@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "base/tests/event_spy.h"
+#include "net/proto/backup.h"
 #include "net/rpc_client.h"
 #include "net/tests/net_fixture.h"
 #include "storage/storage_service.h"
@@ -139,4 +140,48 @@ Test(storage_service, who_may_fence)
     segment_store_fixture_close(&fixture.store);
     segment_store_fixture_free(&fixture.store);
     EXPECT_EVENT("storage_service.owner_refused");
+}
+
+static enum status restore(struct service_fixture *fixture, enum tls_role role, uint64_t shard,
+    uint64_t epoch, struct owner_id owner)
+{
+    uint8_t bytes[512];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    const struct storage_append_part part = { .segment = fixture_segment(shard, epoch, 1),
+        .owner = owner,
+        .epoch = epoch,
+        .replica_count = 1,
+        .replicas = { { { 1 } } } };
+
+    storage_parts_encode_begin(&out, 1);
+    storage_append_encode_part(&out, &part);
+    return call(fixture, role, BACKUP_APPEND, writer_slice(&out));
+}
+
+Test(storage_service, a_restore_writes_no_shard_that_is_in_use)
+{
+    static struct service_fixture fixture;
+    const struct owner_id owner = backup_restore_owner(), other = { { { 7 } }, 1 };
+
+    segment_store_fixture_open(&fixture.store, 1);
+    cr_assert(segment_store_fixture_boot(&fixture.store));
+    fixture.client_env = env_sim_node_start(env_sim_node_add(fixture.store.world, "n2"));
+    net_pki_open(&fixture.pki, fixture.store.env);
+    struct tls_context *tls = server_open(&fixture);
+    segment_store_names_shard(fixture.store.store, (struct shard_id){ 5 }, 0, 1);
+
+    cr_expect_eq(restore(&fixture, TLS_ROLE_COMPUTE, 6, RESTORE_EPOCH, owner), STATUS_DENIED);
+    cr_expect_eq(restore(&fixture, TLS_ROLE_OPERATOR, 5, RESTORE_EPOCH, owner), STATUS_DENIED);
+    cr_expect_eq(restore(&fixture, TLS_ROLE_OPERATOR, 6, RESTORE_EPOCH + 1, owner), STATUS_DENIED);
+    cr_expect_eq(restore(&fixture, TLS_ROLE_OPERATOR, 6, RESTORE_EPOCH, other), STATUS_DENIED);
+    cr_expect_eq(fixture.store.store->table.segment_count, 0);
+    cr_expect_eq(restore(&fixture, TLS_ROLE_OPERATOR, 6, RESTORE_EPOCH, owner), STATUS_OK);
+    cr_expect_eq(fixture.store.store->table.segment_count, 1);
+
+    rpc_server_close(fixture.server, set_flag, &fixture.is_closed);
+    cr_assert(segment_store_fixture_wait(&fixture.store, &fixture.is_closed));
+    tls_context_destroy(tls);
+    net_pki_close(&fixture.pki);
+    segment_store_fixture_close(&fixture.store);
+    segment_store_fixture_free(&fixture.store);
 }
