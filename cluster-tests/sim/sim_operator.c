@@ -8,7 +8,6 @@
 #define SETUP_MS_MAX 60000u
 #define DAY_MS       86400000u
 #define CHANGED_S    60u /* the least that a retention can be changed to */
-#define JUDGED_ID    1u  /* of the first instance: shards and names are kept of it alone */
 #define MS           1000000ull
 
 const char *sim_operator_topic(uint32_t topic, char out[16])
@@ -182,7 +181,7 @@ static void on_row(const struct meta_row *row, void *context)
         return;
     if (op->observer != NULL)
         op->observer(row, op->observer_context);
-    if (row->table == META_TABLE_SHARD && row->shard.instance.value == JUDGED_ID)
+    if (row->table == META_TABLE_SHARD && row->shard.instance.value == op->judged)
         keep_shard(op, &row->shard);
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE)
         keep_storage(op, &row->node);
@@ -194,9 +193,9 @@ static void on_row(const struct meta_row *row, void *context)
         *segment_of(op, row->segment.id) = row->segment;
         count_segments(op, row->segment.id.shard);
     }
-    if (row->table == META_TABLE_TOPIC && row->topic.instance.value == JUDGED_ID)
+    if (row->table == META_TABLE_TOPIC && row->topic.instance.value == op->judged)
         keep_name(op->topics, &op->topic_count, row->topic.id.value, row->topic.name);
-    if (row->table == META_TABLE_GROUP && row->group.instance.value == JUDGED_ID)
+    if (row->table == META_TABLE_GROUP && row->group.instance.value == op->judged)
         keep_name(op->groups, &op->group_count, row->group.id.value, row->group.name);
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE &&
         text_parse_address(row->node.rpc, address.host, sizeof(address.host), &address.port) ==
@@ -224,6 +223,7 @@ void sim_operator_open(struct sim_operator *op, struct sim_world *world)
 
     memset(op, 0, sizeof(*op));
     op->world = world;
+    op->judged = 1;
     op->segments =
         (struct meta_segment *)mem_alloc(env->mem, SIM_SEGMENTS_MAX * sizeof(*op->segments));
     for (uint32_t i = 0; i < world->options.meta; i++) {

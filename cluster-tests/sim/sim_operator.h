@@ -34,6 +34,7 @@ struct sim_operator {
     enum status status;
     char text[META_TEXT_BYTES_MAX];
     struct instance_id instance;
+    uint64_t judged; /* id of the first instance: shards and names are kept of it alone */
     struct meta_segment *segments; /* those that were not trimmed */
     uint32_t segment_count;
     uint32_t segments_most; /* of one shard, ever */

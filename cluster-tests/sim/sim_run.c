@@ -10,6 +10,7 @@
 #include "cluster-tests/sim/sim_join.h"
 #include "cluster-tests/sim/sim_neighbour.h"
 #include "cluster-tests/sim/sim_operator.h"
+#include "cluster-tests/sim/sim_restore.h"
 #include "cluster-tests/sim/sim_retention.h"
 #include "cluster-tests/sim/sim_scrub.h"
 #include "cluster-tests/sim/sim_sleep.h"
@@ -41,6 +42,7 @@ struct run {
     struct sim_clients *clients;
     struct sim_neighbour neighbour;
     struct sim_sleep sleep;
+    struct sim_restore *restore;
     uint64_t healed_ms;
     uint64_t drained_us; /* all that was there then is done in all groups */
 };
@@ -459,6 +461,7 @@ static void story(struct run *run)
     sim_client_start(run->clients);
     sim_sleep_start(&run->sleep, &run->op, run->clients);
     struct sim_join *join = sim_join_start(&run->op);
+    run->restore = sim_restore_start(&run->op, run->clients);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     check_text(run, sim_neighbour_judge(&run->neighbour));
     sim_audit_stop(&run->audit);
@@ -467,6 +470,7 @@ static void story(struct run *run)
     check_text(run, sim_voters_end(&run->nemesis.voters));
     sim_turnover_heal(&run->nemesis.turnover);
     sim_operator_replace(&run->op);
+    check_text(run, sim_restore_end(run->restore));
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
     check_text(run, sim_drain_end(&run->nemesis.drain));
@@ -503,8 +507,9 @@ static void story(struct run *run)
         forget_expired(run);
     else
         sim_operator_dump(&run->op, &run->clients->history, bill);
-    const char *misbilled =
-        run->result->exit == SIM_PASSED ? sim_bill_check(bill, &run->clients->history) : NULL;
+    const char *misbilled = run->result->exit != SIM_PASSED ? NULL
+                            : run->restore != NULL          ? sim_restore_bill(run->restore)
+                                                   : sim_bill_check(bill, &run->clients->history);
     check_text(run, sim_quota_judge(&run->quota, &run->nemesis, run->clients, &run->result->quota));
     judge(run);
     run->result->of_clause[17] += misbilled != NULL;
@@ -545,6 +550,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     }
     account(run);
     sim_quota_close(&run->quota);
+    sim_restore_destroy(run->restore);
     sim_operator_close(&run->op);
     sim_client_destroy(run->clients);
     sim_world_destroy(&run->world);

@@ -197,7 +197,8 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
 {
     struct env_sim_options sim;
     const uint32_t counts[] = { (uint32_t)options->meta,
-        (uint32_t)options->storage + sim_turnover_spares(options), (uint32_t)options->compute };
+        (options->restore != 0 ? 4 : (uint32_t)options->storage) + sim_turnover_spares(options),
+        (uint32_t)options->compute };
 
     memset(world, 0, sizeof(*world));
     world->options = *options;
@@ -207,6 +208,10 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
         world->options.stays_full = 0; /* its copies could never be made whole */
     if (options->voters != 0)
         world->options.clocks = 1; /* how many there are in all changes */
+    if (options->restore != 0) { /* three nodes have to serve, whatever becomes of the fourth */
+        world->options.storage = 4;
+        world->options.retention_s = world->options.sleep_ms = world->options.stays_full = 0;
+    }
     world->is_verbose = is_verbose;
     sql_process_init();
     env_sim_options_default(&sim, options->seed);
