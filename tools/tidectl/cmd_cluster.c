@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "tools/tidectl/cmd.h"
 #include "tools/tidectl/cmd_storage.h"
+#include "tools/tidectl/cmd_cluster_backup.h"
 #include "tools/tidectl/tool_kind.h"
 
 #define VOTER_MS 700 /* for one that does not answer */
@@ -311,5 +312,12 @@ const struct tool_command tool_cmd_cluster[] = {
         "tidectl cluster time accept", NULL, 0, 1, NULL, time_show },
     { "cluster", "region", "[NAME]", "Shows the cluster's region, or names it",
         "tidectl cluster region cn-hangzhou", NULL, 0, 1, NULL, region },
+    { "cluster", "backup", "DIR [--with-secrets] [--verify]",
+        "Copies metadata and messages into DIR while the cluster runs; again, only what is new",
+        "tidectl cluster backup /srv/backup/shop --with-secrets --passphrase-file pass.txt",
+        cmd_cluster_backup_flags, 1, 1, NULL, cmd_cluster_backup },
+    { "cluster", "restore", "DIR", "Writes a backup into a new cluster that has no instance",
+        "tidectl cluster restore /srv/backup/shop --dry-run", cmd_cluster_restore_flags, 0, 1, NULL,
+        cmd_cluster_restore },
     { 0 },
 };

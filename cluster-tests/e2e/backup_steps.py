@@ -1,0 +1,380 @@
+"""The steps of the script `backup`. usage: backup_steps.py BUILD WORK OLD_PORTS NEW_PORTS [--fixture]"""
+import glob
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tarfile
+import threading
+import time
+from typing import Any
+
+import cluster
+import fixture
+
+BUILD, WORK = sys.argv[1:3]
+STORED = os.path.join(os.path.dirname(os.path.abspath(cluster.__file__)), "backups")
+BACKUP, PASSPHRASE, WRONG = WORK + "/backup", WORK + "/passphrase", WORK + "/wrong"
+SECRETS = ("--passphrase-file", PASSPHRASE)
+SETTINGS = "compute.segment-bytes = 1MiB\ncompute.checkpoint-bytes = 128KiB\n"
+IN_FLIGHT = "10s"
+WAIT_SECONDS = 90
+old, new = cluster.Cluster(BUILD, WORK + "/old"), cluster.Cluster(BUILD, WORK + "/new")
+verdicts: list[bool] = []
+
+
+def report(what, wrong):
+    verdicts.append(not wrong)
+    print("not ok - %s: %s" % (what, wrong) if wrong else "ok - " + what, flush=True)
+
+
+def expect(what, truth, found: Any = ""):
+    report(what, None if truth else "%.600s" % (found or "no",))
+
+
+def refused(what, where, words, code, sentence):
+    result = where.run(*words)
+    expect(what, result.returncode == code and sentence in result.stderr, result)
+
+
+def until(what, look):
+    end = time.monotonic() + WAIT_SECONDS
+    while not look():
+        if time.monotonic() > end:
+            raise cluster.Refused("waited in vain until " + what)
+        time.sleep(0.05)
+
+
+def start(where, ports, *words):
+    where.do("dev", "up", "--detach", "--timeout", "90s", "--port-base", ports, "--config", WORK + "/settings", *words)
+
+
+def kill(where, name):
+    os.kill(next(node["pid"] for node in where.state()["nodes"] if node["name"] == name), signal.SIGKILL)
+
+
+def logged(where, role, text):
+    return any(text in read(path).decode() for path in glob.glob("%s/%s-*/log" % (where.folder, role)))
+
+
+def read(path):
+    with open(path, "rb") as file:
+        return file.read()
+
+
+def sizes(folder=BACKUP):
+    return {entry.name: entry.stat().st_size for entry in os.scandir(folder) if entry.name.endswith(".blocks")}
+
+
+def patiently(*words):
+    return ("cluster", *words, "--timeout", "60s")
+
+
+def add_instance(name, topic, *words):
+    old.do("instance", "create", name, *words)
+    old.do("topic", "create", topic, "--queues", "2", "--instance", name)
+    secret = old.ask("user", "create", name + "app", "--instance", name)["secretKey"]
+    return {"instance": name, "user": name + "app", "secret": secret}
+
+
+def log_in(where, user):
+    return where.client(user["instance"], user["user"], user["secret"])
+
+
+def noise(size):
+    return os.urandom(size // 2).hex()
+
+
+def make_shop():
+    """With a message that will be a dead letter."""
+    user = add_instance("shop", "orders", "--shards", "2", "--mode", "reserved", "--reserved", "2000")
+    client, at = log_in(old, user), ("--instance", "shop")
+    old.do("group", "create", "billing", *at)
+    old.do("group", "create", "strict", "--max-attempts", "1", *at)
+    old.do("topic", "create", "withdrawn", *at)  # has the highest id, and the logs keep its records
+    old.do("message", "send", "withdrawn", "--count", "8", "--client", client)
+    old.do("topic", "delete", "withdrawn", "--yes", *at)
+    for group in ("billing", "strict"):
+        old.receive(client, "orders", group, 1, "--wait", "100ms")
+    old.do("message", "send", "orders", "--count", "30", "--size", "300", "--tag", "new", "--client", client)
+    old.receive(client, "orders", "strict", 29, "--ack")
+    old.receive(client, "orders", "strict", 1, "--invisible", IN_FLIGHT)
+    return user
+
+
+def use_shop(user):
+    """What fixture.Checks compares: a group that is halfway and holds some, and one with a dead letter."""
+    client = log_in(old, user)
+    until("a dead letter", lambda: old.receive(client, "orders", "strict", 1, "--wait", "300ms")
+          or old.do("message", "tail", "%DLQ%strict", "--client", client, "--from", "earliest", "--wait", "100ms"))
+    done = {message["messageId"] for message in old.receive(client, "orders", "billing", 10, "--ack")}
+    held = {message["messageId"] for message in old.receive(client, "orders", "billing", 3, "--invisible", IN_FLIGHT)}
+    messages = {topic: [fixture.summary(message) for message in old.tail(client, topic, least)]
+                for topic, least in (("orders", 30), ("%DLQ%strict", 1))}
+    pending = {message["messageId"]: 1 + (message["messageId"] in held)
+               for message in messages["orders"] if message["messageId"] not in done}
+    expect("the old cluster has what is to be kept", (len(held), len(pending), len(messages["%DLQ%strict"])) == (3, 20, 1))
+    settings = {command: old.ask(*command.split()) for command in ("topic list --instance shop", "group list --instance shop")}
+    shown = old.ask("instance", "capacity", "shop")
+    settings["instance capacity shop"] = {name: shown[name] for name in ("mode", "reserved", "lossless", "maximum")}
+    return {"users": [user], "settings": settings, "messages": {"shop": messages}, "inDoubt": {},
+            "offsets": [{"instance": "shop", "topic": "orders", "group": group,
+                         "offsets": old.offsets(client, "shop", "orders", group)} for group in ("billing", "strict")],
+            "groups": [{"instance": "shop", "topic": "orders", "group": "billing", "pending": pending}]}
+
+
+def receipts_of(sent, body):
+    return [{"messageId": receipt["messageId"], "offset": receipt["offset"], "body": body} for receipt in sent.get("receipts", [])]
+
+
+class Load(threading.Thread):
+    """Sends to `demo`, and to a topic whose retention takes it at once, and keeps the receipts."""
+
+    def __init__(self, brief):
+        super().__init__(daemon=True)
+        self.brief, self.receipts, self.is_on = brief, [], True
+
+    def run(self):
+        while self.is_on:
+            body = noise(4000)
+            result = old.run("message", "send", "demo", body, "--count", "20", "--rate", "100", "-o", "json")
+            self.receipts += receipts_of(json.loads(result.stdout or "{}"), body)
+            old.run("message", "send", "ticks", noise(20000), "--count", "2", "--client", self.brief)
+
+    def wait(self, more):
+        count = len(self.receipts) + more
+        until("more is sent", lambda: len(self.receipts) >= count)
+
+
+def write_fixture(wanted):
+    old.do("cluster", "backup", BACKUP, "--with-secrets", *SECRETS)
+    os.makedirs(STORED, exist_ok=True)
+    name = "%s/%d" % (STORED, fixture.load(BACKUP + "/manifest.json")["version"])
+    with tarfile.open(name + ".tar.xz", "w:xz") as archive:
+        for entry in sorted(os.listdir(BACKUP)):
+            archive.add(os.path.join(BACKUP, entry), entry)
+    fixture.save(wanted, name + ".json")
+
+
+def first_backup(user):
+    os.mkdir(WORK + "/other")
+    shutil.copy(WRONG, WORK + "/other")
+    refused("a directory with other files is refused", old, ("cluster", "backup", WORK + "/other"), 5, "it is no backup")
+    refused("secrets need a passphrase", old, ("cluster", "backup", BACKUP, "--with-secrets", "--passphrase-file", WORK + "/none"),
+            2, "cannot be read")
+    epochs = [shard["epoch"] for shard in old.ask("shard", "list")]
+    made = old.ask(*patiently("backup", BACKUP, "--with-secrets", *SECRETS))
+    expect("a backup copies the logs once", 0 < made["copiedBytes"] == sum(sizes().values()), made)
+    expect("and fences nobody", epochs == [shard["epoch"] for shard in old.ask("shard", "list")])
+    expect("its directory is closed to others", os.stat(BACKUP).st_mode & 0o777 == 0o700)
+    secret = user["secret"].encode()
+    expect("no file has a secret in clear", not any(secret in read(path) for path in glob.glob(BACKUP + "/*")))
+    expect("who read secrets and blocks is logged",
+           logged(old, "meta", "operator.backup") and logged(old, "storage", "operator.reads_blocks"))
+    until("the audit has it", lambda: "cluster_backup" in old.do("audit", "list", "-o", "json"))
+
+
+def killed_backup(load):
+    add_instance("passing", "few", "--shards", "1")
+    load.start()
+    load.wait(200)
+    before = sum(sizes().values())
+    running = old.run(*patiently("backup", BACKUP, "--rate", "20KiB"), background=True)
+    until("the backup copies", lambda: sum(sizes().values()) > before)
+    refused("two at once are refused", old, ("cluster", "backup", BACKUP), 5, "at work here")
+    running.kill()
+    running.communicate()
+    with open(max(glob.glob(BACKUP + "/*.blocks"), key=os.path.getmtime), "ab") as file:
+        file.write(b"TMQB, torn")
+    checked = old.ask("cluster", "backup", BACKUP, "--verify", *SECRETS)
+    expect("killed midway, the backup before is whole", checked["whole"] and checked["generation"] == 1, checked)
+
+
+def backup_under_load(load):
+    """Gives the receipts of what the backup in WORK/loaded must have."""
+    receipts, before = list(load.receipts), sum(sizes().values())
+    running = old.run(*patiently("backup", BACKUP, "--rate", "400KiB", "--with-secrets", *SECRETS, "-o", "json"), background=True)
+    until("the backup goes on", lambda: sum(sizes().values()) > before)
+    kill(old, "compute-1")
+    kill(old, "storage-1")
+    old.do("instance", "delete", "passing", "--yes", "--timeout", "60s")
+    _, errors = running.communicate(timeout=WAIT_SECONDS)
+    expect("it ends while nodes are killed, segments roll and an instance goes", running.returncode == 0, errors)
+    shutil.copytree(BACKUP, WORK + "/loaded")
+    load.wait(20)
+    load.is_on = False
+    load.join()
+    return receipts
+
+
+def brief_shard(where):
+    return next(shard for shard in where.ask("shard", "list") if shard["shard"] == "brief-s0")
+
+
+def later_backups():
+    trim = brief_shard(old)["trim"]
+    until("retention trims", lambda: brief_shard(old)["trim"] > trim)
+    before = sizes()
+    made, after = old.ask(*patiently("backup", BACKUP)), sizes()
+    grown = sum(size - before.get(name, 0) for name, size in after.items())
+    expect("the next one copies only what is new", 0 < grown <= made["copiedBytes"] < sum(after.values()) and
+           made["copiedBytes"] - grown <= made["droppedBytes"], (made, grown))
+    expect("and drops what was trimmed or deleted", made["droppedBytes"] >= sum(
+        size for name, size in before.items() if name not in after) > 0 and len(made["instances"]) == 3, made)
+    old.do("instance", "delete", "brief", "--yes", "--timeout", "60s")
+    expect("of a quiet cluster nothing is copied", old.ask(*patiently("backup", BACKUP))["copiedBytes"] == 0)
+
+
+def flip(path):
+    content = bytearray(read(path))
+    content[len(content) // 2] ^= 1
+    with open(path, "wb") as file:
+        file.write(content)
+
+
+def damage():
+    """WORK/damaged has a flipped byte in a log of `default`, and no secrets."""
+    damaged = WORK + "/damaged"
+    shutil.copytree(BACKUP, damaged)
+    for path in (damaged + "/manifest.json", *glob.glob(damaged + "/catalog-*")):
+        flip(path)
+        refused("a flipped byte in %s is found" % os.path.basename(path), old, ("cluster", "backup", damaged, "--verify"), 9, "is damaged")
+        flip(path)
+    name = max(sizes(), key=sizes().__getitem__)
+    flip(damaged + "/" + name)
+    refused("and one in a log", old, ("cluster", "backup", damaged, "--verify"), 9, "damaged: " + name)
+    os.remove(BACKUP + "/" + name)
+    made = old.ask(*patiently("backup", BACKUP))
+    expect("a file that was deleted is copied anew", made["copiedBytes"] == sizes()[name] and
+           old.ask("cluster", "backup", BACKUP, "--verify")["whole"], made)
+
+
+def empty():
+    for instance in new.ask("instance", "list"):
+        new.do("instance", "delete", instance["instance"], "--yes", "--timeout", "60s")
+
+
+def interrupted(folder, *words):
+    """A restore that is killed when it has stored one more segment."""
+    def stored():
+        return read(new.folder + "/meta-1/log").count(b"command=restore_segment")
+    before = stored()
+    running = new.run(*patiently("restore", folder, "--rate", "50KiB", *words), background=True)
+    until("the restore writes", lambda: stored() > before or running.poll() is not None)
+    running.kill()
+    errors = running.communicate()[1]
+    expect("a restore is killed midway: no instance shows", running.returncode < 0 and new.ask("instance", "list") == [], errors)
+
+
+def restore():
+    loaded = WORK + "/loaded"
+    refused("a cluster in use is refused", new, ("cluster", "restore", loaded, *SECRETS), 5, "restore into a new cluster")
+    refused("a backup is of one cluster", new, ("cluster", "backup", BACKUP), 5, "another cluster")
+    empty()
+    refused("a wrong passphrase is refused", new, ("cluster", "restore", loaded, "--passphrase-file", WRONG), 6, "not the one")
+    refused("so is a damaged backup", new, ("cluster", "restore", WORK + "/damaged"), 9, "--accept-loss")
+    planned = new.ask("cluster", "restore", loaded, "--dry-run", *SECRETS)
+    expect("a dry run warns of retention, and changes nothing", new.ask("instance", "list") == [] and
+           [entry["instance"] for entry in planned["instances"] if entry["pastRetention"]] == ["brief"], planned)
+    interrupted(WORK + "/damaged", "--accept-loss")
+    refused("no other backup is restored meanwhile", new, ("cluster", "restore", loaded, "--yes", *SECRETS), 5, "--abort")
+    refused("and no instance is made", new, ("instance", "create", "early"), 5, "a restore has not ended")
+    expect("it can be given up", new.ask("cluster", "restore", "--abort")["aborted"])
+    interrupted(loaded, "--yes", *SECRETS)
+    kill(new, "meta-1")
+    done = new.ask(*patiently("restore", loaded, "--yes", *SECRETS))
+    expect("it goes on where it was", done["resumed"] and done["missing"] == [] and done["newSecrets"] == [] and
+           0 < done["copiedBytes"] < sum(sizes(loaded).values()), done)
+    expect("in a cluster of another id", new.ask("cluster", "status")["clusterId"] != done["clusterId"])
+
+
+def has_all(what, client, receipts):
+    found = {message["messageId"]: message for message in new.tail(client, "demo", len(receipts))}
+    wrong = [text for text in (fixture.difference(receipt, found.get(receipt["messageId"])) for receipt in receipts) if text]
+    expect("%s: %d messages" % (what, len(receipts)), receipts and not wrong, wrong)
+
+
+def billed(instance):
+    return sum(line["quantity"] for line in new.ask("bill", "show", "--instance", instance)["lines"] if line["item"] == "messages")
+
+
+def compare(wanted, demo, receipts):
+    hour = time.time() // 3600
+    expect("nothing of the backup is billed again", billed("default") == 0, billed("default"))
+    client = log_in(new, demo)
+    body = noise(4000)
+    receipts += receipts_of(new.ask("message", "send", "demo", body, "--count", "200", "--client", client), body)
+    expect("what is new is billed", billed("default") == 200 or hour != time.time() // 3600, billed("default"))
+    has_all("all that was acknowledged before the backup is there", client, receipts)
+    checks = fixture.Checks(new, wanted, report)
+    checks.log_in()
+    new.do("topic", "create", "later", "--instance", "shop")
+    expect("a new topic has no messages of a deleted one",
+           new.do("message", "tail", "later", "--client", checks.clients["shop"], "--from", "earliest", "--wait", "300ms") == "")
+    new.do("topic", "delete", "later", "--yes", "--instance", "shop")
+    fixture.check_all(checks)
+    until("retention trims a restored log", lambda: brief_shard(new)["segments"][0]["seq"] > 1)
+    new.kill()
+    start(new, sys.argv[4])
+    has_all("and after all nodes were killed", client, receipts)
+
+
+def restore_damaged():
+    empty()
+    done = new.ask(*patiently("restore", WORK + "/damaged", "--accept-loss", "--replicas", "2"))
+    lost = [entry["to"] - entry["from"] for entry in done["missing"]]
+    expect("with --accept-loss the report names the one block", lost == [1] and len(done["damagedFiles"]) == 1, done)
+    user = next(user for user in done["newSecrets"] if user["instance"] == "default")
+    count = done["instances"][0]["messages"]
+    found = new.tail(new.client("default", user["accessKey"], user["secretKey"]), "demo", count)
+    expect("and a new secret reads all the rest", 0 < len(found) == count, (len(found), count))
+
+
+def restore_stored():
+    """Backups that earlier versions wrote."""
+    for path in sorted(glob.glob(STORED + "/*.tar.xz")):
+        folder = WORK + "/stored-" + os.path.basename(path)
+        fixture.unpack(path, folder)
+        empty()
+        new.do(*patiently("restore", folder, "--retention", "876000h", *SECRETS))
+        checks = fixture.Checks(new, fixture.load(path.replace(".tar.xz", ".json")), report)
+        checks.log_in()
+        checks.settings()
+        checks.messages()
+        checks.offsets()
+
+
+def main():
+    for path, text in ((WORK + "/settings", SETTINGS), (PASSPHRASE, "for the tests alone\n"), (WRONG, "not for these tests\n")):
+        with open(path, "w", encoding="utf-8") as file:
+            file.write(text)
+    start(old, sys.argv[3], "--storage", "3", "--compute", "2")
+    known = fixture.load(old.folder + "/client.json")
+    demo = {"instance": "default", "user": known["accessKey"], "secret": known["secretKey"]}
+    load = Load(log_in(old, add_instance("brief", "ticks", "--shards", "1", "--retention", "2s")))
+    user = make_shop()
+    if "--fixture" in sys.argv:
+        write_fixture(use_shop(user))
+        return
+    first_backup(user)
+    killed_backup(load)
+    wanted = use_shop(user)
+    receipts = backup_under_load(load)
+    later_backups()
+    damage()
+    old.stop()
+    start(new, sys.argv[4], "--storage", "4")
+    restore()
+    compare(wanted, demo, receipts)
+    restore_damaged()
+    restore_stored()
+
+
+try:
+    main()
+except (cluster.Refused, subprocess.SubprocessError) as error:
+    report("the steps run to their end", str(error))
+print("%d passed, %d failed" % (verdicts.count(True), verdicts.count(False)))
+sys.exit(0 if all(verdicts) else 1)

@@ -1,0 +1,173 @@
+/* See backup_secrets.h. */
+#include "tools/tidectl/backup/backup_secrets.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "meta/seal.h"
+
+#define ENTRY_BYTES_MIN 9u
+
+struct purpose {
+    char text[7];
+    struct uuid cluster;
+};
+
+static struct purpose purpose_of(struct uuid cluster)
+{
+    return (struct purpose){ { 'b', 'a', 'c', 'k', 'u', 'p', '/' }, cluster };
+}
+
+/* getpass() turns the echo off, and on again. */
+static bool ask(const char *prompt, struct backup_passphrase *out)
+{
+    char *typed = getpass(prompt);
+
+    if (typed == NULL)
+        return false;
+    (void)text_copy(out->text, sizeof(out->text), bytes_from_text(typed));
+    explicit_bzero(typed, strlen(typed));
+    return true;
+}
+
+static int read_line(const char *path, struct backup_passphrase *out)
+{
+    FILE *file = fopen(path, "re"); /* a pipe will do */
+
+    if (file == NULL)
+        return tool_fail(TOOL_USAGE, "--passphrase-file", NULL, "%s cannot be read", path);
+    if (fgets(out->text, sizeof(out->text), file) == NULL)
+        out->text[0] = 0;
+    (void)fclose(file);
+    out->text[strcspn(out->text, "\r\n")] = 0;
+    return TOOL_DONE;
+}
+
+int backup_secrets_passphrase(UNUSED struct tool *tool, const struct tool_args *args, bool is_new,
+    struct backup_passphrase *out)
+{
+    const char *path = tool_args_text(args, "passphrase-file", NULL);
+    struct backup_passphrase again = { "" };
+
+    if (path != NULL) {
+        int code = read_line(path, out);
+
+        if (code != TOOL_DONE)
+            return code;
+    } else if (!isatty(STDIN_FILENO) || !ask("Passphrase of the backup: ", out)) {
+        return tool_fail(TOOL_USAGE, "passphrase",
+            is_new ? "say --passphrase-file FILE"
+                   : "say --passphrase-file FILE; if it is lost, restore with --new-secrets",
+            "the secrets need one, and there is no terminal to ask at");
+    } else if (is_new && (!ask("The same again: ", &again) || strcmp(again.text, out->text) != 0)) {
+        return tool_fail(TOOL_USAGE, "passphrase", NULL, "the two differ");
+    }
+    explicit_bzero(&again, sizeof(again));
+    size_t size_bytes = strlen(out->text);
+    if (is_new &&
+        (size_bytes < BACKUP_PASSPHRASE_BYTES_MIN || size_bytes > BACKUP_PASSPHRASE_BYTES_MAX))
+        return tool_fail(TOOL_USAGE, "passphrase", NULL, "it has %d to %d characters",
+            BACKUP_PASSPHRASE_BYTES_MIN, BACKUP_PASSPHRASE_BYTES_MAX);
+    return TOOL_DONE;
+}
+
+struct bytes backup_secrets_seal(struct env *env, const struct backup_passphrase *passphrase,
+    struct uuid cluster, struct bytes plain)
+{
+    size_t size_bytes = SEAL_SALT_BYTES + SEAL_OVERHEAD_BYTES + plain.size_bytes;
+    struct writer out = writer_make(mem_alloc(env->mem, size_bytes), size_bytes);
+    const struct purpose purpose = purpose_of(cluster);
+    uint8_t salt[SEAL_SALT_BYTES];
+    struct seal_key key;
+
+    env_secret(env, salt, sizeof(salt));
+    seal_key_derive(bytes_from_text(passphrase->text), salt, &key);
+    writer_copy(&out, salt, sizeof(salt));
+    seal_wrap(env, &key, BACKUP_BYTES(purpose), plain, &out);
+    explicit_bzero(&key, sizeof(key));
+    ASSERT(!out.failed);
+    return writer_slice(&out);
+}
+
+static MUST_USE enum status list_decode(struct bytes plain, struct backup_secrets *out)
+{
+    for (struct reader in = { plain }; reader_left(&in) > 0; out->count++) {
+        struct backup_secret *secret = &out->list[out->count];
+
+        if (reader_u64_le(&in, &secret->user) != STATUS_OK ||
+            reader_blob(&in, NAME_BYTES_MAX, &secret->key) != STATUS_OK ||
+            (out->count > 0 && secret->user <= secret[-1].user))
+            return STATUS_CORRUPT;
+    }
+    return STATUS_OK;
+}
+
+enum status backup_secrets_open(struct mem *mem, const struct backup_passphrase *passphrase,
+    const struct catalog *catalog, struct backup_secrets *out)
+{
+    const struct purpose purpose = purpose_of(catalog->cluster);
+    struct reader in = { catalog->secrets };
+    uint8_t salt[SEAL_SALT_BYTES];
+    struct seal_key key;
+
+    *out = (struct backup_secrets){ .plain_bytes = catalog->secrets.size_bytes };
+    if (reader_copy(&in, salt, sizeof(salt)) != STATUS_OK)
+        return STATUS_CORRUPT;
+    out->plain = (uint8_t *)mem_alloc(mem, out->plain_bytes);
+    out->list = (struct backup_secret *)mem_alloc(
+        mem, (out->plain_bytes / ENTRY_BYTES_MIN + 1) * sizeof(out->list[0]));
+    struct writer plain = writer_make(out->plain, out->plain_bytes);
+    seal_key_derive(bytes_from_text(passphrase->text), salt, &key);
+    enum status status = seal_unwrap(&key, BACKUP_BYTES(purpose), in.rest, &plain);
+    explicit_bzero(&key, sizeof(key));
+    if (status == STATUS_OK)
+        status = list_decode(writer_slice(&plain), out);
+    if (status != STATUS_OK)
+        backup_secrets_deinit(out, mem);
+    return status;
+}
+
+int backup_secrets_unlock(struct tool *tool, const struct tool_args *args,
+    const struct catalog *catalog, struct backup_secrets *out)
+{
+    struct backup_passphrase passphrase;
+    int code = backup_secrets_passphrase(tool, args, false, &passphrase);
+
+    if (code != TOOL_DONE)
+        return code;
+    enum status status = backup_secrets_open(tool->mem, &passphrase, catalog, out);
+    explicit_bzero(&passphrase, sizeof(passphrase));
+    if (status == STATUS_OK)
+        return TOOL_DONE;
+    return tool_fail(status == STATUS_DENIED ? TOOL_DENIED : TOOL_CHECK_FAILED, "passphrase",
+        "a restore with --new-secrets needs none", "%s",
+        status == STATUS_DENIED ? "it is not the one of this backup" : "the secrets do not open");
+}
+
+static int user_compare(const void *user, const void *secret)
+{
+    uint64_t a = *(const uint64_t *)user, b = ((const struct backup_secret *)secret)->user;
+
+    return (a > b) - (a < b);
+}
+
+struct bytes backup_secrets_find(const struct backup_secrets *secrets, struct user_id user)
+{
+    if (secrets->count == 0)
+        return BYTES_NONE;
+    const struct backup_secret *found = (const struct backup_secret *)bsearch(
+        &user.value, secrets->list, secrets->count, sizeof(*found), user_compare);
+    return found == NULL ? BYTES_NONE : found->key;
+}
+
+void backup_secrets_deinit(struct backup_secrets *secrets, struct mem *mem)
+{
+    if (secrets->plain != NULL)
+        explicit_bzero(secrets->plain, secrets->plain_bytes);
+    mem_free(mem, secrets->plain);
+    mem_free(mem, secrets->list);
+    *secrets = (struct backup_secrets){ 0 };
+}

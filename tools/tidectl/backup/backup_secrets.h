@@ -1,0 +1,45 @@
+/* Users' secrets in a catalog, sealed under a passphrase (meta/seal.h: scrypt, AES-256-GCM):
+ *
+ *   salt, then sealed for the purpose "backup/" and the cluster's uuid: (user id u64, blob)...
+ *
+ * The users come by rising id. */
+#pragma once
+
+#include "tools/tidectl/backup/core/catalog.h"
+#include "tools/tidectl/tool.h"
+
+#define BACKUP_PASSPHRASE_BYTES_MIN 12
+#define BACKUP_PASSPHRASE_BYTES_MAX 1024
+
+struct backup_passphrase {
+    char text[BACKUP_PASSPHRASE_BYTES_MAX + 2];
+};
+
+struct backup_secret {
+    uint64_t user;
+    struct bytes key;
+};
+
+struct backup_secrets {
+    struct backup_secret *list;
+    size_t count;
+    uint8_t *plain; /* which the list borrows from */
+    size_t plain_bytes;
+};
+
+/* The first line of --passphrase-file, or what is typed at the terminal. An enum tool_exit. */
+int backup_secrets_passphrase(
+    struct tool *tool, const struct tool_args *args, bool is_new, struct backup_passphrase *out);
+/* From env->mem. */
+struct bytes backup_secrets_seal(struct env *env, const struct backup_passphrase *passphrase,
+    struct uuid cluster, struct bytes plain);
+/* DENIED: another passphrase. CORRUPT, VERSION. */
+MUST_USE enum status backup_secrets_open(struct mem *mem,
+    const struct backup_passphrase *passphrase, const struct catalog *catalog,
+    struct backup_secrets *out);
+/* Both of these. An enum tool_exit. */
+int backup_secrets_unlock(struct tool *tool, const struct tool_args *args,
+    const struct catalog *catalog, struct backup_secrets *out);
+/* Empty: it has none of this user. */
+struct bytes backup_secrets_find(const struct backup_secrets *secrets, struct user_id user);
+void backup_secrets_deinit(struct backup_secrets *secrets, struct mem *mem);

@@ -1,0 +1,152 @@
+/* Goal: a directory tells exactly what of it is missing, deletes only its own files, and opens its
+ * secrets to the one passphrase. Method: a backup made by hand in /tmp, then hurt. */
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "tools/tidectl/backup/backup_manifest.h"
+#include "tools/tidectl/backup/backup_secrets.h"
+#include "tools/tidectl/backup/backup_survey.h"
+#include "tools/tidectl/backup/tests/backup_fixture.h"
+
+#define BLOCKS "7-2-3.blocks"
+
+static struct backup_fixture fixture;
+static struct tool tool;
+static char path[] = "/tmp/tidectl-XXXXXX";
+static struct backup_dir dir;
+static struct backup_survey survey;
+
+static void put(const char *name, const void *base, size_t size_bytes)
+{
+    cr_assert_eq(tool_file_replace(name, bytes_make(base, size_bytes), 0600), STATUS_OK);
+}
+
+static uint64_t commit(void)
+{
+    uint64_t dropped_bytes = 0;
+
+    cr_assert_eq(backup_dir_open(&dir, &tool, path, true), TOOL_DONE);
+    cr_assert_eq(backup_dir_commit(&dir, &fixture.catalog, &dropped_bytes), TOOL_DONE);
+    backup_dir_close(&dir);
+    return dropped_bytes;
+}
+
+static void look(void)
+{
+    backup_survey_deinit(&survey, tool.mem);
+    cr_assert_eq(backup_dir_open(&dir, &tool, path, false), TOOL_DONE);
+    cr_assert_eq(backup_survey_take(&dir, &survey), TOOL_DONE);
+    backup_dir_close(&dir);
+}
+
+static void setup(void)
+{
+    cr_assert_eq(
+        env_uv_create(&(struct env_uv_options){ .log_level = LOG_ERROR }, &tool.env), STATUS_OK);
+    tool.mem = tool.env->mem;
+    cr_assert(mkdtemp(path) != NULL && chdir(path) == 0);
+    backup_fixture_init(&fixture);
+    put(BLOCKS, fixture.blocks, fixture.piece.bytes);
+    (void)commit();
+}
+
+static void teardown(void)
+{
+    static const char *const names[] = { BLOCKS, "manifest.json", "catalog-1", "catalog-2",
+        "notes" };
+
+    backup_survey_deinit(&survey, tool.mem);
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++)
+        (void)unlink(names[i]);
+    cr_assert_eq(rmdir(path), 0);
+}
+
+TestSuite(backup, .init = setup, .fini = teardown);
+
+Test(backup, what_a_killed_run_has_added_is_no_damage)
+{
+    put(BLOCKS, fixture.blocks, fixture.piece.bytes + 50);
+    look();
+    cr_expect(survey.damaged_file_count == 0 && survey.broken_count == 0);
+    cr_expect(survey.run_count == 1 && survey.runs[0].count == FIXTURE_BLOCKS);
+}
+
+Test(backup, damage_is_told_by_the_block)
+{
+    fixture.blocks[2 * fixture.block_bytes + 20] ^= 1;
+    put(BLOCKS, fixture.blocks, fixture.piece.bytes);
+    look();
+    cr_assert(survey.damaged_block_count == 1 && survey.run_count == 3);
+    cr_expect(survey.runs[1].is_damage && survey.runs[1].position == 2);
+    cr_expect(survey.runs[2].offset == 3 * fixture.block_bytes && survey.runs[2].count == 2);
+    put(BLOCKS, fixture.blocks, fixture.block_bytes);
+    look();
+    cr_expect_eq(survey.damaged_block_count, FIXTURE_BLOCKS - 1);
+    cr_assert_eq(unlink(BLOCKS), 0);
+    look();
+    cr_expect(survey.damaged_block_count == FIXTURE_BLOCKS && survey.damaged_file_count == 1);
+}
+
+Test(backup, blocks_that_were_given_up_are_missing_and_no_damage)
+{
+    size_t each = fixture.block_bytes;
+
+    memmove(fixture.blocks + each, fixture.blocks + 3 * each, 2 * each);
+    fixture.piece.bytes = 3 * each;
+    put(BLOCKS, fixture.blocks, fixture.piece.bytes);
+    for (uint64_t end = 2; end <= 3; end++) {
+        fixture.piece.lost_first = 1;
+        fixture.piece.lost_end = end;
+        (void)commit();
+        look();
+        cr_assert(survey.run_count == 3 && survey.runs[1].is_missing && survey.runs[1].count == 2);
+        cr_expect_eq(survey.damaged_file_count, end == 2);
+    }
+}
+
+Test(backup, a_commit_deletes_what_is_its_own_and_not_named)
+{
+    put("1-1-1.blocks", "old", 3);
+    put("catalog-2.99.new", "torn", 4);
+    put("notes", "mine", 4);
+    fixture.catalog.head.generation = 2;
+    cr_expect_eq(commit(), 3);
+    cr_expect(access("notes", F_OK) == 0 && access(BLOCKS, F_OK) == 0);
+    cr_expect(access("catalog-1", F_OK) != 0 && access("catalog-2.99.new", F_OK) != 0);
+}
+
+Test(backup, no_flipped_byte_of_a_manifest_passes)
+{
+    char *text = backup_manifest_encode(tool.mem, &fixture.catalog, 5);
+    struct bytes bytes = bytes_from_text(text);
+    struct backup_manifest manifest;
+
+    for (size_t i = 0; i < bytes.size_bytes; i++) {
+        text[i] ^= 1;
+        cr_assert_eq(backup_manifest_decode(bytes, &manifest), STATUS_CORRUPT);
+        text[i] ^= 1;
+    }
+    cr_assert_eq(backup_manifest_decode(bytes, &manifest), STATUS_OK);
+    cr_expect(manifest.generation == 1 && manifest.catalog_crc == 5);
+    mem_free(tool.mem, text);
+}
+
+Test(backup, secrets_open_to_their_passphrase_and_cluster_alone)
+{
+    static const struct backup_passphrase right = { "twelve letters" }, wrong = { "twelve letter" };
+    struct catalog *catalog = &fixture.catalog;
+    struct backup_secrets secrets;
+
+    catalog->secrets = backup_secrets_seal(
+        tool.env, &right, catalog->cluster, BYTES_LITERAL("\4\0\0\0\0\0\0\0\6secret"));
+    cr_expect_null(memmem(catalog->secrets.base, catalog->secrets.size_bytes, "secret", 6));
+    cr_expect_eq(backup_secrets_open(tool.mem, &wrong, catalog, &secrets), STATUS_DENIED);
+    cr_assert_eq(backup_secrets_open(tool.mem, &right, catalog, &secrets), STATUS_OK);
+    cr_expect(bytes_equal_text(backup_secrets_find(&secrets, (struct user_id){ 4 }), "secret"));
+    cr_expect_eq(backup_secrets_find(&secrets, (struct user_id){ 5 }).size_bytes, 0);
+    backup_secrets_deinit(&secrets, tool.mem);
+    catalog->cluster.bytes[0] ^= 1;
+    cr_expect_eq(backup_secrets_open(tool.mem, &right, catalog, &secrets), STATUS_CORRUPT);
+    mem_free(tool.mem, (void *)(uintptr_t)catalog->secrets.base);
+}
