@@ -70,7 +70,7 @@ bool upgrade_look(struct upgrade *upgrade, struct meta_command *out)
 }
 
 /* Why lease_format() is below `format`. If no node that counts is the reason, all compute nodes are
- * lost. NULL: it is this voter, whose row is behind. */
+ * lost. A sole voter renews nothing, so the lease does not know its format. */
 static const struct lease_node *holder_of(const struct lease *lease, uint32_t format)
 {
     const struct lease_node *lost = NULL;
@@ -78,6 +78,8 @@ static const struct lease_node *holder_of(const struct lease *lease, uint32_t fo
     for (uint32_t i = 0; i < lease->count; i++) {
         const struct lease_node *node = &lease->nodes[i];
 
+        if (node->role == META_ROLE_META && lease_voter_count(lease) <= 1)
+            continue;
         if (counts(node) && (is_away(node) || node->format < format))
             return node;
         if (!counts(node) && node->state != META_NODE_REMOVED)
@@ -89,7 +91,8 @@ static const struct lease_node *holder_of(const struct lease *lease, uint32_t fo
 static MUST_USE enum status refuse(
     struct upgrade *upgrade, uint32_t format, struct command_scratch *scratch)
 {
-    const struct lease_node *node = holder_of(upgrade->lease, format);
+    const struct lease_node *node =
+        FORMAT_READ(upgrade->env) < format ? NULL : holder_of(upgrade->lease, format);
     struct meta_row row = { .node = { .name = BYTES_LITERAL("the metadata leader") } };
 
     if (node != NULL)

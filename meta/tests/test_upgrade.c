@@ -120,5 +120,6 @@ Test(upgrade, finalize_names_who_is_older_or_away)
     cr_assert_eq(finalize(), STATUS_AGAIN);
     start(4, META_ROLE_COMPUTE, "compute-2", FORMAT_LAST + 1); /* now the leader is older */
     cr_assert_eq(finalize(), STATUS_CONFLICT);
+    cr_assert_not_null(strstr(why, "the metadata leader does not read"), "%s", why);
     end();
 }

@@ -94,7 +94,7 @@ static struct json_value *status_json(
         api_json_put_state(node, &row->node, NULL);
         json_put_bytes(node, "address", row->node.rpc);
         json_put_bytes(node, "version", row->node.version);
-        json_put_u64(node, "format", u32_max(row->node.format, FORMAT_FIRST));
+        json_put_u64(node, "format", rollout_format_of(&row->node));
         json_put_bool(node, "leader", row->node.id == leader_id);
         json_append(nodes, node);
     }

@@ -140,7 +140,7 @@ static bool ask_node(struct tool_meta *meta, struct health_node *node, struct he
     struct bytes answer;
     struct probe probe;
 
-    if (node->row.format < PROBE_FORMAT)
+    if (rollout_format_of(&node->row) < PROBE_FORMAT)
         return false;
     node->is_silent = tool_meta_call_node(meta, &node->row, PROBE_GAUGES, BYTES_NONE, NODE_MS,
                           &answer) != STATUS_OK ||
@@ -209,7 +209,7 @@ static void ask_voters(struct tool_meta *meta, struct health_facts *facts)
 
     for (uint32_t i = 0; i < facts->node_count; i++)
         is_listed &= facts->nodes[i].row.role != META_ROLE_META ||
-                     facts->nodes[i].row.format >= PROBE_FORMAT;
+                     rollout_format_of(&facts->nodes[i].row) >= PROBE_FORMAT;
     if (is_listed)
         tool_meta_call(meta, VOTERS_LIST, bytes_make(&is_any, 1), after_ms(meta, NODE_MS), &answer);
     if (answer.status != STATUS_OK || voters_list_decode(answer.result, list) != STATUS_OK)

@@ -36,6 +36,13 @@ bool rollout_counts(const struct meta_node *node)
            (node->role != META_ROLE_COMPUTE || node->state != META_NODE_LOST);
 }
 
+uint32_t rollout_format_of(const struct meta_node *node)
+{
+    if (node->format != 0)
+        return node->format;
+    return bytes_equal_text(node->version, TIDE_VERSION) ? FORMAT_LAST : FORMAT_FIRST;
+}
+
 /* NULL: that row is something else, or does not count. */
 static const struct meta_node *node_at(const struct rollout_facts *facts, unsigned index)
 {
@@ -64,7 +71,7 @@ static void survey(const struct rollout_facts *facts, struct rollout *out)
             continue;
         first = first == NULL ? node : first;
         out->is_mixed |= !bytes_equal(first->version, node->version);
-        out->newest_format = u32_max(out->newest_format, node->format);
+        out->newest_format = u32_max(out->newest_format, rollout_format_of(node));
         if (rollout_version_compare(node->version, out->version) > 0)
             out->version = node->version;
     }
@@ -99,7 +106,7 @@ static void find_refusal(const struct rollout_facts *facts, struct rollout *out)
                 " new one, or remove it",
                 NAME(node));
             return;
-        } else if (node->format < format) {
+        } else if (rollout_format_of(node) < format) {
             SAY(out->refusal,
                 "%.*s runs %.*s, which does not read format %u: restart it with the new version"
                 " first",

@@ -39,5 +39,7 @@ struct rollout {
 
 void rollout_plan(const struct rollout_facts *facts, struct rollout *out);
 bool rollout_counts(const struct meta_node *node);
+/* The last that it reads. One that registered while the cluster had format 1 could not say it. */
+uint32_t rollout_format_of(const struct meta_node *node);
 /* By their numbers: 0.10.0 is above 0.9.1. Below, at or above 0. */
 int rollout_version_compare(struct bytes a, struct bytes b);

@@ -90,6 +90,20 @@ Test(rollout, the_next_step)
     }
 }
 
+Test(rollout, a_node_that_registered_at_format_1)
+{
+    const struct meta_row rows[] = { { .table = META_TABLE_CLUSTER, .cluster = { .format = 8 } },
+        { .table = META_TABLE_NODE,
+            .node = { .role = META_ROLE_META,
+                .state = META_NODE_ACTIVE,
+                .version = BYTES_LITERAL(TIDE_VERSION) } } };
+    struct rollout plan;
+
+    rollout_plan(&(struct rollout_facts){ .rows = rows, .row_count = 2 }, &plan);
+    cr_assert_eq(plan.step, ROLLOUT_FINALIZE, "%s", plan.why);
+    cr_assert_eq(plan.newest_format, FORMAT_LAST);
+}
+
 Test(rollout, versions_compare_by_their_numbers)
 {
     static const char *const rising[] = { "", "0.8.1", "0.9.0", "0.9.10", "0.10.0", "1",
