@@ -141,6 +141,7 @@ void program_sources_apply(
     struct program_settings *settings, struct program_sources *sources, const char *remembered)
 {
     const struct config_table *table = settings->table;
+    const uint64_t never = UINT64_MAX; /* likewise for a duration */
     char *config = (char *)settings->config;
     struct config_error error;
 
@@ -149,6 +150,8 @@ void program_sources_apply(
     for (uint32_t i = 0; i < table->count; i++) {
         if (table->entries[i].type == CONFIG_TYPE_TEXT)
             config[table->entries[i].offset] = '\n';
+        if (table->entries[i].type == CONFIG_TYPE_DURATION)
+            memcpy(config + table->entries[i].offset, &never, sizeof(never));
     }
     if (config_parse_text(table, config, remembered, &error) != STATUS_OK)
         program_die(settings->program, "node.conf: %s", error.text);
@@ -163,6 +166,11 @@ void program_sources_apply(
         settings->is_said[i] = entry->type == CONFIG_TYPE_TEXT && text[0] != '\n' && text[0] != 0;
         if (entry->type == CONFIG_TYPE_TEXT && text[0] == '\n')
             (void)text_copy(text, CONFIG_TEXT_BYTES_MAX, bytes_from_text(entry->default_text));
+        if (entry->type != CONFIG_TYPE_DURATION)
+            continue;
+        settings->is_said[i] = memcmp(text, &never, sizeof(never)) != 0;
+        if (!settings->is_said[i])
+            memcpy(text, &entry->default_number, sizeof(never));
     }
 }
 

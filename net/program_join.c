@@ -16,6 +16,7 @@
 #include "net/tls_certificate.h"
 
 #define TOKEN_FILE_BYTES 1024
+#define TOKEN_FILE_LOOK_MS 200
 
 struct join {
     struct program *program;
@@ -25,6 +26,7 @@ struct join {
     char conf[NODE_FILES_CONF_BYTES];
     struct node_files files;
     struct enrol_client client;
+    struct env_timer timer;
 };
 
 /* As they are said at the join: what follows from them is worked out at each start. */
@@ -248,6 +250,34 @@ static bool needs_enrolment(struct join *join, uint64_t wall_ms)
     return true;
 }
 
+static void on_looked(struct env_timer *timer)
+{
+    env_uv_stop(CONTAINER_OF(timer, struct join, timer)->client.env);
+}
+
+/* Containers start all at once, and another one brings the token, or makes the directory. Without
+ * a --join-wait that is said, a missing file is taken for a slip. */
+static void token_file_wait(struct join *join, struct env *env)
+{
+    const char *path = text_of(join, "token-file");
+    uint64_t until_ms =
+        env_now_ms(env) + *(uint64_t *)program_setting(&join->settings, "join-wait");
+
+    if (path[0] == 0 || !program_setting_is_said(&join->settings, "join-wait"))
+        return;
+    join->client.env = env;
+    for (bool is_said = false;
+         !env_uv_store_exists(path) && !has_file(join, "node.conf") && env_now_ms(env) < until_ms;
+         is_said = true) {
+        if (!is_said) {
+            LOG_EVENT(env, LOG_INFO, "enrolment.no_token_yet", "file=%s", path);
+            env_uv_on_signal(env, on_signal, join);
+        }
+        env_timer_after_ms(env, &join->timer, TOKEN_FILE_LOOK_MS, on_looked);
+        env_uv_run(env);
+    }
+}
+
 static void join_directory(struct join *join)
 {
     struct program *program = join->program;
@@ -261,6 +291,7 @@ static void join_directory(struct join *join)
     tls_process_init();
     if (env_uv_create(&options, &env) != STATUS_OK)
         program_die(program, PROGRAM_NO_LOOP);
+    token_file_wait(join, env);
     enum status status =
         env_uv_store_read(path_of(join, "node.conf", path), join->conf, sizeof(join->conf));
     check_disk(join, status == STATUS_NOT_FOUND ? STATUS_OK : status, path);

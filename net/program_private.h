@@ -21,7 +21,7 @@ struct program_settings {
     const struct program *program;
     const struct config_table *table;
     void *config;
-    bool is_said[256]; /* by entry: a text that node.conf, the file or a flag gives */
+    bool is_said[256]; /* by entry: a text or duration that node.conf, a file or a flag gives */
 };
 
 void program_sources_read(const struct program *program, const struct config_table *table, int argc,

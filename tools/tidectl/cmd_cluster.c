@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "tools/tidectl/cmd.h"
+#include "tools/tidectl/cmd_container.h"
 #include "tools/tidectl/cmd_storage.h"
 #include "tools/tidectl/cmd_cluster_backup.h"
 #include "tools/tidectl/tool_kind.h"
@@ -292,6 +293,10 @@ const struct tool_command tool_cmd_cluster[] = {
         "Makes the first metadata node of a new cluster, and a context for it on this host",
         "tidectl cluster init --data /var/lib/tidemq/meta --advertise a.example.com",
         cmd_cluster_init_flags, 0, 0, NULL, cmd_cluster_init },
+    { "cluster", "prepare", "--data DIR --advertise HOST --join HOST,HOST --tokens DIR",
+        "Before a metadata node in a container: makes the cluster if it is the first, else waits",
+        "tidectl cluster prepare --data /data/meta --advertise b --join a,b,c --tokens /tokens",
+        cmd_container_prepare_flags, 0, 0, NULL, cmd_container_prepare },
     { "cluster", "adopt-ca", "--ca-key FILE",
         "Hands the CA's key to a cluster that was made without `init`, so that nodes can join it",
         "tidectl cluster adopt-ca --ca-key ca.key", cmd_cluster_adopt_flags, 0, 0, NULL,

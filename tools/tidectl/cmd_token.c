@@ -6,6 +6,7 @@
 #include "net/proto/enrol.h"
 #include "net/tls_certificate.h"
 #include "tools/tidectl/cmd.h"
+#include "tools/tidectl/cmd_container.h"
 
 #define TTL_MS_DEFAULT 900000u
 #define ID_BYTES       17
@@ -32,8 +33,7 @@ static struct json_value *ticket_json(const struct enrol_ticket *ticket)
     return object;
 }
 
-/* *out reads as tickets. An enum tool_exit. */
-static int tickets_ask(struct tool_meta *meta, uint64_t *now_ms, struct reader *out)
+int cmd_token_tickets(struct tool_meta *meta, uint64_t *now_ms, struct reader *out)
 {
     struct tool_answer answer;
 
@@ -53,7 +53,7 @@ static int list(struct tool *tool, UNUSED const struct tool_args *args)
     int code = tool_meta_open(tool, &meta);
 
     if (code == TOOL_DONE)
-        code = tickets_ask(&meta, &now_ms, &tickets);
+        code = cmd_token_tickets(&meta, &now_ms, &tickets);
     if (code != TOOL_DONE)
         return code;
     struct json_value *array = json_make_array();
@@ -137,34 +137,42 @@ static int outcome_print(struct tool *tool, const char *key, const char *value, 
     return tool_print_json(tool, object);
 }
 
-int cmd_token_create(struct tool *tool, const struct tool_args *args, const char *role)
+int cmd_token_make(struct tool_meta *meta, struct enrol_ticket *wish, struct enrol_token *out)
 {
     uint8_t bytes[ENROL_TICKET_BYTES];
     struct writer payload = writer_make(bytes, sizeof(bytes));
+    struct reader tickets;
+    int code = token_draw(meta, out);
+
+    if (code == TOOL_DONE) /* for the cluster's clock: ours may be wrong */
+        code = cmd_token_tickets(meta, &wish->created_ms, &tickets);
+    if (code != TOOL_DONE || meta->tool->is_dry_run)
+        return code;
+    out->role = wish->role;
+    tls_digest(bytes_make(out->secret, sizeof(out->secret)), wish->hash);
+    wish->expires_ms += wish->created_ms;
+    enrol_ticket_encode(&payload, wish);
+    return tool_meta_submit(meta,
+        &(struct meta_command){ .type = META_TOKEN_CREATE, .payload = writer_slice(&payload) },
+        tool_deadline_ns(meta->tool), "token create");
+}
+
+int cmd_token_create(struct tool *tool, const struct tool_args *args, const char *role)
+{
     struct enrol_ticket wish;
     struct enrol_token token;
     struct tool_meta meta;
-    struct reader tickets;
     int code = wish_read(args, role, &wish);
 
     if (code == TOOL_DONE)
         code = tool_meta_open(tool, &meta);
     if (code == TOOL_DONE)
-        code = token_draw(&meta, &token);
-    if (code == TOOL_DONE) /* for the cluster's clock: ours may be wrong */
-        code = tickets_ask(&meta, &wish.created_ms, &tickets);
+        code = cmd_token_make(&meta, &wish, &token);
     if (code != TOOL_DONE)
         return code;
     if (tool->is_dry_run)
         return outcome_print(tool, "role", enrol_role_name(wish.role), "would be created");
-    token.role = wish.role;
-    tls_digest(bytes_make(token.secret, sizeof(token.secret)), wish.hash);
-    wish.expires_ms += wish.created_ms;
-    enrol_ticket_encode(&payload, &wish);
-    code = tool_meta_submit(&meta,
-        &(struct meta_command){ .type = META_TOKEN_CREATE, .payload = writer_slice(&payload) },
-        tool_deadline_ns(tool), "token create");
-    return code != TOOL_DONE ? code : created_print(&meta, &token, &wish);
+    return created_print(&meta, &token, &wish);
 }
 
 static int create(struct tool *tool, const struct tool_args *args)
@@ -222,6 +230,10 @@ const struct tool_command tool_cmd_token[] = {
     { "token", "create", "--role ROLE [--ttl TIME] [--uses N]",
         "Makes a token with which a node joins, or an operator logs in",
         "tidectl token create --role storage --uses 3", create_flags, 0, 0, NULL, create },
+    { "token", "keep", "--tokens DIR [--secret NAME --kubernetes HOST:PORT --account DIR]",
+        "Keeps a good token for each role of node in a directory, until it is stopped",
+        "tidectl token keep --tokens /var/lib/tidemq-tokens", cmd_container_keep_flags, 0, 0, NULL,
+        cmd_container_keep },
     { "token", "list", "", "Lists the tokens that have not expired, without their secrets",
         "tidectl token list", NULL, 0, 0, NULL, list },
     { "token", "revoke", "ID|TOKEN", "Ends a token; who has joined with it stays",

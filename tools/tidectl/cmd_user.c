@@ -51,6 +51,45 @@ static int check_owner(const struct tool_meta *meta, const char *what, const cha
     return TOOL_DONE;
 }
 
+/* For --save, before there is a secret that could be lost. An enum tool_exit. */
+static int save_check(const struct tool_meta *meta, struct bytes *endpoint)
+{
+    const struct tool_context *context = &meta->context;
+    const struct meta_row *row = NULL;
+
+    if (strncmp(context->client, context->tls, strlen(context->tls)) != 0)
+        return tool_fail(TOOL_USAGE, "--save", NULL,
+            "it is for a context of `cluster init`, `cluster prepare` or `login`");
+    while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
+        if (row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE) {
+            *endpoint = row->node.advertise;
+            return TOOL_DONE;
+        }
+    }
+    return tool_fail(
+        TOOL_UNREACHABLE, "--save", NULL, "no compute node serves: there is no endpoint");
+}
+
+static int save(
+    const struct tool_meta *meta, struct bytes endpoint, const char *key, const char *secret)
+{
+    struct json_value *object = json_make_object();
+    const char *path = meta->context.client;
+
+    json_put_bytes(object, "endpoint", endpoint);
+    json_put_text(object, "accessKey", key);
+    json_put_text(object, "secretKey", secret);
+    json_put_text(object, "ca", "ca.pem");
+    char *text = json_print(meta->tool->mem, object, JSON_STYLE_PAGE);
+    enum status status = tool_file_replace(path, bytes_from_text(text), 0600);
+    mem_free(meta->tool->mem, text);
+    json_release(object);
+    if (status == STATUS_OK)
+        return TOOL_DONE;
+    return tool_fail(TOOL_FAILED, path, "the user is there: `tidectl user rotate --save`", "%s",
+        status_text(status));
+}
+
 static int change(
     struct tool *tool, const struct tool_args *args, enum meta_command_type type, const char *done)
 {
@@ -58,9 +97,13 @@ static int change(
     const char *key = args->words[0];
     struct tool_meta *meta = tool->service;
     char what[NAME_BYTES_MAX + 16], secret[TOOL_SECRET_BYTES];
+    const bool is_saved = type != META_USER_DELETE && tool_args_has(args, "save");
+    struct bytes endpoint = BYTES_NONE;
 
     (void)text_format(what, sizeof(what), "user %s", key);
     int code = check_owner(meta, what, key, type);
+    if (code == TOOL_DONE && is_saved)
+        code = save_check(meta, &endpoint);
     if (code != TOOL_DONE)
         return code;
     command.row.user.instance = meta->instance.id;
@@ -71,6 +114,8 @@ static int change(
     tool_secret_draw(tool, secret);
     command.row.user.secret_key = bytes_from_text(secret);
     code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
+    if (code == TOOL_DONE && is_saved)
+        code = save(meta, endpoint, key, secret);
     if (code != TOOL_DONE)
         return code;
     if (tool->output != TOOL_JSON) {
@@ -100,13 +145,20 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     return change(tool, args, META_USER_DELETE, "deleted");
 }
 
+static const struct tool_flag secret_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    { "save", 0, TOOL_FLAG_BOOL, "",
+        "`tidectl message` is this user from now on, in this context" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
 const struct tool_command tool_cmd_user[] = {
     { "user", "create", "ACCESS_KEY", "Makes a user and prints the secret",
-        "tidectl user create shop", tool_kind_flags, 1, 1, &users, create },
+        "tidectl user create shop", secret_flags, 1, 1, &users, create },
     { "user", "list", "", "Lists the users of an instance", "tidectl user list", tool_kind_flags, 0,
         0, &users, tool_kind_list },
     { "user", "rotate", "ACCESS_KEY", "Gives a user a new secret and prints it",
-        "tidectl user rotate shop", tool_kind_flags, 1, 1, &users, rotate },
+        "tidectl user rotate shop", secret_flags, 1, 1, &users, rotate },
     { "user", "delete", "ACCESS_KEY", "Deletes a user", "tidectl user delete shop", tool_kind_flags,
         1, 1, &users, remove_one },
     { 0 },

@@ -1,0 +1,75 @@
+# shellcheck shell=bash
+# Shared by the tests of packages, images and deployment files. `work` is a directory that goes at the end.
+# A script that sets is_apart first runs in a network of its own, with no way out, and its mounts end with it.
+if ${is_apart:-false} && [ "${TIDE_APART:-}" != $$ ]; then
+    # shellcheck disable=SC2016
+    TIDE_APART=$$ exec unshare --net --mount sh -ec 'ip link set lo up; mkdir -p /run/netns; mount -t tmpfs netns /run/netns; exec "$@"' - "$0" "$@"
+fi
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+# shellcheck source=/dev/null
+. "$root/cluster-tests/e2e/lib.sh"
+work=$(mktemp -d /tmp/tidemq-deploy-XXXXXX)
+passed=0 failed=0 has_podman=false
+
+check() { # what command...
+    local what=$1; shift
+    if "$@" >"$work/said" 2>&1; then
+        passed=$((passed + 1)); echo "ok - ${0##*/}: $what"
+    else
+        failed=$((failed + 1)); echo "not ok - ${0##*/}: $what"; tail -n 20 "$work/said"; return 1
+    fi
+}
+must() { check "$@" || exit 1; } # what follows would say nothing without it
+says() { # pattern command...: it succeeds, and prints that
+    local pattern=$1 said status; shift
+    said=$("$@" 2>&1); status=$?
+    echo "$said"
+    [ $status = 0 ] && grep -qE -- "$pattern" <<<"$said"
+}
+refuses() { # exit-status pattern command...
+    local wanted=$1 pattern=$2 said status; shift 2
+    said=$("$@" 2>&1); status=$?
+    echo "exit $status: $said"
+    [ $status = "$wanted" ] && grep -qE -- "$pattern" <<<"$said"
+}
+is_silent() { local said; said=$("$@" 2>&1) && [ -z "$said" ] && return; echo "$said"; return 1; }
+
+clean_up() { :; } # a script has its own
+finish() {
+    local status=$?
+    [ $status = 0 ] || [ $failed -gt 0 ] || failed=1
+    { clean_up; ! $has_podman || podman_end; } >/dev/null 2>&1
+    if [ $failed = 0 ]; then rm -rf --one-file-system "$work"; else echo "files are kept in $work"; fi
+    echo "$passed passed, $failed failed"
+    exit $((failed > 0))
+}
+trap finish EXIT
+trap 'exit 130' INT TERM
+
+# Podman with a store of this script's own, and as it works also inside another container: with runc, and with limits that
+# need not be raised.
+own_podman() {
+    cat >"$work/containers.conf" <<END
+[containers]
+default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=1024:1024"]
+http_proxy = false
+[engine]
+runtime = "runc"
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+tmp_dir = "$work/podman/tmp"
+[network]
+network_backend = "netavark"
+network_config_dir = "$work/podman/networks"
+END
+    printf '[storage]\ndriver = "overlay"\ngraphroot = "%s/store"\nrunroot = "%s/run"\n' "$work/podman"{,} >"$work/storage.conf"
+    export CONTAINERS_CONF=$work/containers.conf CONTAINERS_STORAGE_CONF=$work/storage.conf
+    chmod 711 "$work"
+    has_podman=true
+}
+podman_end() {
+    podman rm --all --force --volumes --time 0
+    podman volume rm --all --force
+    podman rmi --all --force
+    umount --recursive "$work/podman/store/overlay"
+}
