@@ -1,0 +1,60 @@
+# The images of tools/deploy/containers: REPOSITORY/tidemq-meta:TAG and so on.
+image:
+  repository: localhost
+  tag: "" # the chart's appVersion
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+clusterDomain: cluster.local
+# Where a pod reaches the API server, to put join tokens into their Secret.
+apiServer: kubernetes.default.svc:443
+
+# Values of the label topology.kubernetes.io/zone. Metadata and storage nodes are dealt out to them, and
+# so are the copies of a segment. Without zones each Kubernetes node is one. Set it at the installation.
+zones: []
+# required: no two metadata nodes, and no two storage nodes, share a machine. preferred: for a trial.
+antiAffinity: required
+
+# `settings` are those of docs/CONFIG.md, as `log-level: debug`.
+meta:
+  replicas: 3
+  volume: {size: 8Gi, storageClass: ""}
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 512Mi}
+  settings: {}
+  nodeSelector: {}
+  tolerations: []
+
+storage:
+  replicas: 3
+  volume: {size: 100Gi, storageClass: ""}
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+    limits: {memory: 1Gi}
+  settings: {}
+  nodeSelector: {}
+  tolerations: []
+
+compute:
+  replicas: 2
+  # What routes tell clients; $(POD) is the pod's name. Empty: its name inside Kubernetes.
+  advertise: ""
+  # More names for the certificate that clients see.
+  publicNames: []
+  # A node that leaves forwards for its clients so long at most. Its grace period follows from it.
+  lingerMaxSeconds: 600
+  resources:
+    requests: {cpu: "1", memory: 2Gi}
+    limits: {memory: 2Gi}
+  settings: {}
+  nodeSelector: {}
+  tolerations: []
+
+# The container `tidectl` of each metadata pod.
+tidectl:
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 256Mi}
+
+podAnnotations: {}
