@@ -24,6 +24,8 @@ tide_test(env_contract_tests
         tests/env_fixture.c tests/test_env_contract.c tests/test_env_contract_stream.c tests/test_env_uv.c tests/test_env_uv_crowd.c
         tests/test_env_uv_process.c
     USES tide_env_uv tide_env_sim)
+# It puts functions of its own in the place of libc's.
+tide_test(env_ports_tests SOURCES tests/env_fixture.c tests/test_env_uv_ports.c USES tide_env_uv tide_env_sim)
 # A plain main: what TSan judges (TIDE_SANITIZE=thread).
 add_executable(env_uv_threads tests/env_uv_threads.c)
 target_link_libraries(env_uv_threads PRIVATE tide_flags tide_env_uv)

@@ -1,6 +1,6 @@
 /* zstd's contexts live in the caller's mem, so a simulated crash frees them with the rest. That,
  * and reading a frame's header, are functions that zstd marks as static-only; they are exported by
- * its shared library too, and setup pins its version. */
+ * its shared library too, and may change in another minor version. */
 #include "base/compress.h"
 
 #define ZSTD_STATIC_LINKING_ONLY
@@ -8,6 +8,8 @@
 #include <zstd_errors.h>
 
 #include "base/assert.h"
+
+_Static_assert(ZSTD_VERSION_NUMBER / 100 == 105, "the static-only functions are those of zstd 1.5");
 
 #define LEVEL          1
 #define STEP           3 /* bytes passed over after a miss: a quarter faster for 4 % more bytes */

@@ -340,8 +340,7 @@ static inline void env_path_space(
     env->ops->path_space(env, req, path, out);
 }
 
-/* At once: OK with *out; IN_USE with *holder_pid (0 if unknown); DENIED, INVALID, IO. A lock on an
- * abstract socket named by the port is taken first, so the holder can be named. */
+/* At once: OK with *out; IN_USE with *holder_pid (0 if unknown); DENIED, INVALID, IO. */
 static inline MUST_USE enum status env_listen(struct env *env,
     const struct env_listen_options *options, struct env_listener **out, uint32_t *holder_pid)
 {

@@ -87,7 +87,8 @@ static enum status status_from_code(sqlite3 *db, int code)
     case SQLITE_CANTOPEN:
         return status_from_errno(sqlite3_system_errno(db), STATUS_NOT_FOUND);
     case SQLITE_IOERR:
-        return sqlite3_system_errno(db) == ENOSPC ? STATUS_FULL : STATUS_IO;
+        return status_from_errno(sqlite3_system_errno(db), STATUS_IO) == STATUS_FULL ? STATUS_FULL
+                                                                                     : STATUS_IO;
     case SQLITE_READONLY:
     case SQLITE_PERM:
     case SQLITE_AUTH:

@@ -19,6 +19,7 @@
 struct access_key {
     uint64_t user;
     struct hmac_key *key;
+    bool is_exposed; /* and that was logged */
     UT_hash_handle hh;
 };
 
@@ -214,6 +215,31 @@ static enum status grant_default(struct access *access, struct access_grant *out
     return STATUS_OK;
 }
 
+/* Who has seen a signed header can use it until its secret changes, and this one has crossed the
+ * network. Said once for each secret; of a header that is wrong there is nothing to say. */
+static void note_exposed(struct access *access, const struct access_request *request)
+{
+    struct bytes access_key, signature;
+    uint8_t theirs[HMAC_SHA1], ours[HMAC_SHA1];
+    struct access_key *kept;
+
+    if (parse(request->authorization, &access_key, &signature) != STATUS_OK ||
+        text_parse_hex(signature, theirs, sizeof(theirs)) != STATUS_OK)
+        return;
+    const struct view_user *user = cluster_view_user(access->view, access_key);
+    if (user == NULL)
+        return;
+    hmac_sign(key_of(access, user), request->date_time, ours);
+    HASH_FIND(hh, access->keys, &user->id.value, sizeof(user->id.value), kept);
+    ASSERT(kept != NULL);
+    if (kept->is_exposed || !hmac_equal(ours, theirs, sizeof(ours)))
+        return;
+    kept->is_exposed = true;
+    LOG_EVENT(access->env, LOG_WARN, "access.exposed", "access_key=%.*s instance=%llu",
+        (int)access_key.size_bytes, (const char *)access_key.base,
+        (unsigned long long)user->instance.value);
+}
+
 enum status access_authenticate(struct access *access, const struct access_request *request,
     struct access_grant *out, bool *unknown_user, char *text)
 {
@@ -225,10 +251,12 @@ enum status access_authenticate(struct access *access, const struct access_reque
         return grant_default(access, out, text);
     if (request->authorization.size_bytes == 0)
         return refuse(text, "no credentials: set the access key and the secret key in the client");
-    if (!request->is_secure && !request->is_loopback && !access->allow_clear)
+    if (!request->is_secure && !request->is_loopback && !access->allow_clear) {
+        note_exposed(access, request);
         return refuse(text,
             "credentials in clear text are taken on loopback only: use TLS, or start"
             " the node with --allow-clear");
+    }
     if (request->date_time.size_bytes == 0)
         return refuse(text, "the header x-mq-date-time is missing: nothing was signed");
     uint64_t hash = proof_hash(access, request);

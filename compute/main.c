@@ -4,6 +4,8 @@
 #include "compute/membership.h"
 #include "net/program.h"
 
+#define DESCRIPTORS_KEPT 256u
+
 struct compute_main {
     struct program program;
     struct compute_config config;
@@ -40,6 +42,20 @@ static int exit_code_of(const struct compute_node *node)
     return membership_is_surplus(node->membership) ? META_SURPLUS_EXIT : 0;
 }
 
+/* Clients may not take the descriptors that links to other nodes need to connect again. */
+static void connection_limit_fit(struct env *env, struct compute_config *config)
+{
+    uint64_t descriptors = env_uv_descriptor_limit();
+    uint64_t limit = descriptors - u64_min(DESCRIPTORS_KEPT, descriptors / 2);
+
+    if (config->connection_limit <= limit)
+        return;
+    LOG_EVENT(env, LOG_INFO, "connection.limit_lowered", "from=%llu to=%llu descriptors=%llu",
+        (unsigned long long)config->connection_limit, (unsigned long long)limit,
+        (unsigned long long)descriptors);
+    config->connection_limit = limit;
+}
+
 int main(int argc, char **argv)
 {
     struct compute_main self = {
@@ -66,6 +82,7 @@ int main(int argc, char **argv)
     program_watch_files(program);
     tls_files_add(program->files, "public", tls_public, false);
 
+    connection_limit_fit(program->env, &self.config);
     const struct compute_node_options options = { .env = program->env,
         .config = config,
         .tls_internal = program->tls,

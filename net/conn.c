@@ -248,10 +248,12 @@ static bool conn_take_cipher(struct conn *conn)
 /* TLS said no: send its alert, then close. */
 static void conn_refuse(struct conn *conn)
 {
+    uint32_t count = tls_count_refusal(conn->tls, env_now_ns(conn->env));
+
     conn->tls_failed = true;
-    LOG_EVENT(conn->env, tls_is_internal(conn->tls) ? LOG_WARN : LOG_DEBUG, "tls.refused",
-        "peer=%s port=%u state=%s reason=\"%s\"", conn->peer_address.host,
-        (unsigned)conn->peer_address.port, sm_name(&conn->sm), tls_error(conn->tls));
+    LOG_EVENT(conn->env, tls_is_internal(conn->tls) && count > 0 ? LOG_WARN : LOG_DEBUG,
+        "tls.refused", "peer=%s port=%u state=%s reason=\"%s\" count=%u", conn->peer_address.host,
+        (unsigned)conn->peer_address.port, sm_name(&conn->sm), tls_error(conn->tls), count);
     queue_clear(&conn->plain, conn->env->mem);
     if (!conn_take_cipher(conn))
         return;

@@ -342,7 +342,7 @@ static enum status admin_start(struct http_admin *admin, const union admin_addre
     };
 
     if (address->any.sa_family == AF_INET6)
-        flags |= MHD_USE_IPv6;
+        flags |= MHD_USE_DUAL_STACK; /* "::" is for both families, as at the other ports */
     if (options->on_request != NULL)
         flags |= MHD_ALLOW_SUSPEND_RESUME;
     if (admin->is_secure)

@@ -617,6 +617,11 @@ static void attempt_on_done(struct env_req *req)
     struct env_stream *stream = attempt->stream;
     enum status status = req->status;
 
+    /* One that was given up, for a slow name server perhaps, is better than none. */
+    if (status == STATUS_OK && client->sm.now == WAITING)
+        sm_move(&client->sm, CONNECTING);
+    if (status == STATUS_OK && client->sm.now == CONNECTING)
+        client->attempt = attempt;
     if (client->attempt != attempt) {
         if (status == STATUS_OK)
             env_stream_close(client->env, stream, &attempt->req, attempt_on_closed);

@@ -13,6 +13,8 @@
 #include "net/tls_private.h"
 
 #define TLS_BUFFER_BYTES_MIN 4096
+#define TLS_REFUSALS_SAID    8u
+#define TLS_REFUSALS_NS      60000000000ull
 #define TLS_ALPN_BYTES       16
 
 struct tls_buffer {
@@ -25,6 +27,7 @@ struct tls {
     struct tls_context *context; /* borrowed */
     SSL *ssl;
     struct tls_buffer in, out; /* cipher bytes */
+    uint64_t record_count;     /* written under the present key */
     struct tls_peer peer;
     struct tls_certificate refused; /* the peer's, if we said no to it */
     char alpn[TLS_ALPN_BYTES];
@@ -266,12 +269,25 @@ enum status tls_read_plain(struct tls *tls, void *buffer, size_t size_bytes, siz
     }
 }
 
+/* OpenSSL never changes a key by itself. TLS 1.2, which only clients use, has no way to. */
+static void tls_wear_key(struct tls *tls, size_t size_bytes)
+{
+    uint64_t limit = tls->context->key_records_max;
+
+    tls->record_count += 1 + size_bytes / SSL3_RT_MAX_PLAIN_LENGTH;
+    if (tls->record_count > (limit != 0 ? limit : TLS_KEY_RECORDS_MAX) &&
+        SSL_version(tls->ssl) == TLS1_3_VERSION &&
+        SSL_key_update(tls->ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1)
+        tls->record_count = 0;
+}
+
 enum status tls_write_plain(struct tls *tls, struct bytes plain)
 {
     size_t done = 0;
 
     if (plain.size_bytes == 0)
         return STATUS_OK;
+    tls_wear_key(tls, plain.size_bytes);
     ERR_clear_error();
     if (SSL_write_ex(tls->ssl, plain.base, plain.size_bytes, &done) != 1)
         return tls_failed(tls);
@@ -309,6 +325,18 @@ const struct tls_peer *tls_peer(const struct tls *tls)
 bool tls_is_internal(const struct tls *tls)
 {
     return tls->context->verify_internal;
+}
+
+uint32_t tls_count_refusal(struct tls *tls, uint64_t now_ns)
+{
+    struct tls_context *context = tls->context;
+
+    if (now_ns - context->refused_since_ns >= TLS_REFUSALS_NS) {
+        context->refused_since_ns = now_ns;
+        context->refused_count = 0;
+    }
+    uint32_t count = ++context->refused_count;
+    return count <= TLS_REFUSALS_SAID || (count & (count - 1)) == 0 ? count : 0;
 }
 
 const char *tls_error(const struct tls *tls)

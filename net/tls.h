@@ -28,5 +28,8 @@ const char *tls_alpn(const struct tls *tls);
 const struct tls_peer *tls_peer(const struct tls *tls);
 /* Role proofs are asked for: a refusal is worth a log line. */
 bool tls_is_internal(const struct tls *tls);
+/* Counts its failure. How many there were of this context in this minute, if that is worth a log
+ * line: the first few are, then each doubling. Else 0. */
+uint32_t tls_count_refusal(struct tls *tls, uint64_t now_ns);
 /* Why the session failed, for a log line. */
 const char *tls_error(const struct tls *tls);

@@ -519,7 +519,6 @@ void env_uv_destroy(struct env *env)
     int code = uv_loop_close(&uv->loop);
     ASSERT(code == 0);
     ASSERT(uv->stream_count == 0);
-    ASSERT(uv->port_locks == NULL);
     env_uv_work_deinit(uv);
 
     heap_deinit(&uv->timers);

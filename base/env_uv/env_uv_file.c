@@ -504,7 +504,8 @@ static int dir_sync_run(struct file_op *op)
 
     if (descriptor < 0)
         return errno;
-    int error = fsync(descriptor) == 0 ? 0 : errno;
+    /* EINVAL: this file system syncs no directories, as some shared folders do not. */
+    int error = fsync(descriptor) == 0 || errno == EINVAL ? 0 : errno;
     close(descriptor);
     return error;
 }

@@ -30,7 +30,6 @@
 #define ENV_UV_ACCEPT_PAUSE_MS    100 /* after an accept that no reserve descriptor could cure */
 #define ENV_UV_SIGNAL_COUNT       3
 
-struct env_uv_port_lock;
 struct env_uv_poll;
 
 struct env_uv {
@@ -56,7 +55,6 @@ struct env_uv {
     struct env_listener *listeners;
     struct env_uv_poll *polls;
     struct env_sql_thread *sql_threads;
-    struct env_uv_port_lock *port_locks;
 
     struct read_order order;
     uint8_t *read_buffer;   /* one for all streams: a read callback only borrows it */

@@ -27,9 +27,11 @@
 #define KEEPALIVE_INTERVAL_S 10
 #define KEEPALIVE_COUNT      3
 #define CONNECT_SYN_RETRIES  2    /* unanswered for 7 s: UNAVAILABLE; nobody waits minutes */
-#define LOCK_BACKLOG         1024 /* questions a holder answers without ever accepting */
+#define CONNECT_STAGGER_NS   300000000u /* RFC 8305: until the next address is tried, too */
+#define NAME_BACKLOG         1024       /* questions a holder answers without ever accepting */
 #define TCP_STATE_LISTEN     0x0A
 #define LINK_BYTES           64
+#define PROC_HOST_BYTES      33
 #define PROC_PATH_BYTES      300
 #define REFUSAL_LOG_NS       1000000000u
 
@@ -69,16 +71,22 @@ static_assert(sizeof(struct write_op) <= ENV_REQ_IMPL_BYTES, "a write lives in i
 
 struct connect_op {
     struct env_uv_op op;
-    union {
-        uv_connect_t connect;
-        uv_getaddrinfo_t lookup;
-    };
-    struct env_stream *stream;
+    uv_getaddrinfo_t lookup;
+    struct env_uv *uv;
     struct env_stream **out;
+    struct connect_try *tries;   /* under way */
+    struct env_timer timer;      /* begins the next one beside them */
     struct addrinfo *found;      /* owned: the answer of the resolver, or NULL */
     const struct addrinfo *left; /* borrowed from it: not tried yet */
     uint16_t port;
     int code;
+};
+
+struct connect_try { /* of one address */
+    uv_connect_t connect;
+    struct connect_op *op; /* NULL: another has won */
+    struct env_stream *stream;
+    struct connect_try *prev, *next;
 };
 static_assert(sizeof(struct connect_op) <= ENV_REQ_IMPL_BYTES, "a connect lives in impl");
 
@@ -416,53 +424,72 @@ static void socket_keep_alive(int descriptor)
     socket_option(descriptor, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_COUNT);
 }
 
-static void connect_on_closed(uv_handle_t *handle)
+static void connect_end(struct connect_op *op)
 {
-    connect_next((struct connect_op *)handle->data);
+    struct connect_try *loser;
+
+    env_uv_timer_stop(&op->uv->env, &op->timer);
+    if (op->found != NULL)
+        uv_freeaddrinfo(op->found);
+    DL_FOREACH(op->tries, loser)
+    {
+        loser->op = NULL; /* libuv still tells it that it was cancelled */
+        uv_close((uv_handle_t *)&loser->stream->tcp, stream_free_on_closed);
+    }
 }
 
 static void connect_on_done(uv_connect_t *connect, int code)
 {
-    struct connect_op *op = CONTAINER_OF(connect, struct connect_op, connect);
-    struct env_stream *stream = op->stream;
-    struct env_req *req = env_uv_req_of(op);
+    struct connect_try *attempt = CONTAINER_OF(connect, struct connect_try, connect);
+    struct connect_op *op = attempt->op;
+    struct env_stream *stream = attempt->stream;
 
+    if (op != NULL)
+        DL_DELETE(op->tries, attempt);
+    mem_free(&stream->uv->mem, attempt);
+    if (op == NULL)
+        return;
     if (code != 0) {
         op->code = code;
-        stream->tcp.data = op;
-        uv_close((uv_handle_t *)&stream->tcp, connect_on_closed);
+        uv_close((uv_handle_t *)&stream->tcp, stream_free_on_closed);
+        connect_next(op);
         return;
     }
     int peer_bytes = (int)sizeof(stream->peer);
     (void)uv_tcp_getpeername(&stream->tcp, &stream->peer.any, &peer_bytes);
     (void)uv_tcp_nodelay(&stream->tcp, 1);
-    if (op->found != NULL)
-        uv_freeaddrinfo(op->found);
+    connect_end(op);
     stream_add(stream);
     *op->out = stream;
-    req->status = STATUS_OK;
-    env_uv_complete(req);
+    env_uv_req_of(op)->status = STATUS_OK;
+    env_uv_complete(env_uv_req_of(op));
 }
 
-/* Whether a callback of libuv will bring us back here. */
-static bool connect_try(struct connect_op *op, const struct sockaddr *address)
+/* False: it failed at once, with op->code. */
+static bool connect_begin(struct connect_op *op, const struct sockaddr *address)
 {
-    struct env_stream *stream = op->stream;
+    struct env_stream *stream = stream_create(op->uv);
     uv_os_fd_t descriptor;
 
-    memset(&stream->tcp, 0, sizeof(stream->tcp));
-    op->code = uv_tcp_init_ex(&op->stream->uv->loop, &stream->tcp, address->sa_family);
-    if (op->code != 0)
+    op->code = uv_tcp_init_ex(&op->uv->loop, &stream->tcp, address->sa_family);
+    if (op->code != 0) {
+        mem_free(&op->uv->mem, stream);
         return false;
+    }
     if (uv_fileno((uv_handle_t *)&stream->tcp, &descriptor) == 0) {
         socket_option(descriptor, IPPROTO_TCP, TCP_SYNCNT, CONNECT_SYN_RETRIES);
         socket_keep_alive(descriptor);
     }
-    op->code = uv_tcp_connect(&op->connect, &stream->tcp, address, connect_on_done);
+    struct connect_try *attempt = (struct connect_try *)mem_alloc(&op->uv->mem, sizeof(*attempt));
+    attempt->op = op;
+    attempt->stream = stream;
+    op->code = uv_tcp_connect(&attempt->connect, &stream->tcp, address, connect_on_done);
     if (op->code != 0) {
-        stream->tcp.data = op;
-        uv_close((uv_handle_t *)&stream->tcp, connect_on_closed);
+        mem_free(&op->uv->mem, attempt);
+        uv_close((uv_handle_t *)&stream->tcp, stream_free_on_closed);
+        return false;
     }
+    DL_APPEND(op->tries, attempt);
     return true;
 }
 
@@ -481,17 +508,13 @@ static enum status connect_status(int code)
     }
 }
 
-static void connect_fail(struct connect_op *op)
+static void connect_on_timer(struct env_timer *timer)
 {
-    struct env_uv *uv = op->stream->uv;
-
-    if (op->found != NULL)
-        uv_freeaddrinfo(op->found);
-    mem_free(&uv->mem, op->stream);
-    env_uv_end_later(uv, env_uv_req_of(op), connect_status(op->code));
+    connect_next(CONTAINER_OF(timer, struct connect_op, timer));
 }
 
-/* One address of the name after the other; the last failure counts. */
+/* The next address of the name, when the one before has failed or is slow. The first connection
+ * wins; else the last failure counts. */
 static void connect_next(struct connect_op *op)
 {
     while (op->left != NULL) {
@@ -505,10 +528,17 @@ static void connect_next(struct connect_op *op)
             address.v4.sin_port = htons(op->port);
         else
             address.v6.sin6_port = htons(op->port);
-        if (connect_try(op, &address.any))
-            return;
+        if (!connect_begin(op, &address.any))
+            continue;
+        op->timer.cb = connect_on_timer;
+        env_uv_timer_start(
+            &op->uv->env, &op->timer, env_uv_now_ns(&op->uv->env) + CONNECT_STAGGER_NS);
+        return;
     }
-    connect_fail(op);
+    if (op->tries != NULL)
+        return;
+    connect_end(op);
+    env_uv_end_later(op->uv, env_uv_req_of(op), connect_status(op->code));
 }
 
 static void lookup_on_done(uv_getaddrinfo_t *lookup, int code, struct addrinfo *found)
@@ -529,84 +559,47 @@ static void op_connect(struct env *env, struct env_req *req, const struct env_ad
     const struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
     union socket_address literal;
 
-    *op = (struct connect_op){ .op = op->op, .out = out, .port = address->port };
-    op->stream = stream_create(uv);
+    *op = (struct connect_op){ .op = op->op, .uv = uv, .out = out, .port = address->port };
     if (address_parse(address, &literal) == STATUS_OK) {
-        if (!connect_try(op, &literal.any))
-            connect_fail(op);
+        if (!connect_begin(op, &literal.any))
+            connect_next(op);
         return;
     }
     op->code = uv_getaddrinfo(&uv->loop, &op->lookup, lookup_on_done, address->host, NULL, &hints);
     if (op->code != 0)
-        connect_fail(op);
+        connect_next(op);
 }
 
 /* ---- who holds a port ------------------------------------------------------------------------ */
 
-/* Before a port is bound its holder binds the abstract socket "\0tidemq-port-N"
- * and listens on it: it goes away with the process, whatever way that ends, and a second process
- * learns the holder's pid by connecting to it (SO_PEERCRED). For a holder that is no TideMQ we look
- * into /proc, as far as our rights reach. */
-struct env_uv_port_lock {
-    uint16_t port;
-    int descriptor;
-    uint32_t reference_count; /* listeners of this process on the port: one per address family */
-    struct env_uv_port_lock *prev, *next;
-};
-
-static socklen_t lock_address(uint16_t port, struct sockaddr_un *out)
+/* The kernel alone decides who may listen. To say who is in the way, a listener also listens on the
+ * abstract sockets "tidemq-port-N-HOST" and "tidemq-port-N", if they are free: they go with the
+ * process, and who connects to one learns its pid (SO_PEERCRED). /proc would tell that of a node to
+ * root alone, since nodes shut debuggers out. For other programs we look there. */
+static socklen_t name_address(uint16_t port, const char *host, struct sockaddr_un *out)
 {
     memset(out, 0, sizeof(*out));
     out->sun_family = AF_UNIX;
-    int text_bytes =
-        snprintf(out->sun_path + 1, sizeof(out->sun_path) - 1, "tidemq-port-%u", (unsigned)port);
-    return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)text_bytes);
+    (void)text_format(out->sun_path + 1, sizeof(out->sun_path) - 1, "tidemq-port-%u%s%s",
+        (unsigned)port, host[0] == 0 ? "" : "-", host);
+    return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + strlen(out->sun_path + 1));
 }
 
-/* One lock per process and port: IN_USE if another process has it, else OK. */
-static enum status port_lock(struct env_uv *uv, uint16_t port, struct env_uv_port_lock **out)
+/* A descriptor, or -1. */
+static int name_take(uint16_t port, const char *host)
 {
-    struct env_uv_port_lock *lock;
     struct sockaddr_un address;
-
-    DL_FOREACH(uv->port_locks, lock)
-    {
-        if (lock->port != port)
-            continue;
-        lock->reference_count++;
-        *out = lock;
-        return STATUS_OK;
-    }
+    socklen_t size_bytes = name_address(port, host, &address);
     int descriptor = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (descriptor < 0)
-        return env_uv_status(errno);
-    socklen_t size_bytes = lock_address(port, &address);
-    if (bind(descriptor, (struct sockaddr *)&address, size_bytes) != 0 ||
-        listen(descriptor, LOCK_BACKLOG) != 0) {
-        enum status status = env_uv_status(errno);
-        close(descriptor);
-        return status;
-    }
-    lock = (struct env_uv_port_lock *)mem_alloc(&uv->mem, sizeof(*lock));
-    lock->port = port;
-    lock->descriptor = descriptor;
-    lock->reference_count = 1;
-    DL_APPEND(uv->port_locks, lock);
-    *out = lock;
-    return STATUS_OK;
+
+    if (descriptor < 0 || (bind(descriptor, (struct sockaddr *)&address, size_bytes) == 0 &&
+                              listen(descriptor, NAME_BACKLOG) == 0))
+        return descriptor;
+    close(descriptor);
+    return -1;
 }
 
-/* Who holds a port of this machine. */
-static void port_unlock(struct env_uv *uv, struct env_uv_port_lock *lock)
-{
-    if (lock == NULL || --lock->reference_count > 0)
-        return;
-    DL_DELETE(uv->port_locks, lock);
-    close(lock->descriptor);
-    mem_free(&uv->mem, lock);
-}
-
-static uint32_t holder_by_lock(uint16_t port)
+static uint32_t holder_by_name(uint16_t port, const char *host)
 {
     struct sockaddr_un address;
     struct ucred peer = { 0, 0, 0 };
@@ -615,7 +608,7 @@ static uint32_t holder_by_lock(uint16_t port)
 
     if (descriptor < 0)
         return 0;
-    socklen_t size_bytes = lock_address(port, &address);
+    socklen_t size_bytes = name_address(port, host, &address);
     if (connect(descriptor, (struct sockaddr *)&address, size_bytes) != 0 ||
         getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &peer, &peer_bytes) != 0)
         peer.pid = 0;
@@ -623,8 +616,14 @@ static uint32_t holder_by_lock(uint16_t port)
     return (uint32_t)peer.pid;
 }
 
-/* The inode of a socket that listens on the port, 0 if there is none. */
-static uint64_t inode_of_port(const char *table, uint16_t port)
+static bool is_wildcard(const char *hex)
+{
+    return hex[strspn(hex, "0")] == 0;
+}
+
+/* The inode of a socket that listens on the port and is in the way of `host`, which is written as
+ * the table does it; 0 if there is none. */
+static uint64_t inode_of_port(const char *table, const char *host, uint16_t port)
 {
     FILE *file = fopen(table, "re");
     char line[512];
@@ -633,15 +632,17 @@ static uint64_t inode_of_port(const char *table, uint16_t port)
     if (file == NULL)
         return 0;
     while (found == 0 && fgets(line, sizeof(line), file) != NULL) {
+        char local[PROC_HOST_BYTES];
         unsigned local_port = 0;
         unsigned state = 0;
         uint64_t inode = 0;
         /* sl local:port remote:port state tx:rx tr:when retransmits uid timeout inode */
         int fields = sscanf(line,
-            "%*d: %*[0-9A-Fa-f]:%x %*[0-9A-Fa-f]:%*x %x %*x:%*x %*x:%*x "
+            "%*d: %32[0-9A-F]:%x %*[0-9A-Fa-f]:%*x %x %*x:%*x %*x:%*x "
             "%*x %*u %*u %" SCNu64,
-            &local_port, &state, &inode);
-        if (fields == 3 && local_port == port && state == TCP_STATE_LISTEN)
+            local, &local_port, &state, &inode);
+        if (fields == 4 && local_port == port && state == TCP_STATE_LISTEN &&
+            (is_wildcard(local) || is_wildcard(host) || strcmp(local, host) == 0))
             found = inode;
     }
     fclose(file);
@@ -672,13 +673,13 @@ static bool process_has_inode(uint32_t pid, uint64_t inode)
     return is_found;
 }
 
-static uint32_t holder_by_proc(uint16_t port)
+static uint32_t holder_by_proc(const char *host, uint16_t port)
 {
     uint32_t holder = 0;
-    uint64_t inode = inode_of_port("/proc/net/tcp", port);
+    uint64_t inode = inode_of_port("/proc/net/tcp", host, port);
 
     if (inode == 0)
-        inode = inode_of_port("/proc/net/tcp6", port);
+        inode = inode_of_port("/proc/net/tcp6", host, port);
     DIR *folder = inode == 0 ? NULL : opendir("/proc");
     if (folder == NULL)
         return 0;
@@ -694,11 +695,23 @@ static uint32_t holder_by_proc(uint16_t port)
 }
 
 /* A pid, 0 if unknown. */
-static uint32_t port_holder(uint16_t port)
+static uint32_t port_holder(const union socket_address *wanted)
 {
-    uint32_t holder = holder_by_lock(port);
+    bool is_v4 = wanted->any.sa_family == AF_INET;
+    uint32_t words[4] = { wanted->v4.sin_addr.s_addr };
+    char hex[PROC_HOST_BYTES];
+    struct env_address text;
+    uint32_t holder = 0;
 
-    return holder != 0 ? holder : holder_by_proc(port);
+    if (!is_v4)
+        memcpy(words, &wanted->v6.sin6_addr, sizeof(words));
+    for (size_t i = 0; i < (is_v4 ? 1 : ARRAY_COUNT(words)); i++)
+        (void)text_format(hex + 8 * i, sizeof(hex) - 8 * i, "%08" PRIX32, words[i]);
+    address_text(wanted, &text);
+    const char *const hosts[] = { is_wildcard(hex) ? "" : text.host, "0.0.0.0", "::" };
+    for (size_t i = 0; i < ARRAY_COUNT(hosts) && holder == 0; i++)
+        holder = holder_by_name(text.port, hosts[i]);
+    return holder != 0 ? holder : holder_by_proc(hex, text.port);
 }
 
 /* ---- listeners ------------------------------------------------------------------------------- */
@@ -715,7 +728,7 @@ struct env_listener {
     bool is_closing;
     env_accept_cb on_accept;
     void *context;
-    struct env_uv_port_lock *lock;
+    int names[2]; /* see name_take() */
     struct env_timer pause;
     struct env_req *close_req;
     struct env_listener *prev, *next;
@@ -881,36 +894,21 @@ static struct env_address descriptor_address(int descriptor)
     return text;
 }
 
-/* Lock first where the port is known; for "any port" afterwards. */
-static enum status listen_descriptor(struct env_uv *uv, const struct env_listen_options *options,
-    struct env_uv_port_lock **lock, int *descriptor)
-{
-    *lock = NULL;
-    if (options->address.port != 0)
-        TRY(port_lock(uv, options->address.port, lock));
-    enum status status = listen_bind(options, descriptor);
-    if (status == STATUS_OK && options->address.port == 0 &&
-        port_lock(uv, descriptor_address(*descriptor).port, lock) != STATUS_OK)
-        *lock = NULL;
-    return status;
-}
-
 static enum status op_listen(struct env *env, const struct env_listen_options *options,
     struct env_listener **out, uint32_t *holder_pid)
 {
     struct env_uv *uv = env_uv_of(env);
-    struct env_uv_port_lock *lock = NULL;
+    union socket_address wanted;
     int descriptor = -1;
 
     ASSERT(options->on_accept != NULL);
     *holder_pid = 0;
-    enum status status = listen_descriptor(uv, options, &lock, &descriptor);
+    enum status status = listen_bind(options, &descriptor);
     if (status == STATUS_OK && listen(descriptor, (int)u64_min(options->backlog, INT32_MAX)) != 0)
         status = listen_status(errno);
     if (status != STATUS_OK) {
-        port_unlock(uv, lock); /* first, or we would name ourselves */
-        if (status == STATUS_IN_USE)
-            *holder_pid = port_holder(options->address.port);
+        if (status == STATUS_IN_USE && listen_address(&options->address, &wanted) == STATUS_OK)
+            *holder_pid = port_holder(&wanted);
         if (descriptor >= 0)
             close(descriptor);
         return status;
@@ -918,7 +916,9 @@ static enum status op_listen(struct env *env, const struct env_listen_options *o
     struct env_listener *listener = (struct env_listener *)mem_alloc(&uv->mem, sizeof(*listener));
     listener->uv = uv;
     listener->descriptor = descriptor;
-    listener->lock = lock;
+    struct env_address bound = descriptor_address(descriptor);
+    listener->names[0] = name_take(bound.port, bound.host);
+    listener->names[1] = name_take(bound.port, "");
     listener->on_accept = options->on_accept;
     listener->context = options->context;
     int code = uv_poll_init(&uv->loop, &listener->handle, descriptor); /* sets O_NONBLOCK */
@@ -956,7 +956,9 @@ static void listener_shut(struct env_listener *listener)
     env_uv_timer_stop(&uv->env, &listener->pause);
     uv_close((uv_handle_t *)&listener->handle, listener_on_closed);
     close(listener->descriptor); /* at once: the port is free when the caller goes on */
-    port_unlock(uv, listener->lock);
+    for (size_t i = 0; i < ARRAY_COUNT(listener->names); i++)
+        if (listener->names[i] >= 0)
+            close(listener->names[i]);
 }
 
 static void op_listener_close(struct env *env, struct env_req *req, struct env_listener *listener)

@@ -380,8 +380,8 @@ static int socket_listening(uint16_t *port)
     return descriptor;
 }
 
-/* A child holds the port; with our lock, or as a program that knows nothing of it. */
-static void child_holds_port(bool has_lock)
+/* A child holds the port; as one of ours, or as a program that does not name itself. */
+static void child_holds_port(bool is_ours)
 {
     int ends[2];
     uint16_t port = 0;
@@ -398,7 +398,7 @@ static void child_holds_port(bool has_lock)
         struct env_listener *listener;
         struct env_address address;
         uint32_t holder_pid;
-        if (!has_lock) {
+        if (!is_ours) {
             (void)socket_listening(&port);
         } else if (env_uv_create(&options, &env) == STATUS_OK &&
                    env_listen(env, &listening, &listener, &holder_pid) == STATUS_OK) {
@@ -426,7 +426,7 @@ static void child_holds_port(bool has_lock)
     close(ends[1]);
 }
 
-Test(env_uv, the_holder_of_a_port_is_named_by_its_lock)
+Test(env_uv, the_holder_of_a_port_is_named_by_itself)
 {
     child_holds_port(true);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/tests/event_spy.h"
 #include "base/env_sim/env_sim.h"
 #include "base/text.h"
 #include "compute/tests/fake_meta.h"
@@ -176,7 +177,10 @@ Test(access, clear_text, .init = make, .fini = done)
 
     cr_assert_eq(authenticate(header, "SK", "d", false, true, false), STATUS_OK);
     cr_assert_eq(authenticate(header, "SK", "d", false, false, true), STATUS_OK);
+    cr_assert_eq(authenticate(header, "no", "d", false, false, false), STATUS_UNAUTHENTICATED);
+    cr_assert_not(event_spy_has_seen("access.exposed"), "anybody could have a secret rotated");
     cr_assert_eq(authenticate(header, "SK", "d", false, false, false), STATUS_UNAUTHENTICATED);
+    EXPECT_EVENT("access.exposed");
     cr_assert_not_null(strstr(text, "TLS"));
     cr_assert_eq(
         access_authenticate(access_, &none, &grant, &is_unknown, text), STATUS_UNAUTHENTICATED);

@@ -160,3 +160,26 @@ Test(net_uv, admin_without_descriptors)
     http_admin_close(admin.admin);
     fixture_close_uv(&admin.fixture);
 }
+
+Test(net_uv, admin_for_both_families)
+{
+    static struct admin_fixture admin;
+    struct http_admin_options options = { .address.host = "::" };
+    enum status status = STATUS_IN_USE;
+    uint32_t holder_pid;
+
+    fixture_open_uv(&admin.fixture);
+    options.env = admin.fixture.env;
+    for (unsigned i = 0; i < 200 && status == STATUS_IN_USE; i++) {
+        options.address.port = (uint16_t)(20000 + ((unsigned)getpid() * 7 + i * 13) % 10000);
+        status = http_admin_open(&options, &admin.admin, &holder_pid);
+    }
+    if (status == STATUS_OK) {
+        admin.address = (struct env_address){ "127.0.0.1", options.address.port };
+        exchange_run(&admin, &(struct exchange){ REQUEST("GET", "/healthz"), { "alive" }, NULL });
+        http_admin_close(admin.admin);
+    }
+    fixture_close_uv(&admin.fixture);
+    if (status != STATUS_OK)
+        cr_skip_test("this machine has no IPv6");
+}

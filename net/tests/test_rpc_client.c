@@ -339,6 +339,35 @@ Test(net_sim_only, rpc_lookups_do_not_pile_up)
     fixture_close_sim(&fixture);
 }
 
+/* Goal: a name server that is slower than an attempt's patience keeps nobody from connecting.
+ * Method: each look-up comes back after 5 s. */
+Test(net_sim_only, rpc_late_lookup_is_taken)
+{
+    static struct fixture fixture;
+    struct rpc_fixture rpc = { .fixture = &fixture };
+
+    net_fixture_open_sim(&fixture, 1);
+    rpc_fixture_server(&rpc, &plain_server);
+    struct env_sim_world *world = (struct env_sim_world *)fixture.world;
+    struct env_ops ops = *fixture.client->ops;
+    lookups.ops = fixture.client->ops;
+    ops.connect = lookup_hold;
+    fixture.client->ops = &ops;
+    rpc_fixture_client(&rpc, &plain_client);
+    env_sim_run_until(world, env_sim_now_ns(world) + 5000000000u);
+    for (unsigned i = 0; i < lookups.count; i++) {
+        lookups.ops->connect(
+            fixture.client, lookups.held[i].req, &lookups.held[i].address, lookups.held[i].out);
+        env_sim_run_until(world, env_sim_now_ns(world) + 100000000u);
+        cr_assert(rpc.is_up);
+    }
+    fixture.client->ops = lookups.ops;
+    rpc_probe_expect(&rpc, RPC_ECHO, BYTES_LITERAL("x"), 1000, STATUS_OK);
+    cr_assert_eq(rpc.up_count, 1);
+    rpc_fixture_close(&rpc);
+    fixture_close_sim(&fixture);
+}
+
 /* ---- closing --------------------------------------------------------------------------------- */
 
 static void close_in_done(struct rpc_probe *probe)

@@ -6,7 +6,7 @@
 #include "base/env_sim/env_sim.h"
 #include "net/tests/net_fixture.h"
 #include "net/tls.h"
-#include "net/tls_certificate.h"
+#include "net/tls_private.h"
 
 struct duo {
     struct fixture fixture;
@@ -392,4 +392,45 @@ Test(tls, contexts_say_why_not)
     tls_ca_destroy(loaded);
     tls_ca_destroy(ca);
     fixture_close_sim(&fixture);
+}
+
+/* A new key shows as one more record on the wire, and the peer goes on reading. */
+Test(tls, keys_change_before_they_wear_out)
+{
+    static struct duo duo;
+    struct net_identity node = { .role = TLS_ROLE_META };
+    size_t least = SIZE_MAX, sizes[20], got;
+    unsigned update_count = 0;
+    char plain[8];
+
+    duo_open(&duo, &node, &node);
+    duo_shake(&duo, 4096);
+    duo.client_context->key_records_max = 4;
+    for (unsigned i = 0; i < ARRAY_COUNT(sizes); i++) {
+        sizes[i] = 0;
+        cr_assert_eq(tls_write_plain(duo.client, BYTES_LITERAL("word")), STATUS_OK);
+        cr_assert_eq(
+            duo_move(duo.client, duo.server, &duo.server_done, 4096, &sizes[i]), STATUS_OK);
+        cr_assert_eq(tls_read_plain(duo.server, plain, sizeof(plain), &got), STATUS_OK);
+        cr_assert(bytes_equal_text(bytes_make(plain, got), "word"));
+        least = u64_min(least, sizes[i]);
+    }
+    for (unsigned i = 0; i < ARRAY_COUNT(sizes); i++)
+        update_count += sizes[i] > least;
+    cr_assert_eq(update_count, 4);
+    duo_close(&duo);
+}
+
+Test(tls, refusals_are_said_less_and_less_for_a_minute)
+{
+    static struct duo duo;
+    struct net_identity node = { .role = TLS_ROLE_META };
+    unsigned said_count = 0;
+
+    duo_open(&duo, &node, &node);
+    for (unsigned i = 0; i < 1000; i++)
+        said_count += tls_count_refusal(duo.server, 1000) > 0;
+    cr_assert_eq(said_count, 8 + 6);
+    cr_assert_eq(tls_count_refusal(duo.server, 61000000000u), 1);
+    duo_close(&duo);
 }
