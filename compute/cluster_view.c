@@ -270,6 +270,14 @@ static void view_on_snapshot_begin(void *context)
         view->handlers.segments->on_snapshot_begin(view->handlers.segments->context);
 }
 
+static void view_on_revoked(struct bytes why, void *context)
+{
+    const struct cluster_view_handlers *handlers = &((struct cluster_view *)context)->handlers;
+
+    if (handlers->on_revoked != NULL)
+        handlers->on_revoked(why, handlers->context);
+}
+
 static void view_on_row(const struct meta_row *from, void *context)
 {
     struct cluster_view *view = (struct cluster_view *)context;
@@ -277,6 +285,8 @@ static void view_on_row(const struct meta_row *from, void *context)
     struct view_name_key name;
     struct view_row *row;
 
+    if (view->handlers.on_row != NULL)
+        view->handlers.on_row(from, view->handlers.context);
     if (from->table == META_TABLE_CLUSTER) {
         view->format = from->cluster.format;
         view->is_elastic = from->cluster.provisioner != POOL_NONE;
@@ -378,6 +388,7 @@ struct cluster_view *cluster_view_create(
         .context = view,
     };
     meta_client_watch(meta, &view->watch, true);
+    meta_client_watch_revoked(meta, view_on_revoked);
     return view;
 }
 

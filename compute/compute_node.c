@@ -153,6 +153,7 @@ void compute_node_destroy(struct compute_node *node)
     access_destroy(node->access);
     session_table_destroy(node->sessions);
     cluster_view_destroy(node->view);
+    revoked_deinit(&node->revoked);
     tls_context_destroy(node->tls_internal);
     tls_context_destroy(node->tls_public);
     membership_destroy(node->membership);
@@ -238,6 +239,23 @@ static void compute_on_user(struct user_id user, void *context)
 static void compute_on_queues(struct topic_id topic, void *context)
 {
     receive_look_again((struct compute_node *)context, topic);
+}
+
+static void compute_on_row(const struct meta_row *row, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    if (revoked_on_row(&node->revoked, row) && node->service != NULL)
+        forward_service_screen(node->service);
+}
+
+static void compute_on_revoked(struct bytes why, void *context)
+{
+    char text[256];
+
+    (void)text_format(text, sizeof(text), "meta refused this node: %.*s", (int)why.size_bytes,
+        (const char *)why.base);
+    compute_node_stop_for((struct compute_node *)context, STATUS_DENIED, text);
 }
 
 static void compute_on_ready(void *context)
@@ -454,12 +472,15 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
     node->admission = admission_create(node);
     node->sessions = session_table_create(node->env, (uint32_t)node->config->client_limit);
     node->gateway = grpc_gateway_create(node);
+    node->revoked.mem = node->env->mem;
     node->handlers = (struct cluster_view_handlers){ .on_ready = compute_on_ready,
         .on_shard = compute_on_shard,
         .on_node = compute_on_node,
         .on_instance = compute_on_instance,
         .on_user = compute_on_user,
         .on_queues = compute_on_queues,
+        .on_row = compute_on_row,
+        .on_revoked = compute_on_revoked,
         .on_shard_gone = compute_on_shard_gone,
         .on_instance_gone = compute_on_instance_gone,
         .segments = log_sets_handlers(node->link->sets),

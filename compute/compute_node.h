@@ -4,6 +4,7 @@
 #pragma once
 
 #include "base/env.h"
+#include "net/revoked.h"
 #include "compute/access.h"
 #include "compute/cluster_view.h"
 #include "compute/receipt.h"
@@ -42,6 +43,7 @@ struct compute_node {
     struct membership *membership;
     struct ownership *ownership;     /* shards owned here */
     struct forwarder *forwarder;     /* to other compute nodes */
+    struct revoked revoked;
     struct forward_service *service; /* from them; NULL: not open */
     struct admission *admission;
     struct renewal *renewal;

@@ -44,7 +44,7 @@ tide_test(meta_sim_tests
 tide_test(authority_tests
     SOURCES tests/test_authority.c tests/meta_fixture.c USES tide_meta tide_env_sim LABEL sim)
 tide_test(voters_sim_tests
-    SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/test_voters_change.c tests/voters_fixture.c
+    SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/test_voters_change.c tests/voters_fixture.c tests/test_seal_keeper.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
     SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_lease.c tests/test_space_rule.c tests/test_voters_rule.c

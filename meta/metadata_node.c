@@ -109,7 +109,7 @@ static enum status copy_restore(void *context, const char *path, uint64_t index)
     TRY(store_copy_restore(node->store, path));
     watch_restart(node->watch);
     voters_probe_on_state(node);
-    return STATUS_OK;
+    return service_revoke_all(node);
 }
 
 static void on_raft_failed(void *context, enum status status, const char *reason)
@@ -307,6 +307,7 @@ static void on_lock_closed(struct env_req *req)
     void (*closed)(void *context) = node->closed;
     void *context = node->options.context;
 
+    revoked_deinit(&node->revoked);
     mem_free(node->env->mem, node);
     closed(context);
 }
@@ -420,6 +421,7 @@ struct metadata_node *metadata_node_create(const struct metadata_node_options *o
     node->env = options->env;
     node->free_bytes = UINT64_MAX;
     node->is_alone = true;
+    node->revoked.mem = options->env->mem;
     sm_init(&node->sm, metadata_node_states, NODE_STATE_COUNT, NODE_CREATED);
     metadata_node_open_begin(node);
     return node;
@@ -472,9 +474,12 @@ const char *metadata_node_not_ready(const struct metadata_node *node)
 
 struct meta_command metadata_node_cluster_init(const struct metadata_node *node)
 {
+    uint32_t first = node->options.first_format;
+
     return (struct meta_command){ .type = META_CLUSTER_INIT,
         .row = { .table = META_TABLE_CLUSTER,
-            .cluster = { .uuid = node->id.identity.cluster, .format = FORMAT_READ(node->env) } } };
+            .cluster = { .uuid = node->id.identity.cluster,
+                .format = first != 0 ? first : FORMAT_READ(node->env) } } };
 }
 
 bool metadata_node_is_removed(const struct metadata_node *node)

@@ -23,6 +23,7 @@ struct metadata_node_options {
     /* Borrowed; without a key: none. The CA of a new cluster, not sealed: see authority_duty.c. */
     struct enrol_authority founding;
     void (*on_founded)(void *context); /* the state has it */
+    uint32_t first_format; /* of a cluster that it makes; 0: the last. For tests of upgrades */
     /* Once: OK, it serves; or not, with a sentence for a person. */
     void (*on_open)(void *context, enum status status, const char *reason);
     /* Once, after on_open(OK): the disk failed; close it. */

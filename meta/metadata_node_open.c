@@ -216,6 +216,8 @@ static void open_state_and_raft(struct metadata_node *node)
     enum status status = store_open(&store, &node->store);
     if (status == STATUS_OK && store_format(node->store) > FORMAT_READ(node->env))
         status = STATUS_VERSION;
+    if (status == STATUS_OK)
+        status = service_revoke_all(node);
     if (status == STATUS_CORRUPT)
         metadata_node_fail(node, status,
             "%s: state.db is damaged: its rows are not what its hash says." RAFT_LOG_ADVICE,

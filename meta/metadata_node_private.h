@@ -16,6 +16,7 @@
 #include "meta/watch.h"
 #include "net/meta_client.h"
 #include "net/node_identity.h"
+#include "net/revoked.h"
 
 #define NODE_REASON_BYTES 1024
 #define NODE_DISK_LOW_BYTES  (64u << 20) /* free on the disk below it: no new things */
@@ -115,6 +116,8 @@ struct metadata_node {
     struct replicator_metrics copies;
     struct voters voters;
     struct authority authority;
+    struct revoked revoked;
+    uint32_t operator_note_count; /* commands in flight */
     struct leader_duties duties;
     struct registration registration;
     struct {
@@ -177,10 +180,17 @@ const char *leader_lookup_why_not(
 
 /* service.c */
 void service_register(struct metadata_node *node, struct rpc_server *server);
+/* Both ports refuse whom this row revokes, or any row of a state that is new to us. */
+void service_revoke(struct metadata_node *node, const struct meta_row *row);
+MUST_USE enum status service_revoke_all(struct metadata_node *node);
 /* Answers a failure, NOT_LEADER with who leads if that is known. OK: it was answered already. */
 void service_refuse(struct metadata_node *node, struct rpc_request *request, enum status status);
 /* A node of ours speaks for another one, or does what its role may not. */
 void service_note_denied(struct metadata_node *node, const struct tls_peer *peer, const char *why);
+
+/* service_operators.c */
+void service_operators_note(struct metadata_node *node, const struct tls_peer *peer);
+void service_operators_on_request(struct rpc_request *request, void *context);
 
 /* service_barrier.c */
 void service_backup_on_request(struct rpc_request *request, void *context);

@@ -258,7 +258,8 @@ static void on_nobody_has_it(struct seal_keeper *keeper, struct fsm_seal seal)
     const char *path = keeper->disk.path;
 
     if (leads(keeper) && (seal.phase == FSM_SEAL_ANNOUNCED || is_given_up(keeper))) {
-        if (seal.phase != FSM_SEAL_ANNOUNCED && keeper->file.count > 0)
+        if (seal.phase != FSM_SEAL_ANNOUNCED &&
+            keeper->file.count > 0) /* else it draws one first */
             LOG_EVENT(
                 keeper->env, LOG_WARN, "secrets.key_given_up", "fingerprint=%016llx", fingerprint);
         announce(keeper);

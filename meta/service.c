@@ -154,9 +154,39 @@ static void on_duty(struct rpc_request *request, void *context)
     service_refuse(node, request, status);
 }
 
+static void screen(struct metadata_node *node)
+{
+    revoked_screen(&node->revoked, node->server);
+    if (node->sm.now != NODE_CLOSING && node->sm.now >= NODE_STARTING_RAFT)
+        revoked_screen(&node->revoked, raft_node_server(node->raft));
+}
+
+void service_revoke(struct metadata_node *node, const struct meta_row *row)
+{
+    if (revoked_on_row(&node->revoked, row))
+        screen(node);
+}
+
+static bool visit_revoked(void *context, const struct meta_row *row)
+{
+    (void)revoked_on_row((struct revoked *)context, row);
+    return true;
+}
+
+enum status service_revoke_all(struct metadata_node *node)
+{
+    if (BUG(node->env, revocation_forgotten))
+        return STATUS_OK;
+    TRY(store_all(node->store, META_TABLE_CLUSTER, visit_revoked, &node->revoked));
+    TRY(store_all(node->store, META_TABLE_NODE, visit_revoked, &node->revoked));
+    screen(node);
+    return STATUS_OK;
+}
+
 void service_register(struct metadata_node *node, struct rpc_server *server)
 {
     authority_register(node, server);
+    revoked_screen(&node->revoked, server);
     rpc_server_handle(server, META_COMMAND, NODES | OPERATOR, propose_on_request, node);
     rpc_server_handle(server, META_WATCH, NODES | OPERATOR, on_watch, node);
     rpc_server_handle(server, META_RENEW, NODES, on_renew, node);
@@ -176,6 +206,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, VOTERS_CHANGE, OPERATOR, voters_change_on_request, node);
     rpc_server_handle(server, VOTERS_PROBE, META, voters_probe_on_request, node);
     rpc_server_handle(server, BACKUP_META, OPERATOR, service_backup_on_request, node);
+    rpc_server_handle(server, META_OPERATORS, OPERATOR, service_operators_on_request, node);
     rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);
     rpc_server_handle(server, EVENTS_READ, OPERATOR, events_service_on_read, node);
     rpc_server_handle(server, PROBE_GAUGES, OPERATOR, on_gauges, node);

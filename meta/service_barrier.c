@@ -78,6 +78,7 @@ void service_barrier_on_request(struct rpc_request *request, void *context)
             node->sm.now == NODE_CLOSING ? STATUS_UNAVAILABLE : STATUS_OVERLOAD, BYTES_NONE);
         return;
     }
+    service_operators_note(node, &request->peer); /* tidectl begins with a barrier */
     struct service_barrier *barrier =
         (struct service_barrier *)mem_alloc(node->env->mem, sizeof(*barrier));
     barrier->request = request;

@@ -24,7 +24,9 @@ endif()
 
 # Typed calls that several peers and tools make, and the identity of a data directory.
 tide_library(tide_clients SOURCES enrol_client.c node_identity.c meta_client.c rpc_peers.c probe_service.c
-    USES tide_net tide_proto)
+    USES tide_revoked tide_net tide_proto)
+# Every role screens its ports with it.
+tide_library(tide_revoked SOURCES revoked.c USES tide_net tide_proto)
 # It calls meta_client, which tests replace.
 tide_library(tide_bill_link SOURCES bill_link.c USES tide_proto)
 tide_test(bill_link_tests SOURCES tests/test_bill_link.c USES tide_bill_link tide_env_sim)
@@ -59,5 +61,5 @@ tide_fuzz(fuzz_grpc SOURCES fuzz/fuzz_grpc.c CORPUS fuzz/corpus_grpc USES tide_g
 tide_fuzz(fuzz_pb SOURCES fuzz/fuzz_pb.c CORPUS fuzz/corpus_pb USES tide_grpc)
 tide_bench(bench_rpc SOURCES bench/bench_rpc.c USES tide_net tide_env_uv)
 tide_test(rpc_peers_tests
-    SOURCES tests/test_rpc_peers.c tests/test_probe_service.c tests/rpc_fixture.c tests/net_fixture.c ../base/tests/env_fixture.c
+    SOURCES tests/test_rpc_peers.c tests/test_revoked.c tests/test_probe_service.c tests/rpc_fixture.c tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_clients tide_env_uv tide_env_sim)

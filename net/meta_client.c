@@ -44,6 +44,7 @@ struct place {
 
 struct meta_client_watcher {
     const struct meta_client_watch_handlers *handlers; /* borrowed; NULL: no watch */
+    void (*on_revoked)(struct bytes why, void *context); /* or NULL */
     bool with_secrets;
     bool asking;          /* `call` is in flight */
     bool in_snapshot;     /* between BEGIN and END */
@@ -551,10 +552,15 @@ static void watch_retry(struct meta_client *meta)
 static void watch_on_done(struct rpc_call *call)
 {
     struct meta_client *meta = (struct meta_client *)call->context;
+    struct meta_answer answer;
 
     meta->watch.asking = false;
-    if (!meta->closing)
-        watch_retry(meta);
+    if (meta->closing)
+        return;
+    watch_retry(meta);
+    if (call->status == STATUS_UNAUTHENTICATED && meta->watch.on_revoked != NULL &&
+        meta_answer_decode(call->answer, &answer) == STATUS_OK)
+        meta->watch.on_revoked(answer.text, meta->watch.handlers->context);
 }
 
 /* Bytes of a peer that make no sense here: nothing of its stream is trusted any more. A row of a
@@ -695,6 +701,12 @@ void meta_client_watch(
     if (!place_is_asked(&meta->places[meta->watch.target]))
         meta->watch.target = meta->leader;
     watch_ask(meta);
+}
+
+void meta_client_watch_revoked(
+    struct meta_client *meta, void (*on_revoked)(struct bytes why, void *context))
+{
+    meta->watch.on_revoked = on_revoked;
 }
 
 uint64_t meta_client_watch_index(const struct meta_client *meta)

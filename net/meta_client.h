@@ -83,5 +83,8 @@ struct meta_client_watch_handlers {
 /* One per client; reconnects for ever (another voter when one fails); handlers borrowed. */
 void meta_client_watch(
     struct meta_client *meta, const struct meta_client_watch_handlers *handlers, bool with_secrets);
+/* Who is told, with the handlers' context, when this node is revoked (revoked.h). */
+void meta_client_watch_revoked(
+    struct meta_client *meta, void (*on_revoked)(struct bytes why, void *context));
 /* The index that the watch has reached. */
 uint64_t meta_client_watch_index(const struct meta_client *meta);

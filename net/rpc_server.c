@@ -4,6 +4,9 @@
  * request of it was answered. A request stands in `waiting` until it is answered, or in `cancelled`
  * once its caller gave up or went; there its answer is dropped.
  *
+ * A stranger is a session that has not shown a certificate, or one that is refused. Strangers
+ * cannot keep nodes out: the oldest goes when their address has too many, or the port is full.
+ *
  * Back-pressure: while the output of a session is above its limit, or the payloads of its
  * unanswered requests are above RPC_SESSION_PAYLOAD_BYTES_MAX, nothing more is read from it. One
  * frame may lie half-read beside them, so a peer holds at most twice that. */
@@ -16,6 +19,7 @@
 
 #define RPC_SERVER_INFLIGHT_LIMIT     4096
 #define RPC_SERVER_CONNECTION_LIMIT   1024
+#define RPC_STRANGERS_MAX             64 /* of one address */
 #define RPC_SESSION_PAYLOAD_BYTES_MAX (FRAME_PAYLOAD_BYTES_MAX + (64u << 10))
 #define SLOTS_MIN                     16u         /* a power of two */
 #define RPC_CLOSE_LINGER_MS           250         /* answers that are on their way */
@@ -42,6 +46,10 @@ struct rpc_server {
     uint32_t method_count;
     struct rpc_session *sessions;
     uint32_t inflight_count;
+    bool (*is_refused)(const struct tls_peer *peer, const void *context); /* or NULL */
+    const void *screen_context;
+    struct bytes refusal;
+    uint64_t dropped_count; /* strangers */
     struct env_req closed_req;
     bool closed_wanted;
     void (*closed)(void *context);
@@ -58,6 +66,8 @@ struct rpc_session {
     uint32_t slot_count, waiting_count;
     uint64_t payload_bytes;
     bool is_paused;
+    bool is_refused;        /* its certificate is */
+    bool is_dropped;        /* as a stranger; it closes */
     struct env_timer timer; /* while it is */
     uint32_t refused_count; /* calls that this peer may not make */
     bool is_newcomer;
@@ -267,7 +277,8 @@ static void session_refuse_call(
             peer->node_uuid[0], peer->node_uuid[1], peer->node_uuid[2], peer->node_uuid[3],
             call->method, status_name(status), session->refused_count);
     if (call->kind == FRAME_REQUEST)
-        session_write(session, FRAME_ANSWER, call->method, call->call_id, status, BYTES_NONE);
+        session_write(session, FRAME_ANSWER, call->method, call->call_id, status,
+            session->is_refused ? session->server->refusal : BYTES_NONE);
 }
 
 /* ---- answers --------------------------------------------------------------------------------- */
@@ -376,6 +387,10 @@ static void session_on_call(struct rpc_session *session, struct frame *frame)
     struct rpc_server *server = session->server;
     const struct rpc_method *method = server_find(server, frame->header.method);
 
+    if (session->is_refused) {
+        session_refuse_call(session, &frame->header, STATUS_UNAUTHENTICATED);
+        return;
+    }
     if (method == NULL) {
         session_refuse_call(session, &frame->header, STATUS_UNSUPPORTED);
         return;
@@ -485,6 +500,75 @@ static void session_on_data(struct conn *conn, struct bytes data, void *context)
     conn_close(conn, 0);
 }
 
+/* ---- who is let in --------------------------------------------------------------------------- */
+
+static void session_on_secured(struct conn *conn, void *context)
+{
+    struct rpc_session *session = (struct rpc_session *)context;
+    const struct rpc_server *server = session->server;
+
+    session->is_refused = server->is_refused != NULL && conn_peer(conn)->role != TLS_ROLE_NONE &&
+                          server->is_refused(conn_peer(conn), server->screen_context);
+}
+
+void rpc_server_screen(struct rpc_server *server,
+    bool (*is_refused)(const struct tls_peer *peer, const void *context), const void *context,
+    struct bytes answer)
+{
+    struct rpc_session *session;
+
+    server->is_refused = is_refused;
+    server->screen_context = context;
+    server->refusal = answer;
+    /* Handlers may answer anything in on_cancel; a session that has its connection stays. */
+    DL_FOREACH(server->sessions, session)
+    {
+        if (session->conn == NULL || BUG(server->env, standing_connection_stays))
+            continue;
+        session_on_secured(session->conn, session);
+        while (session->is_refused && session->waiting != NULL) {
+            struct rpc_request *request = session->waiting;
+
+            if (!request->is_one_way)
+                session_write(session, FRAME_ANSWER, request->method, request->call_id,
+                    STATUS_UNAUTHENTICATED, answer);
+            session_cancel(session, request);
+        }
+    }
+}
+
+/* Closes the oldest stranger of that address (NULL: of any), if there are `least` of them. */
+static bool server_drop_stranger(
+    struct rpc_server *server, const struct env_address *address, uint32_t least)
+{
+    struct rpc_session *session, *oldest = NULL;
+    uint32_t count = 0;
+
+    DL_FOREACH(server->sessions, session)
+    {
+        if (session->conn == NULL || session->is_dropped ||
+            (conn_peer(session->conn)->role != TLS_ROLE_NONE && !session->is_refused) ||
+            (address != NULL && strcmp(address->host, session->peer_address.host) != 0))
+            continue;
+        if (count++ == 0)
+            oldest = session;
+    }
+    if (oldest == NULL || count < least || server->options.tls == NULL)
+        return false;
+    server->dropped_count++;
+    if ((server->dropped_count & (server->dropped_count - 1)) == 0)
+        LOG_EVENT(server->env, LOG_WARN, "rpc_server.stranger_dropped", "peer=%s count=%llu",
+            oldest->peer_address.host, (unsigned long long)server->dropped_count);
+    oldest->is_dropped = true;
+    conn_close(oldest->conn, 0);
+    return true;
+}
+
+static bool server_make_space(const struct env_address *peer, void *context)
+{
+    return server_drop_stranger((struct rpc_server *)context, peer, 1);
+}
+
 static const struct conn_handlers session_handlers = {
     .on_secured = session_on_secured,
     .on_data = session_on_data,
@@ -514,6 +598,7 @@ static void server_on_stream(
     frame_reader_init(&session->reader, server->env->mem);
     session->conn = conn_create(&options);
     conn_peer_address(session->conn, &session->peer_address);
+    (void)server_drop_stranger(server, &session->peer_address, RPC_STRANGERS_MAX);
     DL_APPEND(server->sessions, session);
 }
 
@@ -534,6 +619,7 @@ enum status rpc_server_open(
         .address = options->address,
         .connection_limit = server->options.connection_limit,
         .per_ip_limit = server->options.connection_limit,
+        .make_space = server_make_space,
         .on_stream = server_on_stream,
         .context = server,
     };

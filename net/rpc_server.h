@@ -51,6 +51,11 @@ void rpc_server_address(struct rpc_server *server, struct env_address *out);
  * get DENIED. A clear connection (tests) counts as every role. */
 void rpc_server_handle(
     struct rpc_server *server, uint16_t method, uint32_t roles, rpc_handler handler, void *context);
+/* From now on each call of a peer that `is_refused` ends UNAUTHENTICATED with `answer` (borrowed),
+ * those that wait and streams too. Asked once for a connection: call this again when more are. */
+void rpc_server_screen(struct rpc_server *server,
+    bool (*is_refused)(const struct tls_peer *peer, const void *context), const void *context,
+    struct bytes answer);
 /* Ends the request: it is gone after this. `payload` is copied. */
 void rpc_request_answer(struct rpc_request *request, enum status status, struct bytes payload);
 /* One item of a streamed answer; false: the connection is congested, wait and try the same later.

@@ -71,6 +71,7 @@ void segment_store_shards_remove(struct segment_store *store, struct shard_id id
 void segment_store_shards_deleted_max(struct segment_store *store, uint64_t id);
 bool segment_store_shards_is_named(const struct segment_store *store, struct shard_id id);
 void segment_store_shards_settle(struct segment_store *store);
+bool segment_store_shards_is_deleted(const struct segment_store *store, struct shard_id id);
 struct segment_store_expected {
     struct segment_id id;
     uint64_t base;

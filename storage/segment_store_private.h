@@ -34,7 +34,6 @@ void segment_store_shards_expect(struct segment_store *store, struct segment_id 
 void segment_store_copy_forget(struct segment_store *store, struct segment_id id);
 void segment_store_copy_forget_all(struct segment_store *store);
 void segment_store_shards_clear(struct segment_store *store);
-bool segment_store_shards_is_deleted(const struct segment_store *store, struct shard_id id);
 void segment_store_trim_segment(
     struct segment_store *store, struct segment *segment, uint64_t first);
 void segment_store_delete_segment(struct segment_store *store, struct segment *segment);

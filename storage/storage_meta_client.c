@@ -135,6 +135,8 @@ static void client_on_row(const struct meta_row *row, void *context)
 
     if (client->is_closing)
         return;
+    if (client->options.on_row != NULL)
+        client->options.on_row(client->options.context, row);
     switch (row->table) {
     case META_TABLE_NODE:
         client_on_node(client, row);
@@ -181,12 +183,25 @@ static void client_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, 
     if (is_snapshot)
         segment_store_names_end(client->options.store);
     segment_store_shards_settle(client->options.store);
+    if (client->options.on_index != NULL)
+        client->options.on_index(client->options.context);
     if (!is_snapshot || client->has_snapshot)
         return;
     client->has_snapshot = true;
     env_timer_stop(client->env, &client->complain_timer);
     client->options.on_snapshot(
         client->options.context, client->known_incarnation, client->known_journal);
+}
+
+static void client_on_revoked(struct bytes why, void *context)
+{
+    struct storage_meta_client *client = (struct storage_meta_client *)context;
+    char text[META_TEXT_BYTES_MAX];
+
+    (void)text_format(text, sizeof(text), "meta refused this node: %.*s", (int)why.size_bytes,
+        (const char *)why.base);
+    if (!client->is_closing)
+        client->options.on_refused(client->options.context, STATUS_CONFLICT, text);
 }
 
 static void client_complain(struct env_timer *timer)
@@ -573,6 +588,7 @@ enum status storage_meta_client_create(
     segment_store_move_hold(options->store, true); /* until the cluster's row has come */
     client->meta = meta_client_create(&meta);
     meta_client_watch(client->meta, &client->handlers, false);
+    meta_client_watch_revoked(client->meta, client_on_revoked);
     client->bill = (struct bill_link){ .env = client->env,
         .meta = client->meta,
         .node = options->node,

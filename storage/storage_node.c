@@ -10,6 +10,7 @@
 #include "storage/pull_service.h"
 #include "storage/scrub.h"
 #include "net/probe_service.h"
+#include "net/revoked.h"
 
 #define DISK_FAILED_NAME "disk.failed"
 
@@ -25,6 +26,8 @@ struct storage_node {
     struct storage_service service;
     struct pull_service pulls;
     struct scrub *scrub;
+    struct revoked revoked;
+    struct epochs epochs;
     struct storage_metrics metrics;
     struct env_req req, flag_req;
     char path[ENV_PATH_BYTES_MAX];
@@ -160,6 +163,20 @@ static void node_attach_upkeep(struct storage_node *node)
     scrub_attach(node->scrub, node->server);
 }
 
+static void node_on_row(void *context, const struct meta_row *row)
+{
+    struct storage_node *node = (struct storage_node *)context;
+
+    epochs_on_row(&node->epochs, row);
+    if (revoked_on_row(&node->revoked, row))
+        revoked_screen(&node->revoked, node->server);
+}
+
+static void node_on_index(void *context)
+{
+    epochs_on_index(&((struct storage_node *)context)->epochs);
+}
+
 static void node_listen(struct storage_node *node)
 {
     struct rpc_server_options options = { .env = node->env, .tls = node->options.tls };
@@ -180,7 +197,10 @@ static void node_listen(struct storage_node *node)
         node_refuse(node, status, "--listen: %s: %s", node->config->listen, status_text(status));
         return;
     }
-    node->service = (struct storage_service){ .env = node->env, .store = node->store };
+    node->service =
+        (struct storage_service){ .env = node->env, .store = node->store, .epochs = &node->epochs };
+    if (!BUG(node->env, storage_lets_removed_in))
+        revoked_screen(&node->revoked, node->server);
     storage_service_attach(&node->service, node->server);
     node_attach_upkeep(node);
     rpc_server_handle(node->server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR, on_gauges, node);
@@ -278,6 +298,8 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
         .renew_ms = node->config->renew_ms,
         .repair_rate = node->config->repair_rate,
         .on_snapshot = node_on_snapshot,
+        .on_row = node_on_row,
+        .on_index = node_on_index,
         .on_serving = node_on_serving,
         .on_refused = node_on_refused,
         .context = node,
@@ -597,6 +619,8 @@ struct storage_node *storage_node_create(const struct storage_node_options *opti
 
     node->env = options->env;
     node->options = *options;
+    node->revoked.mem = options->env->mem;
+    node->epochs.env = options->env;
     node->config = options->config;
     node->started_ns = env_now_ns(options->env);
     storage_metrics_register(&node->metrics, node->env->metrics);
@@ -608,6 +632,8 @@ struct storage_node *storage_node_create(const struct storage_node_options *opti
 void storage_node_destroy(struct storage_node *node)
 {
     ASSERT(node->is_closed);
+    revoked_deinit(&node->revoked);
+    epochs_deinit(&node->epochs);
     mem_free(node->env->mem, node);
 }
 

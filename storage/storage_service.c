@@ -20,6 +20,7 @@ struct service_request {
         struct segment_store_read read;
     };
     bool is_append;
+    struct epochs_waiter waiter;
     void *parts, *results; /* of APPEND, or else of FENCE */
 };
 
@@ -152,15 +153,31 @@ static enum status service_decode_parts(struct service_request *own)
     return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
 }
 
-static void service_parts(struct rpc_request *request, void *context)
+/* Of a deleted shard the store says FENCED, whatever the epoch is. */
+static bool service_has_epochs(struct epochs_waiter *waiter)
 {
-    struct storage_service *service = (struct storage_service *)context;
-    struct service_request *own = service_take(service, request);
+    const struct service_request *own = CONTAINER_OF(waiter, struct service_request, waiter);
+    const struct storage_append_part *appends = (const struct storage_append_part *)own->parts;
+    const struct storage_fence_part *fences = (const struct storage_fence_part *)own->parts;
 
-    own->is_append = request->method != STORAGE_FENCE;
-    enum status status = service_decode_parts(own);
-    if (status != STATUS_OK) {
-        service_refuse(own, status);
+    for (uint16_t i = 0; i < own->part_count; i++) {
+        struct shard_id shard = own->is_append ? appends[i].segment.shard : fences[i].shard;
+        uint64_t epoch = own->is_append ? appends[i].epoch : fences[i].epoch;
+
+        if (!epochs_is_issued(own->service->epochs, shard, epoch) &&
+            !segment_store_shards_is_deleted(own->service->store, shard))
+            return false;
+    }
+    return true;
+}
+
+static void service_on_admitted(struct epochs_waiter *waiter, bool has_epochs)
+{
+    struct service_request *own = CONTAINER_OF(waiter, struct service_request, waiter);
+    struct storage_service *service = own->service;
+
+    if (!has_epochs) {
+        service_refuse(own, STATUS_UNAVAILABLE);
     } else if (own->is_append) {
         own->results = mem_alloc(service->env->mem, own->part_count * sizeof(*own->append.results));
         own->append = (struct segment_store_append){
@@ -180,6 +197,24 @@ static void service_parts(struct rpc_request *request, void *context)
         };
         segment_store_fence(service->store, &own->fence);
     }
+}
+
+static void service_parts(struct rpc_request *request, void *context)
+{
+    struct storage_service *service = (struct storage_service *)context;
+    struct service_request *own = service_take(service, request);
+
+    own->is_append = request->method != STORAGE_FENCE;
+    own->waiter = (struct epochs_waiter){
+        .request = request, .is_ready = service_has_epochs, .done = service_on_admitted
+    };
+    enum status status = service_decode_parts(own);
+    if (status != STATUS_OK)
+        service_refuse(own, status);
+    else if (service->epochs != NULL)
+        epochs_admit(service->epochs, &own->waiter);
+    else
+        service_on_admitted(&own->waiter, true);
 }
 
 /* ---- READ ------------------------------------------------------------------------------------ */

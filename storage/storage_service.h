@@ -3,11 +3,13 @@
 #pragma once
 
 #include "net/rpc_server.h"
+#include "storage/epochs.h"
 #include "storage/segment_store.h"
 
 struct storage_service {
     struct env *env;             /* borrowed */
     struct segment_store *store; /* borrowed */
+    struct epochs *epochs;       /* borrowed; NULL in tests without metadata: any is believed */
     uint64_t requests, refused;
     struct {
         struct uuid uuid;

@@ -284,15 +284,14 @@ static void on_command(struct meta_client_call *call)
 }
 
 /* Until it is done or the time is over. */
-static bool command(
-    struct sim_operator *op, const struct meta_row *row, enum meta_command_type type)
+enum status sim_operator_submit(struct sim_operator *op, const struct meta_command *command)
 {
     uint64_t until_ms = sim_world_now_ms(op->world) + SETUP_MS_MAX;
 
     do {
         op->is_done = false;
         op->call = (struct meta_client_call){ .method = META_COMMAND,
-            .command = { .type = type, .row = *row },
+            .command = *command,
             .deadline_ns = env_now_ns(op->world->operator_env) + COMMAND_MS * MS,
             .done = on_command,
             .context = op };
@@ -300,6 +299,13 @@ static bool command(
         wait_done(op);
     } while (op->status != STATUS_OK && status_class(op->status) != STATUS_CLASS_FINAL &&
              sim_world_now_ms(op->world) < until_ms);
+    return op->status;
+}
+
+static bool command(
+    struct sim_operator *op, const struct meta_row *row, enum meta_command_type type)
+{
+    (void)sim_operator_submit(op, &(struct meta_command){ .type = type, .row = *row });
     return op->status == STATUS_OK || op->status == STATUS_EXISTS;
 }
 

@@ -76,6 +76,7 @@ void sim_operator_replace(struct sim_operator *op);
 /* Any command, until it is answered for good or the time is over. */
 enum status sim_operator_command(
     struct sim_operator *op, const struct meta_row *row, enum meta_command_type type);
+enum status sim_operator_submit(struct sim_operator *op, const struct meta_command *command);
 const char *sim_operator_topic(uint32_t topic, char out[16]);
 const char *sim_operator_group(uint32_t group, char out[16]); /* SIM_GROUPS_MAX: the auditor */
 /* All messages of all replicas become STORED events; `bill` may be NULL. */

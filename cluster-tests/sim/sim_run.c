@@ -13,6 +13,7 @@
 #include "cluster-tests/sim/sim_restore.h"
 #include "cluster-tests/sim/sim_retention.h"
 #include "cluster-tests/sim/sim_scrub.h"
+#include "cluster-tests/sim/sim_secrets.h"
 #include "cluster-tests/sim/sim_sleep.h"
 #include "cluster-tests/sim/sim_upgrade.h"
 #include "cluster-tests/sim/sim_watch.h"
@@ -43,6 +44,7 @@ struct run {
     struct sim_neighbour neighbour;
     struct sim_sleep sleep;
     struct sim_restore *restore;
+    struct sim_secrets secrets;
     uint64_t healed_ms;
     uint64_t drained_us; /* all that was there then is done in all groups */
 };
@@ -462,6 +464,7 @@ static void story(struct run *run)
     sim_sleep_start(&run->sleep, &run->op, run->clients);
     struct sim_join *join = sim_join_start(&run->op);
     run->restore = sim_restore_start(&run->op, run->clients);
+    check_text(run, sim_secrets_begin(&run->secrets, &run->op));
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     check_text(run, sim_neighbour_judge(&run->neighbour));
     sim_audit_stop(&run->audit);
@@ -488,6 +491,7 @@ static void story(struct run *run)
         run->healed_ms = sim_world_now_ms(&run->world);
         settle(run);
     }
+    check_text(run, sim_secrets_settle(&run->secrets));
     must_serve_without_meta(run);
     check_text(run, sim_quota_end(&run->quota, &run->op));
     drain(run, false);
@@ -497,6 +501,7 @@ static void story(struct run *run)
     run->drained_us = sim_client_now_us(run->clients);
     sim_client_stop(run->clients);
     run->world.is_pause = true;
+    check_text(run, sim_secrets_end(&run->secrets));
     add_groups(run);
     check_text(run, sim_turnover_end(&run->nemesis.turnover));
     check_text(run, sim_scrub_end(&run->op, &run->nemesis));

@@ -82,6 +82,11 @@ struct tls_context *sim_tls_internal(struct sim_node *node)
     return make_internal(node->world, node->env, roles[node->role], node->uuid);
 }
 
+struct tls_context *sim_tls_other(struct sim_world *world, enum tls_role role, struct uuid uuid)
+{
+    return sim_tls_is_on(world) ? make_internal(world, world->operator_env, role, uuid) : NULL;
+}
+
 struct tls_context *sim_tls_public(struct sim_node *node)
 {
     const char *const names[] = { node->name };

@@ -308,6 +308,7 @@ static void start_meta(struct sim_node *node)
         .tls = node->tls,
         .cluster = node->world->cluster,
         .node = node->uuid,
+        .first_format = node->world->options.secrets == 2 ? 8 : 0,
         .on_open = meta_on_open,
         .on_failed = meta_on_failed,
         .context = node };

@@ -134,3 +134,21 @@ Test(campaign, options_that_are_none_are_refused)
     cr_expect_eq(sim_options_set(&options, "--faults=full,power"), STATUS_OK);
     cr_expect_eq(options.faults, 1u << SIM_FAULT_FULL | 1u << SIM_FAULT_POWER);
 }
+
+/* An upgraded cluster seals its secrets amid faults: see sim_secrets.h. */
+Test(campaign, secrets_are_sealed_after_an_upgrade, .timeout = 900)
+{
+    uint64_t first = from_environment("TIDE_SIM_SEED", 1);
+
+    for (uint64_t seed = first; seed < first + 3; seed++) {
+        struct sim_run_options run;
+        struct sim_result result;
+
+        make(&run, seed, 4);
+        run.options.secrets = 2;
+        sim_run(&run, &result);
+        cr_assert_eq(result.exit, SIM_PASSED,
+            "%s\nrepeat: build/bin/cluster_sim --seed %lu --seconds=4 --secrets=2", result.why,
+            seed);
+    }
+}

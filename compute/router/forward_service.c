@@ -284,8 +284,15 @@ enum status forward_service_open(struct compute_node *node, const struct env_add
         service->server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR, service_on_gauges, node);
     metering_serve(node->metering, service->server);
     committed_serve(node, service->server);
+    forward_service_screen(service);
     *out = service;
     return STATUS_OK;
+}
+
+void forward_service_screen(struct forward_service *service)
+{
+    if (!BUG(service->env, compute_lets_removed_in))
+        revoked_screen(&service->node->revoked, service->server);
 }
 
 void forward_service_address(struct forward_service *service, struct env_address *out)

@@ -171,6 +171,11 @@ struct meta_client *meta_client_create(const struct meta_client_options *options
     return client;
 }
 
+void meta_client_watch_revoked(
+    UNUSED struct meta_client *client, UNUSED void (*on_revoked)(struct bytes why, void *context))
+{
+}
+
 void meta_client_watch(struct meta_client *client,
     const struct meta_client_watch_handlers *handlers, bool with_secrets)
 {

@@ -65,6 +65,9 @@ struct bytes fsm_remembered_payload(struct bytes remembered);
 /* Runs a command, and records what it changed in the cluster's life, and who asked for it. */
 MUST_USE enum status fsm_events_around(
     struct fsm_call *call, enum status (*run)(struct fsm_call *call));
+/* An operator is here now; an empty name leaves the one that it has. */
+MUST_USE enum status fsm_operator_note(struct fsm_call *call, struct uuid uuid, struct bytes name);
+
 /* After each command: the open hour keeps the most of what it made an instance hold. */
 MUST_USE enum status fsm_bill_observe(struct fsm_call *call);
 

@@ -103,6 +103,7 @@ enum store_kind {
     STORE_KIND_TICKET = 17,
     STORE_KIND_MEMBER = 18,
     STORE_KIND_SEAL = 24,          /* fsm_seal.h */
+    STORE_KIND_OPERATOR = 25,      /* net/proto/operators.h */
     STORE_KIND_VOTER = 28,         /* by voter id: the disk that it was given to */
     STORE_KIND_REBALANCE_OFF = 32, /* key 0, one byte: there while an operator wants none */
     STORE_KIND_EVENTS = 44,        /* and the next three: enum events_ring */

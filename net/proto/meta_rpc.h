@@ -30,8 +30,9 @@ enum meta_method {
     META_CERTIFY = 0x0122, /* a member's next certificates. Leader only */
     META_TOKENS = 0x0123,  /* the time u64, then each enrol_ticket. Leader only */
     META_ADOPT = 0x0124,   /* an operator hands over the CA's key. Leader only */
-    META_SEAL_KEY = 0x0128, /* from voter to voter, see meta/seal_keeper.h */
-    META_COPIES = 0x0138,   /* how the segments' copies stand, see copies.h. Leader only */
+    META_SEAL_KEY = 0x0128,  /* from voter to voter, see meta/seal_keeper.h */
+    META_OPERATORS = 0x0129, /* all of them, see operators.h. Leader only */
+    META_COPIES = 0x0138,    /* how the segments' copies stand, see copies.h. Leader only */
 };
 
 /* ---- rows ------------------------------------------------------------------------------------ */

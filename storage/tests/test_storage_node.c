@@ -36,6 +36,14 @@ static size_t make_append(uint8_t *out, size_t out_bytes, uint64_t first, uint64
     return writer.used_bytes;
 }
 
+/* As the metadata service does before an owner names the epoch. */
+static void issue(struct node_fixture *fixture, struct shard_id shard, uint64_t epoch)
+{
+    if (fixture->watch != NULL)
+        node_fixture_meta_tell(fixture, &(struct meta_row){ .table = META_TABLE_SHARD,
+                                            .shard = { .id = shard, .epoch = epoch } });
+}
+
 static struct storage_append_result append(
     struct node_fixture *fixture, uint64_t first, uint64_t epoch)
 {
@@ -43,6 +51,7 @@ static struct storage_append_result append(
     struct storage_append_result result;
     uint16_t count;
 
+    issue(fixture, (struct shard_id){ 1 }, epoch);
     node_fixture_call(fixture, STORAGE_APPEND,
         bytes_make(bytes, make_append(bytes, sizeof(bytes), first, epoch)));
     cr_assert_eq(fixture->call_status, STATUS_OK, "%s", status_name(fixture->call_status));
@@ -85,6 +94,7 @@ static struct storage_fence_result fence_segment(
     struct storage_fence_result result;
     uint16_t count;
 
+    issue(fixture, segment.shard, epoch);
     storage_parts_encode_begin(&out, 1);
     storage_fence_encode_part(&out, &part);
     node_fixture_call(fixture, STORAGE_FENCE, writer_slice(&out));
@@ -142,6 +152,21 @@ Test(storage_node, boots_serves_and_comes_back)
     node_fixture_free(&fixture);
 }
 
+Test(storage_node, believes_no_epoch_that_was_not_issued)
+{
+    static struct node_fixture fixture;
+    uint8_t bytes[1024];
+
+    node_fixture_open(&fixture, 1);
+    cr_assert(node_fixture_start(&fixture));
+    cr_assert_eq(append(&fixture, 0, 1).status, STATUS_OK);
+    node_fixture_call(
+        &fixture, STORAGE_APPEND, bytes_make(bytes, make_append(bytes, sizeof(bytes), 0, 2)));
+    cr_assert_eq(fixture.call_status, STATUS_UNAVAILABLE);
+    cr_assert_eq(append(&fixture, 1, 1).status, STATUS_OK, "its owner was fenced");
+    node_fixture_free(&fixture);
+}
+
 /* What the snapshot says holds before the first request is taken; later rows as they come. */
 Test(storage_node, follows_meta)
 {
@@ -191,6 +216,7 @@ Test(storage_node, outlives_its_meta)
     node_fixture_open(&fixture, 3);
     cr_assert(node_fixture_start(&fixture));
     fixture.forget_once = true;
+    issue(&fixture, (struct shard_id){ 1 }, 1);
     node_fixture_run_ms(&fixture, 500);
     cr_assert_eq(fixture.registered, 2);
     cr_assert_null(storage_node_not_ready(fixture.node));

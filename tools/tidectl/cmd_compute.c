@@ -127,8 +127,9 @@ static int find(const struct tool_view *view, const char *name, struct meta_node
     while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
         if (row->node.role != META_ROLE_COMPUTE || !bytes_equal_text(row->node.name, name))
             continue;
-        bool is_live = row->node.state != META_NODE_LOST;
-        if (is_live || live_count == 0)
+        bool is_removed = row->node.state == META_NODE_REMOVED;
+        bool is_live = row->node.state != META_NODE_LOST && !is_removed;
+        if (is_live || found == NULL || (live_count == 0 && !is_removed))
             found = row;
         live_count += is_live;
     }
@@ -233,6 +234,24 @@ static int drain(struct tool *tool, const struct tool_args *args)
     return set_mark(tool, args->words[0], META_MARK_DRAIN, "drained");
 }
 
+static int remove_one(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_COMPUTE_REMOVE };
+    struct tool_meta *meta = tool->service;
+    struct meta_node node = { 0 };
+    int code = find(&meta->view, args->words[0], &node);
+
+    if (code == TOOL_DONE && !tool->is_dry_run && node.state != META_NODE_LOST &&
+        node.state != META_NODE_REMOVED)
+        code = tool_confirm(args, args->words[0], "tidectl compute drain first spares its clients",
+            "the node runs, and is shut out", "The node runs. Shut it out for ever?");
+    if (code != TOOL_DONE)
+        return code;
+    command.row.node =
+        (struct meta_node){ .uuid = node.uuid, .role = node.role, .name = node.name };
+    return tool_kind_change(meta, &nodes, &command, args->words[0], "removed");
+}
+
 const struct tool_command tool_cmd_compute[] = {
     { "compute", "list", "", "Shows the compute nodes, their states and how many shards they own",
         "tidectl compute list -o json", NULL, 0, 0, &nodes, tool_kind_list },
@@ -246,5 +265,8 @@ const struct tool_command tool_cmd_compute[] = {
     { "compute", "drain", "NODE",
         "Moves a node's shards to the others and waits for that; the node forwards, then stops",
         "tidectl compute drain compute-2", NULL, 1, 1, NULL, drain },
+    { "compute", "remove", "NODE [--dry-run] [--yes]",
+        "Has every node refuse this one's certificate for ever; one that runs needs --yes",
+        "tidectl compute remove compute-2", NULL, 1, 1, &nodes, remove_one },
     { 0 },
 };
