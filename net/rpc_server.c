@@ -450,12 +450,28 @@ static void newcomer_on_late(struct env_timer *timer)
     conn_close(CONTAINER_OF(timer, struct rpc_session, newcomer_timer)->conn, 0);
 }
 
+static bool session_has_certificate(const struct rpc_session *session)
+{
+    enum tls_role role = conn_peer(session->conn)->role;
+
+    return role != TLS_ROLE_NONE && role != TLS_ROLE_NEWCOMER;
+}
+
+static void session_screen(struct rpc_session *session)
+{
+    const struct rpc_server *server = session->server;
+
+    session->is_refused = server->is_refused != NULL && session_has_certificate(session) &&
+                          server->is_refused(conn_peer(session->conn), server->screen_context);
+}
+
 /* The oldest makes room: who only sits there cannot keep out who has something to say. */
 static void session_on_secured(struct conn *conn, void *context)
 {
     struct rpc_session *session = (struct rpc_session *)context, *other, *oldest = NULL;
     uint32_t count = 0;
 
+    session_screen(session);
     if (conn_peer(conn)->role != TLS_ROLE_NEWCOMER)
         return;
     DL_FOREACH(session->server->sessions, other)
@@ -502,15 +518,6 @@ static void session_on_data(struct conn *conn, struct bytes data, void *context)
 
 /* ---- who is let in --------------------------------------------------------------------------- */
 
-static void session_on_secured(struct conn *conn, void *context)
-{
-    struct rpc_session *session = (struct rpc_session *)context;
-    const struct rpc_server *server = session->server;
-
-    session->is_refused = server->is_refused != NULL && conn_peer(conn)->role != TLS_ROLE_NONE &&
-                          server->is_refused(conn_peer(conn), server->screen_context);
-}
-
 void rpc_server_screen(struct rpc_server *server,
     bool (*is_refused)(const struct tls_peer *peer, const void *context), const void *context,
     struct bytes answer)
@@ -525,7 +532,7 @@ void rpc_server_screen(struct rpc_server *server,
     {
         if (session->conn == NULL || BUG(server->env, standing_connection_stays))
             continue;
-        session_on_secured(session->conn, session);
+        session_screen(session);
         while (session->is_refused && session->waiting != NULL) {
             struct rpc_request *request = session->waiting;
 
@@ -547,7 +554,7 @@ static bool server_drop_stranger(
     DL_FOREACH(server->sessions, session)
     {
         if (session->conn == NULL || session->is_dropped ||
-            (conn_peer(session->conn)->role != TLS_ROLE_NONE && !session->is_refused) ||
+            (session_has_certificate(session) && !session->is_refused) ||
             (address != NULL && strcmp(address->host, session->peer_address.host) != 0))
             continue;
         if (count++ == 0)

@@ -65,6 +65,8 @@ struct bytes fsm_remembered_payload(struct bytes remembered);
 /* Runs a command, and records what it changed in the cluster's life, and who asked for it. */
 MUST_USE enum status fsm_events_around(
     struct fsm_call *call, enum status (*run)(struct fsm_call *call));
+/* Refuses an operator that is revoked. */
+MUST_USE enum status fsm_operator_check(struct fsm_call *call, struct uuid uuid);
 /* An operator is here now; an empty name leaves the one that it has. */
 MUST_USE enum status fsm_operator_note(struct fsm_call *call, struct uuid uuid, struct bytes name);
 

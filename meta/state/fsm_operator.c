@@ -68,6 +68,18 @@ static MUST_USE enum status put(
         call->store, STORE_KIND_OPERATOR, operators_key(entry->uuid), writer_slice(&out));
 }
 
+enum status fsm_operator_check(struct fsm_call *call, struct uuid uuid)
+{
+    struct operators_entry entry;
+    bool is_new;
+
+    TRY(get(call, uuid, &entry, &is_new));
+    if (entry.revoked_ms == 0)
+        return STATUS_OK;
+    return fsm_call_refuse(call, STATUS_DENIED,
+        "this operator's key was revoked: delete its directory, and log in again");
+}
+
 enum status fsm_operator_note(struct fsm_call *call, struct uuid uuid, struct bytes name)
 {
     struct operators_entry entry;

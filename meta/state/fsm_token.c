@@ -318,6 +318,8 @@ enum status fsm_token_use(struct fsm_call *call)
     if (status == STATUS_DENIED)
         return fsm_call_refuse(call, status, "%s", why);
     TRY(status);
+    if (member.role == ENROL_OPERATOR)
+        TRY(fsm_operator_check(call, member.node));
     TRY(name_recall(call, &member, &is_known, &is_repeat));
     struct name_search search = { .name = member.name };
     TRY(store_all(call->store, META_TABLE_NODE, name_visit, &search));
@@ -336,6 +338,8 @@ enum status fsm_token_use(struct fsm_call *call)
         TRY(name_count(call, &member));
     ticket.used_count += !is_repeat || BUG(call, repeat_spends_use);
     TRY(member_put(call, &member));
+    if (member.role == ENROL_OPERATOR)
+        TRY(fsm_operator_note(call, member.node, member.name));
     TRY(ticket_put(call, &ticket));
     (void)text_format(call->text, sizeof(call->text), "%.*s", FSM_NAME(member.name));
     return tickets_sweep(call, member.enrolled_ms, false, &count);
