@@ -255,7 +255,7 @@ static void compute_on_revoked(struct bytes why, void *context)
 
     (void)text_format(text, sizeof(text), "meta refused this node: %.*s", (int)why.size_bytes,
         (const char *)why.base);
-    compute_node_stop_for((struct compute_node *)context, STATUS_DENIED, text);
+    compute_node_stop_for((struct compute_node *)context, STATUS_UNAUTHENTICATED, text);
 }
 
 static void compute_on_ready(void *context)

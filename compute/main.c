@@ -35,6 +35,8 @@ static void on_stopped(struct compute_node *node, enum status reason, const char
 
 static int exit_code_of(const struct compute_node *node)
 {
+    if (node->stop_reason == STATUS_UNAUTHENTICATED) /* removed: a supervisor leaves it down */
+        return META_DRAINED_EXIT;
     if (node->stop_reason != STATUS_OK)
         return 1;
     if (membership_is_drained(node->membership))

@@ -396,8 +396,11 @@ static void invent_epoch(struct sim_world *world)
 const char *sim_secrets_begin(struct sim_secrets *secrets, struct sim_operator *op)
 {
     struct sim_world *world = op->world;
+    const struct sim_options *options = &world->options;
 
-    if (world->options.secrets == 0)
+    /* These count users, time their traffic or change the nodes. */
+    if (options->secrets == 0 || (options->quota | options->elastic | options->neighbour |
+                                     options->audit | options->turnover | options->voters) != 0)
         return NULL;
     secrets->op = op;
     secrets->is_sealing = world->options.secrets == 1;

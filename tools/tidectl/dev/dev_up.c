@@ -431,21 +431,21 @@ static void last_words(const struct up *up, const char *node, char *out, size_t 
         (void)fclose(file);
 }
 
-/* Metadata never takes a removed storage node back, so it ends at each start: it is held down, and
+/* Metadata never takes a removed node back, so it ends at each start: it is held down, and
  * the cluster starts without it. */
 static bool hold_if_removed(struct up *up, unsigned index)
 {
     const struct dev_node *node = &up->cluster.nodes[index];
     char order[DEV_ORDER_BYTES];
 
-    if (up->is_removed[index] || node->role != META_ROLE_STORAGE ||
+    if (up->is_removed[index] || node->role == META_ROLE_META ||
         !dev_first_is_removed(&up->first, node))
         return up->is_removed[index];
     up->is_removed[index] = true;
     (void)text_format(order, sizeof(order), "kill %s KILL", node->name);
     json_release(dev_supervisor_answer(up->cluster.dir, order, STOP_TIMEOUT_MS, NULL));
-    tool_say("note: %s was removed and stays down; `tidectl dev add storage` makes a new node",
-        node->name);
+    tool_say("note: %s was removed and stays down; `tidectl dev add %s` makes a new node",
+        node->name, node->role == META_ROLE_STORAGE ? "storage" : "compute");
     return true;
 }
 
@@ -462,9 +462,9 @@ static int look_at_processes(struct up *up)
     struct json_value *status = dev_supervisor_answer(up->cluster.dir, "status", 1000, NULL);
     for (unsigned i = 0; code == TOOL_DONE && i < up->cluster.node_count; i++) {
         const char *name = up->cluster.nodes[i].name;
+        uint64_t exits = json_get_u64(json_at(json_get(status, "nodes"), i), "exits", 0);
 
-        if (json_get_u64(json_at(json_get(status, "nodes"), i), "exits", 0) < EXITS_MAX ||
-            hold_if_removed(up, i))
+        if (exits == 0 || hold_if_removed(up, i) || exits < EXITS_MAX)
             continue;
         last_words(up, name, words, sizeof(words));
         code = tool_fail(TOOL_FAILED, name, "`tidectl dev logs NODE` shows all of it",
