@@ -211,7 +211,7 @@ static void service_parts(struct rpc_request *request, void *context)
     enum status status = service_decode_parts(own);
     if (status != STATUS_OK)
         service_refuse(own, status);
-    else if (service->epochs != NULL)
+    else if (service->epochs != NULL && request->method != BACKUP_APPEND) /* its epoch is fixed */
         epochs_admit(service->epochs, &own->waiter);
     else
         service_on_admitted(&own->waiter, true);

@@ -399,8 +399,9 @@ const char *sim_secrets_begin(struct sim_secrets *secrets, struct sim_operator *
     const struct sim_options *options = &world->options;
 
     /* These count users, time their traffic or change the nodes. */
-    if (options->secrets == 0 || (options->quota | options->elastic | options->neighbour |
-                                     options->audit | options->turnover | options->voters) != 0)
+    if (options->secrets == 0 ||
+        (options->quota | options->elastic | options->neighbour | options->audit |
+            options->turnover | options->voters | options->restore) != 0)
         return NULL;
     secrets->op = op;
     secrets->is_sealing = world->options.secrets == 1;

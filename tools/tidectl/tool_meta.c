@@ -526,6 +526,8 @@ int tool_meta_report(enum status status, const char *what, const char *sentence)
         hint = "is the cluster running? `tidectl dev status` tells, `tidectl dev up` starts one";
     else if (code == TOOL_UNCERTAIN)
         hint = "it may or may not have happened: look before you try again";
+    else if (status == STATUS_UNAUTHENTICATED)
+        hint = "was this certificate revoked? Another operator can make a token to log in with";
     return tool_fail(code, what, hint, "%s",
         sentence != NULL && sentence[0] != 0
             ? sentence
