@@ -18,7 +18,7 @@
 
 #define JOBS            4u
 #define LOOK_MS         1000u
-#define LOOK_COPIES_MS  50u   /* while somebody waits for a copy */
+#define LOOK_COPIES_MS  100u /* while somebody waits for a copy */
 #define AGAIN_MS        2000u /* something here has to end first, or nobody is there */
 #define AGAIN_COPY_MS   200u
 #define TAKEN_MS        3600000u /* no other job takes the segment */
@@ -64,6 +64,7 @@ struct repair {
 
 static void on_timer(struct env_timer *timer);
 static void on_peers_closed(void *context);
+static bool job_find_work(struct job *job);
 
 static void step_at(struct repair *repair, uint64_t at_ns)
 {
@@ -121,7 +122,8 @@ static void job_end(struct job *job, enum status status)
         store, job->missing.id, status == STATUS_OK || is_vain ? 0 : again_ms);
     if (is_vain)
         segment_store_repair_in_vain(store, &job->missing);
-    repair->look_ns = 0;
+    if (status != STATUS_OK || !job_find_work(job))
+        repair->look_ns = 0;
     if (status == STATUS_OK && repair->options.on_stored != NULL)
         repair->options.on_stored(repair->options.context);
 }
@@ -220,7 +222,7 @@ static void on_item(struct rpc_call *call, struct bytes bytes)
     }
     job_take(job, item.total_bytes, item.part);
     int64_t delay_ns = (int64_t)(env_now_ns(job->repair->env) - item.sent_ns);
-    if (job->got_bytes * 2 > job->size_bytes && delay_ns < job->delay_ns) /* a queue grows meanwhile */
+    if (job->got_bytes * 2 > job->size_bytes && delay_ns < job->delay_ns) /* a queue grows */
         job->delay_ns = delay_ns;
 }
 

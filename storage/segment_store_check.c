@@ -2,7 +2,7 @@
  * window from the first block that one of them stands at, and moves them all through it. Between
  * steps anything may be trimmed or moved, so a cursor has no pointers.
  *
- * Before the first volume come the blocks that are known to be bad: some of them lie nowhere. */
+ * Before the first volume come the blocks that lie nowhere. */
 #include "storage/segment_store_check.h"
 
 #include "base/assert.h"
@@ -142,9 +142,14 @@ static enum status check_known(struct segment_store_check *op)
 
         if (segment == NULL || segment->is_deleted)
             continue;
-        cursor->index = segment_first_bad(segment, cursor->index);
-        if (cursor->index != SEGMENT_NOT_CORRUPT)
-            return check_suspect(op, cursor);
+        while ((cursor->index = segment_first_bad(segment, cursor->index)) != SEGMENT_NOT_CORRUPT) {
+            struct segment_place place = { 0 };
+
+            if (segment_find(segment, cursor->index, &place) == STATUS_CORRUPT &&
+                place.volume == NULL)
+                return check_suspect(op, cursor);
+            cursor->index++; /* it has its turn with its volume */
+        }
     }
     check_next_volume(op);
     return STATUS_OK;

@@ -101,13 +101,12 @@ static void leave_out_trimmed(struct segment_store *store, struct segment *segme
 static bool is_due(
     struct segment_store *store, struct segment *segment, struct segment_store_missing *out)
 {
-    uint64_t now_ns = env_now_ns(store->env);
-
     if (!find_missing(segment, out)) {
         if (segment->repair_from > 0 && is_still(segment))
             wait_longer(store, segment);
         return false;
     }
+    uint64_t now_ns = env_now_ns(store->env);
     if (segment->repair_ns == 0)
         segment->repair_ns = now_ns + (segment->made_for != 0 ? 0 : OWNER_NS);
     const struct fence *fence = segment_table_fence(&store->table, segment->id.shard);

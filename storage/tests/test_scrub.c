@@ -150,9 +150,11 @@ Test(scrub, calls_a_block_lost_only_if_all_replicas_were_asked)
         cr_expect_eq(story.state.last.mended_blocks, 0);
         cr_expect_eq(story.state.last.lost_blocks, !is_away);
         cr_expect_eq(story.state.bad_segments, 1);
+        run_until(&story, 2, UINT64_MAX);
+        cr_expect_eq(story.state.last.bad_blocks, 1, "one that is known counts once");
         peers.is_up[1] = true;
         peers.status[1] = STATUS_OK;
-        run_until(&story, 2, UINT64_MAX);
+        run_until(&story, 3, UINT64_MAX);
         cr_expect_eq(story.state.bad_segments, 0);
         segment_store_fixture_read_all(&story.fixture, &story.what[0], 0, BLOCKS);
         story_stop(&story);

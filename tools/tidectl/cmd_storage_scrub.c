@@ -172,14 +172,16 @@ static int inject(struct run *run, const struct tool_args *args)
 static void poll_target(struct run *run, struct target *target)
 {
     bool is_running = target->number != 0 && target->state.running.number >= target->number;
-    const struct disk_scrub scrub = { .action = is_running || run->tool->is_dry_run ? DISK_LOOK
-                                                                                    : DISK_START };
+    bool starts = !is_running && !run->tool->is_dry_run;
+    struct tool_meta *meta = run->tool->service;
 
-    target->status = ask(run->tool->service, &target->node, &scrub, &target->state);
+    target->status = starts ? ask(meta, &target->node, &(struct disk_scrub){ .action = DISK_START },
+                                  &target->state)
+                            : cmd_storage_state(meta, &target->node, &target->state);
     if (target->status != STATUS_OK)
         return;
     target->heard_ns = env_now_ns(run->tool->env);
-    if (scrub.action == DISK_START)
+    if (starts)
         target->number = target->state.running.number;
 }
 
