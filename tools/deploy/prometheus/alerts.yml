@@ -18,14 +18,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Metadata nodes that are lost: {{ $value }}."
-          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+          runbook: docs/OPERATIONS.md#adding-removing-and-replacing-metadata-nodes
       - alert: TideMQElectionsFrequent
         expr: max by (cluster) (changes(tidemq_meta_raft_term[15m])) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The metadata leader keeps changing. Look at disks, links and election-timeout."
-          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+          runbook: docs/OPERATIONS.md#adding-removing-and-replacing-metadata-nodes
       - alert: TideMQMetadataDiskLow
         expr: tidemq_meta_free_bytes > 0 and tidemq_meta_free_bytes < 256 * 1024 * 1024
         for: 5m
@@ -39,7 +39,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lacks the key that seals secrets."
-          runbook: docs/OPERATIONS.md#secrets-on-disk
+          runbook: docs/OPERATIONS.md#a-lost-key
       - alert: TideMQUpgradeNotFinalized
         expr: max by (cluster) (tidemq_meta_format_newest - tidemq_meta_format) > 0
         for: 3d
@@ -53,14 +53,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The voters' states differ after the same commands."
-          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+          runbook: docs/OPERATIONS.md#adding-removing-and-replacing-metadata-nodes
       - alert: TideMQVotersEven
         expr: max by (cluster) (tidemq_meta_voters) % 2 == 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} voters outlast no more losses than one fewer would."
-          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+          runbook: docs/OPERATIONS.md#adding-removing-and-replacing-metadata-nodes
   - name: tidemq-storage
     rules:
       - alert: TideMQStorageLost
@@ -113,7 +113,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Segments that need a new copy, and that no storage node can take: {{ $value }}."
-          runbook: docs/OPERATIONS.md#a-storage-node-is-lost-for-ever
+          runbook: docs/OPERATIONS.md#adding-draining-and-replacing-storage-nodes
       - alert: TideMQCopiesShort
         expr: max by (cluster) (tidemq_meta_segments_short) > 0
         for: 6h
@@ -218,3 +218,10 @@ groups:
         annotations:
           summary: "Most clocks have stepped, and cluster time waits for a person."
           runbook: docs/OPERATIONS.md#clocks
+      - alert: TideMQJoinsRefused
+        expr: sum by (cluster) (increase(tidemq_meta_enrolments_refused_total[15m])) > 10
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Somebody keeps trying to join, and is refused."
+          runbook: docs/OPERATIONS.md#joining

@@ -212,3 +212,10 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQTimeWaits"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQTimeWaits",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: JoinsRefused
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_enrolments_refused_total{cluster="c",instance="a"}', values: 3x30 8+5x40}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQJoinsRefused"})', exp_samples: []}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="TideMQJoinsRefused",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
