@@ -309,6 +309,20 @@ static bool is_voter(struct sim_voters *voters, struct sim_node *node)
     return member != NULL && !member->is_standby;
 }
 
+static bool is_leader(struct sim_voters *voters, struct sim_node *node)
+{
+    return serving(node) != NULL && leader(voters) == node->voter;
+}
+
+static bool has_caught_up(struct sim_voters *voters, struct sim_node *node)
+{
+    struct metadata_node *leading = leader(voters);
+
+    return leading != NULL && serving(node) != NULL &&
+           raft_node_status(node->voter->raft).applied_index >=
+               raft_node_status(leading->raft).commit_index;
+}
+
 static bool has_stopped(UNUSED struct sim_voters *voters, struct sim_node *node)
 {
     return strstr(node->reason, VOTERS_REMOVED) != NULL;
@@ -333,6 +347,26 @@ static bool remove_older(struct sim_voters *voters, uint32_t last, uint32_t kept
     return true;
 }
 
+/* A member that is not needed stays down; NULL: there is none. */
+static struct sim_node *hold_one(struct sim_voters *voters)
+{
+    struct metadata_node *leading = leader(voters);
+
+    if (leading == NULL || raft_voters_voting_count(raft_node_members(leading->raft)) < 3)
+        return NULL;
+    for (uint32_t number = 1; number <= SIM_VOTERS_HOSTS; number++) {
+        struct sim_node *node = host(voters, number);
+
+        if (is_in(voters, node) && !is_leader(voters, node)) {
+            node->is_held = true;
+            sim_world_stop(node, false);
+            return node;
+        }
+    }
+    return NULL;
+}
+
+/* One member misses the newcomers, and comes back when one of them leads. */
 static bool renew(struct sim_voters *voters)
 {
     uint32_t last = voters->born_count, count = prng_chance(&voters->prng, 500) ? 1 : 3;
@@ -344,12 +378,16 @@ static bool renew(struct sim_voters *voters)
     if (in_count + count > SIM_VOTERS_HOSTS &&
         !remove_older(voters, last, SIM_VOTERS_HOSTS - count))
         return false;
+    struct sim_node *away = hold_one(voters), *node = NULL;
     for (uint32_t i = 0; i < count; i++) {
-        struct sim_node *node = add(voters);
-
+        node = add(voters);
         if (node == NULL || !bring_about(voters, node, 0, is_ready, "does not join") ||
             !bring_about(voters, node, VOTERS_PROMOTE, is_voter, "is not promoted"))
             return false;
+    }
+    if (away != NULL && bring_about(voters, node, VOTERS_TRANSFER, is_leader, "does not lead")) {
+        away->is_held = false;
+        (void)bring_about(voters, away, 0, has_caught_up, "does not catch up");
     }
     sim_world_run_until(world, env_sim_now_ns(world->sim) + 1000 * MS); /* all hear of them */
     return remove_older(voters, last, 0);
@@ -371,6 +409,7 @@ const char *sim_voters_end(struct sim_voters *voters)
     for (uint32_t number = 1; number <= SIM_VOTERS_HOSTS; number++) {
         struct sim_node *node = host(voters, number);
 
+        node->is_held = false;
         if (node->is_removed) {
             node->is_absent = true;
             sim_world_stop(node, false);

@@ -238,7 +238,7 @@ static void damaged_world_run(uint64_t seed, unsigned trials, struct cuts_tally 
             check_nothing_is_missing(cuts, damaged_names[target]);
         } else {
             cr_assert_not_null(strstr(cuts->fixture.reason,
-                                   "Restore the whole directory from a backup, or start over with"
+                                   "restore the whole directory from a backup, or start over with"
                                    " an empty directory and --bootstrap"),
                 "%s: %s", damaged_names[target], cuts->fixture.reason);
             tally->damage_refused++;

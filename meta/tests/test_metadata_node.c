@@ -171,7 +171,7 @@ Test(voter, a_database_behind_its_head_refuses_to_serve)
     cr_assert_eq(fixture.status, STATUS_CORRUPT);
     cr_assert_not_null(
         strstr(fixture.reason, "raft.db is behind its head file"), "%s", fixture.reason);
-    cr_assert_not_null(strstr(fixture.reason, "Restore the whole directory from a backup, or start"
+    cr_assert_not_null(strstr(fixture.reason, "restore the whole directory from a backup, or start"
                                               " over with an empty directory and --bootstrap"));
     meta_fixture_close(&fixture);
     meta_fixture_file_put(&fixture, "raft.db", newer, new_bytes);

@@ -17,6 +17,7 @@ struct run {
     struct tool_meta meta;
     struct voters_list list;
     uint64_t deadline_ns;
+    bool has_old_leader; /* the lead went to a version that knows none of these calls */
 };
 
 static int look(struct run *run)
@@ -32,6 +33,7 @@ static int look(struct run *run)
 static int begin(struct tool *tool, struct run *run)
 {
     run->tool = tool;
+    run->has_old_leader = false;
     run->deadline_ns = tool_deadline_ns(tool);
     int code = tool_meta_open(tool, &run->meta);
     return code != TOOL_DONE ? code : look(run);
@@ -177,7 +179,8 @@ static int ask(struct run *run, struct voters_change change, struct bytes only, 
             &run->meta, only, VOTERS_CHANGE, writer_slice(&out), run->deadline_ns, &answer);
     else
         tool_meta_call(&run->meta, VOTERS_CHANGE, writer_slice(&out), run->deadline_ns, &answer);
-    return report(&answer, what);
+    run->has_old_leader = answer.status == STATUS_UNSUPPORTED && change.action == VOTERS_TRANSFER;
+    return run->has_old_leader ? TOOL_DONE : report(&answer, what);
 }
 
 static int change(struct run *run, enum voters_action action, const struct voters_member *member)
@@ -264,6 +267,11 @@ static int transfer(struct tool *tool, const struct tool_args *args)
     if (code != TOOL_DONE)
         return code;
     uint64_t before = run.list.leader_id;
+    for (uint32_t i = 0; run.has_old_leader && i < run.list.count; i++) {
+        if (run.list.members[i].id == before)
+            return print_outcome(
+                &run, &run.list.members[i], "voter", "has handed the lead to an earlier version");
+    }
     if (tool->is_dry_run && member.id != 0)
         return print_outcome(&run, &member, NULL, member.id == before ? "unchanged" : "leads");
     code = tool->is_dry_run ? TOOL_DONE : look(&run);
