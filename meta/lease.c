@@ -27,6 +27,16 @@ struct lease_node *lease_find(const struct lease *lease, struct uuid uuid)
     return NULL;
 }
 
+void lease_forget(struct lease *lease, struct uuid uuid)
+{
+    struct lease_node *node = lease_find(lease, uuid);
+
+    if (node == NULL)
+        return;
+    lease->count--;
+    memmove(node, node + 1, (size_t)(&lease->nodes[lease->count] - node) * sizeof(*node));
+}
+
 /* Compute nodes come and go, each with an id of its own, and one that is lost holds nothing. */
 static bool forget_one(struct lease *lease)
 {
@@ -36,9 +46,7 @@ static bool forget_one(struct lease *lease)
         if (node->state != META_NODE_REMOVED &&
             (node->role != META_ROLE_COMPUTE || node->state != META_NODE_LOST))
             continue;
-        memmove(&lease->nodes[i], &lease->nodes[i + 1],
-            (lease->count - i - 1) * sizeof(struct lease_node));
-        lease->count--;
+        lease_forget(lease, node->uuid);
         return true;
     }
     return false;

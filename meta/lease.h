@@ -62,6 +62,7 @@ void lease_deinit(struct lease *lease);
 struct lease_node *lease_find(const struct lease *lease, struct uuid uuid); /* or NULL */
 /* A node's row as it is now; its silence counts from now if this is another life or state. */
 void lease_set(struct lease *lease, const struct meta_node *row, uint64_t now_ns);
+void lease_forget(struct lease *lease, struct uuid uuid); /* its row was deleted */
 void lease_restart(struct lease *lease, uint64_t now_ns);
 /* This process was paused: who was silent meanwhile may not have been, and clocks that were told
  * look as slow as their words are late. */

@@ -127,7 +127,9 @@ static void tell_followers(struct reconcile *reconcile)
 
 void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row)
 {
-    if (row->table == META_TABLE_NODE) {
+    if (row->table == META_TABLE_NODE && row->deleted) {
+        lease_forget(&reconcile->lease, row->node.uuid);
+    } else if (row->table == META_TABLE_NODE) {
         lease_set(&reconcile->lease, &row->node, env_now_ns(reconcile->env));
         if (row->node.role == META_ROLE_COMPUTE)
             look_soon(reconcile);

@@ -55,6 +55,7 @@ class Pod:
         self.address, self.network = f"10.97.0.{self.number}", f"pod{self.number}"
         self.host = f"{self.spec['hostname']}.{self.spec['subdomain']}.{NAMESPACE}.svc.cluster.local"
         self.fields = {"metadata.name": self.name, "metadata.namespace": NAMESPACE, "spec.nodeName": "machine-" + self.name[-1]}
+        self.fields |= {f"metadata.labels['{name}']": value for name, value in pod["metadata"]["labels"].items()}
         self.volumes, self.processes = {}, {}
 
     def contents(self, source):

@@ -290,6 +290,50 @@ static MUST_USE enum status name_recall(
     return STATUS_OK;
 }
 
+#define FORMER_MAX 8u /* of one name; more go with the next that takes it */
+
+struct former {
+    struct bytes name;
+    struct uuid nodes[FORMER_MAX]; /* zero: a shard names it */
+    uint32_t count;
+};
+
+static bool former_visit(void *context, const struct meta_row *row)
+{
+    struct former *former = (struct former *)context;
+
+    if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_COMPUTE &&
+        row->node.state == META_NODE_LOST && bytes_equal(row->node.name, former->name))
+        former->nodes[former->count++] = row->node.uuid;
+    for (uint32_t i = 0; row->table == META_TABLE_SHARD && i < former->count; i++) {
+        if (uuid_equal(former->nodes[i], row->shard.owner.node) ||
+            uuid_equal(former->nodes[i], row->shard.desired) ||
+            uuid_equal(former->nodes[i], row->shard.standby))
+            former->nodes[i] = (struct uuid){ 0 };
+    }
+    return row->table == META_TABLE_SHARD || former->count < FORMER_MAX;
+}
+
+/* Each new container is another node, so the rows of those that had its name must go. One that a
+ * shard still names stays: without its row its lives would be counted anew. */
+static MUST_USE enum status former_drop(struct fsm_call *call, struct bytes name)
+{
+    struct former former = { .name = name };
+    struct meta_row row;
+
+    TRY(store_all(call->store, META_TABLE_NODE, former_visit, &former));
+    if (former.count > 0)
+        TRY(store_all(call->store, META_TABLE_SHARD, former_visit, &former));
+    for (uint32_t i = 0; i < former.count; i++) {
+        if (uuid_is_zero(former.nodes[i]))
+            continue;
+        TRY(store_node(call->store, call->arena, former.nodes[i], &row));
+        row.deleted = true;
+        TRY(store_put(call->store, &row));
+    }
+    return STATUS_OK;
+}
+
 static MUST_USE enum status member_put(struct fsm_call *call, const struct enrol_member *member)
 {
     uint8_t bytes[ENROL_MEMBER_BYTES_MAX];
@@ -336,6 +380,8 @@ enum status fsm_token_use(struct fsm_call *call)
     TRY(keys_drop(call, STORE_KIND_MEMBER, &members.over));
     if (!is_known && member.name.size_bytes == 0)
         TRY(name_count(call, &member));
+    else if (!is_known)
+        TRY(former_drop(call, member.name));
     ticket.used_count += !is_repeat || BUG(call, repeat_spends_use);
     TRY(member_put(call, &member));
     if (member.role == ENROL_OPERATOR)

@@ -28,6 +28,6 @@ foreach(role meta storage compute)
         endif()" COMPONENT ${role})
 endforeach()
 
-install(TARGETS tidectl tidedump tidebench COMPONENT tools)
+install(TARGETS tidectl tidedump tidebench tidemq-provisioner COMPONENT tools)
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/tidemq-tools/manual COMPONENT tools
     FILES_MATCHING PATTERN "*.md" PATTERN "*.svg" PATTERN examples EXCLUDE)

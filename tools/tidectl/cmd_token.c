@@ -7,6 +7,7 @@
 #include "net/tls_certificate.h"
 #include "tools/tidectl/cmd.h"
 #include "tools/tidectl/cmd_container.h"
+#include "tools/tidectl/tool_token.h"
 
 #define TTL_MS_DEFAULT 900000u
 #define ID_BYTES       17
@@ -33,17 +34,6 @@ static struct json_value *ticket_json(const struct enrol_ticket *ticket)
     return object;
 }
 
-int cmd_token_tickets(struct tool_meta *meta, uint64_t *now_ms, struct reader *out)
-{
-    struct tool_answer answer;
-
-    tool_meta_call(meta, META_TOKENS, BYTES_NONE, tool_deadline_ns(meta->tool), &answer);
-    out->rest = answer.result;
-    if (answer.status == STATUS_OK && reader_u64_le(out, now_ms) != STATUS_OK)
-        answer.status = STATUS_CORRUPT;
-    return tool_meta_report(answer.status, "token", answer.text);
-}
-
 static int list(struct tool *tool, UNUSED const struct tool_args *args)
 {
     struct enrol_ticket ticket;
@@ -53,7 +43,7 @@ static int list(struct tool *tool, UNUSED const struct tool_args *args)
     int code = tool_meta_open(tool, &meta);
 
     if (code == TOOL_DONE)
-        code = cmd_token_tickets(&meta, &now_ms, &tickets);
+        code = tool_token_list(&meta, &now_ms, &tickets);
     if (code != TOOL_DONE)
         return code;
     struct json_value *array = json_make_array();
@@ -80,23 +70,6 @@ static int wish_read(const struct tool_args *args, const char *role, struct enro
         return tool_fail(TOOL_USAGE, "--uses", NULL, "it takes 1 to %u", ENROL_USES_MAX);
     if (out->expires_ms == 0 || out->expires_ms > ENROL_TTL_MS_MAX)
         return tool_fail(TOOL_USAGE, "--ttl", NULL, "it takes 1ms to 366d");
-    return TOOL_DONE;
-}
-
-/* The pin is that of the CA as the cluster has it now; ours may be older. */
-static int token_draw(struct tool_meta *meta, struct enrol_token *out)
-{
-    struct enrol_greeting greeting;
-    struct tool_answer answer;
-
-    tool_meta_call(meta, META_GREET, BYTES_NONE, tool_deadline_ns(meta->tool), &answer);
-    if (answer.status != STATUS_OK)
-        return tool_meta_report(answer.status, "token create", answer.text);
-    if (enrol_greeting_decode(answer.result, &greeting) != STATUS_OK ||
-        tls_certificate_digest(greeting.ca, out->pin) != STATUS_OK)
-        return tool_fail(TOOL_FAILED, "token create", NULL, "the cluster's CA cannot be read");
-    out->cluster = greeting.cluster;
-    env_secret(meta->tool->env, out->secret, sizeof(out->secret));
     return TOOL_DONE;
 }
 
@@ -137,26 +110,6 @@ static int outcome_print(struct tool *tool, const char *key, const char *value, 
     return tool_print_json(tool, object);
 }
 
-int cmd_token_make(struct tool_meta *meta, struct enrol_ticket *wish, struct enrol_token *out)
-{
-    uint8_t bytes[ENROL_TICKET_BYTES];
-    struct writer payload = writer_make(bytes, sizeof(bytes));
-    struct reader tickets;
-    int code = token_draw(meta, out);
-
-    if (code == TOOL_DONE) /* for the cluster's clock: ours may be wrong */
-        code = cmd_token_tickets(meta, &wish->created_ms, &tickets);
-    if (code != TOOL_DONE || meta->tool->is_dry_run)
-        return code;
-    out->role = wish->role;
-    tls_digest(bytes_make(out->secret, sizeof(out->secret)), wish->hash);
-    wish->expires_ms += wish->created_ms;
-    enrol_ticket_encode(&payload, wish);
-    return tool_meta_submit(meta,
-        &(struct meta_command){ .type = META_TOKEN_CREATE, .payload = writer_slice(&payload) },
-        tool_deadline_ns(meta->tool), "token create");
-}
-
 int cmd_token_create(struct tool *tool, const struct tool_args *args, const char *role)
 {
     struct enrol_ticket wish;
@@ -167,7 +120,7 @@ int cmd_token_create(struct tool *tool, const struct tool_args *args, const char
     if (code == TOOL_DONE)
         code = tool_meta_open(tool, &meta);
     if (code == TOOL_DONE)
-        code = cmd_token_make(&meta, &wish, &token);
+        code = tool_token_create(&meta, &wish, &token);
     if (code != TOOL_DONE)
         return code;
     if (tool->is_dry_run)

@@ -10,6 +10,7 @@
 #include "net/tls_context.h"
 #include "tools/tidectl/cmd_container.h"
 #include "tools/tidectl/kubernetes.h"
+#include "tools/tidectl/tool_token.h"
 
 #define TTL_MS_DEFAULT   (6 * 3600000u)
 #define TTL_MS_MIN       60000u
@@ -170,7 +171,7 @@ static int role_keep(struct keeper *keeper, size_t index, struct reader tickets,
         return TOOL_DONE;
     }
     if (!is_good(keeper, keeper->made[index], wish.role, tickets, now_ms)) {
-        code = cmd_token_make(&keeper->meta, &wish, &token);
+        code = tool_token_create(&keeper->meta, &wish, &token);
         if (code != TOOL_DONE)
             return code;
         enrol_token_format(&token, keeper->made[index]);
@@ -198,7 +199,7 @@ static int round_run(struct keeper *keeper)
     if (code != TOOL_DONE)
         return code;
     arena_reset(&keeper->meta.arena);
-    code = cmd_token_tickets(&keeper->meta, &now_ms, &tickets);
+    code = tool_token_list(&keeper->meta, &now_ms, &tickets);
     for (size_t i = 0; code == TOOL_DONE && i < ARRAY_COUNT(roles); i++)
         code = role_keep(keeper, i, tickets, now_ms);
     return code;

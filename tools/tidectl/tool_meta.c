@@ -25,6 +25,7 @@ static int load_pem(struct tool_meta *meta, const char *name, struct bytes *out)
     return TOOL_DONE;
 }
 
+/* Makes the context, or gives it the files as they are now. */
 static int open_tls(struct tool_meta *meta)
 {
     struct tls_context_options options = { .verify_internal = true };
@@ -35,11 +36,20 @@ static int open_tls(struct tool_meta *meta)
         code = load_pem(meta, "node.key", &options.key_pem);
     if (code == TOOL_DONE)
         code = load_pem(meta, "ca.pem", &options.ca_pem);
-    if (code != TOOL_DONE)
-        return code;
-    if (tls_context_create(meta->tool->env, &options, &meta->tls, error) != STATUS_OK)
-        return tool_fail(TOOL_FAILED, meta->context.tls, NULL, "%s", error);
-    return TOOL_DONE;
+    if (code == TOOL_DONE &&
+        (meta->tls == NULL ? tls_context_create(meta->tool->env, &options, &meta->tls, error)
+                           : tls_context_reload(meta->tls, &options, error)) != STATUS_OK)
+        code = tool_fail(TOOL_FAILED, meta->context.tls, NULL, "%s", error);
+    mem_free(meta->tool->mem, (void *)options.certificate_pem.base);
+    mem_free(meta->tool->mem, (void *)options.key_pem.base);
+    mem_free(meta->tool->mem, (void *)options.ca_pem.base);
+    return code;
+}
+
+void tool_meta_refresh(struct tool_meta *meta)
+{
+    tool_operator_renew(meta);
+    (void)open_tls(meta);
 }
 
 static void on_addresses(void *context, const char *addresses)

@@ -55,6 +55,9 @@ struct tool_answer {
 
 /* An enum tool_exit; what is wrong was said. Nothing is sent yet. */
 int tool_meta_open(struct tool *tool, struct tool_meta *meta);
+/* For a program that runs on: renews the certificate if it is due, and takes up one that others
+ * have renewed. What is wrong was said, and the old one stays. */
+void tool_meta_refresh(struct tool_meta *meta);
 /* Asks until `deadline_ns`. */
 void tool_meta_command(struct tool_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, struct tool_answer *out);

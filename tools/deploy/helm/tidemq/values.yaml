@@ -51,7 +51,15 @@ compute:
   nodeSelector: {}
   tolerations: []
 
-# The container `tidectl` of each metadata pod.
+# Compute nodes follow the traffic, from compute.replicas up to maxReplicas. It needs Kubernetes 1.28, and the
+# image tidemq-provisioner. Set it at the installation: it gives the compute pods other names.
+autoscaling:
+  enabled: false
+  maxReplicas: 16
+  # A pod that does not serve after so long is late, and another is asked for.
+  startSeconds: 120
+
+# The containers `tidectl` and `provisioner` of each metadata pod.
 tidectl:
   resources:
     requests: {cpu: 10m, memory: 32Mi}

@@ -46,6 +46,9 @@ securityContext:
   capabilities: {drop: [ALL]}
 env:
   - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+  {{- if $.Values.autoscaling.enabled }}
+  - {name: ORDINAL, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
+  {{- end }}
   - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
 volumeMounts:
   - {name: data, mountPath: /var/lib/tidemq}

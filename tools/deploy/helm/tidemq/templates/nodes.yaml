@@ -20,7 +20,12 @@ metadata:
     app.kubernetes.io/component: {{ $role }}
 spec:
   serviceName: {{ $name }}-{{ $role }}
+  {{- if and $isCompute $.Values.autoscaling.enabled }}
+  # The provisioner sets the replicas. Pod N is the node compute-N.
+  ordinals: {start: 1}
+  {{- else }}
   replicas: {{ div (sub (add $values.replicas (len $zones)) (add1 $place)) (len $zones) }}
+  {{- end }}
   # No voter is ready before a second one runs, and compute nodes come and go several at once.
   podManagementPolicy: Parallel
   minReadySeconds: 15
@@ -91,7 +96,7 @@ spec:
           resources: {{ toJson $values.resources }}
           args:
             - --data=/var/lib/tidemq/{{ $role }}
-            - --name=$(POD)
+            - --name={{ if and $isCompute $.Values.autoscaling.enabled }}compute-$(ORDINAL){{ else }}$(POD){{ end }}
             - --join={{ include "tidemq.join" $ }}
             - --join-wait=10m
             - --token-file=/var/lib/tidemq-tokens/{{ $role }}
@@ -104,6 +109,12 @@ spec:
             {{- else }}
             - --advertise={{ $host }}
             - --zone={{ $zone | default "$(MACHINE)" }}
+            {{- end }}
+            {{- if and (eq $role "meta") $.Values.autoscaling.enabled }}
+            - --provisioner=kubernetes
+            - --min-compute={{ int $.Values.compute.replicas }}
+            - --max-compute={{ int $.Values.autoscaling.maxReplicas }}
+            - --node-start={{ int $.Values.autoscaling.startSeconds }}s
             {{- end }}
             {{- range $setting, $value := $values.settings }}
             - {{ printf "--%s=%s" $setting (toJson $value | trimAll "\"") | quote }}
@@ -129,6 +140,22 @@ spec:
             - --secret={{ $name }}-tokens
             - --kubernetes={{ $.Values.apiServer }}
             - --account=/var/run/account
+        {{- if $.Values.autoscaling.enabled }}
+        # Beside each metadata node, so that one is left when a machine fails. All do the same.
+        - name: provisioner
+          {{- include "tidemq.container" (list $ "tidemq-provisioner") | nindent 10 }}
+            - {name: account, mountPath: /var/run/account, readOnly: true}
+          resources: {{ toJson $.Values.tidectl.resources }}
+          args:
+            - --with=kubernetes
+            - --statefulset={{ $.Release.Namespace }}/{{ $name }}-compute
+            - --meta=127.0.0.1:9701
+            - --tls=/var/lib/tidemq/meta/operator
+            - --tls-wait=true
+            - --api=https://{{ $.Values.apiServer }}
+            - --api-ca=/var/run/account/ca.crt
+            - --api-token-file=/var/run/account/token
+        {{- end }}
         {{- end }}
       volumes:
         - name: tokens

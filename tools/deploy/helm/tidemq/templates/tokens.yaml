@@ -26,6 +26,9 @@ metadata:
     {{- include "tidemq.labels" . | nindent 4 }}
 rules:
   - {apiGroups: [""], resources: [secrets], resourceNames: [{{ $name }}-tokens], verbs: [patch]}
+  {{- if .Values.autoscaling.enabled }}
+  - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [{{ $name }}-compute], verbs: [get, patch]}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,0 +1,140 @@
+/* See provisioner.h: settings, the watch, and the loop. */
+#include <curl/curl.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "net/program.h"
+#include "tools/provisioner/provisioner.h"
+
+#define CONFIG_NAME provisioner_config
+#define CONFIG_DEF  "tools/provisioner/config.def"
+#define CONFIG_IMPLEMENT
+#include "base/config_table.h"
+
+#define META_TIMEOUT_MS 10000u
+#define WATCH_PAUSE_MS  5u
+#define REPEAT_MS       60000u /* of a line about something that stays wrong */
+
+static void on_snapshot_begin(void *context)
+{
+    memset(&((struct provisioner *)context)->wish, 0, sizeof(struct wish));
+}
+
+static void on_row(const struct meta_row *row, void *context)
+{
+    struct provisioner *self = (struct provisioner *)context;
+
+    self->is_changed |= wish_take(&self->wish, row);
+}
+
+static void on_index(
+    UNUSED uint64_t index, UNUSED uint64_t time_ms, bool is_snapshot, void *context)
+{
+    struct provisioner *self = (struct provisioner *)context;
+
+    self->wish.is_whole |= is_snapshot;
+    if (self->is_changed && self->is_waiting)
+        tool_wake(&self->tool);
+}
+
+/* It keeps nothing, so it may end anywhere. As process 1 of a container it has to say so. */
+static void on_signal(UNUSED int signal)
+{
+    _exit(0);
+}
+
+/* A voter that is cut off tells of the past. By that, two provisioners would undo each other. */
+static bool is_current(struct provisioner *self)
+{
+    uint64_t deadline_ns = tool_deadline_ns(&self->tool);
+    struct tool_answer answer;
+
+    arena_reset(&self->meta.arena);
+    tool_meta_call(&self->meta, META_BARRIER, BYTES_NONE, deadline_ns, &answer);
+    while (answer.status == STATUS_OK) {
+        if (self->wish.is_whole &&
+            meta_client_watch_index(self->meta.client) >= answer.barrier_index)
+            return true;
+        if (!tool_pause(&self->tool, WATCH_PAUSE_MS, deadline_ns))
+            break;
+    }
+    return false;
+}
+
+static const char *look(struct provisioner *self, enum pool_provisioner kind)
+{
+    tool_meta_refresh(&self->meta);
+    if (!is_current(self))
+        return "the metadata service does not answer";
+    if (self->wish.provisioner == POOL_NONE)
+        return "the cluster names no nodes: give its metadata nodes the setting `provisioner`";
+    return kind == POOL_CONTAINER ? container_look(self) : kubernetes_look(self);
+}
+
+static NO_RETURN void run(struct provisioner *self, enum pool_provisioner kind)
+{
+    const struct meta_client_watch_handlers handlers = { on_snapshot_begin, on_row, on_index,
+        self };
+    struct env *env = self->tool.env;
+    uint64_t quiet_until_ms = 0;
+
+    meta_client_watch(self->meta.client, &handlers, false);
+    for (;;) {
+        const char *why = look(self, kind);
+        if (why != NULL && env_now_ms(env) >= quiet_until_ms) {
+            LOG_EVENT(env, LOG_WARN, "provisioner.failed", "reason=\"%s\"", why);
+            quiet_until_ms = env_now_ms(env) + REPEAT_MS;
+        }
+        self->is_waiting = true;
+        if (!self->is_changed)
+            (void)tool_wait(&self->tool, env_now_ns(env) + self->config.look_ms * 1000000u);
+        self->is_waiting = self->is_changed = false;
+    }
+}
+
+int main(int argc, char **argv)
+{
+    static struct provisioner self;
+    const struct provisioner_config *config = &self.config;
+    struct program program = { .name = "tidemq-provisioner",
+        .usage = "starts the compute nodes that a TideMQ cluster wants\n\n"
+                 "  tidemq-provisioner --with container --template FILE [--name value ...]\n"
+                 "  tidemq-provisioner --with kubernetes --statefulset NAMESPACE/NAME" };
+    const struct env_uv_options options = { .log_level = LOG_INFO };
+    enum pool_provisioner kind = POOL_NONE;
+
+    program_parse(&program, &provisioner_config_table, &self.config, argc, argv);
+    if (!pool_provisioner_parse(config->with, &kind) || kind < POOL_CONTAINER)
+        program_die(&program, "--with: it is container or kubernetes; see --help");
+    if (config->api[0] != 0 && api_check(config->api) != NULL)
+        program_die(&program, "--api: %s", api_check(config->api));
+    tls_process_init();
+    if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK ||
+        env_uv_create(&options, &self.tool.env) != STATUS_OK)
+        program_die(&program, "too few descriptors or too little memory");
+    env_uv_process_seal();
+    (void)signal(SIGTERM, on_signal);
+    (void)signal(SIGINT, on_signal);
+    self.tool.mem = self.tool.env->mem;
+    self.tool.timeout_ms = META_TIMEOUT_MS;
+    self.tool.meta = config->meta[0] != 0 ? config->meta : NULL;
+    self.tool.tls = config->tls[0] != 0 ? config->tls : NULL;
+    tool_place_from_environment(&self.tool);
+    self.api = (struct api){ .tool = &self.tool,
+        .ca_file = config->api_ca,
+        .token_file = config->api_token_file,
+        .certificate_file = config->api_certificate,
+        .timeout_ms = config->api_timeout_ms };
+    (void)text_copy(self.api.url, sizeof(self.api.url), bytes_from_text(config->api));
+
+    const char *why = kind == POOL_CONTAINER ? container_open(&self) : kubernetes_open(&self);
+    if (why != NULL)
+        program_die(&program, "%s", why);
+    while (tool_meta_open(&self.tool, &self.meta) != TOOL_DONE) {
+        if (!config->tls_wait)
+            return 1;
+        (void)tool_wait(&self.tool, env_now_ns(self.tool.env) + config->look_ms * 1000000u);
+    }
+    run(&self, kind);
+}
