@@ -6,7 +6,7 @@ endforeach()
 
 # What a cluster needs to run, without tests and benchmarks: `ninja programs`.
 add_custom_target(programs)
-foreach(program tidemq-meta tidemq-storage tidemq-compute tidectl)
+foreach(program tidemq-meta tidemq-storage tidemq-compute tidectl tidemq-provisioner)
     if(TARGET ${program})
         add_dependencies(programs ${program})
     endif()

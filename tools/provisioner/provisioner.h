@@ -1,6 +1,6 @@
-/* tidemq-provisioner starts the compute nodes that the autoscaler names (ADR 0021), as containers or
- * as pods. It keeps nothing: each look compares what runs with what is wanted, so it may die at any
- * moment. It never stops a node that serves: a surplus node ends by itself. */
+/* tidemq-provisioner starts the compute nodes that the autoscaler names (ADR 0021), as containers
+ * or as pods. It keeps nothing: each look compares what runs with what is wanted, so it may die at
+ * any moment. It never stops a node that serves: a surplus node ends by itself. */
 #pragma once
 
 #include "tools/provisioner/api.h"

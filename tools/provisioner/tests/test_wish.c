@@ -1,3 +1,5 @@
+/* Goal: a provisioner never takes a pod from a node that still has clients, and a template is right
+ * or refused. Method: rows as a watch brings them; a table of templates. */
 #include <criterion/criterion.h>
 
 #include "tools/provisioner/core/wish.h"
