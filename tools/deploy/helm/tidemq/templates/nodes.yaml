@@ -103,6 +103,9 @@ spec:
             - --http=0.0.0.0:{{ $http }}
             {{- if $isCompute }}
             - --advertise={{ $values.advertise | default $host }}
+            {{- if $values.advertise }}
+            - --listen=0.0.0.0:8081
+            {{- end }}
             - --rpc-advertise={{ $host }}:9721
             - --public-names={{ concat (list $name (printf "%s.%s" $name $.Release.Namespace) (printf "%s.%s.svc" $name $.Release.Namespace) (printf "%s.%s.svc.%s" $name $.Release.Namespace $.Values.clusterDomain)) $values.publicNames | join "," }}
             - --linger-max={{ int $values.lingerMaxSeconds }}s
