@@ -52,7 +52,8 @@ const char *sim_sleep_end(struct sim_sleep *sleep)
     const struct sim_options *options = &world->options;
 
     env_timer_stop(world->operator_env, &sleep->timer);
-    world->is_pause = false;
+    if (world->options.restore == 0) /* else the pause is the restore's */
+        world->is_pause = false;
     bool is_judged = options->sleep_ms != 0 && options->faults == 0 && options->drains == 0;
     return is_judged && sleep->clients->calls_failed > 0
                ? "sends failed, and sleep was all there was"
