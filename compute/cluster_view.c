@@ -647,6 +647,17 @@ bool cluster_view_replace(const struct cluster_view *view, const struct uuid *re
     return true;
 }
 
+uint32_t cluster_view_storage_count(const struct cluster_view *view)
+{
+    uint32_t count = 0;
+
+    for (const struct view_row *row = view->by_id; row != NULL;
+         row = (const struct view_row *)row->hh_id.next)
+        count += row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE &&
+                 row->node.state != META_NODE_REMOVED;
+    return count;
+}
+
 const struct view_node *cluster_view_live_compute(struct cluster_view *view, struct uuid but)
 {
     for (struct view_row *row = view->by_id; row != NULL;

@@ -124,6 +124,7 @@ const struct view_node *cluster_view_node(struct cluster_view *view, struct uuid
  * as far as there are some; `spread`: others for other shards. False: there is none. */
 bool cluster_view_replace(const struct cluster_view *view, const struct uuid *replicas,
     uint32_t replica_count, uint32_t leave, uint64_t spread, struct uuid *out);
+uint32_t cluster_view_storage_count(const struct cluster_view *view); /* that are not removed */
 /* An ACTIVE compute node that is not `but`: the first of them in the order in which they came. */
 const struct view_node *cluster_view_live_compute(struct cluster_view *view, struct uuid but);
 

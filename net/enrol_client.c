@@ -202,10 +202,12 @@ static void on_refusal(struct enrol_client *client, enum status status, struct b
             client->target = leader;
     } else if (meta_answer_decode(answer, &said) == STATUS_OK && said.text.size_bytes > 0) {
         note(client, status, ": %.*s", (int)said.text.size_bytes, (const char *)said.text.base);
+    } else if (refusal[0] != 0 && client->is_greeted) {
+        note(client, STATUS_UNAVAILABLE, ": %s", refusal);
     } else if (refusal[0] != 0 || status_class(status) == STATUS_CLASS_FINAL) {
         note(client, STATUS_UNAVAILABLE,
-            ": %s. Is this the port of a metadata node (9701), version 0.9 or later?",
-            refusal[0] != 0 ? refusal : status_text(status));
+            " does not enrol: it has to be the rpc port of a metadata node (9701), version 0.9 or "
+            "later");
     } else {
         note(client, status, ": %s", status_text(status));
     }

@@ -222,6 +222,8 @@ void program_open(
     if (env_wall_ms(program->env) < CLOCK_EARLIEST_MS)
         program_die(program, "the clock says it is before 2020: set it first, %s depend on it",
             is_compute(program) ? "certificates and times" : "certificates");
+    if (program->unreachable != NULL)
+        LOG_EVENT(program->env, LOG_WARN, "node.unreachable", "setting=%s", program->unreachable);
     program->tls_directory = tls_directory;
     program->tls = program_context(
         program, (struct tls_context_options){ .verify_internal = true }, "node.pem", "node.key");

@@ -32,6 +32,7 @@ struct program {
     const char *data;                 /* out, borrowed: where node.conf is; NULL: it has none */
     const char *meta;                 /* private: the setting */
     char hosts[ENROL_TEXT_BYTES_MAX]; /* private: of its public certificate */
+    const char *unreachable; /* private: the setting by which other hosts cannot reach it */
     bool renews;                      /* private */
     struct program_renewal *renewal;  /* private */
     struct env_timer notify_timer; /* private */

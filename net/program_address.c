@@ -2,6 +2,7 @@
  * not said: the node listens so that it can be reached, at the default ports. */
 #include "base/assert.h"
 #include "net/address.h"
+#include "net/meta_client.h"
 #include "net/program_private.h"
 
 static char *text_of(const struct program_settings *settings, const char *name)
@@ -115,6 +116,27 @@ const char *program_address_settle(struct program *program, struct program_setti
     return address_is_loopback(listen.host) ? "--listen" : local;
 }
 
+/* Such a cluster may work, all on one host under its name: so this is no refusal. */
+static const char *unreachable_flag(
+    const struct program *program, struct program_settings *settings)
+{
+    bool is_compute = program->role == TLS_ROLE_COMPUTE;
+    const char *told = is_compute ? "rpc-advertise" : "advertise";
+    const char *name = program_setting_is_said(settings, told) ? told
+                       : is_compute                            ? "rpc"
+                                                               : "listen";
+    struct env_address metas[META_CLIENT_ADDRESSES_MAX], own;
+    uint32_t count;
+
+    if (program->role == TLS_ROLE_META ||
+        address_parse_list(bytes_from_text(text_of(settings, "meta")), PROGRAM_META_PORT, metas,
+            META_CLIENT_ADDRESSES_MAX, &count) != STATUS_OK ||
+        address_is_loopback(metas[0].host) ||
+        address_parse(bytes_from_text(text_of(settings, name)), 0, &own) != STATUS_OK)
+        return NULL;
+    return address_is_loopback(own.host) || address_is_wildcard(own.host) ? name : NULL;
+}
+
 void program_address_complete(struct program *program, struct program_settings *settings)
 {
     struct env_address listen, advertised = { .port = 0 };
@@ -125,4 +147,5 @@ void program_address_complete(struct program *program, struct program_settings *
             STATUS_OK)
         set(settings, "advertise", advertised);
     hosts_make(program, settings, advertised.host);
+    program->unreachable = unreachable_flag(program, settings);
 }

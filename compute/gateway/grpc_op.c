@@ -489,6 +489,22 @@ void grpc_op_refuse_with(struct grpc_op *op, enum client_code code, const char *
     grpc_op_refuse(op, &refusal);
 }
 
+/* A new cluster: to try again does not help until somebody adds nodes. Only of an operation that
+ * has waited for its shard to the end, so the walk through the view is rare. */
+static void say_missing_storage(struct grpc_op *op, struct refusal *refusal)
+{
+    const struct view_instance *instance = grpc_op_instance(op);
+
+    if (instance == NULL || env_now_ns(op->node->env) < op->until_ns)
+        return;
+    uint32_t count = cluster_view_storage_count(op->node->view);
+    if (count < instance->replicas)
+        (void)grpc_answer_refuse(refusal, refusal->code,
+            "the instance keeps %u copies, and the cluster has %u storage nodes: nothing "
+            "happened; its operator has to add some",
+            instance->replicas, count);
+}
+
 void grpc_op_fail(struct grpc_op *op, enum status status, enum answer_kind kind)
 {
     struct refusal refusal;
@@ -499,6 +515,9 @@ void grpc_op_fail(struct grpc_op *op, enum status status, enum answer_kind kind)
         return;
     }
     grpc_answer_from(status, kind, &refusal);
+    if (status == STATUS_AGAIN || status == STATUS_UNAVAILABLE ||
+        status_class(status) == STATUS_CLASS_REROUTE)
+        say_missing_storage(op, &refusal);
     grpc_op_refuse(op, &refusal);
 }
 

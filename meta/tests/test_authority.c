@@ -1,6 +1,6 @@
 /* Goal: a new cluster is founded whenever the power fails; without a certificate a peer gets
- * enrolment and nothing else, within limits; renewals are for members alone; the CA outlives its own
- * dates. Method: one voter with TLS on the simulated backend, and the real enrolment client. */
+ * enrolment and nothing else, within limits; renewals are for members alone; the CA outlives its
+ * own dates. Method: one voter with TLS on the simulated backend, and the real enrolment client. */
 #include "base/text.h"
 #include "meta/metadata_node_private.h"
 #include "meta/state/token.h"

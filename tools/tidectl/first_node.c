@@ -202,13 +202,17 @@ static int conf_make(struct making *making)
 {
     const struct first_node *first = making->first;
     char life[CONFIG_NUMBER_BYTES] = "";
+    char host[ENV_HOST_BYTES_MAX];
 
+    env_uv_process_host(host, sizeof(host)); /* remembered: a host's name may change */
+    const char *zone =
+        first->zone == NULL && enrol_name_is_good(bytes_from_text(host)) ? host : first->zone;
     if (first->life_ms != 0)
         config_format_duration_ms(first->life_ms, life);
     const char *const lines[][2] = { { "name",
                                          first->node_name != NULL ? first->node_name : "meta-1" },
         { "advertise", first->advertise }, { "listen", first->listen }, { "raft", first->raft },
-        { "http", first->http }, { "zone", first->zone }, { "certificate-renewal", "true" },
+        { "http", first->http }, { "zone", zone }, { "certificate-renewal", "true" },
         { "certificate-life", life }, { "first-instance", first->instance },
         { "first-region", first->region } };
     (void)text_format(making->conf, sizeof(making->conf), NODE_FILES_CONF_HEAD);

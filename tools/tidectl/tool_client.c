@@ -76,7 +76,9 @@ int tool_client_load(struct tool *tool, const char *path, struct tool_client_con
     if (error[0] != 0)
         return tool_fail(TOOL_FAILED, path, NULL, "%s", error);
     if (status != STATUS_OK)
-        return tool_fail(tool_exit_of(status), path, "is a cluster set up here? `tidectl dev up`",
+        return tool_fail(tool_exit_of(status), path,
+            "`tidectl dev up` writes it; for another cluster, put endpoint, accessKey, secretKey "
+            "and ca there",
             "%s", status_text(status));
     return config_read(path, out);
 }
