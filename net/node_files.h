@@ -35,6 +35,6 @@ struct enrol_holding node_files_holding(const struct node_files *files, const ch
 void node_files_wipe(struct node_files *files); /* the keys, in memory */
 
 /* Makes `name = value` the one line of that name in a text of settings. An empty value changes
- * nothing. False: no room, or a value that no line can hold. */
+ * nothing. False: no space, or a value that no line can hold. */
 bool node_files_set(char text[NODE_FILES_CONF_BYTES], const char *name, struct bytes value);
 #define NODE_FILES_CONF_HEAD "# What this node remembers. Flags and --config FILE win over it.\n"

@@ -465,7 +465,7 @@ static void session_screen(struct rpc_session *session)
                           server->is_refused(conn_peer(session->conn), server->screen_context);
 }
 
-/* The oldest makes room: who only sits there cannot keep out who has something to say. */
+/* The oldest gives way: who only sits there cannot keep out who has something to say. */
 static void session_on_secured(struct conn *conn, void *context)
 {
     struct rpc_session *session = (struct rpc_session *)context, *other, *oldest = NULL;

@@ -136,7 +136,9 @@ static void newcomer_add(struct sim_join *join, struct invitation *invitation, b
         .key = tls_key_create(join->env->mem),
         .is_late = is_late,
         .is_busy = true };
-    env_timer_after_ms(env, &newcomer->timer, draw(join, 3), newcomer_on_timer);
+    /* Those of every other token race; the rest come one by one, between the repeats of others. */
+    env_timer_after_ms(
+        env, &newcomer->timer, draw(join, join->count % 2 == 0 ? 3 : 4000), newcomer_on_timer);
 }
 
 /* ---- the operator ---------------------------------------------------------------------------- */

@@ -50,7 +50,7 @@ static bool ticket_is_valid(const struct enrol_ticket *ticket, uint64_t now_ms)
 
 /* ---- what is over goes ----------------------------------------------------------------------- */
 
-/* `is_full`: whatever is expired or revoked makes room at once. *left: those that stay. */
+/* `is_full`: whatever is expired or revoked makes space at once. *left: those that stay. */
 static MUST_USE enum status tickets_sweep(
     struct fsm_call *call, uint64_t now_ms, bool is_full, uint32_t *left)
 {
@@ -186,7 +186,7 @@ enum status fsm_token_create(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_EXISTS, "a token with this id is there already");
     if (status != STATUS_NOT_FOUND)
         return status;
-    /* A sweep that makes no room has written nothing. */
+    /* A sweep that frees nothing has written nothing. */
     TRY(tickets_sweep(call, ticket.created_ms, false, &count));
     if (count == ENROL_TOKENS_MAX)
         TRY(tickets_sweep(call, ticket.created_ms, true, &count));
