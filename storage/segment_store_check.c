@@ -281,7 +281,7 @@ void segment_store_check_step(struct segment_store *store, struct segment_store_
     store->reading_count++;
     if (store->state != SEGMENT_STORE_SERVING)
         check_defer(op, STATUS_AGAIN);
-    else if (op->cursors == NULL && !check_begin_volume(op))
+    else if (op->cursor_count == 0 && !check_begin_volume(op))
         check_defer(op, STATUS_END);
     else if (op->generation == 0)
         check_defer(op, check_known(op));

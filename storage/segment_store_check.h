@@ -18,7 +18,7 @@ struct segment_store_check {
 
     /* private */
     struct segment_store *store;
-    struct segment_store_cursor *cursors; /* NULL: no volume is at work */
+    struct segment_store_cursor *cursors; /* none: no volume is at work */
     uint32_t cursor_count, number;
     struct volume *volume;
     uint64_t position, alone_until;

@@ -24,10 +24,12 @@ struct segment_store_copy {
 
 static struct segment_store_copy *copy_find(struct segment_store *store, struct segment_id id)
 {
-    const struct segment_key key = { id.shard.value, id.epoch, id.seq };
+    const uint64_t words[] = { id.shard.value, id.epoch, id.seq };
+    uint8_t key[sizeof(struct segment_key)];
     struct segment_store_copy *copy;
 
-    HASH_FIND(hh, store->copies, &key, sizeof(key), copy);
+    memcpy(key, words, sizeof(key));
+    HASH_FIND(hh, store->copies, key, sizeof(key), copy);
     return copy;
 }
 
