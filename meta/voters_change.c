@@ -209,7 +209,6 @@ static MUST_USE enum status join_step(
     struct asking *asking, const struct voters_join *join, uint64_t *out_id)
 {
     struct metadata_node *node = asking->node;
-    const struct raft_voters *members = raft_node_members(node->raft);
     const struct raft_voter *member = member_of_disk(node, join->disk);
     struct raft_voter newcomer = { .disk = join->disk };
     struct notes notes;
@@ -223,7 +222,8 @@ static MUST_USE enum status join_step(
     TRY(members_note(node));
     newcomer.id = notes.last_id + 1;
     if (BUG(node->env, voter_id_reused))
-        newcomer.id = members->list[members->count - 1].id + 1;
+        newcomer.id =
+            raft_node_members(node->raft)->list[raft_node_members(node->raft)->count - 1].id + 1;
     (void)text_copy(newcomer.address, sizeof(newcomer.address), join->raft);
     LOG_EVENT(node->env, LOG_INFO, "voter.added", "voter=%llu name=\"%.*s\" address=%s",
         (unsigned long long)newcomer.id, NAME(join->name), newcomer.address);
