@@ -341,6 +341,8 @@ void program_parse(
 
     program_sources_read(program, table, argc, argv, &join.sources);
     program_sources_apply(&join.settings, &join.sources, "");
+    if (program->role == TLS_ROLE_NONE) /* no node: it joins nothing */
+        return;
     (void)text_format(join.data, sizeof(join.data), "%s", text_of(&join, "data"));
     bool has_tls = text_of(&join, "tls")[0] != 0;
     bool is_only = *(bool *)program_setting(&join.settings, "enrol-only");

@@ -321,6 +321,15 @@ static void decide(struct scaler *scaler)
         pools_second_end(decision.pools, env_now_ms(scaler->env) + 1);
 }
 
+static bool has_compute(const struct lease *lease)
+{
+    for (uint32_t i = 0; i < lease->count; i++) {
+        if (lease->nodes[i].role == META_ROLE_COMPUTE && lease->nodes[i].state == META_NODE_ACTIVE)
+            return true;
+    }
+    return false;
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct scaler *scaler = CONTAINER_OF(timer, struct scaler, timer);
@@ -342,6 +351,9 @@ static void on_timer(struct env_timer *timer)
             autoscaler_tick(scaler->autoscaler);
             if (is_free || scaler->next_second != second)
                 risers_look(scaler);
+        } else if (!has_compute(&scaler->reconcile->lease)) {
+            autoscaler_tick(
+                scaler->autoscaler); /* the first node may be the clock that is missing */
         }
     }
     scaler->ticked_ms = now_ms;

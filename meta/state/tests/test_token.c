@@ -142,6 +142,39 @@ Test(token, a_lost_compute_node_gives_its_name_away)
     REFUSED(use(2, ENROL_META, 1, "", T0), "another role");
 }
 
+static bool has_row(uint8_t node)
+{
+    struct meta_row row;
+
+    return store_node(fixture.store, store_scratch(fixture.store), meta_fixture_uuid(node), &row) ==
+           STATUS_OK;
+}
+
+Test(token, the_rows_of_former_compute_nodes_go_unless_a_shard_names_them)
+{
+    struct meta_command instance = meta_fixture_instance("default", 1);
+
+    instance.row.instance.replicas = instance.row.instance.ack_quorum = 1;
+    cr_assert_eq(apply(instance), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(create(1, ENROL_COMPUTE, 9, T0), STATUS_OK);
+    for (uint8_t node = 1; node <= 4; node++) {
+        const char *name = node == 3 ? "compute-1" : "compute-2";
+
+        cr_assert_str_eq(use(1, ENROL_COMPUTE, node, name, T0), name);
+        node_do(META_NODE_REGISTER, META_ROLE_COMPUTE, node, name);
+        node_do(META_NODE_ACTIVATE, META_ROLE_COMPUTE, node, name);
+        if (node == 1)
+            cr_assert_eq(
+                apply((struct meta_command){
+                    .type = META_SHARD_ASSIGN, .shard = { 1 }, .desired = meta_fixture_uuid(1) }),
+                STATUS_OK, "%s", heard.text);
+        node_do(META_NODE_LOSE, META_ROLE_COMPUTE, node, name);
+    }
+    cr_expect(has_row(1), "it is to own a shard");
+    cr_expect(!has_row(2));
+    cr_expect(has_row(3), "it has another name");
+}
+
 Test(token, the_table_has_an_end_and_what_is_over_goes)
 {
     for (uint16_t i = 0; i < ENROL_TOKENS_MAX; i++)
