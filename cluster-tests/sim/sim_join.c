@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/sim_upgrade.h"
 #include "net/enrol_client.h"
 #include "net/tls_certificate.h"
 
@@ -129,6 +130,7 @@ static void newcomer_add(struct sim_join *join, struct invitation *invitation, b
     struct env *env = join->world->machine_env[draw(join, SIM_MACHINES)];
     uint64_t kind = draw(join, 10);
 
+    env->bug = sim_upgrade_bug(sim_world_node(join->world, SIM_META, 1)); /* it is our code, too */
     *newcomer = (struct newcomer){ .join = join,
         .invitation = invitation,
         .kind = kind <= OTHERS_CERTIFICATE ? (enum kind)kind : HONEST,
