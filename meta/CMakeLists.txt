@@ -12,6 +12,7 @@ tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_b
 # Sealed secrets: tidectl seals and opens, too.
 tide_library(tide_seal SOURCES seal.c seal_row.c USES tide_net tide_proto)
 tide_test(seal_tests SOURCES tests/test_seal.c USES tide_seal)
+tide_fuzz(fuzz_seal SOURCES fuzz/fuzz_seal.c CORPUS fuzz/corpus_seal USES tide_seal)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta

@@ -43,11 +43,11 @@ void seal_key_derive(
 /* Names a key and tells nothing of it. Never 0. People see it as "%016llx". */
 uint64_t seal_key_fingerprint(const struct seal_key *key);
 
-/* Appends the sealed secret; `out` fails if it has no room. */
+/* Appends the sealed secret; `out` fails if it has no space. */
 void seal_wrap(struct env *env, const struct seal_key *key, struct bytes purpose,
     struct bytes secret, struct writer *out);
 /* Appends the secret. DENIED: sealed under another key. CORRUPT: changed, or of another purpose.
- * VERSION. TOO_LARGE: `out` has no room. After a failure nothing is appended. */
+ * VERSION. TOO_LARGE: `out` has no space. After a failure nothing is appended. */
 MUST_USE enum status seal_unwrap(
     const struct seal_key *key, struct bytes purpose, struct bytes sealed, struct writer *out);
 /* The fingerprint of the key that would open them; 0: they are no sealed bytes. */

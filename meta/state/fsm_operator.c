@@ -103,7 +103,7 @@ enum status fsm_operator_seen(struct fsm_call *call)
 }
 
 /* The list with one more at its end. Only if it is full do those go whose certificates have ended;
- * `out` fails if that makes no room. */
+ * `out` fails if that makes no space. */
 static void list_add(struct bytes list, struct uuid uuid, uint32_t today, struct writer *out)
 {
     bool is_full = list.size_bytes + REVOKED_ENTRY_BYTES > out->size_bytes;

@@ -145,7 +145,7 @@ enum status fsm_seal_rows(struct fsm_call *call)
         if (status == STATUS_NOT_FOUND)
             continue;
         TRY(status);
-        if (!fsm_seal_is_due(&row, seal.fingerprint) && !BUG(call, sealing_undoes_rotation))
+        if (!fsm_seal_is_due(&row, seal.fingerprint))
             continue;
         meta_row_set_sealed(&row, sealed);
         TRY(store_put(call->store, &row));

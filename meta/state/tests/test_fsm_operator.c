@@ -1,5 +1,5 @@
 /* Goal: the last operator is not revoked unasked, nor a node as one; the list of the revoked has a
- * limit, and makes room of what has ended. Method: commands to the state machine. */
+ * limit, and makes space of what has ended. Method: commands to the state machine. */
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 #include "net/proto/operators.h"
