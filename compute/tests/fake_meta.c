@@ -145,6 +145,8 @@ enum status meta_client_parse(const char *text, struct meta_client_options *opti
 {
     struct env_address *first = &options->addresses[0];
 
+    if (strstr(text, ",,") != NULL)
+        return STATUS_INVALID;
     options->address_count = 1;
     return text_parse_address(
         bytes_make(text, strcspn(text, ",")), first->host, sizeof(first->host), &first->port);

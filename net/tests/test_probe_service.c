@@ -14,7 +14,7 @@ NET_SCENARIO(probe_gauges_come)
 {
     struct rpc_fixture rpc = { .fixture = fixture };
     static uint64_t value;
-    struct rpc_probe call;
+    struct rpc_probe call = { .is_done = false };
     struct probe probe;
 
     metrics_register(fixture->env->metrics,
