@@ -264,6 +264,8 @@ int cmd_cluster_restore(struct tool *tool, const struct tool_args *args)
         return tool_fail(TOOL_USAGE, "restore", "tidectl cluster restore DIR", "of which backup?");
     if (replicas < 1 || replicas > REPLICAS_MAX)
         return tool_fail(TOOL_USAGE, "--replicas", NULL, "it is 1 to %d", REPLICAS_MAX);
+    if (tool_args_number(args, "retention", 0) > RESTORE_NUMBER_MAX)
+        return tool_fail(TOOL_USAGE, "--retention", NULL, "it is too long");
     if (is_abort) {
         int code = tool_meta_begin(tool, &run->meta);
 

@@ -86,6 +86,20 @@ static MUST_USE enum status body_decode(struct mem *mem, struct reader *in, stru
     return reader_left(in) == 0 ? STATUS_OK : STATUS_CORRUPT;
 }
 
+/* Reports have these as JSON, whose numbers are signed and whose texts have no NUL. */
+static bool head_fits(const struct catalog_head *head)
+{
+    return u64_max(head->generation, u64_max(head->index, head->begun_ms)) <= RESTORE_NUMBER_MAX;
+}
+
+static bool instance_fits(const struct meta_instance *instance)
+{
+    return instance->shard_count > 0 && instance->shard_count <= SHARDS_PER_INSTANCE_MAX &&
+           instance->replicas > 0 && instance->retention_ms <= INT64_MAX &&
+           instance->name.size_bytes > 0 &&
+           memchr(instance->name.base, 0, instance->name.size_bytes) == NULL;
+}
+
 static bool rows_fit(const struct catalog *catalog)
 {
     uint64_t instance = 0, shard_count = 0;
@@ -94,8 +108,7 @@ static bool rows_fit(const struct catalog *catalog)
         const struct meta_row *row = &catalog->rows[i];
 
         if (row->table == META_TABLE_INSTANCE) {
-            if (row->instance.id.value <= instance || row->instance.shard_count == 0 ||
-                row->instance.shard_count > SHARDS_PER_INSTANCE_MAX || row->instance.replicas == 0)
+            if (row->instance.id.value <= instance || !instance_fits(&row->instance))
                 return false;
             instance = row->instance.id.value;
             shard_count += row->instance.shard_count;
@@ -127,8 +140,13 @@ static bool shard_fits(const struct catalog_shard *shard, const struct catalog_p
 
 static bool logs_fit(const struct catalog *catalog)
 {
-    uint64_t used = 0;
+    uint64_t used = 0, bytes = 0;
 
+    for (uint32_t i = 0; i < catalog->piece_count; i++) {
+        if (catalog->pieces[i].bytes > INT64_MAX - bytes)
+            return false;
+        bytes += catalog->pieces[i].bytes;
+    }
     for (uint32_t i = 0; i < catalog->shard_count; i++) {
         const struct catalog_shard *shard = &catalog->shards[i];
 
@@ -154,7 +172,7 @@ enum status catalog_decode(struct mem *mem, struct bytes in, struct catalog *out
         reader_u32_le(&body, &version) != STATUS_OK)
         return STATUS_CORRUPT;
     enum status status = version == CATALOG_VERSION ? body_decode(mem, &body, out) : STATUS_VERSION;
-    if (status == STATUS_OK && rows_fit(out) && logs_fit(out))
+    if (status == STATUS_OK && head_fits(&out->head) && rows_fit(out) && logs_fit(out))
         return STATUS_OK;
     catalog_deinit(out, mem);
     return status == STATUS_VERSION ? status : STATUS_CORRUPT;

@@ -60,6 +60,7 @@ static void teardown(void)
     for (size_t i = 0; i < ARRAY_COUNT(names); i++)
         (void)unlink(names[i]);
     cr_assert_eq(rmdir(path), 0);
+    env_uv_destroy(tool.env);
 }
 
 TestSuite(backup, .init = setup, .fini = teardown);

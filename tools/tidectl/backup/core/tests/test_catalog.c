@@ -70,6 +70,8 @@ Test(catalog, what_does_not_fit_together_is_refused)
     cr_expect_eq(round_trip(), STATUS_CORRUPT);
     fixture.rows[1] = (struct meta_row){ .table = META_TABLE_NODE };
     cr_expect_eq(round_trip(), STATUS_CORRUPT);
+    fixture.rows[0].instance.retention_ms = UINT64_MAX;
+    cr_expect_eq(round_trip(), STATUS_CORRUPT);
     fixture.catalog.head.format = FORMAT_LAST + 1;
     cr_expect_eq(round_trip(), STATUS_VERSION);
 }
