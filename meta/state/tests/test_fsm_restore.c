@@ -58,8 +58,10 @@ static enum status topic(uint64_t id, const char *name)
 {
     return apply((struct meta_command){ .type = META_RESTORE_TOPIC,
         .row = { .table = META_TABLE_TOPIC,
-            .topic = { { id }, { instance }, bytes_from_text(name), META_TOPIC_NORMAL,
-                META_PERM_READ_WRITE, 8 } } });
+            .topic = { .id = { id },
+                .instance = { instance },
+                .name = bytes_from_text(name),
+                .queue_count = 8 } } });
 }
 
 static struct meta_command placed(uint32_t seq, uint64_t base, uint64_t length)
