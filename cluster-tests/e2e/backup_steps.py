@@ -1,7 +1,8 @@
-"""The steps of the script `backup`. usage: backup_steps.py BUILD WORK OLD_PORTS NEW_PORTS [--fixture]"""
+"""The steps of the script `backup`. usage: backup_steps.py BUILD WORK OLD_PORTS NEW_PORTS [full | --fixture]"""
 import glob
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -20,7 +21,7 @@ BACKUP, PASSPHRASE, WRONG = WORK + "/backup", WORK + "/passphrase", WORK + "/wro
 SECRETS = ("--passphrase-file", PASSPHRASE)
 SETTINGS = "compute.segment-bytes = 1MiB\ncompute.checkpoint-bytes = 128KiB\n"
 IN_FLIGHT = "10s"
-WAIT_SECONDS = 90
+WAIT_SECONDS = 60
 old, new = cluster.Cluster(BUILD, WORK + "/old"), cluster.Cluster(BUILD, WORK + "/new")
 verdicts: list[bool] = []
 
@@ -179,7 +180,7 @@ def first_backup(user):
 def killed_backup(load):
     add_instance("passing", "few", "--shards", "1")
     load.start()
-    load.wait(200)
+    load.wait(100)
     before = sum(sizes().values())
     running = old.run(*patiently("backup", BACKUP, "--rate", "20KiB"), background=True)
     until("the backup copies", lambda: sum(sizes().values()) > before)
@@ -261,7 +262,7 @@ def interrupted(folder, *words):
     def stored():
         return read(new.folder + "/meta-1/log").count(b"command=restore_segment")
     before = stored()
-    running = new.run(*patiently("restore", folder, "--rate", "50KiB", *words), background=True)
+    running = new.run(*patiently("restore", folder, "--rate", "300KiB", *words), background=True)
     until("the restore writes", lambda: stored() > before or running.poll() is not None)
     running.kill()
     errors = running.communicate()[1]
@@ -332,6 +333,53 @@ def restore_damaged():
     expect("and a new secret reads all the rest", 0 < len(found) == count, (len(found), count))
 
 
+def rot(size):
+    """On every disk, the block of the one message of this size (net/proto/block.h)."""
+    for path in glob.glob(old.folder + "/storage-*/data/journal/*.vol"):
+        content = read(path)
+        for match in re.finditer(b"TMQB", content):
+            if size <= int.from_bytes(content[match.start() + 72:match.start() + 76], "little") < size + 20000:
+                with open(path, "r+b") as file:
+                    file.seek(match.start() + 120)
+                    file.write(b"ROTTEN")
+
+
+def backup_of_troubles(demo):
+    """WORK/troubled: of a cluster with a loss that was accepted, and no compute node."""
+    def state(shard):
+        return json.loads(old.run("shard", "accept-loss", shard, "--dry-run", "-o", "json").stdout or "{}").get("state")
+    start(old, sys.argv[3])
+    client = log_in(old, demo)
+    old.do("topic", "create", "frail", "--queues", "1")
+    for words in (("before",), ("--size", "70000"), ("behind",)):
+        old.do("message", "send", "frail", *words, "--client", client)
+    old.stop()
+    rot(70000)
+    old.run("dev", "up", "--detach", "--timeout", "5s", "--port-base", sys.argv[3], "--config", WORK + "/settings")
+    shard = old.ask("topic", "show", "frail")["owners"][0]["broker"]
+    until("the shard misses a block", lambda: state(shard) == "lost")
+    old.do("shard", "accept-loss", shard, "--yes", "--timeout", "60s")
+    old.do("message", "send", "frail", "--size", "4MiB", "--client", client)
+    old.do("message", "send", "frail", "last", "--client", client)
+    old.do(*patiently("backup", WORK + "/troubled", "--with-secrets", *SECRETS))
+    old.do("message", "send", "frail", "unproven", "--client", client)
+    for name in ("compute-1", "compute-2"):
+        old.do("dev", "kill", name)
+    refused("without owners a backup is made, and says what it may lack", old,
+            ("cluster", "backup", WORK + "/troubled", "--with-secrets", *SECRETS, "--timeout", "3s"), 9, "had no owner")
+    old.stop()
+
+
+def restore_troubled(demo):
+    backup_of_troubles(demo)
+    empty()
+    done = new.ask(*patiently("restore", WORK + "/troubled", "--replicas", "1", *SECRETS))
+    expect("the report names the loss and the shards without an owner", {entry["why"] for entry in done["missing"]} ==
+           {"given up before the backup", "the shard had no owner during the backup"}, done["missing"])
+    bodies = [(message.get("body") or "")[:10] for message in new.tail(log_in(new, demo), "frail", 4)]
+    expect("all around the loss is there", bodies[:2] == ["before", "behind"] and bodies[3:] == ["last"], bodies)
+
+
 def restore_stored():
     """Backups that earlier versions wrote."""
     for path in sorted(glob.glob(STORED + "/*.tar.xz")):
@@ -368,8 +416,10 @@ def main():
     start(new, sys.argv[4], "--storage", "4")
     restore()
     compare(wanted, demo, receipts)
-    restore_damaged()
     restore_stored()
+    if "full" in sys.argv:
+        restore_damaged()
+        restore_troubled(demo)
 
 
 try:
