@@ -23,24 +23,25 @@ struct ask {
 struct seal_keeper {
     struct metadata_node *node;
     struct env *env;
-    struct seal_file file; /* what is durable */
     struct seal_disk disk;
-    struct arena arena; /* not the store's: callers may hold a row of that */
     struct env_timer timer;
-    bool is_read, is_busy, is_awaited;
-    uint32_t vain_count; /* attempts in a row that led to nothing */
-    uint32_t damaged_count;
-
-    /* a round of asking */
-    struct ask asks[RAFT_VOTERS_MAX];
-    uint64_t wanted;
-    uint32_t voter_count, asking_count, holder_count;
-    struct seal_key given;
 
     /* the leader's command */
     struct propose_command op;
     uint8_t payload[META_PAYLOAD_BYTES_MAX];
     uint64_t next_user; /* users below this id are sealed */
+
+    /* a round of asking */
+    uint64_t wanted;
+    struct ask asks[RAFT_VOTERS_MAX];
+    struct seal_key given;
+    uint32_t voter_count, asking_count, holder_count;
+
+    struct seal_file file; /* what is durable */
+    struct arena arena;    /* not the store's: callers may hold a row of that */
+    uint32_t vain_count;   /* attempts in a row that led to nothing */
+    uint32_t damaged_count;
+    bool is_read, is_busy, is_awaited;
 };
 
 static void on_look(struct env_timer *timer);
@@ -368,22 +369,20 @@ static void on_look(struct env_timer *timer)
     const struct seal_key *key = seal_file_find(&keeper->file, seal.fingerprint);
     bool has_format = store_format(node->store) >= FSM_SEAL_FORMAT;
     bool is_done = !has_format || (key != NULL && seal.phase == FSM_SEAL_COMPLETE);
+    bool lacks_key = seal.phase != FSM_SEAL_NONE && key == NULL;
+    bool is_up = node->sm.now == NODE_SERVING || keeper->is_awaited;
 
     if (keeper->is_awaited && (is_done || keeper->vain_count > PATIENCE)) {
         keeper->is_awaited = false; /* a disk that takes no key keeps no data path down */
         look_after(keeper, IDLE_MS);
         metadata_node_open_step(node, STATUS_OK);
-    } else if (node->sm.now != NODE_SERVING && !keeper->is_awaited) {
-        look_after(keeper, SOON_MS);
-    } else if (is_done) {
+    } else if (is_up && is_done) {
         look_after(keeper, IDLE_MS);
-    } else if (seal.phase != FSM_SEAL_NONE && key == NULL) {
-        round_begin(keeper, seal.fingerprint);
-    } else if (!leads(keeper) || node->reconcile.is_disk_full) {
+    } else if (!is_up || (!lacks_key && (!leads(keeper) || node->reconcile.is_disk_full))) {
         look_after(keeper, SOON_MS);
     } else if (seal.phase == FSM_SEAL_NONE) {
         announce(keeper);
-    } else if (seal.phase == FSM_SEAL_ANNOUNCED) {
+    } else if (lacks_key || seal.phase == FSM_SEAL_ANNOUNCED) {
         round_begin(keeper, seal.fingerprint);
     } else {
         seal_older(keeper, key);
