@@ -27,19 +27,18 @@ static const struct sm_state renewal_states[] = {
 };
 
 struct program_renewal {
-    struct program *program;
-    struct env *env;
-    struct sm sm;
-    struct meta_client *meta; /* NULL: a voter, or closed */
-    struct meta_client_call call;
     struct env_timer timer;
     struct env_req req;
-    bool is_operators_turn;
+    struct meta_client_call call;
+    struct program *program;
+    struct env *env;
+    struct meta_client *meta; /* NULL: a voter, or closed */
+    void (*closed)(struct program *program);
+    struct sm sm;
     uint64_t again_ms;
     uint32_t failed_count;
+    bool is_operators_turn, has_new_voters;
     char voters[CONFIG_TEXT_BYTES_MAX]; /* the newest that the node has seen; empty: none yet */
-    bool has_new_voters;
-    void (*closed)(struct program *program);
 
     /* the worker's, while it runs */
     struct node_files files;

@@ -43,7 +43,7 @@ static bool is_made_of(struct bytes text, const char *others)
         uint8_t byte = text.base[i], lower = byte | 0x20;
 
         if (!(lower >= 'a' && lower <= 'z') && !(byte >= '0' && byte <= '9') &&
-            memchr(others, byte, strlen(others)) == NULL)
+            (byte == 0 || strchr(others, byte) == NULL))
             return false;
     }
     return true;
