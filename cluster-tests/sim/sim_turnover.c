@@ -88,7 +88,7 @@ static struct sim_node *add(struct sim_turnover *turnover, uint32_t kept)
 {
     struct sim_node *node;
 
-    if (pick(turnover, SIM_TURNOVER_SPARE, false, &node) <= kept)
+    if (pick(turnover, SIM_TURNOVER_SPARE, false, &node) <= kept || node == NULL)
         return NULL;
     if (turnover->liar != NULL && *state_of(turnover, turnover->liar) == SIM_TURNOVER_SPARE)
         node = turnover->liar;
@@ -223,7 +223,7 @@ static void act(struct sim_turnover *turnover, uint64_t now_us)
     if (lost != NULL && now_us >= turnover->remove_us)
         submit(turnover, about(META_NODE_REMOVE, lost));
     else if (node == NULL || count < options->storage)
-        (void)add(turnover, 1);
+        (void)add(turnover, 1); /* NOLINT(bugprone-branch-clone): too few go before all else */
     else if (lost != NULL && lot < 25)
         drain(turnover, lost, other);
     else if (options->turnover == LOSSES_ONLY || lot < 15)
@@ -235,10 +235,10 @@ static void act(struct sim_turnover *turnover, uint64_t now_us)
     else if (lot >= 95)
         submit(turnover,
             (struct meta_command){ .type = META_STORAGE_REBALANCE, .position = lot > 95 });
-    else if (count == options->storage)
-        (void)add(turnover, 1);
-    else
+    else if (count > options->storage)
         drain(turnover, node, lot % 3 == 0 ? other : NULL);
+    else
+        (void)add(turnover, 1);
 }
 
 uint64_t sim_turnover_step(struct sim_turnover *turnover, uint64_t now_us)

@@ -67,9 +67,8 @@ struct replicator {
     struct node_notes *notes;
     uint64_t nodes_ms; /* when they were read */
     struct change *changes;
-    uint32_t change_count;
+    uint32_t change_count, backlog_count;
     struct wanted *backlog; /* the most urgent last; twice BACKLOG_MAX during a pass */
-    uint32_t backlog_count;
     struct pass pass;
     uint64_t passed_ms; /* when the last one ended; 0: there was none */
     bool is_dirty;      /* there is a reason for the next */

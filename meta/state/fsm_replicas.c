@@ -49,7 +49,7 @@ static MUST_USE enum status incoming_check(struct fsm_call *call, struct uuid uu
 enum status fsm_segment_copy(struct fsm_call *call)
 {
     const struct meta_segment *asked = &call->command->row.segment;
-    struct meta_row row;
+    struct meta_row row = { .table = META_TABLE_SEGMENT };
     struct meta_segment *segment = &row.segment;
     bool cancels = uuid_is_zero(asked->incoming);
 
@@ -76,7 +76,7 @@ enum status fsm_segment_copy(struct fsm_call *call)
 enum status fsm_segment_copied(struct fsm_call *call)
 {
     const struct meta_segment *told = &call->command->row.segment;
-    struct meta_row row;
+    struct meta_row row = { .table = META_TABLE_SEGMENT };
     struct meta_segment *segment = &row.segment;
 
     call->is_read = true; /* a repeat is harmless, and thousands would push other answers out */

@@ -80,6 +80,7 @@ static uint32_t zone_count(const struct set *set, uint8_t place, uint64_t zone)
     for (uint8_t i = 0; i < set->segment->replica_count; i++) {
         const struct replica_node *member = set->members[i];
 
+        ASSERT(member != NULL);
         count += i != place && member->zone == zone && !is_gone(member) && !member->is_drained;
     }
     return count;
