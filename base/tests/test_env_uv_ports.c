@@ -98,7 +98,7 @@ Test(env_uv_ports, two_addresses_share_a_port)
     close(ends[1]);
 }
 
-/* A listener whose queue is full answers no SYN. It gets room after 2 s: were the addresses tried
+/* A listener whose queue is full answers no SYN. It has space after 2 s: were the addresses tried
  * in turn, it would win with its next SYN. */
 Test(env_uv_ports, a_silent_address_holds_up_no_other)
 {

@@ -27,6 +27,6 @@ struct pace {
 
 /* For the piece that is asked for now. */
 uint64_t pace_rate(struct pace *pace, uint64_t now_ns);
-/* A piece has come. `delay_ns`: the least, among its last items, of our clock when one came less the
- * sender's when it left. The clocks may be any time apart. */
+/* A piece has come. `delay_ns`: the least, among its last items, of our clock when one came less
+ * the sender's when it left. The clocks may be any time apart. */
 void pace_on_piece(struct pace *pace, struct uuid node, int64_t delay_ns, uint64_t now_ns);
