@@ -252,6 +252,17 @@ def damage():
            old.ask("cluster", "backup", BACKUP, "--verify")["whole"], made)
 
 
+def backup_without_storage():
+    """Nothing proves where the open segments end, and the backup before has more of them."""
+    old.do(*patiently("backup", BACKUP))
+    before = sizes(), read(BACKUP + "/manifest.json")
+    for name in ("storage-1", "storage-2", "storage-3", "compute-1", "compute-2"):
+        old.do("dev", "kill", name)
+    refused("without owners and storage nodes no backup is made", old, ("cluster", "backup", BACKUP, "--timeout", "2s"),
+            3, "less of it than the last backup has")
+    expect("and the one before stays as it was", before == (sizes(), read(BACKUP + "/manifest.json")), sizes())
+
+
 def empty():
     for instance in new.ask("instance", "list"):
         new.do("instance", "delete", instance["instance"], "--yes", "--timeout", "60s")
@@ -412,6 +423,7 @@ def main():
     receipts = backup_under_load(load)
     later_backups()
     damage()
+    backup_without_storage()
     old.stop()
     start(new, sys.argv[4], "--storage", "4")
     restore()

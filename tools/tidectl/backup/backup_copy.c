@@ -276,6 +276,32 @@ static void keep_confirmed(
     }
 }
 
+/* If no replica answers either, nothing proves the open segment. A catalog without it would have
+ * its file deleted, and that may be the last copy. */
+static int check_unconfirmed(const struct backup_copy *copy, struct catalog *catalog)
+{
+    const struct catalog *before = &copy->dir->catalog;
+    struct catalog_piece *pieces = catalog->pieces;
+
+    for (uint32_t i = 0; i < catalog->shard_count; pieces += catalog->shards[i++].piece_count) {
+        struct catalog_shard *shard = &catalog->shards[i];
+
+        if (shard->is_unconfirmed == 0)
+            continue;
+        if (shard->piece_count > 0)
+            keep_confirmed(copy, shard, &pieces[shard->piece_count - 1]);
+        for (uint32_t k = 0; k < before->shard_count; k++) {
+            if (before->shards[k].id == shard->id && before->shards[k].end > shard->end)
+                return tool_fail(TOOL_UNREACHABLE, "backup",
+                    "see `tidectl cluster status`, then run it again; the last backup is whole",
+                    "shard %" PRIu64 " has no owner, and its replicas give less of it than the "
+                    "last backup has",
+                    shard->id);
+        }
+    }
+    return TOOL_DONE;
+}
+
 /* A replay begins at the checkpoint that the last block names. */
 static bool has_checkpoint(const struct catalog_shard *shard, const struct catalog_piece *pieces)
 {
@@ -289,6 +315,9 @@ int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
 
     if (copy->known == NULL)
         known_set(copy, &copy->dir->catalog);
+    int code = check_unconfirmed(copy, catalog);
+    if (code != TOOL_DONE)
+        return code;
     copy->is_overtaken = false;
     copy->pace.block_total = copy->pace.block_done = 0;
     for (uint32_t i = 0; i < catalog->shard_count; i++)
@@ -296,11 +325,8 @@ int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
     for (uint32_t i = 0; i < catalog->shard_count; pieces += catalog->shards[i++].piece_count) {
         struct catalog_shard *shard = &catalog->shards[i];
 
-        if (shard->is_unconfirmed != 0 && shard->piece_count > 0)
-            keep_confirmed(copy, shard, &pieces[shard->piece_count - 1]);
         for (uint64_t k = 0; k < shard->piece_count; k++) {
-            int code = copy_piece(copy, &pieces[k], shard->first, &cut->is_overtaken[i]);
-
+            code = copy_piece(copy, &pieces[k], shard->first, &cut->is_overtaken[i]);
             if (code != TOOL_DONE)
                 return code;
         }
