@@ -226,6 +226,27 @@ enum status authority_certify_own(
     return grant_unless_removed(node, &order, out, why);
 }
 
+/* A compute node's row goes when its name is given again, and then `compute remove` cannot reach
+ * its certificate. So without a row it renews only while the token of its join is good. */
+static MUST_USE enum status compute_check(struct metadata_node *node, struct uuid uuid)
+{
+    struct arena *arena = store_scratch(node->store);
+    struct enrol_member member;
+    struct enrol_ticket ticket;
+    struct meta_row row;
+    const char *why;
+    enum status status = store_node(node->store, arena, uuid, &row);
+
+    if (status != STATUS_NOT_FOUND)
+        return status;
+    status = token_member(node->store, arena, uuid, &member);
+    if (status != STATUS_OK)
+        return status == STATUS_NOT_FOUND ? STATUS_DENIED : status;
+    member.enrolled_ms = authority_now_ms(node);
+    return uuid_equal(member.node, uuid) ? token_judge(node->store, arena, &member, &ticket, &why)
+                                         : STATUS_DENIED;
+}
+
 /* The key comes from the certificate that it shows, which names the caller and is the CA's. */
 enum status authority_certify(struct metadata_node *node, const struct tls_peer *peer,
     const struct enrol_request *request, struct writer *out, const char **why)
@@ -249,5 +270,8 @@ enum status authority_certify(struct metadata_node *node, const struct tls_peer 
         return STATUS_DENIED;
     memcpy(order.node.bytes, peer->node_uuid, sizeof(order.node.bytes));
     order.key = writer_slice(&key);
+    *why = "this compute node is not registered, and gets no certificate until it is";
+    if (peer->role == TLS_ROLE_COMPUTE)
+        TRY(compute_check(node, order.node));
     return grant_unless_removed(node, &order, out, why);
 }

@@ -10,6 +10,9 @@
 #include "meta/state/fsm_call.h"
 #include "meta/state/token.h"
 
+/* A container that dies while it joins must not keep the next one from its name. */
+#define COMPUTE_NAME_MS 60000u
+
 /* The keys of one kind: a visitor may neither write nor read, so they are gathered first. */
 struct keys {
     uint64_t *list;
@@ -118,6 +121,9 @@ static MUST_USE enum status members_look(
         }
         out->kept_count++;
         if (uuid_equal(member.node, asked->node) || !bytes_equal(member.name, asked->name))
+            continue;
+        if (member.role == ENROL_COMPUTE &&
+            asked->enrolled_ms >= member.enrolled_ms + COMPUTE_NAME_MS)
             continue;
         enum status status = store_node(call->store, call->arena, member.node, &row);
         if (status != STATUS_OK && status != STATUS_NOT_FOUND)
@@ -330,6 +336,9 @@ static MUST_USE enum status former_drop(struct fsm_call *call, struct bytes name
         TRY(store_node(call->store, call->arena, former.nodes[i], &row));
         row.deleted = true;
         TRY(store_put(call->store, &row));
+        /* A member without a row would count as a join that has not finished. */
+        TRY(store_item_put(
+            call->store, STORE_KIND_MEMBER, enrol_id(former.nodes[i].bytes), BYTES_NONE));
     }
     return STATUS_OK;
 }

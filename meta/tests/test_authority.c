@@ -418,6 +418,20 @@ Test(authority, renewal_is_for_members_when_it_is_time)
     cr_expect_not_null(strstr(the.enrolment.why, "removed"), "%s", the.enrolment.why);
 }
 
+Test(authority, a_compute_node_without_a_row_renews_only_while_it_joins)
+{
+    found();
+    const struct enrol_holding own = holding_of(TLS_ROLE_COMPUTE, 1, 30);
+    cr_expect_eq(renew(&own, ENROL_COMPUTE, &own), STATUS_DENIED);
+    cr_assert_eq(enrol(token_make(ENROL_COMPUTE, 1), own), STATUS_OK, "%s", the.enrolment.why);
+    cr_expect_eq(renew(&own, ENROL_COMPUTE, &own), STATUS_OK);
+    clocks_ahead(1);
+    run_ms(5000);
+    cr_expect_eq(renew(&own, ENROL_COMPUTE, &own), STATUS_DENIED, "its token has ended");
+    command(meta_fixture_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 1, 1));
+    cr_expect_eq(renew(&own, ENROL_COMPUTE, &own), STATUS_OK);
+}
+
 Test(authority, the_ca_is_renewed_and_its_tokens_stay_good)
 {
     struct tls_certificate before, after;

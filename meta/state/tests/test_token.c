@@ -139,7 +139,7 @@ Test(token, a_lost_compute_node_gives_its_name_away)
     node_do(META_NODE_LOSE, META_ROLE_COMPUTE, 1, "");
     cr_expect_str_eq(use(1, ENROL_COMPUTE, 2, "pod-0", T0), "pod-0");
     cr_assert_eq(create(2, ENROL_META, 1, T0), STATUS_OK);
-    REFUSED(use(2, ENROL_META, 1, "", T0), "another role");
+    REFUSED(use(2, ENROL_META, 2, "", T0), "another role");
 }
 
 static bool has_row(uint8_t node)
@@ -157,7 +157,7 @@ Test(token, the_rows_of_former_compute_nodes_go_unless_a_shard_names_them)
     instance.row.instance.replicas = instance.row.instance.ack_quorum = 1;
     cr_assert_eq(apply(instance), STATUS_OK, "%s", heard.text);
     cr_assert_eq(create(1, ENROL_COMPUTE, 9, T0), STATUS_OK);
-    for (uint8_t node = 1; node <= 4; node++) {
+    for (uint8_t node = 1; node <= 5; node++) {
         const char *name = node == 3 ? "compute-1" : "compute-2";
 
         cr_assert_str_eq(use(1, ENROL_COMPUTE, node, name, T0), name);
@@ -173,6 +173,19 @@ Test(token, the_rows_of_former_compute_nodes_go_unless_a_shard_names_them)
     cr_expect(has_row(1), "it is to own a shard");
     cr_expect(!has_row(2));
     cr_expect(has_row(3), "it has another name");
+    cr_expect(!has_row(4));
+    cr_expect_eq(count_of(STORE_KIND_MEMBER), 3);
+}
+
+Test(token, a_compute_node_that_never_registers_holds_its_name_for_a_minute)
+{
+    cr_assert(create(1, ENROL_COMPUTE, 9, T0) == STATUS_OK &&
+              create(2, ENROL_STORAGE, 9, T0) == STATUS_OK);
+    cr_expect_str_eq(use(1, ENROL_COMPUTE, 1, "pod-0", T0), "pod-0");
+    cr_expect_str_eq(use(2, ENROL_STORAGE, 2, "disk", T0), "disk");
+    REFUSED(use(1, ENROL_COMPUTE, 3, "pod-0", T0 + 59999), "has not finished");
+    cr_expect_str_eq(use(1, ENROL_COMPUTE, 3, "pod-0", T0 + 60000), "pod-0");
+    REFUSED(use(2, ENROL_STORAGE, 4, "disk", T0 + 60000), "has not finished");
 }
 
 Test(token, the_table_has_an_end_and_what_is_over_goes)
