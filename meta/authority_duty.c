@@ -96,16 +96,18 @@ static void found(struct metadata_node *node)
         fail(node, META_AUTHORITY_SET, status, why);
 }
 
-/* At two thirds of its life, and in time for certificates that would outlive it. */
+/* At two thirds of its life, and in time for certificates that would outlive it. And if it has not
+ * begun: a sole voter has dated it while its clock was ahead. */
 static bool is_due(struct metadata_node *node, struct bytes pem)
 {
     uint64_t now_ms = env_wall_ms(node->env);
+    uint64_t cluster_ms = authority_now_ms(node);
     struct tls_certificate ca;
 
     /* Both clocks: dates from a clock that has leapt would be refused by every node. */
     return tls_certificate_read(pem, &ca) == STATUS_OK &&
-           now_ms < authority_now_ms(node) + TLS_BACKDATE_MS / 2 &&
-           (now_ms >= tls_certificate_due_ms(&ca) ||
+           now_ms < cluster_ms + TLS_BACKDATE_MS / 2 &&
+           (now_ms >= tls_certificate_due_ms(&ca) || u64_max(now_ms, cluster_ms) < ca.begins_ms ||
                now_ms + node->config->certificate_life_ms >= ca.ends_ms);
 }
 

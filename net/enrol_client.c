@@ -78,7 +78,7 @@ static const char *pair_why_not(
 const char *enrol_grant_why_not(
     const struct enrol_grant *grant, const struct enrol_holding *holding, uint64_t wall_ms)
 {
-    struct tls_certificate old, next;
+    struct tls_certificate ca, old, next;
     uint8_t pin[TLS_DIGEST_BYTES];
 
     /* A renewed CA has the key of the one before: each has signed the other. */
@@ -86,6 +86,9 @@ const char *enrol_grant_why_not(
         !tls_certificate_is_of(grant->ca, holding->ca) ||
         !tls_certificate_is_of(holding->ca, grant->ca))
         return "the answer names another CA";
+    if (tls_certificate_read(grant->ca, &ca) != STATUS_OK || wall_ms < ca.begins_ms ||
+        wall_ms >= ca.ends_ms)
+        return "the CA is not valid by this host's clock: is a clock wrong?";
     if (tls_certificate_read(holding->certificate, &old) == STATUS_OK &&
         tls_certificate_read(grant->certificate, &next) == STATUS_OK &&
         memcmp(&old.peer, &next.peer, sizeof(old.peer)) != 0)

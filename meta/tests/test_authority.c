@@ -446,3 +446,31 @@ Test(authority, the_ca_is_renewed_and_its_tokens_stay_good)
     cr_assert_eq(tls_certificate_read(the.enrolment.grant.ca, &after), STATUS_OK);
     cr_expect_geq(after.ends_ms, before.ends_ms + 2500 * DAY_MS);
 }
+
+static bool ca_has_begun(void)
+{
+    struct store *store = the.voter->store;
+    struct enrol_authority stored;
+    struct tls_certificate ca;
+
+    cr_assert_eq(token_authority(store, store_scratch(store), &stored), STATUS_OK);
+    cr_assert_eq(tls_certificate_read(stored.certificate, &ca), STATUS_OK);
+    return ca.begins_ms <= env_wall_ms(the.env);
+}
+
+static void restart_ahead(int64_t days)
+{
+    env_sim_node_crash(the.machine);
+    env_sim_clock_skew(the.machine, days * DAY_MS);
+    voter_start(true);
+    run_ms(125000);
+}
+
+Test(authority, a_ca_that_was_dated_by_a_wrong_clock_is_dated_again)
+{
+    found();
+    restart_ahead(3000);
+    cr_assert(!ca_has_begun());
+    restart_ahead(0);
+    cr_expect(ca_has_begun());
+}

@@ -71,6 +71,10 @@ Test(enrol_client, a_grant_is_checked)
     };
     for (size_t i = 0; i < ARRAY_COUNT(bad); i++)
         cr_expect_not_null(enrol_grant_why_not(&bad[i], &holding, now_ms), "%zu", i);
+    env_sim_clock_skew(node, (int64_t)(3000 * DAY_MS));
+    cr_assert_eq(tls_ca_renew(ca), STATUS_OK);
+    cr_expect_not_null(
+        enrol_grant_why_not(&(struct enrol_grant){ .ca = pem_of(ca) }, &holding, now_ms));
     tls_ca_destroy(ca);
     tls_ca_destroy(other);
     env_sim_node_kill(node);
