@@ -91,6 +91,19 @@ static MUST_USE enum status name_token(
     return record->subject.base == NULL ? STATUS_NO_MEMORY : STATUS_OK;
 }
 
+/* By its id, as `operator list` shows it: a name may be that of several. */
+static MUST_USE enum status name_operator(
+    struct arena *arena, const struct meta_command *command, struct events_record *record)
+{
+    char text[TEXT_UUID_BYTES];
+
+    if (command->payload.size_bytes < sizeof(struct uuid))
+        return STATUS_OK;
+    text_hex(command->payload.base, sizeof(struct uuid), false, text);
+    record->subject = arena_copy(arena, bytes_from_text(text));
+    return record->subject.base == NULL ? STATUS_NO_MEMORY : STATUS_OK;
+}
+
 enum status audit_describe(struct store *store, struct arena *arena,
     const struct meta_command *command, struct events_record *out)
 {
@@ -103,6 +116,8 @@ enum status audit_describe(struct store *store, struct arena *arena,
     };
     if (command->type == META_TOKEN_CREATE || command->type == META_TOKEN_REVOKE)
         return name_token(arena, command, out);
+    if (command->type == META_OPERATOR_REVOKE)
+        return name_operator(arena, command, out);
     if (shown.table == (enum meta_table)0)
         return command->shard.value == 0 ? STATUS_OK
                                          : name_shard(store, arena, command->shard, out);

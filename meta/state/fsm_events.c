@@ -190,6 +190,19 @@ static enum status on_row(void *context, const struct meta_row *row)
 
 /* ---- one command ----------------------------------------------------------------------------- */
 
+#define BRIEF_TOKEN_MS 60000u
+
+/* A provisioner makes one for each start, and one that keeps failing would flush the audit. */
+static bool is_brief_token(const struct meta_command *command)
+{
+    struct reader in = { command->payload };
+    struct enrol_ticket ticket;
+
+    return command->type == META_TOKEN_CREATE && enrol_ticket_decode(&in, &ticket) == STATUS_OK &&
+           ticket.role == ENROL_COMPUTE && ticket.uses == 1 &&
+           ticket.expires_ms - ticket.created_ms <= BRIEF_TOKEN_MS;
+}
+
 /* What may be asked again is recorded when it is answered for good. */
 static MUST_USE enum status add_audit(struct fsm_call *call, struct events_record *record)
 {
@@ -199,6 +212,10 @@ static MUST_USE enum status add_audit(struct fsm_call *call, struct events_recor
 
     if (call->is_read || (outcome != STATUS_CLASS_OK && outcome != STATUS_CLASS_FINAL))
         return STATUS_OK;
+    if (call->status == STATUS_OK && is_brief_token(call->command))
+        return add(call, (struct events_record){ .type = EVENTS_TOKEN_CREATED,
+                             .subject = record->subject,
+                             .detail = bytes_make(record->caller.bytes, sizeof(struct uuid)) });
     if (record->subject.size_bytes == 0 && meta_row_decode(&rows, &answered) == STATUS_OK)
         TRY(audit_name(call->store, call->arena, &answered, record));
     record->status = (uint16_t)call->status;

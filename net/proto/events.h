@@ -34,6 +34,7 @@ enum events_ring {
  *   node.version      detail: "0.8.1 to 0.9.0"
  *   leader.changed    to: the term
  *   operator.joined   from: the id of its token; detail: its identity, 16 bytes
+ *   token.created     for one compute node and a minute at most. detail: who made it, 16 bytes
  *   cluster.format, compute.scaled, instance.scaled: from, to */
 #define EVENTS_LIST(X)                                                                             \
     X(1, NODE_JOINED, "node.joined", LASTING)                                                      \
@@ -56,7 +57,8 @@ enum events_ring {
     X(18, INSTANCE_SCALED, "instance.scaled", SCALING)                                             \
     X(19, INSTANCE_FULL, "instance.full", PASSING)                                                 \
     X(20, INSTANCE_NOT_FULL, "instance.not_full", PASSING)                                         \
-    X(21, OPERATOR_JOINED, "operator.joined", LASTING)
+    X(21, OPERATOR_JOINED, "operator.joined", LASTING)                                             \
+    X(22, TOKEN_CREATED, "token.created", SCALING)
 
 enum events_type {
 #define EVENTS_ENUM(number, NAME, name, ring) EVENTS_##NAME = number,

@@ -2,6 +2,7 @@
 #include "base/text.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
+#include "net/proto/enrol.h"
 #include "net/proto/events.h"
 
 #define SECRET "do-not-keep-this-secret"
@@ -148,5 +149,46 @@ Test(audit, a_storm_pushes_out_its_own_kind_alone)
     cr_assert_str_eq(list(EVENTS_LASTING), "node.joined ");
     cr_assert_str_eq(list(EVENTS_AUDIT), "instance_create:shop/shop:OK ");
     fsm_fixture_reopen(&fixture);
+    fsm_fixture_deinit(&fixture);
+}
+
+static enum status token(uint8_t id, uint8_t role, uint32_t uses, uint64_t life_ms)
+{
+    static uint8_t count;
+    uint8_t bytes[ENROL_TICKET_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    enrol_ticket_encode(
+        &out, &(struct enrol_ticket){ { id }, role, false, uses, 0, 1000, 1000 + life_ms });
+    return operate((struct meta_command){
+        .type = META_TOKEN_CREATE, .request = { 0xEE, ++count }, .payload = writer_slice(&out) });
+}
+
+Test(audit, the_tokens_of_a_provisioner_count_as_scaling)
+{
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, EVENTS_FORMAT);
+    cr_assert_eq(token(1, ENROL_COMPUTE, 1, 60000), STATUS_OK);
+    cr_expect_str_eq(list(EVENTS_AUDIT), "");
+    cr_assert_eq(token(1, ENROL_COMPUTE, 1, 60000), STATUS_EXISTS);
+    cr_assert_eq(token(2, ENROL_COMPUTE, 1, 60001), STATUS_OK);
+    cr_assert_eq(token(3, ENROL_COMPUTE, 2, 60000), STATUS_OK);
+    cr_assert_eq(token(4, ENROL_OPERATOR, 1, 60000), STATUS_OK);
+    (void)list(EVENTS_AUDIT);
+    cr_expect_eq(listed_count, 4);
+    cr_expect_str_eq(list(EVENTS_SCALING), "token.created ");
+    fsm_fixture_deinit(&fixture);
+}
+
+Test(audit, a_revocation_names_whom)
+{
+    const uint8_t payload[sizeof(struct uuid) + 1] = { 0xAB, [15] = 0xCD, 1 };
+
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, EVENTS_FORMAT);
+    cr_assert_eq(operate((struct meta_command){ .type = META_OPERATOR_REVOKE,
+                     .payload = bytes_make(payload, sizeof(payload)) }),
+        STATUS_OK);
+    cr_expect_str_eq(list(EVENTS_AUDIT), "operator_revoke:/ab0000000000000000000000000000cd:OK ");
     fsm_fixture_deinit(&fixture);
 }
