@@ -52,16 +52,18 @@ struct voters_rule voters_look(struct metadata_node *node, uint64_t index)
         uint64_t id = members->list[i].id;
         struct raft_node_member member = raft_node_member(node->raft, id);
         const struct voters_probe *probe = voters_probe_of(node, id);
-        bool serves = id == raft.id
-                          ? voters_probe_own(node).serves
-                          : probe != NULL && probe->told.serves &&
-                                (probe->hash != VOTERS_HASH_DIFFERS || node->voters.is_outvoted);
+        bool differs =
+            probe != NULL && probe->hash == VOTERS_HASH_DIFFERS && !node->voters.is_outvoted;
+        bool serves = id == raft.id ? voters_probe_own(node).serves
+                                    : probe != NULL && probe->told.serves && !differs;
+        bool keeps_up = member.heard_ns >= lately_ns(node) && member.match_index >= index &&
+                        member.has_configuration &&
+                        member.match_index + BEHIND_MAX >= raft.commit_index;
 
         rule.members[i] = (struct voters_rule_member){ .id = id,
             .is_voter = !members->list[i].is_standby,
-            .is_fit = serves && member.heard_ns >= lately_ns(node) && member.match_index >= index &&
-                      member.has_configuration &&
-                      member.match_index + BEHIND_MAX >= raft.commit_index,
+            .is_fit = serves && keeps_up,
+            .only_differs = differs && keeps_up,
             .match_index = member.match_index };
     }
     return rule;

@@ -20,6 +20,8 @@ struct voters_probe { /* of one other member */
     struct voters_state told;       /* by its last answer */
     struct voters_state uncompared; /* an answer that was ahead of us; index 0: none */
     enum voters_hash hash;
+    struct voters_state compared; /* the answer that `hash` is about */
+    bool agrees[RAFT_VOTERS_MAX]; /* with that probe's member, against us; true if both say so */
     uint64_t trip_ns, trip_count; /* since the last look at the times */
 };
 

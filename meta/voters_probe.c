@@ -49,6 +49,23 @@ void voters_probe_on_request(struct rpc_request *request, void *context)
 
 /* ---- comparing ------------------------------------------------------------------------------- */
 
+/* Two that differ from us can be compared only at the same index. What was seen then stands until
+ * they meet again. */
+static void compare_with_others(struct voters_probe *probe)
+{
+    struct voters_probe *probes = probe->node->voters.probes;
+
+    for (uint32_t i = 0; i < RAFT_VOTERS_MAX; i++) {
+        struct voters_probe *other = &probes[i];
+
+        if (probe->hash != VOTERS_HASH_DIFFERS || other->hash != VOTERS_HASH_DIFFERS)
+            probe->agrees[i] = false;
+        else if (other->compared.applied_index == probe->compared.applied_index)
+            probe->agrees[i] = other->agrees[probe - probes] =
+                other->compared.hash == probe->compared.hash;
+    }
+}
+
 static void compare(struct voters_probe *probe, struct voters_state theirs)
 {
     struct metadata_node *node = probe->node;
@@ -69,6 +86,24 @@ static void compare(struct voters_probe *probe, struct voters_state theirs)
             (unsigned long long)theirs.applied_index, (unsigned long long)ours,
             (unsigned long long)theirs.hash);
     probe->hash = ours == theirs.hash ? VOTERS_HASH_SAME : VOTERS_HASH_DIFFERS;
+    probe->compared = theirs;
+    compare_with_others(probe);
+}
+
+/* The voters that have this member's state, which is not ours. */
+static uint32_t rival_count(const struct metadata_node *node, const struct voters_probe *probe)
+{
+    const struct raft_voters *members = raft_node_members(node->raft);
+    const struct voters_probe *probes = node->voters.probes;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct voters_probe *other = voters_probe_of(node, members->list[i].id);
+
+        count += other != NULL && !members->list[i].is_standby && probe->agrees[other - probes] &&
+                 other->agrees[probe - probes];
+    }
+    return count;
 }
 
 static void judge(struct metadata_node *node)
@@ -76,6 +111,7 @@ static void judge(struct metadata_node *node)
     const struct raft_voters *members = raft_node_members(node->raft);
     struct raft_node_status raft = raft_node_status(node->raft);
     struct voters_rule_tally tally = { .voter_count = raft_voters_voting_count(members) };
+    uint32_t different_count = 0;
 
     node->voters.differing_count = 0;
     for (uint32_t i = 0; i < members->count; i++) {
@@ -87,13 +123,15 @@ static void judge(struct metadata_node *node)
         if (member->is_standby)
             continue;
         tally.same_count += member->id == raft.id || hash == VOTERS_HASH_SAME;
-        tally.different_count += hash == VOTERS_HASH_DIFFERS;
+        if (hash == VOTERS_HASH_DIFFERS)
+            tally.rival_count = u32_max(tally.rival_count, rival_count(node, probe));
+        different_count += hash == VOTERS_HASH_DIFFERS;
         tally.leader_differs |= member->id == raft.leader_id && hash == VOTERS_HASH_DIFFERS;
     }
     bool is_outvoted = voters_rule_is_outvoted(&tally);
     if (is_outvoted && !node->voters.is_outvoted)
         LOG_EVENT(node->env, LOG_ERROR, "voter.outvoted", "voters=%u different=%u",
-            tally.voter_count, tally.different_count);
+            tally.voter_count, different_count);
     node->voters.outvoted = node->voters.is_outvoted = is_outvoted;
     watch_suspend(node->watch, is_outvoted);
 }
@@ -133,6 +171,9 @@ static void ask(struct voters_probe *probe)
     struct rpc_client *client = raft_node_member(node->raft, probe->id).client;
     uint64_t now_ns = env_now_ns(node->env);
     bool is_due = !probe->told.serves || now_ns - probe->asked_ns >= PROBE_NS;
+
+    /* Those that differ are asked in the same turns, so that they answer for the same index. */
+    is_due |= probe->hash == VOTERS_HASH_DIFFERS && now_ns / PROBE_NS != probe->asked_ns / PROBE_NS;
 
     if (probe->is_asking || !is_due || client == NULL || !rpc_client_is_up(client))
         return;

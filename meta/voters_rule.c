@@ -6,13 +6,17 @@
 bool voters_rule_has_quorum(const struct voters_rule *rule, uint64_t id, bool is_voter)
 {
     uint32_t voter_count = 0, fit_count = 0;
+    bool removes_differing = false;
 
+    for (uint32_t i = 0; i < rule->count; i++)
+        removes_differing |=
+            !is_voter && rule->members[i].id == id && rule->members[i].only_differs;
     for (uint32_t i = 0; i < rule->count; i++) {
         const struct voters_rule_member *member = &rule->members[i];
         bool votes = member->id == id ? is_voter : member->is_voter;
 
         voter_count += votes;
-        fit_count += votes && member->is_fit;
+        fit_count += votes && (member->is_fit || (removes_differing && member->only_differs));
     }
     return 2 * fit_count > voter_count;
 }
@@ -50,7 +54,7 @@ uint64_t voters_rule_successor(const struct voters_rule *rule)
 
 bool voters_rule_is_outvoted(const struct voters_rule_tally *tally)
 {
-    return 2 * tally->different_count > tally->voter_count ||
+    return 2 * tally->rival_count > tally->voter_count ||
            (tally->leader_differs && 2 * tally->same_count <= tally->voter_count);
 }
 

@@ -11,6 +11,7 @@ struct voters_rule_member {
     uint64_t id;
     bool is_voter;
     bool is_fit; /* it answers, has caught up, and serves */
+    bool only_differs; /* it answers and has caught up, but its state is not the leader's */
     uint64_t match_index;
 };
 
@@ -20,7 +21,8 @@ struct voters_rule {
     uint64_t leader_id;
 };
 
-/* Would those that are fit be a majority, if that member voted (or did not)? */
+/* Would those that are fit be a majority, if that member voted (or did not)? When one whose state
+ * differs is removed, others of its kind count: they vote, and none could ever go otherwise. */
 bool voters_rule_has_quorum(const struct voters_rule *rule, uint64_t id, bool is_voter);
 /* Who is promoted by itself now; 0: nobody. Two voters survive less than one, for either stops
  * both. So a sole voter gets a second only when the third is ready to follow at once. */
@@ -31,10 +33,12 @@ uint64_t voters_rule_successor(const struct voters_rule *rule);
 /* What the other voters' states are beside ours; those that are not known count for neither. */
 struct voters_rule_tally {
     uint32_t voter_count;                 /* with us, if we vote */
-    uint32_t same_count, different_count; /* we are among the same, if we vote */
+    uint32_t same_count;                  /* we are among them, if we vote */
+    uint32_t rival_count;                 /* the most that agree on one other state */
     bool leader_differs;
 };
-/* Ours is taken for wrong: a majority has another, or the leader has and no majority has ours. */
+/* Ours is taken for wrong: a majority agrees on another, or the leader has another and no majority
+ * has ours. */
 bool voters_rule_is_outvoted(const struct voters_rule_tally *tally);
 
 /* The state's hash after each of the last commands. Zeroed: empty. */

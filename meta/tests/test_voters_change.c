@@ -324,3 +324,43 @@ Test(members, a_state_that_differs_is_outvoted)
         watch_count(fixture->ones[1].voter->watch) + watch_count(fixture->ones[2].voter->watch), 1);
     voters_fixture_destroy(fixture);
 }
+
+static enum status apply_otherwise(void *context, uint64_t index, uint64_t term, struct bytes entry,
+    struct raft_proposal *proposal)
+{
+    uint64_t sum;
+
+    TRY(store_count(((struct metadata_node *)context)->store, BYTES_LITERAL("other"), 7, &sum));
+    return propose_apply(context, index, term, entry, proposal);
+}
+
+Test(members, of_three_different_states_the_leaders_stands)
+{
+    struct voters_fixture *fixture = grown();
+    bool is_done = false;
+    struct meta_client_call call = { .method = META_COMMAND,
+        .command = meta_fixture_instance("other", 1),
+        .deadline_ns = env_now_ns(fixture->client_env) + WAIT_NS,
+        .done = on_called,
+        .context = &is_done };
+
+    run_for(fixture, 3);
+    raft_of(fixture, 1)->options.apply = apply_wrongly;
+    raft_of(fixture, 2)->options.apply = apply_otherwise;
+    meta_client_call(fixture->meta, &call);
+    for (unsigned i = 0; i < 100; i++) {
+        env_sim_run_until(fixture->world, env_sim_now_ns(fixture->world) + SECOND_NS / 20);
+        cr_assert(is_ready(fixture, 0));
+    }
+    cr_assert(is_done);
+    cr_assert_eq(voters_fixture_leader(fixture), 0);
+    for (unsigned i = 0; i < VOTERS; i++) {
+        cr_assert_eq(fixture->ones[i].voter->voters.differing_count, 2);
+        cr_assert_eq(is_ready(fixture, i), i == 0);
+    }
+    struct voters_rule rule = voters_look(fixture->ones[0].voter, 0);
+    for (unsigned i = 0; i < VOTERS; i++)
+        cr_assert_eq(voters_rule_has_quorum(&rule, rule.members[i].id, false),
+            rule.members[i].id != rule.leader_id, "only the followers can be removed");
+    voters_fixture_destroy(fixture);
+}

@@ -58,6 +58,8 @@ Test(voters_rule, who_is_outvoted)
     cr_assert(voters_rule_is_outvoted(&(struct voters_rule_tally){ 2, 1, 1, true }), "a follower");
     cr_assert_not(
         voters_rule_is_outvoted(&(struct voters_rule_tally){ 2, 1, 1, false }), "its leader");
+    cr_assert_not(voters_rule_is_outvoted(&(struct voters_rule_tally){ 3, 1, 1, false }),
+        "the leader of three that all differ");
 }
 
 Test(voters_rule, hashes_are_kept_for_a_while)
