@@ -18,6 +18,8 @@
 #define LOOKS_MAX     256u /* at segments that wait, in one turn */
 #define CHANGES_MAX   1024u
 #define STALL_MS      120000u /* a destination has copied nothing for so long */
+#define SHUN_MS       600000u /* then others are preferred to it for so long */
+#define STALLED_MAX   1024u   /* segments that are remembered for it */
 #define NODES_MAX     LEASE_NODES_MAX
 
 /* Beside each node of the plan. */
@@ -26,6 +28,7 @@ struct node_notes {
     uint64_t away_ms;     /* since then; 0: it is there */
     uint64_t moved_bytes; /* of its row */
     uint64_t progress_ms;
+    uint64_t shunned_ms;                 /* until then */
     uint64_t counted_bytes, named_count; /* by the pass */
 };
 
@@ -37,7 +40,7 @@ struct change {
 
 struct wanted {
     struct meta_segment row;
-    enum replica_reason reason;
+    uint32_t rank; /* its reason; behind all reasons if its copy has stalled, the latest last */
 };
 
 struct pass {
@@ -46,7 +49,7 @@ struct pass {
     bool has_more;  /* than the backlog holds */
     uint64_t shard, seq;
     uint64_t row_count, wanted_count, short_count, lost_count, blocked_count;
-    enum replica_reason reason_max; /* what is less urgent is not kept */
+    uint32_t rank_max; /* what is less urgent is not kept */
 };
 
 struct replicator {
@@ -69,6 +72,8 @@ struct replicator {
     struct change *changes;
     uint32_t change_count, backlog_count;
     struct wanted *backlog; /* the most urgent last; twice BACKLOG_MAX during a pass */
+    struct segment_id *stalled; /* whose copies stalled, the latest last */
+    uint32_t stalled_count;
     struct pass pass;
     uint64_t passed_ms; /* when the last one ended; 0: there was none */
     bool is_dirty;      /* there is a reason for the next */
@@ -102,6 +107,7 @@ static void term_end(struct replicator *self)
     mem_free(self->env->mem, self->notes);
     mem_free(self->env->mem, self->changes);
     mem_free(self->env->mem, self->backlog);
+    mem_free(self->env->mem, self->stalled);
     memset(&self->term, 0, sizeof(*self) - offsetof(struct replicator, term));
     *self->metrics = (struct replicator_metrics){ .begun_count = self->metrics->begun_count,
         .cancelled_count = self->metrics->cancelled_count };
@@ -162,6 +168,7 @@ static bool node_visit(void *context, const struct meta_row *row)
     struct replica_node node = { .uuid = row->node.uuid,
         .zone = placement_set_zone(&row->node),
         .is_drained = row->node.mark == META_MARK_DRAIN,
+        .has_stalled = env_now_ms(self->env) < notes.shunned_ms,
         .successor = row->node.replaced_by,
         .used_bytes = before.used_bytes };
 
@@ -277,6 +284,35 @@ static bool is_stalled(const struct replicator *self, int node)
     return env_now_ms(self->env) >= self->notes[node].progress_ms + STALL_MS;
 }
 
+/* stalled_count: it is not among them. */
+static uint32_t stalled_find(const struct replicator *self, struct segment_id id)
+{
+    uint32_t at = 0;
+
+    while (at < self->stalled_count && !segment_equal(self->stalled[at], id))
+        at++;
+    return at;
+}
+
+/* The fault may be the segment's or the destination's: both make way for others. */
+static void stalled_note(struct replicator *self, struct segment_id id, int node)
+{
+    uint32_t at = stalled_find(self, id);
+
+    LOG_EVENT(self->env, LOG_WARN, "repair.stalled", "shard=%llu seq=%u node_id=%u",
+        (unsigned long long)id.shard.value, id.seq, self->notes[node].id);
+    self->notes[node].shunned_ms = env_now_ms(self->env) + SHUN_MS;
+    self->nodes[node].has_stalled = true;
+    if (self->stalled == NULL)
+        self->stalled = (struct segment_id *)mem_alloc(self->env->mem, STALLED_MAX * sizeof(id));
+    if (at == STALLED_MAX)
+        at = 0; /* the oldest is forgotten */
+    if (at < self->stalled_count)
+        memmove(
+            &self->stalled[at], &self->stalled[at + 1], (--self->stalled_count - at) * sizeof(id));
+    self->stalled[self->stalled_count++] = id;
+}
+
 /* Counts each at its destination, or cancels it. */
 static void changes_look(struct replicator *self)
 {
@@ -290,19 +326,17 @@ static void changes_look(struct replicator *self)
             self->nodes[to].incoming_count++;
             self->nodes[to].incoming_bytes += change->size_bytes;
         }
-        bool takes = to >= 0 && replica_plan_takes(&self->nodes[to]);
-        if (change->has_command || (takes && !is_stalled(self, to)) ||
+        bool keeps = to >= 0 && replica_plan_keeps(&self->nodes[to]);
+        if (change->has_command || (keeps && !is_stalled(self, to)) ||
             BUG(self->env, change_never_cancelled))
             continue;
-        if (takes)
-            LOG_EVENT(self->env, LOG_WARN, "repair.stalled", "shard=%llu seq=%u node_id=%u",
-                (unsigned long long)change->row.id.shard.value, change->row.id.seq,
-                self->notes[to].id);
+        if (keeps)
+            stalled_note(self, change->row.id, to);
         self->metrics->cancelled_count++;
         change_submit(self, change, true);
     }
-    for (uint32_t i = 0; i < self->plan.node_count; i++) {
-        if (self->nodes[i].incoming_count == 0)
+    for (uint32_t i = 0; i < self->plan.node_count; i++) { /* the next copies get their full time */
+        if (self->nodes[i].incoming_count == 0 || is_stalled(self, (int)i))
             self->notes[i].progress_ms = env_now_ms(self->env);
     }
 }
@@ -352,8 +386,8 @@ static int wanted_compare(const void *left, const void *right)
 {
     const struct wanted *a = (const struct wanted *)left, *b = (const struct wanted *)right;
 
-    if (a->reason != b->reason)
-        return a->reason > b->reason ? -1 : 1;
+    if (a->rank != b->rank)
+        return a->rank > b->rank ? -1 : 1;
     if (a->row.seal_index != b->row.seal_index)
         return a->row.seal_index < b->row.seal_index ? -1 : 1;
     return 0; /* one command seals one segment */
@@ -369,13 +403,13 @@ static void backlog_sort(struct replicator *self)
         BACKLOG_MAX * sizeof(*self->backlog));
     self->backlog_count = BACKLOG_MAX;
     self->pass.has_more = true;
-    self->pass.reason_max = self->backlog[0].reason;
+    self->pass.rank_max = self->backlog[0].rank;
 }
 
 static void backlog_add(struct replicator *self, const struct wanted *wanted)
 {
     self->pass.wanted_count++;
-    if (wanted->reason > self->pass.reason_max)
+    if (wanted->rank > self->pass.rank_max)
         return;
     if (self->backlog_count == 2 * BACKLOG_MAX)
         backlog_sort(self);
@@ -383,6 +417,14 @@ static void backlog_add(struct replicator *self, const struct wanted *wanted)
         self->backlog = (struct wanted *)mem_realloc(
             self->env->mem, self->backlog, (self->backlog_count + 256) * sizeof(*wanted));
     self->backlog[self->backlog_count++] = *wanted;
+}
+
+static uint32_t rank_of(
+    const struct replicator *self, struct segment_id id, enum replica_reason reason)
+{
+    uint32_t at = stalled_find(self, id);
+
+    return at == self->stalled_count ? (uint32_t)reason : (uint32_t)REPLICA_BALANCE + 1 + at;
 }
 
 static void count_at(struct replicator *self, struct uuid node, uint64_t size_bytes)
@@ -416,14 +458,13 @@ static bool segment_visit(void *context, const struct meta_row *row, UNUSED stru
                         (segment->length > 0 || segment->state == META_SEGMENT_OPEN);
     pass->blocked_count += step.verdict == REPLICA_NO_PLACE;
     if (step.verdict == REPLICA_MOVE || step.verdict == REPLICA_WAIT)
-        backlog_add(self, &(struct wanted){ *segment, step.reason });
+        backlog_add(self, &(struct wanted){ *segment, rank_of(self, segment->id, step.reason) });
     return ++pass->row_count % PASS_ROWS != 0;
 }
 
 static void pass_begin(struct replicator *self, bool is_second)
 {
-    self->pass =
-        (struct pass){ .is_on = true, .is_second = is_second, .reason_max = REPLICA_BALANCE };
+    self->pass = (struct pass){ .is_on = true, .is_second = is_second, .rank_max = UINT32_MAX };
     self->is_dirty = false;
     self->backlog_count = 0;
     for (uint32_t i = 0; i < self->plan.node_count; i++)

@@ -24,7 +24,7 @@ int replica_plan_find(const struct replica_plan *plan, struct uuid node)
     return -1;
 }
 
-bool replica_plan_takes(const struct replica_node *node)
+static bool takes(const struct replica_node *node)
 {
     return node->state == REPLICA_SERVES && !node->is_drained;
 }
@@ -32,6 +32,11 @@ bool replica_plan_takes(const struct replica_node *node)
 static bool is_there(const struct replica_node *node)
 {
     return node->state <= REPLICA_FULL;
+}
+
+bool replica_plan_keeps(const struct replica_node *node)
+{
+    return is_there(node) && !node->is_drained;
 }
 
 /* Nobody waits for it to come back. */
@@ -64,7 +69,7 @@ bool replica_plan_is_uneven(const struct replica_plan *plan)
             return false;
         if (is_there(node) && !node->is_drained)
             most_bytes = u64_max(most_bytes, node->used_bytes);
-        if (replica_plan_takes(node))
+        if (takes(node))
             least_bytes = u64_min(least_bytes, node->used_bytes);
     }
     return is_apart(plan, most_bytes, least_bytes);
@@ -93,7 +98,7 @@ static bool fits(const struct set *set, uint8_t place, const struct replica_node
     const struct replica_node *from = set->members[place];
     uint64_t needed_bytes = node->incoming_bytes + set->size_bytes;
 
-    if (!replica_plan_takes(node) || meta_segment_place(set->segment, node->uuid) >= 0 ||
+    if (!takes(node) || meta_segment_place(set->segment, node->uuid) >= 0 ||
         node->free_bytes < needed_bytes)
         return false;
     if (reason < REPLICA_ZONE)
@@ -110,12 +115,13 @@ static bool fits(const struct set *set, uint8_t place, const struct replica_node
 }
 
 /* Zones go first, then the successor: for these it waits. Among equals a busy one is passed
- * over. */
+ * over. One that has stalled comes behind all others. */
 static uint32_t cost_of(const struct set *set, uint8_t place, const struct replica_node *node)
 {
     bool is_successor = uuid_equal(set->members[place]->successor, node->uuid);
+    uint32_t rank = zone_count(set, place, node->zone) + (node->has_stalled ? REPLICAS_MAX : 0);
 
-    return zone_count(set, place, node->zone) * 4 + (is_successor ? 0 : 2u) + is_busy(node);
+    return rank * 4 + (is_successor ? 0 : 2u) + is_busy(node);
 }
 
 /* False: the copy at `place` has nowhere to go. */

@@ -26,6 +26,7 @@ struct replica_node {
     uint64_t zone;
     enum replica_node_state state;
     bool is_drained;
+    bool has_stalled;        /* lately: it is chosen only if no other node fits */
     struct uuid successor;   /* zero: none */
     uint64_t used_bytes;     /* as it will be when the changes under way are done */
     uint64_t free_bytes;     /* now */
@@ -68,7 +69,7 @@ struct replica_step {
 int replica_plan_find(const struct replica_plan *plan, struct uuid node); /* -1: none */
 struct replica_step replica_plan_step(
     const struct replica_plan *plan, const struct meta_segment *segment, uint64_t size_bytes);
-/* May it stay the incoming node of a change? */
-bool replica_plan_takes(const struct replica_node *node);
+/* May it stay the incoming node of a change? One that is full may be so only for a moment. */
+bool replica_plan_keeps(const struct replica_node *node);
 /* Could a move for balance be worth it? Never while a node is away: it may come back. */
 bool replica_plan_is_uneven(const struct replica_plan *plan);

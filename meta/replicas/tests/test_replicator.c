@@ -14,7 +14,7 @@
 static struct meta_fixture fixture;
 static struct meta_segment rows[SEALED + 2]; /* by seq; state 0: there is none */
 static uint8_t states[NODES];
-static uint32_t alive; /* storage nodes, as bits */
+static uint32_t alive, draining; /* storage nodes, as bits */
 
 static void on_begin(UNUSED void *context)
 {
@@ -54,11 +54,22 @@ static void report(uint8_t node)
     (void)call_wait(&fixture, &call);
 }
 
+static bool renew_storage(uint8_t node)
+{
+    struct call call = { .meta.renew = { .node = { meta_fixture_uuid(FIRST + node), 1 },
+                             .state = draining >> node & 1 ? META_NODE_DRAINING : META_NODE_ACTIVE,
+                             .format = FORMAT_LAST } };
+
+    call_begin(&fixture, &call, META_RENEW);
+    cr_assert_eq(call_wait(&fixture, &call), STATUS_OK);
+    return call.meta.renew_result.is_known;
+}
+
 static void live_s(uint32_t seconds)
 {
     for (uint32_t i = 0; i < 2 * seconds; i++) {
         for (uint8_t k = 0; k < NODES; k++) {
-            if ((alive >> k & 1) != 0 && renew(&fixture, FIRST + k, 1, 0))
+            if ((alive >> k & 1) != 0 && renew_storage(k))
                 report(FIRST + k);
         }
         (void)renew(&fixture, COMPUTE, 1, UINT64_MAX);
@@ -233,6 +244,55 @@ Test(replicator, copies_that_get_nowhere_make_way_for_the_others)
     cr_assert(uuid_is_zero(rows[1].incoming));
     live_s(30);
     cr_assert_not(uuid_is_zero(rows[1].incoming));
+}
+
+/* The newest are begun first, and stall. */
+Test(replicator, segments_that_stalled_are_planned_last)
+{
+    world(0, MIB(1000));
+    add(3);
+    drain(0, -1);
+    live_s(3);
+    cr_assert(uuid_is_zero(rows[1].incoming));
+    for (uint32_t i = 0; i < 130 && uuid_is_zero(rows[1].incoming); i++)
+        live_s(1);
+    alive &= ~8u; /* all is cancelled, and planned anew */
+    live_s(15);
+    cr_assert_eq(count_of(3, true), 0);
+    add(4);
+    live_s(3);
+    for (uint32_t seq = 1; seq <= SEALED - REPLICA_CHANGES_MAX; seq++)
+        cr_assert_not(uuid_is_zero(rows[seq].incoming), "%u", seq);
+    cr_assert_eq(copy_all(), SEALED);
+}
+
+Test(replicator, a_destination_that_stalled_is_passed_over_for_a_while)
+{
+    world(0, MIB(1000));
+    add(3);
+    add(4);
+    live_s(2);
+    drain(0, 3);
+    live_s(100);
+    cr_assert_eq(count_of(3, true), REPLICA_CHANGES_MAX);
+    live_s(30);
+    cr_assert_eq(count_of(3, true), 0);
+    cr_assert_eq(copy_all(), SEALED);
+    cr_assert_eq(count_of(4, false), SEALED);
+}
+
+Test(replicator, a_destination_that_takes_no_more_keeps_its_copies_until_it_stalls)
+{
+    world(0, MIB(1000));
+    add(3);
+    drain(0, -1);
+    live_s(3);
+    draining = 8;
+    live_s(100);
+    cr_assert_eq(states[3], META_NODE_DRAINING);
+    cr_assert_eq(count_of(3, true), REPLICA_CHANGES_MAX);
+    live_s(30);
+    cr_assert_eq(count_of(3, true), 0);
 }
 
 Test(replicator, a_replaced_node_is_removed_when_its_last_segment_has_gone)
