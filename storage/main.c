@@ -1,5 +1,6 @@
 /* tidemq-storage: one storage node. SIGTERM and SIGINT close it in order and exit 0. */
 #include "net/program.h"
+#include "net/proto/meta_rpc.h"
 #include "storage/storage_node.h"
 
 struct storage_main {
@@ -25,6 +26,8 @@ static void on_stopped(void *context, enum status status, const char *reason)
 
     if (status != STATUS_OK)
         program_fail(&self->program, reason);
+    if (status == STATUS_UNAUTHENTICATED) /* removed: a supervisor leaves it down */
+        self->program.exit_code = META_DRAINED_EXIT;
     http_admin_close(self->admin);
     self->admin = NULL;
     program_stopped(&self->program);

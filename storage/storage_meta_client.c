@@ -201,7 +201,7 @@ static void client_on_revoked(struct bytes why, void *context)
     (void)text_format(text, sizeof(text), "meta refused this node: %.*s", (int)why.size_bytes,
         (const char *)why.base);
     if (!client->is_closing)
-        client->options.on_refused(client->options.context, STATUS_CONFLICT, text);
+        client->options.on_refused(client->options.context, STATUS_UNAUTHENTICATED, text);
 }
 
 static void client_complain(struct env_timer *timer)
