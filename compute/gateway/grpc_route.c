@@ -271,10 +271,11 @@ static bool route_is_consumer(const struct grpc_op *op)
 }
 
 /* Producers of Node.js and C++, and all clients of Rust, keep their first route for ever. Where
- * nodes end by themselves it must name none of those. What a client is, is not known yet. */
+ * nodes end by themselves, or their address stands for all, it must name no node. What a client is,
+ * is not known yet. */
 bool grpc_route_must_last(const struct grpc_op *op)
 {
-    return cluster_view_is_elastic(op->node->view) &&
+    return (cluster_view_is_elastic(op->node->view) || op->node->config->one_endpoint) &&
            (op->language == CLIENT_NODE_JS || op->language == CLIENT_RUST ||
                op->language == CLIENT_CPP);
 }

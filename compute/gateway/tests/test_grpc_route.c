@@ -519,14 +519,10 @@ Test(grpc_route, access_point, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
-/* Who keeps a route for ever is not sent to nodes that end by themselves. */
-Test(grpc_route, some_stay_at_the_access_point_of_an_elastic_cluster, .init = open_fixture)
+static void expect_some_to_stay(void)
 {
     static const char *const languages[] = { "NODE_JS", "RUST", "CPP", "JAVA", "GOLANG", "PYTHON" };
 
-    fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
-        .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
-    compute_fixture_run_ms(&r, 50);
     for (size_t i = 0; i < ARRAY_COUNT(languages); i++) {
         const V2(Endpoints) *told = assignment_of(languages[i], "192.0.2.9")
                                         ->assignments[0]
@@ -536,6 +532,21 @@ Test(grpc_route, some_stay_at_the_access_point_of_an_elastic_cluster, .init = op
         cr_assert_eq(strcmp(told->addresses[0]->host, "192.0.2.9") == 0, i < 3, "%s", languages[i]);
     }
     compute_fixture_close(&r);
+}
+
+/* Who keeps a route for ever is not sent to nodes that end by themselves. */
+Test(grpc_route, some_stay_at_the_access_point_of_an_elastic_cluster, .init = open_fixture)
+{
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER,
+        .cluster = { .format = FORMAT_LAST, .provisioner = POOL_PROCESS } });
+    compute_fixture_run_ms(&r, 50);
+    expect_some_to_stay();
+}
+
+Test(grpc_route, some_stay_at_an_endpoint_that_stands_for_all, .init = open_fixture)
+{
+    r.config.one_endpoint = true;
+    expect_some_to_stay();
 }
 
 Test(grpc_route, a_sleeping_instance_is_at_all_nodes, .init = open_fixture)

@@ -28,7 +28,8 @@ spec:
   {{- end }}
   # No voter is ready before a second one runs, and compute nodes come and go several at once.
   podManagementPolicy: Parallel
-  minReadySeconds: 15
+  # Clients and cluster DNS keep the address of the pod before for 30 s each.
+  minReadySeconds: {{ if $isCompute }}60{{ else }}15{{ end }}
   updateStrategy:
     # The sets of several zones would each restart a node at the same moment.
     type: {{ if gt (len $zones) 1 }}OnDelete{{ else }}RollingUpdate{{ end }}
@@ -108,6 +109,7 @@ spec:
             {{- end }}
             - --rpc-advertise={{ $host }}:9721
             - --public-names={{ concat (list $name (printf "%s.%s" $name $.Release.Namespace) (printf "%s.%s.svc" $name $.Release.Namespace) (printf "%s.%s.svc.%s" $name $.Release.Namespace $.Values.clusterDomain)) $values.publicNames | join "," }}
+            - --one-endpoint=true
             - --linger-max={{ int $values.lingerMaxSeconds }}s
             {{- else }}
             - --advertise={{ $host }}
