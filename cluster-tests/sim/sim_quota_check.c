@@ -15,9 +15,6 @@
 /* After a fault: an election, the longest pause between two connects, a new leader's second. */
 #define RECOVERY_US (3000 * MS_US)
 
-static const char *const kind_names[] = { "", "instance's sends", "instance's receives",
-    "topic's sends", "group's receives" };
-
 /* ---- the record ------------------------------------------------------------------------------ */
 
 /* Space for one more: an array doubles whenever its count is a power of two. */
@@ -272,8 +269,8 @@ static void breach(struct sim_quota_check *check, const struct sim_quota_stamp *
     if (check->why[0] == 0)
         (void)text_format(check->why, sizeof(check->why),
             "C16: %s: %s %llu of %llu units in a second; %s at %llu ms",
-            kind_names[stamp->key.kind], what, (unsigned long long)units, (unsigned long long)limit,
-            check->world->nodes[check->lives[stamp->life]->node].name,
+            quota_kind_name((enum quota_kind)stamp->key.kind), what, (unsigned long long)units,
+            (unsigned long long)limit, check->world->nodes[check->lives[stamp->life]->node].name,
             (unsigned long long)(stamp->at_us / MS_US));
 }
 
@@ -365,8 +362,9 @@ bool sim_quota_check_judge(struct sim_quota_check *check)
 
         sim_world_say(check->world, "at %llu ms %s: %s %llu: %s %u",
             (unsigned long long)(stamp->at_us / MS_US),
-            check->world->nodes[check->lives[stamp->life]->node].name, kind_names[stamp->key.kind],
-            (unsigned long long)stamp->key.id, events[stamp->event], stamp->units);
+            check->world->nodes[check->lives[stamp->life]->node].name,
+            quota_kind_name((enum quota_kind)stamp->key.kind), (unsigned long long)stamp->key.id,
+            events[stamp->event], stamp->units);
         mark_alone(check, i);
         if (stamp->event == ADMISSION_ADMITTED)
             judge_window(check, i);

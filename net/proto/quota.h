@@ -33,6 +33,21 @@ enum quota_kind {
     QUOTA_KIND_LAST = QUOTA_GROUP_RECEIVE,
 };
 
+static inline const char *quota_kind_name(enum quota_kind kind)
+{
+    switch (kind) {
+    case QUOTA_INSTANCE_SEND:
+        return "instance's sends";
+    case QUOTA_INSTANCE_RECEIVE:
+        return "instance's receives";
+    case QUOTA_TOPIC_SEND:
+        return "topic's sends";
+    case QUOTA_GROUP_RECEIVE:
+    default:
+        return "group's receives";
+    }
+}
+
 struct quota_key {
     uint64_t kind; /* enum quota_kind; so wide that a key has no padding */
     uint64_t id;   /* of the instance, topic or group */
