@@ -61,10 +61,12 @@ def debian_root(packages: Path) -> Path:
         if not root.exists():
             part = root.with_suffix(".part")
             shutil.rmtree(part, ignore_errors=True)
-            mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Created-By: Packages", "Label: Debian", "Codename: bookworm")
+            mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)",
+                         "Created-By: Packages", "Label: Debian", "Codename: bookworm")
             if not mirror:
                 raise Failure("apt knows no Debian mirror: run apt-get update")
-            run("unshare", "--mount", "debootstrap", "--variant=minbase", f"--include={include}", "bookworm", part, mirror.split()[0], seconds=1800)
+            run("unshare", "--mount", "debootstrap", "--variant=minbase", f"--include={include}",
+                "bookworm", part, mirror.split()[0], seconds=1800)
             part.rename(root)
     return root
 
@@ -92,7 +94,8 @@ def outside(prepare: Callable[[Path], None]) -> int:
     prepare(directory)
     (directory / "debian").symlink_to(debian_root(directory / "packages"))
     inside = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--net", "--pid", "--fork", "--mount-proc", "--kill-child"]
-    status = subprocess.run([*inside, sys.executable, *sys.argv], env=os.environ | {"TIDE_LAB": str(directory)}, check=False).returncode
+    status = subprocess.run([*inside, sys.executable, "-B", *sys.argv], env=os.environ | {"TIDE_LAB": str(directory)},
+                            check=False).returncode
     if status == 0:
         shutil.rmtree(directory)
     else:
@@ -167,7 +170,8 @@ class Host:
             run("mount", "--bind", f"/dev/{device}", self.root / "dev" / device)
         (self.root / "etc/hosts").write_text(names)
         (self.root / "etc/resolv.conf").write_text("")
-        holder = subprocess.Popen(["unshare", "--net", "--uts", "--mount", "--propagation", "slave", "chroot", self.root, "sleep", "infinity"])
+        holder = subprocess.Popen(["unshare", "--net", "--uts", "--mount", "--propagation", "slave",
+                                   "chroot", self.root, "sleep", "infinity"])
         until(f"host {name} is there", lambda: Path(f"/proc/{holder.pid}/comm").read_text() == "sleep\n")
         self.inside = ["nsenter", "--target", str(holder.pid), "--net", "--uts", "--mount", "--root", "--wd"]
         self.network = ["nsenter", "--target", str(holder.pid), "--net"]

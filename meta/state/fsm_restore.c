@@ -30,6 +30,7 @@ static MUST_USE enum status item_get(
 {
     struct reader in;
 
+    memset(out, 0, size_bytes);
     TRY(store_item_get(call->store, call->arena, kind, key, &in.rest));
     return reader_copy(&in, out, size_bytes) == STATUS_OK ? STATUS_OK : STATUS_CORRUPT;
 }
@@ -75,6 +76,7 @@ static MUST_USE enum status restore_own(struct fsm_call *call, struct restore *o
 static MUST_USE enum status instance_own(
     struct fsm_call *call, struct instance_id id, struct restore *restore, bool *is_whole)
 {
+    *is_whole = false;
     TRY(restore_own(call, restore));
     if (id.value - restore->first_instance >= restore->instance_count)
         return refuse_unfit(call);
@@ -85,6 +87,7 @@ static MUST_USE enum status shard_own(struct fsm_call *call, struct shard_id id,
 {
     struct restore restore;
 
+    *is_whole = false;
     TRY(restore_own(call, &restore));
     if (id.value - restore.first_shard >= restore.shard_count)
         return refuse_unfit(call);

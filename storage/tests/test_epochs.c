@@ -66,7 +66,10 @@ static void on_done(struct epochs_waiter *waiter, bool is_taken)
 
 static void ask(struct call *call, uint8_t node, uint64_t epoch)
 {
-    *call = (struct call){ .waiter = { &call->request, is_ready, on_done }, .epoch = epoch };
+    *call = (struct call){
+        .waiter = { .request = &call->request, .is_ready = is_ready, .done = on_done },
+        .epoch = epoch
+    };
     call->request.peer.node_uuid[0] = node;
     epochs_admit(&epochs, &call->waiter);
 }
