@@ -324,6 +324,7 @@ void program_run(struct program *program)
     program_notify_start(program);
     program_renew_start(program);
     env_uv_run(program->env);
+    env_uv_on_signal(program->env, NULL, NULL); /* the exit status says why the node ended */
     tls_files_destroy(program->files);
 }
 

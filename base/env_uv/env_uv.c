@@ -493,8 +493,11 @@ void env_uv_on_signal(struct env *env, void (*on_signal)(void *context, int sign
     uv->on_signal = on_signal;
     uv->on_signal_context = context;
     for (size_t i = 0; i < ENV_UV_SIGNAL_COUNT; i++) {
-        int code = uv_signal_start(&uv->signals[i], signal_on_event, numbers[i]);
+        int code = on_signal != NULL ? uv_signal_start(&uv->signals[i], signal_on_event, numbers[i])
+                                     : uv_signal_stop(&uv->signals[i]);
         ASSERT(code == 0);
+        if (on_signal == NULL)
+            (void)signal(numbers[i], SIG_IGN);
     }
 }
 

@@ -17,7 +17,7 @@ void env_uv_run(struct env *env);
 /* From the loop: env_uv_run() returns after this turn. */
 void env_uv_stop(struct env *env);
 /* `on_signal` runs from the loop for SIGTERM and SIGINT, which stop a node, and for SIGHUP, which
- * means: look at your files again. */
+ * means: look at your files again. NULL: they are ignored from now on. */
 void env_uv_on_signal(struct env *env, void (*on_signal)(void *context, int signal), void *context);
 /* After the loop ended: closes what is left; asserts that no request is in flight. */
 void env_uv_destroy(struct env *env);

@@ -51,6 +51,20 @@ Test(env_uv, signals_reach_the_loop)
     raise(SIGPIPE); /* ignored: we are still here */
 }
 
+/* Goal: a node that ends by itself while it is told to stop keeps its exit status. */
+Test(env_uv, signals_are_ignored_beyond_the_loop)
+{
+    int got = 0;
+
+    env_uv_on_signal(the_fixture.env, on_signal, &got);
+    env_uv_on_signal(the_fixture.env, NULL, NULL);
+    close_fixture();
+    raise(SIGTERM);
+    raise(SIGHUP);
+    open_fixture();
+    cr_assert_eq(got, 0);
+}
+
 Test(env_uv, a_stop_before_the_run_is_not_lost)
 {
     env_uv_stop(the_fixture.env);
