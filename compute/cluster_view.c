@@ -216,6 +216,7 @@ static void fill_row(struct view_row *to, const struct meta_row *row)
         (void)text_copy(to->node.name, sizeof(to->node.name), row->node.name);
         (void)text_copy(to->node.rpc, sizeof(to->node.rpc), row->node.rpc);
         (void)text_copy(to->node.advertise, sizeof(to->node.advertise), row->node.advertise);
+        (void)text_copy(to->node.zone, sizeof(to->node.zone), row->node.zone);
         return;
     case META_TABLE_INSTANCE:
         to->instance = (struct view_instance){ .id = row->instance.id,
@@ -645,6 +646,57 @@ bool cluster_view_replace(const struct cluster_view *view, const struct uuid *re
         }
     }
     return true;
+}
+
+static bool shares_zone(
+    const struct view_node *node, const struct view_node *const *others, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && node->zone[0] != 0; i++) {
+        if (strcmp(node->zone, others[i]->zone) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* NULL: it is down, or leaves. */
+static const struct view_node *storage_that_stays(const struct cluster_view *view, struct uuid uuid)
+{
+    const struct view_row *row = view->storages;
+
+    while (row != NULL && !uuid_equal(row->node.uuid, uuid))
+        row = row->next_storage;
+    if (row == NULL || row->node.is_leaving ||
+        (row->node.state != META_NODE_ACTIVE && row->node.state != META_NODE_DRAINING))
+        return NULL;
+    return &row->node;
+}
+
+uint32_t cluster_view_misplaced(const struct cluster_view *view, const struct uuid *replicas,
+    uint32_t replica_count, uint64_t spread)
+{
+    const struct view_node *zones[REPLICAS_MAX]; /* a node of each */
+    uint32_t zone_count = 0, doubles[REPLICAS_MAX], double_count = 0, misplaced = 0;
+
+    ASSERT(replica_count <= REPLICAS_MAX);
+    for (uint32_t i = 0; i < replica_count; i++) {
+        uint32_t place = (uint32_t)((spread + i) % replica_count);
+        const struct view_node *node = storage_that_stays(view, replicas[place]);
+
+        if (node == NULL)
+            return 0;
+        if (shares_zone(node, zones, zone_count))
+            doubles[double_count++] = place;
+        else
+            zones[zone_count++] = node;
+    }
+    for (const struct view_row *row = view->storages; row != NULL && double_count > 0;
+         row = row->next_storage) {
+        if (!is_spare(row, replicas, replica_count) || shares_zone(&row->node, zones, zone_count))
+            continue;
+        zones[zone_count++] = &row->node;
+        misplaced |= 1u << doubles[--double_count];
+    }
+    return misplaced;
 }
 
 uint32_t cluster_view_storage_count(const struct cluster_view *view)

@@ -21,6 +21,7 @@ struct view_node {
     bool is_leaving; /* storage: drained or removed */
     uint64_t incarnation;
     char name[64], rpc[ENV_HOST_BYTES_MAX + 8], advertise[ENV_HOST_BYTES_MAX + 8];
+    char zone[META_ZONE_BYTES_MAX + 1]; /* empty: one of its own */
 };
 struct view_instance {
     struct instance_id id;
@@ -124,6 +125,10 @@ const struct view_node *cluster_view_node(struct cluster_view *view, struct uuid
  * as far as there are some; `spread`: others for other shards. False: there is none. */
 bool cluster_view_replace(const struct cluster_view *view, const struct uuid *replicas,
     uint32_t replica_count, uint32_t leave, uint64_t spread, struct uuid *out);
+/* Replicas, as bits, that share a zone with one that stays: one for each further zone that has a
+ * spare. None while one of them is down or leaves: that is seen to first. */
+uint32_t cluster_view_misplaced(const struct cluster_view *view, const struct uuid *replicas,
+    uint32_t replica_count, uint64_t spread);
 uint32_t cluster_view_storage_count(const struct cluster_view *view); /* that are not removed */
 /* An ACTIVE compute node that is not `but`: the first of them in the order in which they came. */
 const struct view_node *cluster_view_live_compute(struct cluster_view *view, struct uuid but);

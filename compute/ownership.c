@@ -317,6 +317,14 @@ static uint32_t owned_leaving(const struct meta_segment *segment, void *context)
     return leaving;
 }
 
+static uint32_t owned_misplaced(const struct meta_segment *segment, void *context)
+{
+    const struct owned_shard *owned = (const struct owned_shard *)context;
+
+    return cluster_view_misplaced(
+        owned->ownership->node->view, segment->replicas, segment->replica_count, owned->id);
+}
+
 static void ownership_open(struct owned_shard *owned)
 {
     struct compute_node *node = owned->ownership->node;
@@ -357,6 +365,7 @@ static void ownership_open(struct owned_shard *owned)
         .on_deposed = owned_on_deposed,
         .replace = owned_replace,
         .leaving = owned_leaving,
+        .misplaced = owned_misplaced,
         .lives = owned_lives,
         .context = owned,
         .alike_count = owned->alike_count,

@@ -291,6 +291,42 @@ void sim_turnover_heal(struct sim_turnover *turnover)
     fill_up(turnover);
 }
 
+/* Two copies share a zone, and a node that serves is in a further one. */
+static bool lies_narrow(const struct sim_operator *op, const struct meta_segment *segment)
+{
+    uint32_t zones = 0, used_zones = 0;
+
+    for (uint32_t i = 0; i < op->world->count; i++) {
+        const struct sim_node *node = &op->world->nodes[i];
+
+        if (node->role != SIM_STORAGE)
+            continue;
+        zones |= (uint32_t)(op->storages[i] == META_NODE_ACTIVE && (op->drained >> i & 1) == 0)
+                 << zone_of(node);
+        used_zones |= (uint32_t)(meta_segment_place(segment, node->uuid) >= 0) << zone_of(node);
+    }
+    return __builtin_popcount(used_zones) < segment->replica_count && (zones & ~used_zones) != 0;
+}
+
+/* Only where owners wait briefly: the clients are still at work. */
+static const char *wait_for_zones(struct sim_turnover *turnover)
+{
+    const struct sim_operator *op = turnover->op;
+    uint64_t until_ms = sim_world_now_ms(op->world) + END_MS_MAX;
+
+    for (uint32_t i = 0; i < op->segment_count && op->world->options.trouble_ms < ROLL_MS_MAX;) {
+        if (op->segments[i].state != META_SEGMENT_OPEN || !lies_narrow(op, &op->segments[i])) {
+            i++;
+            continue;
+        }
+        if (sim_world_now_ms(op->world) >= until_ms)
+            return "an open segment lies in too few zones";
+        wait_ms(turnover, 500);
+        i = 0;
+    }
+    return NULL;
+}
+
 const char *sim_turnover_served(struct sim_turnover *turnover)
 {
     struct sim_operator *op = turnover->op;
@@ -317,7 +353,7 @@ const char *sim_turnover_served(struct sim_turnover *turnover)
             (spares & free_nodes & ~used) != 0)
             return "an open segment stays on a node that leaves, beside a spare";
     }
-    return NULL;
+    return wait_for_zones(turnover);
 }
 
 /* NULL: its row is as it should end. */

@@ -35,7 +35,8 @@ void sim_turnover_begin(struct sim_turnover *turnover, struct sim_operator *op, 
 uint64_t sim_turnover_step(struct sim_turnover *turnover, uint64_t now_us);
 /* After the heal: what is lost is removed, and there are enough nodes. */
 void sim_turnover_heal(struct sim_turnover *turnover);
-/* When all shards are served again. NULL, or an open segment that stays on a node that leaves. */
+/* When all shards are served again. NULL, or an open segment that stays on a node that leaves,
+ * or in too few zones. */
 const char *sim_turnover_served(struct sim_turnover *turnover);
 /* At the end. NULL, or what is wrong: a drain has not ended, a zone lacks its copy, or a replica of
  * a sealed segment is not whole. */

@@ -42,6 +42,8 @@ struct shard_options {
         const struct meta_segment *segment, uint32_t leave, struct uuid *out, void *context);
     /* The replicas whose nodes are drained or removed, as bits. NULL: none. */
     uint32_t (*leaving)(const struct meta_segment *segment, void *context);
+    /* The replicas that a spare in a further zone should replace, as bits. NULL: none. */
+    uint32_t (*misplaced)(const struct meta_segment *segment, void *context);
     /* Another number when one of the segment's storage nodes began another life. NULL: never. */
     uint64_t (*lives)(const struct meta_segment *segment, void *context);
     void *context;
@@ -66,7 +68,7 @@ bool shard_is_serving(const struct shard *shard);
 void shard_loss_report(const struct shard *shard, struct shard_report *out);
 /* Messages are kept for so long from now on; 0: for ever. */
 void shard_retain(struct shard *shard, uint64_t retention_ms);
-/* What `leaving` or `replace` answer may have changed. */
+/* What `leaving`, `misplaced` or `replace` answer may have changed. */
 void shard_storage_changed(struct shard *shard);
 /* Memory for recent blocks, from now on. */
 void shard_cache(struct shard *shard, uint64_t bytes_max);

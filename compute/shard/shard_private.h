@@ -92,6 +92,11 @@ struct shard {
     bool is_aged;           /* it is time for the next */
     uint64_t tidied_ns;     /* when it was rolled for its nodes' sake last, and how often */
     uint32_t tidied_count;
+    uint32_t misplaced;    /* replicas, as bits, that could lie in a further zone */
+    uint64_t misplaced_ns; /* since then there are some, without a break; 0: there are none */
+    bool is_spreading;     /* for long enough: the next roll leaves them */
+    uint64_t spread_ns;    /* when it was rolled for the zones last, and how often */
+    uint32_t spread_count;
     struct meta_client_call probe; /* is meta there? before a voluntary roll */
     bool is_probing;
     uint64_t probe_at_ns;     /* not before */

@@ -1,5 +1,5 @@
 /* When a shard seals its segment and opens the next: by the segment's size and age, and away from
- * replicas that do not follow or whose nodes leave. */
+ * replicas that do not follow, whose nodes leave, or that share a zone without need. */
 #include "compute/shard/shard_private.h"
 
 #define PROBE_MS            200u  /* a roll begins only if meta answered in that time */
@@ -46,6 +46,7 @@ static void roll_refused(struct shard *shard, enum status status)
     shard->probe_at_ns = env_now_ns(shard->env) + REFUSED_AGAIN_MS * 1000000ull;
     sm_move(&shard->sm, SHARD_SERVING);
     shard_log_hold(&shard->log, false);
+    shard_storage_changed(shard);
 }
 
 static void on_rolled(struct log_command *op)
@@ -91,6 +92,12 @@ static void on_rolled(struct log_command *op)
     if (shard->left_ns > shard->segment_ns) { /* a roll that was refused left nobody */
         shard->tidied_ns = env_now_ns(shard->env);
         shard->tidied_count++;
+    }
+    if (shard->is_spreading) {
+        shard->spread_ns = env_now_ns(shard->env);
+        shard->spread_count++;
+        shard->misplaced_ns = 0;
+        shard->is_spreading = false;
     }
     sm_move(&shard->sm, SHARD_SERVING);
     shard_log_open(&shard->log, &shard->open_row);
@@ -171,6 +178,8 @@ static void choose_set(struct shard *shard)
 
     for (uint8_t i = 0; i < segment->replica_count && unwanted == 0; i++)
         leave |= (uint32_t)(shard->log.replicas[i].full_ns != 0) << i; /* as it rolls anyway */
+    if (unwanted == 0 && shard->is_spreading)
+        leave |= shard->misplaced;
     shard->next_count = 0;
     if (leave != 0 && shard->options.replace != NULL &&
         shard->options.replace(segment, leave, shard->next_set, shard->options.context)) {
@@ -212,7 +221,8 @@ static void on_trouble_timer(struct env_timer *timer)
 /* As long as a replica does not follow or has to be left, or there is no space. */
 static void look_again(struct shard *shard)
 {
-    bool is_troubled = shard->log.is_full || late_replicas(shard, 0) != 0 || shard->is_evicted;
+    bool is_troubled = shard->log.is_full || late_replicas(shard, 0) != 0 || shard->is_evicted ||
+                       shard->misplaced != 0;
 
     if (is_troubled && !shard->is_troubled)
         env_timer_after_ms(shard->env, &shard->trouble, shard->core.limits.trouble_ms_max / 8 + 1,
@@ -313,6 +323,21 @@ static bool wants_another_set(struct shard *shard)
                shard->options.replace(&log->segment, unwanted, set, shard->options.context));
 }
 
+/* A further zone has had a spare for a while. It may go again, or its node may not follow: so the
+ * wait doubles with each such roll, until a day has had none. */
+static bool wants_more_zones(struct shard *shard)
+{
+    if (shard->misplaced == 0 || shard->is_spreading)
+        return shard->is_spreading;
+    uint64_t now_ns = env_now_ns(shard->env);
+    if (now_ns - shard->spread_ns >= DAY_MS * UINT64_C(1000000))
+        shard->spread_count = 0;
+    uint64_t wait_ns = trouble_ns(shard) << u64_min(shard->spread_count, VAIN_DOUBLINGS);
+    shard->is_spreading =
+        now_ns - shard->misplaced_ns >= wait_ns && storage_link_may_tidy(shard->options.link);
+    return shard->is_spreading;
+}
+
 void shard_roll_turn(struct shard *shard)
 {
     uint64_t limit = shard->core.limits.segment_bytes_max;
@@ -326,7 +351,7 @@ void shard_roll_turn(struct shard *shard)
         shard_turn_later(shard); /* the next part, although nobody sends */
     if (shard->sm.now != SHARD_SERVING || shard->is_closing)
         return;
-    bool is_away = wants_another_set(shard) || shard->is_evicted;
+    bool is_away = wants_another_set(shard) || shard->is_evicted || wants_more_zones(shard);
     if ((shard->log.segment_bytes < limit && !is_away && !shard->is_aged) || shard->is_crowded ||
         env_now_ns(shard->env) < shard->probe_at_ns)
         return;
@@ -372,14 +397,31 @@ static void look_at_age(struct shard *shard)
     shard_turn_later(shard);
 }
 
+static void look_at_zones(struct shard *shard)
+{
+    const struct shard_options *options = &shard->options;
+
+    shard->misplaced =
+        options->misplaced == NULL ? 0 : options->misplaced(&shard->log.segment, options->context);
+    if (shard->misplaced == 0) {
+        shard->misplaced_ns = 0;
+        shard->is_spreading &= shard->sm.now == SHARD_ROLLING; /* one on its way counts */
+    } else if (shard->misplaced_ns == 0) {
+        shard->misplaced_ns = env_now_ns(shard->env);
+        shard_turn_later(shard);
+    }
+}
+
 /* Only a sealed segment can leave a node. Metadata chooses the next set. */
 void shard_storage_changed(struct shard *shard)
 {
     const struct shard_options *options = &shard->options;
     struct uuid set[REPLICAS_MAX];
 
-    if (!shard_is_serving(shard) || options->leaving == NULL ||
-        shard_core_format(&shard->core) < META_ZONE_FORMAT || BUG(shard->env, drained_node_kept))
+    if (!shard_is_serving(shard) || shard_core_format(&shard->core) < META_ZONE_FORMAT)
+        return;
+    look_at_zones(shard);
+    if (options->leaving == NULL || BUG(shard->env, drained_node_kept))
         return;
     uint32_t leaving = options->leaving(&shard->log.segment, options->context);
     shard->is_evicted =

@@ -160,14 +160,51 @@ Test(cluster_view, other_tables, .init = make, .fini = done)
 
 /* ---- confirmations --------------------------------------------------------------------------- */
 
-static void put_storage(uint8_t node, enum meta_node_state state)
+static void put_in_zone(uint8_t node, enum meta_node_state state, const char *zone, uint8_t mark)
 {
     struct meta_row row = { .table = META_TABLE_NODE,
         .node = { .id = node, .role = META_ROLE_STORAGE, .state = (uint8_t)state } };
 
+    row.node.zone = bytes_from_text(zone);
+    row.node.mark = mark;
     memset(row.node.uuid.bytes, node, sizeof(row.node.uuid.bytes));
     fake_meta_put(&row);
     run_ms(10);
+}
+
+static void put_storage(uint8_t node, enum meta_node_state state)
+{
+    put_in_zone(node, state, "", META_MARK_NONE);
+}
+
+/* The first three nodes are the set. A letter is a zone, a blank none; in `states` a node is
+ * active, full, lost or drained. */
+Test(cluster_view, replicas_that_could_lie_in_a_further_zone, .init = make, .fini = done)
+{
+    static const struct {
+        const char *zones, *states;
+        uint32_t misplaced;
+    } cases[] = { { "abcde", "aaaaa", 0 }, { "aabab", "aaaaa", 0 }, { "aabbc", "aaaaa", 2 },
+        { "abbcd", "aaaaa", 4 }, { "aaabb", "aaaaa", 4 }, { "aaabc", "aaaaa", 6 },
+        { "aabcc", "aaafl", 0 }, { "aabcb", "aaada", 0 }, { "aabcc", "faala", 2 },
+        { "aabcc", "aalaa", 0 }, { "aabcc", "daaaa", 0 }, { "   ab", "aaaaa", 0 },
+        { "aaa  ", "aaaaa", 6 } };
+    struct uuid set[3];
+
+    for (uint8_t i = 0; i < 3; i++)
+        memset(set[i].bytes, (int)(51 + i), sizeof(set[i].bytes));
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        for (uint8_t k = 0; k < 5; k++) {
+            const char zone[] = { cases[i].zones[k], 0 }, state = cases[i].states[k];
+            enum meta_node_state there = state == 'f' ? META_NODE_DRAINING : META_NODE_ACTIVE;
+
+            put_in_zone((uint8_t)(51 + k), state == 'l' ? META_NODE_LOST : there,
+                zone[0] == ' ' ? "" : zone, state == 'd' ? META_MARK_DRAIN : META_MARK_NONE);
+        }
+        cr_expect_eq(cluster_view_misplaced(view, set, 3, 0), cases[i].misplaced, "%s %s",
+            cases[i].zones, cases[i].states);
+    }
+    cr_expect_eq(cluster_view_misplaced(view, set, 3, 1), 5, "another shard keeps another one");
 }
 
 /* Other storage nodes take the places of those that are left: live ones only, and each once. */

@@ -28,6 +28,7 @@ struct scene {
     uint64_t lives;  /* of the storage nodes, together; 0: nobody knows */
     bool has_spare;
     uint32_t left; /* bits of those that a spare came for, the first time */
+    uint32_t misplaced; /* bits of those that a further zone has a spare for */
     uint32_t alike_count;
     bool is_serving, is_over, is_closed;
     enum status reason;
@@ -75,6 +76,12 @@ static inline bool replace(
     return scene->has_spare;
 }
 
+static inline uint32_t misplaced(const struct meta_segment *segment, void *context)
+{
+    (void)segment;
+    return ((struct scene *)context)->misplaced;
+}
+
 static inline uint64_t lives(const struct meta_segment *segment, void *context)
 {
     cr_assert_eq(segment->replica_count, 3);
@@ -106,6 +113,7 @@ static inline void start_shard(struct scene *scene)
         .on_serving = on_serving,
         .on_deposed = on_deposed,
         .replace = replace,
+        .misplaced = misplaced,
         .lives = scene->lives == 0 ? NULL : lives,
         .context = scene,
         .standby = scene->standby,

@@ -97,6 +97,7 @@ static void start_many(struct scene *scene, struct fake **fakes)
             .on_serving = on_many_serving,
             .on_deposed = on_deposed,
             .replace = replace,
+            .misplaced = misplaced,
             .lives = lives,
             .context = scene };
 
@@ -106,23 +107,24 @@ static void start_many(struct scene *scene, struct fake **fakes)
     cr_assert_eq(scene->left, SHARDS);
 }
 
-/* One storage node restarts, is gone for good, or gets its spare later: no minute has more than
- * some hundred commands, and all shards have had their turn in the end. */
+/* One storage node restarts, is gone for good, or gets its spare later; or a zone is added: no
+ * minute has more than some hundred commands, and all shards have had their turn in the end. */
 Test(shard_idle, thousands_do_not_roll_at_once)
 {
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < 4; i++) {
         static struct fake *fakes[SHARDS];
         struct scene scene;
         uint32_t most = 0;
 
         scene_open(&scene, 990 + i, 3);
-        scene.format = 6;
+        scene.format = i == 3 ? META_ZONE_FORMAT : 6;
         scene.lives = 3;
         scene.has_spare = i != 2;
         start_many(&scene, fakes);
         run_ms(&scene, 55000); /* they look soon */
         uint32_t first = rolls_of(fakes), before = first;
-        scene.fake->is_node_down[2] = true;
+        scene.fake->is_node_down[2] = i != 3;
+        scene.misplaced = i == 3 ? 4 : 0;
         if (i == 0) {
             run_ms(&scene, 10000);
             scene.fake->is_node_down[2] = false;
@@ -144,6 +146,76 @@ Test(shard_idle, thousands_do_not_roll_at_once)
         for (unsigned k = 0; k < SHARDS; k++)
             fake_destroy(fakes[k]);
     }
+}
+
+static void zones_change(struct scene *scene, uint32_t misplaced_now)
+{
+    scene->misplaced = misplaced_now;
+    shard_storage_changed(scene->shard);
+}
+
+/* Returns how often it rolled. After a roll the set lies in all zones. */
+static uint32_t run_with_further_zone(struct scene *scene, uint32_t seconds)
+{
+    uint32_t rolls = scene->fake->roll_count;
+
+    zones_change(scene, 2);
+    for (uint32_t i = 0; i < seconds; i++) {
+        run_ms(scene, 1000);
+        if (scene->fake->roll_count > rolls)
+            zones_change(scene, 0);
+    }
+    zones_change(scene, 0);
+    return scene->fake->roll_count - rolls;
+}
+
+/* Empty or not, it leaves the replica that shares a zone, once. Not before the format has zones. */
+Test(shard_idle, rolls_into_a_further_zone)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        struct scene scene;
+
+        scene_open(&scene, 720 + i, 3);
+        scene.format = META_ZONE_FORMAT - (i == 2);
+        scene.has_spare = true;
+        start_node(&scene);
+        until_serving(&scene);
+        if (i == 1)
+            send_ok(&scene);
+        cr_expect_eq(run_with_further_zone(&scene, 25), 0, "case %u: it came for a moment", i);
+        cr_expect_eq(run_with_further_zone(&scene, 25), 0, "case %u: and again", i);
+        cr_expect_eq(run_with_further_zone(&scene, 600), i != 2, "case %u", i);
+        cr_expect_eq(scene.left, i != 2 ? 2 : 0, "case %u", i);
+        send_ok(&scene);
+        scene_close(&scene);
+    }
+}
+
+/* A zone is there for five minutes of each ten. Then it stays, and no roll helps. */
+Test(shard_idle, a_zone_that_flaps_makes_no_loop_of_rolls)
+{
+    struct scene scene;
+    uint32_t rolls = 0;
+
+    scene_open(&scene, 725, 3);
+    scene.format = META_ZONE_FORMAT;
+    scene.has_spare = true;
+    start_node(&scene);
+    until_serving(&scene);
+    for (unsigned i = 0; i < 100; i++) {
+        rolls += run_with_further_zone(&scene, 300);
+        run_ms(&scene, 300000);
+    }
+    cr_expect_eq(rolls, 4, "after 30, 60, 120 and 240 s: %u", rolls);
+    rolls = scene.fake->roll_count;
+    zones_change(&scene, 2);
+    run_ms(&scene, 10 * 3600000);
+    rolls = scene.fake->roll_count - rolls;
+    cr_expect_eq(rolls, 3 + 8, "after 8, 16 and 32 minutes, then each 64: %u", rolls);
+    zones_change(&scene, 0);
+    run_ms(&scene, 24 * 3600000);
+    cr_expect_eq(run_with_further_zone(&scene, 60), 1, "a quiet day ends that");
+    scene_close(&scene);
 }
 
 /* Nobody sends, and two storage nodes are lost for good, one long after the other: the open segment
