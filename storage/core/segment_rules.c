@@ -157,8 +157,9 @@ enum status segment_rules_append(struct segment_table *table,
     if (segment_rules_is_copy(part) && (fence == NULL || fence->epoch < part->epoch))
         return STATUS_INVALID;
     TRY(fence_check(fence, part->epoch, &part->owner));
-    if (segment == NULL &&
-        (part->replica_count == 0 || is_trimmed(fence, part) || is_moved(fence, part->segment)))
+    if ((segment == NULL || segment->is_deleted) && is_moved(fence, part->segment))
+        return STATUS_SEALED; /* NOT_FOUND would say that the disk has lost it */
+    if (segment == NULL && (part->replica_count == 0 || is_trimmed(fence, part)))
         return STATUS_NOT_FOUND;
     if (segment != NULL && (segment->is_deleted || segment->base != part->base))
         return segment->is_deleted ? STATUS_NOT_FOUND : STATUS_INVALID;

@@ -157,8 +157,7 @@ Test(segment_store_copy, a_late_owner_does_not_bring_it_back_and_a_row_does)
     tell(&story, 20, other, false);
     cr_assert_null(held(&story));
     story.what.first = story.what.lac = 0;
-    cr_assert_eq(
-        segment_store_fixture_append(&story.fixture, &story.what).status, STATUS_NOT_FOUND);
+    cr_assert_eq(segment_store_fixture_append(&story.fixture, &story.what).status, STATUS_SEALED);
     cr_assert_eq(
         segment_store_fixture_fence(&story.fixture, 2, 1, &story.what).status, STATUS_NOT_FOUND);
     cr_assert_null(held(&story));
