@@ -341,8 +341,34 @@ static void on_request(struct rpc_request *request, void *context)
     }
 }
 
+static void on_lacks(struct rpc_request *request, void *context)
+{
+    const struct segment *segment = ((struct scrub *)context)->options.store->table.segments;
+    uint8_t bytes[DISK_LACKS_MAX * sizeof(struct disk_lack)];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct reader in = { request->payload };
+    uint64_t shard;
+
+    if (reader_u64_le(&in, &shard) != STATUS_OK || reader_left(&in) != 0) {
+        rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
+        return;
+    }
+    for (uint32_t count = 0; segment != NULL && count < DISK_LACKS_MAX;
+         segment = (const struct segment *)segment->hh.next) {
+        const struct disk_lack lack = { segment->id, segment_first_lacked(segment) };
+
+        if (lack.index == SEGMENT_NOT_CORRUPT || (shard != 0 && shard != segment->id.shard.value))
+            continue;
+        disk_lack_encode(&out, &lack);
+        count++;
+    }
+    ASSERT(!out.failed);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+}
+
 void scrub_attach(struct scrub *scrub, struct rpc_server *server)
 {
+    rpc_server_handle(server, DISK_LACKS, 1u << TLS_ROLE_OPERATOR, on_lacks, scrub);
     rpc_server_handle(server, DISK_SCRUB, 1u << TLS_ROLE_OPERATOR, on_request, scrub);
 }
 

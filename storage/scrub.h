@@ -19,7 +19,7 @@ struct scrub_options {
 };
 
 struct scrub *scrub_create(const struct scrub_options *options);
-/* It answers DISK_SCRUB there. The server is closed together with it. */
+/* It answers DISK_SCRUB and DISK_LACKS there. The server is closed together with it. */
 void scrub_attach(struct scrub *scrub, struct rpc_server *server);
 void scrub_state(const struct scrub *scrub, struct disk_state *out);
 void scrub_close(struct scrub *scrub, void (*closed)(void *context), void *context);

@@ -74,6 +74,9 @@ static void log_segment(struct segment_store *store, const struct meta_segment *
 /* Where the other copies are, and what none of them needs to have. */
 static void take_row(struct segment *segment, const struct meta_segment *row)
 {
+    if (segment->made_for != 0 && segment->repair_vain_count > 0 &&
+        (segment->lost_first != row->lost_first || segment->lost_end != row->lost_end))
+        segment->repair_ns = 0; /* the copy has waited for this word */
     segment->set_index = row->set_index;
     segment->lost_first = row->lost_first;
     segment->lost_end = row->lost_end;

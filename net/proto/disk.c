@@ -118,3 +118,19 @@ enum status disk_state_decode(struct bytes in, struct disk_state *out)
     *out = state;
     return STATUS_OK;
 }
+
+void disk_lack_encode(struct writer *out, const struct disk_lack *lack)
+{
+    writer_segment(out, lack->segment);
+    writer_u64_le(out, lack->index);
+}
+
+enum status disk_lack_decode(struct reader *in, struct disk_lack *out)
+{
+    struct disk_lack lack;
+
+    TRY(reader_segment(in, &lack.segment));
+    TRY(reader_u64_le(in, &lack.index));
+    *out = lack;
+    return STATUS_OK;
+}

@@ -5,7 +5,9 @@
  *               the node's steady clock in ns u64, the next bytes. The answer is
  *               empty, with READ's status
  *   DISK_SCRUB  action u8, segment, index u64. Answer: struct disk_state, field by field, and a
- *               reader leaves what it does not know at the end. */
+ *               reader leaves what it does not know at the end.
+ *   DISK_LACKS  shard u64; 0: all. Answer: segment, index u64, up to DISK_LACKS_MAX times. Each is
+ *               a block of a sealed segment that the node cannot give, and that nobody gave up. */
 #pragma once
 
 #include "net/proto/storage_rpc.h"
@@ -13,12 +15,14 @@
 #define DISK_FORMAT 9u /* a node that reads it answers these */
 #define DISK_PULL   0x0140
 #define DISK_SCRUB  0x0141
+#define DISK_LACKS  0x0142
 
 #define DISK_REQUEST_BYTES   64u    /* no request is larger */
 #define DISK_PULL_ITEM_BYTES 12u    /* without its part of the blocks */
 #define DISK_PULL_BYTES_MAX  MIB(1) /* that may be asked for; one block may be larger */
 #define DISK_PULL_RATE_MIN   MIB(1)
 #define DISK_STATE_BYTES     256u /* at most */
+#define DISK_LACKS_MAX       64u
 
 struct disk_pull {
     struct storage_read_request read;
@@ -73,3 +77,11 @@ void disk_pass_encode(struct writer *out, const struct disk_pass *pass);
 MUST_USE enum status disk_pass_decode(struct reader *in, struct disk_pass *out);
 void disk_state_encode(struct writer *out, const struct disk_state *state);
 MUST_USE enum status disk_state_decode(struct bytes in, struct disk_state *out);
+
+struct disk_lack {
+    struct segment_id segment;
+    uint64_t index;
+};
+
+void disk_lack_encode(struct writer *out, const struct disk_lack *lack);
+MUST_USE enum status disk_lack_decode(struct reader *in, struct disk_lack *out);

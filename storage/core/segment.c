@@ -119,14 +119,28 @@ uint64_t segment_first_bad(const struct segment *segment, uint64_t from)
     return bad < u64_min(segment->durable, segment->sealed_length) ? bad : SEGMENT_NOT_CORRUPT;
 }
 
+static uint64_t first_bad_not_given_up(const struct segment *segment)
+{
+    uint64_t bad = segment_first_bad(segment, 0);
+
+    return segment_is_given_up(segment, bad) ? segment_first_bad(segment, segment->lost_end) : bad;
+}
+
+uint64_t segment_first_lacked(const struct segment *segment)
+{
+    if (segment->sealed_length == SEGMENT_OPEN || segment->is_deleted)
+        return SEGMENT_NOT_CORRUPT;
+    uint64_t index = segment->has_bad ? first_bad_not_given_up(segment) : SEGMENT_NOT_CORRUPT;
+    if (index == SEGMENT_NOT_CORRUPT && segment->repair_vain_count > 0)
+        index =
+            segment_is_given_up(segment, segment->durable) ? segment->lost_end : segment->durable;
+    return index < segment->sealed_length ? index : SEGMENT_NOT_CORRUPT;
+}
+
 bool segment_is_whole(const struct segment *segment)
 {
-    if (segment->durable < segment->sealed_length)
-        return false;
-    uint64_t bad = segment_first_bad(segment, 0);
-    if (segment_is_given_up(segment, bad))
-        bad = segment_first_bad(segment, segment->lost_end);
-    return bad == SEGMENT_NOT_CORRUPT;
+    return segment->durable >= segment->sealed_length &&
+           first_bad_not_given_up(segment) == SEGMENT_NOT_CORRUPT;
 }
 
 /* ---- the tail -------------------------------------------------------------------------------- */

@@ -117,6 +117,9 @@ static inline bool segment_is_given_up(const struct segment *segment, uint64_t i
 {
     return index >= segment->lost_first && index < segment->lost_end;
 }
+/* The first block of a sealed segment that is known to be bad, or that repair has asked for in
+ * vain, and that nobody gave up; SEGMENT_NOT_CORRUPT if there is none. */
+uint64_t segment_first_lacked(const struct segment *segment);
 /* All up to its seal is durable here, but for what is trimmed or given up. */
 bool segment_is_whole(const struct segment *segment);
 /* It goes on at `length`, without the blocks between; those below `first` are trimmed. Nothing is

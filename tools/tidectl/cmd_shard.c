@@ -159,7 +159,7 @@ const struct tool_command tool_cmd_shard[] = {
     { "shard", "show", "NAME|ID", "Shows the segments of one shard",
         "tidectl shard show default-s0 -o json", NULL, 1, 1, &shards, show },
     { "shard", "accept-loss", "NAME|ID [--dry-run] [--force] [--yes]",
-        "Opens a shard that waits for records which no replica has any more, without them",
+        "Gives up records which no replica has any more, so that a shard opens or a drain ends",
         "tidectl shard accept-loss default-s0 --dry-run", loss_flags, 1, 1, &shards,
         cmd_shard_accept_loss },
     { 0 },

@@ -1,12 +1,14 @@
 /* tidectl shard accept-loss: the shard's owner says what it misses and on which replica it looked;
  * a person says to go on without it. What is accepted is what was shown: metadata keeps it for the
- * next opening, and a larger loss is not covered by it. */
+ * next opening, and a larger loss is not covered by it. Where the owner misses nothing, the
+ * storage nodes are asked. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/text.h"
 #include "net/proto/shard_report.h"
 #include "tools/tidectl/cmd.h"
+#include "tools/tidectl/lost_blocks.h"
 
 #define AGAIN_MS   300u
 #define LOOK_MS    2000u /* an owner that has just begun has not heard all replicas yet */
@@ -21,6 +23,7 @@ struct look {
     /* Store times of what is left around each loss; 0: not known. */
     uint64_t after_ms[SHARD_REPORT_LOSSES_MAX], before_ms[SHARD_REPORT_LOSSES_MAX];
     bool is_forced;
+    bool is_served; /* its owner does not miss what `report` names */
 };
 
 static const char *const state_names[] = { [SHARD_REPORT_SERVES] = "serves",
@@ -78,6 +81,19 @@ static int look_at(struct look *look)
                 "`tidectl cluster status` shows who is there",
                 "the compute node that should own %s does not answer", look->wanted);
     }
+}
+
+/* Blocks that nobody reads any more. What is surely lost comes first. */
+static void look_at_storage(struct look *look)
+{
+    struct lost_blocks search = { .shard = look->report.shard };
+
+    lost_blocks_find(look->meta, &search);
+    if (search.lost.loss_count + search.awaited.loss_count == 0)
+        return;
+    look->is_served = true;
+    look->report = search.lost.loss_count > 0 ? search.lost : search.awaited;
+    look->report.state = search.lost.loss_count > 0 ? SHARD_REPORT_LOST : SHARD_REPORT_WAITS;
 }
 
 /* The header of a block, from a replica that has it. */
@@ -348,6 +364,8 @@ int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
 
     if (code != TOOL_DONE)
         return code;
+    if (look.report.state == SHARD_REPORT_SERVES)
+        look_at_storage(&look);
     look_at_times(&look);
     if (tool->output != TOOL_JSON)
         print_losses(&look);
@@ -358,7 +376,8 @@ int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
         if (tool->output == TOOL_JSON)
             return print_json(&look, has_loss ? "would be accepted" : "nothing to accept");
         if (has_loss)
-            printf("would be: shard %s opened without what is missing\n", look.name);
+            printf("would be: shard %s %s without what is missing\n", look.name,
+                look.is_served ? "served on, and its segments copied," : "opened");
         else
             (void)refuse(&look);
         return TOOL_DONE;

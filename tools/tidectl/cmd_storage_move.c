@@ -4,12 +4,16 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/cmd_storage.h"
+#include "tools/tidectl/lost_blocks.h"
 
 #define LOOK_MS  250u
 #define TELL_MS  2000u  /* between two lines of progress */
 #define BLOCKED_MS 10000u /* between two questions whether anything can still move */
 #define STILL_MS 30000u /* ... that say the same */
+#define SEARCH_MS  1000u  /* until lost blocks are looked for; it doubles up to BLOCKED_MS */
+#define STUCK_MS   150000u /* nothing has moved: the leader has tried anew by then */
 
 struct progress {
     struct tool_meta *meta;
@@ -17,6 +21,9 @@ struct progress {
     uint64_t deadline_ns; /* UINT64_MAX: none */
     uint64_t begun_ms, told_ms, told_count;
     uint64_t moved_bytes; /* of all nodes, when it began */
+    uint64_t still_ms, still_count, still_bytes; /* since then these have not changed */
+    uint64_t search_ms;                          /* when lost blocks are looked for next */
+    struct uuid node;                            /* that is emptied; zero: none */
 };
 
 static uint64_t moved_bytes(const struct tool_view *view)
@@ -37,7 +44,56 @@ static struct progress progress_begin(
         .deadline_ns = tool_args_has(args, "timeout") ? tool_deadline_ns(tool) : UINT64_MAX,
         .begun_ms = env_now_ms(tool->env),
         .told_ms = env_now_ms(tool->env),
+        .still_ms = env_now_ms(tool->env),
+        .search_ms = env_now_ms(tool->env) + SEARCH_MS,
         .moved_bytes = moved_bytes(&tool->service->view) };
+}
+
+/* A copy never ends while it lacks a block that nobody gave up. An enum tool_exit. */
+static int look_for_losses(const struct progress *progress)
+{
+    const struct tool_view *view = &progress->meta->view;
+    struct lost_blocks search = { .replica = progress->node,
+        .is_moving = uuid_is_zero(progress->node) };
+    char id[24], name[SHARD_NAME_BYTES], hint[SHARD_NAME_BYTES + 128];
+
+    lost_blocks_find(progress->meta, &search);
+    if (search.lost.loss_count + search.awaited.loss_count == 0)
+        return TOOL_DONE;
+    const struct shard_report_loss *loss =
+        search.lost.loss_count > 0 ? search.lost.losses : search.awaited.losses;
+    (void)text_format(id, sizeof(id), "%" PRIu64, loss->segment.shard.value);
+    const struct meta_row *shard = cmd_shard_find(view, id);
+    if (shard == NULL)
+        return TOOL_DONE;
+    cmd_shard_name(view, shard, name);
+    if (search.lost.loss_count == 0) {
+        tool_say("%s: segment %u of shard %s waits for a replica that is down: `tidectl shard"
+                 " accept-loss %s --dry-run` names it",
+            progress->what, loss->segment.seq, name, name);
+        return TOOL_DONE;
+    }
+    (void)text_format(hint, sizeof(hint),
+        "all else goes on; `tidectl shard accept-loss %s --dry-run` shows what is lost, and without"
+        " --dry-run gives it up",
+        name);
+    return tool_fail(TOOL_CONFLICT, progress->what, hint,
+        "segment %u of shard %s cannot move: no replica has one of its blocks", loss->segment.seq,
+        name);
+}
+
+static void tell_if_stuck(struct progress *progress, uint64_t count, uint64_t now_ms)
+{
+    uint64_t sum_bytes = moved_bytes(&progress->meta->view);
+
+    if (count != progress->still_count || sum_bytes != progress->still_bytes)
+        progress->still_ms = now_ms;
+    progress->still_count = count;
+    progress->still_bytes = sum_bytes;
+    if (now_ms >= progress->still_ms + STUCK_MS)
+        tool_say("%s: nothing has moved for %" PRIu64 " s: see `tidectl cluster health`, and"
+                 " repair.stalled in the metadata leader's log",
+            progress->what, (now_ms - progress->still_ms) / 1000);
 }
 
 /* Tells how it stands, and pauses. An enum tool_exit. */
@@ -46,12 +102,21 @@ static int progress_step(struct progress *progress, uint64_t count, const char *
     struct tool *tool = progress->meta->tool;
     uint64_t now_ms = env_now_ms(tool->env);
 
+    if (now_ms >= progress->search_ms) {
+        int code = look_for_losses(progress);
+
+        if (code != TOOL_DONE)
+            return code;
+        progress->search_ms =
+            env_now_ms(tool->env) + u64_min(now_ms - progress->begun_ms, BLOCKED_MS);
+    }
     if (progress->meta->view.is_whole &&
         now_ms >= progress->told_ms + (count == progress->told_count ? STILL_MS : TELL_MS)) {
         tool_say("%s: %" PRIu64 " segments %s; %.1f MiB copied in %" PRIu64 " s", progress->what,
             count, state,
             (double)(moved_bytes(&progress->meta->view) - progress->moved_bytes) / (double)MIB(1),
             (now_ms - progress->begun_ms) / 1000);
+        tell_if_stuck(progress, count, now_ms);
         progress->told_ms = now_ms;
         progress->told_count = count;
     }
@@ -166,6 +231,7 @@ static int set_mark(struct tool *tool, const struct tool_args *args, struct meta
 
     (void)text_format(what, sizeof(what), "node %s", args->words[0]);
     struct progress progress = progress_begin(tool, args, what);
+    progress.node = node.uuid;
     if (drains && node.state == META_NODE_LOST && holding.alone_count > 0)
         return refuse_last_copies(what, holding.alone_count);
     int code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);

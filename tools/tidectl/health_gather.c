@@ -8,6 +8,7 @@
 #include "net/proto/enrol.h"
 #include "net/proto/probe.h"
 #include "net/tls_context.h"
+#include "tools/tidectl/lost_blocks.h"
 
 #define LEADER_MS       4000u /* an election fits */
 #define NODE_MS         2000u
@@ -128,6 +129,8 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
     node->lacks_key = probe_gauge(probe, "tidemq_meta_seal_key_missing", "", 0) != 0;
     node->bad_segments = probe_gauge(probe, "tidemq_storage_corrupt_segments_count", "", 0);
     node->lost_blocks = probe_gauge(probe, "tidemq_storage_scrub_lost_blocks_count", "", 0);
+    node->unfinished_segments = probe_gauge(probe, "tidemq_storage_short_segments_count", "", 0) +
+                                probe_gauge(probe, "tidemq_storage_incoming_segments_count", "", 0);
     node->unreadable_pages = probe_gauge(probe, "tidemq_storage_unreadable_pages_count", "", 0);
 }
 
@@ -166,6 +169,23 @@ static void ask_nodes(struct tool_meta *meta, struct health_node *nodes,
             if (uuid_equal(shards[i].row.desired, node->row.uuid))
                 node->is_silent = !ask_shard(meta, &node->row, &shards[i]);
         }
+    }
+}
+
+static void ask_for_losses(
+    struct tool_meta *meta, struct health_shard *shards, const struct health_facts *facts)
+{
+    struct lost_blocks search = { .is_moving = false };
+    bool is_suspect = false;
+
+    for (uint32_t i = 0; i < facts->node_count; i++)
+        is_suspect |= facts->nodes[i].bad_segments + facts->nodes[i].unfinished_segments > 0;
+    if (is_suspect)
+        lost_blocks_find(meta, &search);
+    for (uint8_t k = 0; k < search.lost.loss_count; k++) {
+        for (uint32_t i = 0; i < facts->shard_count; i++)
+            shards[i].has_lost_blocks |=
+                shards[i].row.id.value == search.lost.losses[k].segment.shard.value;
     }
 }
 
@@ -272,4 +292,5 @@ void health_gather(struct tool_meta *meta, struct health_facts *out)
     ask_voters(meta, out);
     ask_authority(meta, out);
     ask_nodes(meta, nodes, shards, out);
+    ask_for_losses(meta, shards, out);
 }

@@ -61,3 +61,19 @@ Test(disk, a_state_may_grow_and_an_action_may_not)
     bytes[0]++;
     cr_assert_eq(disk_scrub_decode(writer_slice(&out), &scrub), STATUS_INVALID);
 }
+
+Test(disk, lacks_are_read_until_one_is_cut_short)
+{
+    uint8_t bytes[2 * sizeof(struct disk_lack)];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct disk_lack got;
+
+    disk_lack_encode(&out, &(struct disk_lack){ { { 1 }, 2, 3 }, 4 });
+    disk_lack_encode(&out, &(struct disk_lack){ { { 5 }, 6, 7 }, 8 });
+    cr_assert_not(out.failed);
+    struct reader in = { bytes_make(bytes, out.used_bytes - 1) };
+    cr_assert_eq(disk_lack_decode(&in, &got), STATUS_OK);
+    cr_assert_neq(disk_lack_decode(&in, &got), STATUS_OK);
+    cr_assert(segment_equal(got.segment, (struct segment_id){ { 1 }, 2, 3 }));
+    cr_assert_eq(got.index, 4);
+}

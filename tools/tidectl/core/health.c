@@ -213,6 +213,21 @@ static void judge_shard(struct health_judge *judge, const struct health_shard *s
     }
 }
 
+/* Its owner need not know of them, and it need not have one. */
+static void judge_lost_blocks(struct health_judge *judge, const struct health_shard *shard)
+{
+    char text[NAME_BYTES_MAX + 16];
+
+    if (!shard->has_lost_blocks || shard->state == SHARD_REPORT_LOST)
+        return;
+    SAY(text, "%.*s-s%u", TEXT(shard->instance->name), shard->row.number);
+    struct health_finding *finding = health_add(judge, HEALTH_SHARD_BLOCKS, bytes_from_text(text));
+    SAY(finding->problem, "Blocks of it are on no replica. Their segments cannot be copied: no"
+                          " drain or repair of them ends.");
+    SAY(finding->advice, "See what is lost. Without --dry-run it is given up, and copies go on.");
+    SAY(finding->command, "tidectl shard accept-loss %s --dry-run", text);
+}
+
 static void judge_instance(struct health_judge *judge, const struct meta_instance *instance)
 {
     if (!instance->is_full)
@@ -321,6 +336,8 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
     judge_clocks(&judge);
     for (uint32_t i = 0; i < facts->instance_count; i++)
         judge_instance(&judge, &facts->instances[i]);
+    for (uint32_t i = 0; i < facts->shard_count; i++)
+        judge_lost_blocks(&judge, &facts->shards[i]);
     for (uint32_t i = 0; i < facts->shard_count && has_compute; i++) {
         if (!facts->shards[i].row.is_asleep)
             judge_shard(&judge, &facts->shards[i]);

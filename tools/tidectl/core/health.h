@@ -25,6 +25,7 @@ struct health_node {
     bool is_full, is_failed, lacks_key;
     uint64_t bad_segments, unreadable_pages;
     uint64_t lost_blocks; /* of the last scrub: no replica had them */
+    uint64_t unfinished_segments; /* that it has to fetch, or the end of which */
 };
 
 struct health_shard {
@@ -32,6 +33,7 @@ struct health_shard {
     const struct meta_instance *instance;
     uint8_t state;       /* enum shard_report_state; 0: its owner was not asked */
     struct uuid awaited; /* WAITS: a replica that is away */
+    bool has_lost_blocks; /* storage nodes miss them, and no replica gives them */
 };
 
 struct health_facts {

@@ -150,6 +150,10 @@ static void make_well(void)
         "shard.waits:shop-s0", "c$ systemctl start tidemq-storage")                                \
     X(loss, shards[0].state = SHARD_REPORT_LOST, "shard.data_lost:shop-s0",                        \
         "$ tidectl shard accept-loss shop-s0 --dry-run")                                           \
+    X(unread_loss, shards[0].has_lost_blocks = shards[0].row.is_asleep = true,                     \
+        "shard.blocks_lost:shop-s0", "$ tidectl shard accept-loss shop-s0 --dry-run")              \
+    X(one_loss, (shards[0].has_lost_blocks = true, shards[0].state = SHARD_REPORT_LOST),           \
+        "shard.data_lost:shop-s0", "$ tidectl shard accept-loss shop-s0 --dry-run")                \
     X(differs, shards[0].state = SHARD_REPORT_DIFFERS, "shard.replicas_differ:shop-s0",            \
         "$ tidectl shard accept-loss shop-s0 --dry-run")                                           \
     X(instance_full, (shop.is_full = true, shop.max_storage_bytes = 5u << 20),                     \
