@@ -35,9 +35,14 @@ enum status summary_take(struct store *store, struct summary *out)
     static const enum meta_table tables[] = { META_TABLE_CLUSTER, META_TABLE_NODE,
         META_TABLE_INSTANCE, META_TABLE_SHARD };
     struct summary summary = { 0 };
+    struct bytes restore;
 
     for (size_t i = 0; i < ARRAY_COUNT(tables); i++)
         TRY(store_all(store, tables[i], visit, &summary));
+    enum status status =
+        store_item_get(store, store_scratch(store), STORE_KIND_RESTORE, 0, &restore);
+    TRY(status == STATUS_NOT_FOUND ? STATUS_OK : status);
+    summary.restoring = status == STATUS_OK;
     *out = summary;
     return STATUS_OK;
 }

@@ -12,6 +12,7 @@ struct summary {
     uint64_t replicas_most; /* of an instance */
     uint64_t instances_full;
     uint64_t shards_unowned; /* and not asleep */
+    uint64_t restoring;      /* 0 or 1 */
 };
 
 MUST_USE enum status summary_take(struct store *store, struct summary *out);

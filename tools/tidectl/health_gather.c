@@ -155,6 +155,7 @@ static bool ask_node(struct tool_meta *meta, struct health_node *node, struct he
     node->clock_ahead_ms = (int64_t)(probe.wall_ms - begun_ms - node->clock_error_ms);
     read_gauges(&probe, node);
     facts->is_provisioner_late |= probe_gauge(&probe, "tidemq_meta_compute_late", "", 0) != 0;
+    facts->is_restoring |= probe_gauge(&probe, "tidemq_meta_restoring", "", 0) != 0;
     return probe_gauge(&probe, "tidemq_compute_shards_closed_count", "", 0) == 0;
 }
 

@@ -242,6 +242,19 @@ static void judge_instance(struct health_judge *judge, const struct meta_instanc
             TEXT(instance->name), (unsigned long long)(instance->max_storage_bytes >> 19));
 }
 
+/* No node knows whether the tool is still at work, nor from which directory. */
+static void judge_restore(struct health_judge *judge)
+{
+    if (!judge->facts->is_restoring)
+        return;
+    struct health_finding *finding = health_add(judge, HEALTH_RESTORE, BYTES_NONE);
+    SAY(finding->problem, "A restore has begun and not ended: instances or users may be missing,"
+                          " and no instance can be made or deleted.");
+    SAY(finding->advice, "If it does not run any more, run it again with the same flags: it goes"
+                         " on. `tidectl cluster restore --abort` gives it up.");
+    SAY(finding->command, "tidectl cluster restore DIR");
+}
+
 /* ---- time and versions ----------------------------------------------------------------------- */
 
 static uint64_t distance(int64_t a, int64_t b)
@@ -342,6 +355,7 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
         if (!facts->shards[i].row.is_asleep)
             judge_shard(&judge, &facts->shards[i]);
     }
+    judge_restore(&judge);
     judge_versions(&judge);
     health_judge_zones(&judge);
 }

@@ -53,6 +53,7 @@ struct health_facts {
     uint32_t segment_count;
     int64_t time_apart_ms; /* how much later than cluster time it is by the clocks */
     bool is_provisioner_late;
+    bool is_restoring;
     uint64_t certificate_life_ms; /* of those that the cluster issues; 0: it issues none */
     struct rollout rollout;
 };

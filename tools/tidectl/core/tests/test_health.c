@@ -158,6 +158,7 @@ static void make_well(void)
         "$ tidectl shard accept-loss shop-s0 --dry-run")                                           \
     X(instance_full, (shop.is_full = true, shop.max_storage_bytes = 5u << 20),                     \
         "instance.full:shop", "$ tidectl instance update shop --max-storage 10MiB")                \
+    X(restore, facts.is_restoring = true, "restore.unfinished", "$ tidectl cluster restore DIR")   \
     X(expires, nodes[C1].seconds_left[HEALTH_OF_NODE]--, "certificate.expires:c1",                 \
         "a$ journalctl -u tidemq-compute -n 100")                                                  \
     X(lives_briefly,                                                                               \
