@@ -171,18 +171,23 @@ class Cluster:
             raise Refused("offset of %s in %s: %s" % (group, topic, status))
         return answer.get(2, 0)
 
-    def call(self, client, method, request):
-        """One gRPC call, in clear text on loopback, signed as official clients sign."""
+    def reach(self, client):
+        """The user, where it calls, and what curl needs for that: clear text on loopback."""
         with open(client, encoding="utf-8") as file:
             user = json.load(file)
+        return user, "http://" + user["endpoint"], ["--http2-prior-knowledge"]
+
+    def call(self, client, method, request):
+        """One gRPC call, signed as official clients sign."""
+        user, url, flags = self.reach(client)
         date = datetime.datetime.now(datetime.timezone.utc).strftime("%Y%m%dT%H%M%SZ")
         mac = hmac.new(user["secretKey"].encode(), date.encode(), hashlib.sha1).hexdigest().upper()
         sign = "MQv2-HMAC-SHA1 Credential=%s, SignedHeaders=x-mq-date-time, Signature=%s"
         headers = {"content-type": "application/grpc", "te": "trailers", "x-mq-language": "CPP",
                    "x-mq-protocol": "v2", "x-mq-client-version": "5.0.5", "x-mq-client-id": "upgrade@1",
                    "x-mq-date-time": date, "authorization": sign % (user["accessKey"], mac)}
-        command = ["curl", "-sS", "--max-time", "10", "--http2-prior-knowledge", "--data-binary", "@-",
-                   "http://%s/apache.rocketmq.v2.MessagingService/%s" % (user["endpoint"], method)]
+        command = ["curl", "-sS", "--max-time", "10", *flags, "--data-binary", "@-",
+                   "%s/apache.rocketmq.v2.MessagingService/%s" % (url, method)]
         for name, value in headers.items():
             command += ["-H", "%s: %s" % (name, value)]
         frame = b"\0" + len(request).to_bytes(4, "big") + request

@@ -27,6 +27,7 @@ static const char *const not_restored[] = {
     "receipts: messages in flight come again after their invisible time",
     "raised thresholds and sleep: instances begin awake, at their lossless threshold",
     "nodes, certificates, tokens, the region and the audit log: the new cluster has its own",
+    "the times at which users were created: they are those of the restore",
 };
 
 static const struct tool_column secret_columns[] = {
