@@ -1,4 +1,6 @@
 """The steps of the script `backup`. usage: backup_steps.py BUILD WORK OLD_PORTS NEW_PORTS [full | --fixture]"""
+import atexit
+import base64
 import glob
 import json
 import os
@@ -10,6 +12,7 @@ import sys
 import tarfile
 import threading
 import time
+import urllib.request
 from typing import Any
 
 import cluster
@@ -280,6 +283,10 @@ def interrupted(folder, *words):
     expect("a restore is killed midway: no instance shows", running.returncode < 0 and new.ask("instance", "list") == [], errors)
 
 
+def is_named_unfinished():
+    return "restore.unfinished" in [finding["id"] for finding in json.loads(new.run("cluster", "health", "-o", "json").stdout)["findings"]]
+
+
 def restore():
     loaded = WORK + "/loaded"
     refused("a cluster in use is refused", new, ("cluster", "restore", loaded, *SECRETS), 5, "restore into a new cluster")
@@ -293,12 +300,14 @@ def restore():
     interrupted(WORK + "/damaged", "--accept-loss")
     refused("no other backup is restored meanwhile", new, ("cluster", "restore", loaded, "--yes", *SECRETS), 5, "--abort")
     refused("and no instance is made", new, ("instance", "create", "early"), 5, "a restore has not ended")
-    expect("it can be given up", new.ask("cluster", "restore", "--abort")["aborted"])
+    expect("cluster health names it", is_named_unfinished())
+    expect("it can be given up", new.ask("cluster", "restore", "--abort")["aborted"] and not is_named_unfinished())
     interrupted(loaded, "--yes", *SECRETS)
     kill(new, "meta-1")
     done = new.ask(*patiently("restore", loaded, "--yes", *SECRETS))
     expect("it goes on where it was", done["resumed"] and done["missing"] == [] and done["newSecrets"] == [] and
            0 < done["copiedBytes"] < sum(sizes(loaded).values()), done)
+    expect("cluster health names it no more", not is_named_unfinished())
     expect("in a cluster of another id", new.ask("cluster", "status")["clusterId"] != done["clusterId"])
 
 
@@ -391,6 +400,98 @@ def restore_troubled(demo):
     expect("all around the loss is there", bodies[:2] == ["before", "behind"] and bodies[3:] == ["last"], bodies)
 
 
+def restart_new(settings):
+    new.stop()
+    with open(WORK + "/settings", "w", encoding="utf-8") as file:
+        file.write(SETTINGS + settings)
+    start(new, sys.argv[4])
+
+
+def fill(name, count, *words):
+    """An instance of the new cluster with so many messages that take 90 kB each. Gives its client and their receipts."""
+    new.do("instance", "create", name, *words)
+    new.do("topic", "create", "demo", "--instance", name)
+    client, receipts = new.client(name, name, new.ask("user", "create", name, "--instance", name)["secretKey"]), []
+    for _ in range(count):
+        body = base64.b64encode(os.urandom(90000)).decode()
+        receipts += receipts_of(new.ask("message", "send", "demo", body, "--client", client), body)
+    return client, receipts
+
+
+def comes_back(what, folder, *filled):
+    empty()
+    done = new.ask(*patiently("restore", folder, *SECRETS))
+    expect(what + ": the restore misses nothing", done["missing"] == [] and
+           sorted(entry["messages"] for entry in done["instances"]) == sorted(len(receipts) for _, receipts in filled), done)
+    for client, receipts in filled:
+        has_all(what, client, receipts)
+
+
+def backup_asleep():
+    """An instance of the mode `unlimited`, as `default` is, would sleep only with `sleep-unlimited`."""
+    def is_asleep():
+        return all(shard["state"] == "idle" and all(segment["state"] == "sealed" for segment in shard["segments"])
+                   for shard in new.ask("shard", "list"))
+
+    def wakes():
+        return read(new.folder + "/meta-1/log").count(b"reason=request")
+    empty()
+    restart_new("meta.sleep-after = 2s\n")
+    filled = fill("night", 60, "--mode", "cumulative")
+    running = paused_backup(WORK + "/dusk")
+    until("the instance falls asleep in the middle of a backup", is_asleep)
+    before = wakes()
+    resume("a backup ends though its instance has fallen asleep", running)
+    made = new.ask(*patiently("backup", WORK + "/night", "--with-secrets", *SECRETS))
+    expect("one of a sleeping instance copies all", made["copiedBytes"] >= sum(sizes(WORK + "/dusk").values()) > 0, made)
+    expect("and neither wakes it", wakes() == before)
+    for name in ("dusk", "night"):
+        comes_back(name, WORK + "/" + name, filled)
+
+
+def paused_backup(folder):
+    """It has its metadata and its first blocks."""
+    running = new.run(*patiently("backup", folder, "--rate", "1MiB", "--with-secrets", *SECRETS), background=True)
+    until("the backup copies", lambda: running.poll() is not None or (os.path.isdir(folder) and sum(sizes(folder).values()) > 0))
+    running.send_signal(signal.SIGSTOP)
+    atexit.register(running.kill)
+    expect("a backup is paused midway", running.poll() is None and not os.path.exists(folder + "/manifest.json"))
+    return running
+
+
+def resume(what, running):
+    running.send_signal(signal.SIGCONT)
+    errors = running.communicate(timeout=2 * WAIT_SECONDS)[1]
+    expect(what, running.returncode == 0, errors)
+
+
+def backup_during_drain():
+    """Of `single` the drained node has the only copies, so a backup has to follow them."""
+    def storage(name):
+        return next(node for node in new.ask("storage", "list") if node["node"] == name)
+
+    def copies():
+        return int(re.findall(r"^tidemq_meta_segments_copying (\d+)", urllib.request.urlopen(metrics).read().decode(), re.M)[0])
+    empty()
+    restart_new("storage.repair-rate = 1MiB\n")
+    metrics = "http://%s/metrics" % next(node["http"] for node in new.state()["nodes"] if node["name"] == "meta-1")
+    new.do("storage", "rebalance", "--off")
+    filled = fill("single", 100, "--replicas", "1"), fill("triple", 100)
+    name = max(new.ask("storage", "list"), key=lambda node: node["onlyCopies"])["node"]
+    running = paused_backup(WORK + "/before")
+    drain = new.run("storage", "drain", name, "--timeout", "120s", background=True)
+    until("the drain copies", lambda: copies() > 0)
+    second = paused_backup(WORK + "/during")
+    expect("... which began while segments were being drained", storage(name)["segments"] > 0, storage(name))
+    resume("it ends beside the drain", second)
+    errors = drain.communicate(timeout=2 * WAIT_SECONDS)[1]
+    expect("and so does the drain", drain.returncode == 0 and storage(name)["segments"] == 0, errors)
+    new.do("storage", "remove", name, "--yes")
+    resume("a backup from before the drain ends after the node is removed", running)
+    for folder in ("before", "during"):
+        comes_back(folder + " the drain", WORK + "/" + folder, *filled)
+
+
 def restore_stored():
     """Backups that earlier versions wrote."""
     for path in sorted(glob.glob(STORED + "/*.tar.xz")):
@@ -432,6 +533,8 @@ def main():
     if "full" in sys.argv:
         restore_damaged()
         restore_troubled(demo)
+        backup_asleep()
+        backup_during_drain()
 
 
 try:
