@@ -6,7 +6,8 @@
  *
  * A suspect block is read once more alone, and nothing is marked while it may be mended: so a
  * replica of an open segment stays in its quorum. One that is not mended is marked as a reader's
- * is, and repair goes on asking for it. */
+ * is, and repair goes on asking for it. Within an accepted loss a block is bad only if another
+ * replica has it. */
 #include "storage/scrub.h"
 
 #include "base/assert.h"
@@ -184,7 +185,7 @@ static void block_read(struct scrub *scrub, enum step step)
     segment_store_read(scrub->options.store, &scrub->read);
 }
 
-/* Mended, also by repair; or trimmed meanwhile. */
+/* Mended, also by repair; trimmed meanwhile; or given up. */
 static void block_is_good(struct scrub *scrub)
 {
     scrub->progress.running.mended_blocks += scrub->is_bad;
@@ -194,6 +195,23 @@ static void block_is_good(struct scrub *scrub)
     wait_ms(scrub, 0);
 }
 
+static void block_is_bad(struct scrub *scrub)
+{
+    const struct segment_id *id = &scrub->check.segment;
+    uint64_t *bad_count = &scrub->options.store->stats.scrub_bad;
+
+    if (scrub->is_bad)
+        return;
+    scrub->is_bad = true;
+    scrub->progress.running.bad_blocks++;
+    (*bad_count)++;
+    if ((*bad_count & (*bad_count - 1)) == 0)
+        LOG_EVENT(scrub->env, LOG_WARN, "scrub.bad_block",
+            "shard=%llu epoch=%llu seq=%u index=%llu count=%llu",
+            (unsigned long long)id->shard.value, (unsigned long long)id->epoch, id->seq,
+            (unsigned long long)scrub->check.index, (unsigned long long)*bad_count);
+}
+
 static void on_mended(void *context, enum status status)
 {
     struct scrub *scrub = (struct scrub *)context;
@@ -201,7 +219,9 @@ static void on_mended(void *context, enum status status)
     const struct segment_id *id = &scrub->check.segment;
 
     scrub->step = WAITING;
-    if (status == STATUS_OK) {
+    if (status == STATUS_OK || status == STATUS_AGAIN) /* a replica has given it */
+        block_is_bad(scrub);
+    if (status == STATUS_OK || !scrub->is_bad) {
         block_is_good(scrub);
         return;
     }
@@ -239,21 +259,12 @@ static void on_read(struct segment_store_read *read)
         return;
     }
     if ((read->status != STATUS_CORRUPT && read->status != STATUS_IO) || segment == NULL ||
-        segment_is_given_up(segment, index) || BUG(scrub->env, scrub_mends_nothing)) {
+        BUG(scrub->env, scrub_mends_nothing)) {
         block_is_good(scrub);
         return;
     }
-    if (!scrub->is_bad) {
-        scrub->is_bad = true;
-        scrub->progress.running.bad_blocks++;
-        store->stats.scrub_bad++;
-        if ((store->stats.scrub_bad & (store->stats.scrub_bad - 1)) == 0)
-            LOG_EVENT(scrub->env, LOG_WARN, "scrub.bad_block",
-                "shard=%llu epoch=%llu seq=%u index=%llu count=%llu",
-                (unsigned long long)segment->id.shard.value, (unsigned long long)segment->id.epoch,
-                segment->id.seq, (unsigned long long)index,
-                (unsigned long long)store->stats.scrub_bad);
-    }
+    if (!segment_is_given_up(segment, index))
+        block_is_bad(scrub);
     scrub->step = MENDING;
     repair_mend(scrub->options.repair, segment, index, on_mended, scrub);
 }
@@ -275,6 +286,16 @@ void scrub_state(const struct scrub *scrub, struct disk_state *out)
         out->running =
             (struct disk_pass){ .number = u64_max(out->running.number, out->last.number) + 1,
                 .is_asked = true };
+}
+
+uint64_t scrub_overdue_ms(const struct scrub *scrub)
+{
+    const struct disk_pass *running = &scrub->progress.running;
+    uint64_t now_ms = env_wall_ms(scrub->env);
+
+    if (scrub->options.period_ms == 0 || running->number == 0)
+        return 0; /* one that is due begins at once */
+    return now_ms - u64_min(now_ms, running->started_ms + scrub->options.period_ms);
 }
 
 static void answer(struct scrub *scrub, struct rpc_request *request)

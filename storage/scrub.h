@@ -22,4 +22,6 @@ struct scrub *scrub_create(const struct scrub_options *options);
 /* It answers DISK_SCRUB and DISK_LACKS there. The server is closed together with it. */
 void scrub_attach(struct scrub *scrub, struct rpc_server *server);
 void scrub_state(const struct scrub *scrub, struct disk_state *out);
+/* For how long the running one has taken more than its period. */
+uint64_t scrub_overdue_ms(const struct scrub *scrub);
 void scrub_close(struct scrub *scrub, void (*closed)(void *context), void *context);

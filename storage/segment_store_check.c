@@ -2,6 +2,11 @@
  * window from the first block that one of them stands at, and moves them all through it. Between
  * steps anything may be trimmed or moved, so a cursor has no pointers.
  *
+ * No volume knows its runs. So all segments are cut once into *stretches*, in which the volumes'
+ * generations do not fall: one for a segment, unless blocks of it were moved. A heap gives the
+ * stretches that have blocks in the next volume. The last volume is left out of that, since blocks
+ * still move into it: it costs one more walk over all runs.
+ *
  * Before the first volume come the blocks that lie nowhere. */
 #include "storage/segment_store_check.h"
 
@@ -16,7 +21,12 @@ struct segment_store_cursor {
     uint64_t index, end;
 };
 
-void segment_store_check_reset(struct segment_store_check *op, struct mem *mem)
+struct stretch {
+    struct heap_node node;
+    struct segment_store_cursor rest;
+};
+
+static void drop_cursors(struct segment_store_check *op, struct mem *mem)
 {
     mem_free(mem, op->cursors);
     op->cursors = NULL;
@@ -24,9 +34,28 @@ void segment_store_check_reset(struct segment_store_check *op, struct mem *mem)
     op->alone_until = 0;
 }
 
+static struct stretch *take_stretch(struct segment_store_check *op)
+{
+    struct heap_node *node = heap_first(&op->stretches);
+
+    heap_remove(&op->stretches, node);
+    return CONTAINER_OF(node, struct stretch, node);
+}
+
+void segment_store_check_reset(struct segment_store_check *op, struct mem *mem)
+{
+    drop_cursors(op, mem);
+    if (!op->is_planned)
+        return;
+    while (op->stretches.count > 0)
+        mem_free(mem, take_stretch(op));
+    heap_deinit(&op->stretches);
+    op->is_planned = false;
+}
+
 static void check_next_volume(struct segment_store_check *op)
 {
-    segment_store_check_reset(op, op->store->env->mem);
+    drop_cursors(op, op->store->env->mem);
     op->generation++;
 }
 
@@ -68,9 +97,12 @@ static void list_cursors(struct segment_store_check *op, const struct volume *vo
          segment = (const struct segment *)segment->hh.next) {
         if (volume == NULL && segment->has_bad)
             add_cursor(op, (struct segment_store_cursor){ segment->id, 0, segment->durable });
-        if (volume != NULL && segment->tail_volume == volume)
+        if (volume == NULL)
+            continue;
+        if (segment->tail_volume == volume)
             add_cursor(op, (struct segment_store_cursor){
                                segment->id, segment->tail_first, segment->durable });
+        op->looked_count += segment->runs.count;
         for (uint32_t i = 0; i < segment->runs.count; i++) {
             const struct segment_run *run = &segment->runs.items[i];
 
@@ -87,24 +119,113 @@ static bool holds_blocks(const struct volume *volume)
            volume->live_count > 0;
 }
 
+/* Moves `rest` to its next blocks in a volume that is still to come, but not the last one. Returns
+ * that volume, and the end of its blocks; NULL: there are none. */
+static const struct volume *next_piece(struct segment_store_check *op,
+    const struct segment *segment, struct segment_store_cursor *rest, uint64_t *end)
+{
+    for (;; rest->index = *end) {
+        const struct segment_run *run = segment_runs_from(&segment->runs, rest->index);
+        const struct volume *volume = run != NULL ? run->volume : segment->tail_volume;
+
+        op->looked_count++;
+        rest->index = u64_max(rest->index, run != NULL ? run->first : segment->tail_first);
+        *end = u64_min(rest->end, run != NULL ? segment_run_end(run) : segment->durable);
+        if (rest->index >= *end || volume == NULL)
+            return NULL;
+        if (volume->generation >= op->generation && volume->generation < op->last_generation)
+            return volume;
+    }
+}
+
+static void plan_segment(struct segment_store_check *op, const struct segment *segment)
+{
+    struct segment_store_cursor rest = { segment->id, 0, segment->durable };
+    struct stretch *stretch = NULL;
+    const struct volume *volume;
+    uint64_t generation = 0, end;
+
+    while ((volume = next_piece(op, segment, &rest, &end)) != NULL) {
+        if (stretch == NULL || volume->generation < generation) {
+            stretch = (struct stretch *)mem_alloc(op->store->env->mem, sizeof(*stretch));
+            stretch->rest = rest;
+            stretch->node.key = volume->generation;
+            heap_insert(&op->stretches, &stretch->node);
+        }
+        generation = volume->generation;
+        stretch->rest.end = rest.index = end;
+    }
+}
+
+static void plan(struct segment_store_check *op)
+{
+    heap_init(&op->stretches, op->store->env->mem);
+    op->is_planned = true;
+    for (const struct segment *segment = op->store->table.segments; segment != NULL;
+         segment = (const struct segment *)segment->hh.next)
+        plan_segment(op, segment);
+}
+
+/* Cursors for its blocks in the volume of `generation`. The rest waits for its turn. */
+static void list_stretch(struct segment_store_check *op, struct stretch *stretch)
+{
+    struct segment_store_cursor *rest = &stretch->rest;
+    const struct segment *segment = segment_table_find(&op->store->table, rest->id);
+    const struct volume *volume;
+    uint64_t end;
+
+    while (segment != NULL && (volume = next_piece(op, segment, rest, &end)) != NULL) {
+        if (volume->generation > op->generation) {
+            stretch->node.key = volume->generation;
+            heap_insert(&op->stretches, &stretch->node);
+            return;
+        }
+        op->number = volume->number;
+        add_cursor(op, (struct segment_store_cursor){ rest->id, rest->index, end });
+        rest->index = end;
+    }
+    mem_free(op->store->env->mem, stretch);
+}
+
+/* False: it holds nothing any more. */
+static bool check_begin_last(struct segment_store_check *op)
+{
+    const struct volume *volume;
+
+    segment_store_check_reset(op, op->store->env->mem);
+    DL_FOREACH(op->store->volumes.set.list, volume)
+    {
+        if (holds_blocks(volume) && volume->generation == op->last_generation)
+            break;
+    }
+    if (volume == NULL)
+        return false;
+    op->generation = volume->generation;
+    op->number = volume->number;
+    list_cursors(op, volume);
+    return true;
+}
+
 /* False: there is no further one. */
 static bool check_begin_volume(struct segment_store_check *op)
 {
-    struct segment_store *store = op->store;
-    struct volume *volume, *next = NULL;
-
-    DL_FOREACH(store->volumes.set.list, volume)
-    {
-        if (op->generation > 0 && holds_blocks(volume) && volume->generation >= op->generation &&
-            (next == NULL || volume->generation < next->generation))
-            next = volume;
+    if (op->generation == 0) {
+        list_cursors(op, NULL);
+        return true;
     }
-    if (op->generation > 0 && (next == NULL || next->generation > op->last_generation))
+    if (op->generation > op->last_generation)
         return false;
-    op->generation = next == NULL ? 0 : next->generation;
-    op->number = next == NULL ? 0 : next->number;
-    list_cursors(op, next);
-    return true;
+    if (!op->is_planned)
+        plan(op);
+    while (op->stretches.count > 0) {
+        uint64_t generation = heap_first(&op->stretches)->key;
+
+        if (op->cursor_count > 0 && generation > op->generation)
+            break;
+        op->generation = generation;
+        list_stretch(op, take_stretch(op));
+    }
+    return op->cursor_count > 0 || check_begin_last(op);
 }
 
 /* The cursor's next block that still counts and lies in the volume. END: none; AGAIN: the volume's

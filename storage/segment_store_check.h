@@ -3,6 +3,7 @@
  * What moves meanwhile is proven when it moves. */
 #pragma once
 
+#include "base/heap.h"
 #include "storage/segment_store.h"
 
 struct segment_store_check {
@@ -15,11 +16,14 @@ struct segment_store_check {
     struct segment_id segment;
     uint64_t index;
     uint64_t read_bytes, checked_bytes, unread_count; /* out: of this step */
+    uint64_t looked_count; /* out: how often it has looked at a run to find the next blocks */
 
     /* private */
     struct segment_store *store;
     struct segment_store_cursor *cursors; /* none: no volume is at work */
     uint32_t cursor_count, number;
+    struct heap stretches; /* with is_planned: by the generation of their next blocks */
+    bool is_planned;
     struct volume *volume;
     uint64_t position, alone_until;
     uint8_t *buffer;
@@ -29,7 +33,7 @@ struct segment_store_check {
 };
 
 void segment_store_check_step(struct segment_store *store, struct segment_store_check *op);
-/* Between steps: frees what it holds, and forgets where it is within a volume. */
+/* Between steps: frees what it holds, and forgets all but `generation`. */
 void segment_store_check_reset(struct segment_store_check *op, struct mem *mem);
 /* Of the blocks that a check would read now, about. */
 uint64_t segment_store_check_bytes(const struct segment_store *store);

@@ -677,6 +677,7 @@ void storage_node_on_scrape(struct storage_node *node)
             state.running.total_bytes -
             u64_min(state.running.total_bytes, state.running.checked_bytes);
         node->metrics.scrub_ended = state.last.ended_ms / 1000;
+        node->metrics.scrub_overdue = scrub_overdue_ms(node->scrub) / 1000;
         node->metrics.scrub_lost = state.last.lost_blocks;
         node->metrics.repair_rate = repair_rate(storage_meta_client_repair(node->meta));
     }

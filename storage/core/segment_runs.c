@@ -23,6 +23,13 @@ static uint32_t runs_lower(const struct segment_runs *runs, uint64_t index)
     return low;
 }
 
+const struct segment_run *segment_runs_from(const struct segment_runs *runs, uint64_t index)
+{
+    uint32_t at = runs_lower(runs, index);
+
+    return at < runs->count ? &runs->items[at] : NULL;
+}
+
 const struct segment_run *segment_runs_find(const struct segment_runs *runs, uint64_t index)
 {
     uint32_t at = runs_lower(runs, index);

@@ -33,6 +33,8 @@ static inline uint32_t segment_run_row_at(const struct segment_run *run, uint64_
 {
     return run->rows_at + (uint32_t)(index - run->first) * VOLUME_ROW_BYTES;
 }
+/* The first that ends behind `index`. NULL: there is none. */
+const struct segment_run *segment_runs_from(const struct segment_runs *runs, uint64_t index);
 /* NULL: it lies nowhere. */
 const struct segment_run *segment_runs_find(const struct segment_runs *runs, uint64_t index);
 /* Takes the place of what earlier volumes, or the same one before, have of these blocks. With

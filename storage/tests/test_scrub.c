@@ -162,6 +162,119 @@ Test(scrub, calls_a_block_lost_only_if_all_replicas_were_asked)
     }
 }
 
+/* A loss is accepted as a range. What a replica still has of it is kept like all else. */
+Test(scrub, mends_within_an_accepted_loss_and_is_silent_about_the_rest)
+{
+    for (unsigned is_lost = 0; is_lost < 2; is_lost++) {
+        struct story story;
+
+        story_open(&story, 4);
+        struct segment *segment =
+            segment_table_find(&story.fixture.store->table, story.what[0].segment);
+        segment->lost_first = 3;
+        segment->lost_end = 9;
+        peers.status[0] = STATUS_CORRUPT;
+        peers.status[1] = is_lost ? STATUS_CORRUPT : STATUS_OK;
+        rot(&story, 0, 5, false);
+        rot(&story, 0, 6, false);
+        run_until(&story, 1, UINT64_MAX);
+        cr_expect_eq(story.state.last.bad_blocks, is_lost ? 0 : 2);
+        cr_expect_eq(story.state.last.mended_blocks, is_lost ? 0 : 2);
+        cr_expect_eq(story.state.last.lost_blocks, 0);
+        cr_expect_eq(story.state.bad_segments, 0);
+        if (is_lost)
+            cr_expect_eq(peers.asked_count[1], 2, "each is asked for once");
+        else
+            segment_store_fixture_read_all(&story.fixture, &story.what[0], 0, BLOCKS);
+        story_stop(&story);
+        segment_store_fixture_free(&story.fixture);
+    }
+}
+
+/* Mended blocks lie in a later volume than those behind them. */
+Test(scrub, checks_each_block_once_wherever_it_was_moved)
+{
+    struct story story;
+
+    story_open(&story, 5);
+    for (uint64_t number = 1; number <= 3; number++) {
+        for (unsigned index = 3 * (unsigned)number; index < BLOCKS; index += 20)
+            rot(&story, index % 2, index, false);
+        run_until(&story, number, UINT64_MAX);
+        cr_assert_eq(story.state.last.mended_blocks, 3);
+        segment_store_fixture_append_some(&story.fixture, &story.what[1], 30);
+    }
+    run_until(&story, 4, UINT64_MAX);
+    cr_expect_eq(story.state.last.bad_blocks, 0);
+    cr_expect_eq(story.state.last.checked_bytes, (2 * BLOCKS + 90) * (5000 + BLOCK_HEADER_BYTES));
+    story_stop(&story);
+    segment_store_fixture_free(&story.fixture);
+}
+
+struct whole_check {
+    struct segment_store_check op;
+    bool is_done;
+};
+
+static void on_step(struct segment_store_check *op)
+{
+    CONTAINER_OF(op, struct whole_check, op)->is_done = true;
+}
+
+Test(scrub, looks_at_each_run_a_few_times_however_many_volumes_there_are)
+{
+    struct segment_store_fixture fixture;
+    struct fixture_append what[4];
+    struct whole_check check = { .op.done = on_step };
+    uint64_t run_count = 0, checked_bytes = 0;
+
+    segment_store_fixture_open(&fixture, 6);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    for (unsigned i = 0; i < 4; i++)
+        what[i] = (struct fixture_append){
+            .segment = fixture_segment(1 + i, 1, 1), .count = 1, .block_bytes = 20000
+        };
+    for (unsigned k = 0; k < 400; k++)
+        segment_store_fixture_append_some(&fixture, &what[k % 4], 1);
+    for (unsigned i = 0; i < 4; i++)
+        run_count += segment_table_find(&fixture.store->table, what[i].segment)->runs.count;
+    check.op.last_generation = fixture.store->journal.current->generation;
+    cr_assert_geq(check.op.last_generation, 25);
+    while (check.op.status == STATUS_OK) {
+        check.is_done = false;
+        segment_store_check_step(fixture.store, &check.op);
+        cr_assert(segment_store_fixture_wait(&fixture, &check.is_done));
+        checked_bytes += check.op.checked_bytes;
+    }
+    cr_expect_eq(check.op.status, STATUS_END);
+    cr_expect_eq(checked_bytes, 400 * (20000 + BLOCK_HEADER_BYTES));
+    cr_expect_geq(check.op.looked_count, run_count);
+    cr_expect_leq(check.op.looked_count, 5 * run_count, "%llu looks at %llu runs",
+        (unsigned long long)check.op.looked_count, (unsigned long long)run_count);
+    segment_store_check_reset(&check.op, fixture.env->mem);
+    segment_store_fixture_free(&fixture);
+}
+
+Test(scrub, says_how_long_it_is_overdue)
+{
+    struct story story;
+
+    story_open(&story, 7);
+    run_until(&story, 1, 1);
+    cr_expect_eq(scrub_overdue_ms(story.scrub), 0);
+    story_stop(&story);
+    segment_store_fixture_pass(&story.fixture, 3 * PERIOD_MS);
+    cr_assert(segment_store_fixture_boot(&story.fixture));
+    story_attach(&story);
+    segment_store_fixture_pass(&story.fixture, 50);
+    cr_expect_geq(scrub_overdue_ms(story.scrub), 2 * PERIOD_MS);
+    cr_expect_lt(scrub_overdue_ms(story.scrub), 3 * PERIOD_MS);
+    run_until(&story, 2, UINT64_MAX);
+    cr_expect_eq(scrub_overdue_ms(story.scrub), 0);
+    story_stop(&story);
+    segment_store_fixture_free(&story.fixture);
+}
+
 Test(scrub, goes_on_after_a_stop_at_any_moment)
 {
     for (uint64_t part = 1; part < 10; part++) {

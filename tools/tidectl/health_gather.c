@@ -131,6 +131,7 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
     node->lost_blocks = probe_gauge(probe, "tidemq_storage_scrub_lost_blocks_count", "", 0);
     node->unfinished_segments = probe_gauge(probe, "tidemq_storage_short_segments_count", "", 0) +
                                 probe_gauge(probe, "tidemq_storage_incoming_segments_count", "", 0);
+    node->scrub_overdue_seconds = probe_gauge(probe, "tidemq_storage_scrub_overdue_seconds", "", 0);
     node->unreadable_pages = probe_gauge(probe, "tidemq_storage_unreadable_pages_count", "", 0);
 }
 

@@ -25,6 +25,7 @@ struct health_node {
     bool is_full, is_failed, lacks_key;
     uint64_t bad_segments, unreadable_pages;
     uint64_t lost_blocks; /* of the last scrub: no replica had them */
+    uint64_t scrub_overdue_seconds;
     uint64_t unfinished_segments; /* that it has to fetch, or the end of which */
 };
 

@@ -1,7 +1,8 @@
 /* The judge's rules for storage nodes, for the copies of segments, and for zones. */
 #include "tools/tidectl/core/health_private.h"
 
-#define NAMES_BYTES (HEALTH_TEXT_BYTES / 2)
+#define NAMES_BYTES           (HEALTH_TEXT_BYTES / 2)
+#define SCRUB_OVERDUE_SECONDS 86400u
 
 static bool is_storage(const struct health_node *node)
 {
@@ -74,6 +75,18 @@ static void judge_blocks(struct health_judge *judge, const struct health_node *n
             : "A scrub mends them from other replicas. If more come, replace the disk.");
     SAY(finding->command, "tidectl storage %s %.*s", node->unreadable_pages > 0 ? "drain" : "scrub",
         TEXT(row->name));
+}
+
+static void judge_scrub(struct health_judge *judge, const struct health_node *node)
+{
+    if (node->scrub_overdue_seconds < SCRUB_OVERDUE_SECONDS)
+        return;
+    struct health_finding *finding = health_add(judge, HEALTH_SCRUB_OVERDUE, node->row.name);
+    SAY(finding->problem, "Its scrub should have ended %llu hours ago: rot may go unnoticed.",
+        (unsigned long long)(node->scrub_overdue_seconds / 3600));
+    SAY(finding->advice, "Scrub it now, at the rate of repair. If this comes again, raise its"
+                         " --scrub-rate or --scrub-period, or see whether its disk is slow.");
+    SAY(finding->command, "tidectl storage scrub %.*s", TEXT(node->row.name));
 }
 
 static void judge_number(struct health_judge *judge)
@@ -233,6 +246,7 @@ void health_judge_storage(struct health_judge *judge)
             continue;
         judge_node(judge, &judge->facts->nodes[i]);
         judge_blocks(judge, &judge->facts->nodes[i]);
+        judge_scrub(judge, &judge->facts->nodes[i]);
     }
     judge_copies(judge);
 }

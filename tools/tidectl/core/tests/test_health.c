@@ -118,6 +118,9 @@ static void make_well(void)
         "$ tidectl storage drain s3")                                                              \
     X(blocks_lost, nodes[S3].bad_segments = nodes[S3].lost_blocks = 1, "storage.blocks_lost:s3",   \
         "c$ journalctl -u tidemq-storage -n 100")                                                  \
+    X(scrub_late, nodes[S2].scrub_overdue_seconds = 86399, "", "")                                 \
+    X(scrub_overdue, nodes[S2].scrub_overdue_seconds = 86400, "storage.scrub_overdue:s2",          \
+        "$ tidectl storage scrub s2")                                                              \
     X(drained, nodes[S3].row.mark = META_MARK_DRAIN, "storage.too_few segments.repair_blocked",    \
         "$ tidectl token create --role storage")                                                   \
     X(repairs, segments[0].replicas[1] = GONE, "segments.short", "$ tidectl storage list")         \
