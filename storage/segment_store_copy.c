@@ -71,7 +71,8 @@ static void log_segment(struct segment_store *store, const struct meta_segment *
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
-/* Where the other copies are, and what none of them needs to have. */
+/* Where the other copies are, and what none of them needs to have. Also the first set is taken:
+ * an append may have named another one, of a restore that began again. */
 static void take_row(struct segment *segment, const struct meta_segment *row)
 {
     if (segment->made_for != 0 && segment->repair_vain_count > 0 &&
@@ -81,8 +82,6 @@ static void take_row(struct segment *segment, const struct meta_segment *row)
     segment->lost_first = row->lost_first;
     segment->lost_end = row->lost_end;
     segment->lost_without = row->lost_without;
-    if (row->set_index == 0)
-        return;
     segment->replica_count = row->replica_count;
     memcpy(segment->replicas, row->replicas, sizeof(segment->replicas));
 }

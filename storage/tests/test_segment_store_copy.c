@@ -194,6 +194,19 @@ Test(segment_store_copy, what_was_left_here_is_replaced)
     segment_store_fixture_free(&story.fixture);
 }
 
+/* A restore that is run again may place a segment anew, and keep one node of the first set. */
+Test(segment_store_copy, repair_asks_the_replicas_of_the_row_not_of_the_first_append)
+{
+    struct story story;
+
+    story_open(&story, 8);
+    cr_assert_eq(segment_store_fixture_append(&story.fixture, &story.what).status, STATUS_OK);
+    story.row.replicas[2] = (struct uuid){ { 77 } };
+    tell(&story, 0, self, false);
+    cr_assert_arr_eq(held(&story)->replicas, story.row.replicas, 3 * sizeof(struct uuid));
+    segment_store_fixture_free(&story.fixture);
+}
+
 Test(segment_store_copy, leaves_out_what_is_trimmed)
 {
     struct story story;
