@@ -14,7 +14,7 @@ list(APPEND sim_whole sim_sleep.c)
 list(APPEND sim_whole sim_turnover.c)
 list(APPEND sim_whole sim_voters.c)
 list(APPEND sim_whole sim_restore.c)
-list(APPEND sim_whole sim_secrets.c)
+list(APPEND sim_whole sim_secrets.c sim_years.c)
 tide_library(tide_sim SOURCES ${sim_whole}
     USES tide_checkers tide_compute tide_shard tide_meta tide_storage tide_clients tide_grpc
         tide_http_admin tide_env_sim)

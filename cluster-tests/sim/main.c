@@ -246,12 +246,14 @@ static void print_result(const struct sim_result *result)
         (unsigned long long)result->bill.handovers,
         (unsigned long long)result->bill.leader_changes);
     sim_quota_print(&result->quota, stdout);
+    sim_years_print(&result->years, stdout);
 }
 
 static void sum_up(struct program *program, const struct sim_result *result)
 {
     program->virtual_ms += result->virtual_ms;
     sim_quota_add(&program->sum.quota, &result->quota);
+    sim_years_add(&program->sum.years, &result->years);
     program->sum.bill.hours += result->bill.hours;
     program->sum.bill.failovers += result->bill.failovers;
     program->sum.bill.handovers += result->bill.handovers;

@@ -147,7 +147,8 @@ const char *sim_audit_judge(struct sim_audit *audit)
 
     for (uint32_t i = 0; i < world->count && world->options.audit != 0; i++) {
         const struct sim_node *node = &world->nodes[i];
-        struct store *store = node->voter != NULL ? metadata_node_store(node->voter) : NULL;
+        struct store *store =
+            node->role == SIM_META && node->voter != NULL ? metadata_node_store(node->voter) : NULL;
 
         if (store == NULL)
             continue;

@@ -73,6 +73,7 @@ static void newcomer_take(struct newcomer *newcomer)
     if (newcomer->grant_count++ > 0 && !bytes_equal_text(grant->name, newcomer->name))
         (void)text_format(join->wrong, sizeof(join->wrong), "%s asked again and got another name",
             newcomer->name);
+    join->world->deeds[SIM_DEED_JOIN] += newcomer->grant_count == 1;
     (void)text_copy(newcomer->name, sizeof(newcomer->name), grant->name);
     newcomer->peer = certificate.peer;
     sim_world_say(join->world, "%s has enrolled", newcomer->name);
@@ -104,7 +105,7 @@ static void newcomer_on_timer(struct env_timer *timer)
     struct enrol_client *client = &newcomer->client;
     struct sim_join *join = newcomer->join;
     struct env *env = client->env;
-    uint64_t first = draw(join, 3), count = join->world->options.meta;
+    uint64_t first = draw(join, 3);
 
     *client = (struct enrol_client){ .env = env,
         .token = newcomer->invitation->token,
@@ -114,11 +115,14 @@ static void newcomer_on_timer(struct env_timer *timer)
     client->token.pin[0] ^= newcomer->kind == OTHER_CA;
     if (newcomer->kind == OTHERS_CERTIFICATE)
         client->holding.certificate = bytes_from_text(join->old_pem);
-    for (; client->address_count < count; client->address_count++) {
-        struct env_address *address = &client->addresses[client->address_count];
+    for (uint32_t i = 0; i < join->world->count; i++) {
+        const struct sim_node *node = &join->world->nodes[(first + i) % join->world->count];
 
-        (void)text_format(address->host, sizeof(address->host), "m%u",
-            (unsigned)((first + client->address_count) % count + 1));
+        if (node->role != SIM_META || node->is_removed ||
+            client->address_count == ARRAY_COUNT(client->addresses))
+            continue;
+        struct env_address *address = &client->addresses[client->address_count++];
+        (void)text_format(address->host, sizeof(address->host), "%s", node->name);
         address->port = 9701;
     }
     enrol_client_start(client);

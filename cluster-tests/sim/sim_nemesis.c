@@ -412,6 +412,7 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
 
         next_us = u64_min(next_us, sim_voters_step(&nemesis->voters, now_us));
         next_us = u64_min(next_us, sim_turnover_step(&nemesis->turnover, now_us));
+        next_us = u64_min(next_us, sim_scrub_step(nemesis, now_us));
         for (uint32_t i = 0; i < nemesis->count; i++) {
             struct sim_op *op = &nemesis->ops[i];
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "cluster-tests/sim/sim_drain.h"
+#include "cluster-tests/sim/sim_scrub.h"
 #include "cluster-tests/sim/sim_turnover.h"
 #include "cluster-tests/sim/sim_voters.h"
 #include "cluster-tests/sim/sim_world.h"
@@ -31,6 +32,7 @@ struct sim_nemesis {
     struct sim_drain drain;
     struct sim_voters voters;
     struct sim_turnover turnover;
+    struct sim_scrub scrub;
 };
 
 void sim_nemesis_draw(struct sim_nemesis *nemesis, struct sim_world *world);

@@ -96,6 +96,16 @@ static void keep_storage(struct sim_operator *op, const struct meta_node *node)
 
     op->storages[i] = (enum meta_node_state)node->state;
     op->drained = (op->drained & ~(1u << i)) | (uint32_t)(node->mark == META_MARK_DRAIN) << i;
+    op->replaced = (op->replaced & ~(1u << i)) | (uint32_t)!uuid_is_zero(node->replaced_by) << i;
+}
+
+bool sim_operator_is_named(const struct sim_operator *op, const struct sim_node *node)
+{
+    for (uint32_t i = 0; i < op->segment_count; i++) {
+        if (meta_segment_place(&op->segments[i], node->uuid) >= 0)
+            return true;
+    }
+    return op->is_listing;
 }
 
 /* A node that says that it is full gets no segment of a new owner as long as another one can take

@@ -44,6 +44,7 @@ struct sim_operator {
     uint32_t failovers, handovers; /* a shard was taken from another node, or after a release */
     enum meta_node_state storages[SIM_NODES_OF_CLUSTER]; /* by the world's order; as rows say */
     uint32_t drained;                                    /* of these, as bits */
+    uint32_t replaced;                                   /* of those: it has a successor */
     uint64_t placed_epochs[SIM_SHARDS_MAX];              /* the last whose first segment was seen */
     bool is_listing;          /* rows of a snapshot: what they say may be old */
     uint32_t misplaced_count; /* segments that a full node got beside a free one */
@@ -72,11 +73,13 @@ bool sim_operator_make(struct sim_operator *op, const char *name, const char *ac
 /* After the heal: a storage node whose disk failed is started again; one whose disk was emptied is
  * not let in, and removed for ever. */
 void sim_operator_replace(struct sim_operator *op);
-/* From SIM_TOPICS_MAX on: the dead letters of the groups. */
+/* A segment names the node, or that is not known just now. */
+bool sim_operator_is_named(const struct sim_operator *op, const struct sim_node *node);
 /* Any command, until it is answered for good or the time is over. */
 enum status sim_operator_command(
     struct sim_operator *op, const struct meta_row *row, enum meta_command_type type);
 enum status sim_operator_submit(struct sim_operator *op, const struct meta_command *command);
+/* From SIM_TOPICS_MAX on: the dead letters of the groups. */
 const char *sim_operator_topic(uint32_t topic, char out[16]);
 const char *sim_operator_group(uint32_t group, char out[16]); /* SIM_GROUPS_MAX: the auditor */
 /* All messages of all replicas become STORED events; `bill` may be NULL. */

@@ -6,6 +6,7 @@
 
 #include "base/prng.h"
 #include "base/text.h"
+#include "cluster-tests/sim/sim_years.h"
 
 #define OPERATIONS_MAX 50
 
@@ -154,6 +155,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
     for (size_t i = 0; i < ARRAY_COUNT(table); i++) {
         if (strlen(table[i].name) == size && memcmp(table[i].name, name, size) == 0) {
             *field(options, &table[i]) = number;
+            if (table[i].at == offsetof(struct sim_options, years) && number != 0)
+                sim_years_draw(options);
             return STATUS_OK;
         }
     }

@@ -440,6 +440,7 @@ static void on_command(struct meta_client_call *call)
         restore->length = UINT64_MAX;
     } else if (++restore->at == restore->step_count) {
         enter(restore, DONE);
+        restore->op->world->deeds[SIM_DEED_RESTORE]++;
         restore->op->world->is_pause = false;
         return;
     }

@@ -437,6 +437,7 @@ static void account(struct run *run)
     for (uint32_t i = 0; i < run->world.count; i++)
         result->restarts += u32_max(run->world.nodes[i].starts, 1) - 1;
     memcpy(result->begun, run->nemesis.begun, sizeof(result->begun));
+    memcpy(result->years.done, run->world.deeds, sizeof(run->world.deeds));
     if (run->options->history_path != NULL) {
         FILE *out = fopen(run->options->history_path, "w");
 
@@ -466,6 +467,7 @@ static void story(struct run *run)
     run->restore = sim_restore_start(&run->op, run->clients);
     check_text(run, sim_secrets_begin(&run->secrets, &run->op));
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
+    memcpy(run->result->years.amid, run->world.deeds, sizeof(run->world.deeds));
     check_text(run, sim_neighbour_judge(&run->neighbour));
     sim_audit_stop(&run->audit);
     check_text(run, sim_sleep_end(&run->sleep));
@@ -543,6 +545,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_drain_begin(&run->nemesis.drain, &run->op);
     sim_voters_begin(&run->nemesis.voters, &run->op);
     sim_turnover_begin(&run->nemesis.turnover, &run->op, run->nemesis.atlas);
+    sim_scrub_begin(&run->nemesis.scrub, &run->op);
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)
         run->nemesis.ops[i].is_omitted = options->is_omitted[i];

@@ -40,6 +40,7 @@ struct sim_result {
     uint32_t without_meta;  /* 1: sends went on while all voters were dead */
     struct sim_quota_figures quota;
     struct sim_bill_figures bill;
+    struct sim_years_figures years;
 };
 
 void sim_run(const struct sim_run_options *run, struct sim_result *out);

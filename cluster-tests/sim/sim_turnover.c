@@ -37,6 +37,9 @@ void sim_turnover_configure(struct sim_node *node)
     (void)text_format(
         node->storage_config.zone, sizeof(node->storage_config.zone), "z%u", zone_of(node));
     node->is_held = node->has_other_disk = node->number > options->storage;
+    if (node->is_held) /* it does not enrol, so it takes no name that a newcomer may get */
+        (void)text_format(
+            node->storage_config.name, sizeof(node->storage_config.name), "spare-%u", node->number);
 }
 
 void sim_turnover_begin(struct sim_turnover *turnover, struct sim_operator *op, uint32_t atlas)
@@ -47,7 +50,7 @@ void sim_turnover_begin(struct sim_turnover *turnover, struct sim_operator *op, 
     *turnover =
         (struct sim_turnover){ .op = op, .next_us = world->options.turnover == 0 ? UINT64_MAX : 1 };
     prng_init(&turnover->prng, world->options.seed ^ 0x7a290e2u);
-    if ((world->options.faults & lies) != 0)
+    if ((world->options.faults & lies) != 0 || world->options.scrub != 0)
         turnover->liar = &world->nodes[atlas];
     for (uint32_t i = 0; i < world->count; i++)
         turnover->states[i] = world->nodes[i].is_held ? SIM_TURNOVER_SPARE : SIM_TURNOVER_IN;
@@ -95,6 +98,8 @@ static struct sim_node *add(struct sim_turnover *turnover, uint32_t kept)
     sim_world_say(node->world, "%s is added", node->name);
     *state_of(turnover, node) = SIM_TURNOVER_IN;
     node->is_held = node->has_other_disk = false;
+    sim_world_meta_addresses(
+        node->world, node->storage_config.meta, sizeof(node->storage_config.meta));
     return node;
 }
 
@@ -105,10 +110,30 @@ static void destroy(struct sim_node *node)
     env_sim_disk_wipe(node->machine);
 }
 
+/* A node that leaves counts when its last copy has moved, and not if it never had one. */
+static void count_emptied(struct sim_turnover *turnover)
+{
+    const struct sim_operator *op = turnover->op;
+    struct sim_world *world = op->world;
+
+    for (uint32_t i = 0; i < world->count && !op->is_listing; i++) {
+        const struct sim_node *node = &world->nodes[i];
+        bool is_named = sim_operator_is_named(op, node);
+        bool is_emptied = !is_named && (turnover->named >> i & 1) != 0 && op->segment_count > 0;
+
+        turnover->named = (turnover->named & ~(1u << i)) | (uint32_t)is_named << i;
+        if (is_emptied && (node->is_held || (op->replaced >> i & 1) != 0))
+            world->deeds[SIM_DEED_REPLACE]++;
+        else if (is_emptied && is_drained(turnover, node))
+            world->deeds[SIM_DEED_DRAIN]++;
+    }
+}
+
 static void look_at_removed(struct sim_turnover *turnover)
 {
     struct sim_world *world = turnover->op->world;
 
+    count_emptied(turnover);
     for (uint32_t i = 0; i < world->count; i++) {
         if (turnover->op->storages[i] != META_NODE_REMOVED ||
             turnover->states[i] == SIM_TURNOVER_GONE)
@@ -121,20 +146,11 @@ static void look_at_removed(struct sim_turnover *turnover)
     }
 }
 
-static bool is_named(const struct sim_operator *op, const struct sim_node *node)
-{
-    for (uint32_t i = 0; i < op->segment_count; i++) {
-        if (meta_segment_place(&op->segments[i], node->uuid) >= 0)
-            return true;
-    }
-    return op->is_listing;
-}
-
 /* Its disk counts for nothing any more. */
 static bool is_repaired(struct sim_turnover *turnover, const struct sim_node *node)
 {
-    return node == NULL ||
-           (*state_of(turnover, node) == SIM_TURNOVER_GONE && !is_named(turnover->op, node));
+    return node == NULL || (*state_of(turnover, node) == SIM_TURNOVER_GONE &&
+                               !sim_operator_is_named(turnover->op, node));
 }
 
 /* ---- amid the faults ------------------------------------------------------------------------- */

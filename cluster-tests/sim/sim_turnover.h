@@ -21,6 +21,7 @@ struct sim_turnover {
     struct sim_node *liar;            /* whose disk the nemesis damages; NULL: nobody's */
     struct sim_node *lost;            /* the last one; NULL: none yet */
     uint64_t remove_us;               /* a person gives it up then */
+    uint32_t named;                   /* as bits: a row named it at the last look */
     uint32_t lost_count, gone_count;
     bool is_calling;
     struct meta_client_call call;

@@ -127,6 +127,7 @@ const char *sim_upgrade_taken(struct sim_operator *op)
     }
     if (wrong == NULL && mark(op) != STATUS_OK)
         return "the upgrade is finalized, and a command of the next version is still refused";
+    op->world->deeds[SIM_DEED_UPGRADE] += wrong == NULL;
     return wrong;
 }
 #else

@@ -25,6 +25,7 @@ void sim_voters_begin(struct sim_voters *voters, struct sim_operator *op)
     while (voters->born_count < op->world->options.meta) {
         voters->born_count++;
         voters->born[voters->born_count] = voters->born_count;
+        voters->has_voted[voters->born_count] = true;
     }
 }
 
@@ -82,6 +83,10 @@ static void look(struct sim_voters *voters)
             (void)text_format(voters->wrong, sizeof(voters->wrong), "two disks were voter %llu",
                 (unsigned long long)members->list[i].id);
         *known = disk;
+        if (!members->list[i].is_standby && !voters->has_voted[members->list[i].id]) {
+            voters->has_voted[members->list[i].id] = true;
+            voters->op->world->deeds[SIM_DEED_VOTERS]++;
+        }
     }
     for (uint32_t number = 1; number <= SIM_VOTERS_HOSTS; number++) {
         struct sim_node *one = host(voters, number);
@@ -92,6 +97,7 @@ static void look(struct sim_voters *voters)
             continue;
         sim_world_say(one->world, "%s is removed", one->name);
         one->is_removed = true;
+        one->world->deeds[SIM_DEED_VOTERS]++;
         voters->leaving &= ~(1u << number);
         if (voters->lost == one)
             voters->lost = NULL;

@@ -19,6 +19,7 @@ struct sim_voters {
     uint32_t leaving;                    /* by number, as bits: a removal may be under way */
     struct sim_node *lost;               /* its disk is gone, and it is not removed yet */
     struct uuid disks[SIM_VOTERS_IDS];   /* by voter id, of committed configurations */
+    bool has_voted[SIM_VOTERS_IDS];      /* the same */
     struct sim_node *target;             /* of `call`; NULL: there is none */
     struct voters_change change;
     uint8_t payload[VOTERS_CHANGE_BYTES];

@@ -3,6 +3,8 @@
 
 #include "base/text.h"
 #include "compute/ownership.h"
+#include "compute/shard/shard_private.h"
+#include "meta/metadata_node_private.h"
 
 #define MS 1000000ull
 
@@ -27,20 +29,34 @@ static uint64_t number_of(struct bytes line, const char *name)
     return number;
 }
 
-/* The replica that the line names is the node whose disk lies. */
-static bool is_about_atlas(const struct sim_watch *watch, struct bytes line)
+/* The segment that the line's shard writes or recovers at that machine; NULL: it has no such shard.
+ * The operator's rows would not do: its watch may lag, and a sealed segment's replicas change. */
+static const struct meta_segment *segment_of(
+    const struct sim_watch *watch, const struct env_sim_node *machine, struct bytes line)
 {
-    uint64_t shard = number_of(line, " shard="), replica = number_of(line, " replica=");
-    const struct sim_node *atlas = &watch->world->nodes[watch->nemesis->atlas];
+    const struct sim_world *world = watch->world;
+    const struct shard_id id = { number_of(line, " shard=") };
 
-    for (uint32_t i = 0; i < watch->op->segment_count; i++) {
-        const struct meta_segment *segment = &watch->op->segments[i];
+    for (const struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
+        const struct shard *shard = node->machine == machine && node->role == SIM_COMPUTE
+                                        ? ownership_shard(node->compute->ownership, id)
+                                        : NULL;
 
-        if (segment->id.shard.value == shard && replica < segment->replica_count &&
-            uuid_equal(segment->replicas[replica], atlas->uuid))
-            return true;
+        if (shard != NULL)
+            return says(line, " log_replica.") ? &shard->log.segment : &shard->fence.segment;
     }
-    return false;
+    return NULL;
+}
+
+/* The replica that the line names is the node whose disk lies. */
+static bool is_about_atlas(
+    const struct sim_watch *watch, const struct env_sim_node *machine, struct bytes line)
+{
+    const struct meta_segment *segment = segment_of(watch, machine, line);
+    uint64_t replica = number_of(line, " replica=");
+
+    return segment != NULL && replica < segment->replica_count &&
+           uuid_equal(segment->replicas[replica], watch->world->nodes[watch->nemesis->atlas].uuid);
 }
 
 static bool has_replica(const struct meta_segment *segment, struct uuid node)
@@ -53,22 +69,17 @@ static bool has_replica(const struct meta_segment *segment, struct uuid node)
 }
 
 /* A replica of the segment that the line names may have lost what it had. */
-static bool may_have_lost(const struct sim_watch *watch, struct bytes line)
+static bool may_have_lost(
+    const struct sim_watch *watch, const struct env_sim_node *machine, struct bytes line)
 {
-    const struct sim_world *world = watch->world;
-    const struct segment_id id = { { number_of(line, " shard=") }, number_of(line, " epoch="),
-        (uint32_t)number_of(line, " seq=") };
+    const struct meta_segment *segment = segment_of(watch, machine, line);
 
-    for (uint32_t i = 0; i < watch->op->segment_count; i++) {
-        const struct meta_segment *segment = &watch->op->segments[i];
+    for (uint32_t i = 0; segment != NULL && i < watch->world->count; i++) {
+        const struct sim_node *node = &watch->world->nodes[i];
+        bool is_liar = watch->nemesis->has_lied && i == watch->nemesis->atlas;
 
-        for (uint32_t k = 0; segment_equal(segment->id, id) && k < world->count; k++) {
-            const struct sim_node *node = &world->nodes[k];
-            bool is_liar = watch->nemesis->has_lied && k == watch->nemesis->atlas;
-
-            if ((node->was_cut || is_liar) && has_replica(segment, node->uuid))
-                return true;
-        }
+        if ((node->was_cut || is_liar) && has_replica(segment, node->uuid))
+            return true;
     }
     return false;
 }
@@ -87,17 +98,17 @@ static bool is_explained(
         return nemesis->begun[SIM_FAULT_DISK] > 0;
     /* One may have lost what it had, and another one is away: nobody can know. */
     if (says(line, " ERROR data.suspect ") && says(line, " why=replica_away "))
-        return may_have_lost(watch, line) &&
+        return may_have_lost(watch, machine, line) &&
                (watch->calm_ns == 0 || now_ns - watch->calm_ns < SIM_UNSERVED_MS_MAX * MS);
     /* Its disk failed, and it is back: it does not know what of the last writes it has. */
     if (says(line, " ERROR log_replica.lost ") && nemesis->begun[SIM_FAULT_DISK] > 0)
-        return is_about_atlas(watch, line);
+        return is_about_atlas(watch, machine, line);
     if (!nemesis->has_lied)
         return false;
     if (machine == watch->world->nodes[nemesis->atlas].machine)
         return says(line, " ERROR commit.unreadable ") || says(line, " ERROR commit.corrupt ");
     return (says(line, " ERROR log_replica.lost ") || says(line, " ERROR recovery.copied ")) &&
-           is_about_atlas(watch, line);
+           is_about_atlas(watch, machine, line);
 }
 
 static bool expects(void *context, const struct env_sim_node *machine, struct bytes line)
@@ -177,13 +188,12 @@ static void look_at_leader(struct sim_watch *watch)
 {
     for (uint32_t i = 0; i < watch->world->count; i++) {
         const struct sim_node *node = &watch->world->nodes[i];
-        struct metadata_node_status status;
 
-        if (node->role != SIM_META || !is_up(node))
+        if (node->role != SIM_META || !is_up(node) || node->voter->raft == NULL)
             continue;
-        metadata_node_status(node->voter, &status);
-        if (status.leads != 0 && status.raft.term > watch->term) {
-            watch->term = status.raft.term;
+        const struct raft_node_status status = raft_node_status(node->voter->raft);
+        if (status.is_leader && status.term > watch->term) {
+            watch->term = status.term;
             watch->leader_count++;
         }
     }
@@ -215,6 +225,8 @@ static void look(void *context)
         return;
     look_at_time(watch);
     look_at_leader(watch);
+    for (uint32_t i = 0; i < world->count && world->options.scrub != 0; i++)
+        sim_scrub_count(&world->nodes[i]);
     uint32_t voters = count_down(world, SIM_META), storages = count_down(world, SIM_STORAGE);
     bool is_quiet = sim_nemesis_is_calm(watch->nemesis);
     bool can_roll = is_quiet &&

@@ -60,8 +60,11 @@ void sim_world_meta_addresses(const struct sim_world *world, char *out, size_t o
     size_t used = 0;
 
     out[0] = 0;
-    for (uint32_t i = 0; i < world->options.meta; i++) {
-        (void)text_format(out + used, out_bytes - used, "%sm%u:9701", i == 0 ? "" : ",", i + 1);
+    for (const struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
+        if (node->role != SIM_META || node->is_removed)
+            continue;
+        (void)text_format(
+            out + used, out_bytes - used, "%s%s", used == 0 ? "" : ",", node->meta_config.listen);
         used = strlen(out);
     }
 }
@@ -356,6 +359,7 @@ void sim_world_start(struct sim_node *node)
     node->started_ns = env_sim_now_ns(node->world->sim);
     node->reason[0] = 0;
     node->starts++;
+    node->mended_count = 0;
     node->tls = sim_tls_internal(node);
     if (node->role == SIM_META)
         start_meta(node);

@@ -6,12 +6,13 @@
 #include "base/env_sim/env_sim.h"
 #include "base/prng.h"
 #include "cluster-tests/sim/sim_options.h"
+#include "cluster-tests/sim/sim_years.h"
 #include "compute/compute_node.h"
 #include "meta/metadata_node.h"
 #include "net/tls_context.h"
 #include "storage/storage_node.h"
 
-#define SIM_NODES_OF_CLUSTER 16
+#define SIM_NODES_OF_CLUSTER 19     /* with all spares */
 #define SIM_MACHINES         2      /* of clients */
 #define SIM_PUSH_MS          20000u /* a push delivery's invisible time */
 
@@ -49,6 +50,7 @@ struct sim_node {
     bool has_other_disk;  /* and was refused for it */
     bool was_cut;         /* it lost its power at least once */
     uint32_t starts;
+    uint64_t mended_count;               /* by its scrub in this life, as far as it is counted */
     uint64_t next_ms, back_ms, again_ms; /* sim_upgrade.c: when it runs which version */
 };
 
@@ -68,6 +70,7 @@ struct sim_world {
     bool keeps_all; /* surplus nodes are started again, too */
     bool is_pause;  /* clients begin no call: sim_sleep.h */
     uint64_t start_ns;
+    uint64_t deeds[SIM_DEED_COUNT];
     /* Of who looks on, or NULL: at each turn of the supervisors, and at each ERROR (env_sim.h). */
     void (*look)(void *context);
     bool (*log_expects)(void *context, const struct env_sim_node *machine, struct bytes line);
@@ -88,5 +91,5 @@ uint64_t sim_world_now_ms(const struct sim_world *world); /* since create */
 struct sim_node *sim_world_node(struct sim_world *world, enum sim_role role, uint32_t number);
 PRINTF_LIKE(2, 3)
 void sim_world_say(const struct sim_world *world, const char *format, ...);
-/* "m1:9701,m2:9701" for clients of the test itself. */
+/* "m1:9701,m2:9701": the metadata nodes that an operator would name now. */
 void sim_world_meta_addresses(const struct sim_world *world, char *out, size_t out_bytes);

@@ -152,3 +152,37 @@ Test(campaign, secrets_are_sealed_after_an_upgrade, .timeout = 900)
             seed);
     }
 }
+
+/* See sim_years.h. tools/test runs such seeds. */
+Test(campaign, years_draw_two_kinds_and_later_options_overrule)
+{
+    for (uint64_t seed = 1; seed <= 1000; seed++) {
+        struct sim_options options;
+
+        sim_options_draw(&options, seed, 5);
+        cr_assert_eq(sim_options_set(&options, "--years=1"), STATUS_OK);
+        cr_assert_geq(u64_min(options.turnover, 1) + u64_min(options.scrub, 1) + options.voters +
+                          options.joins + options.restore,
+            2);
+        cr_assert_eq(options.audit & options.restore, 0);
+        cr_assert_eq(sim_options_set(&options, "--voters=0"), STATUS_OK);
+        cr_assert_eq(options.voters, 0);
+    }
+}
+
+Test(campaign, a_run_is_mixed_by_what_happened)
+{
+    const struct sim_years_figures storage_alone = {
+        .done = { [SIM_DEED_DRAIN] = 2, [SIM_DEED_REPLACE] = 1 }
+    };
+    const struct sim_years_figures mended_late = {
+        .done = { [SIM_DEED_DRAIN] = 1, [SIM_DEED_MEND] = 3 }, .amid = { [SIM_DEED_DRAIN] = 1 }
+    };
+    struct sim_years_figures sum = { 0 };
+
+    sim_years_add(&sum, &storage_alone);
+    sim_years_add(&sum, &mended_late);
+    cr_expect_eq(sum.done[SIM_DEED_DRAIN], 3);
+    cr_expect_eq(sum.mixed_count, 1);
+    cr_expect_eq(sum.mixed_amid_count, 0);
+}
