@@ -50,7 +50,7 @@ struct chunk_queue {
 struct conn {
     struct env *env;                      /* borrowed */
     struct env_stream *stream;            /* NULL once closed */
-    struct tls *tls;                      /* NULL: clear */
+    struct tls *tls;                      /* NULL: clear, or closed */
     const struct conn_handlers *handlers; /* borrowed */
     void *context;
     struct sm sm;
@@ -73,7 +73,8 @@ struct conn {
     struct env_req write_req, turn_req, close_req;
     struct env_timer timer; /* handshake, then linger */
     struct env_address peer_address;
-    struct tls_peer no_peer;
+    struct tls_peer peer; /* while there is no `tls`: zero, or whom it had */
+    bool was_secure;
 };
 
 /* ---- queues ---------------------------------------------------------------------------------- */
@@ -163,7 +164,8 @@ static void conn_read_start(struct conn *conn)
     env_stream_read_start(conn->env, conn->stream, conn_on_read, conn);
 }
 
-/* Both the stream and the turn came back: tell the owner, go. */
+/* Both the stream and the turn came back: tell the owner, go. The session goes first, for it
+ * needs its context to the end, and the owner may destroy that when it is told. */
 static void conn_finish(struct conn *conn)
 {
     struct mem *mem = conn->env->mem;
@@ -171,11 +173,15 @@ static void conn_finish(struct conn *conn)
     if (conn->stream != NULL || conn->is_turning)
         return;
     sm_move(&conn->sm, CLOSED);
-    conn->handlers->on_close(conn, conn->reason, conn->context);
     queue_clear(&conn->plain, mem);
     queue_clear(&conn->wire, mem);
-    if (conn->tls != NULL)
+    if (conn->tls != NULL) {
+        conn->peer = *tls_peer(conn->tls);
+        conn->was_secure = true;
         tls_destroy(conn->tls);
+        conn->tls = NULL;
+    }
+    conn->handlers->on_close(conn, conn->reason, conn->context);
     mem_free(mem, conn);
 }
 
@@ -574,7 +580,7 @@ bool conn_is_open(const struct conn *conn)
 
 const struct tls_peer *conn_peer(const struct conn *conn)
 {
-    return conn->tls != NULL ? tls_peer(conn->tls) : &conn->no_peer;
+    return conn->tls != NULL ? tls_peer(conn->tls) : &conn->peer;
 }
 
 const char *conn_alpn(const struct conn *conn)
@@ -584,7 +590,7 @@ const char *conn_alpn(const struct conn *conn)
 
 bool conn_is_secure(const struct conn *conn)
 {
-    return conn->tls != NULL;
+    return conn->tls != NULL || conn->was_secure;
 }
 
 void conn_peer_address(struct conn *conn, struct env_address *out)

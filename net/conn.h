@@ -37,7 +37,8 @@ struct conn_handlers {
     /* Buffered output fell below half of write_limit_bytes after being above it. May be NULL. */
     void (*on_drain)(struct conn *conn, void *context);
     /* Last touch: END (peer closed in order), DISCONNECTED, TIMEOUT (handshake), INVALID (TLS said
-     * no), CANCELLED (we closed). conn is freed after it returns. */
+     * no), CANCELLED (we closed). Its TLS session is gone by then, so the context may be destroyed
+     * in here; conn_peer() still answers. conn is freed after it returns. */
     void (*on_close)(struct conn *conn, enum status reason, void *context);
 };
 

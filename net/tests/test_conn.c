@@ -78,6 +78,47 @@ NET_SCENARIO(clear_echo)
     net_pair_close(&pair);
 }
 
+static struct {
+    struct tls_context *tls;
+    uint64_t freed_count; /* blocks, between its close and the word of it */
+} owner;
+
+static void owner_on_close(struct conn *conn, enum status reason, void *context)
+{
+    owner.freed_count -= ((struct net_end *)context)->env->mem->block_count;
+    cr_expect(conn_is_secure(conn) && conn_peer(conn)->role == TLS_ROLE_STORAGE);
+    tls_context_destroy(owner.tls);
+    net_end_handlers.on_close(conn, reason, context);
+}
+
+Test(net_sim_only, the_owner_may_destroy_the_context_in_on_close)
+{
+    static struct fixture fixture;
+    struct conn_handlers handlers = net_end_handlers;
+    struct net_identity identity = { .role = TLS_ROLE_STORAGE };
+    struct tls_pair tls;
+    struct net_pair pair;
+
+    net_fixture_open_sim(&fixture, 1);
+    tls_pair_open(&tls, &fixture, &identity, &identity);
+    net_pair_init(&pair, &fixture);
+    handlers.on_close = owner_on_close;
+    pair.server_options.tls = tls.server;
+    pair.client_options.tls = owner.tls = tls.client;
+    pair.client_options.handlers = &handlers;
+    net_pair_open(&pair);
+    fixture_run(&fixture, &pair.server.is_secured);
+    fixture_pause(&fixture);
+    owner.freed_count = fixture.client->mem->block_count;
+    net_end_close(&pair.client, 0);
+    fixture_run(&fixture, &pair.client.is_closed);
+    cr_expect_gt(owner.freed_count, 0, "the session has outlived its context");
+    tls.client = NULL;
+    net_pair_close(&pair);
+    tls_pair_close(&tls);
+    fixture_close_sim(&fixture);
+}
+
 NET_SCENARIO(tls_echo)
 {
     struct net_identity server = { .role = TLS_ROLE_STORAGE };
