@@ -64,12 +64,12 @@ bool address_is_wildcard(const char *host)
     return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
 }
 
-struct env_address address_to_listen(const struct env_address *advertised)
+struct env_address address_to_listen(const struct env_address *advertised, bool has_ipv6)
 {
     struct env_address out = *advertised;
+    bool is_v4 = out.host[strspn(out.host, "0123456789.")] == 0;
 
     if (!address_is_loopback(out.host))
-        (void)text_format(out.host, sizeof(out.host), "%s",
-            strchr(advertised->host, ':') != NULL ? "::" : "0.0.0.0");
+        (void)text_format(out.host, sizeof(out.host), "%s", has_ipv6 && !is_v4 ? "::" : "0.0.0.0");
     return out;
 }

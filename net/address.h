@@ -15,5 +15,6 @@ void address_format(const struct env_address *address, char *out, size_t out_byt
 bool address_is_loopback(const char *host);
 bool address_is_wildcard(const char *host);
 /* Where a node listens so that it is reached at `advertised`. That may be a name, or the address
- * of a router in front of it: so on all of this host's addresses, unless it is loopback. */
-struct env_address address_to_listen(const struct env_address *advertised);
+ * of a router in front of it: so on all of this host's addresses, unless it is loopback. A name
+ * may stand for either kind, now or later, so it gets both where the host `has_ipv6`. */
+struct env_address address_to_listen(const struct env_address *advertised, bool has_ipv6);

@@ -29,6 +29,18 @@ static void set(struct program_settings *settings, const char *name, struct env_
     address_format(&address, text_of(settings, name), CONFIG_TEXT_BYTES_MAX);
 }
 
+/* `flag` has said where it is reached; `other` would say where it listens. */
+static struct env_address listen_for(const struct program_settings *settings,
+    const struct env_address *reached, const char *flag, const char *other)
+{
+    if (!settings->has_ipv6 && strchr(reached->host, ':') != NULL)
+        program_die(settings->program,
+            "%s: %s is an IPv6 address, and this host has no IPv6: give another, or say with %s "
+            "where to listen",
+            flag, reached->host, other);
+    return address_to_listen(reached, settings->has_ipv6);
+}
+
 static void hosts_make(
     struct program *program, const struct program_settings *settings, const char *host)
 {
@@ -62,7 +74,9 @@ static const char *settle_rpc(
     if (address_is_wildcard(reached.host))
         program_die(settings->program, "--rpc-advertise: nobody can reach %s", reached.host);
     if (!program_setting_is_said(settings, "rpc"))
-        set(settings, "rpc", rpc = address_to_listen(&reached));
+        set(settings, "rpc",
+            rpc = listen_for(
+                settings, &reached, is_told ? "--rpc-advertise" : "--advertise", "--rpc"));
     else if (!is_told && !address_is_wildcard(rpc.host))
         reached = rpc;
     if (reached.port != 0)
@@ -99,7 +113,8 @@ const char *program_address_settle(struct program *program, struct program_setti
             "--advertise: nobody can reach %s; give a name or an address of this host",
             advertised.host);
     if (!program_setting_is_said(settings, "listen"))
-        set(settings, "listen", listen = address_to_listen(&advertised));
+        set(settings, "listen",
+            listen = listen_for(settings, &advertised, "--advertise", "--listen"));
     if (advertised.port != 0) /* else whatever is bound */
         set(settings, "advertise", advertised);
     else

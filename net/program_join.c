@@ -337,7 +337,8 @@ static void join_complete(struct join *join)
 void program_parse(
     struct program *program, const struct config_table *table, void *config, int argc, char **argv)
 {
-    struct join join = { .program = program, .settings = { program, table, config, { false } } };
+    struct join join = { .program = program,
+        .settings = { program, table, config, { false }, env_uv_process_has_ipv6() } };
 
     program_sources_read(program, table, argc, argv, &join.sources);
     program_sources_apply(&join.settings, &join.sources, "");

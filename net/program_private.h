@@ -22,6 +22,7 @@ struct program_settings {
     const struct config_table *table;
     void *config;
     bool is_said[256]; /* by entry: a text or duration that node.conf, a file or a flag gives */
+    bool has_ipv6;     /* this host */
 };
 
 void program_sources_read(const struct program *program, const struct config_table *table, int argc,

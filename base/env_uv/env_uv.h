@@ -40,6 +40,7 @@ void env_uv_process_seal(void);
 void env_uv_process_own(struct env *env, const char *path);
 /* The name of the host; empty if it has none that fits. */
 void env_uv_process_host(char *out, size_t out_bytes);
+bool env_uv_process_has_ipv6(void); /* it can listen on "::" */
 
 /* Small files, whole. These calls block and need no env: for a start, a tool, or env_work(). What
  * they change is durable when they return. Files and the last directory are their maker's alone;

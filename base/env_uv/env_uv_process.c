@@ -4,10 +4,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -120,6 +122,18 @@ uint64_t env_uv_descriptor_limit(void)
     struct rlimit limit;
 
     return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? (uint64_t)limit.rlim_cur : 0;
+}
+
+bool env_uv_process_has_ipv6(void)
+{
+    const struct sockaddr_in6 any = { .sin6_family = AF_INET6 };
+    int descriptor = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    if (descriptor < 0)
+        return false;
+    bool is_bound = bind(descriptor, (const struct sockaddr *)&any, sizeof(any)) == 0;
+    close(descriptor);
+    return is_bound;
 }
 
 void env_uv_process_host(char *out, size_t out_bytes)

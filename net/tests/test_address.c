@@ -39,13 +39,13 @@ Test(address, a_list_has_a_limit)
 Test(address, only_loopback_listens_on_loopback)
 {
     static const char *const cases[][2] = { { "127.0.0.2", "127.0.0.2" }, { "::1", "::1" },
-        { "localhost", "localhost" }, { "127.example.com", "0.0.0.0" }, { "b", "0.0.0.0" },
+        { "localhost", "localhost" }, { "127.example.com", "::" }, { "b", "::" },
         { "10.0.0.1", "0.0.0.0" }, { "fd00::1", "::" } };
     struct env_address address;
 
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         cr_assert_eq(address_parse(bytes_from_text(cases[i][0]), 7, &address), STATUS_OK);
-        address = address_to_listen(&address);
+        address = address_to_listen(&address, true);
         cr_expect_str_eq(address.host, cases[i][1]);
         cr_expect_eq(address.port, 7);
     }

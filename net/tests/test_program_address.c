@@ -14,6 +14,8 @@ struct settings {
         name, CONFIG_TYPE_TEXT, offsetof(struct settings, field), 0, 0, 0, value, ""               \
     }
 
+static bool has_ipv6;
+
 /* "listen advertise second second_advertise local" */
 static const char *settle(enum tls_role role, const char *said)
 {
@@ -26,7 +28,9 @@ static const char *settle(enum tls_role role, const char *said)
     const struct config_table table = { entries, ARRAY_COUNT(entries) };
     struct program program = { .name = "test", .role = role };
     struct settings config;
-    struct program_settings settings = { .program = &program, .table = &table, .config = &config };
+    struct program_settings settings = {
+        .program = &program, .table = &table, .config = &config, .has_ipv6 = has_ipv6
+    };
 
     program_sources_apply(&settings, &sources, said);
     const char *local = program_address_settle(&program, &settings);
@@ -42,7 +46,6 @@ Test(program_address, what_follows_from_advertise)
         const char *said, *settled;
     } cases[] = {
         { TLS_ROLE_STORAGE, "advertise=b", "0.0.0.0:11 b:11 127.0.0.1:5  -" },
-        { TLS_ROLE_STORAGE, "advertise=fd00::1", "[::]:11 [fd00::1]:11 127.0.0.1:5  -" },
         { TLS_ROLE_STORAGE, "listen=10.0.0.1:3", "10.0.0.1:3 10.0.0.1:3 127.0.0.1:5  -" },
         { TLS_ROLE_STORAGE, "", "127.0.0.1:11 127.0.0.1:11 127.0.0.1:5  --advertise" },
         { TLS_ROLE_STORAGE, "advertise=b\nlisten=127.0.0.1:3",
@@ -63,4 +66,20 @@ Test(program_address, what_follows_from_advertise)
 Test(program_address, a_wildcard_without_advertise_ends_it, .exit_code = 1)
 {
     (void)settle(TLS_ROLE_STORAGE, "listen=0.0.0.0:3");
+}
+
+Test(program_address, names_and_ipv6_addresses_are_served_on_both_kinds)
+{
+    has_ipv6 = true;
+    cr_expect_str_eq(
+        settle(TLS_ROLE_STORAGE, "advertise=fd00::1"), "[::]:11 [fd00::1]:11 127.0.0.1:5  -");
+    cr_expect_str_eq(settle(TLS_ROLE_STORAGE, "advertise=b"), "[::]:11 b:11 127.0.0.1:5  -");
+    cr_expect_str_eq(settle(TLS_ROLE_META, "advertise=b"), "[::]:11 b [::]:10  -");
+    cr_expect_str_eq(settle(TLS_ROLE_COMPUTE, "advertise=10.0.0.1\nrpc-advertise=d"),
+        "0.0.0.0:11 10.0.0.1:11 [::]:5 d:5 -");
+}
+
+Test(program_address, an_ipv6_address_on_a_host_without_ends_it, .exit_code = 1)
+{
+    (void)settle(TLS_ROLE_STORAGE, "advertise=fd00::1");
 }
