@@ -267,6 +267,8 @@ static void view_on_snapshot_begin(void *context)
 
     for (struct view_row *row = view->by_id; row != NULL; row = (struct view_row *)row->hh_id.next)
         row->is_marked = true;
+    if (view->handlers.on_snapshot != NULL)
+        view->handlers.on_snapshot(false, view->handlers.context);
     if (view->handlers.segments != NULL)
         view->handlers.segments->on_snapshot_begin(view->handlers.segments->context);
 }
@@ -356,6 +358,8 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
             if (row->is_marked)
                 row_drop(view, row);
         }
+        if (view->handlers.on_snapshot != NULL)
+            view->handlers.on_snapshot(true, view->handlers.context);
     }
     view->index = index;
     if (view->handlers.segments != NULL)

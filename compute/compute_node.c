@@ -249,6 +249,16 @@ static void compute_on_row(const struct meta_row *row, void *context)
         forward_service_screen(node->service);
 }
 
+static void compute_on_snapshot(bool is_end, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    if (!is_end)
+        revoked_snapshot_begin(&node->revoked);
+    else if (revoked_snapshot_end(&node->revoked) && node->service != NULL)
+        forward_service_screen(node->service);
+}
+
 static void compute_on_revoked(struct bytes why, void *context)
 {
     char text[256];
@@ -480,6 +490,7 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
         .on_user = compute_on_user,
         .on_queues = compute_on_queues,
         .on_row = compute_on_row,
+        .on_snapshot = compute_on_snapshot,
         .on_revoked = compute_on_revoked,
         .on_shard_gone = compute_on_shard_gone,
         .on_instance_gone = compute_on_instance_gone,

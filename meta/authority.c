@@ -226,8 +226,8 @@ enum status authority_certify_own(
     return grant_unless_removed(node, &order, out, why);
 }
 
-/* A compute node's row goes when its name is given again, and then `compute remove` cannot reach
- * its certificate. So without a row it renews only while the token of its join is good. */
+/* `compute remove` cannot reach a compute node that has no row. So that one renews only while the
+ * token of its join is good. */
 static MUST_USE enum status compute_check(struct metadata_node *node, struct uuid uuid)
 {
     struct arena *arena = store_scratch(node->store);

@@ -142,7 +142,9 @@ static void member_of(const struct enrol_request *request, struct enrol_member *
     tls_digest(request->key, digest);
     bool is_back = request->certificate.size_bytes > 0 &&
                    tls_certificate_read(request->certificate, &old) == STATUS_OK;
-    memcpy(out->node.bytes, is_back ? old.peer.node_uuid : digest, sizeof(out->node.bytes));
+    out->node = enrol_uuid(request->role, digest);
+    if (is_back)
+        memcpy(out->node.bytes, old.peer.node_uuid, sizeof(out->node.bytes));
 }
 
 /* It has the key that it names; and if it shows an old certificate, that is ours, for that key. */

@@ -97,7 +97,8 @@ void lease_set(struct lease *lease, const struct meta_node *row, uint64_t now_ns
     node->journal_row = row->journal;
     node->role = row->role;
     node->is_cordoned = row->mark != META_MARK_NONE;
-    node->ordinal = pool_ordinal(row->name);
+    /* The name of one that was replaced is its successor's: it is not barred. */
+    node->ordinal = uuid_is_zero(row->replaced_by) ? pool_ordinal(row->name) : 0;
     node->surplus = row->surplus;
     node->dedicated_to = row->dedicated_to;
     node->state = row->state;

@@ -1,4 +1,5 @@
-/* tidemq-meta: one metadata node with its console. SIGTERM and SIGINT close it in order. */
+/* tidemq-meta: one metadata node with its console. SIGTERM and SIGINT close it in order; a
+ * leader hands over first. */
 #include "base/sql.h"
 #include "base/text.h"
 #include "meta/authority.h"
@@ -134,6 +135,14 @@ static const char *waits_for(struct program *program)
     return metadata_node_waits_for(CONTAINER_OF(program, struct meta_main, program)->node);
 }
 
+static void on_left(void *context)
+{
+    struct meta_main *self = (struct meta_main *)context;
+
+    console_close(self->console, on_console_closed, self);
+    self->console = NULL;
+}
+
 static void stop(struct program *program)
 {
     struct meta_main *self = CONTAINER_OF(program, struct meta_main, program);
@@ -144,8 +153,7 @@ static void stop(struct program *program)
     http_admin_close(self->admin);
     http_admin_close(self->secure);
     self->admin = self->secure = NULL;
-    console_close(self->console, on_console_closed, self);
-    self->console = NULL;
+    metadata_node_leave(self->node, on_left);
 }
 
 static void on_failed(void *context, const char *reason)

@@ -271,6 +271,7 @@ static void on_housekeeping(struct env_timer *timer)
         return;
     leader_lookup_look(node);
     authority_duty_look(node);
+    service_screen(node);
     events_service_look(node);
     metadata_node_zone_look(node);
     if (node->options.tls != NULL)
@@ -379,6 +380,11 @@ void metadata_node_close_step(struct metadata_node *node)
         seal_keeper_is_busy(node->keeper))
         return;
     close_store(node);
+}
+
+void metadata_node_leave(struct metadata_node *node, void (*left)(void *context))
+{
+    voters_leave(node, left);
 }
 
 void metadata_node_close(struct metadata_node *node, void (*closed)(void *context))

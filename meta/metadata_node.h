@@ -42,6 +42,9 @@ struct metadata_node_status {
 
 /* Begins to open at once. */
 struct metadata_node *metadata_node_create(const struct metadata_node_options *options);
+/* Before an orderly close, once: a leader hands its lead to a fit voter, and waits until another
+ * leads, for one election timeout at most. Any other node calls `left` inside this call. */
+void metadata_node_leave(struct metadata_node *node, void (*left)(void *context));
 /* At any time after create; `closed` fires once and the node is gone. */
 void metadata_node_close(struct metadata_node *node, void (*closed)(void *context));
 void metadata_node_status(const struct metadata_node *node, struct metadata_node_status *out);

@@ -183,6 +183,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server);
 /* Both ports refuse whom this row revokes, or any row of a state that is new to us. */
 void service_revoke(struct metadata_node *node, const struct meta_row *row);
 MUST_USE enum status service_revoke_all(struct metadata_node *node);
+void service_screen(struct metadata_node *node); /* now and then: no row tells that a member went */
 /* Answers a failure, NOT_LEADER with who leads if that is known. OK: it was answered already. */
 void service_refuse(struct metadata_node *node, struct rpc_request *request, enum status status);
 /* A node of ours speaks for another one, or does what its role may not. */

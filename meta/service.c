@@ -2,6 +2,7 @@
  * are answered here. */
 #include "base/assert.h"
 #include "meta/metadata_node_private.h"
+#include "meta/state/token.h"
 #include "net/probe_service.h"
 #include "net/proto/backup.h"
 
@@ -154,7 +155,27 @@ static void on_duty(struct rpc_request *request, void *context)
     service_refuse(node, request, status);
 }
 
-static void screen(struct metadata_node *node)
+/* Between its enrolment and its first start a node is a member. Only a leader that a majority still
+ * follows knows that it is none: another voter may be behind. */
+static enum rpc_server_verdict judge_rowless(struct uuid uuid, void *context)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+    struct enrol_member member;
+
+    if (node->sm.now != NODE_SERVING)
+        return RPC_SERVER_UNKNOWN;
+    enum status status = token_member(node->store, store_scratch(node->store), uuid, &member);
+    if (status == STATUS_OK && uuid_equal(member.node, uuid))
+        return RPC_SERVER_ADMITTED;
+    if ((status != STATUS_OK && status != STATUS_NOT_FOUND) || authority_leads(node) != STATUS_OK)
+        return RPC_SERVER_UNKNOWN;
+    struct voters_rule rule = voters_look(node, 0);
+    return rule.count == 1 || voters_rule_has_quorum(&rule, rule.leader_id, true)
+               ? RPC_SERVER_REFUSED
+               : RPC_SERVER_UNKNOWN;
+}
+
+void service_screen(struct metadata_node *node)
 {
     revoked_screen(&node->revoked, node->server);
     if (node->sm.now != NODE_CLOSING && node->sm.now >= NODE_STARTING_RAFT)
@@ -164,7 +185,7 @@ static void screen(struct metadata_node *node)
 void service_revoke(struct metadata_node *node, const struct meta_row *row)
 {
     if (revoked_on_row(&node->revoked, row))
-        screen(node);
+        service_screen(node);
 }
 
 static bool visit_revoked(void *context, const struct meta_row *row)
@@ -177,15 +198,19 @@ enum status service_revoke_all(struct metadata_node *node)
 {
     if (BUG(node->env, revocation_forgotten))
         return STATUS_OK;
+    revoked_snapshot_begin(&node->revoked);
     TRY(store_all(node->store, META_TABLE_CLUSTER, visit_revoked, &node->revoked));
     TRY(store_all(node->store, META_TABLE_NODE, visit_revoked, &node->revoked));
-    screen(node);
+    (void)revoked_snapshot_end(&node->revoked);
+    service_screen(node);
     return STATUS_OK;
 }
 
 void service_register(struct metadata_node *node, struct rpc_server *server)
 {
     authority_register(node, server);
+    node->revoked.judge_rowless = judge_rowless;
+    node->revoked.context = node;
     revoked_screen(&node->revoked, server);
     rpc_server_handle(server, META_COMMAND, NODES | OPERATOR, propose_on_request, node);
     rpc_server_handle(server, META_WATCH, NODES | OPERATOR, on_watch, node);

@@ -4,6 +4,7 @@
 
 #define TURN_MS    250
 #define SOON_MS    20          /* one change may lead to the next, when all have it */
+#define LEAVE_MS   2           /* between two looks of a leader that stops */
 #define BEHIND_MAX 256u        /* entries: one message brings them */
 #define ALIVE_NS   3000000000u /* three probes */
 
@@ -167,6 +168,70 @@ void voters_on_list(struct rpc_request *request, void *context)
     arena_deinit(&listing.arena);
 }
 
+/* ---- a leader stops -------------------------------------------------------------------------- */
+
+/* Who has stopped a moment ago was still heard lately, but its connection has ended. */
+static bool is_connected(struct metadata_node *node, uint64_t id)
+{
+    struct raft_voters members = *raft_node_members(node->raft);
+
+    if (raft_voters_find(&members, id) == NULL)
+        return false;
+    struct rpc_client *client = raft_node_member(node->raft, id).client;
+    return id == raft_node_status(node->raft).id || (client != NULL && rpc_client_is_up(client));
+}
+
+/* False: there is nothing to wait for. The successor may need our vote, so we stay until it has
+ * won. */
+static bool leave_step(struct metadata_node *node)
+{
+    uint64_t *successor = &node->voters.leave.successor;
+    uint32_t voter_count = 0, connected_count = 0;
+
+    if (node->sm.now != NODE_SERVING || env_now_ns(node->env) >= node->voters.leave.until_ns ||
+        (*successor != 0 && !is_connected(node, *successor)))
+        return false;
+    struct raft_node_status raft = raft_node_status(node->raft);
+    if (!raft.is_leader)
+        return *successor != 0 && raft.leader_id == 0;
+    struct voters_rule rule = voters_look(node, 0);
+    for (uint32_t i = 0; i < rule.count; i++) {
+        struct voters_rule_member *member = &rule.members[i];
+        bool is_there = member->is_voter && is_connected(node, member->id);
+
+        member->is_fit = member->is_fit && is_there;
+        voter_count += member->is_voter;
+        connected_count += is_there;
+    }
+    if (voter_count == 1 || 2 * connected_count <= voter_count)
+        return false;
+    if (voters_rule_successor(&rule) != 0 && raft_node_may_change(node->raft)) {
+        *successor = voters_rule_successor(&rule);
+        raft_node_transfer(node->raft, *successor);
+    }
+    return true;
+}
+
+static void leave_on_timer(struct env_timer *timer)
+{
+    struct metadata_node *node = CONTAINER_OF(timer, struct metadata_node, voters.leave.timer);
+
+    if (leave_step(node))
+        env_timer_after_ms(node->env, timer, LEAVE_MS, leave_on_timer);
+    else
+        node->voters.leave.left(node->options.context);
+}
+
+void voters_leave(struct metadata_node *node, void (*left)(void *context))
+{
+    ASSERT(node->voters.leave.left == NULL);
+    node->voters.leave.left = left;
+    if (node->sm.now == NODE_SERVING)
+        node->voters.leave.until_ns =
+            env_now_ns(node->env) + metadata_node_election_ms(node) * 1000000ull;
+    leave_on_timer(&node->voters.leave.timer);
+}
+
 /* ---- turns ----------------------------------------------------------------------------------- */
 
 static void on_timer(struct env_timer *timer)
@@ -210,4 +275,5 @@ void voters_stop(struct metadata_node *node)
 {
     node->voters.is_stopped = true;
     env_timer_stop(node->env, &node->voters.timer);
+    env_timer_stop(node->env, &node->voters.leave.timer);
 }

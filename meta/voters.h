@@ -1,6 +1,7 @@
 /* A metadata node among the others. Every member asks every other one each second how it is, and
  * compares their states' hashes (voters_probe.c). The leader adds, promotes and removes members
- * (voters_change.c). voters.c has the timer of both, and the list for an operator. */
+ * (voters_change.c). voters.c has the timer of both, the list for an operator, and the hand-over of
+ * a leader that stops. */
 #pragma once
 
 #include "meta/propose.h"
@@ -30,6 +31,12 @@ struct voters {
     bool is_stopped;
     bool was_leaderless;
     bool has_new_members; /* since the last turn */
+    struct {
+        struct env_timer timer;
+        uint64_t until_ns;
+        uint64_t successor; /* 0: none was asked yet */
+        void (*left)(void *context);
+    } leave;
 
     /* voters_probe.c */
     struct voters_probe probes[RAFT_VOTERS_MAX];
@@ -55,6 +62,7 @@ struct voters {
 /* voters.c */
 void voters_start(struct metadata_node *node); /* Raft has started */
 void voters_stop(struct metadata_node *node);
+void voters_leave(struct metadata_node *node, void (*left)(void *context)); /* metadata_node.h */
 void voters_on_members(void *context);                           /* raft_node_options */
 void voters_on_list(struct rpc_request *request, void *context); /* VOTERS_LIST */
 /* The row of the metadata node with this disk. Its slices live until the store's scratch is used

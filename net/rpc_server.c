@@ -25,6 +25,8 @@
 #define RPC_CLOSE_LINGER_MS           250         /* answers that are on their way */
 #define RPC_PAUSED_MS                 1000        /* half of what a client takes for a dead link */
 #define RPC_ROLES_ALL                 UINT32_MAX
+#define RPC_UNKNOWN_MS                1500u /* less than a client takes for a dead link */
+#define RPC_UNKNOWN_LOOK_MS           5u
 #define RPC_NEWCOMERS_MAX             64u
 #define RPC_NEWCOMER_MS               10000u
 #define RPC_NEWCOMER_BYTES_MAX        (32u << 10)
@@ -46,7 +48,7 @@ struct rpc_server {
     uint32_t method_count;
     struct rpc_session *sessions;
     uint32_t inflight_count;
-    bool (*is_refused)(const struct tls_peer *peer, const void *context); /* or NULL */
+    rpc_server_judge judge; /* or NULL */
     const void *screen_context;
     struct bytes refusal;
     uint64_t dropped_count; /* strangers */
@@ -73,6 +75,8 @@ struct rpc_session {
     bool is_newcomer;
     uint64_t newcomer_bytes;
     struct env_timer newcomer_timer;
+    uint64_t unknown_until_ms; /* 0: it is judged */
+    struct env_timer unknown_timer;
     struct rpc_session *prev, *next;
 };
 
@@ -212,6 +216,7 @@ static void session_on_close(struct conn *conn, UNUSED enum status reason, void 
         server->options.on_peer_gone(conn_peer(conn), server->options.context);
     env_timer_stop(server->env, &session->timer);
     env_timer_stop(server->env, &session->newcomer_timer);
+    env_timer_stop(server->env, &session->unknown_timer);
     session_cancel_all(session);
     session->conn = NULL; /* only now: a session that is answered in on_cancel stays */
     session_end(session);
@@ -457,12 +462,33 @@ static bool session_has_certificate(const struct rpc_session *session)
     return role != TLS_ROLE_NONE && role != TLS_ROLE_NEWCOMER;
 }
 
-static void session_screen(struct rpc_session *session)
+/* False: the peer is unknown. */
+static bool session_screen(struct rpc_session *session)
 {
     const struct rpc_server *server = session->server;
+    enum rpc_server_verdict verdict = RPC_SERVER_ADMITTED;
 
-    session->is_refused = server->is_refused != NULL && session_has_certificate(session) &&
-                          server->is_refused(conn_peer(session->conn), server->screen_context);
+    if (server->judge != NULL && session_has_certificate(session))
+        verdict = server->judge(conn_peer(session->conn), server->screen_context);
+    session->is_refused = verdict != RPC_SERVER_ADMITTED;
+    return verdict != RPC_SERVER_UNKNOWN;
+}
+
+static void unknown_on_timer(struct env_timer *timer)
+{
+    struct rpc_session *session = CONTAINER_OF(timer, struct rpc_session, unknown_timer);
+    struct env *env = session->server->env;
+
+    if (!conn_is_open(session->conn))
+        return;
+    if (session_screen(session)) {
+        session->unknown_until_ms = 0;
+        conn_read_resume(session->conn);
+    } else if (env_now_ms(env) >= session->unknown_until_ms) {
+        conn_close(session->conn, 0);
+    } else {
+        env_timer_after_ms(env, timer, RPC_UNKNOWN_LOOK_MS, unknown_on_timer);
+    }
 }
 
 /* The oldest gives way: who only sits there cannot keep out who has something to say. */
@@ -471,7 +497,11 @@ static void session_on_secured(struct conn *conn, void *context)
     struct rpc_session *session = (struct rpc_session *)context, *other, *oldest = NULL;
     uint32_t count = 0;
 
-    session_screen(session);
+    if (!session_screen(session)) {
+        session->unknown_until_ms = env_now_ms(session->server->env) + RPC_UNKNOWN_MS;
+        conn_read_pause(conn);
+        unknown_on_timer(&session->unknown_timer);
+    }
     if (conn_peer(conn)->role != TLS_ROLE_NEWCOMER)
         return;
     DL_FOREACH(session->server->sessions, other)
@@ -518,21 +548,24 @@ static void session_on_data(struct conn *conn, struct bytes data, void *context)
 
 /* ---- who is let in --------------------------------------------------------------------------- */
 
-void rpc_server_screen(struct rpc_server *server,
-    bool (*is_refused)(const struct tls_peer *peer, const void *context), const void *context,
-    struct bytes answer)
+void rpc_server_screen(
+    struct rpc_server *server, rpc_server_judge judge, const void *context, struct bytes answer)
 {
     struct rpc_session *session;
 
-    server->is_refused = is_refused;
+    server->judge = judge;
     server->screen_context = context;
     server->refusal = answer;
     /* Handlers may answer anything in on_cancel; a session that has its connection stays. */
     DL_FOREACH(server->sessions, session)
     {
-        if (session->conn == NULL || BUG(server->env, standing_connection_stays))
+        if (session->conn == NULL || session->unknown_until_ms != 0 ||
+            BUG(server->env, standing_connection_stays))
             continue;
-        session_screen(session);
+        if (!session_screen(session)) {
+            conn_close(session->conn, 0);
+            continue;
+        }
         while (session->is_refused && session->waiting != NULL) {
             struct rpc_request *request = session->waiting;
 

@@ -51,11 +51,19 @@ void rpc_server_address(struct rpc_server *server, struct env_address *out);
  * get DENIED. A clear connection (tests) counts as every role. */
 void rpc_server_handle(
     struct rpc_server *server, uint16_t method, uint32_t roles, rpc_handler handler, void *context);
-/* From now on each call of a peer that `is_refused` ends UNAUTHENTICATED with `answer` (borrowed),
- * those that wait and streams too. Asked once for a connection: call this again when more are. */
-void rpc_server_screen(struct rpc_server *server,
-    bool (*is_refused)(const struct tls_peer *peer, const void *context), const void *context,
-    struct bytes answer);
+enum rpc_server_verdict {
+    RPC_SERVER_ADMITTED,
+    RPC_SERVER_REFUSED, /* each call ends UNAUTHENTICATED, those that wait and streams too */
+    /* The word of it may be on its way. A new connection is not read, is judged again and again,
+     * and is closed after 1.5 s. One that was read before is closed. */
+    RPC_SERVER_UNKNOWN,
+};
+typedef enum rpc_server_verdict (*rpc_server_judge)(
+    const struct tls_peer *peer, const void *context);
+/* From now on peers are judged; `answer` (borrowed) goes with a refusal. Asked once for a
+ * connection: call this again when fewer are admitted. */
+void rpc_server_screen(
+    struct rpc_server *server, rpc_server_judge judge, const void *context, struct bytes answer);
 /* Ends the request: it is gone after this. `payload` is copied. */
 void rpc_request_answer(struct rpc_request *request, enum status status, struct bytes payload);
 /* One item of a streamed answer; false: the connection is congested, wait and try the same later.

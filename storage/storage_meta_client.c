@@ -54,8 +54,11 @@ static void client_on_begin(void *context)
 {
     struct storage_meta_client *client = (struct storage_meta_client *)context;
 
-    if (!client->is_closing)
-        segment_store_names_begin(client->options.store);
+    if (client->is_closing)
+        return;
+    segment_store_names_begin(client->options.store);
+    if (client->options.on_begin != NULL)
+        client->options.on_begin(client->options.context);
 }
 
 /* Empty while the leader may be of a version that cannot read a row with one. */

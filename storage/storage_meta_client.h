@@ -22,7 +22,9 @@ struct storage_meta_client_options {
     /* Once: the segment store knows what meta knows. With the node's last incarnation and how far
      * its journal had come, as meta has them; 0: it has none. */
     void (*on_snapshot)(void *context, uint64_t known_incarnation, uint64_t known_journal);
-    /* Each row of the watch, and the end of each of its items. May be NULL. */
+    /* The beginning of each snapshot of the watch, each row, and the end of each change or
+     * snapshot. May be NULL. */
+    void (*on_begin)(void *context);
     void (*on_row)(void *context, const struct meta_row *row);
     void (*on_index)(void *context);
     void (*on_serving)(void *context); /* registered and active, each time */

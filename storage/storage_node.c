@@ -163,6 +163,11 @@ static void node_attach_upkeep(struct storage_node *node)
     scrub_attach(node->scrub, node->server);
 }
 
+static void node_on_begin(void *context)
+{
+    revoked_snapshot_begin(&((struct storage_node *)context)->revoked);
+}
+
 static void node_on_row(void *context, const struct meta_row *row)
 {
     struct storage_node *node = (struct storage_node *)context;
@@ -174,7 +179,11 @@ static void node_on_row(void *context, const struct meta_row *row)
 
 static void node_on_index(void *context)
 {
-    epochs_on_index(&((struct storage_node *)context)->epochs);
+    struct storage_node *node = (struct storage_node *)context;
+
+    if (revoked_snapshot_end(&node->revoked))
+        revoked_screen(&node->revoked, node->server);
+    epochs_on_index(&node->epochs);
 }
 
 static void node_listen(struct storage_node *node)
@@ -298,6 +307,7 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
         .renew_ms = node->config->renew_ms,
         .repair_rate = node->config->repair_rate,
         .on_snapshot = node_on_snapshot,
+        .on_begin = node_on_begin,
         .on_row = node_on_row,
         .on_index = node_on_index,
         .on_serving = node_on_serving,

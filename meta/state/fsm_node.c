@@ -2,6 +2,7 @@
  * (node.id on its disk), compute is given one. An older life than the one registered is refused for
  * ever. */
 #include "meta/state/fsm_call.h"
+#include "meta/state/token.h"
 
 /* The node that the command names; refuses with `why` if there is none. */
 static MUST_USE enum status find(struct fsm_call *call, const char *why, struct meta_row *out)
@@ -20,8 +21,17 @@ static bool is_drained_compute(const struct meta_node *node)
 
 static MUST_USE enum status register_new(struct fsm_call *call, struct meta_row row)
 {
+    struct enrol_member member;
+    enum status status = STATUS_OK;
     uint64_t id;
 
+    if (row.node.role == META_ROLE_COMPUTE && enrol_uuid_is_marked(row.node.uuid))
+        status = token_member(call->store, call->arena, row.node.uuid, &member);
+    if (status == STATUS_NOT_FOUND)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "another node has taken the name %.*s: join anew, with an empty directory",
+            FSM_NAME(row.node.name));
+    TRY(status);
     TRY(store_count(call->store, BYTES_LITERAL("node"), 1, &id));
     row.node.id = (uint32_t)id;
     row.node.state = META_NODE_JOINING;

@@ -3,7 +3,8 @@
  *
  * A member is remembered so that it gets the same answer when it asks again, and so that nobody
  * takes its name before it has registered. It goes with its token, or an hour after it came once
- * it has a node's row. Whatever is over goes with the next command that succeeds.
+ * it has a node's row. A compute node needs the one or the other to be let in, so it is remembered
+ * beyond its token until it has a row, or another node takes its name. Whatever is over goes with the next command that succeeds.
  *
  * Times are those of the payloads, by the nodes' clocks: see authority_now_ms(). */
 #include "base/text.h"
@@ -12,6 +13,7 @@
 
 /* A container that dies while it joins must not keep the next one from its name. */
 #define COMPUTE_NAME_MS 60000u
+#define LATE_MS         (366 * 86400000ull) /* no certificate lasts longer */
 
 /* The keys of one kind: a visitor may neither write nor read, so they are gathered first. */
 struct keys {
@@ -73,62 +75,77 @@ static MUST_USE enum status tickets_sweep(
     return STATUS_OK;
 }
 
-/* Is there still a reason to remember it? `arena` is emptied. */
-static MUST_USE enum status member_look(
-    struct fsm_call *call, uint64_t now_ms, uint64_t key, struct enrol_member *out, bool *is_kept)
+enum standing {
+    OVER,
+    RECENT,  /* it has a row, or needs none */
+    JOINING, /* it has no row, and holds its name */
+    LATE,    /* a compute node without a row: it may still start, unless its name is taken */
+};
+
+/* Is there still a reason to remember it? `is_full`: the late make space once their token has
+ * ended. *out borrows from the store's scratch. */
+static MUST_USE enum status member_look(struct fsm_call *call, uint64_t now_ms, uint64_t key,
+    bool is_full, struct enrol_member *out, enum standing *standing)
 {
     struct arena *arena = store_scratch(call->store);
     struct enrol_ticket ticket;
     struct meta_row row;
     struct bytes item;
 
-    *is_kept = false;
     TRY(store_item_get(call->store, arena, STORE_KIND_MEMBER, key, &item));
     if (enrol_member_decode(item, out) != STATUS_OK)
         return STATUS_CORRUPT;
     enum status status = token_ticket(call->store, arena, enrol_id(out->hash), &ticket);
-    if (status != STATUS_OK)
-        return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-    *is_kept = ticket_is_valid(&ticket, now_ms);
-    if (!*is_kept || now_ms < out->enrolled_ms + TOKEN_KEPT_MS)
-        return STATUS_OK;
+    if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+        return status;
+    bool is_valid = status == STATUS_OK && ticket_is_valid(&ticket, now_ms);
     status = store_node(call->store, arena, out->node, &row);
-    *is_kept = status == STATUS_NOT_FOUND && out->role != ENROL_OPERATOR;
-    return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+    if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+        return status;
+    bool has_row = status == STATUS_OK;
+    uint64_t age_ms = now_ms - u64_min(now_ms, out->enrolled_ms);
+
+    if (!is_valid)
+        *standing = !has_row && enrol_uuid_is_marked(out->node) && !is_full && age_ms < LATE_MS
+                        ? LATE
+                        : OVER;
+    else if (age_ms >= TOKEN_KEPT_MS && (has_row || out->role == ENROL_OPERATOR))
+        *standing = OVER;
+    else if (has_row)
+        *standing = RECENT;
+    else
+        *standing = out->role == ENROL_COMPUTE && age_ms >= COMPUTE_NAME_MS ? LATE : JOINING;
+    return STATUS_OK;
 }
 
 struct members {
-    struct keys over;
+    struct keys over; /* also the late ones that have the name that is asked for */
     uint32_t kept_count;
-    bool has_name; /* one of those that are kept has the name that is asked for, and no row yet */
+    bool has_name; /* one that is joining has that name */
+    bool had_name; /* a late one */
 };
 
 static MUST_USE enum status members_look(
     struct fsm_call *call, const struct enrol_member *asked, struct members *out)
 {
     struct enrol_member member;
-    struct meta_row row;
+    enum standing standing;
     struct keys keys;
-    bool is_kept;
 
     TRY(keys_of(call, STORE_KIND_MEMBER, &keys));
     *out = (struct members){ .over = { keys.list, 0 } };
     for (uint32_t i = 0; i < keys.count; i++) {
-        TRY(member_look(call, asked->enrolled_ms, keys.list[i], &member, &is_kept));
-        if (!is_kept) {
+        TRY(member_look(call, asked->enrolled_ms, keys.list[i], keys.count == TOKEN_MEMBERS_MAX,
+            &member, &standing));
+        bool is_rival =
+            !uuid_equal(member.node, asked->node) && bytes_equal(member.name, asked->name);
+
+        out->has_name |= is_rival && standing == JOINING;
+        out->had_name |= is_rival && standing == LATE;
+        if (standing == OVER || (is_rival && standing == LATE))
             out->over.list[out->over.count++] = keys.list[i];
-            continue;
-        }
-        out->kept_count++;
-        if (uuid_equal(member.node, asked->node) || !bytes_equal(member.name, asked->name))
-            continue;
-        if (member.role == ENROL_COMPUTE &&
-            asked->enrolled_ms >= member.enrolled_ms + COMPUTE_NAME_MS)
-            continue;
-        enum status status = store_node(call->store, call->arena, member.node, &row);
-        if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-            return status;
-        out->has_name |= status == STATUS_NOT_FOUND;
+        else
+            out->kept_count++;
     }
     return STATUS_OK;
 }
@@ -252,7 +269,8 @@ static MUST_USE enum status name_count(struct fsm_call *call, struct enrol_membe
 
     ASSERT(name != NULL);
     (void)text_format(counter, sizeof(counter), "name/%s", enrol_role_name(member->role));
-    while (search.was_used || members.has_name) { /* each turn passes a row or a member */
+    while (search.was_used || members.has_name ||
+           members.had_name) { /* each turn passes a row or a member */
         TRY(store_count(call->store, bytes_from_text(counter), 1, &number));
         (void)text_format(name, ENROL_NAME_BYTES_MAX + 1, "%s-%llu", enrol_role_name(member->role),
             (unsigned long long)number);
@@ -300,7 +318,8 @@ static MUST_USE enum status name_recall(
 
 struct former {
     struct bytes name;
-    struct uuid nodes[FORMER_MAX]; /* zero: a shard names it */
+    struct uuid nodes[FORMER_MAX];
+    bool is_named[FORMER_MAX]; /* by a shard */
     uint32_t count;
 };
 
@@ -309,32 +328,39 @@ static bool former_visit(void *context, const struct meta_row *row)
     struct former *former = (struct former *)context;
 
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_COMPUTE &&
-        row->node.state == META_NODE_LOST && bytes_equal(row->node.name, former->name))
+        bytes_equal(row->node.name, former->name) &&
+        (row->node.state == META_NODE_LOST ||
+            (!uuid_is_zero(row->node.replaced_by) && enrol_uuid_is_marked(row->node.uuid))))
         former->nodes[former->count++] = row->node.uuid;
     for (uint32_t i = 0; row->table == META_TABLE_SHARD && i < former->count; i++) {
-        if (uuid_equal(former->nodes[i], row->shard.owner.node) ||
-            uuid_equal(former->nodes[i], row->shard.desired) ||
-            uuid_equal(former->nodes[i], row->shard.standby))
-            former->nodes[i] = (struct uuid){ 0 };
+        former->is_named[i] |= uuid_equal(former->nodes[i], row->shard.owner.node) ||
+                               uuid_equal(former->nodes[i], row->shard.desired) ||
+                               uuid_equal(former->nodes[i], row->shard.standby);
     }
     return row->table == META_TABLE_SHARD || former->count < FORMER_MAX;
 }
 
-/* Each new container is another node, so the rows of those that had its name must go. One that a
- * shard still names stays: without its row its lives would be counted anew. */
-static MUST_USE enum status former_drop(struct fsm_call *call, struct bytes name)
+/* Those that had the name lose their certificates (net/revoked.h). Each new container is another
+ * node, so their rows must go. A row stays, as removed, while a shard names it: without it its
+ * lives would be counted anew. And for ever if the node's certificate would be good without it. */
+static MUST_USE enum status former_drop(struct fsm_call *call, const struct enrol_member *successor)
 {
-    struct former former = { .name = name };
+    struct former former = { .name = successor->name };
     struct meta_row row;
 
     TRY(store_all(call->store, META_TABLE_NODE, former_visit, &former));
     if (former.count > 0)
         TRY(store_all(call->store, META_TABLE_SHARD, former_visit, &former));
     for (uint32_t i = 0; i < former.count; i++) {
-        if (uuid_is_zero(former.nodes[i]))
-            continue;
         TRY(store_node(call->store, call->arena, former.nodes[i], &row));
-        row.deleted = true;
+        row.deleted = !former.is_named[i] && enrol_uuid_is_marked(row.node.uuid);
+        if (!row.deleted) {
+            row.node.state = META_NODE_REMOVED;
+            row.node.replaced_by = successor->node;
+            row.node.mark = META_MARK_NONE;
+            row.node.surplus = META_SURPLUS_NONE;
+            row.node.dedicated_to.value = 0;
+        }
         TRY(store_put(call->store, &row));
         /* A member without a row would count as a join that has not finished. */
         TRY(store_item_put(
@@ -390,7 +416,7 @@ enum status fsm_token_use(struct fsm_call *call)
     if (!is_known && member.name.size_bytes == 0)
         TRY(name_count(call, &member));
     else if (!is_known)
-        TRY(former_drop(call, member.name));
+        TRY(former_drop(call, &member));
     ticket.used_count += !is_repeat || BUG(call, repeat_spends_use);
     TRY(member_put(call, &member));
     if (member.role == ENROL_OPERATOR)

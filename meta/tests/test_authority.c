@@ -221,7 +221,8 @@ static void on_enrolled(UNUSED struct enrol_client *client)
     the.is_done = true;
 }
 
-static enum status enrol(struct enrol_token token, struct enrol_holding holding)
+static enum status enrol_as(
+    struct enrol_token token, struct enrol_holding holding, const char *name)
 {
     if (holding.key.size_bytes == 0)
         holding.key = bytes_from_text(tls_key_create(the.env->mem));
@@ -230,11 +231,17 @@ static enum status enrol(struct enrol_token token, struct enrol_holding holding)
         .address_count = 1,
         .token = token,
         .holding = holding,
+        .name = bytes_from_text(name),
         .deadline_ns = env_now_ns(the.env) + 10 * SECOND_NS,
         .done = on_enrolled };
     enrol_client_start(&the.enrolment);
     wait_done();
     return the.enrolment.status;
+}
+
+static enum status enrol(struct enrol_token token, struct enrol_holding holding)
+{
+    return enrol_as(token, holding, "");
 }
 
 static struct enrol_holding nothing;
@@ -430,6 +437,72 @@ Test(authority, a_compute_node_without_a_row_renews_only_while_it_joins)
     cr_expect_eq(renew(&own, ENROL_COMPUTE, &own), STATUS_DENIED, "its token has ended");
     command(meta_fixture_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 1, 1));
     cr_expect_eq(renew(&own, ENROL_COMPUTE, &own), STATUS_OK);
+}
+
+/* A new compute node of that name. */
+static struct tls_context *pod_enrol(struct uuid *out)
+{
+    char pem[ENROL_PEM_BYTES_MAX];
+    struct tls_peer self;
+
+    cr_assert_eq(enrol_as(token_make(ENROL_COMPUTE, 1), nothing, "compute-2"), STATUS_OK, "%s",
+        the.enrolment.why);
+    cr_assert(text_copy(pem, sizeof(pem), the.enrolment.grant.certificate));
+    struct tls_context *tls = context_of(pem, (const char *)the.enrolment.holding.key.base);
+    cr_assert(tls_context_self(tls, &self));
+    memcpy(out->bytes, self.node_uuid, sizeof(out->bytes));
+    return tls;
+}
+
+static void pod_do(enum meta_command_type type, struct uuid uuid)
+{
+    struct meta_command wanted = meta_fixture_node(type, META_ROLE_COMPUTE, 0, 1);
+
+    wanted.row.node.uuid = uuid;
+    wanted.row.node.name = BYTES_LITERAL("compute-2");
+    command(wanted);
+}
+
+static void on_item(UNUSED struct rpc_call *call, UNUSED struct bytes item)
+{
+}
+
+Test(authority, a_compute_node_is_revoked_with_its_name)
+{
+    uint8_t bytes[32];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct uuid uuid;
+
+    found();
+    struct tls_context *lost = pod_enrol(&uuid);
+    pod_do(META_NODE_REGISTER, uuid);
+    pod_do(META_NODE_LOSE, uuid);
+    cr_expect_eq(call_as(lost, META_STATUS, BYTES_NONE), STATUS_OK);
+    struct tls_context *late = pod_enrol(&uuid);
+    cr_expect_eq(call_as(lost, META_STATUS, BYTES_NONE), STATUS_UNAUTHENTICATED);
+
+    /* This one never registers, and its watch stands. */
+    struct rpc_client *client = connect_as(late);
+    meta_watch_request_encode(&out, &(struct meta_watch_request){ 0, true, 0 });
+    struct rpc_call watch = {
+        .method = META_WATCH, .payload = writer_slice(&out), .on_item = on_item, .done = on_answer
+    };
+    rpc_client_call(client, &watch);
+    run_ms(61000);
+    cr_assert(!the.is_done);
+    struct enrol_token token = token_make(ENROL_STORAGE, 1);
+    cr_assert_eq(enrol_as(token, nothing, "compute-2"), STATUS_OK);
+    wait_done();
+    cr_expect_eq(watch.status, STATUS_UNAUTHENTICATED);
+    hang_up(client);
+
+    env_sim_node_crash(the.machine);
+    voter_start(true);
+    run_ms(2000);
+    cr_expect_eq(call_as(lost, META_STATUS, BYTES_NONE), STATUS_UNAUTHENTICATED);
+    cr_expect_eq(call_as(late, META_STATUS, BYTES_NONE), STATUS_UNAUTHENTICATED);
+    tls_context_destroy(lost);
+    tls_context_destroy(late);
 }
 
 Test(authority, the_ca_is_renewed_and_its_tokens_stay_good)

@@ -37,3 +37,97 @@ Test(leader, all_name_the_one_that_does_the_duties)
     cr_assert_neq(agreed_leader(fixture), first);
     voters_fixture_destroy(fixture);
 }
+
+/* ---- a leader stops -------------------------------------------------------------------------- */
+
+#define ELECTION_NS 250000000u
+
+static void on_left(void *context)
+{
+    ((struct voters_one *)context)->is_closed = true;
+}
+
+/* How long it took, by the simulated clock. `dies`: that voter, when the leave has begun; or -1. */
+static uint64_t leave(struct voters_fixture *fixture, unsigned number, int dies)
+{
+    struct voters_one *one = &fixture->ones[number];
+    uint64_t begun_ns = env_sim_now_ns(fixture->world);
+
+    metadata_node_leave(one->voter, on_left);
+    if (dies >= 0)
+        voters_fixture_kill(fixture, (unsigned)dies);
+    while (!one->is_closed) {
+        cr_assert_lt(env_sim_now_ns(fixture->world) - begun_ns, SETTLE_NS);
+        voters_fixture_step(fixture);
+    }
+    one->is_closed = false;
+    voters_fixture_kill(fixture, number);
+    return env_sim_now_ns(fixture->world) - begun_ns;
+}
+
+static struct voters_fixture *three(uint64_t seed, unsigned *leader)
+{
+    struct voters_fixture *fixture = voters_fixture_create(seed);
+
+    for (unsigned i = 0; i < VOTERS; i++)
+        voters_fixture_start(fixture, i);
+    (void)agreed_leader(fixture);
+    *leader = agreed_leader(fixture); /* by now each has asked the others how they are */
+    return fixture;
+}
+
+/* Goal: another leads when the leader has left, also with commands in flight, and also when one
+ * voter has just died. */
+Test(leader, one_that_stops_hands_over)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        unsigned leader;
+        struct voters_fixture *fixture = three(seed, &leader);
+
+        if (seed % 2 == 0)
+            voters_fixture_kill(fixture, (leader + 1 + (seed % 4 == 0)) % VOTERS);
+        for (uint64_t until_ns = env_sim_now_ns(fixture->world) + ELECTION_NS / 5;
+             env_sim_now_ns(fixture->world) < until_ns;) {
+            voters_fixture_issue(fixture, VOTERS_INFLIGHT_MAX);
+            voters_fixture_step(fixture);
+        }
+        cr_expect_lt(leave(fixture, leader, -1), ELECTION_NS / 2, "seed %lu", seed);
+        cr_expect_geq(voters_fixture_leader(fixture), 0, "seed %lu", seed);
+        voters_fixture_start(fixture, leader);
+        while (fixture->inflight > 0)
+            voters_fixture_step(fixture);
+        cr_expect_eq(fixture->uncertain, 0);
+        voters_fixture_check_answers(fixture);
+        voters_fixture_destroy(fixture);
+    }
+}
+
+/* Goal: a follower and a sole voter do not wait at all, and a leader not for voters that stop. */
+Test(leader, nobody_waits_in_vain)
+{
+    unsigned leader;
+    struct voters_fixture *fixture = three(1, &leader);
+
+    cr_expect_eq(leave(fixture, (leader + 1) % VOTERS, -1), 0);
+    cr_expect_lt(leave(fixture, leader, (int)(leader + 2) % VOTERS), ELECTION_NS / 5);
+    voters_fixture_destroy(fixture);
+
+    fixture = voters_fixture_create(1);
+    fixture->ones[0].config.voters[0] = 0;
+    voters_fixture_start(fixture, 0);
+    cr_expect_eq(leave(fixture, agreed_leader(fixture), -1), 0);
+    voters_fixture_destroy(fixture);
+}
+
+/* Goal: a leader whose successors have fallen silent stops all the same. */
+Test(leader, the_wait_has_an_end)
+{
+    unsigned leader;
+    struct voters_fixture *fixture = three(1, &leader);
+
+    for (unsigned i = 1; i < VOTERS; i++)
+        env_sim_cut(fixture->ones[leader].node, fixture->ones[(leader + i) % VOTERS].node, true);
+    cr_expect_leq(leave(fixture, leader, -1), ELECTION_NS + ELECTION_NS / 10);
+    cr_expect_neq(agreed_leader(fixture), leader);
+    voters_fixture_destroy(fixture);
+}

@@ -117,6 +117,24 @@ enum status enrol_token_parse(struct bytes text, struct enrol_token *out)
     return STATUS_OK;
 }
 
+static const uint8_t mark[] = { 0x1D, 0xE0, 0xC0, 0x9E };
+#define MARK_AT (sizeof(struct uuid) - sizeof(mark))
+
+struct uuid enrol_uuid(uint8_t role, const uint8_t digest[ENROL_DIGEST_BYTES])
+{
+    struct uuid uuid;
+
+    memcpy(uuid.bytes, digest, sizeof(uuid.bytes));
+    if (role == ENROL_COMPUTE)
+        memcpy(uuid.bytes + MARK_AT, mark, sizeof(mark));
+    return uuid;
+}
+
+bool enrol_uuid_is_marked(struct uuid uuid)
+{
+    return memcmp(uuid.bytes + MARK_AT, mark, sizeof(mark)) == 0;
+}
+
 uint64_t enrol_id(const uint8_t *bytes)
 {
     uint64_t id = 0;

@@ -42,6 +42,11 @@ uint8_t enrol_role_parse(struct bytes name); /* 0: it is none */
 /* Letters, digits, '.', '-' and '_'; a letter or a digit first. */
 bool enrol_name_is_good(struct bytes name);
 
+/* The id of a newcomer, from the SHA-256 of its key. That of a compute node ends in a mark, by
+ * which all can tell that its certificate is good only while the cluster knows it (revoked.h). */
+struct uuid enrol_uuid(uint8_t role, const uint8_t digest[ENROL_DIGEST_BYTES]);
+bool enrol_uuid_is_marked(struct uuid uuid);
+
 /* ---- tokens ---------------------------------------------------------------------------------- */
 
 struct enrol_token {

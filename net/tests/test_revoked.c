@@ -4,7 +4,9 @@
 
 #include <criterion/criterion.h>
 
+#include "base/env_sim/env_sim.h"
 #include "base/tests/event_spy.h"
+#include "net/proto/enrol.h"
 #include "net/tests/rpc_fixture.h"
 
 #define STRANGERS 80
@@ -79,6 +81,90 @@ NET_SCENARIO(revoked_is_refused)
     rpc_probe_expect(&port.rpc, RPC_ECHO, BYTES_NONE, 20000, STATUS_UNAUTHENTICATED);
     port_close(&port);
     revoked_deinit(&revoked);
+}
+
+/* The client becomes a compute node that has enrolled. Returns its row. */
+static struct meta_row port_enrol(struct port *port, struct env *env)
+{
+    const uint8_t digest[ENROL_DIGEST_BYTES] = { 2 };
+    const struct uuid uuid = enrol_uuid(ENROL_COMPUTE, digest);
+    struct tls_issue issue = { .role = TLS_ROLE_COMPUTE, .common_name = "c", .days = 30 };
+    char *ca, *pem, *key, error[256];
+
+    net_uuid(1, issue.cluster_uuid);
+    memcpy(issue.node_uuid, uuid.bytes, sizeof(uuid.bytes));
+    cr_assert_eq(tls_ca_export(port->pki.ca, &ca, NULL), STATUS_OK);
+    cr_assert_eq(tls_ca_issue(port->pki.ca, &issue, &pem, &key), STATUS_OK);
+    const struct tls_context_options options = { bytes_from_text(pem), bytes_from_text(key),
+        bytes_from_text(ca), .verify_internal = true };
+    tls_context_destroy(port->client);
+    cr_assert_eq(tls_context_create(env, &options, &port->client, error), STATUS_OK);
+    mem_free(port->pki.env->mem, ca);
+    mem_free(port->pki.env->mem, pem);
+    mem_free(port->pki.env->mem, key);
+    return (struct meta_row){ .table = META_TABLE_NODE,
+        .node = { .uuid = uuid, .role = META_ROLE_COMPUTE, .state = META_NODE_ACTIVE } };
+}
+
+static void expect_shut_out(struct port *port)
+{
+    struct rpc_probe probe = { .is_done = false };
+
+    for (unsigned i = 0; i < 3; i++) { /* on the connection that stands, and on new ones */
+        rpc_probe_start(&probe, &port->rpc, RPC_ECHO, BYTES_NONE, 20000);
+        rpc_probe_wait(&probe);
+        cr_assert(probe.status == STATUS_DISCONNECTED || probe.status == STATUS_UNAVAILABLE, "%s",
+            status_name(probe.status));
+        rpc_probe_deinit(&probe);
+    }
+}
+
+Test(net_sim_only, an_enrolled_compute_node_is_let_in_while_it_has_a_row)
+{
+    static struct fixture fixture;
+    static struct port port;
+    struct rpc_probe early = { .is_done = false };
+
+    net_fixture_open_sim(&fixture, 1);
+    struct revoked revoked = { .mem = fixture.env->mem };
+    port_open(&port, &fixture, 0);
+    struct meta_row row = port_enrol(&port, fixture.client), gone = row;
+    gone.deleted = true;
+    revoked_screen(&revoked, port.rpc.server);
+    port_connect(&port);
+
+    /* It may be faster than the watch. */
+    rpc_probe_start(&early, &port.rpc, RPC_ECHO, BYTES_NONE, 20000);
+    cr_assert_not(
+        env_sim_run_while_not((struct env_sim_world *)fixture.world, &early.is_done, 500000000u));
+    cr_assert_not(revoked_on_row(&revoked, &row));
+    rpc_probe_wait(&early);
+    cr_assert_eq(early.status, STATUS_OK);
+    rpc_probe_deinit(&early);
+
+    cr_assert(revoked_on_row(&revoked, &gone));
+    revoked_screen(&revoked, port.rpc.server);
+    expect_shut_out(&port);
+    cr_assert_eq(revoked.count, 0, "nothing is kept of it");
+
+    /* A watch that was away hears of no deletion. */
+    revoked_snapshot_begin(&revoked);
+    cr_assert_not(revoked_on_row(&revoked, &row));
+    cr_assert_not(revoked_snapshot_end(&revoked));
+    rpc_probe_expect(&port.rpc, RPC_ECHO, BYTES_NONE, 20000, STATUS_OK);
+    revoked_snapshot_begin(&revoked);
+    cr_assert(revoked_snapshot_end(&revoked));
+    revoked_screen(&revoked, port.rpc.server);
+    expect_shut_out(&port);
+
+    row.node.state = META_NODE_REMOVED;
+    cr_assert(revoked_on_row(&revoked, &row));
+    rpc_probe_expect(&port.rpc, RPC_ECHO, BYTES_NONE, 20000, STATUS_UNAUTHENTICATED);
+    cr_assert(revoked_on_row(&revoked, &gone));
+    cr_assert_eq(revoked.count, 0);
+    port_close(&port);
+    revoked_deinit(&revoked);
+    fixture_close_sim(&fixture);
 }
 
 /* Connections that never begin a handshake; how many of them were closed when a node had come. */

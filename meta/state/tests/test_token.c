@@ -51,27 +51,42 @@ static enum status revoke_one(uint8_t token)
     return apply((struct meta_command){ .type = META_TOKEN_REVOKE, .position = enrol_id(hash) });
 }
 
+/* From 100 on, the id of a compute node that has enrolled. */
+static struct uuid uuid_of(uint8_t node)
+{
+    const uint8_t digest[ENROL_DIGEST_BYTES] = { 0, node };
+
+    return node >= 100 ? enrol_uuid(ENROL_COMPUTE, digest) : meta_fixture_uuid(node);
+}
+
 /* The name, or the sentence of the refusal. */
 static const char *use(uint8_t token, uint8_t role, uint8_t node, const char *name, uint64_t now_ms)
 {
     uint8_t bytes[ENROL_MEMBER_BYTES_MAX];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
-    enrol_member_encode(&out, &(struct enrol_member){ meta_fixture_uuid(node), role, { 0, token },
-                                  now_ms, bytes_from_text(name) });
+    enrol_member_encode(&out,
+        &(struct enrol_member){ uuid_of(node), role, { 0, token }, now_ms, bytes_from_text(name) });
     enum status status =
         apply((struct meta_command){ .type = META_TOKEN_USE, .payload = writer_slice(&out) });
     cr_assert_eq(status == STATUS_OK, strchr(heard.text, ' ') == NULL, "%s", heard.text);
     return heard.text;
 }
 
-static void node_do(
+static enum status node_try(
     enum meta_command_type type, enum meta_role role, uint8_t node, const char *name)
 {
     struct meta_command command = meta_fixture_node(type, role, node, 1);
 
+    command.row.node.uuid = uuid_of(node);
     command.row.node.name = bytes_from_text(name);
-    cr_assert_eq(apply(command), STATUS_OK, "%s", heard.text);
+    return apply(command);
+}
+
+static void node_do(
+    enum meta_command_type type, enum meta_role role, uint8_t node, const char *name)
+{
+    cr_assert_eq(node_try(type, role, node, name), STATUS_OK, "%s", heard.text);
 }
 
 static bool count_one(void *context, UNUSED uint64_t key, UNUSED struct bytes item)
@@ -142,39 +157,85 @@ Test(token, a_lost_compute_node_gives_its_name_away)
     REFUSED(use(2, ENROL_META, 2, "", T0), "another role");
 }
 
-static bool has_row(uint8_t node)
+#define NO_ROW UINT8_MAX
+
+static uint8_t state_of(uint8_t node)
 {
     struct meta_row row;
 
-    return store_node(fixture.store, store_scratch(fixture.store), meta_fixture_uuid(node), &row) ==
-           STATUS_OK;
+    return store_node(fixture.store, store_scratch(fixture.store), uuid_of(node), &row) == STATUS_OK
+               ? row.node.state
+               : NO_ROW;
 }
 
-Test(token, the_rows_of_former_compute_nodes_go_unless_a_shard_names_them)
+static bool may_start(uint8_t node)
+{
+    return node_try(META_NODE_REGISTER, META_ROLE_COMPUTE, node, "pod") == STATUS_OK;
+}
+
+static void assign(uint8_t node)
+{
+    cr_assert_eq(apply((struct meta_command){
+                     .type = META_SHARD_ASSIGN, .shard = { 1 }, .desired = uuid_of(node) }),
+        STATUS_OK, "%s", heard.text);
+}
+
+static bool count_row(void *context, UNUSED const struct meta_row *row)
+{
+    return ++*(uint32_t *)context > 0;
+}
+
+/* Each is to own the shard when it is lost, as the only compute node of a cluster is. */
+Test(token, who_loses_its_name_never_comes_back_and_its_row_goes)
 {
     struct meta_command instance = meta_fixture_instance("default", 1);
+    uint32_t row_count = 0;
 
     instance.row.instance.replicas = instance.row.instance.ack_quorum = 1;
     cr_assert_eq(apply(instance), STATUS_OK, "%s", heard.text);
-    cr_assert_eq(create(1, ENROL_COMPUTE, 9, T0), STATUS_OK);
-    for (uint8_t node = 1; node <= 5; node++) {
-        const char *name = node == 3 ? "compute-1" : "compute-2";
-
-        cr_assert_str_eq(use(1, ENROL_COMPUTE, node, name, T0), name);
-        node_do(META_NODE_REGISTER, META_ROLE_COMPUTE, node, name);
-        node_do(META_NODE_ACTIVATE, META_ROLE_COMPUTE, node, name);
-        if (node == 1)
-            cr_assert_eq(
-                apply((struct meta_command){
-                    .type = META_SHARD_ASSIGN, .shard = { 1 }, .desired = meta_fixture_uuid(1) }),
-                STATUS_OK, "%s", heard.text);
-        node_do(META_NODE_LOSE, META_ROLE_COMPUTE, node, name);
+    cr_assert_eq(create(1, ENROL_COMPUTE, 999, T0), STATUS_OK);
+    node_do(META_NODE_REGISTER, META_ROLE_COMPUTE, 1, "pod"); /* its certificate was made by hand */
+    node_do(META_NODE_LOSE, META_ROLE_COMPUTE, 1, "pod");
+    cr_assert_str_eq(use(1, ENROL_COMPUTE, 200, "other", T0), "other");
+    node_do(META_NODE_REGISTER, META_ROLE_COMPUTE, 200, "other");
+    node_do(META_NODE_LOSE, META_ROLE_COMPUTE, 200, "other");
+    for (uint8_t node = 100; node < 130; node++) {
+        cr_assert_str_eq(use(1, ENROL_COMPUTE, node, "pod", T0), "pod");
+        cr_assert(!may_start(1));
+        cr_assert(node < 101 || (state_of(node - 1) == META_NODE_REMOVED && !may_start(node - 1)));
+        cr_assert(node < 102 || (state_of(node - 2) == NO_ROW && !may_start(node - 2)));
+        cr_assert(may_start(node));
+        node_do(META_NODE_ACTIVATE, META_ROLE_COMPUTE, node, "pod");
+        assign(node);
+        node_do(META_NODE_LOSE, META_ROLE_COMPUTE, node, "pod");
     }
-    cr_expect(has_row(1), "it is to own a shard");
-    cr_expect(!has_row(2));
-    cr_expect(has_row(3), "it has another name");
-    cr_expect(!has_row(4));
-    cr_expect_eq(count_of(STORE_KIND_MEMBER), 3);
+    cr_expect_eq(state_of(200), META_NODE_LOST, "it has another name");
+    cr_assert_eq(store_all(fixture.store, META_TABLE_NODE, count_row, &row_count), STATUS_OK);
+    cr_expect_eq(row_count, 4);
+    cr_expect_eq(count_of(STORE_KIND_MEMBER), 2);
+}
+
+Test(token, a_compute_node_may_start_late_unless_its_name_was_taken)
+{
+    const uint64_t later_ms = T0 + 20 * 86400000ull;
+
+    cr_assert_eq(create(1, ENROL_COMPUTE, 9, T0), STATUS_OK);
+    cr_assert_str_eq(use(1, ENROL_COMPUTE, 100, "pod", T0), "pod");
+    cr_assert_str_eq(use(1, ENROL_COMPUTE, 101, "compute-1", T0), "compute-1");
+    cr_assert_str_eq(use(1, ENROL_COMPUTE, 102, "never", T0), "never");
+    cr_assert_str_eq(use(1, ENROL_COMPUTE, 103, "pod", T0 + 60000), "pod");
+    cr_expect(!may_start(100));
+    cr_expect_not_null(strstr(heard.text, "has taken the name pod"), "%s", heard.text);
+
+    cr_assert_eq(create(2, ENROL_COMPUTE, 9, later_ms), STATUS_OK);
+    cr_expect_str_eq(use(2, ENROL_COMPUTE, 104, "", later_ms), "compute-2");
+    cr_expect_str_eq(use(2, ENROL_COMPUTE, 105, "pod", later_ms), "pod");
+    cr_expect(!may_start(103));
+    cr_expect(may_start(101), "its token has long ended");
+
+    cr_assert_eq(create(3, ENROL_COMPUTE, 9, later_ms + ENROL_TTL_MS_MAX), STATUS_OK);
+    cr_expect_str_eq(use(3, ENROL_COMPUTE, 106, "last", later_ms + ENROL_TTL_MS_MAX), "last");
+    cr_expect_eq(count_of(STORE_KIND_MEMBER), 1, "their certificates have ended");
 }
 
 Test(token, a_compute_node_that_never_registers_holds_its_name_for_a_minute)
