@@ -44,6 +44,9 @@ tide_test(meta_sim_tests
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
 tide_test(authority_tests
     SOURCES tests/test_authority.c tests/meta_fixture.c USES tide_meta tide_env_sim LABEL sim)
+# It puts a disk in memory in place of env_uv_store_*().
+tide_test(renewal_tests
+    SOURCES tests/test_certificate_renewal.c tests/meta_fixture.c USES tide_program tide_meta tide_env_sim LABEL sim)
 tide_test(voters_sim_tests
     SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/test_voters_change.c tests/voters_fixture.c tests/test_seal_keeper.c
     USES tide_meta tide_env_sim LABEL sim)

@@ -1,6 +1,7 @@
 /* A running node keeps its certificates fresh. It shows the cluster what it has, and the cluster
  * says whether it is time: so neither this host's clock nor a changed certificate-life can make it
- * miss the day. tls_files.c takes up what is written. Files are read and written on a worker.
+ * miss the day. When that clock is set, it asks at once: what was issued or refused by the wrong
+ * time must not stand. tls_files.c takes up what is written. Files are read and written on a worker.
  *
  *   WAITING -> LOADING -> ASKING -> STORING -> WAITING
  *
@@ -16,6 +17,7 @@
 #define FIRST_MS     500u
 #define RETRY_MS_MIN 250u
 #define AGAIN_MS_MAX 60000u
+#define CLOCK_MS     1000u /* between looks at the clock, and the least that counts as a step */
 
 enum { WAITING, LOADING, ASKING, STORING };
 
@@ -35,8 +37,9 @@ struct program_renewal {
     struct meta_client *meta; /* NULL: a voter, or closed */
     void (*closed)(struct program *program);
     struct sm sm;
-    uint64_t again_ms;
-    uint32_t failed_count;
+    uint64_t again_ms, next_ms;
+    int64_t clock_ms; /* the wall clock less the monotonic one, when the node's last turn began */
+    uint32_t failed_count, conf_failed_count;
     bool is_operators_turn, has_new_voters;
     char voters[CONFIG_TEXT_BYTES_MAX]; /* the newest that the node has seen; empty: none yet */
 
@@ -44,7 +47,7 @@ struct program_renewal {
     struct node_files files;
     char voters_to_store[CONFIG_TEXT_BYTES_MAX];
     struct enrol_grant grant;
-    enum status status;
+    enum status status, conf_status; /* of the certificates, and of node.conf */
     uint8_t bytes[ENROL_BYTES_MAX];
 };
 
@@ -62,6 +65,23 @@ static void close_if_idle(struct program_renewal *renewal)
     closed(program);
 }
 
+static int64_t clock_of(struct env *env)
+{
+    return (int64_t)env_wall_ms(env) - (int64_t)env_now_ms(env);
+}
+
+static void on_wait(struct env_timer *timer)
+{
+    struct program_renewal *renewal = CONTAINER_OF(timer, struct program_renewal, timer);
+    uint64_t left_ms = renewal->next_ms - u64_min(renewal->next_ms, env_now_ms(renewal->env));
+    int64_t step_ms = clock_of(renewal->env) - renewal->clock_ms;
+
+    if (left_ms == 0 || step_ms > CLOCK_MS || step_ms < -(int64_t)CLOCK_MS)
+        on_timer(timer);
+    else
+        env_timer_after_ms(renewal->env, timer, u64_min(left_ms, CLOCK_MS), on_wait);
+}
+
 static void turn_end(struct program_renewal *renewal, uint64_t again_ms)
 {
     const struct program *program = renewal->program;
@@ -77,7 +97,8 @@ static void turn_end(struct program_renewal *renewal, uint64_t again_ms)
     renewal->is_operators_turn =
         !renewal->is_operators_turn && program->certify != NULL && program->data != NULL;
     bool is_urgent = renewal->is_operators_turn || renewal->has_new_voters;
-    env_timer_after_ms(renewal->env, &renewal->timer, is_urgent ? 0 : renewal->again_ms, on_timer);
+    renewal->next_ms = env_now_ms(renewal->env) + (is_urgent ? 0 : renewal->again_ms);
+    env_timer_after_ms(renewal->env, &renewal->timer, is_urgent ? 0 : RETRY_MS_MIN, on_wait);
 }
 
 /* It is said once the certificate is due, at each doubling: before, nothing is amiss yet. */
@@ -120,11 +141,11 @@ static void turn_fail_on_disk(struct program_renewal *renewal)
 static MUST_USE enum status voters_store(struct program_renewal *renewal)
 {
     char before[NODE_FILES_CONF_BYTES], text[NODE_FILES_CONF_BYTES];
-    char *path = renewal->files.failed;
+    char path[PROGRAM_PATH_BYTES];
 
     if (renewal->voters_to_store[0] == 0 || renewal->program->data == NULL)
         return STATUS_OK;
-    (void)text_format(path, sizeof(renewal->files.failed), "%s/node.conf", renewal->program->data);
+    (void)text_format(path, sizeof(path), "%s/node.conf", renewal->program->data);
     TRY(env_uv_store_read(path, before, sizeof(before)));
     memcpy(text, before, sizeof(text));
     if (!node_files_set(text, "meta", bytes_from_text(renewal->voters_to_store)))
@@ -138,8 +159,7 @@ static void load(void *argument)
     struct program_renewal *renewal = (struct program_renewal *)argument;
 
     renewal->status = node_files_load(&renewal->files);
-    if (renewal->status == STATUS_OK)
-        renewal->status = voters_store(renewal);
+    renewal->conf_status = voters_store(renewal);
 }
 
 static void store(void *argument)
@@ -215,6 +235,18 @@ static void ask_own_state(struct program_renewal *renewal, struct bytes request)
     on_granted(renewal, out.used_bytes);
 }
 
+/* No reason to let a certificate end. Each turn tries again; a line for each doubling. */
+static void conf_judge(struct program_renewal *renewal)
+{
+    uint32_t count = renewal->conf_status == STATUS_OK ? 0 : renewal->conf_failed_count + 1;
+
+    renewal->conf_failed_count = count;
+    if (count > 0 && (count & (count - 1)) == 0)
+        LOG_EVENT(renewal->env, LOG_WARN, "node.voters_not_stored",
+            "file=%s/node.conf reason=\"%s\" count=%u", renewal->program->data,
+            status_text(renewal->conf_status), count);
+}
+
 static void on_loaded(struct env_req *req)
 {
     struct program_renewal *renewal = CONTAINER_OF(req, struct program_renewal, req);
@@ -223,6 +255,7 @@ static void on_loaded(struct env_req *req)
     struct writer out = writer_make(renewal->bytes, sizeof(renewal->bytes));
     uint8_t role = renewal->is_operators_turn ? ENROL_OPERATOR : (uint8_t)program->role;
 
+    conf_judge(renewal);
     if (renewal->status == STATUS_OK)
         renewal->status = enrol_renewal_encode(role, &holding, &out);
     if (renewal->status != STATUS_OK || renewal->closed != NULL) {
@@ -255,6 +288,8 @@ static void on_timer(struct env_timer *timer)
     struct program_renewal *renewal = CONTAINER_OF(timer, struct program_renewal, timer);
 
     sm_move(&renewal->sm, LOADING);
+    if (!renewal->is_operators_turn)
+        renewal->clock_ms = clock_of(renewal->env);
     files_choose(renewal, renewal->is_operators_turn);
     memcpy(renewal->voters_to_store, renewal->voters, sizeof(renewal->voters));
     renewal->has_new_voters = false;
