@@ -1,7 +1,8 @@
 /* A running node keeps its certificates fresh. It shows the cluster what it has, and the cluster
  * says whether it is time: so neither this host's clock nor a changed certificate-life can make it
  * miss the day. When that clock is set, it asks at once: what was issued or refused by the wrong
- * time must not stand. tls_files.c takes up what is written. Files are read and written on a worker.
+ * time must not stand. tls_files.c takes up what is written. Files are read and written on a
+ * worker.
  *
  *   WAITING -> LOADING -> ASKING -> STORING -> WAITING
  *

@@ -2,9 +2,10 @@
  * sees. Of a token only the hash of its secret is here.
  *
  * A member is remembered so that it gets the same answer when it asks again, and so that nobody
- * takes its name before it has registered. It goes with its token, or an hour after it came once
- * it has a node's row. A compute node needs the one or the other to be let in, so it is remembered
- * beyond its token until it has a row, or another node takes its name. Whatever is over goes with the next command that succeeds.
+ * takes its name before it has registered. It goes with its token, or an hour after it came once it
+ * has a node's row. A compute node needs the one or the other to be let in, so it is remembered
+ * beyond its token until it has a row, or another node takes its name. Whatever is over goes with
+ * the next command that succeeds.
  *
  * Times are those of the payloads, by the nodes' clocks: see authority_now_ms(). */
 #include "base/text.h"
