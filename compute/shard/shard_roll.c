@@ -168,6 +168,23 @@ static uint32_t unwanted_replicas(const struct shard *shard)
     return late != 0 ? late : full;
 }
 
+/* Metadata sees a further zone that this node may not reach. So a roll for the zones keeps a quorum
+ * that follows: none leaves while one is away, and only as many as can be missed, or one. */
+static uint32_t spread_replicas(const struct shard *shard)
+{
+    const struct shard_log *log = &shard->log;
+    uint32_t leave = 0, left_count = 0;
+    uint32_t count_max = u32_max(1, (uint32_t)(log->tail.replica_count - log->tail.ack_quorum));
+
+    for (uint8_t i = 0; i < log->tail.replica_count; i++) {
+        if (!rpc_peers_is_up(shard->options.link->peers, log->replicas[i].node))
+            return 0;
+        if ((shard->misplaced >> i & 1) != 0 && left_count++ < count_max)
+            leave |= 1u << i;
+    }
+    return late_replicas(shard, 0) == 0 ? leave : 0;
+}
+
 /* The set without those that are unwanted, if there is a spare. Meta would choose as it did
  * before: so a set that was left is not gone back to for a while. */
 static void choose_set(struct shard *shard)
@@ -179,7 +196,7 @@ static void choose_set(struct shard *shard)
     for (uint8_t i = 0; i < segment->replica_count && unwanted == 0; i++)
         leave |= (uint32_t)(shard->log.replicas[i].full_ns != 0) << i; /* as it rolls anyway */
     if (unwanted == 0 && shard->is_spreading)
-        leave |= shard->misplaced;
+        leave |= spread_replicas(shard);
     shard->next_count = 0;
     if (leave != 0 && shard->options.replace != NULL &&
         shard->options.replace(segment, leave, shard->next_set, shard->options.context)) {
@@ -327,8 +344,10 @@ static bool wants_another_set(struct shard *shard)
  * wait doubles with each such roll, until a day has had none. */
 static bool wants_more_zones(struct shard *shard)
 {
-    if (shard->misplaced == 0 || shard->is_spreading)
-        return shard->is_spreading;
+    if (shard->misplaced == 0 || spread_replicas(shard) == 0)
+        return false;
+    if (shard->is_spreading)
+        return true;
     uint64_t now_ns = env_now_ns(shard->env);
     if (now_ns - shard->spread_ns >= DAY_MS * UINT64_C(1000000))
         shard->spread_count = 0;

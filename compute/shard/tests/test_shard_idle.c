@@ -191,6 +191,33 @@ Test(shard_idle, rolls_into_a_further_zone)
     }
 }
 
+/* Metadata sees the further zones, but this owner may not reach them: sends must not depend on it.
+ * Two replicas are misplaced; or one is, and another has just gone. */
+Test(shard_idle, a_roll_for_zones_keeps_a_quorum_that_follows)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        struct scene scene;
+
+        scene_open(&scene, 730 + i, 3);
+        scene.format = META_ZONE_FORMAT;
+        scene.has_spare = true;
+        start_node(&scene);
+        until_serving(&scene);
+        zones_change(&scene, i == 0 ? 6 : 2);
+        run_ms(&scene, 25000);
+        uint32_t rolls = scene.fake->roll_count;
+        scene.fake->is_node_down[2] = i == 1;
+        run_ms(&scene, 15000);
+        if (i == 0)
+            cr_expect_eq(scene.left, 2, "it left %u", scene.left);
+        cr_expect_eq(scene.fake->roll_count - rolls, i == 0, "case %u", i);
+        scene.fake->is_node_down[2] = false;
+        run_ms(&scene, 15000);
+        cr_expect_eq(scene.fake->roll_count - rolls, 1, "case %u: all are back", i);
+        scene_close(&scene);
+    }
+}
+
 /* A zone is there for five minutes of each ten. Then it stays, and no roll helps. */
 Test(shard_idle, a_zone_that_flaps_makes_no_loop_of_rolls)
 {
