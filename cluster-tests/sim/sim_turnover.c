@@ -134,6 +134,12 @@ static void look_at_removed(struct sim_turnover *turnover)
     struct sim_world *world = turnover->op->world;
 
     count_emptied(turnover);
+    for (uint32_t i = 0; i < turnover->op->segment_count; i++) {
+        const struct meta_segment *segment = &turnover->op->segments[i];
+
+        turnover->has_moved_open |=
+            segment->state == META_SEGMENT_OPEN && !uuid_is_zero(segment->incoming);
+    }
     for (uint32_t i = 0; i < world->count; i++) {
         if (turnover->op->storages[i] != META_NODE_REMOVED ||
             turnover->states[i] == SIM_TURNOVER_GONE)
@@ -442,6 +448,8 @@ const char *sim_turnover_end(struct sim_turnover *turnover)
 
     if (op->world->options.turnover == 0)
         return NULL;
+    if (turnover->has_moved_open)
+        return "a replica of an open segment was being changed";
     while (sim_world_now_ms(op->world) < until_ms) {
         sim_operator_replace(op);
         wait_ms(turnover, 500);
