@@ -242,10 +242,11 @@ enum status fsm_token_revoke(struct fsm_call *call)
 
 struct name_search {
     struct bytes name;
+    bool is_for_compute;
     bool was_used, is_held;
 };
 
-/* A compute node keeps nothing, so one that is lost gives its name to the next that asks for it. */
+/* A compute node keeps nothing, so one that is lost gives its name to the next compute node. */
 static bool name_visit(void *context, const struct meta_row *row)
 {
     struct name_search *search = (struct name_search *)context;
@@ -254,8 +255,9 @@ static bool name_visit(void *context, const struct meta_row *row)
     if (!bytes_equal(node->name, search->name))
         return true;
     search->was_used = true;
-    search->is_held = node->state != META_NODE_REMOVED &&
-                      (node->role != META_ROLE_COMPUTE || node->state != META_NODE_LOST);
+    bool is_given =
+        search->is_for_compute && node->role == META_ROLE_COMPUTE && node->state == META_NODE_LOST;
+    search->is_held = node->state != META_NODE_REMOVED && !is_given;
     return !search->is_held;
 }
 
@@ -401,7 +403,8 @@ enum status fsm_token_use(struct fsm_call *call)
     if (member.role == ENROL_OPERATOR)
         TRY(fsm_operator_check(call, member.node));
     TRY(name_recall(call, &member, &is_known, &is_repeat));
-    struct name_search search = { .name = member.name };
+    struct name_search search = { .name = member.name,
+        .is_for_compute = member.role == ENROL_COMPUTE };
     TRY(store_all(call->store, META_TABLE_NODE, name_visit, &search));
     TRY(members_look(call, &member, &members));
     if (!is_known && member.name.size_bytes > 0 && (search.is_held || members.has_name))

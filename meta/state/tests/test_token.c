@@ -152,6 +152,8 @@ Test(token, a_lost_compute_node_gives_its_name_away)
     node_do(META_NODE_REGISTER, META_ROLE_COMPUTE, 1, "pod-0");
     REFUSED(use(1, ENROL_COMPUTE, 2, "pod-0", T0), "is taken:");
     node_do(META_NODE_LOSE, META_ROLE_COMPUTE, 1, "");
+    cr_assert_eq(create(3, ENROL_STORAGE, 1, T0), STATUS_OK);
+    REFUSED(use(3, ENROL_STORAGE, 3, "pod-0", T0), "is taken:"); /* it would revoke that node */
     cr_expect_str_eq(use(1, ENROL_COMPUTE, 2, "pod-0", T0), "pod-0");
     cr_assert_eq(create(2, ENROL_META, 1, T0), STATUS_OK);
     REFUSED(use(2, ENROL_META, 2, "", T0), "another role");
