@@ -32,7 +32,7 @@ struct target {
 
 struct run {
     struct tool *tool;
-    struct target targets[TOOL_META_PEERS_MAX];
+    struct target targets[TOOL_META_NODES_MAX];
     uint32_t count;
     struct disk_scrub injected; /* action 0: nothing */
 };
@@ -300,7 +300,7 @@ static int find_targets(struct run *run, const char *name)
     if (code != TOOL_DONE)
         return code;
     for (const struct meta_row *row = tool_view_next(view, META_TABLE_NODE, NULL);
-         row != NULL && run->count < TOOL_META_PEERS_MAX;
+         row != NULL && run->count < TOOL_META_NODES_MAX;
          row = tool_view_next(view, META_TABLE_NODE, row)) {
         if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED ||
             (name != NULL && !uuid_equal(row->node.uuid, named.uuid)))

@@ -16,8 +16,8 @@ struct suspect {
 struct search {
     struct tool_meta *meta;
     struct lost_blocks *out;
-    struct meta_node nodes[TOOL_META_PEERS_MAX]; /* storage, not removed */
-    bool is_away[TOOL_META_PEERS_MAX];
+    struct meta_node nodes[TOOL_META_NODES_MAX]; /* storage, not removed */
+    bool is_away[TOOL_META_NODES_MAX];
     uint32_t node_count;
     struct suspect suspects[SUSPECTS_MAX];
     uint32_t suspect_count;
@@ -31,7 +31,7 @@ static void copy_nodes(struct search *search)
 
     search->node_count = 0;
     while ((row = tool_view_next(&search->meta->view, META_TABLE_NODE, row)) != NULL &&
-           search->node_count < TOOL_META_PEERS_MAX) {
+           search->node_count < TOOL_META_NODES_MAX) {
         if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED)
             continue;
         search->is_away[search->node_count] =

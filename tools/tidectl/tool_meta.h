@@ -7,7 +7,8 @@
 #include "tools/tidectl/tool_context.h"
 #include "tools/tidectl/tool_print.h"
 
-#define TOOL_META_PEERS_MAX 256u
+#define TOOL_META_PEERS_MAX 256u  /* connections that are kept */
+#define TOOL_META_NODES_MAX 1024u /* that segments are placed on */
 
 struct tls_context;
 
