@@ -96,7 +96,7 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
 }
 
 void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char *topic,
-    size_t body_bytes, uint32_t batch, uint64_t run)
+    size_t body_bytes, uint32_t batch, uint64_t run, bool is_noise)
 {
     struct prng prng;
     char *all = (char *)mem_alloc(mem, BENCH_BODIES * body_bytes);
@@ -106,7 +106,9 @@ void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char 
     corpus->body_bytes = body_bytes;
     corpus->batch = batch;
     corpus->run = run;
-    for (uint32_t i = 0; i < BENCH_BODIES; i++)
+    for (size_t i = 0; i < BENCH_BODIES * body_bytes && is_noise; i++)
+        all[i] = (char)prng_next(&prng);
+    for (uint32_t i = 0; i < BENCH_BODIES && !is_noise; i++)
         corpus_body(&prng, all + i * body_bytes, body_bytes);
     for (uint32_t i = 0; i < BENCH_BODIES; i++)
         corpus_encode(corpus, i, topic, (uint8_t *)all, body_bytes, batch);

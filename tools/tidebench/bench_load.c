@@ -194,7 +194,7 @@ struct bench_load *bench_load_start(const struct bench_load_options *options)
     load->key = hmac_key_create(mem, HMAC_SHA1, bytes_from_text(config->secret_key));
     arena_init(&load->arena, mem, 1u << 20);
     bench_corpus_init(&load->corpus, mem, config->topic, config->size, (uint32_t)config->batch,
-        env_random(options->env));
+        env_random(options->env), config->noise);
     load->connections =
         (struct bench_connection *)mem_alloc(mem, config->connections * sizeof(*load->connections));
     for (uint32_t i = 0; i < config->connections; i++)

@@ -68,9 +68,9 @@ struct bench_corpus {
     const uint8_t *bodies[BENCH_BODIES]; /* in the request: the bare body, of its first message */
 };
 
-/* `body_bytes`: of each body; `run`: a random number. */
+/* `body_bytes`: of each body; `run`: a random number; `is_noise`: random bytes, not JSON. */
 void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char *topic,
-    size_t body_bytes, uint32_t batch, uint64_t run);
+    size_t body_bytes, uint32_t batch, uint64_t run, bool is_noise);
 /* Gives each message of a request an id that was never used; `sequence` counts requests. */
 void bench_corpus_stamp(struct bench_corpus *corpus, uint32_t index, uint64_t sequence);
 void bench_corpus_deinit(struct bench_corpus *corpus);
