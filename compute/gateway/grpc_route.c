@@ -139,13 +139,23 @@ static const char *route_address(struct grpc_op *op, const struct view_shard *sh
     return address == NULL ? op->node->advertise : address;
 }
 
-static bool route_endpoint_fill(struct route_endpoint *to)
+/* Go puts an IPv6 address in brackets itself, and Java needs none. The others connect to host and
+ * port joined by a colon. */
+static bool route_wants_brackets(const struct grpc_op *op)
+{
+    return op->language != CLIENT_ANY && op->language != CLIENT_GO && op->language != CLIENT_JAVA;
+}
+
+static bool route_endpoint_fill(const struct grpc_op *op, struct route_endpoint *to)
 {
     uint16_t port;
 
     if (text_parse_address(bytes_from_text(to->text), to->host, sizeof(to->host), &port) !=
         STATUS_OK)
         return false;
+    if (strchr(to->host, ':') != NULL && route_wants_brackets(op))
+        (void)text_format(
+            to->host, sizeof(to->host), "%.*s", (int)strcspn(to->text, "]") + 1, to->text);
     to->address = (PB(Address))PB_INIT(ADDRESS);
     to->address.host = to->host;
     to->address.port = port;
@@ -190,7 +200,7 @@ static bool route_find_endpoints(
     }
     qsort(route->endpoints, route->endpoint_count, sizeof(*route->endpoints), route_compare_text);
     for (uint32_t k = 0; k < route->endpoint_count; k++) {
-        if (!route_endpoint_fill(&route->endpoints[k])) {
+        if (!route_endpoint_fill(op, &route->endpoints[k])) {
             grpc_op_refuse_with(op, CODE_INTERNAL_SERVER_ERROR,
                 "a node's advertised address is not host:port: %s", route->endpoints[k].text);
             return false;
@@ -250,7 +260,7 @@ static PB(Endpoints) *
     all->addresses = list;
     memcpy(list, asked->addresses, asked->n_addresses * sizeof(*list));
     for (uint32_t i = 0; i < shard_count; i++) {
-        if (route_endpoint_fill(&others[i]) && others[i].endpoints.scheme == asked->scheme &&
+        if (route_endpoint_fill(op, &others[i]) && others[i].endpoints.scheme == asked->scheme &&
             !route_has_address(all, &others[i].address))
             list[all->n_addresses++] = &others[i].address;
     }

@@ -206,6 +206,36 @@ Test(grpc_route, owners, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+/* Go adds brackets to an IPv6 address, and Java needs none. The others write `host:port` as it is. */
+Test(grpc_route, ipv6_as_each_client_needs_it, .init = open_fixture)
+{
+    static const char *const cases[][2] = { { "JAVA", "fd00::3" }, { "GO", "fd00::3" },
+        { "PYTHON", "[fd00::3]" }, { "HTTP", "[fd00::3]" }, { "RUST", "[fd00::3]" },
+        { "DOTNET", "[fd00::3]" }, { "CPP", "[fd00::3]" } };
+    V2(QueryRouteRequest) request = V2_INIT(QUERY_ROUTE_REQUEST);
+
+    put_node(21, "[fd00::3]:9000", META_NODE_ACTIVE, 5);
+    for (uint32_t i = 0; i < CR_SHARDS; i++)
+        put_shard(i, 21, 5);
+    compute_fixture_run_ms(&r, 50);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct caller caller = { .language = cases[i][0] };
+
+        request.topic = make_resource(&r, "orders");
+        request.endpoints =
+            make_endpoints(V2_ENUM(ADDRESS_SCHEME__DOMAIN_NAME), "lb.example", 8081);
+        ask_start(&r, &asked, "QueryRoute", &request.base, &caller, 3000);
+        ask_wait(&asked);
+        const V2(QueryRouteResponse) *answer = (V2(QueryRouteResponse) *)asked_unpack(
+            &asked, 0, &apache__rocketmq__v2__query_route_response__descriptor);
+        const V2(Endpoints) *told = answer->message_queues[0]->broker->endpoints;
+        cr_expect_eq(told->scheme, V2_ENUM(ADDRESS_SCHEME__IPv6), "%s", cases[i][0]);
+        cr_expect_str_eq(told->addresses[0]->host, cases[i][1], "%s", cases[i][0]);
+        cr_expect_eq(told->addresses[0]->port, 9000);
+    }
+    compute_fixture_close(&r);
+}
+
 /* Node.js and C++ keep what they know of a queue as long as its broker's name is there: a name that
  * moved to another address would leave them at a node that went away. Method: all ways in which
  * three nodes can own four shards, and what the names stood for before. */
