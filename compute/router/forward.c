@@ -62,14 +62,14 @@ static void owned_visit(const struct view_shard *shard, void *context)
 
 /* Compute nodes come and go, each with a uuid of its own. One that metadata called lost is worth an
  * attempt only while it may still serve a shard: see can_ask() in router.c. If it comes back, it
- * registers again, and its row says so. */
+ * registers again, and its row says so. One that was removed never comes back. */
 static bool forward_has_left(const struct forwarder *forwarder, struct uuid uuid)
 {
     const struct view_node *row = cluster_view_node(forwarder->node->view, uuid);
     struct owned owned = { .node = uuid };
 
     if (row != NULL && row->state != META_NODE_LOST)
-        return false;
+        return row->state == META_NODE_REMOVED;
     cluster_view_shards(forwarder->node->view, owned_visit, &owned);
     return !owned.is_owner;
 }
@@ -144,7 +144,7 @@ static void forward_connect(struct forwarder *forwarder, const struct view_node 
 /* The rows of nodes that left stay. */
 void forward_on_node(struct forwarder *forwarder, const struct view_node *row)
 {
-    if (row->state != META_NODE_LOST)
+    if (row->state != META_NODE_LOST && row->state != META_NODE_REMOVED)
         forward_connect(forwarder, row);
 }
 

@@ -177,6 +177,20 @@ Test(forwarder, nodes_that_left_for_good)
     compute_fixture_close(&r);
 }
 
+/* Its successor may have its address, and would be refused there each second. */
+Test(forwarder, a_removed_node_is_not_tried, .init = open_fixture)
+{
+    put_past_node(0, META_NODE_ACTIVE);
+    put_past_node(1, META_NODE_REMOVED);
+    compute_fixture_run_ms(&r, 3000);
+    cr_expect(forward_is_down(r.node->forwarder, past_node(0)), "it may come back");
+    put_past_node(0, META_NODE_REMOVED);
+    compute_fixture_run_ms(&r, 5000);
+    for (uint16_t i = 0; i < 2; i++)
+        cr_expect_not(forward_is_down(r.node->forwarder, past_node(i)), "%u is still tried", i);
+    compute_fixture_close(&r);
+}
+
 /* A poll at one node, a message at another; then the shard moves under a parked poll. */
 Test(forwarder, parked_polls_hear_of_it, .init = open_fixture)
 {
