@@ -79,8 +79,8 @@ int main(int argc, char **argv)
                              "public.key; or --data DIR with --join and --token");
     program_open(
         program, program_log_level(program, config->log_level), config->tls, config->core_dumps);
-    struct tls_context *tls_public = program_context(program, of_port, "public.pem", "public.key");
     program_identify(program, "compute");
+    struct tls_context *tls_public = program_context(program, of_port, "public.pem", "public.key");
     program_watch_files(program);
     tls_files_add(program->files, "public", tls_public, false);
 

@@ -300,6 +300,7 @@ def restore():
     interrupted(WORK + "/damaged", "--accept-loss")
     refused("no other backup is restored meanwhile", new, ("cluster", "restore", loaded, "--yes", *SECRETS), 5, "--abort")
     refused("and no instance is made", new, ("instance", "create", "early"), 5, "a restore has not ended")
+    expect("a dry run would give it up", new.ask("cluster", "restore", "--abort", "--dry-run")["aborted"])
     expect("cluster health names it", is_named_unfinished())
     expect("it can be given up", new.ask("cluster", "restore", "--abort")["aborted"] and not is_named_unfinished())
     interrupted(loaded, "--yes", *SECRETS)
