@@ -206,7 +206,7 @@ Test(grpc_route, owners, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
-/* Go adds brackets to an IPv6 address, and Java needs none. The others write `host:port` as it is. */
+/* Go adds brackets to an IPv6 address, and Java needs none. The others take it as it is. */
 Test(grpc_route, ipv6_as_each_client_needs_it, .init = open_fixture)
 {
     static const char *const cases[][2] = { { "JAVA", "fd00::3" }, { "GO", "fd00::3" },
