@@ -40,6 +40,6 @@ void sim_turnover_heal(struct sim_turnover *turnover);
 /* When all shards are served again. NULL, or an open segment that stays on a node that leaves,
  * or in too few zones. */
 const char *sim_turnover_served(struct sim_turnover *turnover);
-/* At the end. NULL, or what is wrong: an open segment was moved, a drain has not ended, a zone lacks its copy, or a replica of
- * a sealed segment is not whole. */
+/* At the end. NULL, or what is wrong: an open segment was moved, a drain has not ended, a zone
+ * lacks its copy, or a replica of a sealed segment is not whole. */
 const char *sim_turnover_end(struct sim_turnover *turnover);
