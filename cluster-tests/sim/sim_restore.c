@@ -441,6 +441,8 @@ static void on_command(struct meta_client_call *call)
     } else if (++restore->at == restore->step_count) {
         enter(restore, DONE);
         restore->op->world->deeds[SIM_DEED_RESTORE]++;
+        for (uint32_t i = 0; i < restore->clients->process_count; i++)
+            restore->clients->processes[i].tries = 0; /* C9 is about one shard, and these are new */
         restore->op->world->is_pause = false;
         return;
     }
