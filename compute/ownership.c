@@ -467,6 +467,14 @@ struct shard *ownership_shard(struct ownership *ownership, struct shard_id id)
     return owned == NULL || owned->is_closing ? NULL : owned->shard;
 }
 
+const struct shard *ownership_peek(struct ownership *ownership, struct shard_id id)
+{
+    struct owned_shard *owned;
+
+    HASH_FIND(hh, ownership->shards, &id.value, sizeof(id.value), owned);
+    return owned == NULL ? NULL : owned->shard;
+}
+
 struct shard *ownership_serving(struct ownership *ownership, struct shard_id id)
 {
     struct shard *shard = ownership_shard(ownership, id);

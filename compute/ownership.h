@@ -18,6 +18,8 @@ void ownership_on_instance(struct ownership *ownership, const struct view_instan
 /* A storage node's row has changed: shards that are here may have to leave it, or now can. */
 void ownership_on_storage(struct ownership *ownership);
 struct shard *ownership_shard(struct ownership *ownership, struct shard_id id); /* NULL: not here */
+/* Also one that is being closed, and takes no requests: to look at. */
+const struct shard *ownership_peek(struct ownership *ownership, struct shard_id id);
 /* NULL also if it is here and does not serve now. */
 struct shard *ownership_serving(struct ownership *ownership, struct shard_id id);
 /* Why it does not serve; false: it is not to be owned here. */

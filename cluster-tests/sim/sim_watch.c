@@ -39,7 +39,7 @@ static const struct meta_segment *segment_of(
 
     for (const struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
         const struct shard *shard = node->machine == machine && node->role == SIM_COMPUTE
-                                        ? ownership_shard(node->compute->ownership, id)
+                                        ? ownership_peek(node->compute->ownership, id)
                                         : NULL;
 
         if (shard != NULL)
