@@ -143,7 +143,9 @@ void segment_store_copy_row(struct segment_store *store, const struct meta_segme
         want(store, row);
     else
         segment_store_copy_forget(store, row->id);
-    if ((is_in || is_incoming) && segment != NULL)
+    /* A first set that does not name it: a restore that began again left its blocks here. No row is
+     * later than theirs yet, so they stay, and have to know where the others are. */
+    if ((is_in || is_incoming || row->set_index == 0) && segment != NULL)
         take_row(segment, row);
     else if (!is_in && !is_incoming &&
              (row->set_index > known || (known > 0 && BUG(store->env, dropped_by_old_row))))

@@ -207,6 +207,18 @@ Test(segment_store_copy, repair_asks_the_replicas_of_the_row_not_of_the_first_ap
     segment_store_fixture_free(&story.fixture);
 }
 
+/* Else its scrub calls a block lost that the replicas have. */
+Test(segment_store_copy, a_copy_that_a_restore_left_behind_knows_the_replicas)
+{
+    struct story story;
+
+    story_open(&story, 9);
+    cr_assert_eq(segment_store_fixture_append(&story.fixture, &story.what).status, STATUS_OK);
+    tell(&story, 0, other, false);
+    cr_assert_arr_eq(held(&story)->replicas, story.row.replicas, 3 * sizeof(struct uuid));
+    segment_store_fixture_free(&story.fixture);
+}
+
 Test(segment_store_copy, leaves_out_what_is_trimmed)
 {
     struct story story;
