@@ -8,14 +8,16 @@
 #define FIELDS_MAX        7
 #define VARINT_BYTES_MAX  10
 #define BLOB_LENGTH_BYTES 5 /* at most */
-#define MESSAGE_FIXED_BYTES (RECORD_HEADER_BYTES + 7 * VARINT_BYTES_MAX + 3 + sizeof(uint64_t))
+#define MESSAGE_FIXED_BYTES (RECORD_HEADER_BYTES + 9 * VARINT_BYTES_MAX + 3 + sizeof(uint64_t))
 
 #define FLAG_TAG    (1u << 0)
 #define FLAG_TRACE  (1u << 1)
 #define FLAG_GROUP  (1u << 2)
 #define FLAG_ORIGIN (1u << 3)
 #define FLAG_CLIENT (1u << 4)
-#define FLAGS_ALL   (FLAG_TAG | FLAG_TRACE | FLAG_GROUP | FLAG_ORIGIN | FLAG_CLIENT)
+#define FLAG_DELIVERY (1u << 5)
+#define FLAG_PRIORITY (1u << 6)
+#define FLAG_LITE     (1u << 7)
 
 static_assert(RECORD_SMALL_BYTES_MAX < 4096, "small records fit a buffer on the stack");
 static_assert(RECEIVE_MESSAGES_MAX <= RECORD_ENTRIES_MAX, "a receive of one queue is one record");
@@ -37,13 +39,15 @@ static enum status read_u32(struct reader *in, uint32_t *out)
 /* *text_bits: the sizes of all its texts, OR-ed. */
 static size_t message_measure(const struct record_message *message, size_t *text_bits)
 {
-    size_t blob_count = 7 + message->key_count + 2 * (size_t)message->property_count;
+    size_t blob_count = 8 + message->key_count + 2 * (size_t)message->property_count;
     size_t size_bytes = message->message_id.size_bytes + message->tag.size_bytes +
                         message->born_host.size_bytes + message->trace_context.size_bytes +
-                        message->message_group.size_bytes + message->origin_topic.size_bytes;
+                        message->message_group.size_bytes + message->origin_topic.size_bytes +
+                        message->lite_topic.size_bytes;
     size_t bits = message->message_id.size_bytes | message->tag.size_bytes |
                   message->born_host.size_bytes | message->trace_context.size_bytes |
-                  message->message_group.size_bytes | message->origin_topic.size_bytes;
+                  message->message_group.size_bytes | message->origin_topic.size_bytes |
+                  message->lite_topic.size_bytes;
 
     for (uint32_t i = 0; i < message->key_count; i++) {
         size_bytes += message->keys[i].size_bytes;
@@ -88,7 +92,19 @@ static uint8_t message_flags(const struct record_message *message)
     flags |= message->has_message_group ? FLAG_GROUP : 0;
     flags |= message->has_origin_topic ? FLAG_ORIGIN : 0;
     flags |= message->client != 0 ? FLAG_CLIENT : 0;
+    flags |= message->delivery_time_ms != 0 ? FLAG_DELIVERY : 0;
+    flags |= message->has_priority ? FLAG_PRIORITY : 0;
+    flags |= message->lite_topic.size_bytes > 0 ? FLAG_LITE : 0;
     return (uint8_t)flags;
+}
+
+/* Of a MESSAGE or a MOVE. */
+static uint8_t message_version(const struct record_message *message)
+{
+    bool is_second = message->delivery_time_ms != 0 || message->has_priority ||
+                     message->lite_topic.size_bytes > 0;
+
+    return is_second ? 2 : 1;
 }
 
 static void message_write(struct writer *to, const struct record_message *message)
@@ -126,6 +142,12 @@ static void message_write(struct writer *to, const struct record_message *messag
         writer_blob(out, message->message_group);
     if (message->has_origin_topic)
         writer_blob(out, message->origin_topic);
+    if (message->delivery_time_ms != 0)
+        writer_varint(out, message->delivery_time_ms);
+    if (message->has_priority)
+        writer_varint(out, message->priority);
+    if (message->lite_topic.size_bytes > 0)
+        writer_blob(out, message->lite_topic);
     writer_blob(out, message->body);
     *to = copy;
 }
@@ -163,7 +185,7 @@ static enum status read_count(struct reader *in, uint32_t limit, uint32_t *out)
     return STATUS_OK;
 }
 
-static enum status read_head(struct reader *in, struct record_message *out)
+static enum status read_head(struct reader *in, struct record_message *out, uint8_t *flags_out)
 {
     uint8_t flags;
 
@@ -175,8 +197,7 @@ static enum status read_head(struct reader *in, struct record_message *out)
     TRY(reader_u8(in, &flags));
     TRY(reader_u8(in, &out->message_type));
     TRY(reader_u8(in, &out->body_encoding));
-    if ((flags & ~FLAGS_ALL) != 0)
-        return STATUS_VERSION;
+    *flags_out = flags;
     out->has_tag = (flags & FLAG_TAG) != 0;
     out->has_trace_context = (flags & FLAG_TRACE) != 0;
     out->has_message_group = (flags & FLAG_GROUP) != 0;
@@ -190,14 +211,28 @@ static enum status read_head(struct reader *in, struct record_message *out)
     return out->client == 0 ? STATUS_INVALID : STATUS_OK;
 }
 
+/* What version 2 brought. A flag never stands for nothing: a message has one encoding. */
+static enum status read_typed(struct reader *in, uint8_t flags, struct record_message *out)
+{
+    if ((flags & FLAG_DELIVERY) != 0)
+        TRY(reader_varint(in, &out->delivery_time_ms));
+    out->has_priority = (flags & FLAG_PRIORITY) != 0;
+    if (out->has_priority)
+        TRY(read_u32(in, &out->priority));
+    if ((flags & FLAG_LITE) != 0)
+        TRY(reader_blob(in, RECORD_TEXT_BYTES_MAX, &out->lite_topic));
+    return message_flags(out) == flags ? STATUS_OK : STATUS_INVALID;
+}
+
 enum status record_message_decode(
     struct bytes body, struct arena *arena, struct record_message *out)
 {
     struct reader in = { body };
     struct record_message message = { 0 };
     const struct bytes *pairs;
+    uint8_t flags;
 
-    TRY(read_head(&in, &message));
+    TRY(read_head(&in, &message, &flags));
     TRY(read_count(&in, RECORD_KEYS_MAX, &message.key_count));
     TRY(read_slices(&in, message.key_count, arena, &message.keys));
     TRY(read_count(&in, RECORD_PROPERTIES_MAX, &message.property_count));
@@ -210,6 +245,8 @@ enum status record_message_decode(
         TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.message_group));
     if (message.has_origin_topic)
         TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.origin_topic));
+    if (flags >= FLAG_DELIVERY)
+        TRY(read_typed(&in, flags, &message));
     TRY(reader_blob(&in, RECORD_BODY_BYTES_MAX, &message.body));
     if (reader_left(&in) != 0)
         return STATUS_INVALID;
@@ -280,7 +317,12 @@ static enum status fields_read(struct reader *in, const struct field *field, str
     return STATUS_OK;
 }
 
-static const struct codec message_codec = { .fields = { { 0 } } };
+static uint8_t message_version_write(UNUSED struct writer *out, const struct record *record)
+{
+    return message_version(&record->message);
+}
+
+static const struct codec message_codec = { .write = message_version_write };
 static const struct codec barrier_codec = { .fields = { FIELD(time_ms) } };
 static const struct codec trim_codec = { .fields = { FIELD(time_ms), FIELD(trim_position) } };
 static const struct codec time_codec = { .fields = { FIELD(time_ms), FIELD(back_ms) } };
@@ -310,6 +352,7 @@ static bool move_is_valid(const struct record *record)
 static const struct codec move_codec = { .fields = { FIELD(move.group), FIELD(move.topic),
                                              FIELD(move.queue), FIELD(move.offset),
                                              FIELD(move.attempt) },
+    .write = message_version_write,
     .is_valid = move_is_valid };
 
 static bool meter_is_valid(const struct record *record)
@@ -561,7 +604,7 @@ void record_message_encode(struct writer *out, const struct record_message *mess
 
     (void)writer_reserve(out, RECORD_HEADER_BYTES);
     message_write(out, message);
-    header_write(out, at, RECORD_MESSAGE, RECORD_VERSION);
+    header_write(out, at, RECORD_MESSAGE, message_version(message));
 }
 
 /* All that stands before its message; *rest is what follows. */

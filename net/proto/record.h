@@ -9,10 +9,12 @@
  *
  *   MESSAGE     topic queue offset store_time born_time flags:u8 type:u8 encoding:u8
  *               message_id [tag] [client:u64] key_count keys... property_count (key value)...
- *               born_host [trace_context] [message_group] [origin_topic] body
+ *               born_host [trace_context] [message_group] [origin_topic]
+ *               [delivery_time] [priority] [lite_topic] body
  *               flags say which of [] are there: 1 tag, 2 trace_context, 4 message_group,
  *               8 origin_topic, 16 client. `client` came with format 2: who sent it, so that
  *               resends are told from another client's message with the same id.
+ *               32 delivery_time, 64 priority and 128 lite_topic make it version 2.
  *   DELIVERY    time group topic queue next visible_at [more] count (offset attempt)...
  *               Offsets between the group's next before and `next` that are not listed were
  *               filtered out: they are done. `more` goes by the version:
@@ -36,7 +38,7 @@
  *               Messages in blocks below it are gone.
  *   MOVE        group topic queue offset attempt, then a MESSAGE's body
  *               The source is done, and the message is one of another queue of this shard, the
- *               group's dead letters: one record, so it is in one place.
+ *               group's dead letters: one record, so it is in one place. Versions as MESSAGE.
  *   RENEW       as INVISIBLE; they are renewed further
  *   BARRIER     time
  *               Says nothing: who wrote it still owned the shard.
@@ -104,10 +106,12 @@ struct record_message {
 
     uint64_t born_time_ms;
     uint64_t client;       /* who sends it; 0 while the cluster's format is the first */
+    uint64_t delivery_time_ms; /* of a DELAY message: not before then; 0: none */
+    uint32_t priority;
     uint8_t message_type;  /* gRPC MessageType number */
     uint8_t body_encoding; /* gRPC Encoding number */
     /* These tell "" from none. */
-    bool has_tag, has_trace_context, has_message_group, has_origin_topic;
+    bool has_tag, has_trace_context, has_message_group, has_origin_topic, has_priority;
     uint32_t key_count, property_count;
     const struct bytes *keys;
     const struct record_property *properties;
@@ -117,6 +121,7 @@ struct record_message {
     struct bytes trace_context;
     struct bytes message_group; /* FIFO key; stored and returned, no lock yet */
     struct bytes origin_topic;  /* of a dead letter: where it was sent to */
+    struct bytes lite_topic;    /* empty: none */
     struct bytes body;
 };
 
