@@ -55,7 +55,7 @@ static void receive(struct bytes in, struct arena *arena)
     ASSERT(writer_done(&again.out) == STATUS_OK);
     ASSERT(forward_codec_request_decode(
                FORWARD_RECEIVE, writer_slice(&again.out), arena, &shard, &same) == STATUS_OK);
-    ASSERT(same.receive.tag_count == op.receive.tag_count);
+    ASSERT(same.receive.filter.tag_count == op.receive.filter.tag_count);
     free(again.bytes);
 }
 
@@ -75,12 +75,12 @@ static void received(struct bytes in, struct arena *arena)
 
 static void interest(struct bytes in, struct arena *arena)
 {
-    struct shard_interest found = { .tag_count = 0 };
+    struct shard_interest found = { .context = NULL };
     struct shard_id shard;
 
     if (forward_codec_interest_decode(in, arena, &shard, &found) != STATUS_OK)
         return;
-    ASSERT(found.tag_count <= FORWARD_TAGS_MAX);
+    ASSERT(found.filter.tag_count <= FILTER_TAGS_MAX);
     struct again again = begin(forward_codec_interest_bytes(&found));
     forward_codec_interest_encode(&again.out, shard, &found);
     ASSERT(writer_done(&again.out) == STATUS_OK);

@@ -113,8 +113,8 @@ static struct bytes filter_cut(struct bytes *rest)
     return all;
 }
 
-static bool filter_split(struct bytes text, struct arena *arena, struct bytes **tags,
-    uint32_t *count, struct refusal *out)
+static bool filter_split(
+    struct bytes text, struct arena *arena, struct filter *wanted, struct refusal *out)
 {
     struct bytes *found = (struct bytes *)arena_alloc(arena, CHECK_TAGS_MAX * sizeof(struct bytes));
     uint32_t used = 0;
@@ -137,21 +137,31 @@ static bool filter_split(struct bytes text, struct arena *arena, struct bytes **
     if (used == 0)
         return grpc_answer_refuse(
             out, CODE_ILLEGAL_FILTER_EXPRESSION, "the filter names no tag: use * for all");
-    *tags = found;
-    *count = used;
+    wanted->tags = found;
+    wanted->tag_count = used;
     return true;
 }
 
-bool grpc_check_filter(const PB(FilterExpression) * filter, struct arena *arena,
-    struct bytes **tags, uint32_t *count, struct refusal *out)
+static bool filter_compile(
+    struct bytes text, struct arena *arena, struct filter *wanted, struct refusal *out)
 {
-    *tags = NULL;
-    *count = 0;
+    char sentence[FILTER_SENTENCE_BYTES];
+    enum status status = filter_sql_compile(text, arena, &wanted->sql, sentence);
+
+    if (status == STATUS_INVALID)
+        return grpc_answer_refuse(out, CODE_ILLEGAL_FILTER_EXPRESSION, "%s", sentence);
+    return status == STATUS_OK ||
+           grpc_answer_refuse(out, CODE_TOO_MANY_REQUESTS, "out of memory for this request");
+}
+
+bool grpc_check_filter(const PB(FilterExpression) * filter, struct arena *arena,
+    struct filter *wanted, struct refusal *out)
+{
+    *wanted = (struct filter){ 0 };
     if (filter == NULL)
         return true;
     if (filter->type == PB_ENUM(FILTER_TYPE__SQL))
-        return grpc_answer_refuse(out, CODE_UNSUPPORTED,
-            "SQL filters are not built yet: filter by tag, or in the application");
+        return filter_compile(bytes_from_text(filter->expression), arena, wanted, out);
     if (filter->type != PB_ENUM(FILTER_TYPE__TAG) &&
         filter->type != PB_ENUM(FILTER_TYPE__FILTER_TYPE_UNSPECIFIED))
         return grpc_answer_refuse(
@@ -167,7 +177,7 @@ bool grpc_check_filter(const PB(FilterExpression) * filter, struct arena *arena,
     }
     if (text.size_bytes == 0 || bytes_equal_text(text, "*"))
         return true;
-    return filter_split(text, arena, tags, count, out);
+    return filter_split(text, arena, wanted, out);
 }
 
 /* ---- times ----------------------------------------------------------------------------------- */
@@ -261,8 +271,7 @@ bool grpc_check_client(const PB(Settings) * settings, struct refusal *out)
 
 bool grpc_check_settings(const PB(Settings) * settings, struct arena *arena, struct refusal *out)
 {
-    struct bytes *tags;
-    uint32_t count;
+    struct filter filter;
 
     if (settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING)) {
         for (size_t i = 0; i < settings->publishing->n_topics; i++) {
@@ -278,7 +287,7 @@ bool grpc_check_settings(const PB(Settings) * settings, struct arena *arena, str
             const PB(SubscriptionEntry) *entry = subscription->subscriptions[i];
 
             if (!grpc_check_topic(entry->topic, out) ||
-                !grpc_check_filter(entry->expression, arena, &tags, &count, out))
+                !grpc_check_filter(entry->expression, arena, &filter, out))
                 return false;
         }
     }

@@ -4,6 +4,7 @@
 
 #include "base/arena.h"
 #include "compute/gateway/grpc_answer.h"
+#include "net/proto/filter.h"
 
 #define CHECK_PROPERTIES_MAX      128 /* user properties of one message */
 #define CHECK_GROUP_KEY_BYTES_MAX 63
@@ -30,9 +31,9 @@ MUST_USE bool grpc_check_message_send(const PB(SendMessageRequest) * request, st
 /* The type that a message's properties give it; a number of the protocol. */
 int grpc_check_message_type(const PB(Message) * message);
 const char *grpc_check_message_type_name(int type);
-/* Tags that match; *count 0: all. The tags point into the expression. NULL filter: all. */
+/* *wanted points into the expression and the arena. NULL filter: all. */
 MUST_USE bool grpc_check_filter(const PB(FilterExpression) * filter, struct arena *arena,
-    struct bytes **tags, uint32_t *count, struct refusal *out);
+    struct filter *wanted, struct refusal *out);
 /* At least `low_ms`, at most 12 h; NULL is refused. Fractions of a millisecond are rounded up. */
 MUST_USE bool grpc_check_invisible(const struct Google__Protobuf__Duration *duration,
     uint64_t low_ms, uint64_t *out_ms, struct refusal *out);

@@ -177,6 +177,13 @@ void grpc_op_drop_spares(struct grpc_gateway *gateway);
 /* An op or a delivery was released: a stop may go on. */
 void grpc_gateway_step_stop(struct grpc_gateway *gateway);
 
+/* ---- grpc_filter.c --------------------------------------------------------------------------- */
+
+PB(FilterExpression);
+/* *out points into the request and the op's arena. */
+MUST_USE bool grpc_filter_of(struct grpc_op *op, const PB(FilterExpression) * asked,
+    struct filter *out, struct refusal *why);
+
 /* ---- grpc_given.c ---------------------------------------------------------------------------- */
 
 /* Of a push delivery that is about to be answered. */

@@ -30,8 +30,7 @@ struct queue_state {
     };
 
     /* of a pull */
-    struct bytes *tags;
-    uint32_t tag_count;
+    struct filter filter;
     uint64_t poll_until_ns;
     bool is_at_shard;
     bool is_over; /* its time, or its call */
@@ -331,8 +330,7 @@ static void pull_attempt(struct router_request *route)
         .queue = state->queue,
         .offset = state->offset,
         .message_max = batch < 1 ? 1 : (uint32_t)u64_min((uint64_t)batch, RECEIVE_MESSAGES_MAX),
-        .tags = state->tags,
-        .tag_count = state->tag_count,
+        .filter = state->filter,
         .is_waiting = has_time && !state->is_over && !op->node->is_stopping,
         .next_offset = state->offset
     };
@@ -430,8 +428,7 @@ static void pull_run(struct grpc_op *op)
 
     if (state == NULL)
         return;
-    if (!grpc_check_filter(
-            request->filter_expression, &op->arena, &state->tags, &state->tag_count, &refusal)) {
+    if (!grpc_filter_of(op, request->filter_expression, &state->filter, &refusal)) {
         grpc_op_refuse(op, &refusal);
         return;
     }

@@ -99,17 +99,14 @@ static void poll_finish(struct receive_op *poll, enum status status);
 static bool receive_check(struct grpc_op *op, struct receive_state *state, struct refusal *refusal)
 {
     const PB(ReceiveMessageRequest) *request = state->request;
-    struct bytes *tags;
 
     if (!grpc_check_group(request->group, refusal))
         return false;
     if (!grpc_check_topic(
             request->message_queue == NULL ? NULL : request->message_queue->topic, refusal))
         return false;
-    if (!grpc_check_filter(
-            request->filter_expression, &op->arena, &tags, &state->poll.tag_count, refusal))
+    if (!grpc_filter_of(op, request->filter_expression, &state->poll.filter, refusal))
         return false;
-    state->poll.tags = tags;
     state->poll.invisible_ms = op->node->config->invisible_push_ms;
     return request->auto_renew || grpc_check_invisible(request->invisible_duration,
                                       CHECK_INVISIBLE_MS_MIN, &state->poll.invisible_ms, refusal);
@@ -485,8 +482,7 @@ static bool poll_ask(
             .queue_step = poll->shard_count,
             .message_max = poll->message_max,
             .invisible_ms = poll->invisible_ms,
-            .tags = poll->tags,
-            .tag_count = poll->tag_count,
+            .filter = poll->filter,
             .retry = { .kind = group->retry,
                 .fixed_ms = group->retry_fixed_ms,
                 .attempt_max = group->max_attempts,
@@ -628,10 +624,7 @@ static void poll_park(struct receive_op *poll, const struct view_topic *topic)
         to->poll = poll;
         to->number = number;
         to->interest = (struct forward_interest){ .shard = row->row.id,
-            .at = { .group = poll->group,
-                .topic = poll->topic,
-                .tags = poll->tags,
-                .tag_count = poll->tag_count },
+            .at = { .group = poll->group, .topic = poll->topic, .filter = poll->filter },
             .ready = poll_on_ready };
         forward_interest_add(poll->node->forwarder, &to->interest);
     }

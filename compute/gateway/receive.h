@@ -21,8 +21,7 @@ struct receive_op {
     uint64_t client;             /* in: renewal_receiver() of a push consumer's; 0: not renewed */
     uint64_t poll_until_ns;      /* in: park until then; 0: answer at once */
     uint64_t deadline_ns;        /* in: it may wait so long for its node's share of a quota */
-    const struct bytes *tags;    /* in, borrowed until done */
-    uint32_t tag_count;          /* in; 0: all */
+    struct filter filter;        /* in, borrowed until done */
     /* in: once, never inside submit. OK: at least one message, valid until it returns. NOT_FOUND:
      * nothing in time. CANCELLED, or a failure of shard_receive. */
     void (*done)(struct receive_op *poll);

@@ -56,7 +56,7 @@ void forward_tell_clients(struct forwarder *forwarder, const struct forward_clie
  * fires once, then the interest is gone. Never inside add. */
 struct forward_interest {
     struct shard_id shard;    /* in */
-    struct shard_interest at; /* in: group, topic, tags (borrowed while added) */
+    struct shard_interest at; /* in: group, topic, filter (borrowed while added) */
     void (*ready)(struct forward_interest *interest); /* in */
     bool is_refused; /* out, when ready: nothing may be there, its owner keeps no more interests */
 

@@ -17,13 +17,14 @@
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "fields travel as they are in memory");
 static_assert(sizeof(struct shard_op) == 136, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_receive) == 168, "a new field has to travel");
+static_assert(
+    FIELDS_BYTES(shard_receive) == 152 + sizeof(struct filter), "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_query) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_pull) == 88, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_pull) == 80 + sizeof(struct filter), "a new field has to travel");
 
 /* A request behind its shard, or an answer. */
 struct layout {
@@ -43,50 +44,6 @@ struct layout {
 static enum status at_end(const struct reader *in)
 {
     return reader_left(in) == 0 ? STATUS_OK : STATUS_INVALID;
-}
-
-static size_t tags_bytes(const struct bytes *tags, uint32_t count)
-{
-    size_t size_bytes = 2;
-
-    for (uint32_t i = 0; i < count; i++)
-        size_bytes += 2 + tags[i].size_bytes;
-    return size_bytes;
-}
-
-static void tags_encode(struct writer *out, const struct bytes *tags, uint32_t count)
-{
-    ASSERT(count <= FORWARD_TAGS_MAX);
-    writer_u16_le(out, (uint16_t)count);
-    for (uint32_t i = 0; i < count; i++) {
-        ASSERT(tags[i].size_bytes <= UINT16_MAX);
-        writer_u16_le(out, (uint16_t)tags[i].size_bytes);
-        writer_bytes(out, tags[i]);
-    }
-}
-
-static enum status tags_decode(
-    struct reader *in, struct arena *arena, const struct bytes **tags, uint32_t *count)
-{
-    struct bytes *list = NULL;
-    uint16_t found;
-
-    TRY(reader_u16_le(in, &found));
-    if (found > FORWARD_TAGS_MAX || found > reader_left(in))
-        return STATUS_INVALID;
-    if (found > 0)
-        list = (struct bytes *)arena_alloc(arena, found * sizeof(*list));
-    if (found > 0 && list == NULL)
-        return STATUS_OVERLOAD;
-    for (uint16_t i = 0; i < found; i++) {
-        uint16_t size_bytes;
-
-        TRY(reader_u16_le(in, &size_bytes));
-        TRY(reader_bytes(in, size_bytes, &list[i]));
-    }
-    *tags = list;
-    *count = found;
-    return STATUS_OK;
 }
 
 static void retry_encode(struct writer *out, const struct shard_retry *retry)
@@ -238,7 +195,7 @@ static size_t receive_bytes(const struct shard_op *head)
 {
     const struct shard_receive *op = (const struct shard_receive *)head;
 
-    return tags_bytes(op->tags, op->tag_count);
+    return filter_bytes(&op->filter);
 }
 
 static void receive_encode(struct writer *out, const struct shard_op *head)
@@ -246,7 +203,7 @@ static void receive_encode(struct writer *out, const struct shard_op *head)
     const struct shard_receive *op = (const struct shard_receive *)head;
 
     retry_encode(out, &op->retry);
-    tags_encode(out, op->tags, op->tag_count);
+    filter_encode(out, &op->filter);
     if (op->receive != 0) /* from format 4 on */
         writer_u64_le(out, op->receive);
 }
@@ -256,7 +213,7 @@ static enum status receive_decode(struct reader *in, struct arena *arena, struct
     struct shard_receive *op = (struct shard_receive *)head;
 
     TRY(retry_decode(in, &op->retry));
-    TRY(tags_decode(in, arena, &op->tags, &op->tag_count));
+    TRY(filter_decode(in, arena, &op->filter));
     if (reader_left(in) > 0)
         TRY(reader_u64_le(in, &op->receive));
     if (op->message_max == 0 || op->message_max > RECEIVE_MESSAGES_MAX || op->queue_step == 0 ||
@@ -398,7 +355,7 @@ static size_t pull_bytes(const struct shard_op *head)
 {
     const struct shard_pull *op = (const struct shard_pull *)head;
 
-    return tags_bytes(op->tags, op->tag_count);
+    return filter_bytes(&op->filter);
 }
 
 static void pull_encode(struct writer *out, const struct shard_op *head)
@@ -406,7 +363,7 @@ static void pull_encode(struct writer *out, const struct shard_op *head)
     const struct shard_pull *op = (const struct shard_pull *)head;
 
     writer_u8(out, op->is_waiting);
-    tags_encode(out, op->tags, op->tag_count);
+    filter_encode(out, &op->filter);
 }
 
 static enum status pull_decode(struct reader *in, struct arena *arena, struct shard_op *head)
@@ -418,7 +375,7 @@ static enum status pull_decode(struct reader *in, struct arena *arena, struct sh
     if (op->message_max == 0 || op->message_max > RECEIVE_MESSAGES_MAX || is_waiting > 1)
         return STATUS_INVALID;
     op->is_waiting = is_waiting == 1;
-    return tags_decode(in, arena, &op->tags, &op->tag_count);
+    return filter_decode(in, arena, &op->filter);
 }
 
 static const struct layout pull_layout = { .fields = { FIELD(shard_pull, topic),
@@ -586,7 +543,7 @@ void forward_buffer_deinit(struct forward_buffer *buffer, struct mem *mem)
 
 size_t forward_codec_interest_bytes(const struct shard_interest *interest)
 {
-    return FORWARD_HEAD_BYTES + tags_bytes(interest->tags, interest->tag_count);
+    return FORWARD_HEAD_BYTES + filter_bytes(&interest->filter);
 }
 
 void forward_codec_interest_encode(
@@ -595,7 +552,7 @@ void forward_codec_interest_encode(
     writer_u64_le(out, shard.value);
     writer_u64_le(out, interest->group.value);
     writer_u64_le(out, interest->topic.value);
-    tags_encode(out, interest->tags, interest->tag_count);
+    filter_encode(out, &interest->filter);
 }
 
 enum status forward_codec_interest_decode(struct bytes payload, struct arena *arena,
@@ -606,7 +563,7 @@ enum status forward_codec_interest_decode(struct bytes payload, struct arena *ar
     TRY(reader_u64_le(&in, &shard->value));
     TRY(reader_u64_le(&in, &interest->group.value));
     TRY(reader_u64_le(&in, &interest->topic.value));
-    TRY(tags_decode(&in, arena, &interest->tags, &interest->tag_count));
+    TRY(filter_decode(&in, arena, &interest->filter));
     return at_end(&in);
 }
 

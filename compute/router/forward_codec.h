@@ -5,8 +5,8 @@
  *   SEND      shard, topic u64, queue u32, count u8, then `count` MESSAGE records (record.h)
  *             answer: queue u32, store time u64, then of each message its offset u64
  *   RECEIVE   shard, group, topic u64, queue count, first, step, message_max u32, bytes_max,
- *             invisible_ms, group_created_ms, client, renew_ms_max u64, retry, tags; from format 4
- *             on, unless it is 0, the receive's number u64
+ *             invisible_ms, group_created_ms, client, renew_ms_max u64, retry, filter; from format
+ *             4 on, unless it is 0, the receive's number u64
  *             answer: epoch u64, count u8, then of each attempt u32, invisible_until_ms u64 and a
  *             MESSAGE record
  *   ACK       shard, group, topic u64, queue u32, offset u64, attempt u32, is_invisible u8,
@@ -14,13 +14,13 @@
  *   DEAD      shard, group, topic u64, queue u32, offset u64, attempt u32, retry
  *   QUERY     shard, topic u64, queue u32, kind u8, time_ms, group u64; answer: offset u64
  *   SET       shard, group, topic u64, queue u32, offset u64
- *   PULL      shard, topic u64, queue u32, offset u64, message_max u32, is_waiting u8, tags
+ *   PULL      shard, topic u64, queue u32, offset u64, message_max u32, is_waiting u8, filter
  *             answer, also with NOT_FOUND and INVALID: next offset u64, count u8, MESSAGE records
- *   INTEREST  shard, group, topic u64, tags; answered when there may be something
+ *   INTEREST  shard, group, topic u64, filter; answered when there may be something
  *   CLIENTS   kind u8 (1: one is gone, 2: with receives), period_ms u64, count u16, u64 of each;
  *             of kind 2 then: first, next u64, lost count u16, u64 of each; with 0x80 in the kind,
  *             from format 7 on, then: count u16, and of each instance its id u64 and count u16
- *   tags      count u16, then of each length u16 and bytes
+ *   filter    see net/proto/filter.h
  *   retry     kind u8, fixed_ms u64, attempt_max, dead_queue u32, length u16, the topic's name
  *
  * The call's status is the operation's. NOT_OWNER: nothing happened, the shard is not there.
@@ -44,9 +44,8 @@ enum forward_method {
     FORWARD_CLIENTS = 0x0309,
 };
 
-#define FORWARD_TAGS_MAX    1024
 #define FORWARD_CLIENTS_MAX 65535u
-#define FORWARD_HEAD_BYTES  (512 + NAME_BYTES_MAX) /* all of a payload but tags and messages */
+#define FORWARD_HEAD_BYTES  (512 + NAME_BYTES_MAX) /* all of a payload but filter and messages */
 
 /* An operation of any kind. */
 union forward_any_op {

@@ -317,11 +317,7 @@ static bool matches(const struct fake_message *message, const struct shard_recei
         return false;
     if (message->message.queue % op->queue_step != op->queue_first)
         return false;
-    for (uint32_t i = 0; i < op->tag_count; i++) {
-        if (message->message.has_tag && bytes_equal(message->message.tag, op->tags[i]))
-            return true;
-    }
-    return op->tag_count == 0;
+    return filter_matches(&op->filter, &message->message);
 }
 
 static void do_receive(struct shard *shard, struct shard_receive *op, bool is_cancelled)
@@ -355,7 +351,7 @@ static void do_receive(struct shard *shard, struct shard_receive *op, bool is_ca
     fake_shard.receive_count++;
     fake_shard.last_invisible_ms = op->invisible_ms;
     fake_shard.last_message_max = op->message_max;
-    fake_shard.last_tag_count = op->tag_count;
+    fake_shard.last_tag_count = op->filter.tag_count;
     op->messages = found;
     op->epoch = FAKE_EPOCH;
     if (op->head.status == STATUS_OK && op->message_count == 0)

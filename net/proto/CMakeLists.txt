@@ -1,7 +1,26 @@
 # The vocabulary that peers share: what is on the wire and on disk at once.
 tide_library(tide_proto SOURCES block.c storage.c meta.c meta_row.c record.c
         bill.c capacity.c copies.c disk.c enrol.c events.c fields.c operators.c pool.c probe.c quota.c shard_report.c space.c voters.c
+        filter*.c
     USES tide_base)
+
+# The scanner and the parser of SQL92 filters. Generated files are not held to our warnings.
+find_program(RE2C re2c REQUIRED)
+find_program(LEMON lemon REQUIRED)
+set(out "${CMAKE_CURRENT_BINARY_DIR}/generated")
+file(MAKE_DIRECTORY "${out}")
+add_custom_command(OUTPUT "${out}/filter_grammar.c" BYPRODUCTS "${out}/filter_grammar.h"
+    COMMAND ${LEMON} -q -l "-d${out}" "${CMAKE_CURRENT_SOURCE_DIR}/filter_grammar.y"
+    DEPENDS filter_grammar.y VERBATIM)
+add_custom_command(OUTPUT "${out}/filter_scan.c"
+    COMMAND ${RE2C} -W -Werror -i --no-generation-date -o "${out}/filter_scan.c" "${CMAKE_CURRENT_SOURCE_DIR}/filter_scan.re"
+    DEPENDS filter_scan.re "${out}/filter_grammar.c" VERBATIM)
+set_source_files_properties("${out}/filter_grammar.c" "${out}/filter_scan.c"
+    PROPERTIES COMPILE_OPTIONS -w COMPILE_DEFINITIONS NDEBUG)
+target_sources(tide_proto PRIVATE "${out}/filter_grammar.c" "${out}/filter_scan.c")
+tide_test(filter_tests SOURCES tests/test_filter*.c USES tide_proto)
+tide_bench(bench_filter SOURCES bench/bench_filter.c USES tide_proto)
+tide_fuzz(fuzz_filter SOURCES fuzz/fuzz_filter.c CORPUS fuzz/corpus_filter USES tide_proto)
 
 tide_test(record_tests SOURCES tests/test_record.c tests/test_record_message.c USES tide_proto)
 tide_fuzz(fuzz_record SOURCES fuzz/fuzz_record.c CORPUS fuzz/corpus_record USES tide_proto)

@@ -233,6 +233,7 @@ enum status record_message_decode(
     uint8_t flags;
 
     TRY(read_head(&in, &message, &flags));
+    message.lists = in.rest;
     TRY(read_count(&in, RECORD_KEYS_MAX, &message.key_count));
     TRY(read_slices(&in, message.key_count, arena, &message.keys));
     TRY(read_count(&in, RECORD_PROPERTIES_MAX, &message.property_count));
@@ -257,16 +258,6 @@ enum status record_message_decode(
 enum status record_message_peek(struct bytes body, struct record_message *out)
 {
     return record_message_decode(body, NULL, out);
-}
-
-bool record_message_matches(
-    const struct record_message *message, const struct bytes *tags, uint32_t tag_count)
-{
-    for (uint32_t i = 0; i < tag_count && message->has_tag; i++) {
-        if (bytes_equal(tags[i], message->tag))
-            return true;
-    }
-    return tag_count == 0;
 }
 
 enum status record_rules_decode(struct reader *in, struct record_rules *out)

@@ -115,6 +115,7 @@ struct record_message {
     uint32_t key_count, property_count;
     const struct bytes *keys;
     const struct record_property *properties;
+    struct bytes lists; /* of a decoded one: from its key_count on, as it is encoded */
     struct bytes message_id;
     struct bytes tag;
     struct bytes born_host;
@@ -273,6 +274,3 @@ MUST_USE enum status record_message_decode(
     struct bytes body, struct arena *arena, struct record_message *out);
 /* Without keys and properties: no array, no arena. Checks the whole body's shape. */
 MUST_USE enum status record_message_peek(struct bytes body, struct record_message *out);
-/* Does a filter let it through? No tags: all. */
-bool record_message_matches(
-    const struct record_message *message, const struct bytes *tags, uint32_t tag_count);

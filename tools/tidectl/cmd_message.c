@@ -499,6 +499,7 @@ static const struct tool_flag receive_flags[] = {
     { "wait", 0, TOOL_FLAG_DURATION, "TIME", "stop when nothing came for so long (10s)" },
     { "invisible", 0, TOOL_FLAG_DURATION, "TIME", "when it comes again without an ack (30s)" },
     { "tag", 0, TOOL_FLAG_TEXT, "EXPR", "only messages with this tag, or tags as a || b" },
+    { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages for which this SQL92 expression is true" },
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -508,6 +509,7 @@ static const struct tool_flag tail_flags[] = {
     { "count", 0, TOOL_FLAG_NUMBER, "N", "stop after N messages (never)" },
     { "wait", 0, TOOL_FLAG_DURATION, "TIME", "stop when nothing came for so long (never)" },
     { "tag", 0, TOOL_FLAG_TEXT, "EXPR", "only messages with this tag, or tags as a || b" },
+    { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages for which this SQL92 expression is true" },
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

@@ -16,6 +16,7 @@ struct receiving {
     struct tool *tool;
     struct tool_client *client;
     const char *topic, *group, *expression;
+    bool is_sql;
     uint64_t count, wait_ms, invisible_ms;
     bool is_acking;
     uint64_t received, acked, ack_failed;
@@ -99,7 +100,8 @@ static enum tool_exit poll_once(struct receiving *receiving, uint64_t wait_ms)
     topic.name = (char *)(uintptr_t)receiving->topic;
     queue.topic = &topic;
     queue.id = -1;
-    filter.type = APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
+    filter.type = receiving->is_sql ? APACHE__ROCKETMQ__V2__FILTER_TYPE__SQL
+                                    : APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
     filter.expression = (char *)(uintptr_t)receiving->expression;
     duration_set(&invisible, receiving->invisible_ms);
     duration_set(&polling, wait_ms);
@@ -205,10 +207,13 @@ int cmd_message_receive(struct tool *tool, const struct tool_args *args)
 
     if (code != TOOL_DONE)
         return code;
+    if (tool_args_has(args, "sql") && tool_args_has(args, "tag"))
+        return tool_fail(TOOL_USAGE, "--sql", "TAGS = 'a' AND ...", "it does not go with --tag");
     receiving->tool = tool;
     receiving->topic = args->words[0];
     receiving->group = tool_args_text(args, "group", config.group);
-    receiving->expression = tool_args_text(args, "tag", "*");
+    receiving->is_sql = tool_args_has(args, "sql");
+    receiving->expression = tool_args_text(args, receiving->is_sql ? "sql" : "tag", "*");
     receiving->count = tool_args_number(args, "count", 1);
     receiving->wait_ms = tool_args_number(args, "wait", 10000);
     receiving->invisible_ms = tool_args_number(args, "invisible", 30000);

@@ -43,6 +43,7 @@ struct tail {
     struct tool_client *client; /* NULL: to be connected */
     struct tool_client_config config;
     const char *topic, *expression;
+    bool is_sql;
     struct message_from from;
     uint64_t count, printed, wait_ms, last_ns;
     struct tail_queue **queues;
@@ -248,7 +249,8 @@ static void queue_pull(struct tail_queue *queue)
 
     queue_name_fill(&name, queue);
     group.name = (char *)(uintptr_t)tail->config.group; /* required, and not asked for */
-    filter.type = APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
+    filter.type = tail->is_sql ? APACHE__ROCKETMQ__V2__FILTER_TYPE__SQL
+                               : APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
     filter.expression = (char *)(uintptr_t)tail->expression;
     polling.seconds = (int64_t)(wait_ms / 1000);
     polling.nanos = (int32_t)(wait_ms % 1000) * 1000000;
@@ -417,9 +419,12 @@ int cmd_message_tail(struct tool *tool, const struct tool_args *args)
     if (message_from_parse(from, env_wall_ms(tool->env), &tail->from) != STATUS_OK)
         return tool_fail(TOOL_USAGE, "--from",
             "earliest, latest, 4711, -10, -15m, 2026-12-18T04:42:00Z", "%s is none of these", from);
+    if (tool_args_has(args, "sql") && tool_args_has(args, "tag"))
+        return tool_fail(TOOL_USAGE, "--sql", "TAGS = 'a' AND ...", "it does not go with --tag");
     tail->tool = tool;
     tail->topic = args->words[0];
-    tail->expression = tool_args_text(args, "tag", "*");
+    tail->is_sql = tool_args_has(args, "sql");
+    tail->expression = tool_args_text(args, tail->is_sql ? "sql" : "tag", "*");
     tail->count = tool_args_number(args, "count", 0);
     tail->wait_ms = tool_args_number(args, "wait", 0);
     tail->last_ns = now_ns(tail);

@@ -187,8 +187,10 @@ async function requests() {
   check('receiving from a topic nobody made: 40402', r.code === 40402, r);
   r = await receive(GROUP, { invisible: 1 });
   check('an invisible time of 1 s: 40011', r.code === 40011, r);
-  r = await receive(GROUP, { filter: new definition.FilterExpression().setType(2).setExpression('a > 1') });
-  check('a SQL filter is refused with a sentence', r.code >= 40000 && !!r.text, r);
+  r = await receive(
+      GROUP, { filter : new definition.FilterExpression().setType(2).setExpression('a + 1 > 1') });
+  check('arithmetic in an SQL filter: 40010 with a sentence',
+      r.code === 40010 && /arithmetic/.test(r.text), r);
 }
 
 async function receipts() {

@@ -33,17 +33,16 @@ static void check_receive(
     const struct Apache__Rocketmq__V2__ReceiveMessageRequest *request, struct arena *arena)
 {
     struct refusal refusal = { .code = 0 };
-    struct bytes *tags = NULL;
-    uint32_t count = 0;
+    struct filter filter;
     uint64_t ms = 0;
 
     check_refusal(grpc_check_group(request->group, &refusal), &refusal);
     if (request->message_queue != NULL)
         check_refusal(grpc_check_topic(request->message_queue->topic, &refusal), &refusal);
-    bool is_fine = grpc_check_filter(request->filter_expression, arena, &tags, &count, &refusal);
+    bool is_fine = grpc_check_filter(request->filter_expression, arena, &filter, &refusal);
     check_refusal(is_fine, &refusal);
-    for (uint32_t i = 0; is_fine && i < count; i++)
-        ASSERT(tags[i].size_bytes > 0);
+    for (uint32_t i = 0; is_fine && i < filter.tag_count; i++)
+        ASSERT(filter.tags[i].size_bytes > 0);
     is_fine = grpc_check_invisible(request->invisible_duration, 1000, &ms, &refusal);
     check_refusal(is_fine, &refusal);
     ASSERT(!is_fine || ms >= 1000);

@@ -85,13 +85,13 @@ Test(grpc_check, filters)
         { 1, "a|b", -1, { NULL }, 40010 },
         { 1, "a|||b", -1, { NULL }, 40010 },
         { 1, "a\nb", -1, { NULL }, 40010 },
-        { 2, "a > 1", -1, { NULL }, 50500 },
+        { 2, "a > 1", 0, { NULL }, 0 },
+        { 2, "a LIKE 'x'", -1, { NULL }, 40010 },
         { 7, "a", -1, { NULL }, 40010 },
     };
     struct mem mem;
     struct arena arena;
-    struct bytes *tags;
-    uint32_t count;
+    struct filter wanted;
 
     mem_init(&mem, 0);
     arena_init(&arena, &mem, MIB(1));
@@ -100,18 +100,18 @@ Test(grpc_check, filters)
 
         filter.type = (Apache__Rocketmq__V2__FilterType)cases[i].type;
         filter.expression = (char *)(uintptr_t)cases[i].text;
-        bool is_good = grpc_check_filter(&filter, &arena, &tags, &count, &refusal);
+        bool is_good = grpc_check_filter(&filter, &arena, &wanted, &refusal);
         cr_assert_eq(is_good, cases[i].count >= 0, "case %u", i);
         if (!is_good) {
             cr_assert_eq((int)refusal.code, cases[i].code, "case %u", i);
             continue;
         }
-        cr_assert_eq((int)count, cases[i].count, "case %u: %u", i, count);
-        for (unsigned k = 0; k < count; k++)
-            cr_assert(bytes_equal_text(tags[k], cases[i].tags[k]), "case %u tag %u", i, k);
+        cr_assert_eq((int)wanted.tag_count, cases[i].count, "case %u", i);
+        for (unsigned k = 0; k < wanted.tag_count; k++)
+            cr_assert(bytes_equal_text(wanted.tags[k], cases[i].tags[k]), "case %u tag %u", i, k);
     }
-    cr_assert(grpc_check_filter(NULL, &arena, &tags, &count, &refusal));
-    cr_assert_eq(count, 0);
+    cr_assert(grpc_check_filter(NULL, &arena, &wanted, &refusal));
+    cr_assert_eq(wanted.tag_count, 0);
     arena_deinit(&arena);
     mem_deinit(&mem);
 }
@@ -121,8 +121,7 @@ Test(grpc_check, filters_have_limits)
     static char text[8192];
     struct mem mem;
     struct arena arena;
-    struct bytes *tags;
-    uint32_t count;
+    struct filter wanted;
     PB(FilterExpression) filter = PB_INIT(FILTER_EXPRESSION);
 
     mem_init(&mem, 0);
@@ -130,19 +129,19 @@ Test(grpc_check, filters_have_limits)
     filter.expression = text;
     for (unsigned i = 0; i < CHECK_TAGS_MAX; i++)
         memcpy(text + 3 * i, "t||", 4);
-    cr_assert(grpc_check_filter(&filter, &arena, &tags, &count, &refusal));
-    cr_assert_eq(count, CHECK_TAGS_MAX);
+    cr_assert(grpc_check_filter(&filter, &arena, &wanted, &refusal));
+    cr_assert_eq(wanted.tag_count, CHECK_TAGS_MAX);
     memcpy(text + 3 * CHECK_TAGS_MAX, "t", 2);
-    cr_assert(!grpc_check_filter(&filter, &arena, &tags, &count, &refusal));
+    cr_assert(!grpc_check_filter(&filter, &arena, &wanted, &refusal));
     memset(text, 't', 4097);
     text[4097] = 0;
-    cr_assert(!grpc_check_filter(&filter, &arena, &tags, &count, &refusal));
+    cr_assert(!grpc_check_filter(&filter, &arena, &wanted, &refusal));
     text[4096] = 0;
-    cr_assert(grpc_check_filter(&filter, &arena, &tags, &count, &refusal));
+    cr_assert(grpc_check_filter(&filter, &arena, &wanted, &refusal));
     arena_deinit(&arena);
     arena_init(&arena, &mem, 64); /* no memory is a refusal too */
     text[3] = 0;
-    cr_assert(!grpc_check_filter(&filter, &arena, &tags, &count, &refusal));
+    cr_assert(!grpc_check_filter(&filter, &arena, &wanted, &refusal));
     cr_assert_eq((int)refusal.code, 42900);
     arena_deinit(&arena);
     mem_deinit(&mem);
@@ -269,7 +268,8 @@ Test(grpc_check, settings)
     cr_assert_eq(settings_code(), 40003);
     settings_make(false, 2);
     filter.type = PB_ENUM(FILTER_TYPE__SQL);
-    cr_assert_eq(settings_code(), 50500);
+    filter.expression = (char *)(uintptr_t) "a + 1 > 2";
+    cr_assert_eq(settings_code(), 40010);
 }
 
 Test(grpc_check, client_properties)

@@ -379,7 +379,7 @@ static V2(TelemetryCommand) * make_sql_settings(void)
 
     *filter = (V2(FilterExpression))V2_INIT(FILTER_EXPRESSION);
     filter->type = V2_ENUM(FILTER_TYPE__SQL);
-    filter->expression = (char *)(uintptr_t) "a > 1";
+    filter->expression = (char *)(uintptr_t) "a LIKE 'x'";
     *entry = (V2(SubscriptionEntry))V2_INIT(SUBSCRIPTION_ENTRY);
     entry->topic = make_resource(&r, "one");
     entry->expression = filter;
@@ -424,7 +424,7 @@ Test(grpc_session, who_cannot_fail_starts, .init = open_fixture)
         bool is_started = cases[i].is_started;
 
         cr_assert_eq(start_with(&stream[0], &caller, make_sql_settings()),
-            is_started ? 20000 : 50500, "case %u", i);
+            is_started ? 20000 : 40010, "case %u", i);
         cr_assert_eq(start_with(&stream[1], &caller, make_settings(false, NULL, "no group")),
             is_started ? 20000 : 40003, "case %u", i);
         fake_meta.is_silent = true; /* a leader is elected */

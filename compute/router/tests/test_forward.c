@@ -434,8 +434,8 @@ static size_t encode(unsigned kind)
         .message_max = 32,
         .bytes_max = 9,
         .invisible_ms = 10,
-        .tags = keys,
-        .tag_count = 2,
+        .filter.tags = keys,
+        .filter.tag_count = 2,
         .retry = { 2, 17, 18, 3, { (const uint8_t *)"orders", 6 } },
         .client = 19,
         .renew_ms_max = 20,
@@ -446,7 +446,7 @@ static size_t encode(unsigned kind)
     const struct shard_invisible receipt = { { .kind = SHARD_OP_INVISIBLE }, { 2 }, { 3 }, 4, 5, 6,
         7, 0 };
     const struct shard_interest interest = {
-        .group = { 2 }, .topic = { 3 }, .tags = keys, .tag_count = 2
+        .group = { 2 }, .topic = { 3 }, .filter.tags = keys, .filter.tag_count = 2
     };
     struct writer out = writer_make(wire, sizeof(wire));
 
@@ -500,13 +500,13 @@ Test(forward_codec, round_trips_and_cuts)
             cr_assert_eq(out.receive.renew_ms_max, 20);
             cr_assert_eq(out.receive.retry.attempt_max, 18);
             cr_assert(bytes_equal_text(out.receive.retry.topic_name, "orders"));
-            cr_assert(bytes_equal(out.receive.tags[1], keys[1]));
+            cr_assert(bytes_equal(out.receive.filter.tags[1], keys[1]));
         } else if (kind == 2) {
             cr_assert_eq(out.receipt.head.kind, SHARD_OP_INVISIBLE);
             cr_assert_eq(out.receipt.offset, 5);
             cr_assert_eq(out.receipt.invisible_ms, 7);
         } else if (kind == 3) {
-            cr_assert_eq(out.interest.tag_count, 2);
+            cr_assert_eq(out.interest.filter.tag_count, 2);
         } else if (kind == 4) {
             check_message(&out.result.messages[0]);
             cr_assert_eq(out.result.epoch, 21);

@@ -146,8 +146,8 @@ static size_t encode(unsigned kind)
         .queue = 4,
         .offset = 5,
         .message_max = 2,
-        .tags = tags,
-        .tag_count = 1,
+        .filter.tags = tags,
+        .filter.tag_count = 1,
         .is_waiting = true,
         .next_offset = 6,
         .messages = &message,
@@ -203,7 +203,7 @@ static void check(unsigned kind, const struct decoded *out)
         return;
     case 3:
         cr_assert(out->pull.is_waiting);
-        cr_assert(bytes_equal_text(out->pull.tags[0], "red"));
+        cr_assert(bytes_equal_text(out->pull.filter.tags[0], "red"));
         return;
     case 4:
         cr_assert_eq(out->pulled.next_offset, 6);

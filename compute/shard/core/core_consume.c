@@ -341,8 +341,7 @@ static enum status look_at(
 
     TRY(record_message_peek(body, &message));
     *out = LOOK_TAKE;
-    if (message.store_time_ms < work->expired_ms ||
-        !record_message_matches(&message, op->tags, op->tag_count))
+    if (message.store_time_ms < work->expired_ms || !filter_matches(&op->filter, &message))
         *out = LOOK_SKIP;
     else if (work->taken_count > 0 && work->bytes + body.size_bytes > op->bytes_max)
         *out = LOOK_STOP;
@@ -639,7 +638,7 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     }
     work->op->head.wait.load_position = SHARD_NO_POSITION;
     work->failure = STATUS_OK;
-    work->scan_left = SHARD_SCAN_MAX;
+    work->scan_left = filter_budget(&work->op->filter, SHARD_SCAN_MAX);
     work->expired_ms = shard_core_expired_ms(core);
     work->bytes = 0;
     work->rules = shard_core_metering(core);

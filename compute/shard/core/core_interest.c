@@ -91,7 +91,7 @@ static bool has_fresh(const struct shard_core *core, const struct shard_queue *q
            consumption->unacked_count < shard_core_unacked_max(core);
 }
 
-/* Something this group could get now, tags aside. */
+/* Something this group could get now, filters aside. */
 static bool is_available(
     const struct shard_core *core, struct topic_id topic, struct group_id group)
 {
@@ -179,7 +179,7 @@ void core_interest_on_message(struct shard_core *core, const struct record_messa
 
         DL_FOREACH(set->parked, interest)
         {
-            if (record_message_matches(message, interest->tags, interest->tag_count))
+            if (filter_matches(&interest->filter, message))
                 break;
         }
         if (interest != NULL)

@@ -1,5 +1,5 @@
 /* Core. Parked polls by (topic, group). One message wakes one of them per group, the one that waits
- * longest and whose tags match; more messages wake more. Who was woken is in core->firing until it
+ * longest and whose filter fits; more messages wake more. Who was woken is in core->firing until it
  * is told, in the same turn. */
 #pragma once
 

@@ -118,10 +118,11 @@ static enum status take_from(
     struct shard_core *core, struct pull_work *work, const struct shard_queue *queue)
 {
     struct message_cursor cursor = core_find_from(queue, work->at);
+    uint32_t budget = filter_budget(&work->op->filter, SHARD_SCAN_MAX);
     uint64_t bytes = 0;
 
     cursor.position = u64_max(cursor.position, work->walk_position);
-    for (uint32_t left = SHARD_SCAN_MAX; left > 0 && work->at < queue->next_offset; left--) {
+    for (uint32_t left = budget; left > 0 && work->at < queue->next_offset; left--) {
         struct record_message message;
         enum status status = core_find(core, queue, work->at, &cursor);
 
@@ -139,7 +140,7 @@ static enum status take_from(
         if (is_full(work, bytes))
             return STATUS_OK;
         bool is_wanted = message.store_time_ms >= shard_core_expired_ms(core) &&
-                         record_message_matches(&message, work->op->tags, work->op->tag_count);
+                         filter_matches(&work->op->filter, &message);
         if (is_wanted &&
             !shard_op_may_take(&work->op->head, message.message_type, message.body.size_bytes))
             return STATUS_THROTTLED;

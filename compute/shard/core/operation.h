@@ -2,6 +2,7 @@
  * shard.h submits them, the core decides them. Also the limits that it decides by. */
 #pragma once
 
+#include "net/proto/filter.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/quota.h"
 #include "net/proto/record.h"
@@ -130,8 +131,7 @@ struct shard_receive {
     uint32_t message_max;             /* in: 1..RECEIVE_MESSAGES_MAX */
     uint64_t bytes_max;               /* in: stop above it; at least one message; 0: 4 MiB */
     uint64_t invisible_ms;            /* in */
-    const struct bytes *tags;         /* in, borrowed until done: match any; count 0: all */
-    uint32_t tag_count;
+    struct filter filter;             /* in, borrowed until done */
     struct shard_retry retry; /* in */
     /* in: a push delivery's client, which is renewed for while it lives, renew_ms_max in all;
      * 0: none */
@@ -158,8 +158,7 @@ struct shard_receive {
 struct shard_interest {
     struct group_id group;    /* in */
     struct topic_id topic;    /* in */
-    const struct bytes *tags; /* in, borrowed while added */
-    uint32_t tag_count;
+    struct filter filter;     /* in, borrowed while added */
     void (*ready)(struct shard_interest *interest); /* in */
     void *context;
 
@@ -252,8 +251,7 @@ struct shard_pull {
     uint32_t queue;           /* in */
     uint64_t offset;          /* in */
     uint32_t message_max;     /* in: 1..RECEIVE_MESSAGES_MAX */
-    const struct bytes *tags; /* in, borrowed until done */
-    uint32_t tag_count;
+    struct filter filter;     /* in, borrowed until done */
     bool is_waiting;      /* in: for something to be there, or for shard_pull_cancel() */
     uint64_t next_offset; /* out: pull from there next; unless it is another failure */
     const struct record_message *messages; /* out: valid until done returns */

@@ -9,9 +9,10 @@
 
 static struct shard_interest interest(uint64_t group, const struct bytes *tag)
 {
-    return (struct shard_interest){
-        .group = { group }, .topic = { TOPIC }, .tags = tag, .tag_count = tag == NULL ? 0 : 1
-    };
+    return (struct shard_interest){ .group = { group },
+        .topic = { TOPIC },
+        .filter.tags = tag,
+        .filter.tag_count = tag == NULL ? 0 : 1 };
 }
 
 static uint32_t firing(struct harness *harness, struct shard_interest **out)

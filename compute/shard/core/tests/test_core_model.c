@@ -152,8 +152,8 @@ static void step_receive(struct model *model)
         .retry = { .attempt_max = group == 0 ? 0 : ATTEMPT_MAX,
             .dead_queue = 3,
             .topic_name = BYTES_LITERAL("t") },
-        .tags = &tag,
-        .tag_count = group == 0 ? 0 : 1 };
+        .filter.tags = &tag,
+        .filter.tag_count = group == 0 ? 0 : 1 };
     enum status status = harness_receive(&model->harness, &work, &op);
 
     if (status == STATUS_OK) {

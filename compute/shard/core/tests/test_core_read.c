@@ -204,8 +204,8 @@ Test(core_read, pulls)
         struct shard_pull op = { .topic = { TOPIC },
             .offset = cases[i].offset,
             .message_max = cases[i].message_max,
-            .tags = cases[i].tags,
-            .tag_count = cases[i].tags != NULL ? 1 : 0 };
+            .filter.tags = cases[i].tags,
+            .filter.tag_count = cases[i].tags != NULL ? 1 : 0 };
 
         fill(&harness);
         harness_take_over(&harness);
@@ -267,8 +267,8 @@ Test(core_read, a_pull_stops_at_its_allowance)
     struct shard_pull op = { .head.allowance = { .take = take_counted, .context = &left },
         .topic = { TOPIC },
         .message_max = 32,
-        .tags = &odd,
-        .tag_count = 1 };
+        .filter.tags = &odd,
+        .filter.tag_count = 1 };
     struct harness harness;
     struct pull_work work;
 

@@ -85,8 +85,8 @@ Test(core_receive, filters_and_budgets)
     (void)harness_send(&harness, TOPIC, 0, "b", "b");
     (void)harness_send(&harness, TOPIC, 0, "empty tag", "");
     (void)harness_send(&harness, TOPIC, 0, "a", "a");
-    op.tags = tags;
-    op.tag_count = 2;
+    op.filter.tags = tags;
+    op.filter.tag_count = 2;
     cr_expect_eq(receive(&harness, &op, &first), 2);
     cr_expect_eq(first, 2);
     cr_expect_eq(receive(&harness, &op, &first), 0, "what was filtered out is done");
@@ -166,8 +166,8 @@ Test(core_receive, a_filter_that_nothing_passes_yields_and_goes_on)
     for (uint32_t i = 0; i < 5000; i++)
         (void)harness_send(&harness, TOPIC, 0, "m", "common");
     (void)harness_send(&harness, TOPIC, 0, "m", "rare");
-    op.tags = &tag;
-    op.tag_count = 1;
+    op.filter.tags = &tag;
+    op.filter.tag_count = 1;
     core_receive_init(&work, &op, &harness.mem);
     cr_expect_eq(core_receive(&harness.core, &work), STATUS_AGAIN);
     cr_expect_eq(work.op->head.wait.load_position, SHARD_NO_POSITION);

@@ -1,0 +1,117 @@
+/* A filter between nodes; filter.h has the layout. An expression travels as its text, so there is
+ * one reader of expressions, whoever sends them. */
+#include "base/assert.h"
+#include "net/proto/filter_private.h"
+
+#define HAS_PARTS      0xFFFFu /* in place of a count of tags */
+#define PART_TAGS      (1u << 0)
+#define PART_SQL       (1u << 1)
+#define PARTS_ALL      (PART_TAGS | PART_SQL)
+#define FIXED_BYTES    16
+#define TERMS_PER_TAGS 16 /* take about as long as finding a message and its tag */
+
+uint32_t filter_budget(const struct filter *filter, uint32_t count)
+{
+    if (filter->sql == NULL)
+        return count;
+    return u32_max(count / (1 + filter->sql->term_count / TERMS_PER_TAGS), 1);
+}
+
+static size_t texts_bytes(const struct bytes *texts, uint32_t count)
+{
+    size_t size_bytes = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        size_bytes += 2 + texts[i].size_bytes;
+    return size_bytes;
+}
+
+static void text_write(struct writer *out, struct bytes text)
+{
+    ASSERT(text.size_bytes <= UINT16_MAX);
+    writer_u16_le(out, (uint16_t)text.size_bytes);
+    writer_bytes(out, text);
+}
+
+static void texts_write(struct writer *out, const struct bytes *texts, uint32_t count)
+{
+    writer_u16_le(out, (uint16_t)count);
+    for (uint32_t i = 0; i < count; i++)
+        text_write(out, texts[i]);
+}
+
+static enum status text_read(struct reader *in, struct bytes *out)
+{
+    uint16_t size_bytes;
+
+    TRY(reader_u16_le(in, &size_bytes));
+    return reader_bytes(in, size_bytes, out);
+}
+
+static enum status texts_read(struct reader *in, struct arena *arena, uint32_t count_max,
+    const struct bytes **texts, uint32_t *count)
+{
+    struct bytes *list = NULL;
+    uint16_t found;
+
+    TRY(reader_u16_le(in, &found));
+    if (found > count_max || found > reader_left(in))
+        return STATUS_INVALID;
+    if (found > 0)
+        list = (struct bytes *)arena_alloc(arena, found * sizeof(*list));
+    if (found > 0 && list == NULL)
+        return STATUS_OVERLOAD;
+    for (uint16_t i = 0; i < found; i++)
+        TRY(text_read(in, &list[i]));
+    *texts = list;
+    *count = found;
+    return STATUS_OK;
+}
+
+size_t filter_bytes(const struct filter *filter)
+{
+    return FIXED_BYTES + texts_bytes(filter->tags, filter->tag_count) +
+           (filter->sql == NULL ? 0 : filter->sql->text.size_bytes);
+}
+
+void filter_encode(struct writer *out, const struct filter *filter)
+{
+    unsigned parts = filter->sql != NULL ? PART_SQL : 0;
+
+    ASSERT(filter->tag_count <= FILTER_TAGS_MAX);
+    if (parts != 0) {
+        writer_u16_le(out, HAS_PARTS);
+        writer_u8(out, (uint8_t)(parts | (filter->tag_count > 0 ? PART_TAGS : 0)));
+    }
+    if (parts == 0 || filter->tag_count > 0)
+        texts_write(out, filter->tags, filter->tag_count);
+    if (filter->sql != NULL)
+        text_write(out, filter->sql->text);
+}
+
+enum status filter_decode(struct reader *in, struct arena *arena, struct filter *out)
+{
+    struct filter filter = { 0 };
+    struct reader ahead = *in;
+    uint8_t parts = PART_TAGS;
+    uint16_t first;
+
+    TRY(reader_u16_le(&ahead, &first));
+    if (first == HAS_PARTS) {
+        TRY(reader_u8(&ahead, &parts));
+        *in = ahead;
+    }
+    if ((parts & ~PARTS_ALL) != 0)
+        return STATUS_INVALID;
+    if ((parts & PART_TAGS) != 0)
+        TRY(texts_read(in, arena, FILTER_TAGS_MAX, &filter.tags, &filter.tag_count));
+    if ((parts & PART_SQL) != 0) {
+        char sentence[FILTER_SENTENCE_BYTES];
+        struct bytes text;
+
+        TRY(text_read(in, &text));
+        TRY(filter_sql_compile(text, arena, &filter.sql, sentence));
+    }
+    *out = filter;
+    return STATUS_OK;
+}
