@@ -1,5 +1,5 @@
 /* Any bytes as an SQL92 expression, and as a filter from a peer. A refusal has a sentence in UTF-8.
- * What is taken arrives at another node, and says the same of a message as it is sent and stored. */
+ * What is taken arrives at another node, and says the same of a sent and a stored message. */
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/proto/filter.h"
