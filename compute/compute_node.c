@@ -12,6 +12,7 @@
 #include "compute/forget.h"
 #include "compute/gateway/grpc_gateway.h"
 #include "compute/gateway/port.h"
+#include "compute/group_metrics.h"
 #include "compute/group_start.h"
 #include "compute/membership.h"
 #include "compute/metering.h"
@@ -145,6 +146,7 @@ void compute_node_destroy(struct compute_node *node)
     forget_destroy(node->forget);
     metering_destroy(node->metering);
     sleeping_destroy(node->sleeping);
+    group_metrics_destroy(node->group_metrics);
     group_start_destroy(node->starts);
     forward_destroy(node->forwarder);
     ownership_destroy(node->ownership);
@@ -504,6 +506,7 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
     compute_metrics_register(node);
     node->metering = metering_create(node);
     node->sleeping = sleeping_create(node);
+    node->group_metrics = group_metrics_create(node);
     node->starts = group_start_create(node);
     compute_sweep(&node->sweep_timer);
 }

@@ -52,6 +52,7 @@ struct compute_node {
     struct sleeping *sleeping;
     struct arrivals arrivals; /* of push consumers, through this node */
     struct group_start *starts;
+    struct group_metrics *group_metrics;
     struct access *access;
     struct session_table *sessions;
     struct grpc_gateway *gateway;
@@ -68,6 +69,10 @@ struct compute_node {
     uint32_t poll_turns[COMPUTE_POLL_TURNS]; /* by group and topic */
     struct receive_op *parked;
     uint32_t backoff_counts[COMPUTE_TENANT_SLOTS];
+
+    /* private to ask_service.c and router/ask_all.c */
+    uint32_t operator_ask_count;
+    uint64_t noted_order; /* hash of the last record that it wrote into the audit */
 
     /* private to router.c */
     struct router_wait *waits;

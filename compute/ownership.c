@@ -17,6 +17,7 @@
 #include "base/hash.h"
 #include "compute/cache_share.h"
 #include "compute/compute_node.h"
+#include "compute/group_metrics.h"
 #include "compute/router/forward.h"
 #include "compute/router/forward_service.h"
 #include "compute/shard/shard_meter.h"
@@ -232,6 +233,7 @@ static void owned_close(struct owned_shard *owned, bool release)
     forward_interest_shard_gone(owned->ownership->node->forwarder, owned->shard);
     if (owned->ownership->node->service != NULL)
         forward_service_shard_gone(owned->ownership->node->service, owned->shard);
+    group_metrics_shard_gone(owned->ownership->node->group_metrics, owned->shard);
     shard_close(owned->shard, release, owned_on_closed, owned);
 }
 

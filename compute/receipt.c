@@ -1,7 +1,7 @@
 /* Layout before base64url, little endian:
  *   version u8 = 1, key id u8, then instance, group, topic, shard u64 each, queue u32, offset u64,
  *   attempt u32, epoch u64, invisible_until_ms u64, then the first 16 bytes of HMAC-SHA256 over all
- *   before. */
+ *   before. Version 2, from format 10 on, has `given` u64 before the HMAC. */
 #include "compute/receipt.h"
 
 #include "base/assert.h"
@@ -11,9 +11,10 @@
 #include "net/hmac.h"
 
 #define RECEIPT_VERSION    1
+#define RECEIPT_GIVEN      2 /* the version with that */
 #define RECEIPT_MAC_BYTES  16
 #define RECEIPT_BODY_BYTES (2 + 4 * 8 + 4 + 8 + 4 + 8 + 8)
-#define RECEIPT_BYTES      (RECEIPT_BODY_BYTES + RECEIPT_MAC_BYTES)
+#define RECEIPT_BYTES      (RECEIPT_BODY_BYTES + 8 + RECEIPT_MAC_BYTES) /* at most */
 
 static_assert((RECEIPT_BYTES * 4 + 2) / 3 < RECEIPT_TEXT_BYTES, "the text fits");
 
@@ -24,7 +25,7 @@ void receipt_encode(const struct receipt *receipt, const struct meta_receipt_key
     struct writer to = writer_make(raw, sizeof(raw));
 
     ASSERT(keys[0].id != 0);
-    writer_u8(&to, RECEIPT_VERSION);
+    writer_u8(&to, receipt->given != 0 ? RECEIPT_GIVEN : RECEIPT_VERSION);
     writer_u8(&to, keys[0].id);
     writer_u64_le(&to, receipt->instance.value);
     writer_u64_le(&to, receipt->group.value);
@@ -36,6 +37,8 @@ void receipt_encode(const struct receipt *receipt, const struct meta_receipt_key
     writer_u64_le(&to, receipt->epoch);
     writer_u64_le(&to, receipt->invisible_until_ms);
     ASSERT(to.used_bytes == RECEIPT_BODY_BYTES);
+    if (receipt->given != 0)
+        writer_u64_le(&to, receipt->given);
     hmac_sha256(bytes_make(keys[0].key, sizeof(keys[0].key)), writer_slice(&to), mac);
     writer_copy(&to, mac, RECEIPT_MAC_BYTES);
     ASSERT(writer_done(&to) == STATUS_OK);
@@ -58,7 +61,7 @@ static enum status receipt_read(struct bytes raw, struct receipt *out)
     TRY(reader_u32_le(&in, &out->attempt));
     TRY(reader_u64_le(&in, &out->epoch));
     TRY(reader_u64_le(&in, &out->invisible_until_ms));
-    return STATUS_OK;
+    return version == RECEIPT_GIVEN ? reader_u64_le(&in, &out->given) : STATUS_OK;
 }
 
 enum status receipt_decode(struct bytes text, struct instance_id instance,
@@ -69,8 +72,11 @@ enum status receipt_decode(struct bytes text, struct instance_id instance,
     size_t raw_bytes = sizeof(raw);
     struct receipt found = { 0 };
 
-    if (text_parse_base64_url(text, raw, &raw_bytes) != STATUS_OK || raw_bytes != sizeof(raw) ||
-        raw[0] != RECEIPT_VERSION)
+    if (text_parse_base64_url(text, raw, &raw_bytes) != STATUS_OK || raw_bytes == 0 ||
+        (raw[0] != RECEIPT_VERSION && raw[0] != RECEIPT_GIVEN))
+        return STATUS_INVALID;
+    size_t body_bytes = RECEIPT_BODY_BYTES + (raw[0] == RECEIPT_GIVEN ? sizeof(found.given) : 0);
+    if (raw_bytes != body_bytes + RECEIPT_MAC_BYTES)
         return STATUS_INVALID;
     const struct meta_receipt_key *key = NULL;
     for (unsigned i = 0; i < 2; i++) {
@@ -79,10 +85,10 @@ enum status receipt_decode(struct bytes text, struct instance_id instance,
     }
     if (key == NULL)
         return STATUS_DENIED;
-    hmac_sha256(bytes_make(key->key, sizeof(key->key)), bytes_make(raw, RECEIPT_BODY_BYTES), mac);
-    if (!hmac_equal(mac, raw + RECEIPT_BODY_BYTES, RECEIPT_MAC_BYTES))
+    hmac_sha256(bytes_make(key->key, sizeof(key->key)), bytes_make(raw, body_bytes), mac);
+    if (!hmac_equal(mac, raw + body_bytes, RECEIPT_MAC_BYTES))
         return STATUS_DENIED;
-    TRY(receipt_read(bytes_make(raw, RECEIPT_BODY_BYTES), &found));
+    TRY(receipt_read(bytes_make(raw, body_bytes), &found));
     if (found.instance.value != instance.value)
         return STATUS_DENIED;
     *out = found;

@@ -19,6 +19,7 @@ struct receipt {
     uint32_t attempt;
     uint64_t epoch;              /* information only */
     uint64_t invisible_until_ms; /* information only: the owner decides */
+    uint64_t given;              /* as in struct shard_op */
 };
 
 /* `out` has RECEIPT_TEXT_BYTES; NUL-terminated. */

@@ -24,6 +24,9 @@ struct session {
     void *polls;         /* the gateway's: those receives */
     uint32_t held_count; /* the gateway's: messages that a push consumer has */
     uint64_t held_ns;    /* when a part of them was last forgotten */
+    /* The gateway's, for operators: of its last call's connection. */
+    uint64_t connection;
+    char address[56], language[16], version[24];
     void *telemetry;     /* the gateway's streams of this client, newest first, or NULL */
 };
 

@@ -99,8 +99,10 @@ static void receipt(struct bytes in)
         return;
     forward_codec_request_encode(&out, shard, &op.head);
     ASSERT(out.used_bytes == in.size_bytes);
-    /* An acknowledgement has no use for the time at its end. */
-    size_t same_bytes = in.size_bytes - (op.head.kind == SHARD_OP_ACK ? sizeof(uint64_t) : 0);
+    /* An acknowledgement has no use for the time at its end, before `given`. */
+    size_t same_bytes = in.size_bytes;
+    if (op.head.kind == SHARD_OP_ACK)
+        same_bytes -= (op.head.given != 0 ? 2 : 1) * sizeof(uint64_t);
     ASSERT(memcmp(bytes, in.base, same_bytes) == 0);
 }
 

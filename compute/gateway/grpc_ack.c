@@ -173,6 +173,7 @@ static void ack_attempt(struct router_request *route)
         entry->ack = (struct shard_ack){ DELIVERY(entry->receipt) };
     }
     entry->head.kind = state->kind;
+    entry->head.given = entry->receipt.given;
     entry->head.done = ack_on_outcome;
     entry->head.context = entry;
     router_request_submit(route, &entry->head, route->until_ns);

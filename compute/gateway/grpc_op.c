@@ -259,7 +259,11 @@ struct session *grpc_op_session(struct grpc_op *op)
 {
     if (sessions_are_at_half(op) && grpc_op_find_session(op) == NULL)
         return NULL;
-    return session_touch(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    struct session *session =
+        session_touch(op->node->sessions, op->grant.instance, bytes_from_text(op->client_id));
+    if (session != NULL && op->call != NULL)
+        grpc_members_note(session, op);
+    return session;
 }
 
 void grpc_op_refuse_session(struct grpc_op *op)

@@ -228,5 +228,9 @@ bool grpc_route_is_followed(const struct grpc_op *op);
 
 void grpc_session_on_message(struct grpc_call *call, struct bytes message, void *context);
 void grpc_session_on_half_close(struct grpc_call *call, void *context);
+/* The TelemetryCommand with its settings, as it was answered on its newest stream; it has one. */
+struct bytes grpc_session_settings(const struct session *session);
+/* The op is a call of that session's client. */
+void grpc_members_note(struct session *session, const struct grpc_op *op);
 /* All clients of an instance. */
 void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instance);

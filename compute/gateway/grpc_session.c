@@ -83,6 +83,13 @@ static void telemetry_join(struct telemetry *telemetry, struct session *session)
     }
 }
 
+struct bytes grpc_session_settings(const struct session *session)
+{
+    const struct telemetry *telemetry = (const struct telemetry *)session->telemetry;
+
+    return bytes_make(telemetry->answer, telemetry->answer_bytes);
+}
+
 /* Its streams stay, but stand for nobody: no later session has its number. */
 static void session_end(struct session_table *table, struct session *session)
 {

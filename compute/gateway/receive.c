@@ -285,6 +285,7 @@ static void receive_start(struct grpc_op *op)
     /* Only push consumers leave renewal to the server. */
     if (state->request->auto_renew)
         session->kind = SESSION_PUSH;
+    session->group = poll->group;
     uint64_t allowance = grpc_given_allowance(op, session);
     if (session->poll_count >= op->node->config->poll_limit_per_client || allowance == 0) {
         receive_hold(op, session);
@@ -425,6 +426,7 @@ static void poll_on_outcome(struct shard_op *head)
             &poll->node->arrivals, poll->node->env, &poll->taken, may_have_taken(head->status));
     if (head->status == STATUS_OK && !poll->is_cancelled) {
         poll->epoch = receive->epoch;
+        poll->given = head->given;
         poll->messages = receive->messages;
         poll->message_count = receive->message_count;
         poll_finish(poll, STATUS_OK);
@@ -916,7 +918,8 @@ static void receive_answer(struct grpc_op *op, struct receive_op *poll)
         .group = poll->group,
         .topic = poll->topic,
         .shard = poll->shard,
-        .epoch = poll->epoch };
+        .epoch = poll->epoch,
+        .given = poll->given };
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     uint32_t count = poll->message_count;
 

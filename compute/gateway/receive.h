@@ -30,7 +30,7 @@ struct receive_op {
     const struct record_message *messages; /* out */
     uint32_t message_count;                /* out */
     struct shard_id shard;                 /* out: where they came from, for the receipts */
-    uint64_t epoch;                        /* out */
+    uint64_t epoch, given;                 /* out */
     /* out, of a push consumer's with OK: whoever knows what became of the answer ends it */
     struct arrival taken;
 

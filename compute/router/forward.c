@@ -238,6 +238,8 @@ void forward_cancel(struct forward_call *call)
         return;
     if (call->op->kind == SHARD_OP_RECEIVE)
         call_end(call, STATUS_CANCELLED);
+    else if (call->op->kind == SHARD_OP_ASK)
+        call_end(call, STATUS_DISCONNECTED);
     else if (call->op->kind == SHARD_OP_PULL && ((const struct shard_pull *)call->op)->is_waiting)
         call_end(call, STATUS_NOT_FOUND);
 }
@@ -270,6 +272,12 @@ void forward_tell(
         .deadline_ns = env_now_ns(forwarder->env) + FORWARD_TELL_MS * 1000000u,
         .done = word_on_answer };
     rpc_peers_call(forwarder->peers, node, &word->rpc);
+}
+
+void forward_call_node(struct forwarder *forwarder, struct uuid node, struct rpc_call *call)
+{
+    ASSERT(!forwarder->is_stopping);
+    rpc_peers_call(forwarder->peers, node, call);
 }
 
 struct owners {

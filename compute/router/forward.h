@@ -49,6 +49,8 @@ void forward_cancel(struct forward_call *call);
 /* A word to a node, if its connection is up; what becomes of it is not known. */
 void forward_tell(
     struct forwarder *forwarder, struct uuid node, uint16_t method, struct bytes payload);
+/* Any call to a node whose connection is up. */
+void forward_call_node(struct forwarder *forwarder, struct uuid node, struct rpc_call *call);
 /* To every other compute node that owns a shard; nobody waits for an answer. */
 void forward_tell_clients(struct forwarder *forwarder, const struct forward_clients *clients);
 

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/reader.h"
+#include "net/proto/ask.h"
 
 #define FIELDS_MAX     11
 #define DELIVERY_BYTES 12 /* what the answer to a receive adds to a record */
@@ -15,7 +16,7 @@
 #define FIELDS_BYTES(type) (sizeof(struct type) - sizeof(struct shard_op))
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "fields travel as they are in memory");
-static_assert(sizeof(struct shard_op) == 136, "a new field has to travel");
+static_assert(sizeof(struct shard_op) == 144, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
 static_assert(
     FIELDS_BYTES(shard_receive) == 152 + sizeof(struct filter), "a new field has to travel");
@@ -25,6 +26,7 @@ static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_query) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_pull) == 80 + sizeof(struct filter), "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_ask) == 48, "a new field has to travel");
 
 /* A request behind its shard, or an answer. */
 struct layout {
@@ -36,6 +38,7 @@ struct layout {
     size_t (*bytes)(const struct shard_op *op);
     void (*encode)(struct writer *out, const struct shard_op *op);
     enum status (*decode)(struct reader *in, struct arena *arena, struct shard_op *op);
+    bool has_given; /* it ends with shard_op.given, unless that is 0 */
     bool is_open; /* more may follow, and is not read */
 };
 
@@ -265,7 +268,8 @@ static enum status received_decode(struct reader *in, struct arena *arena, struc
 static const struct layout received_layout = { .fields = { FIELD(shard_receive, epoch) },
     .bytes = received_bytes,
     .encode = received_encode,
-    .decode = received_decode };
+    .decode = received_decode,
+    .has_given = true };
 
 /* ---- receipts -------------------------------------------------------------------------------- */
 
@@ -296,7 +300,8 @@ static const struct layout ack_layout = { .fields = { FIELD(shard_ack, group),
                                               FIELD(shard_ack, topic), FIELD(shard_ack, queue),
                                               FIELD(shard_ack, offset), FIELD(shard_ack, attempt) },
     .encode = ack_encode,
-    .decode = ack_decode };
+    .decode = ack_decode,
+    .has_given = true };
 
 static const struct layout changed_layout = {
     .fields = { FIELD(shard_invisible, invisible_until_ms) }, .is_open = true
@@ -317,7 +322,8 @@ static const struct layout dead_layout = {
     .fields = { FIELD(shard_dead, group), FIELD(shard_dead, topic), FIELD(shard_dead, queue),
         FIELD(shard_dead, offset), FIELD(shard_dead, attempt) },
     .encode = dead_encode,
-    .decode = dead_decode
+    .decode = dead_decode,
+    .has_given = true
 };
 
 /* ---- offsets and pulls ----------------------------------------------------------------------- */
@@ -413,6 +419,51 @@ static const struct layout pulled_layout = { .fields = { FIELD(shard_pull, next_
     .encode = pulled_encode,
     .decode = pulled_decode };
 
+/* ---- questions and orders -------------------------------------------------------------------- */
+
+static size_t question_bytes(const struct shard_op *op)
+{
+    return ((const struct shard_ask *)op)->request.size_bytes;
+}
+
+static void question_encode(struct writer *out, const struct shard_op *op)
+{
+    writer_bytes(out, ((const struct shard_ask *)op)->request);
+}
+
+static enum status question_decode(
+    struct reader *in, UNUSED struct arena *arena, struct shard_op *op)
+{
+    return reader_bytes(
+        in, u64_min(reader_left(in), ASK_REQUEST_BYTES_MAX), &((struct shard_ask *)op)->request);
+}
+
+static const struct layout question_layout = { .fields = { FIELD(shard_ask, verb),
+                                                   FIELD(shard_ask, shard_number) },
+    .bytes = question_bytes,
+    .encode = question_encode,
+    .decode = question_decode };
+
+static size_t reply_bytes(const struct shard_op *op)
+{
+    return ((const struct shard_ask *)op)->answer.size_bytes;
+}
+
+static void reply_encode(struct writer *out, const struct shard_op *op)
+{
+    writer_bytes(out, ((const struct shard_ask *)op)->answer);
+}
+
+static enum status reply_decode(struct reader *in, UNUSED struct arena *arena, struct shard_op *op)
+{
+    return reader_bytes(
+        in, u64_min(reader_left(in), ASK_ANSWER_BYTES_MAX), &((struct shard_ask *)op)->answer);
+}
+
+static const struct layout reply_layout = {
+    .bytes = reply_bytes, .encode = reply_encode, .decode = reply_decode
+};
+
 /* ---- operations of all kinds ----------------------------------------------------------------- */
 
 static const struct {
@@ -430,6 +481,7 @@ static const struct {
     [SHARD_OP_QUERY] = { FORWARD_QUERY, &query_layout, &queried_layout, false, true },
     [SHARD_OP_OFFSET_SET] = { FORWARD_SET, &set_layout, NULL, false, false },
     [SHARD_OP_PULL] = { FORWARD_PULL, &pull_layout, &pulled_layout, true, true },
+    [SHARD_OP_ASK] = { FORWARD_ASK, &question_layout, &reply_layout, false, false },
 };
 
 static size_t layout_bytes(const struct layout *layout, const struct shard_op *op)
@@ -444,6 +496,8 @@ static void layout_encode(
         writer_copy(out, (const char *)op + layout->fields[i].at, layout->fields[i].size_bytes);
     if (layout->encode != NULL)
         layout->encode(out, op);
+    if (layout->has_given && op->given != 0)
+        writer_u64_le(out, op->given);
 }
 
 static enum status layout_decode(
@@ -453,6 +507,11 @@ static enum status layout_decode(
         TRY(reader_copy(&in, (char *)op + layout->fields[i].at, layout->fields[i].size_bytes));
     if (layout->decode != NULL)
         TRY(layout->decode(&in, arena, op));
+    if (layout->has_given && reader_left(&in) > 0) {
+        TRY(reader_u64_le(&in, &op->given));
+        if (op->given == 0)
+            return STATUS_INVALID;
+    }
     return layout->is_open ? STATUS_OK : at_end(&in);
 }
 
@@ -493,7 +552,7 @@ enum status forward_codec_request_decode(uint16_t method, struct bytes payload, 
 /* NULL: this status has no payload. */
 static const struct layout *answer_layout(const struct shard_op *op, bool with_padding)
 {
-    bool is_read = op->status == STATUS_OK ||
+    bool is_read = op->status == STATUS_OK || op->kind == SHARD_OP_ASK ||
                    (op->kind == SHARD_OP_PULL &&
                        (op->status == STATUS_NOT_FOUND || op->status == STATUS_INVALID));
 

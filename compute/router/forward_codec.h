@@ -21,8 +21,10 @@
  *             of kind 2 then: first, next u64, lost count u16, u64 of each; with 0x80 in the kind,
  *             from format 7 on, then: count u16, and of each instance its id u64 and count u16
  *   filter    see net/proto/filter.h
+ *   ASK       shard, verb u16, its number u32, the request; answer, with any status: all of it
  *   retry     kind u8, fixed_ms u64, attempt_max, dead_queue u32, length u16, the topic's name
  *
+ * From format 10 on ACK, DEAD and the answer to RECEIVE end with `given` u64, unless it is 0.
  * The call's status is the operation's. NOT_OWNER: nothing happened, the shard is not there.
  * THROTTLED comes with a refusal (net/proto/quota.h). */
 #pragma once
@@ -31,7 +33,7 @@
 #include "base/writer.h"
 #include "compute/shard/shard.h"
 
-/* Without gaps: the service handles all from the first to the last. */
+/* Up to FORWARD_CLIENTS without gaps: the service handles all of them. */
 enum forward_method {
     FORWARD_SEND = 0x0301,
     FORWARD_RECEIVE = 0x0302,
@@ -42,6 +44,7 @@ enum forward_method {
     FORWARD_SET = 0x0307,
     FORWARD_PULL = 0x0308,
     FORWARD_CLIENTS = 0x0309,
+    FORWARD_ASK = 0x0328,
 };
 
 #define FORWARD_CLIENTS_MAX 65535u
@@ -58,6 +61,7 @@ union forward_any_op {
     struct shard_query query;
     struct shard_offset_set offset_set;
     struct shard_pull pull;
+    struct shard_ask ask;
 };
 
 /* So many of the clients, next in their list, are this instance's. */

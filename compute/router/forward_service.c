@@ -8,8 +8,10 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/ask_service.h"
 #include "compute/compute_node.h"
 #include "compute/committed.h"
+#include "compute/group_admin.h"
 #include "compute/metering.h"
 #include "compute/ownership.h"
 #include "net/probe_service.h"
@@ -282,6 +284,10 @@ enum status forward_service_open(struct compute_node *node, const struct env_add
         service->server, SHARD_REPORT, 1u << TLS_ROLE_OPERATOR, service_on_report, service);
     rpc_server_handle(
         service->server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR, service_on_gauges, node);
+    rpc_server_handle(
+        service->server, FORWARD_ASK, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
+    ask_service_serve(node, service->server);
+    group_admin_serve(node, service->server);
     metering_serve(node->metering, service->server);
     committed_serve(node, service->server);
     forward_service_screen(service);

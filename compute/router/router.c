@@ -104,6 +104,9 @@ void router_enter(struct compute_node *node, struct shard *shard, struct shard_i
     case SHARD_OP_QUERY:
         shard_query_submit(shard, (struct shard_query *)op);
         return;
+    case SHARD_OP_ASK:
+        shard_ask_submit(shard, (struct shard_ask *)op);
+        return;
     case SHARD_OP_OFFSET_SET:
         shard_offset_set_submit(shard, (struct shard_offset_set *)op);
         return;

@@ -39,7 +39,7 @@ void router_submit(struct compute_node *node, const struct router_target *to,
     struct forward_call *call, struct shard_op *op, uint64_t deadline_ns);
 /* Nobody waits for it any more; done still comes. What a receive took becomes visible again soon.
  * A pull that waits ends NOT_FOUND. A send that waits here for its quota ends CANCELLED.
- * Everything else goes its way. */
+ * A question or order at another node ends DISCONNECTED. Everything else goes its way. */
 void router_cancel(struct compute_node *node, struct forward_call *call, struct shard_op *op);
 
 /* The entrance. `shard` serves here, and `id` is its id. A send does not wait for its quota beyond

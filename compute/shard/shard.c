@@ -11,6 +11,8 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/shard/core/core_ask.h"
+#include "compute/shard/core/core_group.h"
 #include "compute/shard/core/core_read.h"
 #include "compute/shard/core/core_renew.h"
 #include "compute/shard/core/core_send.h"
@@ -80,6 +82,11 @@ static void look_at_time(struct shard *shard)
     shard_core_time(&shard->core, shard_time_ms(shard));
     set_back(shard);
     shard_core_keep(&shard->core, env_turn_ns(shard->env));
+}
+
+void shard_look_at_time(struct shard *shard)
+{
+    look_at_time(shard);
 }
 
 /* True: records can be written, and the core knows what time it is. */
@@ -179,6 +186,8 @@ static enum status decide(struct shard *shard, struct shard_op *op)
     struct shard_core *core = &shard->core;
     struct shard_pull *pull = (struct shard_pull *)op;
 
+    if (op->given < core->state.reset_mark && core_group_is_ended(core, op))
+        return STATUS_EXPIRED;
     switch ((enum shard_op_kind)op->wait.kind) {
     case SHARD_OP_SEND:
         return core_send(core, (struct shard_send *)op);
@@ -194,6 +203,8 @@ static enum status decide(struct shard *shard, struct shard_op *op)
         return core_read_query(core, (struct shard_query *)op);
     case SHARD_OP_OFFSET_SET:
         return core_read_set(core, (struct shard_offset_set *)op);
+    case SHARD_OP_ASK:
+        return core_ask(core, ((struct shard_ask *)op)->work);
     case SHARD_OP_PULL:
         break;
     }
@@ -209,6 +220,8 @@ static enum shard_waiter_state refusal_waits(struct shard_op *op, enum status st
 
     if (kind == SHARD_OP_ACK || kind == SHARD_OP_INVISIBLE || kind == SHARD_OP_DEAD)
         return receipt_refused(op, status);
+    if (kind == SHARD_OP_ASK && core_ask_is_proven(status))
+        return WAITER_APPENDED;
     if ((kind == SHARD_OP_QUERY && status == STATUS_NOT_FOUND) ||
         (kind == SHARD_OP_PULL && status == STATUS_INVALID))
         return WAITER_APPENDED;
@@ -294,6 +307,13 @@ void shard_pull_submit(struct shard *shard, struct shard_pull *op)
     op_submit(shard, &op->head, SHARD_OP_PULL);
 }
 
+void shard_ask_submit(struct shard *shard, struct shard_ask *op)
+{
+    op->work = (struct ask_work *)mem_alloc(shard->env->mem, sizeof(*op->work));
+    core_ask_init(op->work, op, shard->env->mem);
+    op_submit(shard, &op->head, SHARD_OP_ASK);
+}
+
 void shard_receive_cancel(struct shard_receive *op)
 {
     struct shard *shard = op->head.shard;
@@ -329,6 +349,7 @@ static void receive_tell(struct shard_receive *op)
     op->messages = NULL;
     op->message_count = 0;
     op->epoch = shard->epoch;
+    op->head.given = shard_core_format(&shard->core) >= ASK_FORMAT ? op->head.wait.position + 1 : 0;
     if (op->head.status == STATUS_OK &&
         shard_core_time_at(&shard->core, shard_time_ms(shard)) >= work->visible_at_ms)
         op->head.status = STATUS_NOT_FOUND; /* it took too long: they are visible again */
@@ -357,6 +378,19 @@ static void pull_tell(struct shard_pull *op)
     mem_free(mem, work);
 }
 
+static void ask_tell(struct shard_ask *op)
+{
+    struct ask_work *work = op->work;
+    struct mem *mem = op->head.shard->env->mem;
+
+    if (!core_ask_is_proven(op->head.status))
+        op->answer = BYTES_NONE;
+    op->work = NULL;
+    op->head.done(&op->head);
+    core_ask_deinit(work);
+    mem_free(mem, work);
+}
+
 /* The last touch of the operation. */
 static void op_tell(struct shard_op *op)
 {
@@ -365,6 +399,8 @@ static void op_tell(struct shard_op *op)
         receive_tell((struct shard_receive *)op);
     else if (op->wait.kind == SHARD_OP_PULL)
         pull_tell((struct shard_pull *)op);
+    else if (op->wait.kind == SHARD_OP_ASK)
+        ask_tell((struct shard_ask *)op);
     else
         op->done(op);
 }

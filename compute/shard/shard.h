@@ -88,6 +88,7 @@ void shard_dead_submit(struct shard *shard, struct shard_dead *op);
 void shard_query_submit(struct shard *shard, struct shard_query *op);
 void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op);
 void shard_pull_submit(struct shard *shard, struct shard_pull *op);
+void shard_ask_submit(struct shard *shard, struct shard_ask *op);
 /* The client went away before done: what the op was given returns to visibility at once (1 s), done
  * still fires. */
 void shard_receive_cancel(struct shard_receive *op);

@@ -132,6 +132,7 @@ struct shard {
 /* shard.c */
 void shard_turn_later(struct shard *shard);
 uint64_t shard_time_ms(struct shard *shard);
+void shard_look_at_time(struct shard *shard); /* the core knows it afterwards */
 /* Everything that waits ends: UNCERTAIN where a record was written, NOT_OWNER otherwise. */
 void shard_fail_waiting(struct shard *shard);
 /* All blocks before `durable` are: who waits for them is answered. */

@@ -215,6 +215,11 @@ void compute_fixture_make(struct compute_fixture *r, uint64_t seed)
     r->address = (struct env_address){ .host = "n1", .port = 8081 };
 }
 
+void compute_fixture_format(uint32_t format)
+{
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_CLUSTER, .cluster.format = format });
+}
+
 void compute_fixture_run_ms(struct compute_fixture *r, uint64_t ms)
 {
     struct env_sim_world *world = (struct env_sim_world *)r->fixture.world;

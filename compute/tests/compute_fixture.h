@@ -63,6 +63,7 @@ void compute_fixture_close(struct compute_fixture *r);
 void compute_fixture_second(struct compute_fixture *r);
 /* Shard `id` of `default` gets this owner (CR_NODE, CR_SECOND, 0: none) and desired owner. */
 void compute_fixture_shard(struct compute_fixture *r, uint64_t id, uint8_t owner, uint8_t desired);
+void compute_fixture_format(uint32_t format); /* the cluster's */
 void compute_fixture_run_ms(struct compute_fixture *r, uint64_t ms);
 uint64_t compute_fixture_now_ms(struct compute_fixture *r);
 

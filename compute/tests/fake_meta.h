@@ -3,6 +3,7 @@
  * a client; the first begins anew. */
 #pragma once
 
+#include "net/proto/events.h"
 #include "net/proto/quota.h"
 #include "net/meta_client.h"
 
@@ -21,6 +22,8 @@ struct fake_meta_script {
     enum status group_status; /* of META_GROUP_CREATE, beside the row that exists */
     enum status wake_status;
     struct bytes (*on_meter)(struct bytes report); /* gives the answer; NULL: refused */
+    struct events_record note;                     /* the last of an order, without its slices */
+    unsigned note_count;
     unsigned barrier_count, group_count, register_count, wake_count;
 };
 

@@ -85,6 +85,24 @@ void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op)
     later(shard, &op->head);
 }
 
+void shard_ask_submit(struct shard *shard, struct shard_ask *op)
+{
+    fake_reads.ask_count++;
+    op->head.status = scripted(shard, &fake_reads.next_ask);
+    op->answer = op->head.status == STATUS_OK ? op->request : BYTES_NONE;
+    if (op->head.status == STATUS_OK && fake_reads.on_ask != NULL)
+        op->head.status = fake_reads.on_ask(shard->options.id, op);
+    later(shard, &op->head);
+}
+
+void shard_group_each(UNUSED struct shard *shard, core_group_visit visit, void *context)
+{
+    for (uint32_t i = 0; i < fake_reads.group_count; i++) {
+        visit((struct group_id){ 201 + i }, &fake_reads.queue, fake_reads.buried_count, context);
+        fake_reads.buried_count = 0;
+    }
+}
+
 void shard_pull_submit(struct shard *shard, struct shard_pull *op)
 {
     op->head.shard = shard;

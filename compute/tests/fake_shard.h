@@ -3,7 +3,7 @@
  * owner: the shard of the same id on another node has it. */
 #pragma once
 
-#include "compute/shard/shard.h"
+#include "compute/shard/shard_group.h"
 
 #define FAKE_EPOCH 77u /* of every owner, whatever meta's rows say */
 
@@ -40,6 +40,13 @@ struct fake_reads_script {
     bool knows_no_group;   /* a group stands nowhere, unless it is told to begin */
     uint32_t known_queue;  /* but in this one; 0: none */
     uint32_t silent_queue; /* no query about it is answered in time; 0: none */
+    enum status next_ask;  /* once */
+    unsigned ask_count;
+    /* Answers a question or order. NULL: the answer is the request. */
+    enum status (*on_ask)(struct shard_id shard, struct shard_ask *op);
+    struct group_queue queue; /* where each shard says that groups stand */
+    uint32_t group_count;     /* so many, from 201 on */
+    uint64_t buried_count;    /* once */
     struct shard_offset_set last_set;
     struct shard_receive last_receive; /* as it was submitted */
     unsigned dead_count, waiting_count;

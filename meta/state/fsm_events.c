@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/state/audit.h"
 #include "meta/state/fsm_call.h"
+#include "net/proto/ask.h"
 #include "net/proto/enrol.h"
 #include "net/proto/fields.h"
 
@@ -75,6 +76,17 @@ enum status fsm_events_note(struct fsm_call *call)
 
     if (events_record_decode(call->command->payload, &record) != STATUS_OK)
         return fsm_call_refuse(call, STATUS_INVALID, "the record cannot be read");
+    return add(call, record);
+}
+
+/* Which verbs there are is not looked at: a later version has more. */
+enum status fsm_order_note(struct fsm_call *call)
+{
+    struct events_record record;
+
+    if (events_record_decode(call->command->payload, &record) != STATUS_OK ||
+        record.type <= ASK_AUDIT_BASE || uuid_is_zero(record.caller))
+        return fsm_call_refuse(call, STATUS_INVALID, "that is no record of an order");
     return add(call, record);
 }
 

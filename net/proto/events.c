@@ -2,6 +2,7 @@
 #include "net/proto/events.h"
 
 #include "net/proto/fields.h"
+#include "net/proto/ask.h"
 #include "net/proto/meta_rpc.h"
 
 static_assert(
@@ -98,6 +99,8 @@ const char *events_command_name(uint16_t type)
 
     if (type >= EVENTS_META_PROMOTE && type <= EVENTS_META_SNAPSHOT)
         return actions[type - EVENTS_META_PROMOTE];
+    if (type > ASK_AUDIT_BASE)
+        return ask_name((uint16_t)(type - ASK_AUDIT_BASE));
     return meta_command_name((enum meta_command_type)type);
 }
 

@@ -66,7 +66,8 @@ enum events_type {
 #undef EVENTS_ENUM
 };
 
-/* What an operator has done by a call that is no command. Beyond the numbers of commands. */
+/* What an operator has done by a call that is no command. Beyond the numbers of commands, and
+ * below those of orders (ask.h). */
 enum events_action {
     EVENTS_META_PROMOTE = 1001,
     EVENTS_META_REMOVE,
@@ -86,7 +87,7 @@ struct events_record {
     uint64_t from, to;     /* audit: `to` is the command's position; a token's role and uses */
     struct bytes subject;  /* its name */
     struct bytes instance; /* that the subject is of; may be empty */
-    struct bytes detail;   /* a text; audit: the command's row, encoded, without its secrets */
+    struct bytes detail;   /* a text; of a command: its row, encoded, without its secrets */
 };
 
 struct events_request {

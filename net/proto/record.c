@@ -374,6 +374,17 @@ static const struct codec offset_codec = { .fields = { FIELD(time_ms), FIELD(off
     .write = offset_write,
     .read = offset_read };
 
+static enum status reset_read(UNUSED struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    out->offset.is_reset = true;
+    return STATUS_OK;
+}
+
+static const struct codec reset_codec = { .fields = { FIELD(time_ms), FIELD(offset.group),
+                                              FIELD(offset.topic), FIELD(offset.queue),
+                                              FIELD(offset.offset) },
+    .read = reset_read };
+
 static uint8_t consume_write(struct writer *out, const struct record *record)
 {
     const struct record_consume *consume = &record->consume;

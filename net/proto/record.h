@@ -28,6 +28,8 @@
  *   OFFSET      time group topic queue offset
  *               The group begins here. Version 2: it goes on here, also back, and what it has is
  *               no longer its.
+ *   RESET       as OFFSET
+ *               As its version 2, and receipts of deliveries in earlier blocks end.
  *   CHECKPOINT  kind:u8 id, and by the kind:
  *                 1 BEGIN  time raw_bytes trim message_count delivery_count [ids] [meter]
  *                          ids (sent_ids.h) from version 2 on, meter (meter.h) in version 3

@@ -1,10 +1,11 @@
-/* tidectl group: create, list, show, update, delete. */
+/* tidectl group: create, list, show, update, reset, delete. */
 #include <inttypes.h>
 
 #include "base/config.h"
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
 #include "tools/tidectl/capacity_text.h"
+#include "tools/tidectl/cmd_group.h"
 #include "tools/tidectl/tool_kind.h"
 
 /* `fixed` is where a text with a time is made. */
@@ -121,9 +122,9 @@ static int show(struct tool *tool, const struct tool_args *args)
     struct meta_row row;
     int code = tool_kind_find(tool, args, &row);
 
-    return code != TOOL_DONE
-               ? code
-               : tool_print(tool, columns, group_json(&tool->service->view, &row), NULL);
+    return code != TOOL_DONE ? code
+                             : cmd_group_show(tool, args, &row.group, columns,
+                                   group_json(&tool->service->view, &row));
 }
 
 static const struct tool_flag create_flags[] = {
@@ -136,14 +137,32 @@ static const struct tool_flag create_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
+static const struct tool_flag show_flags[] = {
+    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "this topic alone, with a line for each queue" },
+    { "settings", 0, TOOL_FLAG_BOOL, NULL, "the settings alone: no shard is asked or woken" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag reset_flags[] = {
+    { "to", 0, TOOL_FLAG_TEXT, "WHERE", "earliest, latest, 2026-12-18T12:00:00Z, or -15m" },
+    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "this topic alone (default: all that it has read)" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
 const struct tool_command tool_cmd_group[] = {
     { "group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
         "Makes a consumer group; an equal one is left alone",
         "tidectl group create billing --retry fixed:10s", create_flags, 1, 1, NULL, create },
     { "group", "list", "", "Lists the consumer groups of an instance", "tidectl group list",
         tool_kind_flags, 0, 0, &groups, tool_kind_list },
-    { "group", "show", "NAME", "Shows a group's settings", "tidectl group show billing -o json",
-        tool_kind_flags, 1, 1, &groups, show },
+    { "group", "show", "NAME [--topic T]", "Shows a group's settings, its lag and its members",
+        "tidectl group show billing --topic orders", show_flags, 1, 1, &groups, show },
+    { "group", "reset", "NAME --to earliest|latest|TIME [--topic T]",
+        "Lets a group go on from elsewhere, also while its consumers run",
+        "tidectl group reset billing --to -2h --dry-run", reset_flags, 1, 1, &groups,
+        cmd_group_reset },
     { "group", "update", "NAME [--max-attempts N] [--retry HOW]", "Changes a group's settings",
         "tidectl group update billing --max-attempts 5", create_flags, 1, 1, &groups, change },
     { "group", "delete", "NAME", "Deletes a group and where it stands",

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "meta/console/api_json.h"
+#include "net/proto/ask.h"
 #include "net/proto/enrol.h"
 
 #define TEXT(slice) (int)(slice).size_bytes, (const char *)(slice).base
@@ -83,6 +84,10 @@ static void arguments(const struct events_record *record, char *out, size_t out_
     struct meta_row row;
 
     out[0] = 0;
+    if (record->type > ASK_AUDIT_BASE) {
+        SAY("%.*s", TEXT(record->detail));
+        return;
+    }
     if (record->type == META_STORAGE_REBALANCE)
         SAY("%s", record->to != 0 ? "on" : "off");
     if (record->type == META_TOKEN_CREATE && enrol_role_name((uint8_t)record->from) != NULL)

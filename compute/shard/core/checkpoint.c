@@ -7,6 +7,7 @@
 /* A group's kind says the form of its deliveries. */
 enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2 };
 #define OBJECT_LAST (OBJECT_GROUP + CONSUMPTION_RECEIVES)
+#define OBJECT_RESET 24 /* with a group's reset_mark, before its kind */
 
 #define HEAD_BYTES_MAX 96
 
@@ -23,6 +24,10 @@ void checkpoint_object_encode(
     enum consumption_form form =
         consumption == NULL ? CONSUMPTION_PLAIN : consumption_form(consumption);
 
+    if (consumption != NULL && consumption->reset_mark != 0) {
+        writer_u8(out, OBJECT_RESET);
+        writer_varint(out, consumption->reset_mark);
+    }
     writer_u8(out, (uint8_t)(consumption == NULL ? OBJECT_QUEUE : OBJECT_GROUP + form));
     writer_varint(out, queue->topic.value);
     writer_varint(out, queue->queue);
@@ -224,7 +229,7 @@ static enum status group_decode(struct reader *in, struct shard_state *state, st
     return status;
 }
 
-enum status checkpoint_object_decode(
+static enum status object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
     struct topic_id topic;
@@ -245,6 +250,26 @@ enum status checkpoint_object_decode(
     else
         return STATUS_VERSION;
     *key = shard_state_key(topic, (uint32_t)number, group);
+    return STATUS_OK;
+}
+
+enum status checkpoint_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key)
+{
+    uint64_t mark;
+    uint8_t kind;
+
+    if (reader_left(in) == 0 || in->rest.base[0] != OBJECT_RESET)
+        return object_decode(in, state, key);
+    TRY(reader_u8(in, &kind));
+    TRY(reader_varint(in, &mark));
+    TRY(object_decode(in, state, key));
+    struct consumption *group = shard_state_consumption(
+        state, (struct group_id){ key->group }, (struct topic_id){ key->topic }, key->queue);
+    if (group == NULL || mark == 0)
+        return STATUS_INVALID;
+    group->reset_mark = mark;
+    state->reset_mark = u64_max(state->reset_mark, mark);
     return STATUS_OK;
 }
 

@@ -8,7 +8,8 @@
  *               shift:u8 last_raw_bytes count (offset position time)..., as steps
  *   2, a group  group next count (offset attempt visible_at)..., offsets as steps
  *   3           as 2; each delivery goes on with client:u64 and, unless that is 0, renew_until
- *   4           as 3; behind renew_until comes receive:u64 */
+ *   4           as 3; behind renew_until comes receive:u64
+ * Before a group that was reset stand 24:u8 and its reset_mark. */
 #pragma once
 
 #include "compute/shard/core/shard_state.h"

@@ -268,6 +268,17 @@ uint64_t consumption_committed(const struct consumption *consumption)
     return consumption->slots[consumption->first].offset; /* advance(): never a hole */
 }
 
+uint64_t consumption_first_hidden(const struct consumption *consumption)
+{
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        const struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry != NULL && !entry->is_ready)
+            return entry->offset;
+    }
+    return consumption->next;
+}
+
 size_t consumption_bytes(const struct consumption *consumption)
 {
     return 30 + (size_t)consumption->unacked_count * CONSUMPTION_ENTRY_BYTES;

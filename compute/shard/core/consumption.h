@@ -37,6 +37,7 @@ struct consumption {
     struct group_id group;
     struct shard_queue *queue; /* borrowed: it holds this */
     uint64_t next;
+    uint64_t reset_mark; /* 1 + the position of the block with its last RESET; 0: it had none */
     uint32_t unacked_count;
     uint32_t renewed_count; /* of them, those with a client */
     uint32_t unsure_count;  /* of those, the ones that may not have arrived */
@@ -60,6 +61,7 @@ struct consumption {
     /* When it last gave something of each kind, in the owner's count of such: the queue behind the
      * last one is first. */
     uint64_t gave_turn[CONSUMPTION_KINDS];
+    uint64_t buried_count; /* dead letters that metrics do not have yet */
 };
 
 void consumption_init(struct consumption *consumption, struct mem *mem, struct group_id group);
@@ -94,6 +96,8 @@ void consumption_remove(struct consumption *consumption, uint64_t offset); /* fi
 /* Messages below `offset` are gone. */
 void consumption_trim(struct consumption *consumption, uint64_t offset);
 uint64_t consumption_committed(const struct consumption *consumption);
+/* The lowest offset of a delivery that was not announced, or `next`. */
+uint64_t consumption_first_hidden(const struct consumption *consumption);
 
 /* The oldest one that has all that is known. */
 enum consumption_form consumption_form(const struct consumption *consumption);

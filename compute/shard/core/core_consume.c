@@ -3,6 +3,7 @@
 #include "compute/shard/core/core_consume.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/core_group.h"
 #include "compute/shard/core/core_interest.h"
 #include "compute/shard/core/retry.h"
 
@@ -103,6 +104,10 @@ static enum status dead_write(struct shard_core *core, const struct record_recei
         (void)delivery_write(core, RECORD_ACK, delivery, 0);
     }
     core->dead_count++;
+    struct consumption *group =
+        shard_state_consumption(&core->state, delivery->group, delivery->topic, delivery->queue);
+    if (group != NULL)
+        group->buried_count++;
     core_interest_on_message(core, message);
     return STATUS_OK;
 }
@@ -701,6 +706,8 @@ void core_receive_give_back(struct shard_core *core, struct receive_work *work)
         const struct record_receipt delivery = { work->op->group, work->op->topic, taken->queue,
             taken->offset, taken->attempt };
 
-        (void)delivery_write(core, RECORD_INVISIBLE, &delivery, visible_at_ms);
+        if (!core_group_was_reset(core, delivery.group, delivery.topic, delivery.queue,
+                work->op->head.wait.position + 1))
+            (void)delivery_write(core, RECORD_INVISIBLE, &delivery, visible_at_ms);
     }
 }

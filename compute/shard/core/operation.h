@@ -11,6 +11,7 @@ struct shard;
 struct receive_work;
 struct pull_work;
 struct interest_set;
+struct ask_work;
 
 /* What a shard does not do while its instance's state takes too much of the node's memory. What is
  * there can always be consumed, by the groups that read it already. */
@@ -53,6 +54,7 @@ enum shard_op_kind {
     SHARD_OP_QUERY,
     SHARD_OP_OFFSET_SET,
     SHARD_OP_PULL,
+    SHARD_OP_ASK,
 };
 
 struct admission_send;
@@ -76,6 +78,9 @@ struct shard_op {
     enum shard_op_kind kind;      /* in: for those who pass it on; the shard does not read it */
     enum status status;           /* out */
     struct quota_refusal refusal; /* out, with THROTTLED */
+    /* Out of a receive, and in with its receipts: 1 + the position of the block that has the
+     * delivery (core_group.h). 0 below format 10. */
+    uint64_t given;
 
     /* of the owner's entrance */
     struct shard_allowance allowance;
@@ -260,6 +265,20 @@ struct shard_pull {
     /* private */
     struct pull_work *work;
     bool is_cancelled;
+};
+
+/* ---- questions and orders: core_ask.h -------------------------------------------------------- */
+
+struct shard_ask {
+    /* Status: the verb's own, VERSION (below ASK_FORMAT), TOO_LARGE (the answer), OVERLOAD, ... */
+    struct shard_op head;
+    uint16_t verb;         /* in: enum ask_verb */
+    uint32_t shard_number; /* in: in its instance */
+    struct bytes request;  /* in, borrowed until done */
+    struct bytes answer;   /* out, also with a refusal: valid until done returns */
+
+    /* private */
+    struct ask_work *work;
 };
 
 /* ---- renewal -------------------------------------------------------------------------- */

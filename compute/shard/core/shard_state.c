@@ -519,6 +519,19 @@ static enum status fold_offset(
     return STATUS_OK;
 }
 
+static enum status fold_reset(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    const struct record_offset *offset = &record->offset;
+
+    TRY(fold_offset(state, record, position));
+    struct consumption *group =
+        shard_state_consumption(state, offset->group, offset->topic, offset->queue);
+    if (group != NULL)
+        state->reset_mark = group->reset_mark = position + 1;
+    return STATUS_OK;
+}
+
 /* The source is done, the dead letter is there: at once. */
 static enum status fold_move(
     struct shard_state *state, const struct record *record, uint64_t position)

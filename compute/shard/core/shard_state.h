@@ -47,6 +47,7 @@ struct shard_state {
     uint64_t trim;                /* log position: blocks below it are gone */
     uint64_t message_count;
     uint64_t delivery_count;
+    uint64_t reset_mark; /* no group has a higher one */
     uint32_t queue_count;
     struct shard_queue **queues; /* owned, by (topic, queue) */
     struct sent_ids ids;

@@ -23,6 +23,7 @@ void harness_deinit(struct harness *harness)
     for (uint64_t i = 0; i < harness->block_count; i++)
         mem_free(&harness->mem, harness->blocks[i].raw);
     mem_free(&harness->mem, harness->blocks);
+    mem_free(&harness->mem, harness->answer);
     shard_core_deinit(&harness->core);
     mem_deinit(&harness->mem);
 }
@@ -108,6 +109,31 @@ enum status harness_ack(struct harness *harness, uint64_t group, uint64_t topic,
 
     shard_core_time(&harness->core, harness->now_ms);
     return core_ack(&harness->core, &op);
+}
+
+enum status harness_ask(
+    struct harness *harness, uint16_t verb, struct bytes request, struct bytes *answer)
+{
+    struct shard_ask op = {
+        .verb = verb, .shard_number = harness->shard_number, .request = request
+    };
+    struct ask_work work;
+    enum status status;
+
+    shard_core_time(&harness->core, harness->now_ms);
+    core_ask_init(&work, &op, &harness->mem);
+    while ((status = core_ask(&harness->core, &work)) == STATUS_AGAIN) {
+        if (op.head.wait.load_position != SHARD_NO_POSITION)
+            harness_load(harness, op.head.wait.load_position);
+    }
+    harness_flush(harness);
+    mem_free(&harness->mem, harness->answer);
+    harness->answer = (uint8_t *)mem_alloc(&harness->mem, op.answer.size_bytes + 1);
+    if (op.answer.size_bytes > 0)
+        memcpy(harness->answer, op.answer.base, op.answer.size_bytes);
+    *answer = bytes_make(harness->answer, op.answer.size_bytes);
+    core_ask_deinit(&work);
+    return status;
 }
 
 void harness_take_over(struct harness *harness)

@@ -2,6 +2,7 @@
  * what the cache lost is loaded from there, as a storage node would. */
 #pragma once
 
+#include "compute/shard/core/core_ask.h"
 #include "compute/shard/core/core_consume.h"
 #include "compute/shard/core/core_interest.h"
 #include "compute/shard/core/core_send.h"
@@ -25,6 +26,8 @@ struct harness {
     uint64_t checkpoint; /* as above, now */
     uint64_t load_count;
     uint64_t send_count;
+    uint32_t shard_number; /* for harness_ask() */
+    uint8_t *answer;       /* of it */
 };
 
 void harness_init(struct harness *harness, const struct shard_limits *limits);
@@ -42,6 +45,10 @@ enum status harness_receive(
     struct harness *harness, struct receive_work *work, struct shard_receive *op);
 enum status harness_ack(struct harness *harness, uint64_t group, uint64_t topic, uint32_t queue,
     uint64_t offset, uint32_t attempt);
+/* Until it is no longer AGAIN, loading what it asks for; then flushes. *answer lives until the
+ * next. The core needs a format. */
+enum status harness_ask(
+    struct harness *harness, uint16_t verb, struct bytes request, struct bytes *answer);
 /* A later owner: an empty core, filled from the log (from its checkpoint, if there is one). */
 void harness_take_over(struct harness *harness);
 /* Hash after folding [from, block_count) into an empty state. */

@@ -1,0 +1,338 @@
+/* See core_group.h. */
+#include "compute/shard/core/core_group.h"
+
+#include "compute/shard/core/core_interest.h"
+
+#define NO_OFFSET UINT64_MAX
+
+enum age_kind { AGE_LAG, AGE_INFLIGHT, AGE_READY, AGE_KINDS };
+
+/* ---- one queue ------------------------------------------------------------------------------- */
+
+static uint64_t age_ms(const struct shard_core *core, uint64_t time_ms)
+{
+    return core->now_ms - u64_min(core->now_ms, time_ms);
+}
+
+/* All but the ages that need a store time. What is visible again was announced. `group` may be
+ * NULL. */
+static struct group_queue queue_counts(
+    const struct shard_core *core, const struct shard_queue *queue, const struct consumption *group)
+{
+    const struct queue_index_entry *first = queue_index_first(&queue->index);
+    struct group_queue row = { .topic = queue->topic,
+        .queue = queue->queue,
+        .has_position = group != NULL,
+        .min_offset = queue->min_offset,
+        .committed = queue->min_offset,
+        .next = queue->min_offset,
+        .max_offset = queue->next_offset,
+        .first_time_ms = first == NULL ? 0 : first->time_ms,
+        .last_time_ms = first == NULL ? 0 : queue->last_time_ms };
+
+    if (group != NULL) {
+        const struct heap_node *visible = heap_first(&group->ready);
+
+        row.committed = u64_max(consumption_committed(group), row.min_offset);
+        row.next = u64_max(group->next, row.min_offset);
+        row.ready = group->ready.count;
+        row.inflight = group->unacked_count - group->ready.count;
+        row.ready_ms = visible == NULL ? 0 : age_ms(core, visible->key);
+    }
+    row.ready += row.max_offset - row.next;
+    return row;
+}
+
+/* Of the message at `offset`, walking on from *position. AGAIN: that block is in no memory, and
+ * *time_ms is the latest that it can be. */
+static enum status store_time(struct shard_core *core, const struct shard_queue *queue,
+    uint64_t offset, uint64_t *position, uint64_t *time_ms)
+{
+    const struct queue_index_entry *entry = queue_index_find(&queue->index, offset);
+    struct record_message message;
+
+    *time_ms = queue->last_time_ms;
+    if (queue->index.count == 0 || offset + 1 >= queue->next_offset)
+        return STATUS_OK;
+    if (entry == NULL || entry->offset == offset) {
+        *time_ms = (entry == NULL ? queue_index_first(&queue->index) : entry)->time_ms;
+        return STATUS_OK;
+    }
+    if (entry != queue_index_last(&queue->index))
+        *time_ms = entry[1].time_ms;
+    if (*time_ms == entry->time_ms)
+        return STATUS_OK;
+    struct message_cursor cursor = { .position = u64_max(entry->position, *position) };
+    enum status status = core_find(core, queue, offset, &cursor);
+    *position = cursor.position;
+    if (status == STATUS_OK && record_message_peek(core_find_body(&cursor), &message) == STATUS_OK)
+        *time_ms = u64_min(*time_ms, message.store_time_ms);
+    return status == STATUS_AGAIN ? STATUS_AGAIN : STATUS_OK;
+}
+
+static void age_set(struct group_queue *row, enum age_kind kind, uint64_t ms)
+{
+    uint64_t *age = kind == AGE_LAG        ? &row->lag_ms
+                    : kind == AGE_INFLIGHT ? &row->inflight_ms
+                                           : &row->ready_ms;
+
+    *age = u64_max(*age, ms);
+}
+
+static void ages_wanted(const struct group_queue *row, uint64_t offsets[AGE_KINDS])
+{
+    offsets[AGE_LAG] = group_queue_lag(row) > 0 ? row->committed : NO_OFFSET;
+    offsets[AGE_INFLIGHT] = NO_OFFSET;
+    offsets[AGE_READY] = row->next < row->max_offset ? row->next : NO_OFFSET;
+}
+
+void core_group_each(struct shard_core *core, core_group_visit visit, void *context)
+{
+    core_interest_on_time(core);
+    for (uint32_t i = 0; i < core->state.queue_count; i++) {
+        const struct shard_queue *queue = core->state.queues[i];
+
+        for (uint32_t k = 0; k < queue->group_count; k++) {
+            struct consumption *group = queue->groups[k];
+            struct group_queue row = queue_counts(core, queue, group);
+            uint64_t offsets[AGE_KINDS];
+
+            ages_wanted(&row, offsets);
+            for (unsigned kind = 0; kind < AGE_KINDS; kind++) {
+                uint64_t position = 0, time_ms;
+
+                if (offsets[kind] == NO_OFFSET)
+                    continue;
+                (void)store_time(core, queue, offsets[kind], &position, &time_ms);
+                age_set(&row, (enum age_kind)kind, age_ms(core, time_ms));
+            }
+            visit(group->group, &row, group->buried_count, context);
+            group->buried_count = 0;
+        }
+    }
+}
+
+/* ---- lag ------------------------------------------------------------------------------------- */
+
+/* A row's counts are of one moment. Its ages may wait for blocks, and are of the same messages. */
+struct lag_walk {
+    struct topic_id topic; /* of the row that is open, or the next one is not before this */
+    uint32_t queue;
+    bool is_open;
+    struct group_queue row;
+    uint64_t offsets[AGE_KINDS];
+    uint64_t position;
+};
+
+static bool is_listed(const struct shard_queue *queue, struct group_id group)
+{
+    return queue->min_offset < queue->next_offset &&
+           (!topic_is_dead(queue->topic) || queue->topic.value == topic_dead(group).value);
+}
+
+/* A block that cannot be read costs an exact age, not the answer. */
+static enum status lag_ages(struct shard_core *core, struct ask_work *work, struct lag_walk *walk)
+{
+    const struct shard_queue *queue = shard_state_queue(&core->state, walk->topic, walk->queue);
+
+    for (unsigned kind = 0; queue != NULL && kind < AGE_KINDS; kind++) {
+        uint64_t time_ms;
+
+        if (walk->offsets[kind] == NO_OFFSET)
+            continue;
+        if (store_time(core, queue, walk->offsets[kind], &walk->position, &time_ms) != STATUS_OK &&
+            core_ask_load(core, work, walk->position) == STATUS_AGAIN)
+            return STATUS_AGAIN;
+        age_set(&walk->row, (enum age_kind)kind, age_ms(core, time_ms));
+        walk->offsets[kind] = NO_OFFSET;
+        walk->position = 0;
+    }
+    return STATUS_OK;
+}
+
+enum status core_ask_group_lag(struct shard_core *core, struct ask_work *work)
+{
+    struct lag_walk *walk = (struct lag_walk *)core_ask_state(work, sizeof(*walk));
+    const struct shard_state *state = &core->state;
+    struct reader in = { work->request };
+    struct group_id id;
+
+    TRY(reader_u64_le(&in, &id.value));
+    core_interest_on_time(core);
+    for (uint32_t left = SHARD_SCAN_MAX; left > 0; left--) {
+        if (walk->is_open) {
+            TRY(lag_ages(core, work, walk));
+            writer_copy(core_ask_answer(work, sizeof(walk->row)), &walk->row, sizeof(walk->row));
+            walk->queue++;
+        }
+        uint32_t i = shard_state_queue_index(state, walk->topic, walk->queue);
+        if (i == state->queue_count)
+            return STATUS_OK;
+        const struct shard_queue *queue = state->queues[i];
+        const struct consumption *group =
+            shard_state_consumption(state, id, queue->topic, queue->queue);
+
+        walk->topic = queue->topic;
+        walk->is_open = group != NULL || is_listed(queue, id);
+        walk->queue = queue->queue + !walk->is_open;
+        walk->row = queue_counts(core, queue, group);
+        ages_wanted(&walk->row, walk->offsets);
+        if (group != NULL && walk->row.inflight > 0)
+            walk->offsets[AGE_INFLIGHT] = consumption_first_hidden(group);
+    }
+    return STATUS_AGAIN;
+}
+
+/* ---- reset ----------------------------------------------------------------------------------- */
+
+/* The queues of this shard, and for a reset to a time how far each was searched. */
+struct reset_walk {
+    struct group_move *moves; /* in the work's arena; NULL: not listed yet */
+    uint32_t count, found_count;
+    struct message_walk search;
+};
+
+static uint32_t moves_list(
+    const struct group_reset *reset, uint32_t shard_number, struct group_move *moves)
+{
+    struct reader in = { reset->topics };
+    struct group_topic topic;
+    uint32_t count = 0;
+
+    while (reader_copy(&in, &topic, sizeof(topic)) == STATUS_OK) {
+        uint32_t first = shard_number + reset->shard_count - topic.shard_base % reset->shard_count;
+
+        for (uint32_t queue = first % reset->shard_count; queue < topic.queue_count;
+             queue += reset->shard_count, count++) {
+            if (moves != NULL)
+                moves[count] = (struct group_move){ .topic = topic.id, .queue = queue };
+        }
+        if (count > GROUP_RESET_QUEUES_MAX)
+            break;
+    }
+    return count;
+}
+
+static enum status moves_search(
+    struct shard_core *core, struct ask_work *work, struct reset_walk *walk, uint64_t time_ms)
+{
+    uint32_t left = SHARD_SCAN_MAX;
+
+    for (; walk->found_count < walk->count; walk->found_count++) {
+        struct group_move *move = &walk->moves[walk->found_count];
+        const struct shard_queue *queue =
+            shard_state_queue(&core->state, move->topic, (uint32_t)move->queue);
+        enum status status =
+            queue == NULL ? STATUS_OK : core_find_time(core, queue, time_ms, &walk->search, &left);
+
+        if (status == STATUS_AGAIN)
+            return core_ask_load(core, work, walk->search.position);
+        if (status != STATUS_OK)
+            return STATUS_CORRUPT;
+        move->to = walk->search.offset;
+        walk->search = (struct message_walk){ 0 };
+    }
+    return STATUS_OK;
+}
+
+static void move_finish(
+    const struct shard_core *core, const struct group_reset *reset, struct group_move *move)
+{
+    const struct shard_queue *queue =
+        shard_state_queue(&core->state, move->topic, (uint32_t)move->queue);
+    struct group_queue row = { 0 };
+
+    if (queue != NULL)
+        row = queue_counts(core, queue,
+            shard_state_consumption(&core->state, reset->group, move->topic, queue->queue));
+    move->had_position = row.has_position;
+    move->from = row.committed;
+    move->lag = group_queue_lag(&row);
+    move->max_offset = row.max_offset;
+    move->to = reset->to == GROUP_TO_LATEST
+                   ? row.max_offset
+                   : u64_min(u64_max(move->to, row.min_offset), row.max_offset);
+}
+
+/* With OK all moves are as of now. */
+static enum status plan(struct shard_core *core, struct ask_work *work, struct group_reset *reset,
+    struct reset_walk *walk)
+{
+    TRY(group_reset_decode(work->request, reset));
+    if (work->shard_number >= reset->shard_count)
+        return STATUS_INVALID;
+    if (walk->moves == NULL) {
+        walk->count = moves_list(reset, work->shard_number, NULL);
+        if (walk->count <= GROUP_RESET_QUEUES_MAX)
+            walk->moves = (struct group_move *)arena_alloc(
+                &work->arena, (walk->count + 1) * sizeof(*walk->moves));
+        if (walk->moves == NULL)
+            return STATUS_TOO_LARGE;
+        (void)moves_list(reset, work->shard_number, walk->moves);
+    }
+    if (reset->to == GROUP_TO_TIME)
+        TRY(moves_search(core, work, walk, reset->time_ms));
+    for (uint32_t i = 0; i < walk->count; i++)
+        move_finish(core, reset, &walk->moves[i]);
+    size_t size_bytes = walk->count * sizeof(*walk->moves);
+    writer_copy(core_ask_answer(work, size_bytes), walk->moves, size_bytes);
+    return STATUS_OK;
+}
+
+enum status core_ask_group_plan(struct shard_core *core, struct ask_work *work)
+{
+    struct group_reset reset;
+
+    return plan(
+        core, work, &reset, (struct reset_walk *)core_ask_state(work, sizeof(struct reset_walk)));
+}
+
+#define RESET_RECORD_BYTES 64u /* at most */
+
+static_assert(GROUP_RESET_QUEUES_MAX * RESET_RECORD_BYTES <= BLOCK_RAW_BYTES_MAX / 2, "one block");
+
+enum status core_ask_group_reset(struct shard_core *core, struct ask_work *work)
+{
+    struct reset_walk *walk = (struct reset_walk *)core_ask_state(work, sizeof(*walk));
+    struct group_reset reset;
+
+    TRY(plan(core, work, &reset, walk));
+    for (uint32_t i = 0; core->restriction == SHARD_NO_GROWTH && i < walk->count; i++) {
+        if (walk->moves[i].had_position == 0)
+            return STATUS_OVERLOAD;
+    }
+    shard_core_close(core);
+    shard_core_batch(core, (uint64_t)walk->count * RESET_RECORD_BYTES);
+    for (uint32_t i = 0; i < walk->count; i++) {
+        const struct group_move *move = &walk->moves[i];
+
+        if (BUG(core, reset_spares_last_queue) && i > 0 && i + 1 == walk->count)
+            break;
+        (void)shard_core_write(core,
+            &(struct record){ .type = RECORD_RESET,
+                .offset = { reset.group, move->topic, (uint32_t)move->queue, move->to, true } });
+    }
+    core_interest_look_again(core);
+    return STATUS_OK;
+}
+
+bool core_group_was_reset(const struct shard_core *core, struct group_id group,
+    struct topic_id topic, uint32_t queue, uint64_t given)
+{
+    if (given >= core->state.reset_mark || BUG(core, receipt_outlives_reset))
+        return false;
+    const struct consumption *found = shard_state_consumption(&core->state, group, topic, queue);
+    return found != NULL && given < found->reset_mark;
+}
+
+#define RECEIPT_OF(op) (op)->group, (op)->topic, (op)->queue, (op)->head.given
+
+bool core_group_is_ended(const struct shard_core *core, const struct shard_op *op)
+{
+    if (op->wait.kind == SHARD_OP_ACK)
+        return core_group_was_reset(core, RECEIPT_OF((const struct shard_ack *)op));
+    if (op->wait.kind == SHARD_OP_INVISIBLE)
+        return core_group_was_reset(core, RECEIPT_OF((const struct shard_invisible *)op));
+    return op->wait.kind == SHARD_OP_DEAD &&
+           core_group_was_reset(core, RECEIPT_OF((const struct shard_dead *)op));
+}

@@ -1,0 +1,25 @@
+/* Core. How far a group is, and its reset: the verbs of net/proto/group.h.
+ *
+ * Counts come from the state alone. An age needs the store time of one message, which the queue's
+ * index finds within a few blocks.
+ *
+ * After a reset a message comes again as attempt 1, so a receipt from before would fit the new
+ * delivery. Therefore a receipt names the block of its delivery, and a RESET begins a block. */
+#pragma once
+
+#include "compute/shard/core/core_ask.h"
+#include "net/proto/group.h"
+
+/* Was the group reset in that queue after it was given something? `given` as in struct shard_op. */
+bool core_group_was_reset(const struct shard_core *core, struct group_id group,
+    struct topic_id topic, uint32_t queue, uint64_t given);
+
+/* The same of an operation by a receipt; false of any other. */
+bool core_group_is_ended(const struct shard_core *core, const struct shard_op *op);
+
+/* `buried_count`: dead letters that this owner made of the queue since the visit before. */
+typedef void (*core_group_visit)(
+    struct group_id group, const struct group_queue *queue, uint64_t buried_count, void *context);
+/* Each position of each group, for metrics. It loads nothing: where a message is in no memory, its
+ * age is that of the next one which the index knows, and so never too high. Polls may wake. */
+void core_group_each(struct shard_core *core, core_group_visit visit, void *context);

@@ -1,0 +1,15 @@
+/* See shard_group.h. */
+#include "compute/shard/shard_group.h"
+
+#include "compute/shard/shard_private.h"
+
+void shard_group_each(struct shard *shard, core_group_visit visit, void *context)
+{
+    if (shard->opened_ns == 0)
+        return;
+    if (shard_is_serving(shard))
+        shard_look_at_time(shard);
+    core_group_each(&shard->core, visit, context);
+    if (shard->core.firing != NULL)
+        shard_turn_later(shard);
+}

@@ -1,0 +1,68 @@
+/* Goal: lag is summed over a node's shards under RocketMQ's names, and the counter of dead letters
+ * does not fall when a shard leaves. Method: shards that say what the test wants, and a scrape. */
+#include "compute/group_metrics.h"
+
+#include <criterion/criterion.h>
+
+#include "base/text.h"
+#include "compute/ownership.h"
+#include "compute/tests/compute_fixture.h"
+
+static struct compute_fixture r;
+
+/* Of the series whose labels end so; UINT64_MAX: there is none. */
+static uint64_t scrape(const char *name, const char *end)
+{
+    struct mem *mem = r.node->env->mem;
+    uint64_t value = UINT64_MAX;
+    char *page, *rest;
+    size_t page_bytes;
+
+    metrics_render(r.node->env->metrics, mem, &page, &page_bytes);
+    for (char *line = strtok_r(page, "\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\n", &rest)) {
+        const char *at = strstr(line, end);
+
+        if (strncmp(line, name, strlen(name)) == 0 && at != NULL)
+            cr_assert_eq(text_parse_u64(bytes_from_text(at + strlen(end)), &value), STATUS_OK);
+    }
+    mem_free(mem, page);
+    return value;
+}
+
+#define OF_G "instance_id=\"default\",topic=\"orders\",consumer_group=\"g\"} "
+
+Test(group_metrics, sums_the_shards_of_a_node)
+{
+    struct asked asked;
+
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
+    (void)send_one(&r, "one", "x");
+    ask(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base);
+    uint64_t shard_count = ownership_serving_count(r.node->ownership);
+    fake_reads.queue = (struct group_queue){
+        .topic = { 101 }, .inflight = 2, .ready = 5, .lag_ms = 900, .ready_ms = 70
+    };
+    fake_reads.group_count = 1;
+    fake_reads.buried_count = 3;
+    cr_expect_eq(scrape("rocketmq_consumer_lag_messages{cluster=", OF_G), 7 * shard_count);
+    cr_expect_eq(scrape("rocketmq_consumer_inflight_messages{", OF_G), 2 * shard_count);
+    cr_expect_eq(scrape("rocketmq_consumer_ready_messages{", OF_G), 5 * shard_count);
+    cr_expect_eq(scrape("rocketmq_consumer_lag_latency{", OF_G), 900);
+    cr_expect_eq(scrape("rocketmq_consumer_queueing_latency{", OF_G), 70);
+    fake_reads.buried_count = 1;
+    compute_fixture_shard(&r, 12, 0, 0);
+    compute_fixture_run_ms(&r, 300);
+    fake_reads.group_count = 0;
+    cr_expect_eq(scrape("rocketmq_send_to_dlq_messages_total{", OF_G), 4);
+    cr_expect_eq(scrape("rocketmq_consumer_lag_messages{", OF_G), UINT64_MAX);
+    cr_expect_eq(
+        scrape("rocketmq_consumer_connections{", "instance_id=\"default\",consumer_group=\"g\"} "),
+        1);
+    cr_expect_eq(scrape("tidemq_compute_lag_series_left_out_count{", "} "), 0);
+    fake_reads.group_count = GROUP_METRICS_ROWS_MAX + 5;
+    cr_expect_eq(scrape("tidemq_compute_lag_series_left_out_count{", "} "), 5);
+    fake_reads.group_count = 0;
+    compute_fixture_close(&r);
+}

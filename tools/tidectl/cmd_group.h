@@ -1,0 +1,31 @@
+/* tidectl group: what asks compute nodes, and not the metadata service. Each int is an enum
+ * tool_exit, and what is wrong was said. */
+#pragma once
+
+#include "net/proto/group.h"
+#include "tools/tidectl/tool_ask.h"
+
+#define CMD_GROUP_WHAT_BYTES  (NAME_BYTES_MAX + 8)
+#define CMD_GROUP_ARENA_BYTES ((size_t)1 << 30)
+
+/* A topic of the view, or a group's dead letters, which have no row. */
+struct cmd_group_topic {
+    struct group_topic topic;
+    char name[NAME_BYTES_MAX + 1];
+};
+
+/* cmd_group_show.c */
+/* False: it is not there, or not any more. */
+bool cmd_group_topic(const struct tool_meta *meta, struct topic_id id, struct cmd_group_topic *out);
+/* That of --topic; its id is 0 without the flag. */
+int cmd_group_topic_named(
+    const struct tool_meta *meta, const struct tool_args *args, struct cmd_group_topic *out);
+/* Of the shards that answered, also where one did not. is_answered: by shard number. */
+int cmd_group_lag(struct tool_meta *meta, const struct meta_group *group, const char *what,
+    struct arena *arena, struct group_lag *out, bool is_answered[SHARDS_PER_INSTANCE_MAX]);
+/* Adds lag and members to `object`, which has the settings that `columns` show, and prints it. */
+int cmd_group_show(struct tool *tool, const struct tool_args *args, const struct meta_group *group,
+    const struct tool_column *columns, struct json_value *object);
+
+/* cmd_group_reset.c */
+int cmd_group_reset(struct tool *tool, const struct tool_args *args);
