@@ -178,6 +178,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .permission = row->topic.permission,
             .queue_count = row->topic.queue_count,
             .shard_base = row->topic.shard_base,
+            .created_ms = row->topic.created_ms,
             .max_send_tps = row->topic.max_send_tps };
         (void)text_copy(to->topic.name, sizeof(to->topic.name), row->topic.name);
         return;
@@ -195,9 +196,10 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
         (void)text_copy(to->group.name, sizeof(to->group.name), row->group.name);
         return;
     }
-    to->user = (struct view_user){
-        .id = row->user.id, .instance = row->user.instance, .enabled = row->user.enabled
-    };
+    to->user = (struct view_user){ .id = row->user.id,
+        .instance = row->user.instance,
+        .enabled = row->user.enabled,
+        .is_admin = row->user.is_admin };
     (void)text_copy(to->user.access_key, sizeof(to->user.access_key), row->user.access_key);
     (void)text_copy(to->user.secret_key, sizeof(to->user.secret_key), row->user.secret_key);
 }
@@ -526,6 +528,7 @@ static const struct view_topic *dead_letters_of(
         .instance = group->instance,
         .type = META_TOPIC_NORMAL,
         .permission = META_PERM_READ,
+        .created_ms = group->created_ms,
         .queue_count = instance->shard_count };
     (void)text_format(group->dead.name, sizeof(group->dead.name), "%s%.*s", DEAD_TOPIC_PREFIX,
         GROUP_NAME_BYTES_MAX, group->name);

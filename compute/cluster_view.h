@@ -44,6 +44,7 @@ struct view_topic {
     uint8_t type, permission;
     uint32_t queue_count, shard_base;
     uint32_t max_send_tps; /* 0: no cap */
+    uint64_t created_ms;
 };
 struct view_group {
     struct group_id id;
@@ -61,7 +62,7 @@ struct view_user {
     struct instance_id instance;
     char access_key[NAME_BYTES_MAX + 1];
     char secret_key[NAME_BYTES_MAX + 1];
-    bool enabled;
+    bool enabled, is_admin;
 };
 
 struct cluster_view_handlers {

@@ -40,7 +40,8 @@ void events_service_on_read(struct rpc_request *request, void *context)
         rpc_request_answer(request, status, BYTES_NONE);
         return;
     }
-    const struct bill_keys keys = { STORE_KIND_EVENTS + asked.ring, asked.after + 1, UINT64_MAX };
+    const struct bill_keys keys = { audit_ring_kind((enum events_ring)asked.ring), asked.after + 1,
+        UINT64_MAX };
     uint8_t *bytes = (uint8_t *)mem_alloc(node->env->mem, EVENTS_PAGE_BYTES_MAX);
     struct page page = { writer_make(bytes, EVENTS_PAGE_BYTES_MAX), asked.since_ms, false };
 

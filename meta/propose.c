@@ -302,8 +302,10 @@ static void request_on_done(struct propose_command *op)
     log_change(node->env, &request->rpc->peer, &op->command, op->status, op->index);
     if (op->index == 0 || BUG(node->env, audit_after_answer))
         events_service_refused(node, &op->command, op->status);
-    if (op->status != STATUS_OK || op->index == 0 || request->is_cancelled ||
-        request->rpc->peer.role == TLS_ROLE_COMPUTE || !command_waits_for_nodes(op->command.type)) {
+    bool is_first_use = /* of a group: the node that asks waits for its own view */
+        request->rpc->peer.role == TLS_ROLE_COMPUTE && op->command.type == META_GROUP_CREATE;
+    if (op->status != STATUS_OK || op->index == 0 || request->is_cancelled || is_first_use ||
+        !command_waits_for_nodes(op->command.type)) {
         answer(request);
         return;
     }

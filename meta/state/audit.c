@@ -104,6 +104,18 @@ static MUST_USE enum status name_operator(
     return record->subject.base == NULL ? STATUS_NO_MEMORY : STATUS_OK;
 }
 
+struct bytes audit_user(const struct meta_command *command)
+{
+    if (command->type != META_TOPIC_ENSURE && command->type != META_GROUP_ENSURE)
+        return BYTES_NONE;
+    return bytes_make(command->payload.base, u64_min(command->payload.size_bytes, NAME_BYTES_MAX));
+}
+
+uint64_t audit_ring_kind(enum events_ring ring)
+{
+    return ring == EVENTS_USERS ? STORE_KIND_EVENTS_USERS : STORE_KIND_EVENTS + (uint64_t)ring;
+}
+
 enum status audit_describe(struct store *store, struct arena *arena,
     const struct meta_command *command, struct events_record *out)
 {
@@ -114,6 +126,7 @@ enum status audit_describe(struct store *store, struct arena *arena,
     *out = (struct events_record){
         .type = (uint16_t)command->type, .caller = command->caller, .to = command->position
     };
+    out->user = audit_user(command);
     if (command->type == META_TOKEN_CREATE || command->type == META_TOKEN_REVOKE)
         return name_token(arena, command, out);
     if (command->type == META_OPERATOR_REVOKE)

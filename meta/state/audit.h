@@ -13,3 +13,7 @@ MUST_USE enum status audit_describe(struct store *store, struct arena *arena,
  * stays as it is. */
 MUST_USE enum status audit_name(struct store *store, struct arena *arena,
     const struct meta_row *row, struct events_record *record);
+/* The access key of the admin user for whom a compute node gives the command; empty: none. */
+struct bytes audit_user(const struct meta_command *command);
+/* The kind of the store's items that are a ring's records. */
+uint64_t audit_ring_kind(enum events_ring ring);

@@ -103,9 +103,11 @@ enum status fsm_bill_observe(struct fsm_call *call)
     struct reader rows = { bytes_make(call->rows, call->rows_bytes) };
     struct meta_row row;
     struct books *books;
+    bool may_add = type == META_INSTANCE_UPDATE || type == META_TOPIC_CREATE ||
+                   type == META_GROUP_CREATE || type == META_TOPIC_ENSURE ||
+                   type == META_GROUP_ENSURE;
 
-    if (call->format < BILL_FORMAT || call->status != STATUS_OK ||
-        (type != META_INSTANCE_UPDATE && type != META_TOPIC_CREATE && type != META_GROUP_CREATE) ||
+    if (call->format < BILL_FORMAT || call->status != STATUS_OK || !may_add ||
         meta_row_decode(&rows, &row) != STATUS_OK)
         return STATUS_OK;
     struct instance_id id =

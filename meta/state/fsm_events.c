@@ -1,9 +1,10 @@
 /* Writes the cluster's events and its audit (net/proto/events.h), in the transaction of the command
  * that they tell of: a change is never without its record, whoever leads next. No handler does
- * anything for it. Events follow from the rows that are written, the audit from a command's caller.
+ * anything for it. Events follow from the rows that are written, the audit from who asked for it.
  *
  * A ring is the items of one kind, by key. The head is an item too: the last key u64, then the
- * count of each ring u32. All of it is part of the format (fsm.h). */
+ * count of each ring u32. That of the users' ring, which came later, is a second item. All of it is
+ * part of the format (fsm.h). */
 #include "base/text.h"
 #include "meta/state/audit.h"
 #include "meta/state/fsm_call.h"
@@ -11,18 +12,21 @@
 #include "net/proto/enrol.h"
 #include "net/proto/fields.h"
 
-#define HEAD_BYTES (8 + 4 * EVENTS_RING_COUNT)
+#define HEAD_RINGS 4u
+#define HEAD_BYTES (8 + 4 * HEAD_RINGS)
+#define HEAD_KEY   1
+#define USERS_KEY  2
 
-static_assert(STORE_KIND_EVENTS + EVENTS_RING_COUNT <= STORE_KIND_EVENTS_HEAD, "a kind for each");
+static_assert(STORE_KIND_EVENTS + HEAD_RINGS <= STORE_KIND_EVENTS_HEAD, "a kind for each");
 
 struct head {
     uint64_t key;
-    uint32_t counts[EVENTS_RING_COUNT];
+    uint32_t counts[HEAD_RINGS];
 };
 
 static const struct fields_entry head_fields[] = {
     FIXED_FIELD(head, key, 8),
-    FIXED_FIELD(head, counts, 4 * EVENTS_RING_COUNT),
+    FIXED_FIELD(head, counts, 4 * HEAD_RINGS),
 };
 
 /* ---- the rings ------------------------------------------------------------------------------- */
@@ -41,6 +45,33 @@ static MUST_USE enum status drop_oldest(struct store *store, uint64_t kind)
     return store_item_put(store, kind, key, BYTES_NONE);
 }
 
+/* Counts one more record of the ring, or drops its oldest. */
+static MUST_USE enum status make_space(struct store *store, enum events_ring ring, uint32_t *count)
+{
+    if (*count >= events_ring_limit(ring))
+        return drop_oldest(store, audit_ring_kind(ring));
+    ++*count;
+    return STATUS_OK;
+}
+
+static MUST_USE enum status make_space_for_users(struct fsm_call *call)
+{
+    uint8_t bytes[4];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct reader stored;
+    uint32_t count = 0;
+    enum status status =
+        store_item_get(call->store, call->arena, STORE_KIND_EVENTS_HEAD, USERS_KEY, &stored.rest);
+
+    if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+        return status;
+    if (status == STATUS_OK && reader_u32_le(&stored, &count) != STATUS_OK)
+        return STATUS_CORRUPT;
+    TRY(make_space(call->store, EVENTS_USERS, &count));
+    writer_u32_le(&out, count);
+    return store_item_put(call->store, STORE_KIND_EVENTS_HEAD, USERS_KEY, writer_slice(&out));
+}
+
 static MUST_USE enum status add(struct fsm_call *call, struct events_record record)
 {
     enum events_ring ring = events_ring_of(&record);
@@ -49,25 +80,25 @@ static MUST_USE enum status add(struct fsm_call *call, struct events_record reco
     struct head head = { 0 };
     struct reader stored;
     enum status status =
-        store_item_get(call->store, call->arena, STORE_KIND_EVENTS_HEAD, 1, &stored.rest);
+        store_item_get(call->store, call->arena, STORE_KIND_EVENTS_HEAD, HEAD_KEY, &stored.rest);
 
     if (status != STATUS_OK && status != STATUS_NOT_FOUND)
         return status;
     if (status == STATUS_OK && fields_decode(&stored, FIELDS(head_fields), &head) != STATUS_OK)
         return STATUS_CORRUPT;
-    if (head.counts[ring] < events_ring_limit(ring))
-        head.counts[ring]++;
+    if (ring == EVENTS_USERS)
+        TRY(make_space_for_users(call));
     else
-        TRY(drop_oldest(call->store, STORE_KIND_EVENTS + ring));
+        TRY(make_space(call->store, ring, &head.counts[ring]));
     record.key = ++head.key;
     record.time_ms = call->command->time_ms;
     record.index = call->index;
     events_record_encode(&out, &record);
     ASSERT(!out.failed); /* each slice was decoded with the limit that it has here */
-    TRY(store_item_put(call->store, STORE_KIND_EVENTS + ring, record.key, writer_slice(&out)));
+    TRY(store_item_put(call->store, audit_ring_kind(ring), record.key, writer_slice(&out)));
     out = writer_make(bytes, HEAD_BYTES);
     fields_encode(&out, FIELDS(head_fields), &head);
-    return store_item_put(call->store, STORE_KIND_EVENTS_HEAD, 1, writer_slice(&out));
+    return store_item_put(call->store, STORE_KIND_EVENTS_HEAD, HEAD_KEY, writer_slice(&out));
 }
 
 enum status fsm_events_note(struct fsm_call *call)
@@ -267,7 +298,8 @@ static bool is_restore_step(enum meta_command_type type)
 enum status fsm_events_around(struct fsm_call *call, enum status (*run)(struct fsm_call *call))
 {
     const struct meta_command *command = call->command;
-    bool is_audited = !uuid_is_zero(command->caller) && !is_restore_step(command->type);
+    bool is_audited = (!uuid_is_zero(command->caller) && !is_restore_step(command->type)) ||
+                      audit_user(command).size_bytes > 0;
     struct events_record audit;
 
     if (call->format < EVENTS_FORMAT && command->type != META_CLUSTER_FINALIZE)

@@ -92,6 +92,19 @@ enum status fsm_user_rotate(struct fsm_call *call)
     return put_with_secret(call, &row);
 }
 
+enum status fsm_user_update(struct fsm_call *call)
+{
+    struct meta_row row;
+
+    TRY(find_own(call, &row));
+    if (row.user.is_admin == call->command->row.user.is_admin) {
+        meta_row_hide_secrets(&row);
+        return fsm_call_unchanged(call, &row);
+    }
+    row.user.is_admin = call->command->row.user.is_admin;
+    return fsm_call_put(call, &row);
+}
+
 enum status fsm_user_delete(struct fsm_call *call)
 {
     struct meta_row row;

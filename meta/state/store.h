@@ -108,7 +108,8 @@ enum store_kind {
     STORE_KIND_REBALANCE_OFF = 32, /* key 0, one byte: there while an operator wants none */
     STORE_KIND_EVENTS = 44,        /* and the next three: enum events_ring */
     STORE_KIND_EVENTS_HEAD = 48,
-    STORE_KIND_RESTORE = 40, /* this and the next: meta/state/fsm_restore.c */
+    STORE_KIND_EVENTS_USERS = 49, /* the fifth ring */
+    STORE_KIND_RESTORE = 40,      /* this and the next: meta/state/fsm_restore.c */
     STORE_KIND_RESTORED_SHARD = 41,
 };
 

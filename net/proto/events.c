@@ -6,7 +6,7 @@
 #include "net/proto/meta_rpc.h"
 
 static_assert(
-    128 + 2 * NAME_BYTES_MAX + EVENTS_DETAIL_BYTES_MAX <= EVENTS_RECORD_BYTES_MAX, "all fit");
+    128 + 3 * NAME_BYTES_MAX + EVENTS_DETAIL_BYTES_MAX <= EVENTS_RECORD_BYTES_MAX, "all fit");
 static_assert(EVENTS_RECORD_BYTES_MAX <= META_PAYLOAD_BYTES_MAX, "a record travels as a payload");
 
 static const struct {
@@ -43,6 +43,8 @@ static const struct fields_entry request_fields[] = {
 void events_record_encode(struct writer *out, const struct events_record *record)
 {
     fields_encode(out, FIELDS(record_fields), record);
+    if (record->user.size_bytes > 0)
+        writer_blob(out, record->user);
 }
 
 enum status events_record_decode(struct bytes in, struct events_record *out)
@@ -51,6 +53,8 @@ enum status events_record_decode(struct bytes in, struct events_record *out)
     struct events_record record = { 0 };
 
     TRY(fields_decode(&reader, FIELDS(record_fields), &record));
+    if (reader_left(&reader) > 0 && reader_blob(&reader, NAME_BYTES_MAX, &record.user) != STATUS_OK)
+        record.user = BYTES_NONE;
     *out = record;
     return STATUS_OK;
 }
@@ -108,6 +112,8 @@ enum events_ring events_ring_of(const struct events_record *record)
 {
     if (!uuid_is_zero(record->caller))
         return EVENTS_AUDIT;
+    if (record->user.size_bytes > 0)
+        return EVENTS_USERS;
     if ((record->type == EVENTS_NODE_JOINED || record->type == EVENTS_NODE_REMOVED) &&
         record->to == META_ROLE_COMPUTE) /* they may come and go with the traffic */
         return EVENTS_SCALING;
@@ -119,7 +125,8 @@ uint32_t events_ring_limit(enum events_ring ring)
     static const uint32_t limits[EVENTS_RING_COUNT] = { [EVENTS_AUDIT] = 10000,
         [EVENTS_LASTING] = 2000,
         [EVENTS_PASSING] = 4000,
-        [EVENTS_SCALING] = 2000 };
+        [EVENTS_SCALING] = 2000,
+        [EVENTS_USERS] = 10000 };
 
     return limits[ring];
 }

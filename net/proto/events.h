@@ -3,7 +3,8 @@
  * leaves what it does not know at the end of a record.
  *
  *   record       key u64, time u64, index u64, type u16, status u16, is_unchanged u8, caller 16,
- *                from u64, to u64, subject blob, instance blob, detail blob
+ *                from u64, to u64, subject blob, instance blob, detail blob,
+ *                [user blob]
  *   EVENTS_READ  ring u8, after u64, since u64, index u64
  *                answer: has_more u8, then records as blobs. AGAIN: this voter is behind `index` */
 #pragma once
@@ -25,8 +26,9 @@ enum events_ring {
     EVENTS_LASTING, /* what stays so: members, versions, formats, losses */
     EVENTS_PASSING, /* who is there, who leads */
     EVENTS_SCALING,
+    EVENTS_USERS, /* the audit of admin users, from format 10 on: they push out no operator's */
 };
-#define EVENTS_RING_COUNT 4u
+#define EVENTS_RING_COUNT 5u
 
 /* X(number, NAME, name, ring). What a record has besides its subject:
  *
@@ -75,7 +77,7 @@ enum events_action {
     EVENTS_META_SNAPSHOT,
 };
 
-/* Slices are borrowed. With a caller it is a record of the audit. */
+/* Slices are borrowed. With a caller or a user it is a record of the audit. */
 struct events_record {
     uint64_t key;     /* counts up over all rings */
     uint64_t time_ms; /* cluster time */
@@ -88,6 +90,7 @@ struct events_record {
     struct bytes subject;  /* its name */
     struct bytes instance; /* that the subject is of; may be empty */
     struct bytes detail;   /* a text; of a command: its row, encoded, without its secrets */
+    struct bytes user;     /* audit: the access key of the user who asked; empty: none did */
 };
 
 struct events_request {

@@ -193,6 +193,7 @@ static const struct field user_fields[] = {
     { "enabled", FIELD_BOOL, AT(user.enabled), 0, 1 },
     { "created_ms", FIELD_U64, AT(user.created_ms), 0, 1 },
     { "sealed", FIELD_BLOB, AT(user.sealed), META_SEALED_BYTES_MAX, 9 },
+    { "admin", FIELD_BOOL, AT(user.is_admin), 0, 10 },
 };
 
 static const struct {

@@ -262,6 +262,7 @@ struct meta_user {
     bool enabled;
     uint64_t created_ms;
     struct bytes sealed; /* secret_key as stored, see meta/seal_row.h */
+    bool is_admin;       /* it may make and change topics and groups of its instance */
 };
 
 struct meta_row {

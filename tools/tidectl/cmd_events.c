@@ -146,6 +146,11 @@ static MUST_USE enum status read_all(struct reading *reading)
         status = read_operators(reading, index);
     for (unsigned ring = reading->first; ring <= reading->last && status == STATUS_OK; ring++)
         status = read_ring(reading, (uint8_t)ring, reading->since_ms, index);
+    if (reading->first == EVENTS_AUDIT && status == STATUS_OK) {
+        status = read_ring(reading, EVENTS_USERS, reading->since_ms, index);
+        if (status == STATUS_INVALID && reading->after[EVENTS_USERS] == 0)
+            status = STATUS_OK; /* a voter of a version that has no such ring */
+    }
     qsort(reading->records, reading->count, sizeof(reading->records[0]), by_key);
     if (status == STATUS_OK && is_leaderless && !reading->is_leaderless)
         tool_say("no metadata leader answers: this is what one voter has, and may lack the newest");
@@ -238,7 +243,7 @@ static int audit_list(struct tool *tool, const struct tool_args *args)
 
 const struct tool_command tool_cmd_audit[] = {
     { "audit", "list", "[-f] [--since TIME] [--limit N]",
-        "Lists who changed what: operator, outcome, command and its object",
+        "Lists who changed what: operator or admin user, outcome, command and its object",
         "tidectl audit list --since -24h", cmd_events_flags, 0, 0, NULL, audit_list },
     { 0 },
 };

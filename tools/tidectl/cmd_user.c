@@ -1,8 +1,10 @@
-/* tidectl user: create, list, rotate, delete. A secret is shown once, when it is made. */
+/* tidectl user: create, list, update, rotate, delete. A secret is shown once, when it is drawn. */
 #include <stdio.h>
 
 #include "base/text.h"
 #include "tools/tidectl/tool_kind.h"
+
+#define SECRET_BYTES_MIN 8u
 
 static struct json_value *user_json(const struct tool_view *view, const struct meta_row *row)
 {
@@ -13,6 +15,7 @@ static struct json_value *user_json(const struct tool_view *view, const struct m
     if (row->user.secret_key.size_bytes > 0)
         json_put_bytes(object, "secretKey", row->user.secret_key);
     json_put_bool(object, "enabled", row->user.enabled);
+    json_put_bool(object, "admin", row->user.is_admin);
     api_json_put_time(object, "created", row->user.created_ms);
     return object;
 }
@@ -26,6 +29,7 @@ static const struct tool_column columns[] = {
     { "ACCESS KEY", "accessKey", NULL },
     { "ENABLED", "enabled", yes_cell },
     { "CREATED", "created", NULL },
+    { "ADMIN", "admin", yes_cell },
     { 0 },
 };
 
@@ -90,37 +94,43 @@ static int save(
         status_text(status));
 }
 
-static int change(
-    struct tool *tool, const struct tool_args *args, enum meta_command_type type, const char *done)
+/* A secret that clients have already: the one line of a file. `out` has NAME_BYTES_MAX + 1. An enum
+ * tool_exit. */
+static int secret_load(struct tool *tool, const char *path, char *out)
 {
-    struct meta_command command = { .type = type, .row = { .table = META_TABLE_USER } };
-    const char *key = args->words[0];
-    struct tool_meta *meta = tool->service;
-    char what[NAME_BYTES_MAX + 16], secret[TOOL_SECRET_BYTES];
-    const bool is_saved = type != META_USER_DELETE && tool_args_has(args, "save");
-    struct bytes endpoint = BYTES_NONE;
+    char *text;
+    size_t text_bytes;
+    enum status status = tool_file_load(tool, path, &text, &text_bytes);
 
-    (void)text_format(what, sizeof(what), "user %s", key);
-    int code = check_owner(meta, what, key, type);
-    if (code == TOOL_DONE && is_saved)
-        code = save_check(meta, &endpoint);
-    if (code != TOOL_DONE)
-        return code;
-    command.row.user.instance = meta->instance.id;
-    command.row.user.access_key = bytes_from_text(key);
-    if (type == META_USER_DELETE || tool->is_dry_run)
-        return tool_kind_change(meta, &users, &command, key, done);
-    /* Create and rotate end alike: with a new secret. */
-    tool_secret_draw(tool, secret);
-    command.row.user.secret_key = bytes_from_text(secret);
-    code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
-    if (code == TOOL_DONE && is_saved)
-        code = save(meta, endpoint, key, secret);
-    if (code != TOOL_DONE)
-        return code;
+    if (status != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--secret-file", NULL, "%s: %s", path, status_text(status));
+    char *decoded = (char *)mem_alloc(tool->mem, TEXT_DECODED_BYTES(text_bytes));
+    size_t decoded_bytes = 0;
+    bool is_good = text_decode(bytes_make(text, text_bytes), decoded, &decoded_bytes) == STATUS_OK;
+    struct bytes secret = is_good ? text_trim(bytes_make(decoded, decoded_bytes)) : BYTES_NONE;
+
+    while (secret.size_bytes > 0 && secret.base[secret.size_bytes - 1] == '\n')
+        secret = text_trim(bytes_make(secret.base, secret.size_bytes - 1));
+    for (size_t i = 0; i < secret.size_bytes; i++)
+        is_good = is_good && secret.base[i] >= ' ' && secret.base[i] <= '~';
+    is_good = is_good && secret.size_bytes >= SECRET_BYTES_MIN &&
+              text_copy(out, NAME_BYTES_MAX + 1, secret);
+    mem_free(tool->mem, decoded);
+    mem_free(tool->mem, text);
+    if (is_good)
+        return TOOL_DONE;
+    return tool_fail(TOOL_USAGE, "--secret-file", "put the secret key alone into it",
+        "%s is not one line of %u to %d printable ASCII characters", path, SECRET_BYTES_MIN,
+        NAME_BYTES_MAX);
+}
+
+/* `secret` is NULL where the operator has given it. */
+static int print_secret(struct tool *tool, const char *key, const char *secret, const char *done)
+{
     if (tool->output != TOOL_JSON) {
-        printf(
-            "%s %s\naccess key  %s\nsecret key  %s   (shown only now)\n", what, done, key, secret);
+        printf("user %s %s\naccess key  %s\n", key, done, key);
+        if (secret != NULL)
+            printf("secret key  %s   (shown only now)\n", secret);
         return TOOL_DONE;
     }
     struct json_value *object = json_make_object();
@@ -128,6 +138,41 @@ static int change(
     json_put_text(object, "secretKey", secret);
     json_put_text(object, "outcome", done);
     return tool_print_json(tool, object);
+}
+
+static int change(
+    struct tool *tool, const struct tool_args *args, enum meta_command_type type, const char *done)
+{
+    struct meta_command command = { .type = type, .row = { .table = META_TABLE_USER } };
+    const char *key = args->words[0];
+    struct tool_meta *meta = tool->service;
+    char what[NAME_BYTES_MAX + 16], secret[NAME_BYTES_MAX + 1];
+    const bool has_secret = type == META_USER_CREATE || type == META_USER_ROTATE;
+    const bool is_saved = has_secret && tool_args_has(args, "save");
+    const char *file = has_secret ? tool_args_text(args, "secret-file", NULL) : NULL;
+    struct bytes endpoint = BYTES_NONE;
+
+    (void)text_format(what, sizeof(what), "user %s", key);
+    int code = check_owner(meta, what, key, type);
+    if (code == TOOL_DONE && is_saved)
+        code = save_check(meta, &endpoint);
+    if (code == TOOL_DONE && file != NULL)
+        code = secret_load(tool, file, secret);
+    if (code != TOOL_DONE)
+        return code;
+    command.row.user.instance = meta->instance.id;
+    command.row.user.access_key = bytes_from_text(key);
+    command.row.user.is_admin =
+        (type == META_USER_CREATE || type == META_USER_UPDATE) && tool_args_has(args, "admin");
+    if (!has_secret || tool->is_dry_run)
+        return tool_kind_change(meta, &users, &command, key, done);
+    if (file == NULL)
+        tool_secret_draw(tool, secret);
+    command.row.user.secret_key = bytes_from_text(secret);
+    code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
+    if (code == TOOL_DONE && is_saved)
+        code = save(meta, endpoint, key, secret);
+    return code != TOOL_DONE ? code : print_secret(tool, key, file == NULL ? secret : NULL, done);
 }
 
 static int create(struct tool *tool, const struct tool_args *args)
@@ -145,20 +190,59 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     return change(tool, args, META_USER_DELETE, "deleted");
 }
 
-static const struct tool_flag secret_flags[] = {
+static int update(struct tool *tool, const struct tool_args *args)
+{
+    if (tool_args_has(args, "admin") == tool_args_has(args, "no-admin"))
+        return tool_fail(TOOL_USAGE, "user update", NULL, "say either --admin or --no-admin");
+    return change(tool, args, META_USER_UPDATE, "updated");
+}
+
+#define FLAG_SAVE                                                                                  \
+    {                                                                                              \
+        "save", 0, TOOL_FLAG_BOOL, "",                                                             \
+            "`tidectl message` is this user from now on, in this context"                          \
+    }
+#define FLAG_SECRET_FILE                                                                           \
+    {                                                                                              \
+        "secret-file", 0, TOOL_FLAG_TEXT, "FILE",                                                  \
+            "take the secret key that is in it, and draw none"                                     \
+    }
+#define FLAG_ADMIN                                                                                 \
+    {                                                                                              \
+        "admin", 0, TOOL_FLAG_BOOL, "", "its programs may make and change topics and groups"       \
+    }
+
+static const struct tool_flag create_flags[] = {
     TOOL_FLAG_INSTANCE,
-    { "save", 0, TOOL_FLAG_BOOL, "",
-        "`tidectl message` is this user from now on, in this context" },
+    FLAG_ADMIN,
+    FLAG_SECRET_FILE,
+    FLAG_SAVE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag update_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    FLAG_ADMIN,
+    { "no-admin", 0, TOOL_FLAG_BOOL, "", "they may not any more" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag rotate_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    FLAG_SECRET_FILE,
+    FLAG_SAVE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_user[] = {
     { "user", "create", "ACCESS_KEY", "Makes a user and prints the secret",
-        "tidectl user create shop", secret_flags, 1, 1, &users, create },
+        "tidectl user create shop", create_flags, 1, 1, &users, create },
     { "user", "list", "", "Lists the users of an instance", "tidectl user list", tool_kind_flags, 0,
         0, &users, tool_kind_list },
+    { "user", "update", "ACCESS_KEY --admin|--no-admin", "Makes a user an admin, or none",
+        "tidectl user update shop --admin", update_flags, 1, 1, &users, update },
     { "user", "rotate", "ACCESS_KEY", "Gives a user a new secret and prints it",
-        "tidectl user rotate shop", secret_flags, 1, 1, &users, rotate },
+        "tidectl user rotate shop", rotate_flags, 1, 1, &users, rotate },
     { "user", "delete", "ACCESS_KEY", "Deletes a user", "tidectl user delete shop", tool_kind_flags,
         1, 1, &users, remove_one },
     { 0 },

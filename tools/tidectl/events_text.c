@@ -94,6 +94,10 @@ static void arguments(const struct events_record *record, char *out, size_t out_
         SAY("role=%s uses=%" PRIu64, enrol_role_name((uint8_t)record->from), record->to);
     if (meta_row_decode(&in, &row) != STATUS_OK)
         return;
+    if (record->type == META_USER_UPDATE && row.table == META_TABLE_USER) {
+        SAY("admin=%d", row.user.is_admin);
+        return;
+    }
     if (record->type == META_NODE_MARK && row.table == META_TABLE_NODE) {
         SAY("%s", api_json_word(marks, ARRAY_COUNT(marks), row.node.mark));
         return;
@@ -132,7 +136,7 @@ struct json_value *events_text_json(const struct events_record *record, const ch
     api_json_put_id(object, "id", record->key);
     api_json_put_time(object, "at", record->time_ms);
     json_put_u64(object, "index", record->index);
-    if (uuid_is_zero(record->caller)) {
+    if (uuid_is_zero(record->caller) && record->user.size_bytes == 0) {
         json_put_text(object, "event", events_name(record->type));
         put_name(object, "subject", record->subject);
         sentence(record, text, sizeof(text));
@@ -140,8 +144,9 @@ struct json_value *events_text_json(const struct events_record *record, const ch
         return object;
     }
     text_hex(record->caller.bytes, sizeof(record->caller.bytes), false, text);
-    json_put_text(object, "operator", text);
+    json_put_text(object, "operator", uuid_is_zero(record->caller) ? NULL : text);
     json_put_text(object, "operatorName", name);
+    put_name(object, "user", record->user);
     json_put_text(object, "command", events_command_name(record->type));
     put_name(object, "object", record->subject);
     put_name(object, "instance", record->instance);
@@ -159,8 +164,14 @@ void events_text_line(const struct json_value *record, char out[EVENTS_LINE_BYTE
     const char *object = json_get_text(record, "object", "-");
     const char *instance = json_get_text(record, "instance", object);
     const char *name = json_get_text(record, "operatorName", NULL);
+    const char *user = json_get_text(record, "user", NULL);
     bool is_within = strcmp(instance, object) != 0;
+    char user_name[NAME_BYTES_MAX + 8];
 
+    if (user != NULL) {
+        (void)text_format(user_name, sizeof(user_name), "user:%s", user);
+        name = user_name;
+    }
     if (json_get(record, "event") != NULL)
         SAY("%s  %-17s  %-12s  %s", at, json_get_text(record, "event", ""),
             json_get_text(record, "subject", "-"), json_get_text(record, "message", ""));

@@ -315,6 +315,7 @@ static int write_user(struct backup_restore *restore, const struct meta_user *sa
     tool_secret_draw(restore->meta->tool, drawn);
     command.row.user = (struct meta_user){ .instance = instance->id,
         .access_key = saved->access_key,
+        .is_admin = saved->is_admin,
         .secret_key = kept.size_bytes > 0 ? kept : bytes_from_text(drawn) };
     ask(restore->meta, &command, &answer);
     if (answer.status == STATUS_EXISTS) {

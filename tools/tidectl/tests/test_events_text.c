@@ -57,4 +57,10 @@ Test(events_text, a_line_of_the_audit)
     record.status = STATUS_INVALID;
     record.detail.size_bytes--;
     expect(record, AT "ann           INVALID    topic_update shop/a??[2J");
+    record = (struct events_record){ .type = META_TOPIC_ENSURE,
+        .subject = row.topic.name,
+        .instance = BYTES_LITERAL("shop"),
+        .detail = writer_slice(&out),
+        .user = BYTES_LITERAL("deploy") };
+    expect(record, AT "user:deploy   OK         topic_ensure shop/orders  queue_count=10");
 }

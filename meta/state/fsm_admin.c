@@ -1,0 +1,88 @@
+/* What an admin user asks for through a compute node: a topic or a group that is made if it is not
+ * there, and changed if it is. Whether the user may is decided here, in the order of the log: a
+ * compute node's view may be behind. What only operators set (caps, renewal) stays as it is. */
+#include "meta/state/fsm_call.h"
+
+static MUST_USE enum status check_user(struct fsm_call *call, enum meta_table table)
+{
+    const struct meta_command *command = call->command;
+    struct meta_row user;
+    enum status status =
+        store_find(call->store, call->arena, META_TABLE_USER, 0, command->payload, &user);
+
+    if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+        return status;
+    if (command->row.table != table)
+        return fsm_call_refuse(call, STATUS_INVALID, "the settings are missing");
+    if (status == STATUS_NOT_FOUND || user.user.id.value != command->position ||
+        !user.user.enabled || user.user.instance.value != meta_row_instance(&command->row).value)
+        return fsm_call_refuse(
+            call, STATUS_UNAUTHENTICATED, "no user of this instance has this access key");
+    if (!user.user.is_admin)
+        return fsm_call_refuse(
+            call, STATUS_UNAUTHENTICATED, "user %.*s is no admin", FSM_NAME(user.user.access_key));
+    return STATUS_OK;
+}
+
+/* Runs another command's handler on this row. */
+static MUST_USE enum status run_with(
+    struct fsm_call *call, enum status (*run)(struct fsm_call *call), const struct meta_row *row)
+{
+    const struct meta_command *asked = call->command;
+    struct meta_command command = *asked;
+
+    command.row = *row;
+    call->command = &command;
+    enum status status = run(call);
+    call->command = asked;
+    return status;
+}
+
+/* Type 0: as it is, or NORMAL. Queues that it has beyond the wish stay: they hold messages. */
+enum status fsm_topic_ensure(struct fsm_call *call)
+{
+    const struct meta_topic *asked = &call->command->row.topic;
+    struct meta_row wanted = { .table = META_TABLE_TOPIC }, before;
+
+    TRY(check_user(call, META_TABLE_TOPIC));
+    wanted.topic = (struct meta_topic){ .instance = asked->instance,
+        .name = asked->name,
+        .type = asked->type,
+        .permission = asked->permission,
+        .queue_count = asked->queue_count };
+    enum status status = store_find(
+        call->store, call->arena, META_TABLE_TOPIC, asked->instance.value, asked->name, &before);
+    if (status == STATUS_NOT_FOUND) {
+        wanted.topic.type = asked->type == 0 ? META_TOPIC_NORMAL : asked->type;
+        return run_with(call, fsm_topic_create, &wanted);
+    }
+    TRY(status);
+    wanted.topic.queue_count = u32_max(asked->queue_count, before.topic.queue_count);
+    if ((asked->type == 0 || asked->type == before.topic.type) &&
+        asked->permission == before.topic.permission &&
+        wanted.topic.queue_count == before.topic.queue_count)
+        return fsm_call_unchanged(call, &before);
+    return run_with(call, fsm_topic_update, &wanted);
+}
+
+enum status fsm_group_ensure(struct fsm_call *call)
+{
+    struct meta_row wanted = call->command->row, before;
+
+    TRY(check_user(call, META_TABLE_GROUP));
+    enum status status = store_find(call->store, call->arena, META_TABLE_GROUP,
+        wanted.group.instance.value, wanted.group.name, &before);
+    if (status == STATUS_NOT_FOUND) {
+        wanted.group.max_receive_tps = 0;
+        return run_with(call, fsm_group_create, &wanted);
+    }
+    TRY(status);
+    wanted.group.max_receive_tps = before.group.max_receive_tps;
+    wanted.group.max_renew_ms = before.group.max_renew_ms;
+    if (wanted.group.fifo == before.group.fifo &&
+        wanted.group.max_attempts == before.group.max_attempts &&
+        wanted.group.retry == before.group.retry &&
+        wanted.group.retry_fixed_ms == before.group.retry_fixed_ms)
+        return fsm_call_unchanged(call, &before);
+    return run_with(call, fsm_group_update, &wanted);
+}
