@@ -17,6 +17,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "net/meta_client.h"
+#include "net/proto/group_defaults.h"
 
 #define TIME_BACK_MS     30000      /* no answer is so late */
 #define CONFIRM_CACHE_NS 100000000u /* 100 ms */
@@ -179,7 +180,9 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .queue_count = row->topic.queue_count,
             .shard_base = row->topic.shard_base,
             .created_ms = row->topic.created_ms,
-            .max_send_tps = row->topic.max_send_tps };
+            .max_send_tps = row->topic.max_send_tps,
+            .ordered_queue_count =
+                (uint32_t)u64_min(row->topic.ordered_queue_count, row->topic.queue_count) };
         (void)text_copy(to->topic.name, sizeof(to->topic.name), row->topic.name);
         return;
     }
@@ -188,8 +191,8 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .instance = row->group.instance,
             .fifo = row->group.fifo,
             .max_attempts = row->group.max_attempts,
-            .retry = row->group.retry,
-            .retry_fixed_ms = row->group.retry_fixed_ms,
+            .retry = group_retry(&row->group),
+            .retry_fixed_ms = group_retry_fixed_ms(&row->group),
             .max_renew_ms = row->group.max_renew_ms,
             .created_ms = row->group.created_ms,
             .max_receive_tps = row->group.max_receive_tps };

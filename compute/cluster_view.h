@@ -45,6 +45,7 @@ struct view_topic {
     uint32_t queue_count, shard_base;
     uint32_t max_send_tps; /* 0: no cap */
     uint64_t created_ms;
+    uint32_t ordered_queue_count; /* as of meta_topic */
 };
 struct view_group {
     struct group_id id;

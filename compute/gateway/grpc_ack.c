@@ -398,11 +398,21 @@ const struct grpc_op_rpc grpc_ack_invisible_rpc = { .request = PB_DESCRIPTOR(
 
 /* ---- ForwardMessageToDeadLetterQueue --------------------------------------------------------- */
 
+/* Clients repeat this call until they hear OK, and the message group stands still meanwhile. So it
+ * is OK whenever nothing is left to do: the message was moved before, is done, is another's by now,
+ * or has gone with its topic or group. Only a receipt that never was one is refused. */
 static void dead_answer(struct grpc_op *op)
 {
-    const struct ack_entry *entry = &((const struct ack_state *)op->state)->entries[0];
+    struct ack_state *state = (struct ack_state *)op->state;
+    struct ack_entry *entry = &state->entries[0];
+    struct cluster_view *view = op->node->view;
+    bool is_over =
+        entry->status != STATUS_OK && entry->refusal.code == CODE_INVALID_RECEIPT_HANDLE &&
+        ack_decode(grpc_op_instance(op), entry) &&
+        (entry->op != NULL || cluster_view_group_by_id(view, entry->receipt.group) == NULL ||
+            cluster_view_topic_by_id(view, entry->receipt.topic) == NULL);
 
-    if (entry->status == STATUS_OK)
+    if (entry->status == STATUS_OK || is_over)
         grpc_op_answer_ok(op);
     else
         grpc_op_refuse(op, &entry->refusal);

@@ -132,5 +132,6 @@ void grpc_gateway_destroy(struct grpc_gateway *gateway)
     ASSERT(gateway->tenants == NULL);
     grpc_op_drop_spares(gateway);
     mem_free(gateway->env->mem, gateway->repeats);
+    mem_free(gateway->env->mem, gateway->askers);
     mem_free(gateway->env->mem, gateway);
 }

@@ -46,6 +46,9 @@ struct grpc_given {
     bool is_whole;   /* all of it was put into the answer */
     bool is_awaited; /* `arrival` will come */
     bool is_lost;
+    /* Its client may get the same deliveries by its next receive. So they are not given back by
+     * their receipts: owners hear that this receive is lost, and know which are still its. */
+    bool is_repeatable;
     uint32_t try_count, open_count;
     struct instance_id instance; /* of the client that has them, if they are counted */
     char client_id[NAME_BYTES_MAX + 1];
@@ -153,10 +156,10 @@ static void given_try(struct grpc_given *given)
             given->returns[i].is_open = true;
         }
     }
-    given->try_count++;
+    given->try_count = given->is_repeatable ? GIVEN_TRIES_MAX : given->try_count + 1;
     struct router_target target = router_find(node, given->shard);
     given->open_count = 1; /* this one */
-    for (uint32_t i = 0; i < given->count && !node->is_stopping; i++) {
+    for (uint32_t i = 0; i < given->count && !node->is_stopping && !given->is_repeatable; i++) {
         if (!given->returns[i].is_open || target.place == ROUTER_NOWHERE)
             continue;
         given->open_count++;
@@ -190,6 +193,7 @@ struct grpc_given *grpc_given_create(struct grpc_op *op, struct receive_op *poll
     given->shard = poll->shard;
     given->group = poll->group;
     given->topic = poll->topic;
+    given->is_repeatable = poll->attempt_id != 0;
     given->wait_ms = poll->invisible_ms / 3;
     given->count = poll->message_count;
     for (uint32_t i = 0; i < given->count; i++) {

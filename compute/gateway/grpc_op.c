@@ -826,9 +826,3 @@ void grpc_op_group(struct grpc_op *op, struct bytes name, grpc_op_group_next nex
     op->create = NULL;
     op_find_group(op);
 }
-
-void grpc_op_refuse_ordered(struct grpc_op *op, const struct view_group *group)
-{
-    grpc_op_refuse_with(op, CODE_UNSUPPORTED,
-        "group \"%s\" is ordered, and ordered consumption is not built yet", group->name);
-}

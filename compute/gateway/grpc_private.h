@@ -114,6 +114,7 @@ struct grpc_gateway {
     uint64_t tenant_refused_count;
     uint32_t given_count;     /* answers of which is not known whether they arrived */
     struct send_repeat *repeats; /* send.c's: what C++ clients sent; NULL: nothing yet */
+    struct grpc_asker *askers;   /* grpc_ordered.c's: attempt ids; NULL: none yet */
     bool is_stopping;
     void (*done)(void *context);
     void *done_context;
@@ -143,7 +144,6 @@ void grpc_op_unhold(struct grpc_op *op);
 void grpc_op_topic(struct grpc_op *op, struct bytes name, grpc_op_topic_next next);
 void grpc_op_refuse_topic(struct grpc_op *op);
 void grpc_op_group(struct grpc_op *op, struct bytes name, grpc_op_group_next next);
-void grpc_op_refuse_ordered(struct grpc_op *op, const struct view_group *group);
 /* False: its user may not read the topic; the op was refused. */
 MUST_USE bool grpc_op_may_read(struct grpc_op *op, const struct view_topic *topic);
 /* Frames of a stream, in one go and without an end. False: the call is over, or there is no

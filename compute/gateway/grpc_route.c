@@ -26,6 +26,7 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
+#include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
 #include "compute/router/forward.h"
@@ -445,6 +446,8 @@ const struct grpc_op_rpc grpc_route_rpc = { .request = PB_DESCRIPTOR(query_route
 
 /* ---- QueryAssignment ------------------------------------------------------------------------- */
 
+#define ASSIGNMENT_ORDERED 4u /* entries for each node */
+
 /* The broker that stands for an address: both parts of its name come from the address alone. */
 static void assignment_broker(const struct grpc_op *op, const struct route *route,
     struct route_endpoint *endpoint, struct route_broker *to)
@@ -462,8 +465,23 @@ static void assignment_broker(const struct grpc_op *op, const struct route *rout
             (unsigned long long)hash, (unsigned)(hash % route->shard_count));
 }
 
-/* One entry for each node that owns a part of the topic, queue -1. There is always
- * one: without an owner it is this node. */
+/* A push consumer has one receive on its way for each entry, and an answer to an ordered one holds
+ * one message group: it gets several entries for each node. C++ has one entry in all, and Python
+ * few threads for its polls. */
+static uint32_t assignment_each(const struct grpc_op *op)
+{
+    const PB(QueryAssignmentRequest) *request = (const PB(QueryAssignmentRequest) *)op->request;
+    const struct view_group *group = cluster_view_group(
+        op->node->view, op->grant.instance, bytes_from_text(request->group->name));
+
+    return group == NULL || !group->fifo || op->language == CLIENT_CPP ||
+                   op->language == CLIENT_PYTHON
+               ? 1
+               : ASSIGNMENT_ORDERED;
+}
+
+/* One entry for each node that owns a part of the topic, queue -1; several are numbered from 0.
+ * There is always one: without an owner it is this node. */
 static void assignment_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     const PB(QueryAssignmentRequest) *request = (const PB(QueryAssignmentRequest) *)op->request;
@@ -473,7 +491,8 @@ static void assignment_on_topic(struct grpc_op *op, const struct view_topic *top
 
     if (!grpc_op_may_read(op, topic) || !route_make(op, topic, request->endpoints, true, &route))
         return;
-    uint32_t count = op->language == CLIENT_CPP ? 1 : route.endpoint_count;
+    uint32_t each = assignment_each(op);
+    uint32_t count = op->language == CLIENT_CPP ? 1 : each * route.endpoint_count;
     struct route_broker *brokers =
         (struct route_broker *)grpc_op_alloc(op, count * sizeof(*brokers));
     PB(Assignment) *entries = (PB(Assignment) *)grpc_op_alloc(op, count * sizeof(*entries));
@@ -482,10 +501,10 @@ static void assignment_on_topic(struct grpc_op *op, const struct view_topic *top
     if (brokers == NULL || entries == NULL || queues == NULL || list == NULL)
         return;
     for (uint32_t i = 0; i < count; i++) {
-        assignment_broker(op, &route, &route.endpoints[i], &brokers[i]);
+        assignment_broker(op, &route, &route.endpoints[i / each], &brokers[i]);
         queues[i] = (PB(MessageQueue))PB_INIT(MESSAGE_QUEUE);
         queues[i].topic = request->topic;
-        queues[i].id = -1;
+        queues[i].id = each == 1 ? -1 : (int32_t)(i % each);
         /* C++ takes a queue whose permission changes for another one, and never ends the old. */
         queues[i].permission = op->language == CLIENT_CPP ? PB_ENUM(PERMISSION__READ)
                                                           : route_permission(topic->permission);
@@ -504,11 +523,8 @@ static void assignment_on_group(struct grpc_op *op, const struct view_group *gro
 {
     const PB(QueryAssignmentRequest) *request = (const PB(QueryAssignmentRequest) *)op->request;
 
-    if (group->fifo) {
-        grpc_op_refuse_ordered(op, group);
-        return;
-    }
-    grpc_op_topic(op, bytes_from_text(request->topic->name), assignment_on_topic);
+    if (grpc_ordered_may(op, group))
+        grpc_op_topic(op, bytes_from_text(request->topic->name), assignment_on_topic);
 }
 
 static void assignment_run(struct grpc_op *op)

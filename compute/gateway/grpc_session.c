@@ -15,6 +15,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
+#include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/grpc_settings.h"
 #include "compute/renewal.h"
@@ -254,9 +255,7 @@ static void telemetry_on_group(struct grpc_op *op, const struct view_group *grou
 
     if (access_authorize(&op->grant, ACCESS_SESSION, NULL, group) != STATUS_OK)
         grpc_op_refuse_with(op, CODE_FORBIDDEN, "group \"%s\" is not yours", group->name);
-    else if (group->fifo && is_push && telemetry_can_fail(op))
-        grpc_op_refuse_ordered(op, group);
-    else
+    else if (!is_push || !telemetry_can_fail(op) || grpc_ordered_may(op, group))
         telemetry_accept(telemetry, group);
 }
 

@@ -37,6 +37,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
+#include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
 #include "compute/metering.h"
@@ -54,6 +55,8 @@
 #define POLL_ASK_MS           1000
 #define POLL_WAKE_MS          3000u
 #define POLL_LOOK_MS          500u /* who waits for a wake notices so soon that its client left */
+#define POLL_SEEK_MS          3000u /* for the next owner of a shard that may have its batch */
+#define POLL_SEEK_AGAIN_MS    100u
 #define MD5_BYTES             16
 #define FRAME_TIME_MS_MAX     UINT64_C(253402300799999) /* the end of 9999, the last of protobuf */
 
@@ -153,15 +156,15 @@ static void receive_on_group(struct grpc_op *op, const struct view_group *group)
     struct receive_state *state = (struct receive_state *)op->state;
     const struct view_instance *instance = grpc_op_instance(op);
 
-    if (group->fifo) {
-        grpc_op_refuse_ordered(op, group);
+    if (!grpc_ordered_may(op, group))
         return;
-    }
     if (instance == NULL || instance->receipt_keys[0].id == 0) {
         grpc_op_fail(op, STATUS_UNAVAILABLE, ANSWER_RECEIVE);
         return;
     }
     state->poll.group = group->id;
+    if (group->fifo)
+        grpc_ordered_prepare(op, state->request, &state->poll);
     /* A client that does not read what it was given already gets no more. */
     if (grpc_call_is_writable(op->call))
         receive_start(op);
@@ -439,6 +442,11 @@ static void poll_on_outcome(struct shard_op *head)
     } else if (head->status != STATUS_OK && head->status != STATUS_NOT_FOUND) {
         poll->failure = head->status;
     }
+    if (poll->attempt_id != 0 && !poll->is_seeking && may_have_taken(head->status)) {
+        poll->is_seeking = true; /* for what was taken and lost on the way */
+        poll->tried = 0;
+        poll->failure = STATUS_OK;
+    }
     poll_step(poll);
 }
 
@@ -453,7 +461,7 @@ static uint64_t poll_limit_ns(const struct receive_op *poll)
  * to wait for such a word, and first in some polls: so that what is here never starves it. */
 static bool poll_asks_there(const struct receive_op *poll, uint32_t k)
 {
-    return poll->asks_all || (k == 0 && (poll->is_told || poll->is_roaming));
+    return poll->asks_all || poll->is_seeking || (k == 0 && (poll->is_told || poll->is_roaming));
 }
 
 /* Asks the next shard; true: an answer will come. */
@@ -469,6 +477,8 @@ static bool poll_ask(
         if (row == NULL || !poll_queues(topic, poll->shard_count, number, &first))
             continue;
         struct router_target target = router_find(poll->node, row->row.id);
+        if (target.place == ROUTER_NOWHERE && poll->is_seeking)
+            poll->failure = STATUS_NOT_OWNER;
         if (target.place == ROUTER_NOWHERE ||
             (target.place == ROUTER_HERE && poll->is_throttled_here) ||
             (target.place == ROUTER_THERE && !poll_asks_there(poll, k)))
@@ -491,6 +501,8 @@ static bool poll_ask(
                 .dead_queue = number,
                 .topic_name = bytes_from_text(poll->topic_name) },
             .client = poll->client,
+            .order = (uint8_t)(poll->order | (poll->is_seeking ? SHARD_ORDER_REPEAT_ONLY : 0)),
+            .attempt_id = poll->attempt_id,
             .renew_ms_max = group_renew_ms(group->max_renew_ms),
             .group_created_ms = group_start_time_ms(poll->node->starts, group, poll->topic)
         };
@@ -512,6 +524,34 @@ static bool poll_can_wait(enum status status)
            status_class(status) == STATUS_CLASS_UNCERTAIN;
 }
 
+static void poll_on_sought(struct router_wait *wait)
+{
+    poll_step(CONTAINER_OF(wait, struct receive_op, wait));
+}
+
+/* No shard that answered has a batch for its attempt id. True: it waits a little for the others,
+ * and asks again. False: it goes on as any poll. */
+static bool poll_seeks_on(struct receive_op *poll)
+{
+    uint64_t now_ns = env_now_ns(poll->node->env);
+    bool is_open = poll->failure != STATUS_OK && poll_can_wait(poll->failure);
+
+    if (poll->seek_until_ns == 0)
+        poll->seek_until_ns = u64_min(poll->poll_until_ns, now_ns + POLL_SEEK_MS * NS_PER_MS);
+    poll->tried = 0;
+    poll->failure = STATUS_OK;
+    poll->is_seeking = is_open && now_ns < poll->seek_until_ns && !poll->node->is_stopping;
+    if (!poll->is_seeking) {
+        if (!is_open) /* a shard that stays away is waited for once */
+            poll->seek_until_ns = 0;
+        return false;
+    }
+    poll->wait = (struct router_wait){ .done = poll_on_sought,
+        .until_ns = u64_min(poll->seek_until_ns, now_ns + POLL_SEEK_AGAIN_MS * NS_PER_MS) };
+    router_wait_start(poll->node, &poll->wait);
+    return true;
+}
+
 static void poll_step(struct receive_op *poll)
 {
     const struct view_topic *topic = cluster_view_topic_by_id(poll->node->view, poll->topic);
@@ -527,6 +567,9 @@ static void poll_step(struct receive_op *poll)
         return;
     }
     if (poll_ask(poll, topic, group))
+        return;
+    if (poll->is_seeking && poll->throttled.kind == 0 &&
+        (poll_seeks_on(poll) || poll_ask(poll, topic, group)))
         return;
     bool is_over = poll->poll_until_ns <= env_now_ns(poll->node->env);
     if (poll->failure != STATUS_OK && !poll_can_wait(poll->failure)) {

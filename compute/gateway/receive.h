@@ -22,6 +22,9 @@ struct receive_op {
     uint64_t poll_until_ns;      /* in: park until then; 0: answer at once */
     uint64_t deadline_ns;        /* in: it may wait so long for its node's share of a quota */
     struct filter filter;        /* in, borrowed until done */
+    uint8_t order;               /* in: as of shard_receive */
+    uint64_t attempt_id;         /* in: as of shard_receive */
+    bool is_seeking;             /* in: that id may have been given a batch, in any shard */
     /* in: once, never inside submit. OK: at least one message, valid until it returns. NOT_FOUND:
      * nothing in time. CANCELLED, or a failure of shard_receive. */
     void (*done)(struct receive_op *poll);
@@ -55,6 +58,7 @@ struct receive_op {
     struct router_wait wait; /* for its instance to wake */
     bool is_cancelled;
     uint64_t begun_ns;
+    uint64_t seek_until_ns;         /* 0: it has not waited for a shard yet */
     struct quota_refusal throttled; /* of this round, the one that ends first; kind 0: none */
     bool is_throttled_here;
     struct throttled_backoff backoff;

@@ -29,10 +29,12 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "compute/gateway/grpc_check.h"
+#include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/throttled.h"
 #include "compute/metering.h"
 #include "compute/renewal.h"
+#include "compute/shard/core/order.h"
 #include "compute/shard/core/sent_ids.h"
 
 #define SEND_ROUTE_NS UINT64_C(35000000000) /* clients ask for the route each 30 s */
@@ -164,6 +166,8 @@ static bool send_check_types(
             return false;
         }
     }
+    if (topic->type == META_TOPIC_FIFO)
+        return grpc_ordered_check_send(op, state->messages, (uint32_t)state->request->n_messages);
     if (topic->type != META_TOPIC_NORMAL) {
         grpc_op_refuse_with(op, CODE_UNSUPPORTED,
             "%s messages are not built yet: this server takes NORMAL messages",
@@ -208,21 +212,29 @@ static bool send_is_spread(const struct send_op *send, const struct view_shard *
                                                                 row->moved_ns + SEND_ROUTE_NS));
 }
 
+/* A message group stays in its queue for ever, also when the topic gets more. */
+static uint32_t send_ordered_queue(const struct send_op *send, const struct view_topic *topic)
+{
+    bool is_kept = topic->ordered_queue_count != 0 && !BUG(send->node->env, group_moves_on_growth);
+
+    return (uint32_t)(order_key(&send->messages[0]) %
+                      (is_kept ? topic->ordered_queue_count : topic->queue_count));
+}
+
 /* A client's queue id is only advice. The choice goes by the message id, so that a resend finds
  * what it repeats: a queue that is served here, else one that is served elsewhere. */
 static struct router_target send_choose(
     struct send_op *send, const struct view_topic *topic, uint32_t shard_count, uint32_t *queue)
 {
     const struct record_message *first = &send->messages[0];
-    bool is_grouped = first->has_message_group && send->message_count == 1;
+    bool is_grouped = topic->type == META_TOPIC_FIFO || topic->type == META_TOPIC_LITE;
     struct router_target best = { .place = ROUTER_NOWHERE };
     uint32_t start = first->message_id.size_bytes > 0 ? (uint32_t)checksum_xxh3(first->message_id)
                                                       : (uint32_t)env_random(send->node->env);
 
     for (uint32_t i = 0; i < topic->queue_count; i++) {
         uint32_t candidate =
-            is_grouped ? (uint32_t)(checksum_xxh3(first->message_group) % topic->queue_count)
-                       : (start + i) % topic->queue_count;
+            is_grouped ? send_ordered_queue(send, topic) : (start + i) % topic->queue_count;
         const struct view_shard *row = cluster_view_shard_by_number(send->node->view,
             send->instance, cluster_view_shard_number(topic, shard_count, candidate));
         struct router_target target = { .place = ROUTER_NOWHERE };

@@ -19,7 +19,7 @@ static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "fields travel as they 
 static_assert(sizeof(struct shard_op) == 144, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
 static_assert(
-    FIELDS_BYTES(shard_receive) == 152 + sizeof(struct filter), "a new field has to travel");
+    FIELDS_BYTES(shard_receive) == 168 + sizeof(struct filter), "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
@@ -198,7 +198,7 @@ static size_t receive_bytes(const struct shard_op *head)
 {
     const struct shard_receive *op = (const struct shard_receive *)head;
 
-    return filter_bytes(&op->filter);
+    return filter_bytes(&op->filter) + sizeof(op->order) + sizeof(op->attempt_id);
 }
 
 static void receive_encode(struct writer *out, const struct shard_op *head)
@@ -207,8 +207,12 @@ static void receive_encode(struct writer *out, const struct shard_op *head)
 
     retry_encode(out, &op->retry);
     filter_encode(out, &op->filter);
-    if (op->receive != 0) /* from format 4 on */
+    if (op->receive != 0 || op->order != 0) /* from format 4 on */
         writer_u64_le(out, op->receive);
+    if (op->order != 0) { /* from format 10 on */
+        writer_u8(out, op->order);
+        writer_u64_le(out, op->attempt_id);
+    }
 }
 
 static enum status receive_decode(struct reader *in, struct arena *arena, struct shard_op *head)
@@ -219,6 +223,12 @@ static enum status receive_decode(struct reader *in, struct arena *arena, struct
     TRY(filter_decode(in, arena, &op->filter));
     if (reader_left(in) > 0)
         TRY(reader_u64_le(in, &op->receive));
+    if (reader_left(in) > 0) {
+        TRY(reader_u8(in, &op->order));
+        TRY(reader_u64_le(in, &op->attempt_id));
+        if ((op->order & SHARD_ORDERED) == 0 || op->order > SHARD_ORDER_BITS)
+            return STATUS_INVALID;
+    }
     if (op->message_max == 0 || op->message_max > RECEIVE_MESSAGES_MAX || op->queue_step == 0 ||
         op->queue_count > QUEUES_MAX || op->queue_step > SHARDS_PER_INSTANCE_MAX)
         return STATUS_INVALID;

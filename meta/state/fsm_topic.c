@@ -1,6 +1,7 @@
 /* Topics. Queue i of a topic lives in shard (shard_base + i) % shard_count; the base goes on where
  * the last topic of the instance ended, so that queues spread evenly. Queues may be added, never
- * taken away: they hold messages. */
+ * taken away: they hold messages. The message groups of an ordered topic stay in the queues that it
+ * had before it first grew: in another queue a later message could overtake an earlier one. */
 #include "meta/state/fsm_call.h"
 #include "meta/state/name_rule.h"
 
@@ -14,6 +15,8 @@ const char *fsm_topic_check(const struct meta_topic *topic)
         return "a topic's permission is read, write or both";
     if (topic->queue_count < 1 || topic->queue_count > QUEUES_MAX)
         return "a topic has 1 to 4096 queues";
+    if (topic->ordered_queue_count > topic->queue_count)
+        return "a topic's message groups lie in no more queues than it has";
     return topic->max_send_tps > CAPACITY_TPS_MAX ? CAP_TOO_LARGE : NULL;
 }
 
@@ -80,6 +83,10 @@ enum status fsm_topic_update(struct fsm_call *call)
         row.topic.max_send_tps = asked.max_send_tps == CAPACITY_TPS_NONE ? 0 : asked.max_send_tps;
     if (asked.permission != 0)
         row.topic.permission = asked.permission;
+    if (asked.queue_count > row.topic.queue_count && row.topic.ordered_queue_count == 0 &&
+        call->format >= FORMAT_TYPES &&
+        (row.topic.type == META_TOPIC_FIFO || row.topic.type == META_TOPIC_LITE))
+        row.topic.ordered_queue_count = row.topic.queue_count;
     if (asked.queue_count != 0)
         row.topic.queue_count = asked.queue_count;
     return fsm_call_put(call, &row);

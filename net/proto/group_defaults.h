@@ -19,3 +19,24 @@ static inline uint64_t group_renew_ms(uint64_t stored_ms)
     return stored_ms == 0 || stored_ms == GROUP_RENEW_MS_BEFORE ? GROUP_RENEW_MS_DEFAULT
                                                                 : stored_ms;
 }
+
+/* An ordered consumer waits out its retries by itself, and its message group stands still
+ * meanwhile: they come at one short interval, whatever else is stored. */
+#define GROUP_ORDERED_RETRY_MS_MIN     1000u
+#define GROUP_ORDERED_RETRY_MS_DEFAULT 3000u
+#define GROUP_ORDERED_RETRY_MS_MAX     600000u
+
+static inline uint8_t group_retry(const struct meta_group *group)
+{
+    return group->fifo ? (uint8_t)META_RETRY_FIXED : group->retry;
+}
+
+static inline uint64_t group_retry_fixed_ms(const struct meta_group *group)
+{
+    if (!group->fifo)
+        return group->retry_fixed_ms;
+    if (group->retry != META_RETRY_FIXED)
+        return GROUP_ORDERED_RETRY_MS_DEFAULT;
+    return u64_min(
+        u64_max(group->retry_fixed_ms, GROUP_ORDERED_RETRY_MS_MIN), GROUP_ORDERED_RETRY_MS_MAX);
+}

@@ -167,6 +167,7 @@ static const struct field topic_fields[] = {
     { "shard_base", FIELD_U32, AT(topic.shard_base), 0, 1 },
     { "created_ms", FIELD_U64, AT(topic.created_ms), 0, 1 },
     { "max_send_tps", FIELD_U32, AT(topic.max_send_tps), 0, 7 },
+    { "ordered_queue_count", FIELD_U32, AT(topic.ordered_queue_count), 0, 10 },
 #ifdef TIDE_NEXT_FORMAT
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif

@@ -236,6 +236,9 @@ struct meta_topic {
     uint32_t shard_base; /* queue i lives in shard (shard_base + i) % shard_count */
     uint64_t created_ms;
     uint32_t max_send_tps; /* 0: no cap */
+    /* Of a FIFO or LITE topic that has grown: its message groups stay in the first so many queues.
+     * 0: they are in all. */
+    uint32_t ordered_queue_count;
 #ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif

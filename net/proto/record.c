@@ -459,6 +459,99 @@ static const struct codec consume_codec = { .fields = { FIELD(time_ms), FIELD(co
     .write = consume_write,
     .read = consume_read };
 
+static_assert(7 * VARINT_BYTES_MAX + RECORD_RUNS_MAX * (8 + VARINT_BYTES_MAX + 2) <=
+                  RECORD_SMALL_BYTES_MAX - RECORD_HEADER_BYTES,
+    "a LINE is a small record");
+
+static uint8_t line_write(struct writer *out, const struct record *record)
+{
+    const struct record_line *line = &record->line;
+    uint64_t at = line->from;
+
+    ASSERT(line->count <= RECORD_RUNS_MAX);
+    writer_varint(out, line->count);
+    for (uint32_t i = 0; i < line->count; i++) {
+        writer_u64_le(out, line->runs[i].key);
+        writer_varint(out, line->runs[i].offset - at);
+        writer_varint(out, line->runs[i].count);
+        at = line->runs[i].offset + line->runs[i].count;
+    }
+    return RECORD_VERSION;
+}
+
+static enum status line_read(struct reader *in, UNUSED uint8_t version, struct record *record)
+{
+    struct record_line *out = &record->line;
+    uint64_t at = out->from, step;
+
+    TRY(read_count(in, RECORD_RUNS_MAX, &out->count));
+    if (out->next < at)
+        return STATUS_INVALID;
+    for (uint32_t i = 0; i < out->count; i++) {
+        struct record_run *run = &out->runs[i];
+
+        TRY(reader_u64_le(in, &run->key));
+        TRY(reader_varint(in, &step));
+        TRY(read_u32(in, &run->count));
+        if (run->count == 0 || run->count > RECORD_RUN_COUNT_MAX || step > out->next - at ||
+            run->count > out->next - at - step)
+            return STATUS_INVALID;
+        run->offset = at + step;
+        at = run->offset + run->count;
+    }
+    return STATUS_OK;
+}
+
+static const struct codec line_codec = { .fields = { FIELD(time_ms), FIELD(line.group),
+                                             FIELD(line.topic), FIELD(line.queue), FIELD(line.from),
+                                             FIELD(line.next) },
+    .write = line_write,
+    .read = line_read };
+
+static uint8_t batch_write(struct writer *out, const struct record *record)
+{
+    const struct record_batch *batch = &record->batch;
+
+    ASSERT(batch->count <= RECEIVE_MESSAGES_MAX);
+    writer_u64_le(out, batch->key);
+    writer_u64_le(out, batch->attempt_id);
+    writer_varint(out, batch->count);
+    for (uint32_t i = 0; i < batch->count && record->type == RECORD_BATCH; i++)
+        writer_varint(out, batch->offsets[i] - (i == 0 ? 0 : batch->offsets[i - 1] + 1));
+    return RECORD_VERSION;
+}
+
+static enum status batch_read(struct reader *in, UNUSED uint8_t version, struct record *record)
+{
+    struct record_batch *out = &record->batch;
+    uint64_t at = 0, step;
+
+    TRY(reader_u64_le(in, &out->key));
+    TRY(reader_u64_le(in, &out->attempt_id));
+    TRY(read_u32(in, &out->count));
+    if (out->count > RECEIVE_MESSAGES_MAX || (record->type == RECORD_AGAIN && out->count == 0))
+        return STATUS_INVALID;
+    for (uint32_t i = 0; i < out->count && record->type == RECORD_BATCH; i++) {
+        TRY(reader_varint(in, &step));
+        if (step >= out->from - at)
+            return STATUS_INVALID;
+        out->offsets[i] = at + step;
+        at += step + 1;
+    }
+    return STATUS_OK;
+}
+
+static const struct codec batch_codec = { .fields = { FIELD(time_ms), FIELD(batch.group),
+                                              FIELD(batch.topic), FIELD(batch.queue),
+                                              FIELD(batch.from), FIELD(batch.waiting_count) },
+    .write = batch_write,
+    .read = batch_read };
+
+static const struct codec again_codec = { .fields = { FIELD(time_ms), FIELD(batch.group),
+                                              FIELD(batch.topic), FIELD(batch.queue) },
+    .write = batch_write,
+    .read = batch_read };
+
 static const struct field checkpoint_fields[][FIELDS_MAX + 1] = {
     [RECORD_CHECKPOINT_BEGIN] = { FIELD(checkpoint.time_ms), FIELD(checkpoint.raw_bytes),
         FIELD(checkpoint.trim), FIELD(checkpoint.message_count), FIELD(checkpoint.delivery_count) },

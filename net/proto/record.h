@@ -57,6 +57,14 @@
  *               Usage in the rest of this block counts, by these rules, for the second of the
  *               block's first METER. sent, delivered: all units before it, as its author counted.
  *               pulled: handed out by a pull, which has no other record.
+ *   LINE        time group topic queue from next count (key:u64 step count)...
+ *               An ordered group's next goes from `from` to `next`. Each run of offsets, `step`
+ *               behind the one before, waits in the lane of its key; the others are done.
+ *   BATCH       time group topic queue from waiting key:u64 attempt_id:u64 count step...
+ *               These offsets of a lane are out, by the DELIVERY that follows. What waited below
+ *               `from` and is not listed is done; so many still wait.
+ *   AGAIN       time group topic queue key:u64 attempt_id:u64 count
+ *               The DELIVERY that follows gives the first `count` that a lane has out once more.
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -72,10 +80,12 @@
 #define RECORD_HEADER_BYTES   8
 #define RECORD_VERSION        1
 #define RECORD_ENTRIES_MAX    64
+#define RECORD_RUNS_MAX       42
+#define RECORD_RUN_COUNT_MAX  16383
 #define RECORD_KEYS_MAX       4096
 #define RECORD_PROPERTIES_MAX 4096
 #define RECORD_TEXT_BYTES_MAX (64u << 10)
-#define RECORD_PART_BYTES_MAX (2u << 20) /* of a checkpoint's part; the aim is 256 KiB */
+#define RECORD_PART_BYTES_MAX (4u << 20) /* of a checkpoint's part; the aim is 256 KiB */
 #define RECORD_BODY_BYTES_MAX (BLOCK_RAW_BYTES_MAX - RECORD_HEADER_BYTES)
 /* Enough for any record that is neither MESSAGE nor PART. */
 #define RECORD_SMALL_BYTES_MAX (RECORD_HEADER_BYTES + 116 + RECORD_ENTRIES_MAX * 15)
@@ -122,7 +132,7 @@ struct record_message {
     struct bytes tag;
     struct bytes born_host;
     struct bytes trace_context;
-    struct bytes message_group; /* FIFO key; stored and returned, no lock yet */
+    struct bytes message_group; /* of a FIFO message */
     struct bytes origin_topic;  /* of a dead letter: where it was sent to */
     struct bytes lite_topic;    /* empty: none */
     struct bytes body;
@@ -173,6 +183,33 @@ struct record_consume {
     struct record_units units; /* DELIVERY; 0: not metered */
     uint32_t count;
     struct record_entry entries[RECORD_ENTRIES_MAX];
+};
+
+struct record_run {
+    uint64_t key; /* of a message group */
+    uint64_t offset;
+    uint32_t count;
+};
+
+struct record_line {
+    struct group_id group;
+    struct topic_id topic;
+    uint32_t queue;
+    uint32_t count;
+    uint64_t from, next;
+    struct record_run runs[RECORD_RUNS_MAX]; /* rising, between the two */
+};
+
+/* BATCH, and AGAIN (no from, no waiting_count, no offsets). */
+struct record_batch {
+    struct group_id group;
+    struct topic_id topic;
+    uint32_t queue;
+    uint32_t count;
+    uint64_t key;
+    uint64_t attempt_id; /* of the receive; 0: none */
+    uint64_t from, waiting_count;
+    uint64_t offsets[RECEIVE_MESSAGES_MAX]; /* rising, below `from` */
 };
 
 struct record_offset {
@@ -232,6 +269,8 @@ struct record {
     struct record_message message; /* of the types that have one */
     union {
         struct record_consume consume;
+        struct record_line line;
+        struct record_batch batch;
         struct record_offset offset;
         struct record_checkpoint checkpoint;
         struct record_receipt move;

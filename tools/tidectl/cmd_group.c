@@ -37,17 +37,29 @@ static struct json_value *group_json(const struct tool_view *view, const struct 
     json_put_text(object, "order", row->group.fifo ? "fifo" : "concurrent");
     json_put_u64(object, "maxAttempts", row->group.max_attempts);
     json_put_text(object, "retry", retry_text(&row->group, fixed, sizeof(fixed)));
+    if (row->group.fifo)
+        json_put_u64(object, "orderedRetryMs", group_retry_fixed_ms(&row->group));
     json_put_u64(object, "maxRenewMs", group_renew_ms(row->group.max_renew_ms));
     api_json_put_time(object, "created", row->group.created_ms);
     json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
     return object;
 }
 
+static void retry_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    uint64_t ordered_ms = json_get_u64(row, "orderedRetryMs", 0);
+    const struct meta_group ordered = { .retry = META_RETRY_FIXED, .retry_fixed_ms = ordered_ms };
+    char fixed[48];
+
+    tool_table_cell(table, "%s",
+        ordered_ms == 0 ? json_get_text(row, key, "") : retry_text(&ordered, fixed, sizeof(fixed)));
+}
+
 static const struct tool_column columns[] = {
     { "GROUP", "group", NULL },
     { "ORDER", "order", NULL },
     { "ATTEMPTS", "maxAttempts", NULL },
-    { "RETRY", "retry", NULL },
+    { "RETRY", "retry", retry_cell },
     { 0 },
 };
 
@@ -83,6 +95,9 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
     else
         return tool_fail(
             TOOL_USAGE, "--retry", "ladder, exponential or fixed:10s", "%s is none", retry);
+    if (group->retry != group_retry(group) || group->retry_fixed_ms != group_retry_fixed_ms(group))
+        return tool_fail(TOOL_USAGE, "--retry", "fixed:1s to fixed:600s",
+            "%s is not for an ordered group", retry);
     return TOOL_DONE;
 }
 
@@ -130,7 +145,8 @@ static int show(struct tool *tool, const struct tool_args *args)
 static const struct tool_flag create_flags[] = {
     { "order", 0, TOOL_FLAG_TEXT, "ORDER", "concurrent (default) or fifo" },
     { "max-attempts", 0, TOOL_FLAG_NUMBER, "N", "deliveries before the dead letter queue (17)" },
-    { "retry", 0, TOOL_FLAG_TEXT, "HOW", "ladder (default), exponential, fixed:10s" },
+    { "retry", 0, TOOL_FLAG_TEXT, "HOW",
+        "ladder (default), exponential, fixed:10s; fifo: fixed:3s" },
     { "max-renew", 0, TOOL_FLAG_DURATION, "TIME", "longest a push delivery is renewed (3h)" },
     { "max-receive-tps", 0, TOOL_FLAG_NUMBER, "N", "cap in units a second; 0: none" },
     TOOL_FLAG_INSTANCE,

@@ -123,6 +123,8 @@ struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2_
             (uint64_t)system->store_timestamp->seconds * 1000u +
                 (uint64_t)system->store_timestamp->nanos / 1000000u);
     json_put_text(object, "tag", has_tag ? system->tag : NULL);
+    if (system->has_message_group_case != 0)
+        json_put_text(object, "messageGroup", system->message_group);
     json_put(object, "keys", keys);
     json_put(object, "properties", properties);
     put_body(mem, object, message);
@@ -265,6 +267,19 @@ static void properties_fill(const struct tool_args *args, pb_message *message, p
     message->user_properties = list;
 }
 
+/* A message group makes it a FIFO message. */
+static void group_fill(const struct tool_args *args, Apache__Rocketmq__V2__SystemProperties *system)
+{
+    const char *group = tool_args_text(args, "message-group", NULL);
+
+    if (group == NULL)
+        return;
+    system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__FIFO;
+    system->has_message_group_case =
+        APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP;
+    system->message_group = (char *)(uintptr_t)group;
+}
+
 static void send_one(struct sending *sending, struct slot *slot)
 {
     const struct tool_flag_value *keys = tool_args_value(sending->args, "key");
@@ -294,6 +309,7 @@ static void send_one(struct sending *sending, struct slot *slot)
         system.has_tag_case = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_TAG_TAG;
         system.tag = (char *)(uintptr_t)tag;
     }
+    group_fill(sending->args, &system);
     message.topic = &topic;
     message.system_properties = &system;
     message.body.data = (uint8_t *)(uintptr_t)sending->body.base;
@@ -485,6 +501,8 @@ static int send(struct tool *tool, const struct tool_args *args)
 static const struct tool_flag send_flags[] = {
     { "key", 0, TOOL_FLAG_LIST, "K", "a key to find the message by; may be repeated" },
     { "tag", 0, TOOL_FLAG_TEXT, "T", "the tag that consumers filter by" },
+    { "message-group", 0, TOOL_FLAG_TEXT, "G",
+        "a FIFO message: those of one group keep their order" },
     { "property", 0, TOOL_FLAG_LIST, "K=V", "a property; may be repeated" },
     { "count", 0, TOOL_FLAG_NUMBER, "N", "how many (1)" },
     { "size", 0, TOOL_FLAG_SIZE, "SIZE", "a body of that size instead of BODY" },

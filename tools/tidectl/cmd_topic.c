@@ -40,6 +40,8 @@ static struct json_value *topic_json(const struct tool_view *view, const struct 
         api_json_word(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
     api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
+    if (row->topic.ordered_queue_count != 0)
+        json_put_u64(object, "orderedQueues", row->topic.ordered_queue_count);
     return object;
 }
 
@@ -168,6 +170,8 @@ static int show(struct tool *tool, const struct tool_args *args)
             row.topic.queue_count, json_get_text(object, "permission", ""));
         if (row.topic.max_send_tps != 0)
             printf(", sends capped at %u TPS", row.topic.max_send_tps);
+        if (row.topic.ordered_queue_count != 0)
+            printf(", message groups stay in the first %u queues", row.topic.ordered_queue_count);
         printf("\n");
     }
     return tool_print(tool, queue_columns, object, "owners");
@@ -183,7 +187,8 @@ static const struct tool_flag create_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag update_flags[] = {
-    { "queues", 0, TOOL_FLAG_NUMBER, "N", "more queues than now" },
+    { "queues", 0, TOOL_FLAG_NUMBER, "N",
+        "more queues than now; message groups stay where they are" },
     { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write" },
     { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second; 0: none" },
     TOOL_FLAG_INSTANCE,

@@ -411,8 +411,8 @@ Test(grpc_ack, given_up, .init = open_fixture)
         int code;
     } outcomes[] = {
         { STATUS_OK, 20000 },
-        { STATUS_EXPIRED, 40013 },
-        { STATUS_NOT_FOUND, 40013 },
+        { STATUS_EXPIRED, 20000 }, /* or the client would ask for ever */
+        { STATUS_NOT_FOUND, 20000 },
         { STATUS_FULL, 50001 },
         { STATUS_OVERLOAD, 42900 },
         { STATUS_NOT_OWNER, 20000 },
@@ -438,7 +438,7 @@ Test(grpc_ack, given_up, .init = open_fixture)
 }
 
 /* Push consumers repeat whatever is not INVALID_RECEIPT_HANDLE each second, thousands of them at
- * once: that is what all three calls say when the topic, or its group's dead letters, went away. */
+ * once: that is what two of the calls say when the topic, or its group's dead letters, went away. */
 Test(grpc_ack, a_deleted_topic, .init = open_fixture)
 {
     struct meta_row row = { .table = META_TABLE_TOPIC, .deleted = true };
@@ -456,7 +456,7 @@ Test(grpc_ack, a_deleted_topic, .init = open_fixture)
     cr_assert_eq(codes[0], 40013);
     cr_assert_eq(codes[1], 40013);
     cr_assert_eq(change(30000, handles[0]), 40013);
-    cr_assert_eq(give_up("one", "g", handles[0]), 40013);
+    cr_assert_eq(give_up("one", "g", handles[0]), 20000); /* repeated after all but OK */
     (void)snprintf(handles[0], sizeof(handles[0]), "none of ours");
     cr_assert_eq(ack(make_ack("one", "g", 1), NULL), 40402);
     compute_fixture_close(&r);

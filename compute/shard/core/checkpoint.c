@@ -5,7 +5,7 @@
 #include "base/assert.h"
 
 /* A group's kind says the form of its deliveries. */
-enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2 };
+enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8 };
 #define OBJECT_LAST (OBJECT_GROUP + CONSUMPTION_RECEIVES)
 #define OBJECT_RESET 24 /* with a group's reset_mark, before its kind */
 
@@ -18,6 +18,16 @@ size_t checkpoint_object_bytes(
                                                  : consumption_bytes(consumption));
 }
 
+static void ordered_encode(struct writer *out, const struct consumption *consumption)
+{
+    writer_u8(out, OBJECT_ORDERED);
+    writer_varint(out, consumption->queue->topic.value);
+    writer_varint(out, consumption->queue->queue);
+    writer_varint(out, consumption->group.value);
+    consumption_encode(out, consumption, CONSUMPTION_RECEIVES);
+    order_encode(out, consumption->order);
+}
+
 void checkpoint_object_encode(
     struct writer *out, const struct shard_queue *queue, const struct consumption *consumption)
 {
@@ -27,6 +37,10 @@ void checkpoint_object_encode(
     if (consumption != NULL && consumption->reset_mark != 0) {
         writer_u8(out, OBJECT_RESET);
         writer_varint(out, consumption->reset_mark);
+    }
+    if (consumption != NULL && consumption->order != NULL) {
+        ordered_encode(out, consumption);
+        return;
     }
     writer_u8(out, (uint8_t)(consumption == NULL ? OBJECT_QUEUE : OBJECT_GROUP + form));
     writer_varint(out, queue->topic.value);
@@ -229,6 +243,13 @@ static enum status group_decode(struct reader *in, struct shard_state *state, st
     return status;
 }
 
+static enum status ordered_decode(struct reader *in, struct shard_state *state,
+    struct topic_id topic, uint32_t number, struct group_id *group)
+{
+    TRY(group_decode(in, state, topic, number, CONSUMPTION_RECEIVES, group));
+    return order_decode(in, shard_state_consumption(state, *group, topic, number));
+}
+
 static enum status object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
@@ -247,6 +268,8 @@ static enum status object_decode(
     else if (kind >= OBJECT_GROUP && kind <= OBJECT_LAST)
         TRY(group_decode(in, state, topic, (uint32_t)number,
             (enum consumption_form)(kind - OBJECT_GROUP), &group));
+    else if (kind == OBJECT_ORDERED)
+        TRY(ordered_decode(in, state, topic, (uint32_t)number, &group));
     else
         return STATUS_VERSION;
     *key = shard_state_key(topic, (uint32_t)number, group);

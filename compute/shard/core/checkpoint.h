@@ -9,15 +9,19 @@
  *   2, a group  group next count (offset attempt visible_at)..., offsets as steps
  *   3           as 2; each delivery goes on with client:u64 and, unless that is 0, renew_until
  *   4           as 3; behind renew_until comes receive:u64
+ *   8           as 4, of an ordered group; then its lanes (order.h)
  * Before a group that was reset stand 24:u8 and its reset_mark. */
 #pragma once
 
+#include "compute/shard/core/order.h"
 #include "compute/shard/core/shard_state.h"
 
 #define CHECKPOINT_PART_BYTES (256u << 10) /* an object that is larger has a part of its own */
 
 static_assert(20 + 24 * QUEUE_INDEX_ENTRIES_MAX + 128 < RECORD_PART_BYTES_MAX, "a queue fits");
-static_assert(30 + CONSUMPTION_ENTRY_BYTES * CONSUMPTION_UNACKED_MAX + 128 < RECORD_PART_BYTES_MAX,
+static_assert(40 + (CONSUMPTION_ENTRY_BYTES + ORDER_ENTRY_BYTES) * CONSUMPTION_UNACKED_MAX +
+                      ORDER_LANE_BYTES * ORDER_LANES_MAX + 128 <
+                  RECORD_PART_BYTES_MAX,
     "a group fits");
 
 /* How far the owner is in writing one. */

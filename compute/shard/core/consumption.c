@@ -2,6 +2,7 @@
 #include "compute/shard/core/consumption.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/order.h"
 
 #define CAPACITY_FIRST 8
 
@@ -16,6 +17,8 @@ void consumption_deinit(struct consumption *consumption)
 {
     struct mem *mem = consumption->by_time.mem;
 
+    if (consumption->order != NULL)
+        order_destroy(consumption->order);
     heap_deinit(&consumption->by_time);
     heap_deinit(&consumption->ready);
     for (uint32_t i = 0; i < consumption->count; i++)
@@ -146,14 +149,43 @@ enum status consumption_add(
     return STATUS_OK;
 }
 
+/* A hole beside its place takes it; else the slots up to the next hole move. */
+struct unacked *consumption_insert(struct consumption *consumption, uint64_t offset)
+{
+    ASSERT(consumption->unacked_count < CONSUMPTION_UNACKED_MAX);
+    reserve_one(consumption);
+    struct unacked_slot *slots = consumption->slots + consumption->first;
+    uint32_t i = slot_index(consumption, offset);
+    if (i > 0 && slots[i - 1].entry == NULL &&
+        (i == consumption->count || slots[i].offset > offset))
+        i--;
+    uint32_t hole = i;
+    while (hole < consumption->count && slots[hole].entry != NULL)
+        hole++;
+    consumption->count += hole == consumption->count;
+    memmove(slots + i + 1, slots + i, (hole - i) * sizeof(slots[0]));
+    struct unacked *entry =
+        (struct unacked *)mem_alloc(consumption->by_time.mem, sizeof(struct unacked));
+    entry->offset = offset;
+    entry->attempt = 1;
+    heap_insert(&consumption->by_time, &entry->by_time);
+    slots[i] = (struct unacked_slot){ offset, entry };
+    consumption->unacked_count++;
+    return entry;
+}
+
 void consumption_move(struct consumption *consumption, struct unacked *entry, uint32_t attempt,
     uint64_t visible_at_ms)
 {
+    uint64_t before_ms = entry->by_time.key;
+
     heap_remove(heap_of(consumption, entry), &entry->by_time);
     entry->is_ready = false;
     entry->attempt = attempt;
     entry->by_time.key = visible_at_ms;
     heap_insert(&consumption->by_time, &entry->by_time);
+    if (entry->lane != NULL)
+        order_on_move(entry, before_ms);
 }
 
 void consumption_set_client(struct consumption *consumption, struct unacked *entry, uint64_t client,
@@ -196,6 +228,8 @@ static void drop_slot(struct consumption *consumption, struct unacked_slot *slot
         return;
     heap_remove(heap_of(consumption, slot->entry), &slot->entry->by_time);
     consumption_set_client(consumption, slot->entry, 0, 0, 0);
+    if (slot->entry->lane != NULL)
+        order_on_drop(slot->entry);
     mem_free(consumption->by_time.mem, slot->entry);
     slot->entry = NULL;
     ASSERT(consumption->unacked_count > 0);
@@ -235,6 +269,8 @@ void consumption_trim(struct consumption *consumption, uint64_t offset)
     }
     advance(consumption);
     consumption->next = u64_max(consumption->next, offset);
+    if (consumption->order != NULL)
+        order_trim(consumption->order, offset);
 }
 
 void consumption_set_back(struct consumption *consumption, uint64_t back_ms)
@@ -248,6 +284,8 @@ void consumption_set_back(struct consumption *consumption, uint64_t back_ms)
         entry->by_time.key -= u64_min(entry->by_time.key, back_ms);
         entry->renew_until_ms -= u64_min(entry->renew_until_ms, back_ms);
     }
+    if (consumption->order != NULL)
+        order_set_back(consumption->order, back_ms);
 }
 
 void consumption_reset(struct consumption *consumption, uint64_t offset)
@@ -255,6 +293,8 @@ void consumption_reset(struct consumption *consumption, uint64_t offset)
     for (uint32_t i = 0; i < consumption->count; i++)
         drop_slot(consumption, consumption->slots + consumption->first + i);
     advance(consumption);
+    if (consumption->order != NULL)
+        order_trim(consumption->order, UINT64_MAX);
     consumption->next = offset;
     consumption->read_offset = 0;
     consumption->read_position = 0;
@@ -263,9 +303,17 @@ void consumption_reset(struct consumption *consumption, uint64_t offset)
 
 uint64_t consumption_committed(const struct consumption *consumption)
 {
-    if (consumption->count == 0)
-        return consumption->next;
-    return consumption->slots[consumption->first].offset; /* advance(): never a hole */
+    uint64_t first = consumption->next;
+
+    if (consumption->count > 0)
+        first = consumption->slots[consumption->first].offset; /* advance(): never a hole */
+    return consumption->order == NULL ? first
+                                      : u64_min(first, order_first_waiting(consumption->order));
+}
+
+uint64_t consumption_waiting(const struct consumption *consumption)
+{
+    return consumption->order == NULL ? 0 : consumption->order->waiting_count;
 }
 
 uint64_t consumption_first_hidden(const struct consumption *consumption)
@@ -281,7 +329,8 @@ uint64_t consumption_first_hidden(const struct consumption *consumption)
 
 size_t consumption_bytes(const struct consumption *consumption)
 {
-    return 30 + (size_t)consumption->unacked_count * CONSUMPTION_ENTRY_BYTES;
+    return 30 + (size_t)consumption->unacked_count * CONSUMPTION_ENTRY_BYTES +
+           (consumption->order == NULL ? 0 : order_bytes(consumption->order));
 }
 
 enum consumption_form consumption_form(const struct consumption *consumption)

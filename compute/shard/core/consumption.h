@@ -1,7 +1,7 @@
 /* Core. How far one group has come in one queue: `next` is the first offset that was never
  * delivered, `unacked` are the deliveries before it that nobody acknowledged yet. Offsets below
  * `next` that are not unacked are done; so the committed offset is that of the first unacked one,
- * or `next`. Changed by the fold only. */
+ * or `next`. Of an ordered group others below `next` wait (order.h). Changed by the fold only. */
 #pragma once
 
 #include "base/heap.h"
@@ -12,6 +12,9 @@
 #define CONSUMPTION_UNACKED_MAX 32768u /* hard; the owner's own limit lies below */
 #define CONSUMPTION_ENTRY_BYTES 51u    /* of one delivery, encoded, at most */
 
+struct order;
+struct order_lane;
+
 struct unacked {
     struct heap_node by_time; /* key: visible_at_ms */
     bool is_ready;            /* in `ready` instead of `by_time` */
@@ -21,6 +24,7 @@ struct unacked {
     uint64_t client;
     uint64_t renew_until_ms;
     uint64_t receive; /* not renewed before its gateway says that this answer arrived; 0: it did */
+    struct order_lane *lane; /* borrowed; NULL: its group is not ordered */
 };
 
 struct unacked_slot {
@@ -41,6 +45,7 @@ struct consumption {
     uint32_t unacked_count;
     uint32_t renewed_count; /* of them, those with a client */
     uint32_t unsure_count;  /* of those, the ones that may not have arrived */
+    struct order *order;    /* owned; NULL: it is not ordered, or has looked at nothing yet */
 
     /* private */
     struct unacked_slot *slots; /* by offset, with holes */
@@ -79,6 +84,8 @@ uint64_t consumption_wake_at_ms(const struct consumption *consumption);
 /* An offset behind all that are there. */
 MUST_USE enum status consumption_add(
     struct consumption *consumption, uint64_t offset, uint32_t attempt, uint64_t visible_at_ms);
+/* An offset that is not there, below others or not: visible, with attempt 1. There must be room. */
+struct unacked *consumption_insert(struct consumption *consumption, uint64_t offset);
 void consumption_move(struct consumption *consumption, struct unacked *entry, uint32_t attempt,
     uint64_t visible_at_ms);
 void consumption_set_client(struct consumption *consumption, struct unacked *entry, uint64_t client,
@@ -98,6 +105,8 @@ void consumption_trim(struct consumption *consumption, uint64_t offset);
 uint64_t consumption_committed(const struct consumption *consumption);
 /* The lowest offset of a delivery that was not announced, or `next`. */
 uint64_t consumption_first_hidden(const struct consumption *consumption);
+/* Messages below `next` that were never delivered: they wait for others of their message group. */
+uint64_t consumption_waiting(const struct consumption *consumption);
 
 /* The oldest one that has all that is known. */
 enum consumption_form consumption_form(const struct consumption *consumption);

@@ -5,6 +5,8 @@
 #include "base/assert.h"
 #include "compute/shard/core/core_group.h"
 #include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_order.h"
+#include "compute/shard/core/core_plan.h"
 #include "compute/shard/core/retry.h"
 
 #define BURY_MAX              32u        /* dead letters in one call */
@@ -136,15 +138,28 @@ static enum status dead_move(struct shard_core *core, const struct record_receip
     return status == STATUS_INVALID ? STATUS_CORRUPT : status;
 }
 
+/* An ordered consumer goes on behind a message that it has given up, whatever it is told: so that
+ * is moved also when its time has run out, as long as nobody else has got it. */
+static bool is_still_its(const struct shard_core *core, const struct record_receipt *delivery)
+{
+    const struct unacked *unacked = consumption_find(
+        shard_state_consumption(&core->state, delivery->group, delivery->topic, delivery->queue),
+        delivery->offset);
+
+    return unacked != NULL && unacked->lane != NULL && unacked->attempt == delivery->attempt;
+}
+
 enum status core_dead(struct shard_core *core, struct shard_dead *op)
 {
     const struct record_receipt delivery = { op->group, op->topic, op->queue, op->offset,
         op->attempt };
 
-    TRY(delivery_check(core, &delivery, STATUS_EXPIRED));
+    enum status status = delivery_check(core, &delivery, STATUS_EXPIRED);
+    if (status != STATUS_OK && (status != STATUS_EXPIRED || !is_still_its(core, &delivery)))
+        return status;
     const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
     struct message_cursor cursor = core_find_from(queue, op->offset);
-    enum status status = core_find(core, queue, op->offset, &cursor);
+    status = core_find(core, queue, op->offset, &cursor);
 
     op->head.wait.load_position = cursor.position;
     if (status == STATUS_AGAIN)
@@ -171,7 +186,9 @@ void core_receive_deinit(struct receive_work *work)
 {
     for (uint32_t i = 0; i < work->taken_count; i++)
         raw_block_unref(work->taken[i].block);
-    work->taken_count = 0;
+    for (uint32_t i = 0; i < work->pin_count; i++)
+        raw_block_unref(work->pins[i].block);
+    work->taken_count = work->pin_count = 0;
     arena_deinit(&work->arena);
 }
 
@@ -191,9 +208,7 @@ static bool has_walk(const struct receive_work *work, const struct shard_queue *
     return work->has_walk && work->walk_queue == queue->queue;
 }
 
-/* A miss: what is in memory is gone on with, and the first miss is loaded. group NULL: it is about
- * to start. */
-static void note_miss(struct shard_core *core, struct receive_work *work,
+void core_plan_miss(struct shard_core *core, struct receive_work *work,
     const struct shard_queue *queue, struct consumption *group, uint64_t offset, uint64_t position)
 {
     enum status status = shard_core_unreadable(core, position);
@@ -229,7 +244,7 @@ static enum status start_by_time(struct shard_core *core, struct receive_work *w
         note_walk(work, queue, walk.offset, walk.position);
         return status;
     }
-    note_miss(core, work, queue, NULL, walk.offset, walk.position);
+    core_plan_miss(core, work, queue, NULL, walk.offset, walk.position);
     return work->op->head.wait.load_position == SHARD_NO_POSITION ? work->failure : status;
 }
 
@@ -258,12 +273,7 @@ static enum status group_start(
 
 /* ---- taking -------------------------------------------------------------------------- */
 
-struct receive_plan {
-    struct record delivery;
-    struct record done; /* delivered before, but gone, or not for this filter any more */
-};
-
-static void plan_init(struct receive_plan *plan, const struct receive_work *work,
+void core_plan_init(struct receive_plan *plan, const struct receive_work *work,
     const struct shard_queue *queue, const struct consumption *group)
 {
     const struct shard_receive *op = work->op;
@@ -282,8 +292,8 @@ static void plan_init(struct receive_plan *plan, const struct receive_work *work
     delivery->receive = op->receive;
 }
 
-static void plan_write(struct shard_core *core, struct receive_work *work,
-    struct receive_plan *plan, struct consumption *group, enum consumption_kind kind)
+void core_plan_write(struct shard_core *core, struct receive_work *work, struct receive_plan *plan,
+    struct consumption *group, enum consumption_kind kind)
 {
     plan->delivery.consume.units = work->units;
     work->units = (struct record_units){ 0 };
@@ -303,7 +313,7 @@ static void plan_time(struct shard_core *core, struct receive_work *work, struct
     struct consumption *group, uint64_t visible_at_ms)
 {
     if (plan->delivery.consume.count > 0 && plan->delivery.consume.visible_at_ms != visible_at_ms) {
-        plan_write(core, work, plan, group, CONSUMPTION_DUE);
+        core_plan_write(core, work, plan, group, CONSUMPTION_DUE);
         plan->delivery.consume.count = plan->done.consume.count = 0;
     }
     plan->delivery.consume.visible_at_ms = visible_at_ms;
@@ -311,7 +321,7 @@ static void plan_time(struct shard_core *core, struct receive_work *work, struct
 
 /* A push delivery that nobody renews, and nobody acknowledges, failed: it comes again no sooner
  * than one of which a client says so. */
-static uint64_t visible_at_ms(
+uint64_t core_plan_visible_ms(
     const struct shard_core *core, const struct shard_receive *op, uint32_t attempt)
 {
     uint64_t invisible_ms = op->invisible_ms;
@@ -329,15 +339,7 @@ static void plan_done(struct receive_plan *plan, const struct unacked *unacked)
         (struct record_entry){ unacked->offset, unacked->attempt };
 }
 
-static bool may_take_more(const struct receive_work *work)
-{
-    return work->taken_count < work->op->message_max && !work->is_throttled;
-}
-
-enum look { LOOK_TAKE, LOOK_SKIP, LOOK_STOP };
-
-/* Filter and budget for the message under the cursor. */
-static enum status look_at(
+enum status core_plan_look(
     struct receive_work *work, const struct message_cursor *cursor, enum look *out)
 {
     struct record_message message;
@@ -346,7 +348,7 @@ static enum status look_at(
 
     TRY(record_message_peek(body, &message));
     *out = LOOK_TAKE;
-    if (message.store_time_ms < work->expired_ms || !filter_matches(&op->filter, &message))
+    if (!core_plan_wants(work, &message))
         *out = LOOK_SKIP;
     else if (work->taken_count > 0 && work->bytes + body.size_bytes > op->bytes_max)
         *out = LOOK_STOP;
@@ -362,7 +364,7 @@ static enum status look_at(
     return STATUS_OK;
 }
 
-static void take(struct receive_work *work, struct receive_plan *plan,
+void core_plan_take(struct receive_work *work, struct receive_plan *plan,
     const struct message_cursor *cursor, uint32_t attempt)
 {
     uint64_t offset = core_find_offset(cursor);
@@ -377,13 +379,7 @@ static void take(struct receive_work *work, struct receive_plan *plan,
         (struct record_entry){ offset, attempt };
 }
 
-static bool is_dead(const struct shard_receive *op, const struct unacked *unacked)
-{
-    return op->retry.attempt_max > 0 && unacked->attempt >= op->retry.attempt_max;
-}
-
-/* It was delivered as often as it may. LOOK_STOP: not now. */
-static enum status bury(struct shard_core *core, struct receive_work *work,
+enum status core_plan_bury(struct shard_core *core, struct receive_work *work,
     struct consumption *group, const struct message_cursor *cursor, uint32_t attempt,
     enum look *out)
 {
@@ -436,28 +432,28 @@ static enum status take_due(struct shard_core *core, struct receive_work *work,
     enum look look = LOOK_TAKE;
     enum status failure = STATUS_OK;
 
-    plan_init(&plan, work, queue, group);
-    for (uint32_t i = 0; i < count && may_take_more(work) && look != LOOK_STOP; i++) {
+    core_plan_init(&plan, work, queue, group);
+    for (uint32_t i = 0; i < count && core_plan_may_take(work) && look != LOOK_STOP; i++) {
         struct message_cursor cursor = core_find_from(queue, due[i]->offset);
         if (has_walk(work, queue) && work->walk.offset == due[i]->offset)
             cursor.position = u64_max(cursor.position, work->walk.position);
         enum status status = core_find(core, queue, due[i]->offset, &cursor);
 
         if (status == STATUS_AGAIN) {
-            note_miss(core, work, queue, group, due[i]->offset, cursor.position);
+            core_plan_miss(core, work, queue, group, due[i]->offset, cursor.position);
             continue;
         }
         if (status == STATUS_NOT_FOUND || core_find_offset(&cursor) != due[i]->offset) {
             plan_done(&plan, due[i]); /* trimmed */
             continue;
         }
-        if (is_dead(work->op, due[i])) {
-            failure = bury(core, work, group, &cursor, due[i]->attempt, &look);
+        if (core_plan_is_dead(work->op, due[i])) {
+            failure = core_plan_bury(core, work, group, &cursor, due[i]->attempt, &look);
             if (failure != STATUS_OK)
                 break;
             continue;
         }
-        failure = look_at(work, &cursor, &look);
+        failure = core_plan_look(work, &cursor, &look);
         if (failure != STATUS_OK)
             break;
         if (look == LOOK_SKIP) {
@@ -465,17 +461,17 @@ static enum status take_due(struct shard_core *core, struct receive_work *work,
         } else if (look == LOOK_TAKE) {
             uint32_t attempt = due[i]->attempt + 1;
 
-            plan_time(core, work, &plan, group, visible_at_ms(core, work->op, attempt));
-            take(work, &plan, &cursor, attempt);
+            plan_time(core, work, &plan, group, core_plan_visible_ms(core, work->op, attempt));
+            core_plan_take(work, &plan, &cursor, attempt);
         }
     }
     if (count == work->op->message_max && work->taken_count == 0)
         work->has_more = true; /* behind those that are over */
-    plan_write(core, work, &plan, group, CONSUMPTION_DUE);
+    core_plan_write(core, work, &plan, group, CONSUMPTION_DUE);
     return failure;
 }
 
-static struct message_cursor fresh_cursor(
+struct message_cursor core_plan_fresh(
     const struct shard_queue *queue, const struct consumption *group)
 {
     struct message_cursor cursor = core_find_from(queue, group->next);
@@ -491,36 +487,36 @@ static enum status take_fresh(struct shard_core *core, struct receive_work *work
     struct shard_queue *queue, struct consumption *group)
 {
     struct receive_plan plan;
-    struct message_cursor cursor = fresh_cursor(queue, group);
+    struct message_cursor cursor = core_plan_fresh(queue, group);
     enum status failure = STATUS_OK;
 
-    plan_init(&plan, work, queue, group);
-    plan.delivery.consume.visible_at_ms = visible_at_ms(core, work->op, 1);
-    while (plan.delivery.consume.next < queue->next_offset && may_take_more(work) &&
+    core_plan_init(&plan, work, queue, group);
+    plan.delivery.consume.visible_at_ms = core_plan_visible_ms(core, work->op, 1);
+    while (plan.delivery.consume.next < queue->next_offset && core_plan_may_take(work) &&
            work->scan_left > 0 &&
            group->unacked_count + plan.delivery.consume.count < shard_core_unacked_max(core)) {
         enum look look;
         enum status status = core_find(core, queue, plan.delivery.consume.next, &cursor);
 
         if (status == STATUS_AGAIN) {
-            note_miss(core, work, queue, group, plan.delivery.consume.next, cursor.position);
+            core_plan_miss(core, work, queue, group, plan.delivery.consume.next, cursor.position);
             break;
         }
         if (status == STATUS_NOT_FOUND) { /* the last ones were lost, and given up */
             plan.delivery.consume.next = queue->next_offset;
             break;
         }
-        failure = look_at(work, &cursor, &look);
+        failure = core_plan_look(work, &cursor, &look);
         if (failure != STATUS_OK || look == LOOK_STOP)
             break;
         work->scan_left--;
         plan.delivery.consume.next = core_find_offset(&cursor) + 1;
         if (look == LOOK_TAKE)
-            take(work, &plan, &cursor, 1);
+            core_plan_take(work, &plan, &cursor, 1);
     }
     group->read_offset = plan.delivery.consume.next;
     group->read_position = cursor.position;
-    plan_write(core, work, &plan, group, CONSUMPTION_FRESH);
+    core_plan_write(core, work, &plan, group, CONSUMPTION_FRESH);
     return failure;
 }
 
@@ -574,10 +570,12 @@ static void take_from(struct shard_core *core, struct receive_work *work, struct
 {
     struct consumption *group = queue == NULL ? NULL : group_in(core, work, queue);
 
-    if (group == NULL || !may_take_more(work))
+    if (group == NULL || !core_plan_may_take(work))
         return; /* it could not start, or was deleted while a block was loaded */
-    enum status status = kind == CONSUMPTION_DUE ? take_due(core, work, queue, group)
-                                                 : take_fresh(core, work, queue, group);
+    enum status status = core_order_applies(work->op, group)
+                             ? core_order_take(core, work, group, kind)
+                         : kind == CONSUMPTION_DUE ? take_due(core, work, queue, group)
+                                                   : take_fresh(core, work, queue, group);
     if (status != STATUS_OK)
         work->failure = status == STATUS_INVALID ? STATUS_CORRUPT : status;
 }
@@ -585,9 +583,9 @@ static void take_from(struct shard_core *core, struct receive_work *work, struct
 static void take_from_each(
     struct shard_core *core, struct receive_work *work, uint32_t count, enum consumption_kind kind)
 {
-    uint32_t first = may_take_more(work) ? first_queue(core, work, count, kind) : 0;
+    uint32_t first = core_plan_may_take(work) ? first_queue(core, work, count, kind) : 0;
 
-    for (uint32_t i = 0; i < count && may_take_more(work); i++)
+    for (uint32_t i = 0; i < count && core_plan_may_take(work); i++)
         take_from(core, work, queue_at(core, work->op->topic, (first + i) % count), kind);
 }
 
@@ -651,6 +649,13 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     work->has_more = work->is_throttled = false;
     work->visible_at_ms = core->now_ms + work->op->invisible_ms;
     work->renew_until_ms = core->now_ms + work->op->renew_ms_max;
+    if (work->op->attempt_id != 0) {
+        TRY(core_order_repeat(core, work));
+        if (work->taken_count > 0)
+            return STATUS_OK;
+    }
+    if (work->is_throttled || (work->op->order & SHARD_ORDER_REPEAT_ONLY) != 0)
+        return work->is_throttled ? STATUS_THROTTLED : STATUS_NOT_FOUND;
     uint32_t count = queue_count(core, work->op->topic);
     TRY(start_each(core, work, count));
     if (!work->is_started)
@@ -660,6 +665,8 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
         return STATUS_AGAIN;
     take_from_each(core, work, count, CONSUMPTION_DUE);
     take_from_each(core, work, count, CONSUMPTION_FRESH);
+    if (work->op->order != 0 && work->taken_count > 0) /* it may have found more lanes */
+        core_interest_offer(core, work->op->topic, work->op->group);
     if (work->taken_count > 0)
         return STATUS_OK;
     if (work->is_throttled)
@@ -695,6 +702,19 @@ enum status core_receive_answer(struct receive_work *work)
     return STATUS_OK;
 }
 
+/* Its client may have it by another receive with the same attempt id, an earlier or a later one. */
+static bool is_shared(const struct shard_core *core, const struct receive_work *work,
+    const struct record_receipt *delivery)
+{
+    const struct consumption *group =
+        shard_state_consumption(&core->state, delivery->group, delivery->topic, delivery->queue);
+    const struct unacked *unacked =
+        group == NULL ? NULL : consumption_find(group, delivery->offset);
+
+    return work->pin_count > 0 || work->op->receive == 0 || unacked == NULL ||
+           unacked->receive != work->op->receive;
+}
+
 void core_receive_give_back(struct shard_core *core, struct receive_work *work)
 {
     uint64_t visible_at_ms = core->now_ms + SHARD_CANCEL_MS;
@@ -706,6 +726,8 @@ void core_receive_give_back(struct shard_core *core, struct receive_work *work)
         const struct record_receipt delivery = { work->op->group, work->op->topic, taken->queue,
             taken->offset, taken->attempt };
 
+        if (work->op->attempt_id != 0 && is_shared(core, work, &delivery))
+            continue;
         if (!core_group_was_reset(core, delivery.group, delivery.topic, delivery.queue,
                 work->op->head.wait.position + 1))
             (void)delivery_write(core, RECORD_INVISIBLE, &delivery, visible_at_ms);

@@ -53,6 +53,9 @@ struct receive_work {
     struct record_units units;  /* of what was taken and is in no record yet */
     uint32_t taken_count;
     struct receive_taken taken[RECEIVE_MESSAGES_MAX];
+    /* What its attempt id was given before, as far as it is found; a reference each. */
+    struct message_cursor *pins;
+    uint32_t pin_count;
 
     /* the answer */
     struct arena arena;

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/shard/core/core_order.h"
 
 /* Index of the first set that is not before (topic, group). */
 static uint32_t set_index(
@@ -83,10 +84,12 @@ static void fire(struct shard_core *core, struct shard_interest *interest)
     set_release(core, set);
 }
 
-/* Fresh messages that may be delivered. */
+/* Fresh messages that may be delivered; of an ordered group, any. */
 static bool has_fresh(const struct shard_core *core, const struct shard_queue *queue,
     const struct consumption *consumption)
 {
+    if (consumption->order != NULL)
+        return core_order_is_available(core, consumption);
     return consumption->next < queue->next_offset &&
            consumption->unacked_count < shard_core_unacked_max(core);
 }
@@ -109,7 +112,7 @@ static bool is_available(
             continue;
         }
         const struct unacked *due = consumption_first_due(consumption);
-        if (due != NULL && due->by_time.key <= core->now_ms)
+        if (consumption->order == NULL && due != NULL && due->by_time.key <= core->now_ms)
             return true;
         if (has_fresh(core, queue, consumption))
             return true;

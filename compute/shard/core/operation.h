@@ -126,6 +126,12 @@ struct shard_retry {
 
 /* ---- receive: what is there now, of all queues of the topic in this shard -------------------- */
 
+/* Bits of shard_receive.order; the others come with the first. */
+#define SHARD_ORDERED           1u /* one batch of a message group is out at a time */
+#define SHARD_ORDER_ONE_LANE    2u /* the answer has messages of one message group */
+#define SHARD_ORDER_REPEAT_ONLY 4u /* nothing but what its attempt id was given before */
+#define SHARD_ORDER_BITS        7u
+
 struct shard_receive {
     /* Status: OK (>= 1 message), NOT_FOUND (nothing now), OVERLOAD, NOT_OWNER, UNCERTAIN class */
     struct shard_op head;
@@ -143,6 +149,8 @@ struct shard_receive {
     uint64_t client;
     uint64_t receive; /* in: its number at the gateway, see compute/arrivals.h; 0: none */
     uint64_t renew_ms_max;
+    uint8_t order;       /* in: 0, or bits as above */
+    uint64_t attempt_id; /* in, if ordered: a receive with the same gets the same; 0: none */
     uint64_t group_created_ms;             /* in: start of a group without an offset */
     const struct record_message *messages; /* out: valid until done returns */
     uint32_t message_count;                /* out */

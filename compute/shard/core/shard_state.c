@@ -286,9 +286,12 @@ uint64_t shard_state_memory(struct shard_state *state)
 
         state->memory_bytes +=
             sizeof(*queue) + queue->index.count * sizeof(struct queue_index_entry);
-        for (uint32_t k = 0; k < queue->group_count; k++)
-            state->memory_bytes +=
-                sizeof(struct consumption) + queue->groups[k]->unacked_count * delivery_bytes;
+        for (uint32_t k = 0; k < queue->group_count; k++) {
+            const struct consumption *group = queue->groups[k];
+
+            state->memory_bytes += sizeof(*group) + group->unacked_count * delivery_bytes +
+                                   (group->order == NULL ? 0 : order_memory(group->order));
+        }
     }
     return state->memory_bytes;
 }
@@ -414,6 +417,44 @@ static enum status fold_group(struct shard_state *state, struct group_id group,
     return STATUS_OK;
 }
 
+/* LINE, BATCH or AGAIN. */
+static enum status fold_order(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_line *line = &record->line;
+    const struct record_batch *batch = &record->batch;
+    struct consumption *group;
+
+    if (record->type == RECORD_LINE)
+        TRY(fold_group(state, line->group, line->topic, line->queue, false, &group));
+    else
+        TRY(fold_group(state, batch->group, batch->topic, batch->queue, false, &group));
+    if (group == NULL)
+        return STATUS_OK;
+    enum status status = order_fold(group, record, state->has_gap);
+    shard_state_schedule(state, group);
+    return status;
+}
+
+/* Of an ordered group it gives what a lane has out, and nothing else. */
+static enum status fold_lane_delivery(
+    struct shard_state *state, struct consumption *group, const struct record_consume *delivery)
+{
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        struct unacked *unacked = consumption_find(group, delivery->entries[i].offset);
+
+        if (unacked == NULL && !state->has_gap)
+            return STATUS_CORRUPT;
+        if (unacked == NULL)
+            continue;
+        consumption_move(group, unacked, delivery->entries[i].attempt, delivery->visible_at_ms);
+        consumption_set_client(
+            group, unacked, delivery->client, delivery->renew_until_ms, delivery->receive);
+    }
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
 static enum status fold_delivery(
     struct shard_state *state, const struct record *record, uint64_t position)
 {
@@ -426,6 +467,8 @@ static enum status fold_delivery(
     TRY(fold_group(state, delivery->group, delivery->topic, delivery->queue, false, &group));
     if (group == NULL)
         return STATUS_OK;
+    if (group->order != NULL)
+        return fold_lane_delivery(state, group, delivery);
     if (state->has_gap)
         mend_group(group, delivery);
     if (state->has_gap && group->next < delivery->next) {

@@ -332,8 +332,8 @@ Test(record, unknown_type_version_or_reserved_refuses)
         size_t at;
         uint8_t value;
         enum status want;
-    } cases[] = { { 4, 0, STATUS_VERSION }, { 4, RECORD_METER + 1, STATUS_VERSION },
-        { 5, 2, STATUS_VERSION }, { 6, 1, STATUS_VERSION }, { 3, 1, STATUS_INVALID } };
+    } cases[] = { { 4, 0, STATUS_VERSION }, { 4, 200, STATUS_VERSION }, { 5, 2, STATUS_VERSION },
+        { 6, 1, STATUS_VERSION }, { 3, 1, STATUS_INVALID } };
 
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         uint8_t buffer[64];

@@ -1,0 +1,94 @@
+/* See grpc_ordered.h. A client that did not get an answer
+ * asks again with the same attempt id, and has to get the same batch: any other would make it
+ * forget the id, and the first batch would stand still for its invisible time. The batch may be in
+ * any shard, so such a receive asks all of them for it before it takes anything.
+ *
+ * That is too dear for every receive. A client has one receive at a time for each queue of its
+ * assignment: an id is new if this node has seen other ids for that queue on this connection, and
+ * not this one. */
+#include "compute/gateway/grpc_ordered.h"
+
+#include "compute/renewal.h"
+#include "compute/shard/core/order.h"
+
+#define ASKER_SLOTS 8192u
+#define ASKER_IDS   4u
+
+/* One queue of one client's assignment, on one connection. What a slot forgot is not new. */
+struct grpc_asker {
+    uint64_t key;
+    uint64_t attempt_ids[ASKER_IDS]; /* the newest first */
+};
+
+static uint64_t asker_key(
+    const struct grpc_op *op, const PB(MessageQueue) * queue, const struct receive_op *poll)
+{
+    const uint64_t numbers[] = { renewal_client(op->grant.instance, bytes_from_text(op->client_id)),
+        grpc_call_connection(op->call), poll->topic.value, (uint64_t)queue->id };
+
+    return checksum_xxh3_seeded(bytes_from_text(queue->broker == NULL ? "" : queue->broker->name),
+        checksum_xxh3(bytes_make(numbers, sizeof(numbers))));
+}
+
+static bool asker_is_new(struct grpc_gateway *gateway, uint64_t key, uint64_t attempt_id)
+{
+    if (gateway->askers == NULL)
+        gateway->askers = (struct grpc_asker *)mem_alloc(
+            gateway->env->mem, ASKER_SLOTS * sizeof(*gateway->askers));
+    struct grpc_asker *asker = &gateway->askers[key % ASKER_SLOTS];
+    if (asker->key != key) {
+        *asker = (struct grpc_asker){ key, { attempt_id } };
+        return false;
+    }
+    for (uint32_t i = 0; i < ASKER_IDS; i++) {
+        if (asker->attempt_ids[i] == attempt_id)
+            return false;
+    }
+    memmove(asker->attempt_ids + 1, asker->attempt_ids, (ASKER_IDS - 1) * sizeof(attempt_id));
+    asker->attempt_ids[0] = attempt_id;
+    return true;
+}
+
+bool grpc_ordered_may(struct grpc_op *op, const struct view_group *group)
+{
+    if (!group->fifo || *cluster_view_format(op->node->view) >= FORMAT_TYPES)
+        return true;
+    grpc_op_refuse_with(op, CODE_UNSUPPORTED,
+        "group \"%s\" is ordered: it is served after `tidectl cluster upgrade finalize`",
+        group->name);
+    return false;
+}
+
+bool grpc_ordered_check_send(
+    struct grpc_op *op, const struct record_message *messages, uint32_t count)
+{
+    if (*cluster_view_format(op->node->view) < FORMAT_TYPES) {
+        grpc_op_refuse_with(op, CODE_UNSUPPORTED,
+            "FIFO messages are taken after `tidectl cluster upgrade finalize`");
+        return false;
+    }
+    for (uint32_t i = 1; i < count; i++) {
+        if (order_key(&messages[i]) != order_key(&messages[0])) {
+            grpc_op_refuse_with(op, CODE_ILLEGAL_MESSAGE_GROUP,
+                "the messages of one send must have one message group: send each group by itself");
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Push consumers work through an answer one by one: a second message group in it would wait for the
+ * retries of the first. Behind an access point a connection is a proxy's, and says nothing. */
+void grpc_ordered_prepare(
+    struct grpc_op *op, const PB(ReceiveMessageRequest) * request, struct receive_op *poll)
+{
+    const struct view_instance *instance = grpc_op_instance(op);
+
+    poll->order = SHARD_ORDERED | (request->auto_renew ? SHARD_ORDER_ONE_LANE : 0);
+    if (request->has_attempt_id_case == 0 || request->attempt_id[0] == 0)
+        return;
+    poll->attempt_id = u64_max(checksum_xxh3(bytes_from_text(request->attempt_id)), 1);
+    poll->is_seeking =
+        instance == NULL || instance->route == META_ROUTE_ACCESS_POINT ||
+        !asker_is_new(op->gateway, asker_key(op, request->message_queue, poll), poll->attempt_id);
+}

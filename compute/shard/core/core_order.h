@@ -1,0 +1,28 @@
+/* Core. A receive of an ordered group, in the lanes of order.h. Of a lane it takes one of three:
+ *
+ *   - the last answer once more, if it has that one's attempt id; no attempt is counted;
+ *   - what is out, when all of that is visible again;
+ *   - a new batch, when nothing is out.
+ *
+ * It moves the group's `next` on while no lane is free, however many messages wait in busy ones,
+ * and beyond that as far as the cache holds, so that batches are full. */
+#pragma once
+
+#include "compute/shard/core/core_consume.h"
+#include "compute/shard/core/order.h"
+
+/* Whether this receive goes by lanes in that queue. What a group began with, it keeps. */
+static inline bool core_order_applies(
+    const struct shard_receive *op, const struct consumption *group)
+{
+    return group->order != NULL || (op->order != 0 && group->unacked_count == 0);
+}
+
+/* Takes what an earlier receive with its attempt id was given, in all queues of the topic. Nothing
+ * is taken if there is none. AGAIN: a block has to be loaded first. CORRUPT, UNAVAILABLE. */
+MUST_USE enum status core_order_repeat(struct shard_core *core, struct receive_work *work);
+/* What was taken is written, whatever happens behind it. */
+MUST_USE enum status core_order_take(struct shard_core *core, struct receive_work *work,
+    struct consumption *group, enum consumption_kind kind);
+/* A receive would get something, or at least come further. */
+bool core_order_is_available(const struct shard_core *core, const struct consumption *group);
