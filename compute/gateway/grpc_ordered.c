@@ -8,6 +8,8 @@
  * not this one. */
 #include "compute/gateway/grpc_ordered.h"
 
+#include <apache/rocketmq/v2/service.pb-c.h>
+
 #include "compute/renewal.h"
 #include "compute/shard/core/order.h"
 
@@ -79,9 +81,9 @@ bool grpc_ordered_check_send(
 
 /* Push consumers work through an answer one by one: a second message group in it would wait for the
  * retries of the first. Behind an access point a connection is a proxy's, and says nothing. */
-void grpc_ordered_prepare(
-    struct grpc_op *op, const PB(ReceiveMessageRequest) * request, struct receive_op *poll)
+void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll)
 {
+    const PB(ReceiveMessageRequest) *request = (const PB(ReceiveMessageRequest) *)op->request;
     const struct view_instance *instance = grpc_op_instance(op);
 
     poll->order = SHARD_ORDERED | (request->auto_renew ? SHARD_ORDER_ONE_LANE : 0);

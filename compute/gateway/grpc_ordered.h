@@ -2,8 +2,6 @@
  * receive. The order itself is kept by the shards (compute/shard/core/core_order.h). */
 #pragma once
 
-#include <apache/rocketmq/v2/service.pb-c.h>
-
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/receive.h"
 
@@ -12,6 +10,5 @@ bool grpc_ordered_may(struct grpc_op *op, const struct view_group *group);
 /* False: refused. All messages of a send go to one queue, so they need one message group. */
 bool grpc_ordered_check_send(
     struct grpc_op *op, const struct record_message *messages, uint32_t count);
-/* Makes the poll an ordered one. It has its topic. */
-void grpc_ordered_prepare(
-    struct grpc_op *op, const PB(ReceiveMessageRequest) * request, struct receive_op *poll);
+/* Makes the poll of a ReceiveMessage an ordered one. It has its topic. */
+void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll);

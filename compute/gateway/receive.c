@@ -164,7 +164,7 @@ static void receive_on_group(struct grpc_op *op, const struct view_group *group)
     }
     state->poll.group = group->id;
     if (group->fifo)
-        grpc_ordered_prepare(op, state->request, &state->poll);
+        grpc_ordered_prepare(op, &state->poll);
     /* A client that does not read what it was given already gets no more. */
     if (grpc_call_is_writable(op->call))
         receive_start(op);

@@ -11,6 +11,8 @@
 #define CORPUS_SEED 20251124u
 #define BATCH_MAX   32
 #define PLACEHOLDER "01ABCDEFABCDEF0000000000000000@@@@"
+#define GROUP_NAME  "group@@@"
+#define GROUP_BYTES (sizeof(GROUP_NAME) - 1)
 
 static void corpus_body(struct prng *prng, char *body, size_t size_bytes)
 {
@@ -48,6 +50,14 @@ static size_t corpus_find(const uint8_t *base, size_t size_bytes)
     return (size_t)(at - base);
 }
 
+static size_t corpus_group_step(const uint8_t *id, size_t size_bytes)
+{
+    const uint8_t *at = (const uint8_t *)memmem(id, size_bytes, GROUP_NAME, GROUP_BYTES);
+
+    ASSERT(at != NULL);
+    return (size_t)(at - id);
+}
+
 /* `all`: the bodies, one behind the other; a batch takes this one and those that follow. */
 static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const char *topic,
     uint8_t *all, size_t body_bytes, uint32_t batch)
@@ -59,7 +69,7 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
         APACHE__ROCKETMQ__V2__SEND_MESSAGE_REQUEST__INIT;
     Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
     Apache__Rocketmq__V2__Message *messages[BATCH_MAX];
-    char name[256], id[] = PLACEHOLDER, host[] = "bench.example";
+    char name[256], id[] = PLACEHOLDER, host[] = "bench.example", group[] = GROUP_NAME;
 
     ASSERT(batch >= 1);
     ASSERT(batch <= BATCH_MAX);
@@ -71,6 +81,12 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
     system.born_timestamp = &born;
     system.body_encoding = APACHE__ROCKETMQ__V2__ENCODING__IDENTITY;
     system.message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__NORMAL;
+    if (corpus->group_count > 0) {
+        system.message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__FIFO;
+        system.has_message_group_case =
+            APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP;
+        system.message_group = group;
+    }
     for (uint32_t i = 0; i < batch; i++) {
         list[i] = (Apache__Rocketmq__V2__Message)APACHE__ROCKETMQ__V2__MESSAGE__INIT;
         list[i].topic = &resource;
@@ -85,6 +101,9 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
     corpus->requests[index] = (uint8_t *)mem_alloc(corpus->mem, corpus->request_bytes[index]);
     grpc_pack(&request.base, corpus->requests[index]);
     corpus->id_at[index] = corpus_find(corpus->requests[index], corpus->request_bytes[index]);
+    if (corpus->group_count > 0)
+        corpus->group_step = corpus_group_step(corpus->requests[index] + corpus->id_at[index],
+            corpus->request_bytes[index] - corpus->id_at[index]);
     if (batch > 1) /* messages of one size, one behind the other */
         corpus->id_stride =
             BENCH_ID_BYTES +
@@ -129,6 +148,8 @@ void bench_corpus_stamp(struct bench_corpus *corpus, uint32_t index, uint64_t se
     for (uint32_t i = 0; i < corpus->batch; i++, id += corpus->id_stride) {
         digits(id + 2, 12, corpus->run);
         digits(id + 14, 20, sequence * corpus->batch + i);
+        if (corpus->group_count > 0)
+            digits(id + corpus->group_step, GROUP_BYTES, sequence % corpus->group_count);
     }
 }
 

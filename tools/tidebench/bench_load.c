@@ -13,6 +13,7 @@ static const struct bench_protocol *const protocols[] = { [BENCH_SEND] = &bench_
     [BENCH_PRODUCER] = &bench_producer };
 
 static void call_start(struct bench_call *call);
+static void on_phase_end(struct env_timer *timer);
 
 void bench_load_fail(struct bench_load *load, struct bytes text, int code)
 {
@@ -120,6 +121,8 @@ void bench_load_on_answer(struct bench_call *call, bool is_alive)
     if (load->is_measuring && call->is_good) {
         load->result.message_count += call->message_count;
         bench_histogram_add(&load->result.latency, waited_ns / 1000u);
+        if (load->config->messages > 0 && load->result.message_count >= load->config->messages)
+            env_timer_start(load->options.env, &load->timer, 0, on_phase_end);
     }
     if (load->is_over) {
         if (connection->running == 0 && connection->link != NULL)
@@ -193,6 +196,7 @@ struct bench_load *bench_load_start(const struct bench_load_options *options)
         load->gap_ns = UINT64_C(1000000000) * config->batch / config->rate;
     load->key = hmac_key_create(mem, HMAC_SHA1, bytes_from_text(config->secret_key));
     arena_init(&load->arena, mem, 1u << 20);
+    load->corpus.group_count = config->message_groups;
     bench_corpus_init(&load->corpus, mem, config->topic, config->size, (uint32_t)config->batch,
         env_random(options->env), config->noise);
     load->connections =

@@ -62,6 +62,8 @@ struct bench_corpus {
     size_t request_bytes[BENCH_BODIES];
     size_t id_at[BENCH_BODIES]; /* where the id's BENCH_ID_BYTES stand, of the first message */
     size_t id_stride;           /* from there to the next message's */
+    uint64_t group_count;       /* in, before init: of FIFO messages; 0: they are NORMAL */
+    size_t group_step;          /* from a message's id to its message group */
     uint32_t batch;
     uint64_t run; /* ids of this run; nobody else has them */
     size_t body_bytes;

@@ -1,4 +1,5 @@
-/* ReceiveMessage, then one AckMessage for all that came. An empty poll counts for nothing. */
+/* ReceiveMessage, then one AckMessage for all that came, or with --push one for each. An empty poll
+ * counts for nothing. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"
@@ -13,7 +14,7 @@
 #define CODE_NOTHING   40401
 
 struct received {
-    uint32_t count, acked;
+    uint32_t count, asked, acked;
     char ids[BATCH_MAX][ID_BYTES];
     char handles[BATCH_MAX][HANDLE_BYTES];
 };
@@ -40,10 +41,16 @@ static void on_ack_message(struct bench_call *call, const void *message)
                            (int)answer->entries[i]->status->code == BENCH_CODE_OK;
 }
 
+static void acknowledge(struct bench_call *call);
+
 static void on_ack_end(struct bench_call *call, int code, struct bytes text)
 {
     struct received *received = received_of(call);
 
+    if (code == 0 && received->acked == received->asked && received->asked < received->count) {
+        acknowledge(call);
+        return;
+    }
     call->message_count = received->acked;
     call->is_good = received->acked == received->count;
     if (code != 0 || !call->is_good)
@@ -66,17 +73,17 @@ static void acknowledge(struct bench_call *call)
     Apache__Rocketmq__V2__AckMessageEntry entries[BATCH_MAX];
     Apache__Rocketmq__V2__AckMessageEntry *list[BATCH_MAX];
 
-    for (uint32_t i = 0; i < received->count; i++) {
+    request.n_entries = load->config->push ? 1 : received->count;
+    for (uint32_t i = 0; i < request.n_entries; i++, received->asked++) {
         apache__rocketmq__v2__ack_message_entry__init(&entries[i]);
-        entries[i].message_id = received->ids[i];
-        entries[i].receipt_handle = received->handles[i];
+        entries[i].message_id = received->ids[received->asked];
+        entries[i].receipt_handle = received->handles[received->asked];
         list[i] = &entries[i];
     }
     group.name = (char *)(uintptr_t)load->config->group;
     topic.name = (char *)(uintptr_t)load->config->topic;
     request.group = &group;
     request.topic = &topic;
-    request.n_entries = received->count;
     request.entries = list;
     if (bench_grpc_call(
             (struct grpc_client *)call->connection->link, call, &acknowledging, &request.base))
@@ -139,10 +146,10 @@ static bool receive_start(struct bench_call *call, uint32_t body)
     Apache__Rocketmq__V2__FilterExpression filter = APACHE__ROCKETMQ__V2__FILTER_EXPRESSION__INIT;
     Google__Protobuf__Duration hidden = GOOGLE__PROTOBUF__DURATION__INIT;
     Google__Protobuf__Duration polling = GOOGLE__PROTOBUF__DURATION__INIT;
-    char all[] = "*";
+    char all[] = "*", attempt_id[ID_BYTES];
 
     (void)body;
-    received->count = received->acked = 0;
+    received->count = received->asked = received->acked = 0;
     call->message_count = 0;
     group.name = (char *)(uintptr_t)load->config->group;
     topic.name = (char *)(uintptr_t)load->config->topic;
@@ -158,6 +165,15 @@ static bool receive_start(struct bench_call *call, uint32_t body)
     request.batch_size = (int32_t)load->config->batch;
     request.invisible_duration = &hidden;
     request.long_polling_timeout = &polling;
+    if (load->config->push) {
+        (void)text_format(attempt_id, sizeof(attempt_id), "%llx-%llx",
+            (unsigned long long)load->corpus.run, (unsigned long long)load->sequence);
+        request.auto_renew = true;
+        request.has_attempt_id_case =
+            APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_REQUEST__HAS_ATTEMPT_ID_ATTEMPT_ID;
+        request.attempt_id = attempt_id;
+        queue.id = (int32_t)call->index; /* each call stands for a queue of an assignment */
+    }
     return bench_grpc_call(
         (struct grpc_client *)call->connection->link, call, &receiving, &request.base);
 }

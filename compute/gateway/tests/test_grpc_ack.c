@@ -438,7 +438,7 @@ Test(grpc_ack, given_up, .init = open_fixture)
 }
 
 /* Push consumers repeat whatever is not INVALID_RECEIPT_HANDLE each second, thousands of them at
- * once: that is what two of the calls say when the topic, or its group's dead letters, went away. */
+ * once: that is what these calls say when the topic, or its group's dead letters, went away. */
 Test(grpc_ack, a_deleted_topic, .init = open_fixture)
 {
     struct meta_row row = { .table = META_TABLE_TOPIC, .deleted = true };

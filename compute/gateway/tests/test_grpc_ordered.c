@@ -138,8 +138,8 @@ Test(grpc_ordered, a_dead_letter_call_is_ok_when_nothing_is_left_to_do)
 {
     cr_assert_eq(send_groups("a"), 20000);
     (void)receive(NULL, true);
-    const char *handle = ((V2(ReceiveMessageResponse) *)asked_unpack(
-                              &asked, 1, &apache__rocketmq__v2__receive_message_response__descriptor))
+    const char *handle = ((V2(ReceiveMessageResponse) *)asked_unpack(&asked, 1,
+                              &apache__rocketmq__v2__receive_message_response__descriptor))
                              ->message->system_properties->receipt_handle;
     cr_assert_eq(give_up(handle, STATUS_OK), 20000);
     cr_assert_eq(give_up(handle, STATUS_EXPIRED), 20000);

@@ -94,7 +94,7 @@ static bool line_has(const struct record_line *line, uint64_t key)
     return false;
 }
 
-/* False: there is no room for it. What the group does not want is done at once, unless its lane
+/* False: there is no space for it. What the group does not want is done at once, unless its lane
  * has something waiting: between `from` and `last` all messages of a key count. */
 static bool line_add(struct visit *visit, struct line *line, const struct message_cursor *cursor,
     const struct record_message *message)
@@ -362,7 +362,7 @@ static void write_entries(
 /* ---- a new batch ----------------------------------------------------------------------------- */
 
 /* Stuck lanes must not use up the deliveries of all: the second half goes one to a lane. */
-static uint32_t batch_room(const struct visit *visit)
+static uint32_t batch_space(const struct visit *visit)
 {
     uint32_t max = shard_core_unacked_max(visit->core), count = visit->group->unacked_count;
 
@@ -373,7 +373,7 @@ static uint32_t batch_room(const struct visit *visit)
 static enum status take_batch(struct visit *visit, struct order_lane *lane)
 {
     struct receive_work *work = visit->work;
-    uint32_t room = batch_room(visit), used = 0;
+    uint32_t space = batch_space(visit), used = 0;
     enum status failure = STATUS_OK;
     struct batch batch;
 
@@ -381,7 +381,7 @@ static enum status take_batch(struct visit *visit, struct order_lane *lane)
         TRY(sweep(visit, lane));
     work->has_more |= lane->hint_count == 0 && visit->scan_left == 0;
     batch_init(&batch, visit, lane, RECORD_BATCH, 1);
-    for (; used < lane->hint_count && room > 0 && core_plan_may_take(work); used++) {
+    for (; used < lane->hint_count && space > 0 && core_plan_may_take(work); used++) {
         const struct order_hint *hint = order_hint_at(lane, used);
         struct message_cursor cursor;
         enum look look = LOOK_SKIP;
@@ -395,7 +395,7 @@ static enum status take_batch(struct visit *visit, struct order_lane *lane)
             break;
         if (look == LOOK_TAKE) {
             core_plan_take(work, &batch.plan, &cursor, 1);
-            room--;
+            space--;
         }
     }
     uint64_t from = used < lane->hint_count ? order_hint_at(lane, used)->offset : lane->hinted_to;
@@ -410,7 +410,7 @@ static enum status take_batch(struct visit *visit, struct order_lane *lane)
 
 static enum status take_free(struct visit *visit)
 {
-    if (batch_room(visit) == 0)
+    if (batch_space(visit) == 0)
         return STATUS_OK;
     TRY(line_up_enough(visit));
     struct order *order = visit->group->order;
@@ -419,7 +419,7 @@ static enum status take_free(struct visit *visit)
     uint32_t left = (uint32_t)u64_min(order->free_count, SHARD_SCAN_MAX);
     visit->scan_left = u32_max(visit->scan_left, SCAN_MIN);
     for (struct order_lane *lane = order->free, *next;
-         left > 0 && wants_more(visit->work) && batch_room(visit) > 0 &&
+         left > 0 && wants_more(visit->work) && batch_space(visit) > 0 &&
          visit->miss_count < MISSES_MAX;
          lane = next, left--) {
         uint64_t key = lane->key;

@@ -43,8 +43,7 @@ static inline bool core_plan_may_take(const struct receive_work *work)
 static inline bool core_plan_wants(
     const struct receive_work *work, const struct record_message *message)
 {
-    return message->store_time_ms >= work->expired_ms &&
-           filter_matches(&work->op->filter, message);
+    return message->store_time_ms >= work->expired_ms && filter_matches(&work->op->filter, message);
 }
 
 static inline bool core_plan_is_dead(const struct shard_receive *op, const struct unacked *unacked)

@@ -307,7 +307,7 @@ Test(core_order, retries_at_the_client_are_inside_the_renewal, .fini = end)
     cr_assert_eq(consumption_find(group(), 1)->renew_until_ms, h.now_ms + 1000 + 2 * 16 * 600000);
 }
 
-Test(core_order, a_stuck_message_group_delays_no_other_and_takes_no_room, .fini = end)
+Test(core_order, a_stuck_message_group_delays_no_other_and_takes_no_space, .fini = end)
 {
     const uint32_t count = 100000;
 
