@@ -10,7 +10,7 @@ tide_library(tide_compute
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
 tide_test(compute_tests
     SOURCES tests/*.c core/tests/*.c gateway/tests/*.c router/tests/*.c
-        shard/core/retry.c shard/log/log_sets.c ../net/probe_service.c ../net/rpc_peers.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
+        shard/core/retry.c shard/core/sent_ids.c shard/log/log_sets.c ../net/probe_service.c ../net/rpc_peers.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_compute tide_env_uv tide_env_sim)
 
 tide_fuzz(fuzz_access

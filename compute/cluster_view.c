@@ -231,6 +231,8 @@ static void fill_row(struct view_row *to, const struct meta_row *row)
             .route = row->instance.route,
             .is_full = row->instance.is_full,
             .max_storage_bytes = row->instance.max_storage_bytes,
+            .max_delay_ms = row->instance.max_delay_ms != 0 ? row->instance.max_delay_ms
+                                                            : INSTANCE_DELAY_MS_DEFAULT,
             .retention_ms = row->instance.retention_ms,
             .capacity = row->instance.capacity };
         memcpy(to->instance.receipt_keys, row->instance.receipt_keys,

@@ -313,10 +313,22 @@ static const char *compute_not_ready(void *context)
     return NULL;
 }
 
+static void count_timers(struct shard *shard, void *context)
+{
+    struct compute_metrics *metrics = (struct compute_metrics *)context;
+    struct shard_figures figures;
+
+    shard_figures(shard, &figures);
+    metrics->timer_count += figures.timer_count;
+    metrics->timer_late_ms = u64_max(metrics->timer_late_ms, figures.timer_late_ms);
+}
+
 void compute_node_on_scrape(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
+    node->metrics.timer_count = node->metrics.timer_late_ms = 0;
+    ownership_each_serving(node->ownership, count_timers, &node->metrics);
     node->metrics.shard_count = ownership_count(node->ownership);
     node->metrics.shard_closed_count = ownership_closed_count(node->ownership);
     node->metrics.session_count = session_count(node->sessions);

@@ -361,6 +361,7 @@ static void ownership_open(struct owned_shard *owned)
             .trouble_ms_max = (uint32_t)node->config->trouble_ms,
             .checkpoint_bytes = node->config->checkpoint_bytes /
                                 (cluster_view_is_elastic(node->view) ? ELASTIC_CHECKPOINTS : 1),
+            .timer_near_ms = node->config->timer_near_ms,
             .age_segments_max =
                 u32_max(AGE_SEGMENTS / u32_max(cluster_view_shard_count(node->view), 1), 16) },
         .on_serving = owned_on_serving,

@@ -143,7 +143,8 @@ bool check_is_promised(const struct check *check, check_ref send, uint64_t until
     size_t first, end;
     uint32_t group;
 
-    if (send->outcome != HISTORY_INFO)
+    if (send->outcome == HISTORY_FAIL ||
+        (send->outcome == HISTORY_OK && !check_may_be_recalled(check, send)))
         return send->outcome == HISTORY_OK;
     check_range(&check->values, check_compare_value, send, &first, &end);
     for (size_t i = first; i < end; i++) {
@@ -195,7 +196,7 @@ void check_history(const struct history *history, struct check_report *out)
 {
     struct check check = { .history = history, .report = out };
     struct check_list *lists[] = { &check.sends, &check.places, &check.values, &check.deliveries,
-        &check.answers, &check.groups, &check.uncertain, &check.given };
+        &check.answers, &check.groups, &check.uncertain, &check.given, &check.recalls };
     const uint32_t seen = 1u << HISTORY_GOT | 1u << HISTORY_STORED;
 
     memset(out, 0, sizeof(*out));
@@ -207,11 +208,13 @@ void check_history(const struct history *history, struct check_report *out)
     list_make(&check, &check.groups, 1u << HISTORY_GROUP, NULL);
     list_make(&check, &check.uncertain, 1u << HISTORY_RECEIVE, sort_uncertain);
     list_make(&check, &check.given, 1u << HISTORY_GIVEN, sort_given);
+    list_make(&check, &check.recalls, 1u << HISTORY_RECALL, sort_sends);
     count(&check);
     check_durable_run(&check);
     check_order_run(&check);
     check_delivery_run(&check);
     check_records_run(&check);
+    check_delay_run(&check);
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++)
         mem_free(history->mem, lists[i]->at);
 }

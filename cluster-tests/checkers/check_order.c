@@ -60,14 +60,14 @@ static void sweep(struct check *check, struct order_op *ops, uint32_t count)
     mem_free(mem, events);
 }
 
-/* Where a send stands; NULL: nowhere, or nobody looked. */
+/* Where a send stands; NULL: nowhere, or nobody looked, or its due time has put it there. */
 static check_ref stands_at(const struct check *check, check_ref send)
 {
     size_t first, end;
     check_ref stands = NULL;
 
     check_range(&check->values, check_compare_value, send, &first, &end);
-    for (size_t i = first; i < end; i++) {
+    for (size_t i = first; i < end && send->due_us == 0; i++) {
         check_ref found = check->values.at[i];
 
         if (found->topic != send->topic)

@@ -21,6 +21,7 @@ struct check {
     struct check_list groups;     /* GROUP */
     struct check_list uncertain;  /* RECEIVE as info, by group, invocation */
     struct check_list given;      /* GIVEN by group, topic, queue, offset, attempt */
+    struct check_list recalls;    /* RECALL by value */
     bool has_stored;
 };
 
@@ -35,7 +36,9 @@ void check_range(const struct check_list *list, int (*compare)(check_ref, check_
     size_t *first, size_t *end);
 int check_compare_value(check_ref a, check_ref b); /* value only */
 bool check_is_dead_topic(const struct check *check, uint32_t topic, uint32_t *group);
-/* Answered ok, or uncertain and seen by somebody until then. */
+/* A recall of its value has happened, or may have. */
+bool check_may_be_recalled(const struct check *check, check_ref send);
+/* Answered ok and not recalled, or uncertain and seen by somebody until then. */
 bool check_is_promised(const struct check *check, check_ref send, uint64_t until_us);
 /* Until when what is seen has to be done in a group that was drained. */
 uint64_t check_drained_us(check_ref group);
@@ -47,3 +50,4 @@ void check_order_run(struct check *check);   /* C7 C15 */
 uint64_t check_hidden_until_us(check_ref got, const check_ref *answers, size_t count);
 void check_delivery_run(struct check *check); /* C4 C5 C6 */
 void check_records_run(struct check *check);  /* C9 C12 */
+void check_delay_run(struct check *check);    /* C11 */

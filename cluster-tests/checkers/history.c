@@ -8,7 +8,7 @@
 #include "net/json.h"
 
 static const char *const kinds[] = { NULL, "send", "got", "receive", "ack", "hide", "stored",
-    "group", "given" };
+    "group", "given", "recall" };
 static const char *const outcomes[] = { "ok", "fail", "info" };
 
 void history_init(struct history *history, struct mem *mem)
@@ -122,7 +122,8 @@ static void write_event(const struct history *history, const struct history_even
         (void)fprintf(out, ",\"topic\":\"%s\"", history_name_text(history, e->topic));
     if (e->group != 0)
         (void)fprintf(out, ",\"group\":\"%s\"", history_name_text(history, e->group));
-    if (e->kind == HISTORY_SEND || e->kind == HISTORY_GOT || e->kind == HISTORY_STORED) {
+    if (e->kind == HISTORY_SEND || e->kind == HISTORY_GOT || e->kind == HISTORY_STORED ||
+        e->kind == HISTORY_RECALL) {
         write_number(out, "value", e->value);
         (void)fprintf(out, ",\"hash\":\"%016" PRIx64 "\"", e->hash);
     }
@@ -135,6 +136,8 @@ static void write_event(const struct history *history, const struct history_even
     write_known(out, "attempt", e->attempt);
     write_known(out, "told", e->told);
     write_known(out, "ms", e->hidden_ms);
+    write_known(out, "due", e->due_us);
+    write_known(out, "stored", e->stored_us);
     write_known(out, "max", e->max);
     write_known(out, "code", e->code);
     if (e->is_renewed)
@@ -167,7 +170,7 @@ static const char *read_event(struct history *history, const struct json_value *
     uint8_t raw[8];
 
     if (kind < 0)
-        return "f is none of send got receive ack hide stored group given";
+        return "f is none of send got receive ack hide stored group given recall";
     if (outcome < 0)
         return "o is none of ok fail info";
     if (json_get(line, "hash") != NULL) {
@@ -195,6 +198,8 @@ static const char *read_event(struct history *history, const struct json_value *
     e->attempt = (uint32_t)json_get_u64(line, "attempt", 0);
     e->told = (uint32_t)json_get_u64(line, "told", 0);
     e->hidden_ms = json_get_u64(line, "ms", 0);
+    e->due_us = json_get_u64(line, "due", 0);
+    e->stored_us = json_get_u64(line, "stored", 0);
     e->max = (uint32_t)json_get_u64(line, "max", 0);
     e->code = (uint32_t)json_get_u64(line, "code", 0);
     e->is_renewed = json_get_bool(line, "renewed", false);

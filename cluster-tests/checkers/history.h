@@ -5,11 +5,12 @@
  * A line is one object; what does not apply is left out. Times are microseconds of one clock that
  * all clients share.
  *
- *   f        send got receive ack hide stored given group
+ *   f        send got receive ack hide stored given group recall
  *   o        ok, fail (the answer says: no effect), info (anything else: it may have happened)
  *   p        the logical client           t0 t1   invoked, completed
  *   topic group value hash shard queue offset epoch attempt told code
  *   ms       got: invisible time; hide: until when it is hidden from t0 on; group: none
+ *   due      send: when it is to be delivered      stored   got: when the broker says it became due
  *   renewed  got: true where the broker renews that time for as long as the client works
  *
  * send: one message and one try; a value that is tried again has a line per try. got: one delivered
@@ -17,7 +18,7 @@
  * receive: one that ended as info (what it took is not known). stored: one message on one replica's
  * disk after the end. given: one delivery of one message as a replica's log has it. group: a group
  * that consumed the topic; drained: until nothing was left, which was at t1 (none: at the end);
- * max: attempts before a message goes to "%DLQ%<group>". */
+ * max: attempts before a message goes to "%DLQ%<group>". recall: of a value. */
 #pragma once
 
 #include <stdio.h>
@@ -35,6 +36,7 @@ enum history_kind {
     HISTORY_STORED,
     HISTORY_GROUP,
     HISTORY_GIVEN,
+    HISTORY_RECALL,
 };
 
 #define HISTORY_SLACK_US 50000u
@@ -58,6 +60,7 @@ struct history_event {
     uint64_t value, hash;
     uint64_t shard, offset, epoch; /* epoch 0: unknown */
     uint64_t hidden_ms;
+    uint64_t due_us, stored_us; /* SEND, GOT; 0: none */
 };
 
 struct history {
@@ -67,6 +70,7 @@ struct history {
     char **names; /* of topics and groups; 0 is "" */
     uint32_t name_count, name_capacity;
     uint64_t slack_us;   /* of C6: how much a deadline may be early; 50 ms */
+    uint64_t late_us;    /* of C11: how late a message may become due; 0: it is not judged */
     bool is_log_trimmed; /* what expired is gone from the log: an attempt nobody saw has no proof */
 };
 

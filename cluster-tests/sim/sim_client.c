@@ -72,6 +72,19 @@ void sim_client_exists(struct sim_clients *clients, uint64_t value)
         clients->pending[g] += (clients->values[value] >> (1 + g) & 1) == 0;
 }
 
+void sim_client_unsure(struct sim_clients *clients, uint64_t value)
+{
+    for (size_t i = 0; i < clients->history.count; i++) {
+        const struct history_event *event = &clients->history.events[i];
+
+        if (event->kind == HISTORY_GOT && event->value == value)
+            return;
+    }
+    for (uint32_t g = 0; g <= SIM_GROUPS_MAX; g++)
+        clients->pending[g] -= clients->values[value] & 1;
+    clients->values[value] = 0;
+}
+
 void sim_client_done(struct sim_process *process, uint64_t value)
 {
     struct sim_clients *clients = process->clients;

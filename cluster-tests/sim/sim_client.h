@@ -64,6 +64,18 @@ struct sim_held {
     struct history_event event; /* as it came */
 };
 
+/* See sim_delay.h. */
+struct sim_delay_process {
+    uint64_t due_ms[SIM_BATCH_MAX], due_us[SIM_BATCH_MAX]; /* by the wall's clock, the history's */
+    uint64_t value;                                        /* to be recalled; 0: none */
+    char handle[256];
+};
+
+struct sim_delay_clients {
+    uint64_t last_us;              /* the latest due time so far */
+    uint64_t calm_us, calm_end_us; /* what is due between them meets no fault; 0: not yet */
+};
+
 struct sim_process {
     struct sim_clients *clients;
     struct sim_machine *machine;
@@ -84,6 +96,7 @@ struct sim_process {
     uint32_t batch, tries; /* tries: of these values so far */
     uint64_t serial;       /* of the first of them among this producer's */
     uint64_t values[SIM_BATCH_MAX], hashes[SIM_BATCH_MAX];
+    struct sim_delay_process delay;
     /* a receive and what follows it */
     uint64_t hidden_ms;
     bool is_push; /* what it holds now was pushed */
@@ -103,6 +116,7 @@ struct sim_clients {
     struct sim_world *world;
     struct history history;
     struct sim_watched watched;
+    struct sim_delay_clients delay;
     struct sim_machine machines[SIM_MACHINES];
     struct sim_process processes[SIM_PROCESSES_MAX];
     uint32_t process_count;
@@ -156,6 +170,8 @@ uint64_t sim_client_hash(struct bytes message_id, struct bytes body);
 void sim_client_done(struct sim_process *process, uint64_t value);
 /* It is there, whatever its send was answered: it has to be done in all groups. */
 void sim_client_exists(struct sim_clients *clients, uint64_t value);
+/* It may have been taken back: it is waited for no more, unless somebody has seen it or sees it. */
+void sim_client_unsure(struct sim_clients *clients, uint64_t value);
 
 void sim_producer_step(struct sim_process *process);
 void sim_consumer_step(struct sim_process *process);

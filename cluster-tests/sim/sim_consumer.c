@@ -5,6 +5,7 @@
 #include "base/reader.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_client.h"
+#include "cluster-tests/sim/sim_delay.h"
 #include "cluster-tests/sim/sim_sleep.h"
 #include "net/grpc.h"
 
@@ -100,6 +101,7 @@ static void keep(struct sim_process *process, const V2(Message) * message)
     event->told = (uint32_t)(system->has_delivery_attempt_case == 0 ? 1 : system->delivery_attempt);
     if (system->has_receipt_handle_case != 0)
         event_from_receipt(event, system->receipt_handle);
+    sim_delay_got(clients, system, event);
     clients->got++;
     sim_client_exists(clients, event->value);
     held->event = *event;

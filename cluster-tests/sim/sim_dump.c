@@ -91,6 +91,9 @@ static void store_message(
     char name_out[80];
     const char *topic = topic_of(dump->op, message->topic, name_out);
 
+    if (topic_is_timers(message->topic) && dump->bill != NULL) /* it is billed, recalled or not */
+        sim_bill_message(
+            dump->bill, sim_client_value_of(message->message_id, value_named(message)), message);
     if (topic == NULL)
         return;
     uint32_t name = history_name(dump->history, bytes_from_text(topic));

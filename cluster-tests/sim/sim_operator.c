@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/sim_delay.h"
 
 #define COMMAND_MS   5000u
 #define SETUP_MS_MAX 60000u
@@ -328,7 +329,7 @@ static bool make_topics(struct sim_operator *op)
         const struct meta_row row = { .table = META_TABLE_TOPIC,
             .topic = { .instance = op->instance,
                 .name = bytes_from_text(sim_operator_topic(i, name)),
-                .type = META_TOPIC_NORMAL,
+                .type = sim_delay_is_topic(options, i) ? META_TOPIC_DELAY : META_TOPIC_NORMAL,
                 .permission = META_PERM_READ_WRITE,
                 .queue_count = (uint32_t)options->queues } };
 

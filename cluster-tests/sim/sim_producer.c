@@ -3,6 +3,7 @@
  * shard may be a second one. */
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/sim_delay.h"
 #include "cluster-tests/sim/sim_isolation.h"
 #include "net/grpc.h"
 
@@ -24,8 +25,10 @@ static void send_on_message(struct grpc_client_call *call, struct bytes bytes, v
     if (process->code != 0 && process->code != SIM_CODE_OK)
         (void)text_format(process->clients->refusal, sizeof(process->clients->refusal), "%d %s",
             process->code, answer->status->message);
-    for (size_t i = 0; i < answer->n_entries && i < SIM_BATCH_MAX; i++)
+    for (size_t i = 0; i < answer->n_entries && i < SIM_BATCH_MAX; i++) {
+        sim_delay_entry(process, process->offset_count, answer->entries[i]);
         process->offsets[process->offset_count++] = (uint64_t)answer->entries[i]->offset;
+    }
 }
 
 static void send_on_end(struct grpc_client_call *call, int code, struct bytes text, void *context)
@@ -55,6 +58,7 @@ static void send_on_end(struct grpc_client_call *call, int code, struct bytes te
             clients->sends_ok++;
             sim_client_exists(clients, event->value);
         }
+        sim_delay_sent(process, i, event);
     }
     process->is_busy = false;
     if (outcome != HISTORY_INFO || ++process->tries == TRIES_MAX ||
@@ -142,6 +146,7 @@ static V2(Message) * message_make(struct sim_process *process, uint32_t index, V
     system->message_id = id;
     system->message_type = V2_ENUM(MESSAGE_TYPE__NORMAL);
     system->body_encoding = V2_ENUM(ENCODING__IDENTITY);
+    sim_delay_fill(process, index, system);
     process->hashes[index] = sim_client_hash(bytes_from_text(id), bytes_make(body, size_bytes));
     return message;
 }
@@ -156,6 +161,7 @@ static void draw_values(struct sim_process *process)
         process->batch = 1 + (uint32_t)prng_below(&process->prng, clients->world->options.batch);
     for (uint32_t i = 0; i < process->batch; i++)
         process->values[i] = clients->next_value++;
+    sim_delay_draw(process);
 }
 
 void sim_producer_step(struct sim_process *process)
@@ -168,7 +174,7 @@ void sim_producer_step(struct sim_process *process)
 
     if (clients->only_drain || clients->next_value + SIM_BATCH_MAX >= SIM_VALUES_MAX)
         return;
-    if (sim_client_link(process) == NULL)
+    if (sim_delay_recall(process) || sim_client_link(process) == NULL)
         return;
     arena_reset(&process->arena);
     topic.name = (char *)(uintptr_t)sim_operator_topic(process->topic, name);

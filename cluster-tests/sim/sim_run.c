@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_audit.h"
 #include "cluster-tests/sim/sim_client.h"
+#include "cluster-tests/sim/sim_delay.h"
 #include "cluster-tests/sim/sim_elastic.h"
 #include "cluster-tests/sim/sim_join.h"
 #include "cluster-tests/sim/sim_neighbour.h"
@@ -347,7 +348,8 @@ static void forget_expired(struct run *run)
     for (size_t i = 0; i < history->count; i++) {
         struct history_event *event = &history->events[i];
 
-        if (event->kind == HISTORY_SEND && event->outcome == HISTORY_OK && !is_got[event->value])
+        if (event->kind == HISTORY_SEND && event->outcome == HISTORY_OK && !is_got[event->value] &&
+            !sim_delay_is_promised(run->clients, event))
             event->outcome = HISTORY_INFO;
     }
     mem_free(mem, is_got);
@@ -488,6 +490,7 @@ static void story(struct run *run)
     check_text(run, sim_join_end(join));
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
+    sim_delay_end(run->clients);
     if (run->world.options.sleep_ms != 0) {
         check_text(run, sim_sleep_once(&run->sleep));
         run->healed_ms = sim_world_now_ms(&run->world);

@@ -139,6 +139,7 @@ static void configure_compute(struct sim_node *node)
 
     config_defaults(&compute_config_table, config);
     config->invisible_push_ms = SIM_PUSH_MS;
+    config->timer_near_ms = node->world->options.seed % 4 == 0 ? config->timer_near_ms : 2000;
     SET(config->name, "compute-%u", node->number);
     SET(config->listen, "c%u:8081", node->number);
     SET(config->http, "c%u:0", node->number);

@@ -1,10 +1,11 @@
-/* Receipt handles as a client sends them. Nothing is accepted but what encoding would give back
- * byte for byte; the decoder is given the chance by a signature made right: the last byte of the
- * input says whether the text is signed before it is read. */
+/* Receipt and recall handles as a client sends them. Nothing is accepted but what encoding would
+ * give back byte for byte; the decoder is given the chance by a signature made right: the last byte
+ * of the input says whether the text is signed before it is read. */
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "compute/recall.h"
 #include "compute/receipt.h"
 #include "net/hmac.h"
 
@@ -14,12 +15,27 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
 static const struct meta_receipt_key keys[2] = { { 1, { 1, 2, 3 } }, { 2, { 4 } } };
 
+static void decode_recall(struct bytes text)
+{
+    char again[RECALL_TEXT_BYTES];
+    struct recall recall, same;
+    const struct instance_id instance = { 1 };
+
+    if (recall_decode(text, instance, keys, &recall) != STATUS_OK)
+        return;
+    recall_encode(&recall, keys, again);
+    ASSERT(recall_decode(bytes_from_text(again), instance, keys, &same) == STATUS_OK);
+    ASSERT(same.timer == recall.timer);
+    ASSERT(strcmp(same.message_id, recall.message_id) == 0);
+}
+
 static void decode(struct bytes text)
 {
     char again[RECEIPT_TEXT_BYTES];
     struct receipt receipt;
     const struct instance_id instance = { 1 };
 
+    decode_recall(text);
     if (receipt_decode(text, instance, keys, &receipt) != STATUS_OK)
         return;
     ASSERT(receipt.instance.value == 1);

@@ -3,6 +3,7 @@
  * in the table are UNIMPLEMENTED. */
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/gateway/grpc_delay.h"
 #include "compute/gateway/grpc_private.h"
 #include "net/proto/limits.h"
 
@@ -16,6 +17,7 @@ static const struct grpc_method gateway_methods[] = {
     { METHOD("AckMessage", GRPC_UNARY, grpc_ack_rpc) },
     { METHOD("ChangeInvisibleDuration", GRPC_UNARY, grpc_ack_invisible_rpc) },
     { METHOD("ForwardMessageToDeadLetterQueue", GRPC_UNARY, grpc_ack_dead_rpc) },
+    { METHOD("RecallMessage", GRPC_UNARY, grpc_delay_recall_rpc) },
     { METHOD("QueryOffset", GRPC_UNARY, grpc_queue_query_rpc) },
     { METHOD("GetOffset", GRPC_UNARY, grpc_queue_get_rpc) },
     { METHOD("UpdateOffset", GRPC_UNARY, grpc_queue_update_rpc) },

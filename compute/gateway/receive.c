@@ -759,7 +759,7 @@ struct frame {
     PB(SystemProperties) system;
     PB(Digest) digest;
     PB(DeadLetterQueue) dead;
-    Google__Protobuf__Timestamp born, stored;
+    Google__Protobuf__Timestamp born, stored, due;
     Google__Protobuf__Duration invisible;
     char checksum[2 * MD5_BYTES + 1];
     char receipt[RECEIPT_TEXT_BYTES];
@@ -843,6 +843,10 @@ static void frame_fill_optional(struct frame *frame, const struct record_message
         system->has_trace_context_case =
             PB_ENUM(SYSTEM_PROPERTIES__HAS_TRACE_CONTEXT_TRACE_CONTEXT);
         system->trace_context = frame_text(frame, from->trace_context);
+    }
+    if (from->delivery_time_ms != 0) {
+        frame->due = frame_time(from->delivery_time_ms);
+        system->delivery_timestamp = &frame->due;
     }
     if (from->has_origin_topic) {
         frame->dead = (PB(DeadLetterQueue))PB_INIT(DEAD_LETTER_QUEUE);

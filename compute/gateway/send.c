@@ -29,6 +29,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "compute/gateway/grpc_check.h"
+#include "compute/gateway/grpc_delay.h"
 #include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/throttled.h"
@@ -153,7 +154,7 @@ static void send_run(struct grpc_op *op)
 
 /* Types are compared with the topic's; what is not built is said in words. */
 static bool send_check_types(
-    struct grpc_op *op, const struct send_state *state, const struct view_topic *topic)
+    struct grpc_op *op, struct send_state *state, const struct view_topic *topic)
 {
     for (size_t i = 0; i < state->request->n_messages; i++) {
         int type = state->messages[i].message_type;
@@ -168,6 +169,8 @@ static bool send_check_types(
     }
     if (topic->type == META_TOPIC_FIFO)
         return grpc_ordered_check_send(op, state->messages, (uint32_t)state->request->n_messages);
+    if (topic->type == META_TOPIC_DELAY)
+        return grpc_delay_fill(op, state->request, state->messages);
     if (topic->type != META_TOPIC_NORMAL) {
         grpc_op_refuse_with(op, CODE_UNSUPPORTED,
             "%s messages are not built yet: this server takes NORMAL messages",
@@ -415,6 +418,8 @@ static void send_answer(struct grpc_op *op, const struct send_state *state)
         if (op->language == CLIENT_CPP)
             repeat_succeeded(op, entries[i].message_id);
     }
+    if (state->messages[0].delivery_time_ms != 0 && !grpc_delay_answer(op, &state->send, entries))
+        return;
     answer.status = &ok;
     answer.n_entries = count;
     answer.entries = list;

@@ -23,6 +23,7 @@ static_assert(
 static_assert(FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_recall) == 32, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_query) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_pull) == 80 + sizeof(struct filter), "a new field has to travel");
@@ -336,6 +337,11 @@ static const struct layout dead_layout = {
     .has_given = true
 };
 
+static const struct layout recall_layout = {
+    .fields = { FIELD(shard_recall, topic), FIELD(shard_recall, timer), FIELD(shard_recall, due_ms),
+        FIELD(shard_recall, key) }
+};
+
 /* ---- offsets and pulls ----------------------------------------------------------------------- */
 
 static enum status query_decode(struct reader *in, struct arena *arena, struct shard_op *op)
@@ -488,6 +494,7 @@ static const struct {
     [SHARD_OP_ACK] = { FORWARD_ACK, &ack_layout, NULL, false, false },
     [SHARD_OP_INVISIBLE] = { FORWARD_ACK, &ack_layout, &changed_layout, false, true },
     [SHARD_OP_DEAD] = { FORWARD_DEAD, &dead_layout, NULL, false, false },
+    [SHARD_OP_RECALL] = { FORWARD_RECALL, &recall_layout, NULL, false, false },
     [SHARD_OP_QUERY] = { FORWARD_QUERY, &query_layout, &queried_layout, false, true },
     [SHARD_OP_OFFSET_SET] = { FORWARD_SET, &set_layout, NULL, false, false },
     [SHARD_OP_PULL] = { FORWARD_PULL, &pull_layout, &pulled_layout, true, true },

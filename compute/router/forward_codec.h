@@ -17,6 +17,7 @@
  *   PULL      shard, topic u64, queue u32, offset u64, message_max u32, is_waiting u8, filter
  *             answer, also with NOT_FOUND and INVALID: next offset u64, count u8, MESSAGE records
  *   INTEREST  shard, group, topic u64, filter; answered when there may be something
+ *   RECALL    shard, topic, timer, due_ms, key u64
  *   CLIENTS   kind u8 (1: one is gone, 2: with receives), period_ms u64, count u16, u64 of each;
  *             of kind 2 then: first, next u64, lost count u16, u64 of each; with 0x80 in the kind,
  *             from format 7 on, then: count u16, and of each instance its id u64 and count u16
@@ -45,6 +46,7 @@ enum forward_method {
     FORWARD_PULL = 0x0308,
     FORWARD_CLIENTS = 0x0309,
     FORWARD_ASK = 0x0328,
+    FORWARD_RECALL = 0x0314,
 };
 
 #define FORWARD_CLIENTS_MAX 65535u
@@ -62,6 +64,7 @@ union forward_any_op {
     struct shard_offset_set offset_set;
     struct shard_pull pull;
     struct shard_ask ask;
+    struct shard_recall recall;
 };
 
 /* So many of the clients, next in their list, are this instance's. */

@@ -101,6 +101,9 @@ void router_enter(struct compute_node *node, struct shard *shard, struct shard_i
     case SHARD_OP_DEAD:
         shard_dead_submit(shard, (struct shard_dead *)op);
         return;
+    case SHARD_OP_RECALL:
+        shard_recall_submit(shard, (struct shard_recall *)op);
+        return;
     case SHARD_OP_QUERY:
         shard_query_submit(shard, (struct shard_query *)op);
         return;

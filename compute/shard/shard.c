@@ -16,6 +16,8 @@
 #include "compute/shard/core/core_read.h"
 #include "compute/shard/core/core_renew.h"
 #include "compute/shard/core/core_send.h"
+#include "compute/shard/core/core_timer.h"
+#include "compute/shard/core/timer_fold.h"
 
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
 #define PULLS_MAX       1024u /* that are parked, per shard */
@@ -205,6 +207,8 @@ static enum status decide(struct shard *shard, struct shard_op *op)
         return core_read_set(core, (struct shard_offset_set *)op);
     case SHARD_OP_ASK:
         return core_ask(core, ((struct shard_ask *)op)->work);
+    case SHARD_OP_RECALL:
+        return core_timer_recall(core, (struct shard_recall *)op);
     case SHARD_OP_PULL:
         break;
     }
@@ -218,7 +222,8 @@ static enum shard_waiter_state refusal_waits(struct shard_op *op, enum status st
     enum shard_op_kind kind = (enum shard_op_kind)op->wait.kind;
     const struct shard_pull *pull = (const struct shard_pull *)op;
 
-    if (kind == SHARD_OP_ACK || kind == SHARD_OP_INVISIBLE || kind == SHARD_OP_DEAD)
+    if (kind == SHARD_OP_ACK || kind == SHARD_OP_INVISIBLE || kind == SHARD_OP_DEAD ||
+        kind == SHARD_OP_RECALL)
         return receipt_refused(op, status);
     if (kind == SHARD_OP_ASK && core_ask_is_proven(status))
         return WAITER_APPENDED;
@@ -286,6 +291,11 @@ void shard_invisible_submit(struct shard *shard, struct shard_invisible *op)
 void shard_dead_submit(struct shard *shard, struct shard_dead *op)
 {
     op_submit(shard, &op->head, SHARD_OP_DEAD);
+}
+
+void shard_recall_submit(struct shard *shard, struct shard_recall *op)
+{
+    op_submit(shard, &op->head, SHARD_OP_RECALL);
 }
 
 void shard_query_submit(struct shard *shard, struct shard_query *op)
@@ -489,7 +499,7 @@ void shard_each_known(struct shard *shard,
         const struct shard_queue *queue = state->queues[i];
 
         if (i == 0 || queue->topic.value != state->queues[i - 1]->topic.value)
-            visit(queue->topic, (struct group_id){ 0 }, context);
+            visit(topic_of_timers(queue->topic), (struct group_id){ 0 }, context);
         for (uint32_t k = 0; k < queue->group_count; k++)
             visit((struct topic_id){ 0 }, queue->groups[k]->group, context);
     }
@@ -506,7 +516,7 @@ void shard_forget(struct shard *shard, struct topic_id topic, struct group_id gr
 /* ---- loads --------------------------------------------------------------------------- */
 
 /* Last to first: what somebody waits for is the newest in the cache, and stays. */
-static void cache_loaded(struct shard *shard, struct log_reader *reader)
+void shard_cache_loaded(struct shard *shard, struct log_reader *reader)
 {
     shard->unreadable_count = 0;
     for (uint32_t i = reader->count; i-- > 0;) {
@@ -552,7 +562,7 @@ void shard_on_loaded(struct log_reader *reader)
     struct shard *shard = (struct shard *)reader->context;
 
     if (reader->status == STATUS_OK)
-        cache_loaded(shard, reader);
+        shard_cache_loaded(shard, reader);
     else if (reader->status != STATUS_NOT_FOUND || reader->position >= shard->core.state.trim)
         shard_loss_unreadable(shard, reader->position, reader->status);
     step_loading(shard, reader->position, u64_max(reader->count, 1));
@@ -636,6 +646,8 @@ static void on_turn(struct env_req *req)
 
     shard->is_turning = false;
     tell_finished(shard);
+    if (shard->core.state.timers.page_count > 0 && may_decide(shard))
+        shard_timer_turn(shard);
     step_waiting(shard);
     fire_hints(shard);
     if (shard->hint_rounds > 0 && shard_is_serving(shard)) {
@@ -663,6 +675,8 @@ void shard_turn_later(struct shard *shard)
 
 void shard_figures(const struct shard *shard, struct shard_figures *out)
 {
+    uint64_t now_ms = shard->core.cluster_ms;
+
     *out = (struct shard_figures){ .epoch = shard->epoch,
         .lac = shard->log.durable,
         .pending_bytes = shard->core.pending_bytes,
@@ -672,6 +686,8 @@ void shard_figures(const struct shard *shard, struct shard_figures *out)
         .duplicate_count = shard->core.duplicate_count,
         .dead_count = shard->core.dead_count,
         .renew_count = shard->core.renew_count,
+        .timer_count = timer_fold_waiting(&shard->core.state),
+        .timer_late_ms = now_ms - u64_min(now_ms, core_timer_fire_at_ms(&shard->core)),
         .block_count = shard->log.block_count,
         .raw_bytes = shard->log.raw_bytes,
         .payload_bytes = shard->log.payload_bytes,

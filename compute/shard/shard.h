@@ -89,6 +89,7 @@ void shard_query_submit(struct shard *shard, struct shard_query *op);
 void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op);
 void shard_pull_submit(struct shard *shard, struct shard_pull *op);
 void shard_ask_submit(struct shard *shard, struct shard_ask *op);
+void shard_recall_submit(struct shard *shard, struct shard_recall *op);
 /* The client went away before done: what the op was given returns to visibility at once (1 s), done
  * still fires. */
 void shard_receive_cancel(struct shard_receive *op);
@@ -117,6 +118,8 @@ struct shard_figures {
     uint64_t pending_bytes;
     uint64_t message_count, delivery_count, ack_count; /* since it serves */
     uint64_t duplicate_count, dead_count, renew_count;
+    uint64_t timer_count;   /* messages that wait for their time now */
+    uint64_t timer_late_ms; /* how long the earliest of them is overdue */
     uint64_t block_count, raw_bytes, payload_bytes;
     uint64_t replay_ns, acquire_ns;
     const char *state;

@@ -387,6 +387,7 @@ static void shard_destroy(struct shard *shard)
     env_timer_stop(env, &shard->expiry);
     env_timer_stop(env, &shard->close_timer);
     core_interest_forget(&shard->core);
+    shard_timer_deinit(shard);
     log_reader_deinit(&shard->reader);
     if (shard->is_retention_on)
         log_reader_deinit(&shard->retention_reader);
@@ -458,8 +459,10 @@ static void on_close_timer(struct env_timer *timer)
 /* No roll and no trim begins any more; false: one is still in flight. */
 static bool stop_upkeep(struct shard *shard)
 {
+    bool is_idle = shard_timer_stop(shard);
+
     env_timer_stop(shard->env, &shard->trouble);
-    return shard_retention_stop(shard) && !shard->is_probing;
+    return shard_retention_stop(shard) && is_idle && !shard->is_probing;
 }
 
 /* Everything ends; what is in flight comes back first. */

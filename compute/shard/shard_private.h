@@ -18,6 +18,7 @@
 #include "compute/shard/log/log_replay.h"
 #include "compute/shard/log/shard_log.h"
 #include "compute/shard/shard.h"
+#include "compute/shard/shard_timer.h"
 
 enum shard_state_name {
     SHARD_ACQUIRING,
@@ -67,6 +68,8 @@ struct shard {
     struct env_timer expiry;
     uint64_t expiry_at_ms;
 
+    struct shard_timers timers;
+
     /* shard_retention.c */
     bool is_retention_on;    /* retention_reader and trim are usable */
     uint64_t checkpoint_end; /* position of END of the newest one written */
@@ -75,6 +78,8 @@ struct shard {
     bool wants_checkpoint;   /* retention needs one */
     uint64_t announced_by;  /* position of a block whose header names it */
     uint64_t trim_limit;    /* a later owner starts here or later: a durable block says so */
+    uint64_t held;          /* hold_lowest() by records that are durable: no trim passes it */
+    uint64_t held_next;     /* the same when the checkpoint that waits is durable */
     uint64_t meta_trim;     /* what meta was told */
     uint64_t trim_position; /* of the block with the TRIM record */
     bool is_first_looked;   /* retention_reader: at a segment's first block, else its last */
@@ -138,6 +143,8 @@ void shard_fail_waiting(struct shard *shard);
 /* All blocks before `durable` are: who waits for them is answered. */
 void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_bytes);
 void shard_on_loaded(struct log_reader *reader);
+/* What a reader has read goes into the cache. */
+void shard_cache_loaded(struct shard *shard, struct log_reader *reader);
 
 /* shard_life.c */
 /* What a slow replica may lack: in memory beside the recent blocks, and half as much at most. */

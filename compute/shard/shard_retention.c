@@ -9,9 +9,13 @@
  * or opened because there are too many), meta is told first and the trim goes only as far as a
  * durable block has named a checkpoint. The record comes later then, from this owner or the next.
  *
+ * Nor does it pass a block whose messages outlive retention: core/hold.h.
+ *
  * When its last message has gone a shard writes nothing more: what else is in its log stays, as
  * long as it is in few segments and blocks. Messages of deleted topics are more. */
 #include "compute/shard/shard_private.h"
+
+#include "compute/shard/core/hold.h"
 
 #define LOOK_MS_MIN 1000u /* how often retention looks: an eighth of it, within these */
 #define LOOK_MS_MAX 60000u
@@ -44,6 +48,7 @@ void shard_checkpoint_write(struct shard *shard)
     shard->wants_checkpoint = false; /* if it began too early, retention wants another one */
     shard->checkpoint_begin = core->checkpoint_begin;
     shard->checkpoint_end = shard_core_position(core);
+    shard->held_next = hold_lowest(&core->state);
 }
 
 void shard_checkpoint_on_durable(struct shard *shard)
@@ -53,6 +58,7 @@ void shard_checkpoint_on_durable(struct shard *shard)
     if (shard->has_checkpoint_end && log->durable > shard->checkpoint_end) {
         shard->has_checkpoint_end = false;
         log->checkpoint = 1 + shard->checkpoint_begin;
+        shard->held = shard->held_next;
         shard->announced_by = log->next_position;
         shard->is_retention_due = true;
         LOG_EVENT(shard->env, LOG_INFO, "checkpoint.durable", "shard=%llu begin=%llu end=%llu",
@@ -106,6 +112,11 @@ void shard_retention_turn(struct shard *shard)
 {
     if (!shard_is_serving(shard))
         return;
+    if (shard->core.carry_below != 0 &&
+        hold_lowest(&shard->core.state) >= shard->core.carry_below) {
+        shard->core.carry_below = 0;
+        shard->is_retention_due = true;
+    }
     if (shard->is_retention_due) {
         shard->is_retention_due = false;
         shard_retention_look(shard);
@@ -169,20 +180,26 @@ static void trim_expired(struct shard *shard, const struct expired *expired)
 {
     const struct shard_state *state = &shard->core.state;
     uint64_t newest = shard->log.checkpoint == 0 ? 0 : shard->log.checkpoint - 1;
+    uint64_t end =
+        BUG(shard->env, trim_not_held) ? expired->end : u64_min(expired->end, shard->held);
 
     if (!is_worth_trim(shard, expired))
         return;
     if (shard->sm.now == SHARD_OPENING) {
-        tell_meta(shard, u64_min(expired->end, shard->trim_limit));
+        tell_meta(shard, u64_min(end, shard->trim_limit));
         return;
     }
-    if (newest < expired->end && !shard->has_checkpoint_end && !BUG(shard->env, quiet_shard_kept)) {
+    bool is_held = hold_ask(&shard->core, expired->end);
+    if (is_held)
+        shard_turn_later(shard);
+    if ((newest < end || (end < expired->end && !is_held)) && !shard->has_checkpoint_end &&
+        !BUG(shard->env, quiet_shard_kept)) {
         shard->wants_checkpoint = true;
         shard_turn_later(shard);
     }
-    if (newest < expired->end && !shard->log.is_full)
+    if (newest < end && !shard->log.is_full)
         return; /* all at once, when it is durable */
-    uint64_t position = u64_min(expired->end, newest);
+    uint64_t position = u64_min(end, newest);
     if (position <= state->trim)
         return;
     shard_core_trim(&shard->core, position);
@@ -390,6 +407,7 @@ static void on_look_timer(struct env_timer *timer)
 void shard_retention_start(struct shard *shard)
 {
     shard->is_retention_on = true;
+    shard->held = hold_lowest(&shard->core.state);
     shard->trim.env = shard->env;
     shard->trim.meta = shard->options.meta;
     log_command_init(&shard->trim);

@@ -1,5 +1,5 @@
 /* See shard_sleep.h. Invisible times, retries and dead letters need no owner: each goes by the
- * log's time, when a receive comes. */
+ * log's time, when a receive comes. Timers do, and the leader wakes the shard for them. */
 #include "compute/shard/shard_sleep.h"
 
 #include "compute/shard/shard_private.h"
@@ -63,7 +63,8 @@ bool shard_sleep_is_idle(
         return false;
     if (shard->sm.now != SHARD_SERVING || shard->core.pending_bytes > 0 ||
         shard->segments.count >= u64_min(SEGMENTS_MAX, shard->core.limits.age_segments_max) ||
-        has_renewals(shard))
+        has_renewals(shard) ||
+        shard_timer_next_ms(shard) <= shard_time_ms(shard) + 2 * SLEEP_DUE_LEAD_MS)
         return false;
     if (!shard_retention_is_done(shard, &oldest_ms)) {
         shard_retention_look(shard);
@@ -84,6 +85,8 @@ bool shard_sleep_tell(struct shard *shard, struct meta_shard_sleep *out)
         return false;
     (void)shard_retention_is_done(shard, &out->oldest_ms); /* else it is woken for it */
     out->kept_ms = shard->core.kept_ms;
+    uint64_t due_ms = shard_timer_next_ms(shard);
+    out->due_ms = due_ms == UINT64_MAX ? 0 : u64_max(due_ms, 1);
     out->metered = shard->core.state.meter.block;
     return true;
 }

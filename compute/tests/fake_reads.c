@@ -63,6 +63,14 @@ void shard_dead_submit(struct shard *shard, struct shard_dead *op)
     later(shard, &op->head);
 }
 
+void shard_recall_submit(struct shard *shard, struct shard_recall *op)
+{
+    fake_reads.last_recall = *op;
+    fake_reads.recall_count++;
+    op->head.status = scripted(shard, &fake_reads.next_recall);
+    later(shard, &op->head);
+}
+
 void shard_query_submit(struct shard *shard, struct shard_query *op)
 {
     fake_reads.last_query = *op;

@@ -33,6 +33,9 @@ extern struct fake_shard_script fake_shard;
 struct fake_reads_script {
     enum status next_dead, next_query, next_set, next_pull; /* once */
     uint64_t offset;                                        /* a query's answer */
+    struct shard_recall last_recall;
+    enum status next_recall;
+    unsigned recall_count;
     struct shard_dead last_dead;
     char last_origin[NAME_BYTES_MAX + 1];
     struct shard_query last_query;

@@ -22,10 +22,11 @@ enum reason {
     REASON_UNSEALED,
     REASON_SETTING,
     REASON_BILL,
-    REASON_RETENTION
+    REASON_RETENTION,
+    REASON_TIMER
 };
 static const char *const reason_names[] = { "idle", "request", "unsealed", "setting", "bill",
-    "retention" };
+    "retention", "timer" };
 
 struct idle_shard {
     struct sleep_idle told;
@@ -194,6 +195,9 @@ static enum reason reason_to_wake(const struct look *look, const struct meta_sha
                                                                      : REASON_IDLE;
     if (bill_waits(look, shard->id, shard->sleep.metered) && !BUG(sleep->env, sleep_unbilled))
         return REASON_BILL;
+    if (shard->sleep.due_ms != 0 && !BUG(sleep->env, timer_oversleeps) &&
+        shard->sleep.due_ms <= cluster_clock_ms(&sleep->propose->clock) + SLEEP_DUE_LEAD_MS)
+        return REASON_TIMER;
     if (shard->sleep.oldest_ms == 0 || retention_ms == 0 ||
         slept_ms < retention_ms / RETENTION_PARTS || BUG(sleep->env, sleep_keeps_all))
         return REASON_IDLE;

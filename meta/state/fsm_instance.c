@@ -41,7 +41,7 @@ static bool has_same_settings(const struct meta_instance *a, const struct meta_i
     return a->shard_count == b->shard_count && a->replicas == b->replicas &&
            a->ack_quorum == b->ack_quorum && a->route == b->route &&
            a->retention_ms == b->retention_ms && a->max_storage_bytes == b->max_storage_bytes &&
-           elastic_is_same(&a->capacity, &b->capacity);
+           a->max_delay_ms == b->max_delay_ms && elastic_is_same(&a->capacity, &b->capacity);
 }
 
 static void add_without_secrets(struct fsm_call *call, struct meta_row row)
@@ -108,6 +108,19 @@ static MUST_USE enum status limit_storage(struct fsm_call *call, struct meta_ins
     return STATUS_OK;
 }
 
+/* The default is stored as 0, however it was said. */
+static MUST_USE enum status limit_delay(struct fsm_call *call, struct meta_instance *instance)
+{
+    uint64_t wanted = call->command->row.instance.max_delay_ms;
+
+    if (wanted == 0)
+        return STATUS_OK;
+    if (wanted < INSTANCE_DELAY_MS_MIN || wanted > INSTANCE_DELAY_MS_MAX)
+        return fsm_call_refuse(call, STATUS_INVALID, "a limit on delays is from 1s to 3650d");
+    instance->max_delay_ms = wanted == INSTANCE_DELAY_MS_DEFAULT ? 0 : wanted;
+    return STATUS_OK;
+}
+
 enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_t *history)
 {
     const char *why;
@@ -131,6 +144,7 @@ enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_
     row->instance.is_asleep = false;
     row->instance.asleep_at_ms = 0;
     TRY(specify(call, &row->instance, history));
+    TRY(limit_delay(call, &row->instance));
     return limit_storage(call, &row->instance);
 }
 
@@ -181,8 +195,10 @@ enum status fsm_instance_update(struct fsm_call *call)
         row.instance.retention_ms = wanted->retention_ms;
     TRY(specify(call, &row.instance, history));
     TRY(limit_storage(call, &row.instance));
+    TRY(limit_delay(call, &row.instance));
     if (row.instance.retention_ms == before.retention_ms &&
         row.instance.max_storage_bytes == before.max_storage_bytes &&
+        row.instance.max_delay_ms == before.max_delay_ms &&
         row.instance.has_default_limit == before.has_default_limit &&
         row.instance.capacity.revision == before.capacity.revision) {
         add_without_secrets(call, row);

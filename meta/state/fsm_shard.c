@@ -225,6 +225,7 @@ enum status fsm_shard_sleep(struct fsm_call *call)
         row.shard.sleep = (struct meta_shard_sleep){ .is_sealed = true,
             .kept_ms = told->kept_ms,
             .oldest_ms = told->oldest_ms,
+            .due_ms = told->due_ms,
             .metered = told->metered };
     return fsm_call_put(call, &row);
 }

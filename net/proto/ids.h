@@ -55,6 +55,25 @@ static inline bool topic_is_dead(struct topic_id topic)
     return (topic.value & TOPIC_DEAD_BIT) != 0;
 }
 
+/* A topic's messages that wait for their time lie in internal queues: its id with this bit. */
+#define TOPIC_TIMER_BIT (UINT64_C(1) << 62)
+
+static inline struct topic_id topic_timers(struct topic_id topic)
+{
+    return (struct topic_id){ topic.value | TOPIC_TIMER_BIT };
+}
+
+static inline bool topic_is_timers(struct topic_id topic)
+{
+    return topic.value >> 62 == 1;
+}
+
+/* The topic whose timers these are; any other id stays as it is. */
+static inline struct topic_id topic_of_timers(struct topic_id topic)
+{
+    return (struct topic_id){ topic.value & ~TOPIC_TIMER_BIT };
+}
+
 static inline bool uuid_equal(struct uuid a, struct uuid b)
 {
     return memcmp(a.bytes, b.bytes, sizeof(a.bytes)) == 0;

@@ -23,6 +23,9 @@
 #define GROUP_NAME_BYTES_MAX     120
 #define QUEUES_MAX               4096 /* per topic */
 #define SHARDS_PER_INSTANCE_MAX  256
+#define INSTANCE_DELAY_MS_DEFAULT (40 * UINT64_C(86400000))
+#define INSTANCE_DELAY_MS_MIN     UINT64_C(1000)
+#define INSTANCE_DELAY_MS_MAX     (3650 * UINT64_C(86400000))
 
 static_assert(BODY_BYTES_MAX + (64u << 10) <= BLOCK_RAW_BYTES_MAX, "a message fits a block");
 static_assert(BODY_BYTES_MAX + (64u << 10) <= GRPC_FRAME_OUT_BYTES_MAX, "and a frame out");

@@ -114,6 +114,7 @@ static const struct field instance_fields[] = {
     { "is_asleep", FIELD_BOOL, AT(instance.is_asleep), 0, 8 },
     { "asleep_at_ms", FIELD_U64, AT(instance.asleep_at_ms), 0, 8 },
     { "sealed", FIELD_BLOB, AT(instance.sealed), META_SEALED_BYTES_MAX, 9 },
+    { "max_delay_ms", FIELD_U64, AT(instance.max_delay_ms), 0, 10 },
 };
 
 static const struct field shard_fields[] = {
@@ -134,6 +135,7 @@ static const struct field shard_fields[] = {
     { "oldest_ms", FIELD_U64, AT(shard.sleep.oldest_ms), 0, 8 },
     { "metered", FIELD_U64, AT(shard.sleep.metered), 0, 8 },
     { "brief_epoch", FIELD_U64, AT(shard.sleep.brief_epoch), 0, 8 },
+    { "due_ms", FIELD_U64, AT(shard.sleep.due_ms), 0, 10 },
 };
 
 static const struct field segment_fields[] = {

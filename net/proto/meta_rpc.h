@@ -164,6 +164,7 @@ struct meta_instance {
     struct meta_receipt_key receipt_keys[2]; /* newest first */
     struct capacity capacity;
     struct bytes history;       /* of its threshold, see capacity.h */
+    uint64_t max_delay_ms;      /* of a DELAY message; 0: INSTANCE_DELAY_MS_DEFAULT */
     uint64_t max_storage_bytes; /* 0: half of the space while other instances store something */
     bool has_default_limit;     /* else 0 above is none: it was made before there were limits */
     bool is_full;               /* it stores more than that: its sends are refused */
@@ -178,6 +179,7 @@ struct meta_shard_sleep {
     uint64_t kept_ms;     /* the time that retention has come to; a wake adds the sleep to it */
     uint64_t oldest_ms;   /* a retention after it there is something to trim; 0: never */
     uint64_t metered;     /* log position behind its last usage */
+    uint64_t due_ms;      /* its timers need an owner then; 0: never */
     uint64_t brief_epoch; /* it was woken for no client: idle in this epoch until one comes */
 };
 

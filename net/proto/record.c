@@ -357,6 +357,32 @@ static const struct codec meter_codec = { .fields = { FIELD(time_ms), FIELD(mete
                                               FIELD(meter.pulled.weighted) },
     .is_valid = meter_is_valid };
 
+static bool timer_is_valid(const struct record *record)
+{
+    return record->timer.index < RECORD_TIMER_INDEXES;
+}
+
+static const struct codec timer_codec = { .fields = { FIELD(timer.queue), FIELD(timer.index),
+                                              FIELD(timer.link) },
+    .is_valid = timer_is_valid };
+
+static const struct codec due_codec = { .fields = {
+                                            FIELD(timer_end.page), FIELD(timer_end.number) } };
+
+static const struct codec recall_codec = { .fields = { FIELD(time_ms), FIELD(timer_end.topic),
+                                               FIELD(timer_end.page), FIELD(timer_end.number),
+                                               FIELD(timer_end.due_ms), FIELD(timer_end.key) } };
+
+static bool step_is_valid(const struct record *record)
+{
+    return record->step.kind >= RECORD_STEP_SPOT && record->step.kind <= RECORD_STEP_WALK;
+}
+
+static const struct codec step_codec = { .fields = { FIELD(time_ms), FIELD(step.topic),
+                                             FIELD(step.page), FIELD(step.kind),
+                                             FIELD(step.position), FIELD(step.next_ms) },
+    .is_valid = step_is_valid };
+
 static uint8_t offset_write(UNUSED struct writer *out, const struct record *record)
 {
     return record->offset.is_reset ? 2 : 1;

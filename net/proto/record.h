@@ -65,6 +65,19 @@
  *               `from` and is not listed is done; so many still wait.
  *   AGAIN       time group topic queue key:u64 attempt_id:u64 count
  *               The DELIVERY that follows gives the first `count` that a lane has out once more.
+ *   TIMER       queue index link, then a MESSAGE's body
+ *               A send of a message that waits for its time, and goes to `queue` then. Its place is
+ *               topic_timers(topic), the number of its page and its own: the index-th of that page
+ *               (compute/shard/core/timer_page.h). link: 0 near; else far, and 2 + the position of
+ *               the block before it in its chain, or 1.
+ *   CARRY       as TIMER; it is written again, and is no send
+ *   DUE         page number, then a MESSAGE's body
+ *               That timer of the message's topic ends, and the message is one of its queue.
+ *   RECALL      time topic page number due_time key
+ *               That timer ends, and a send with this key (sent_ids.h) is no resend any more.
+ *   STEP        time topic page kind position next
+ *               1 the spot at `position` is due at next - 1, or (0) is gone; 2 the page's chain
+ *               becomes its walk; 3 the walk goes on below `position`.
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -229,6 +242,33 @@ struct record_receipt {
     uint32_t attempt;
 };
 
+#define RECORD_TIMER_INDEXES    32768u
+#define RECORD_TIMER_NUMBER_MAX (UINT64_C(1) << 61)
+#define RECORD_LINK_NEAR        UINT64_C(0)
+#define RECORD_LINK_FAR         UINT64_C(1)
+
+/* TIMER, CARRY. */
+struct record_timer {
+    uint32_t queue, index;
+    uint64_t link;
+};
+
+/* RECALL, DUE (only page and number). */
+struct record_timer_end {
+    struct topic_id topic;
+    uint32_t page;
+    uint64_t number, due_ms, key;
+};
+
+enum record_step_kind { RECORD_STEP_SPOT = 1, RECORD_STEP_BEGIN = 2, RECORD_STEP_WALK = 3 };
+
+struct record_step {
+    struct topic_id topic;
+    uint32_t page;
+    uint32_t kind; /* enum record_step_kind */
+    uint64_t position, next_ms;
+};
+
 /* One of both is 0. */
 struct record_forget {
     struct topic_id topic;
@@ -276,6 +316,9 @@ struct record {
         struct record_receipt move;
         struct record_forget forget;
         struct record_meter meter;
+        struct record_timer timer;
+        struct record_timer_end timer_end;
+        struct record_step step;
         uint64_t trim_position;
         uint64_t back_ms; /* TIME */
         uint64_t kept_ms; /* AGE; not later than time_ms */

@@ -15,6 +15,8 @@
 #define SLEEP_FORMAT     8u
 #define SLEEP_IDLE_BYTES 24u
 #define SLEEP_IDLES_MAX  32768u /* in one call */
+/* An instance is woken so long before a timer needs it, and stays awake from twice that on. */
+#define SLEEP_DUE_LEAD_MS UINT64_C(5000)
 
 struct sleep_idle {
     struct shard_id shard;

@@ -13,6 +13,10 @@
 #define PLACEHOLDER "01ABCDEFABCDEF0000000000000000@@@@"
 #define GROUP_NAME  "group@@@"
 #define GROUP_BYTES (sizeof(GROUP_NAME) - 1)
+/* A delivery time to be patched: two tags, each with a varint of five bytes. */
+#define DUE_SECONDS 4000000000
+#define DUE_NANOS   999999999
+#define DUE_BYTES   "\x08\x80\xd0\xac\xf3\x0e\x10\xff\x93\xeb\xdc\x03"
 
 static void corpus_body(struct prng *prng, char *body, size_t size_bytes)
 {
@@ -67,7 +71,7 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
     Apache__Rocketmq__V2__Message list[BATCH_MAX];
     Apache__Rocketmq__V2__SendMessageRequest request =
         APACHE__ROCKETMQ__V2__SEND_MESSAGE_REQUEST__INIT;
-    Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
+    Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT, due = born;
     Apache__Rocketmq__V2__Message *messages[BATCH_MAX];
     char name[256], id[] = PLACEHOLDER, host[] = "bench.example", group[] = GROUP_NAME;
 
@@ -86,6 +90,12 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
         system.has_message_group_case =
             APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP;
         system.message_group = group;
+    }
+    if (corpus->is_delayed) {
+        due.seconds = DUE_SECONDS;
+        due.nanos = DUE_NANOS;
+        system.delivery_timestamp = &due;
+        system.message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__DELAY;
     }
     for (uint32_t i = 0; i < batch; i++) {
         list[i] = (Apache__Rocketmq__V2__Message)APACHE__ROCKETMQ__V2__MESSAGE__INIT;
@@ -151,6 +161,28 @@ void bench_corpus_stamp(struct bench_corpus *corpus, uint32_t index, uint64_t se
         if (corpus->group_count > 0)
             digits(id + corpus->group_step, GROUP_BYTES, sequence % corpus->group_count);
     }
+}
+
+static void varint_of_five(uint8_t *out, uint64_t value)
+{
+    for (unsigned i = 0; i < 5; i++, value >>= 7)
+        out[i] = (uint8_t)((value & 0x7F) | (i < 4 ? 0x80 : 0));
+}
+
+void bench_corpus_due(struct bench_corpus *corpus, uint32_t index, uint32_t i, uint64_t due_ms)
+{
+    uint8_t *id = corpus->requests[index] + corpus->id_at[index];
+
+    if (corpus->due_at == 0) {
+        const uint8_t *at = (const uint8_t *)memmem(id,
+            corpus->request_bytes[index] - corpus->id_at[index], DUE_BYTES, sizeof(DUE_BYTES) - 1);
+
+        ASSERT(at != NULL);
+        corpus->due_at = (size_t)(at - id);
+    }
+    uint8_t *due = id + i * corpus->id_stride + corpus->due_at;
+    varint_of_five(due + 1, due_ms / 1000);
+    varint_of_five(due + 7, due_ms % 1000 * 1000000);
 }
 
 void bench_corpus_deinit(struct bench_corpus *corpus)

@@ -97,12 +97,23 @@ bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call,
     return call_start(grpc, call, method, bytes_make(packed, size_bytes));
 }
 
+static uint64_t due_ms(const struct bench_load *load)
+{
+    const struct bench_config *config = load->config;
+    struct env *env = load->options.env;
+
+    return (config->due_at_ms != 0 ? config->due_at_ms : env_wall_ms(env)) + config->delay_ms +
+           (config->spread_ms == 0 ? 0 : env_random(env) % config->spread_ms);
+}
+
 bool bench_grpc_send(struct grpc_client *grpc, struct bench_call *call,
     const struct bench_method *method, uint32_t body, uint64_t sequence)
 {
     struct bench_corpus *corpus = &call->connection->load->corpus;
 
     bench_corpus_stamp(corpus, body, sequence);
+    for (uint32_t i = 0; corpus->is_delayed && i < corpus->batch; i++)
+        bench_corpus_due(corpus, body, i, due_ms(call->connection->load));
     return call_start(
         grpc, call, method, bytes_make(corpus->requests[body], corpus->request_bytes[body]));
 }

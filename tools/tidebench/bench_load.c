@@ -33,15 +33,21 @@ static void on_retry(struct env_timer *timer)
 static void call_start(struct bench_call *call)
 {
     struct bench_load *load = call->connection->load;
-    uint64_t sequence = load->sequence++;
 
+    if (load->config->messages != 0 && load->config->warmup_ms == 0 &&
+        load->options.kind != BENCH_RECEIVE &&
+        load->sequence * load->config->batch >= load->config->messages)
+        return; /* so many, and no more */
+    uint64_t sequence = load->sequence++;
     call->is_good = false;
     if (load->config->rate == 0)
         call->started_ns = env_now_ns(load->options.env);
-    if (load->protocol->start(call, (uint32_t)(sequence % BENCH_BODIES)))
+    if (load->protocol->start(call, (uint32_t)(sequence % BENCH_BODIES))) {
         call->connection->running++;
-    else /* the peer allows more streams once its settings have come */
-        env_timer_after_ms(load->options.env, &call->timer, RETRY_MS, on_retry);
+        return;
+    }
+    load->sequence--; /* the peer allows more streams once its settings have come */
+    env_timer_after_ms(load->options.env, &call->timer, RETRY_MS, on_retry);
 }
 
 /* ---- open loop ------------------------------------------------------------------------------ */
@@ -197,6 +203,7 @@ struct bench_load *bench_load_start(const struct bench_load_options *options)
     load->key = hmac_key_create(mem, HMAC_SHA1, bytes_from_text(config->secret_key));
     arena_init(&load->arena, mem, 1u << 20);
     load->corpus.group_count = config->message_groups;
+    load->corpus.is_delayed = config->delay_ms != 0 || config->due_at_ms != 0;
     bench_corpus_init(&load->corpus, mem, config->topic, config->size, (uint32_t)config->batch,
         env_random(options->env), config->noise);
     load->connections =

@@ -41,6 +41,8 @@ struct bench_result {
     uint64_t failed_count;  /* calls with another answer than OK, ever */
     uint64_t measured_ns;
     struct bench_histogram latency; /* one sample per call */
+    struct bench_histogram late;    /* of each DELAY message that was received: behind its time */
+    uint64_t early_count;
     char first_failure[160];
 };
 
@@ -64,6 +66,8 @@ struct bench_corpus {
     size_t id_stride;           /* from there to the next message's */
     uint64_t group_count;       /* in, before init: of FIFO messages; 0: they are NORMAL */
     size_t group_step;          /* from a message's id to its message group */
+    bool is_delayed;            /* in, before init: its messages have a delivery time */
+    size_t due_at;              /* from an id to that */
     uint32_t batch;
     uint64_t run; /* ids of this run; nobody else has them */
     size_t body_bytes;
@@ -75,6 +79,8 @@ void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char 
     size_t body_bytes, uint32_t batch, uint64_t run, bool is_noise);
 /* Gives each message of a request an id that was never used; `sequence` counts requests. */
 void bench_corpus_stamp(struct bench_corpus *corpus, uint32_t index, uint64_t sequence);
+/* Gives the i-th message of a request its delivery time. */
+void bench_corpus_due(struct bench_corpus *corpus, uint32_t index, uint32_t i, uint64_t due_ms);
 void bench_corpus_deinit(struct bench_corpus *corpus);
 
 struct bench_connection;

@@ -104,6 +104,18 @@ static void keep(struct received *received, const Apache__Rocketmq__V2__SystemPr
         received->count++;
 }
 
+static void note_late(struct bench_load *load, const Apache__Rocketmq__V2__SystemProperties *system)
+{
+    if (system == NULL || system->delivery_timestamp == NULL)
+        return;
+    uint64_t now_ms = env_wall_ms(load->options.env);
+    uint64_t due_ms = (uint64_t)system->delivery_timestamp->seconds * 1000u +
+                      (uint64_t)system->delivery_timestamp->nanos / 1000000u;
+
+    load->result.early_count += now_ms < due_ms;
+    bench_histogram_add(&load->result.late, (now_ms - u64_min(now_ms, due_ms)) * 1000u);
+}
+
 static void on_poll_message(struct bench_call *call, const void *message)
 {
     struct bench_load *load = call->connection->load;
@@ -112,13 +124,15 @@ static void on_poll_message(struct bench_call *call, const void *message)
 
     if (answer == NULL)
         return;
-    if (answer->content_case == APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE)
+    if (answer->content_case == APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE) {
         keep(received_of(call), answer->message->system_properties);
-    else if (answer->content_case ==
-                 APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_RESPONSE__CONTENT_STATUS &&
-             (int)answer->status->code != BENCH_CODE_OK &&
-             (int)answer->status->code != CODE_NOTHING)
+        note_late(load, answer->message->system_properties);
+    } else if (answer->content_case ==
+                   APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_RESPONSE__CONTENT_STATUS &&
+               (int)answer->status->code != BENCH_CODE_OK &&
+               (int)answer->status->code != CODE_NOTHING) {
         bench_load_fail(load, bytes_from_text(answer->status->message), (int)answer->status->code);
+    }
 }
 
 static void on_poll_end(struct bench_call *call, int code, struct bytes text)

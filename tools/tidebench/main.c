@@ -118,6 +118,12 @@ static void report(const struct program *program, const struct bench_result *res
     for (unsigned i = 0; latency->count > 0 && i < ARRAY_COUNT(quantiles); i++)
         printf(", \"%s\": %llu", quantiles[i].name,
             (unsigned long long)bench_histogram_quantile_us(latency, quantiles[i].in_100k));
+    if (result->late.count > 0)
+        printf(", \"early\": %llu, \"lateP50Ms\": %llu, \"lateP99Ms\": %llu, \"lateMaxMs\": %llu",
+            (unsigned long long)result->early_count,
+            (unsigned long long)bench_histogram_quantile_us(&result->late, 50000) / 1000,
+            (unsigned long long)bench_histogram_quantile_us(&result->late, 99000) / 1000,
+            (unsigned long long)result->late.max_us / 1000);
     printf(", \"processes\": [");
     for (uint32_t i = 0; i < program->pid_count; i++) {
         cpu_us += program->cpu_us[i];

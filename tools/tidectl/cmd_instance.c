@@ -38,6 +38,8 @@ static struct json_value *instance_json(const struct tool_view *view, const stru
     json_put_text(
         object, "route", instance->route == META_ROUTE_DIRECT ? "direct" : "access-point");
     json_put_u64(object, "retentionMs", instance->retention_ms);
+    json_put_u64(object, "maxDelayMs",
+        instance->max_delay_ms != 0 ? instance->max_delay_ms : INSTANCE_DELAY_MS_DEFAULT);
     api_json_put_time(object, "created", instance->created_ms);
     json_put_text(object, "state", instance->is_asleep ? "asleep" : "awake");
     api_json_put_wanted(object, &instance->capacity);
@@ -91,6 +93,12 @@ static int change(
     return code != TOOL_DONE ? code : tool_kind_change(&meta, &instances, command, name, done);
 }
 
+/* 0 would be read as "as it is": it becomes a time that is refused. */
+static uint64_t max_delay_ms(const struct tool_args *args)
+{
+    return tool_args_number(args, "max-delay", 1) == 0 ? 1 : tool_args_number(args, "max-delay", 0);
+}
+
 static int create(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_CREATE };
@@ -114,6 +122,7 @@ static int create(struct tool *tool, const struct tool_args *args)
     instance->route = strcmp(route, "direct") == 0 ? META_ROUTE_DIRECT : META_ROUTE_ACCESS_POINT;
     instance->retention_ms = tool_args_number(args, "retention", INSTANCE_RETENTION_MS);
     instance->max_storage_bytes = tool_args_number(args, "max-storage", 0);
+    instance->max_delay_ms = max_delay_ms(args);
     return change(tool, args->words[0], &command, "created");
 }
 
@@ -123,10 +132,11 @@ static int update(struct tool *tool, const struct tool_args *args)
 
     command.row.instance.retention_ms = tool_args_number(args, "retention", 0);
     command.row.instance.max_storage_bytes = tool_args_number(args, "max-storage", 0);
+    command.row.instance.max_delay_ms = max_delay_ms(args);
     if (tool_args_number(args, "max-storage", 1) == 0)
         command.row.instance.max_storage_bytes = SPACE_LIMIT_DEFAULT;
     if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
-        !capacity_text_is_asked(args))
+        command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args))
         return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "there is nothing to change");
     if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
@@ -479,6 +489,8 @@ static const struct tool_flag flags[] = {
     { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept (72h)" },
     { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
         "above it sends are refused (0: half of the space beside other instances)" },
+    { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
+        "how far ahead a DELAY message may be due (40d)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -487,6 +499,8 @@ static const struct tool_flag update_flags[] = {
     { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept, from now on" },
     { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
         "above it sends are refused (0: half of the space beside other instances)" },
+    { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
+        "how far ahead a DELAY message may be due (40d)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

@@ -28,6 +28,7 @@ struct slot {
     char id[TOOL_MESSAGE_ID_BYTES];
     bool is_busy;
     int64_t offset;
+    char handle[SENTENCE_BYTES]; /* to recall it by; empty: none */
 };
 
 struct sending {
@@ -122,6 +123,10 @@ struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2_
         api_json_put_time(object, "stored",
             (uint64_t)system->store_timestamp->seconds * 1000u +
                 (uint64_t)system->store_timestamp->nanos / 1000000u);
+    if (system->delivery_timestamp != NULL)
+        api_json_put_time(object, "deliverAt",
+            (uint64_t)system->delivery_timestamp->seconds * 1000u +
+                (uint64_t)system->delivery_timestamp->nanos / 1000000u);
     json_put_text(object, "tag", has_tag ? system->tag : NULL);
     if (system->has_message_group_case != 0)
         json_put_text(object, "messageGroup", system->message_group);
@@ -203,8 +208,11 @@ static void on_send_answer(void *context, const void *message)
         return;
     slot->code = (int)answer->status->code;
     (void)text_copy(slot->text, sizeof(slot->text), bytes_from_text(answer->status->message));
-    if (answer->n_entries > 0)
-        slot->offset = answer->entries[0]->offset;
+    if (answer->n_entries == 0)
+        return;
+    slot->offset = answer->entries[0]->offset;
+    (void)text_copy(
+        slot->handle, sizeof(slot->handle), bytes_from_text(answer->entries[0]->recall_handle));
 }
 
 static void note_failure(struct sending *sending, enum tool_exit kind, const char *text)
@@ -242,6 +250,8 @@ static void on_send_end(struct tool_client_call *call)
             json_put_text(receipt, "messageId", slot->id);
             json_put_i64(receipt, "queue", -1); /* the protocol's answer does not say it */
             json_put_i64(receipt, "offset", slot->offset);
+            if (slot->handle[0] != 0)
+                json_put_text(receipt, "recallHandle", slot->handle);
             json_append(sending->receipts, receipt);
         }
     }
@@ -280,6 +290,21 @@ static void group_fill(const struct tool_args *args, Apache__Rocketmq__V2__Syste
     system->message_group = (char *)(uintptr_t)group;
 }
 
+/* `due` lives as long as `system`. The flags were checked. */
+static void due_fill(const struct sending *sending, Apache__Rocketmq__V2__SystemProperties *system,
+    Google__Protobuf__Timestamp *due)
+{
+    uint64_t due_ms;
+
+    (void)cmd_message_due(sending->args, env_wall_ms(sending->tool->env), &due_ms);
+    if (due_ms == 0)
+        return;
+    due->seconds = (int64_t)(due_ms / 1000);
+    due->nanos = (int32_t)(due_ms % 1000) * 1000000;
+    system->delivery_timestamp = due;
+    system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__DELAY;
+}
+
 static void send_one(struct sending *sending, struct slot *slot)
 {
     const struct tool_flag_value *keys = tool_args_value(sending->args, "key");
@@ -291,7 +316,7 @@ static void send_one(struct sending *sending, struct slot *slot)
     pb_message *messages[] = { &message };
     Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
     Apache__Rocketmq__V2__SystemProperties system = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__INIT;
-    Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
+    Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT, due = born;
     pb_property entries[PROPERTIES_MAX], *list[PROPERTIES_MAX];
     char names[PROPERTIES_MAX][PROPERTIES_BYTES_MAX / 64];
 
@@ -310,6 +335,7 @@ static void send_one(struct sending *sending, struct slot *slot)
         system.tag = (char *)(uintptr_t)tag;
     }
     group_fill(sending->args, &system);
+    due_fill(sending, &system, &due);
     message.topic = &topic;
     message.system_properties = &system;
     message.body.data = (uint8_t *)(uintptr_t)sending->body.base;
@@ -414,6 +440,8 @@ static int send_report(struct sending *sending, uint64_t took_ns)
     } else {
         if (sending->count == 1 && sending->sent == 1)
             printf("%s\n", json_get_text(json_at(sending->receipts, 0), "messageId", ""));
+        if (sending->count == 1 && sending->slots[0].handle[0] != 0)
+            printf("recall handle: %s\n", sending->slots[0].handle);
         printf("sent %" PRIu64 ", failed %" PRIu64 ", in doubt %" PRIu64
                " in %.3f s (%.0f/s, p50 %.2f ms, p99 %.2f ms)\n",
             sending->sent, sending->failed, sending->uncertain, seconds, rate,
@@ -463,8 +491,11 @@ static int send(struct tool *tool, const struct tool_args *args)
 {
     struct sending *sending = (struct sending *)mem_alloc(tool->mem, sizeof(*sending));
     struct tool_client_config config;
+    uint64_t due_ms;
     int code = body_make(tool, args, &sending->body);
 
+    if (code == TOOL_DONE)
+        code = cmd_message_due(args, env_wall_ms(tool->env), &due_ms);
     if (code == TOOL_DONE)
         code = properties_check(args);
     if (code == TOOL_DONE)
@@ -504,6 +535,8 @@ static const struct tool_flag send_flags[] = {
     { "message-group", 0, TOOL_FLAG_TEXT, "G",
         "a FIFO message: those of one group keep their order" },
     { "property", 0, TOOL_FLAG_LIST, "K=V", "a property; may be repeated" },
+    { "delay", 0, TOOL_FLAG_DURATION, "TIME", "a DELAY message, due after so long" },
+    { "deliver-at", 0, TOOL_FLAG_TEXT, "TIME", "a DELAY message, due at 2027-01-31T09:00:00Z" },
     { "count", 0, TOOL_FLAG_NUMBER, "N", "how many (1)" },
     { "size", 0, TOOL_FLAG_SIZE, "SIZE", "a body of that size instead of BODY" },
     { "rate", 0, TOOL_FLAG_NUMBER, "N", "at most N a second" },
@@ -518,6 +551,10 @@ static const struct tool_flag receive_flags[] = {
     { "invisible", 0, TOOL_FLAG_DURATION, "TIME", "when it comes again without an ack (30s)" },
     { "tag", 0, TOOL_FLAG_TEXT, "EXPR", "only messages with this tag, or tags as a || b" },
     { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages for which this SQL92 expression is true" },
+    CLIENT_FLAG,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag recall_flags[] = {
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -541,6 +578,8 @@ const struct tool_command tool_cmd_message[] = {
         "Receives messages through the public gRPC port",
         "tidectl message receive demo --group demo-group --count 10 --ack", receive_flags, 1, 1,
         NULL, cmd_message_receive },
+    { "message", "recall", "TOPIC HANDLE", "Takes back a DELAY message that is not due yet",
+        "tidectl message recall reminders HANDLE", recall_flags, 2, 2, NULL, cmd_message_recall },
     { "message", "tail", "TOPIC [--from WHERE] [--count N]",
         "Follows all queues of a topic, without a consumer group",
         "tidectl message tail demo --from -15m --tag greeting", tail_flags, 1, 1, NULL,

@@ -9,6 +9,10 @@
 
 int cmd_message_receive(struct tool *tool, const struct tool_args *args);
 int cmd_message_tail(struct tool *tool, const struct tool_args *args);
+int cmd_message_recall(struct tool *tool, const struct tool_args *args);
+/* The time that --delay or --deliver-at gives a message that is sent at `wall_ms`; 0: none. An enum
+ * tool_exit; what is wrong was said. */
+int cmd_message_due(const struct tool_args *args, uint64_t wall_ms, uint64_t *out_ms);
 /* A code of RocketMQ's table (20000 is OK) as an exit code; 30000 and above 20000 are refusals. */
 enum tool_exit cmd_message_exit(int code);
 

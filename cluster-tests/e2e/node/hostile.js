@@ -223,7 +223,7 @@ async function grpcLayer() {
   let r = await callRaw('NoSuchMethod', Buffer.alloc(0));
   check('an unknown RPC: UNIMPLEMENTED', r.grpc === 12, r);
   r = await callRaw('RecallMessage', Buffer.alloc(0));
-  check('an unbuilt RPC: UNIMPLEMENTED', r.grpc === 12, r);
+  check('a recall of nothing is answered', r.grpc === 0, r);
   r = await callRaw('SendMessage', crypto.randomBytes(500));
   check('invalid protobuf: a gRPC error', r.grpc === 3 || r.grpc === 13, r);
   r = await callRaw('SendMessage', Buffer.alloc(18 << 20), metadata(), 20000);

@@ -3,9 +3,10 @@
 #include "compute/shard/core/checkpoint.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/timer_fold.h"
 
 /* A group's kind says the form of its deliveries. */
-enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8 };
+enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJECT_TIMERS = 12 };
 #define OBJECT_LAST (OBJECT_GROUP + CONSUMPTION_RECEIVES)
 #define OBJECT_RESET 24 /* with a group's reset_mark, before its kind */
 
@@ -14,6 +15,8 @@ enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8 };
 size_t checkpoint_object_bytes(
     const struct shard_queue *queue, const struct consumption *consumption)
 {
+    if (consumption == NULL && queue->timers != NULL)
+        return HEAD_BYTES_MAX + queue_index_bytes(&queue->index) + timer_page_bytes(queue->timers);
     return HEAD_BYTES_MAX + (consumption == NULL ? queue_index_bytes(&queue->index)
                                                  : consumption_bytes(consumption));
 }
@@ -33,6 +36,7 @@ void checkpoint_object_encode(
 {
     enum consumption_form form =
         consumption == NULL ? CONSUMPTION_PLAIN : consumption_form(consumption);
+    unsigned queue_kind = queue->timers == NULL ? OBJECT_QUEUE : OBJECT_TIMERS;
 
     if (consumption != NULL && consumption->reset_mark != 0) {
         writer_u8(out, OBJECT_RESET);
@@ -42,7 +46,7 @@ void checkpoint_object_encode(
         ordered_encode(out, consumption);
         return;
     }
-    writer_u8(out, (uint8_t)(consumption == NULL ? OBJECT_QUEUE : OBJECT_GROUP + form));
+    writer_u8(out, (uint8_t)(consumption == NULL ? queue_kind : OBJECT_GROUP + form));
     writer_varint(out, queue->topic.value);
     writer_varint(out, queue->queue);
     if (consumption != NULL) {
@@ -56,6 +60,8 @@ void checkpoint_object_encode(
     writer_varint(out, queue->last_time_ms);
     writer_varint(out, queue->last_position);
     queue_index_encode(out, &queue->index);
+    if (queue->timers != NULL)
+        timer_page_encode(out, queue->timers);
 }
 
 /* `need` bytes behind the first `used` ones, which stay. */
@@ -263,7 +269,7 @@ static enum status object_decode(
     TRY(reader_varint(in, &number));
     if (number > UINT32_MAX)
         return STATUS_INVALID;
-    if (kind == OBJECT_QUEUE)
+    if (kind == OBJECT_QUEUE || kind == OBJECT_TIMERS)
         TRY(queue_decode(in, state, topic, (uint32_t)number));
     else if (kind >= OBJECT_GROUP && kind <= OBJECT_LAST)
         TRY(group_decode(in, state, topic, (uint32_t)number,
@@ -272,6 +278,8 @@ static enum status object_decode(
         TRY(ordered_decode(in, state, topic, (uint32_t)number, &group));
     else
         return STATUS_VERSION;
+    if (kind == OBJECT_TIMERS)
+        TRY(timer_fold_decode(in, state, shard_state_queue(state, topic, (uint32_t)number)));
     *key = shard_state_key(topic, (uint32_t)number, group);
     return STATUS_OK;
 }

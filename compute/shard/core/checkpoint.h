@@ -10,6 +10,7 @@
  *   3           as 2; each delivery goes on with client:u64 and, unless that is 0, renew_until
  *   4           as 3; behind renew_until comes receive:u64
  *   8           as 4, of an ordered group; then its lanes (order.h)
+ *   12          as 1, then a page of timers (timer_page.h)
  * Before a group that was reset stand 24:u8 and its reset_mark. */
 #pragma once
 

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_timer.h"
 
 /* True: appended; false: it is there since a moment ago, and its place is the answer. */
 static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i, size_t size_bytes)
@@ -27,6 +28,10 @@ static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i,
     message->queue = op->queue;
     message->offset = op->offsets[i] = queue == NULL ? 0 : queue->next_offset;
     message->store_time_ms = record.time_ms = op->store_time_ms;
+    if (core_timer_is_wanted(core, message->delivery_time_ms)) {
+        op->offsets[i] = core_timer_start(core, &record);
+        return true;
+    }
     shard_core_write_sent(core, &record, size_bytes, key);
     if (core->interest_count > 0)
         core_interest_on_message(core, message);
@@ -51,6 +56,10 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
         if (sizes[i] == 0)
             return STATUS_TOO_LARGE;
         size_bytes += sizes[i];
+        if (!core_timer_is_wanted(core, op->messages[i].delivery_time_ms))
+            continue;
+        TRY(core_timer_check(core, op->topic, op->messages[i].delivery_time_ms));
+        size_bytes += RECORD_MOVE_BYTES_MAX;
     }
     if (shard_core_is_overloaded(core, size_bytes, true))
         return STATUS_OVERLOAD;

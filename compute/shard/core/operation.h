@@ -3,6 +3,7 @@
 #pragma once
 
 #include "net/proto/filter.h"
+#include "compute/shard/core/sent_ids.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/quota.h"
 #include "net/proto/record.h"
@@ -30,6 +31,7 @@ struct shard_limits {
     uint64_t checkpoint_bytes;  /* begin one at max(this, 4 x its size) of log; 8 MiB */
     uint32_t checkpoint_part_bytes; /* 256 KiB */
     uint32_t compress_inline_bytes; /* below: on the loop instead of in a worker; 16 KiB */
+    uint64_t timer_near_ms;    /* timers that are due within it are known block by block; 70 min */
     uint32_t age_segments_max; /* a quiet shard with more says its age more rarely; any number */
 };
 
@@ -55,6 +57,7 @@ enum shard_op_kind {
     SHARD_OP_OFFSET_SET,
     SHARD_OP_PULL,
     SHARD_OP_ASK,
+    SHARD_OP_RECALL,
 };
 
 struct admission_send;
@@ -109,10 +112,23 @@ struct shard_send {
     const struct record_message *messages; /* in, borrowed until done */
     uint32_t message_count;                /* in */
     /* out: of each message. One that was stored already within a minute, by id and body, keeps its
-     * place, also in another queue of this shard. */
+     * place, also in another queue of this shard. One that waits for its time has none yet: this is
+     * the number of its timer, with SHARD_TIMER_BIT. */
     uint64_t offsets[SEND_MESSAGES_MAX];
     uint64_t first_offset;  /* out: offsets[0] */
     uint64_t store_time_ms; /* out */
+};
+
+#define SHARD_TIMER_BIT SENT_IDS_TIMER_BIT
+
+/* A message that waits for its time is taken back. */
+struct shard_recall {
+    /* Status: OK (also when recalled before), EXPIRED (its time has come), OVERLOAD, ... */
+    struct shard_op head;
+    struct topic_id topic; /* in, from the handle */
+    uint64_t timer;        /* as in shard_send.offsets */
+    uint64_t due_ms;
+    uint64_t key; /* its sent_ids_key() */
 };
 
 /* How a group's deliveries go on when they failed. */

@@ -33,7 +33,7 @@ uint64_t sent_ids_key(const struct record_message *message)
 {
     if (message->message_id.size_bytes == 0)
         return 0;
-    uint64_t body = checksum_xxh3(message->body);
+    uint64_t body = checksum_xxh3(message->body) ^ message->delivery_time_ms;
     struct bytes sender = message->client != 0
                               ? bytes_make(&message->client, sizeof(message->client))
                               : host_of(message->born_host);
@@ -121,7 +121,12 @@ const struct sent_id *sent_ids_find(const struct sent_ids *ids, uint64_t key, ui
     if (ids->slots[slot].at == 0)
         return NULL;
     const struct sent_id *found = &ids->ring[ids->slots[slot].at - 1];
-    return is_old(found, now_ms) ? NULL : found;
+    return is_old(found, now_ms) || found->offset == SENT_IDS_VOID ? NULL : found;
+}
+
+void sent_ids_void(struct sent_ids *ids, const struct sent_id *id)
+{
+    ids->ring[id - ids->ring].offset = SENT_IDS_VOID;
 }
 
 void sent_ids_add(struct sent_ids *ids, struct mem *mem, const struct sent_id *id)

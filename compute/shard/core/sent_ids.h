@@ -1,6 +1,6 @@
 /* Core. Which messages of the last minute a shard has, by what a producer repeats when it sends one
- * again: (topic, sender, message id, body). A message that is there already is not stored again,
- * its first place is the answer. At most SENT_IDS_MAX, oldest out first, none older than
+ * again: (topic, sender, message id, body, delivery time). A message that is there already is not
+ * stored again, its first place is the answer. At most SENT_IDS_MAX, oldest out first, none above
  * SENT_IDS_MS: changed by the fold alone, by the messages' own times, so each owner knows the same.
  * Kept whole in a checkpoint's BEGIN: that is what bounds their number. There, in varints:
  * count (key:u64 time queue offset)..., times as steps from the one before. */
@@ -17,6 +17,10 @@
 
 static_assert(
     10 + SENT_IDS_MAX * SENT_IDS_ENTRY_BYTES < RECORD_PART_BYTES_MAX, "they fit a record");
+
+/* In an offset: it is the number of a timer. */
+#define SENT_IDS_TIMER_BIT (UINT64_C(1) << 62)
+#define SENT_IDS_VOID      UINT64_MAX /* as an offset: the message was recalled */
 
 struct sent_id {
     uint64_t key;
@@ -46,6 +50,8 @@ uint64_t sent_ids_key(const struct record_message *message);
 const struct sent_id *sent_ids_find(const struct sent_ids *ids, uint64_t key, uint64_t now_ms);
 /* Times never fall. */
 void sent_ids_add(struct sent_ids *ids, struct mem *mem, const struct sent_id *id);
+/* Of one that was found: it is not found any more. */
+void sent_ids_void(struct sent_ids *ids, const struct sent_id *id);
 /* Time was set back by so much: all are as old as before. */
 void sent_ids_set_back(struct sent_ids *ids, uint64_t back_ms);
 

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "compute/shard/core/core_interest.h"
 #include "compute/shard/core/core_renew.h"
+#include "compute/shard/core/core_timer.h"
 
 #define AHEAD_SHARE   20      /* a log that is ahead runs slower by this part */
 #define AGE_LITTLE_MS 60000u  /* retention may leap so far when the owner changes */
@@ -38,6 +39,8 @@ struct shard_limits shard_core_limits(const struct shard_limits *limits)
         out.checkpoint_part_bytes = CHECKPOINT_PART_BYTES;
     if (out.compress_inline_bytes == 0)
         out.compress_inline_bytes = SHARD_COMPRESS_INLINE_DEFAULT;
+    if (out.timer_near_ms == 0)
+        out.timer_near_ms = TIMER_NEAR_MS_DEFAULT;
     if (out.age_segments_max == 0)
         out.age_segments_max = UINT32_MAX;
     return out;
@@ -80,6 +83,7 @@ void shard_core_start(struct shard_core *core, uint64_t next_position)
 
 void shard_core_time(struct shard_core *core, uint64_t clock_ms)
 {
+    core->cluster_ms = clock_ms;
     if (core->clock_ms == 0 || clock_ms < core->clock_ms) {
         core->ahead_ms = core->now_ms - u64_min(core->now_ms, clock_ms);
         core->clock_ms = clock_ms;
@@ -264,7 +268,8 @@ static void prepare(struct shard_core *core, size_t size_bytes, bool is_usage)
 
 uint64_t shard_core_write(struct shard_core *core, struct record *record)
 {
-    bool is_usage = record->type == RECORD_DELIVERY && record->consume.units.plain != 0;
+    bool is_usage = record->type == RECORD_TIMER ||
+                    (record->type == RECORD_DELIVERY && record->consume.units.plain != 0);
     size_t size_bytes = record_bytes(record);
 
     if (is_usage)
@@ -492,7 +497,7 @@ static bool is_known(const struct shard_state *state, struct topic_id topic, str
 
         if (topic.value == 0
                 ? shard_state_consumption(state, group, queue->topic, queue->queue) != NULL
-                : queue->topic.value == topic.value)
+                : topic_of_timers(queue->topic).value == topic.value)
             return true;
     }
     return false;

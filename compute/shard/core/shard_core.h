@@ -53,11 +53,13 @@ struct shard_core {
     uint64_t now_ms;        /* the log's time: never falls, but by shard_core_set_back() */
     uint64_t ahead_ms;      /* it is so far ahead of cluster time */
     uint64_t clock_ms;      /* cluster time when `ahead_ms` was looked at last; 0: not yet */
+    uint64_t cluster_ms;    /* cluster time now: timers go by it */
     const uint32_t *format; /* borrowed: see shard_options */
     uint64_t retention_ms;  /* 0: for ever */
     uint64_t kept_ms;       /* the time that retention goes by: shard_core_keep(); 0: now */
     uint64_t kept_at_ns;
     uint64_t slept_to_ms; /* it came so far while the shard slept, which is no pause */
+    uint64_t carry_below; /* a trim waits for what is held below this position: hold.h */
     uint32_t age_count;   /* records that were written to say it */
     bool is_full;         /* storage has no space: sends are refused */
     enum shard_restriction restriction;

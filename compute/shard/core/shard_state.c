@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "compute/shard/core/checkpoint.h"
+#include "compute/shard/core/timer_fold.h"
 
 #define CAPACITY_FIRST 4
 
@@ -34,6 +35,7 @@ void shard_state_init(struct shard_state *state, struct mem *mem, bool from_chec
 {
     *state = (struct shard_state){ .mem = mem, .is_loading = from_checkpoint };
     heap_init(&state->due, mem);
+    heap_init(&state->timers.due, mem);
 }
 
 static void consumption_destroy(struct shard_state *state, struct consumption *consumption)
@@ -49,6 +51,7 @@ static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
     for (uint32_t i = 0; i < queue->group_count; i++)
         consumption_destroy(state, queue->groups[i]);
     mem_free(state->mem, queue->groups);
+    timer_fold_drop(state, queue);
     queue_index_deinit(&queue->index, state->mem);
     mem_free(state->mem, queue);
 }
@@ -61,6 +64,7 @@ void shard_state_deinit(struct shard_state *state)
     sent_ids_deinit(&state->ids, state->mem);
     meter_deinit(&state->meter, state->mem);
     heap_deinit(&state->due);
+    heap_deinit(&state->timers.due);
     *state = (struct shard_state){ .mem = state->mem };
 }
 
@@ -157,6 +161,16 @@ struct shard_queue *shard_state_queue_make(
     return found;
 }
 
+void shard_state_queue_drop(struct shard_state *state, struct shard_queue *queue)
+{
+    uint32_t i = shard_state_queue_index(state, queue->topic, queue->queue);
+
+    queue_destroy(state, queue);
+    state->queue_count--;
+    memmove(state->queues + i, state->queues + i + 1,
+        (state->queue_count - i) * sizeof(state->queues[0]));
+}
+
 struct consumption *shard_state_consumption_make(
     struct shard_state *state, struct shard_queue *queue, struct group_id group)
 {
@@ -195,7 +209,7 @@ static void forget(struct shard_state *state, struct topic_id topic, struct grou
     for (uint32_t i = 0; i < state->queue_count; i++) {
         struct shard_queue *queue = state->queues[i];
 
-        if (topic.value != 0 && queue->topic.value == topic.value) {
+        if (topic.value != 0 && topic_of_timers(queue->topic).value == topic.value) {
             queue_destroy(state, queue);
             continue;
         }
@@ -286,6 +300,8 @@ uint64_t shard_state_memory(struct shard_state *state)
 
         state->memory_bytes +=
             sizeof(*queue) + queue->index.count * sizeof(struct queue_index_entry);
+        if (queue->timers != NULL)
+            state->memory_bytes += timer_page_memory(queue->timers);
         for (uint32_t k = 0; k < queue->group_count; k++) {
             const struct consumption *group = queue->groups[k];
 
@@ -377,12 +393,11 @@ static enum status add_message(
     return STATUS_OK;
 }
 
-/* `key`: its sent_ids_key(). */
-static enum status add_sent(struct shard_state *state, const struct record_message *message,
+/* A client has sent it. `key`: its sent_ids_key(). */
+static inline void count_sent(struct shard_state *state, const struct record_message *message,
     uint64_t key, uint64_t position)
 {
     state->message_count++;
-    TRY(add_message(state, message, position));
     if (meter_has_block(&state->meter, position)) {
         struct record_units units = { 0 };
 
@@ -392,6 +407,13 @@ static enum status add_sent(struct shard_state *state, const struct record_messa
     if (message->message_id.size_bytes > 0)
         sent_ids_add(&state->ids, state->mem,
             &(struct sent_id){ key, state->time_ms, message->offset, message->queue });
+}
+
+static enum status add_sent(struct shard_state *state, const struct record_message *message,
+    uint64_t key, uint64_t position)
+{
+    TRY(add_message(state, message, position));
+    count_sent(state, message, key, position);
     return STATUS_OK;
 }
 
@@ -593,6 +615,60 @@ static enum status fold_move(
     return STATUS_OK;
 }
 
+static bool is_page_loaded(const struct shard_state *state, struct topic_id topic, uint32_t page)
+{
+    return is_loaded(state, shard_state_key(topic_timers(topic), page, (struct group_id){ 0 }));
+}
+
+/* TIMER or CARRY. */
+static enum status fold_timer(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    struct record_message sent = record->message;
+
+    if (!topic_is_timers(sent.topic) || sent.offset < record->timer.index ||
+        sent.offset > RECORD_TIMER_NUMBER_MAX)
+        return STATUS_CORRUPT;
+    state->time_ms = u64_max(state->time_ms, sent.store_time_ms);
+    if (is_page_loaded(state, sent.topic, sent.queue))
+        TRY(timer_fold_copy(state, record, position));
+    sent.topic = topic_of_timers(sent.topic);
+    sent.queue = record->timer.queue;
+    sent.offset |= SENT_IDS_TIMER_BIT;
+    if (record->type == RECORD_TIMER)
+        count_sent(state, &sent, sent_ids_key(&sent), position);
+    return STATUS_OK;
+}
+
+static enum status fold_due(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    TRY(add_message(state, &record->message, position));
+    if (!is_page_loaded(state, record->message.topic, record->timer_end.page))
+        return STATUS_OK;
+    return timer_fold_end(state, record);
+}
+
+static enum status fold_recall(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_timer_end *recall = &record->timer_end;
+    const struct sent_id *sent = sent_ids_find(&state->ids, recall->key, state->time_ms);
+
+    if (sent != NULL && sent->offset == (recall->number | SENT_IDS_TIMER_BIT))
+        sent_ids_void(&state->ids, sent);
+    return is_page_loaded(state, recall->topic, recall->page) ? timer_fold_end(state, record)
+                                                              : STATUS_OK;
+}
+
+static enum status fold_step(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    return is_page_loaded(state, record->step.topic, record->step.page)
+               ? timer_fold_step(state, record)
+               : STATUS_OK;
+}
+
 static enum status fold_nothing(
     UNUSED struct shard_state *state, UNUSED const struct record *record, UNUSED uint64_t position)
 {
@@ -608,6 +684,7 @@ static enum status fold_time(
     state->kept_ms = u64_min(state->kept_ms, record->time_ms);
     state->kept_at_ms = u64_min(state->kept_at_ms, record->time_ms);
     sent_ids_set_back(&state->ids, record->back_ms);
+    timer_fold_set_back(state);
     for (uint32_t i = 0; i < state->queue_count; i++) {
         struct shard_queue *queue = state->queues[i];
 
@@ -681,6 +758,7 @@ static enum status fold_trim(
     state->trim = u64_max(state->trim, record->trim_position);
     for (uint32_t i = 0; i < state->queue_count; i++)
         trim_queue(state, state->queues[i], record->trim_position);
+    timer_fold_trim(state);
     return STATUS_OK;
 }
 

@@ -24,6 +24,8 @@ struct state_key {
 
 #define QUEUE_OFFSET_MAX (UINT64_MAX - 1) /* never reached: offsets do not wrap */
 
+struct timer_page;
+
 struct shard_queue {
     struct topic_id topic;
     uint32_t queue;
@@ -35,9 +37,17 @@ struct shard_queue {
     struct queue_index index;
     struct consumption **groups; /* owned, by group id */
     uint32_t group_count;
+    struct timer_page *timers; /* owned: what an internal queue of timers has instead; else NULL */
 
     /* private */
     uint32_t group_capacity;
+};
+
+/* See timer_fold.h. */
+struct shard_state_timers {
+    uint32_t page_count;
+    struct heap due;  /* pages, by their earliest spot */
+    uint64_t look_ms; /* no page is to be carried before it; 0: not known. Not of the log */
 };
 
 struct shard_state {
@@ -52,6 +62,7 @@ struct shard_state {
     struct shard_queue **queues; /* owned, by (topic, queue) */
     struct sent_ids ids;
     struct meter meter;
+    struct shard_state_timers timers;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
 
     /* Records were lost, and given up, before what is folded now: the rest need not fit. What it
@@ -101,9 +112,10 @@ struct consumption *shard_state_consumption(
 /* The index of the first queue that is not before (topic, queue): to walk a topic's queues. */
 uint32_t shard_state_queue_index(
     const struct shard_state *state, struct topic_id topic, uint32_t queue);
-/* For the fold: made if they are not there. */
+/* For the fold. What is to be made is, if it is not there. */
 struct shard_queue *shard_state_queue_make(
     struct shard_state *state, struct topic_id topic, uint32_t queue);
+void shard_state_queue_drop(struct shard_state *state, struct shard_queue *queue);
 struct consumption *shard_state_consumption_make(
     struct shard_state *state, struct shard_queue *queue, struct group_id group);
 /* After a change of its deliveries: keeps `due` right. */

@@ -15,7 +15,8 @@ static enum status count_record(
         *rules = record.meter.rules;
         block->delivered += record.meter.pulled.plain;
         block->load += record.meter.pulled.weighted;
-    } else if (frame->type == RECORD_MESSAGE && rules->unit_bytes != 0) {
+    } else if ((frame->type == RECORD_MESSAGE || frame->type == RECORD_TIMER) &&
+               rules->unit_bytes != 0) {
         const struct capacity capacity = { .advanced_weight = rules->advanced_weight };
 
         TRY(record_decode(frame, &record));

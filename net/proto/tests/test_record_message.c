@@ -133,8 +133,8 @@ Test(record_message, truncated_bent_or_longer_is_refused)
         cr_expect_neq(record_message_peek(bytes_make(body.base, cut), &out), STATUS_OK, "%zu", cut);
     cr_expect_eq(
         record_message_peek(bytes_make(body.base, body.size_bytes + 1), &out), STATUS_INVALID);
-    buffer[RECORD_HEADER_BYTES + 8] = 0xFF; /* flags nobody knows */
-    cr_expect_eq(record_message_peek(body, &out), STATUS_VERSION);
+    buffer[RECORD_HEADER_BYTES + 8] = 0xFF; /* flags of parts that are not there */
+    cr_expect_eq(record_message_peek(body, &out), STATUS_INVALID);
     buffer[RECORD_HEADER_BYTES + 8] = 7;
     buffer[RECORD_HEADER_BYTES + 16] = 0x7F; /* more keys than bytes */
     cr_expect_eq(record_message_peek(body, &out), STATUS_INVALID);

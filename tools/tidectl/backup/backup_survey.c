@@ -73,7 +73,7 @@ static MUST_USE enum status count_records(struct backup_log *log, struct bytes r
         TRY(record_decode(&frame, &record));
         if (record.type == RECORD_METER) /* counts even if the checkpoint is missing */
             note_usage(log, record.meter.sent, record.meter.delivered);
-        if (record.type != RECORD_MESSAGE)
+        if (record.type != RECORD_MESSAGE && record.type != RECORD_DUE)
             continue;
         uint64_t time_ms = record.message.store_time_ms;
         log->oldest_ms = log->message_count++ == 0 ? time_ms : u64_min(log->oldest_ms, time_ms);

@@ -1,0 +1,388 @@
+/* See core_timer.h. */
+#include "compute/shard/core/core_timer.h"
+
+#include "base/assert.h"
+#include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/timer_fold.h"
+
+#define LEAD_PARTS     7u    /* of timer_near_ms: so long before its time a chain is walked */
+#define SWEEP_MS       1000u /* what is overdue within this is taken in the order of the log */
+#define AHEAD_BLOCKS   4u    /* a spot so close behind is worth reading ahead */
+#define CARRIED_BYTES  (64u << 10) /* of a block: it may be read once for each of its messages */
+#define UNAVAILABLE_MS 1000u
+#define CORRUPT_MS     10000u
+#define ARENA_BYTES    (1u << 20) /* for the lists of one message */
+
+static uint64_t log_time_ms(const struct shard_core *core)
+{
+    return u64_max(core->now_ms, core->state.time_ms);
+}
+
+/* Of the copy that is written next; `page` NULL: it begins one. */
+static uint64_t link_of(
+    const struct shard_core *core, const struct timer_page *page, uint64_t due_ms)
+{
+    if (due_ms <= core->cluster_ms + core->limits.timer_near_ms)
+        return RECORD_LINK_NEAR;
+    return RECORD_LINK_FAR + (page == NULL ? 0 : page->chain.end);
+}
+
+/* ---- what clients ask for -------------------------------------------------------------------- */
+
+enum status core_timer_check(const struct shard_core *core, struct topic_id topic, uint64_t due_ms)
+{
+    const struct timer_page *last = timer_fold_page(&core->state, topic, due_ms, UINT64_MAX);
+    bool is_last = last != NULL && (last->queue->queue + 1) % TIMER_PAGE_OF_HOUR == 0;
+
+    return is_last && last->count + SEND_MESSAGES_MAX > TIMER_PAGE_COUNT ? STATUS_OVERLOAD
+                                                                         : STATUS_OK;
+}
+
+/* A page begins at the count of all messages so far. So no number comes twice in its hour, even
+ * when the pages before it have gone: an old handle recalls no other message. */
+uint64_t core_timer_start(struct shard_core *core, struct record *record)
+{
+    struct record_message *message = &record->message;
+    uint64_t due_ms = message->delivery_time_ms;
+    const struct timer_page *last =
+        timer_fold_page(&core->state, message->topic, due_ms, UINT64_MAX);
+    const struct timer_page *page = last != NULL && last->count < TIMER_PAGE_COUNT ? last : NULL;
+
+    record->type = RECORD_TIMER;
+    record->timer = (struct record_timer){ .queue = message->queue,
+        .index = page == NULL ? 0 : page->count,
+        .link = link_of(core, page, due_ms) };
+    message->topic = topic_timers(message->topic);
+    message->queue = last == NULL ? timer_page_number(due_ms) : last->queue->queue + (page == NULL);
+    message->offset = last == NULL ? 0 : last->first + last->count;
+    if (page == NULL)
+        message->offset = u64_max(message->offset, core->state.message_count);
+    (void)shard_core_write(core, record);
+    return message->offset | SHARD_TIMER_BIT;
+}
+
+enum status core_timer_recall(struct shard_core *core, struct shard_recall *op)
+{
+    uint64_t number = op->timer & ~SHARD_TIMER_BIT;
+    const struct timer_page *page = timer_fold_page(&core->state, op->topic, op->due_ms, number);
+
+    if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
+        return STATUS_OVERLOAD;
+    if (op->due_ms <= core->cluster_ms || number == op->timer || page == NULL ||
+        number - page->first >= page->count)
+        return STATUS_EXPIRED;
+    if (!timer_page_is_waiting(page, number) ||
+        (BUG(core, recall_misses_far) && page->chain.end != 0)) {
+        if (op->due_ms <= page->fired_ms) /* by a clock that was ahead of this one */
+            return STATUS_EXPIRED;
+        op->head.wait.position = shard_core_barrier(core);
+        return STATUS_OK;
+    }
+    op->head.wait.position = shard_core_write(
+        core, &(struct record){ .type = RECORD_RECALL,
+                  .timer_end = { op->topic, page->queue->queue, number, op->due_ms, op->key } });
+    return STATUS_OK;
+}
+
+/* ---- the messages of a page in one block ----------------------------------------------------- */
+
+struct visit {
+    struct shard_core *core;
+    struct topic_id topic; /* the users' */
+    uint32_t number;       /* of the page */
+    struct raw_block *block;
+    uint32_t next;        /* in the block's directory */
+    struct record record; /* the one that was found last, without its lists */
+};
+
+/* False: *want. */
+static bool visit_begin(struct visit *visit, struct shard_core *core, struct timer_page *page,
+    uint64_t position, struct timer_want *want)
+{
+    struct raw_block *block = shard_core_block(core, position);
+
+    *want = (struct timer_want){ page, position, false };
+    if (block == NULL && position >= core->state.trim)
+        return false;
+    if (block != NULL && block == core->open)
+        shard_core_close(core); /* what is written moves an open block's bytes */
+    visit->core = core;
+    visit->topic = topic_of_timers(page->queue->topic);
+    visit->number = page->queue->queue;
+    visit->block = block == NULL ? NULL : raw_block_ref(block);
+    visit->next = 0;
+    return true;
+}
+
+/* NULL: it has gone with its last timer. */
+static struct timer_page *visit_page(const struct visit *visit)
+{
+    const struct shard_queue *queue =
+        shard_state_queue(&visit->core->state, topic_timers(visit->topic), visit->number);
+
+    return queue == NULL ? NULL : queue->timers;
+}
+
+/* To the next copy that is near, or far, whether it waits or not. A block's records were checked
+ * when it was loaded. */
+static bool visit_next(struct visit *visit, bool is_near)
+{
+    const struct raw_block *block = visit->block;
+    struct record *record = &visit->record;
+    int64_t found;
+
+    while (block != NULL && (found = raw_block_find(block, visit->next, topic_timers(visit->topic),
+                                 visit->number, 0)) >= 0) {
+        struct reader in = { bytes_after(
+            bytes_make(block->raw, block->raw_bytes), block->messages[found].at) };
+        struct record_frame frame;
+
+        visit->next = (uint32_t)found + 1;
+        ASSERT(record_next(&in, &frame) == STATUS_OK);
+        ASSERT(record_decode(&frame, record) == STATUS_OK);
+        if ((record->type == RECORD_TIMER || record->type == RECORD_CARRY) &&
+            (record->timer.link == RECORD_LINK_NEAR) == is_near)
+            return true;
+    }
+    return false;
+}
+
+static bool visit_is_waiting(const struct visit *visit)
+{
+    const struct timer_page *page = visit_page(visit);
+
+    return page != NULL && timer_page_is_waiting(page, visit->record.message.offset);
+}
+
+/* `record` gets the whole message, stored now, and is written when `place` has said where to. */
+static void visit_write(struct visit *visit, struct record *record,
+    void (*place)(const struct visit *visit, struct record *record))
+{
+    struct arena arena;
+
+    arena_init(&arena, visit->core->mem, ARENA_BYTES);
+    ASSERT(record_message_decode(raw_block_body(visit->block, visit->next - 1), &arena,
+               &record->message) == STATUS_OK);
+    record->message.store_time_ms = log_time_ms(visit->core);
+    place(visit, record);
+    if (record_bytes(record) <= BLOCK_RAW_BYTES_MAX) { /* no send takes a larger one */
+        (void)shard_core_write(visit->core, record);
+        if (record->type == RECORD_DUE && visit->core->interest_count > 0)
+            core_interest_on_message(visit->core, &record->message);
+    }
+    arena_deinit(&arena);
+}
+
+static void write_step(struct shard_core *core, const struct timer_page *page,
+    enum record_step_kind kind, uint64_t position, uint64_t due_ms)
+{
+    (void)shard_core_write(core, &(struct record){ .type = RECORD_STEP,
+                                     .step = { topic_of_timers(page->queue->topic),
+                                         page->queue->queue, kind, position, due_ms + 1 } });
+}
+
+static void visit_end(
+    struct visit *visit, enum record_step_kind kind, uint64_t position, uint64_t due_ms)
+{
+    const struct timer_page *page = visit_page(visit);
+
+    if (page != NULL && page->waiting_count > 0)
+        write_step(visit->core, page, kind, position, due_ms);
+    if (visit->block != NULL)
+        raw_block_unref(visit->block);
+}
+
+/* ---- what is due ----------------------------------------------------------------------------- */
+
+static void place_due(const struct visit *visit, struct record *record)
+{
+    struct record_message *message = &record->message;
+    const struct shard_queue *queue =
+        shard_state_queue(&visit->core->state, visit->topic, visit->record.timer.queue);
+
+    record->type = RECORD_DUE;
+    record->timer_end =
+        (struct record_timer_end){ .page = visit->number, .number = message->offset };
+    message->topic = visit->topic;
+    message->queue = visit->record.timer.queue;
+    message->offset = queue == NULL ? 0 : queue->next_offset;
+}
+
+uint64_t core_timer_fire_at_ms(const struct shard_core *core)
+{
+    const struct heap_node *first = heap_first(&core->state.timers.due);
+
+    return first == NULL ? UINT64_MAX : first->key;
+}
+
+/* In the order of the log, round and round: a block is read once for all that is overdue in it. */
+static const struct timer_spot *sweep(struct timer_page *page, uint64_t until_ms, bool *is_ahead)
+{
+    const struct timer_spot *spot = timer_page_find(page, page->swept, until_ms);
+
+    if (spot == NULL)
+        spot = timer_page_find(page, 0, until_ms);
+    ASSERT(spot != NULL);
+    const struct timer_spot *next = timer_page_find(page, spot->position + 1, until_ms);
+    *is_ahead = next != NULL && next->position - spot->position <= AHEAD_BLOCKS;
+    page->swept = spot->position;
+    return spot;
+}
+
+enum status core_timer_fire(struct shard_core *core, struct timer_want *want)
+{
+    uint64_t first_ms = core_timer_fire_at_ms(core), now_ms = core->cluster_ms;
+    uint64_t next_ms = UINT64_MAX;
+    struct record record; /* not zeroed: most of it is other types' */
+    struct visit visit;
+    bool is_ahead;
+
+    if (first_ms > now_ms)
+        return STATUS_NOT_FOUND;
+    struct timer_page *page =
+        CONTAINER_OF(heap_first(&core->state.timers.due), struct timer_page, due);
+    uint64_t position = sweep(page, u64_min(now_ms, first_ms + SWEEP_MS), &is_ahead)->position;
+    if (!visit_begin(&visit, core, page, position, want)) {
+        want->is_ahead = is_ahead;
+        return STATUS_AGAIN;
+    }
+    page->swept++;
+    while (visit_next(&visit, true)) {
+        uint64_t due_ms = visit.record.message.delivery_time_ms;
+
+        if (!visit_is_waiting(&visit))
+            continue;
+        if (due_ms > now_ms && !BUG(core, timer_fires_with_block)) {
+            next_ms = u64_min(next_ms, due_ms);
+            continue;
+        }
+        visit_write(&visit, &record, place_due);
+    }
+    visit_end(&visit, RECORD_STEP_SPOT, position, next_ms);
+    return STATUS_OK;
+}
+
+static uint64_t later_ms(const struct shard_core *core, enum status status)
+{
+    return core->cluster_ms + (status == STATUS_CORRUPT ? CORRUPT_MS : UNAVAILABLE_MS);
+}
+
+void core_timer_fire_later(
+    struct shard_core *core, const struct timer_want *want, enum status status)
+{
+    write_step(core, want->page, RECORD_STEP_SPOT, want->position, later_ms(core, status));
+}
+
+/* ---- what is carried forward ----------------------------------------------------------------- */
+
+static void place_carried(const struct visit *visit, struct record *record)
+{
+    record->type = RECORD_CARRY;
+    record->timer = visit->record.timer;
+    record->timer.link = link_of(visit->core, visit_page(visit), record->message.delivery_time_ms);
+}
+
+static void carry(struct visit *visit)
+{
+    struct shard_core *core = visit->core;
+    struct record record;
+
+    if (!visit_is_waiting(visit))
+        return;
+    if (core->open != NULL && core->open->raw_bytes >= CARRIED_BYTES)
+        shard_core_close(core);
+    visit_write(visit, &record, place_carried);
+}
+
+static enum status carry_spot(
+    struct shard_core *core, struct timer_page *page, uint64_t position, struct timer_want *want)
+{
+    struct visit visit;
+
+    if (!visit_begin(&visit, core, page, position, want))
+        return STATUS_AGAIN;
+    while (visit_next(&visit, true))
+        carry(&visit);
+    visit_end(&visit, RECORD_STEP_SPOT, position, UINT64_MAX);
+    return STATUS_OK;
+}
+
+/* Where no record names the block before, since blocks were lost, each one is looked into. */
+static enum status carry_walk(
+    struct shard_core *core, struct timer_page *page, struct timer_want *want)
+{
+    uint64_t position = page->walk.end - 1, end = position;
+    struct visit visit;
+
+    if (!visit_begin(&visit, core, page, position, want))
+        return STATUS_AGAIN;
+    while (visit_next(&visit, false)) {
+        if (visit.record.timer.link > RECORD_LINK_FAR)
+            end = u64_min(end, visit.record.timer.link - RECORD_LINK_FAR);
+        carry(&visit);
+    }
+    if (position < core->state.trim || BUG(core, timer_walk_stops))
+        end = 0;
+    visit_end(&visit, RECORD_STEP_WALK, end, UINT64_MAX);
+    return STATUS_OK;
+}
+
+static uint64_t walk_at_ms(const struct shard_core *core, const struct timer_chain *chain)
+{
+    if (chain->end == 0)
+        return UINT64_MAX;
+    return chain->due_ms - u64_min(chain->due_ms, core->limits.timer_near_ms / LEAD_PARTS);
+}
+
+/* The page that has to be carried first, or NULL; sets when that is. Of several whose time has come
+ * it is the one whose messages are due first. */
+static struct timer_page *look(struct shard_core *core)
+{
+    struct timer_page *page, *best = NULL;
+    uint64_t best_ms = UINT64_MAX, look_ms = UINT64_MAX;
+
+    for (uint32_t at = 0; (page = timer_fold_next(&core->state, &at)) != NULL;) {
+        uint64_t near_ms = u64_min(walk_at_ms(core, &page->chain), walk_at_ms(core, &page->walk));
+        bool is_now = page->walk.end != 0 || timer_page_lowest(page) < core->carry_below;
+        uint64_t at_ms = u64_max(is_now ? 0 : near_ms, page->retry_ms);
+
+        look_ms = u64_min(look_ms, at_ms);
+        if (at_ms <= core->cluster_ms && (best == NULL || near_ms < best_ms)) {
+            best = page;
+            best_ms = near_ms;
+        }
+    }
+    core->state.timers.look_ms = look_ms;
+    return best;
+}
+
+uint64_t core_timer_carry_at_ms(struct shard_core *core)
+{
+    if (core->state.timers.look_ms == 0)
+        (void)look(core);
+    return core->state.timers.look_ms;
+}
+
+enum status core_timer_carry(struct shard_core *core, struct timer_want *want)
+{
+    struct timer_page *page = core->state.timers.look_ms > core->cluster_ms ? NULL : look(core);
+
+    if (page == NULL)
+        return STATUS_NOT_FOUND;
+    if (page->walk.end != 0)
+        return carry_walk(core, page, want);
+    const struct timer_spot *oldest = timer_page_find(page, 0, UINT64_MAX);
+    if (oldest != NULL && oldest->position < core->carry_below &&
+        walk_at_ms(core, &page->chain) > core->cluster_ms)
+        return carry_spot(core, page, oldest->position, want);
+    if (core->open != NULL && core->open->position < page->chain.end)
+        shard_core_close(core); /* no block is in two chains */
+    write_step(core, page, RECORD_STEP_BEGIN, 0, UINT64_MAX);
+    return STATUS_OK;
+}
+
+void core_timer_carry_later(
+    struct shard_core *core, const struct timer_want *want, enum status status)
+{
+    want->page->retry_ms = later_ms(core, status);
+}

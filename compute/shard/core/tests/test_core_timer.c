@@ -1,0 +1,294 @@
+/* Goal: each message becomes due once, at its time and never before, unless it was recalled,
+ * whatever happens to the log's time, its owner and its old blocks. Method: a core with its log in
+ * memory; cases, then drawn stories beside a model. */
+#include "base/prng.h"
+#include "compute/shard/core/hold.h"
+#include "compute/shard/core/tests/timer_harness.h"
+
+TestSuite(core_timer, .init = begin, .fini = end);
+
+Test(core_timer, due_to_the_millisecond_and_in_the_past_at_once)
+{
+    cr_expect_eq(send_at(1, START_MS).timer, 0, "an offset of its queue");
+    cr_expect_neq(send_at(2, START_MS + 2).timer & SHARD_TIMER_BIT, 0);
+    (void)send_at(3, START_MS + 1);
+    work_at(START_MS);
+    cr_expect_eq(due_count(), 1);
+    cr_expect_eq(core_timer_fire_at_ms(&harness.core), START_MS + 1);
+    work_at(START_MS + 1);
+    cr_expect_eq(due_count(), 2);
+    work_at(START_MS + 2);
+    cr_expect_eq(due_count(), 3);
+    cr_expect_eq(harness.core.state.queue_count, 1, "its page has gone");
+}
+
+Test(core_timer, a_log_that_is_ahead_makes_nothing_early)
+{
+    set_time(START_MS + 30000);
+    (void)send_at(1, START_MS + 31000);
+    harness.now_ms = START_MS;
+    take_over();
+    (void)send_at(2, START_MS + 10000); /* the log's time has passed it */
+    work_at(START_MS + 9999);
+    cr_expect_eq(due_count(), 0);
+    work_at(START_MS + 30999);
+    cr_expect_eq(due_count(), 1);
+    work_at(START_MS + 31000);
+    cr_expect_eq(due_count(), 2);
+}
+
+Test(core_timer, time_that_is_set_back_moves_no_due_time)
+{
+    struct shard_recall fired = send_at(1, START_MS + 600000);
+
+    (void)send_at(2, START_MS + 900000);
+    work_at(START_MS + 700000);
+    set_time(START_MS);
+    cr_assert(shard_core_set_back(&harness.core));
+    cr_expect_eq(recall(fired), STATUS_EXPIRED, "it is out, whatever the clock says");
+    work_at(START_MS + 899999);
+    cr_expect_eq(due_count(), 1);
+    work_at(START_MS + 900000);
+    cr_expect_eq(due_count(), 2);
+}
+
+Test(core_timer, recall)
+{
+    struct shard_recall first = send_at(1, START_MS + 100), late = send_at(2, START_MS + 100);
+
+    cr_expect_eq(send_at(1, START_MS + 100).timer, first.timer, "a resend");
+    cr_expect_eq(recall(first), STATUS_OK);
+    take_over();
+    cr_expect_eq(recall(first), STATUS_OK, "once more");
+    struct shard_recall again = send_at(1, START_MS + 100);
+    cr_expect_neq(again.timer, first.timer, "no resend any more");
+    cr_expect_eq(recall(first), STATUS_OK, "and that is not what the old handle names");
+    cr_expect_eq(send_at(1, START_MS + 100).timer, again.timer);
+    cr_expect_eq(recall(send_at(3, START_MS)), STATUS_EXPIRED);
+    set_time(START_MS + 100);
+    cr_expect_eq(recall(late), STATUS_EXPIRED);
+    work_at(START_MS + 100);
+    cr_expect_eq(due_count(), 3);
+}
+
+Test(core_timer, an_old_handle_names_nothing_in_a_later_page)
+{
+    struct shard_recall old = send_at(1, START_MS + 600000);
+
+    work_at(START_MS + 600000);
+    set_time(START_MS);
+    cr_assert(shard_core_set_back(&harness.core));
+    (void)send_at(2, START_MS + 600000);
+    cr_expect_eq(recall(old), STATUS_EXPIRED);
+    cr_expect_eq(timer_fold_waiting(&harness.core.state), 1);
+}
+
+Test(core_timer, far_ones_take_no_memory_and_are_not_read_until_they_come_near)
+{
+    const uint64_t due_ms = START_MS + 40 * DAY_MS, count = 3 * TIMER_PAGE_COUNT;
+    struct shard_recall last;
+
+    for (uint64_t i = 0; i < count; i++) {
+        last = send_at(i, due_ms + i % 1000);
+        if (i % 8 == 0)
+            harness_flush(&harness);
+    }
+    cr_expect_lt(shard_state_memory(&harness.core.state), 2000);
+    work_at(due_ms - HOUR_MS);
+    cr_expect_eq(harness.load_count, 0);
+    cr_expect_eq(recall(last), STATUS_OK);
+    work_at(due_ms - 1);
+    cr_expect_leq(harness.load_count, count / 8 + 3, "each block once");
+    cr_expect_eq(due_count(), 0);
+    work_at(due_ms + 999);
+    cr_expect_eq(due_count(), count - 1);
+}
+
+Test(core_timer, a_deleted_topic_takes_its_timers_along)
+{
+    (void)send_at(1, START_MS + 100);
+    (void)send_at(2, START_MS + DAY_MS);
+    shard_core_forget(&harness.core, (struct topic_id){ TOPIC }, (struct group_id){ 0 });
+    cr_expect_eq(harness.core.state.queue_count, 0);
+    cr_expect_eq(hold_lowest(&harness.core.state), UINT64_MAX);
+    work_at(START_MS + DAY_MS);
+    cr_expect_eq(due_count(), 0);
+}
+
+Test(core_timer, a_block_that_cannot_be_read_delays_no_other)
+{
+    struct timer_want want;
+
+    (void)send_at(1, START_MS + 100);
+    harness_flush(&harness);
+    (void)send_at(2, START_MS + 200);
+    take_over();
+    set_time(START_MS + 200);
+    cr_assert_eq(core_timer_fire(&harness.core, &want), STATUS_AGAIN);
+    core_timer_fire_later(&harness.core, &want, STATUS_UNAVAILABLE);
+    work_at(START_MS + 200);
+    cr_expect_eq(due_count(), 1);
+    work_at(START_MS + 1200);
+    cr_expect_eq(due_count(), 2);
+}
+
+/* Whichever block was lost and given up, before or behind the checkpoint, the messages of all
+ * others come. */
+Test(core_timer, a_lost_block_takes_only_its_own)
+{
+    for (uint64_t round = 0; round < 20; round++) {
+        uint64_t lost = round / 4, due_ms = START_MS + (round % 2 == 0 ? 100 : DAY_MS);
+
+        end();
+        begin();
+        for (uint64_t i = 0; i < 5; i++) {
+            (void)send_at(i, due_ms);
+            harness_flush(&harness);
+        }
+        if (round % 4 < 2)
+            checkpoint();
+        harness.blocks[lost].raw_bytes = harness.blocks[lost].record_count = 0;
+        if (round % 4 < 2) {
+            take_over();
+        } else {
+            shard_state_deinit(&harness.core.state);
+            shard_state_init(&harness.core.state, &harness.mem, false);
+            raw_cache_deinit(&harness.core.cache);
+            harness.core.state.has_gap = true;
+            for (uint64_t i = 0; i < 5; i++)
+                cr_assert_eq(shard_state_fold(&harness.core.state,
+                                 bytes_make(harness.blocks[i].raw, harness.blocks[i].raw_bytes),
+                                 harness.blocks[i].record_count, i),
+                    STATUS_OK);
+            harness.core.state.has_gap = false;
+        }
+        work_at(due_ms);
+        cr_expect_eq(due_count(), 4, "round %u", (unsigned)round);
+        cr_expect_eq(harness.core.state.timers.page_count, 0, "round %u", (unsigned)round);
+    }
+}
+
+/* ---- drawn stories --------------------------------------------------------------------------- */
+
+#define VALUES 1500u
+
+struct story {
+    struct prng prng;
+    struct shard_recall sent[VALUES];
+    bool is_over[VALUES]; /* due or recalled */
+    uint64_t count, read_position;
+};
+
+/* What the log has made due since the last look. */
+static void read_log(struct story *story)
+{
+    harness_flush(&harness);
+    for (; story->read_position < harness.block_count; story->read_position++) {
+        const struct harness_block *block = &harness.blocks[story->read_position];
+        struct reader in = { bytes_make(block->raw, block->raw_bytes) };
+        struct record_frame frame;
+        struct record record;
+        uint64_t value;
+
+        while (record_next(&in, &frame) == STATUS_OK) {
+            cr_assert_eq(record_decode(&frame, &record), STATUS_OK);
+            if (record.type != RECORD_DUE)
+                continue;
+            memcpy(&value, record.message.body.base, sizeof(value));
+            cr_assert(!story->is_over[value]);
+            cr_assert_geq(record.message.store_time_ms, story->sent[value].due_ms);
+            story->is_over[value] = true;
+        }
+    }
+}
+
+/* The last record of a step is lost with its owner, as when it began a block of its own. */
+static void crash_in_step(struct story *story)
+{
+    read_log(story);
+    (void)step(prng_chance(&story->prng, 500) ? core_timer_carry : core_timer_fire);
+    harness_flush(&harness);
+    if (story->read_position < harness.block_count) {
+        struct harness_block *block = &harness.blocks[harness.block_count - 1];
+        struct reader in = { bytes_make(block->raw, block->raw_bytes) };
+        struct record_frame frame;
+
+        while (record_next(&in, &frame) == STATUS_OK && reader_left(&in) > 0)
+            continue;
+        block->raw_bytes -= (uint32_t)frame.size_bytes;
+        block->record_count--;
+    }
+    take_over();
+}
+
+static void trim_all(struct story *story)
+{
+    read_log(story);
+    uint64_t position = harness.block_count;
+
+    (void)hold_ask(&harness.core, position);
+    while (step(core_timer_carry))
+        continue;
+    cr_assert_geq(hold_lowest(&harness.core.state), position);
+    while (harness.core.checkpoint.is_open)
+        (void)shard_core_checkpoint_step(&harness.core);
+    checkpoint();
+    shard_core_trim(&harness.core, position);
+}
+
+static void story_step(struct story *story)
+{
+    uint64_t lot = prng_below(&story->prng, 1000), some = prng_below(&story->prng, VALUES);
+    uint64_t ahead_ms = 1 + prng_below(&story->prng, UINT64_C(10) << prng_below(&story->prng, 24));
+
+    if (lot < 300) {
+        story->sent[story->count] = send_at(story->count, harness.now_ms + ahead_ms);
+        story->count++;
+    } else if (lot < 400 && some < story->count) {
+        bool is_early = story->sent[some].due_ms > harness.now_ms;
+
+        cr_assert_eq(recall(story->sent[some]), is_early ? STATUS_OK : STATUS_EXPIRED);
+        story->is_over[some] |= is_early;
+    } else if (lot < 500) {
+        set_time(harness.now_ms + ahead_ms / 64);
+    } else if (lot < 650) {
+        (void)step(core_timer_carry);
+    } else if (lot < 850) {
+        (void)step(core_timer_fire);
+    } else if (lot < 920) {
+        read_log(story);
+    } else if (lot < 990 && shard_core_checkpoint_step(&harness.core)) {
+        read_log(story);
+        harness.checkpoint = 1 + harness.core.checkpoint_begin;
+        cr_assert_eq(harness_replay(&harness, harness.checkpoint - 1, true),
+            shard_state_hash(&harness.core.state));
+    } else if (lot >= 990 && lot < 998) {
+        crash_in_step(story);
+    } else if (lot >= 998) {
+        trim_all(story);
+    }
+}
+
+Test(core_timer, drawn_stories)
+{
+    static struct story story;
+
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        end();
+        begin_with((struct shard_limits){ .cache_bytes_max = 1,
+            .checkpoint_part_bytes = 800,
+            .timer_near_ms = seed % 2 == 0 ? 0 : 700000 });
+        memset(&story, 0, sizeof(story));
+        prng_init(&story.prng, seed);
+        while (story.count < VALUES)
+            story_step(&story);
+        for (uint64_t hour = 0; hour <= 25; hour++) {
+            work_at(harness.now_ms + HOUR_MS);
+            read_log(&story);
+            for (uint64_t i = 0; i < VALUES; i++)
+                cr_assert(story.is_over[i] || story.sent[i].due_ms > harness.now_ms);
+        }
+        trim_all(&story);
+        cr_expect_eq(harness.core.state.timers.page_count, 0);
+    }
+}

@@ -1,0 +1,100 @@
+/* See shard_timer.h. */
+#include "compute/shard/shard_timer.h"
+
+#include "compute/shard/core/core_timer.h"
+#include "compute/shard/shard_private.h"
+
+#define WINDOW_BYTES (512u << 10)
+#define STEPS_MAX    64u   /* blocks in a turn */
+#define LOOK_MS      1000u /* cluster time may leap */
+
+struct lane_work {
+    enum status (*step)(struct shard_core *core, struct timer_want *want);
+    void (*later)(struct shard_core *core, const struct timer_want *want, enum status status);
+};
+
+/* True: it has done all that there is now. Else a turn follows whatever it waits for. */
+static bool lane_run(struct shard *shard, struct shard_timer_lane *lane, struct lane_work work)
+{
+    struct shard_core *core = &shard->core;
+
+    if (shard->log.durable >= lane->written_end)
+        lane->written_bytes = 0;
+    for (uint32_t i = 0; i < STEPS_MAX; i++) {
+        uint64_t before_bytes = core->state.raw_bytes;
+        struct timer_want want;
+
+        if (lane->written_bytes >= WINDOW_BYTES ||
+            shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
+            return false;
+        enum status status = work.step(core, &want);
+        if (status == STATUS_NOT_FOUND) {
+            shard_load_release(&lane->load);
+            return true;
+        }
+        if (status == STATUS_AGAIN)
+            status = shard_load_want(shard, &lane->load, want.position, want.is_ahead);
+        if (status == STATUS_AGAIN)
+            return false;
+        if (status != STATUS_OK)
+            work.later(core, &want, status);
+        lane->written_bytes += core->state.raw_bytes - before_bytes;
+        lane->written_end = core->next_position + (core->open != NULL);
+    }
+    shard_turn_later(shard);
+    return false;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct shard *shard = CONTAINER_OF(timer, struct shard, timers.timer);
+
+    shard->timers.timer_ms = 0;
+    shard_turn_later(shard);
+}
+
+/* Without space nothing becomes due, as nothing is sent. Carrying goes on: a trim waits for it. */
+void shard_timer_turn(struct shard *shard)
+{
+    struct shard_timers *timers = &shard->timers;
+    struct shard_core *core = &shard->core;
+
+    if (BUG(shard->env, timer_by_wall_clock))
+        core->cluster_ms = env_wall_ms(shard->env);
+    bool is_fired =
+        !shard->log.is_full && lane_run(shard, &timers->fire,
+                                   (struct lane_work){ core_timer_fire, core_timer_fire_later });
+    bool is_carried = lane_run(
+        shard, &timers->carry, (struct lane_work){ core_timer_carry, core_timer_carry_later });
+    uint64_t at_ms = core->cluster_ms + LOOK_MS;
+
+    if (is_fired)
+        at_ms = u64_min(at_ms, core_timer_fire_at_ms(core));
+    if (is_carried)
+        at_ms = u64_min(at_ms, core_timer_carry_at_ms(core));
+    if (timers->timer_ms != 0 && timers->timer_ms <= at_ms)
+        return;
+    timers->timer_ms = at_ms;
+    env_timer_after_ms(
+        shard->env, &timers->timer, at_ms - u64_min(at_ms, core->cluster_ms), on_timer);
+}
+
+uint64_t shard_timer_next_ms(struct shard *shard)
+{
+    shard->core.state.timers.look_ms = 0; /* pages may have gone since */
+    return u64_min(core_timer_fire_at_ms(&shard->core), core_timer_carry_at_ms(&shard->core));
+}
+
+bool shard_timer_stop(struct shard *shard)
+{
+    bool is_idle = shard_load_stop(&shard->timers.fire.load);
+
+    env_timer_stop(shard->env, &shard->timers.timer);
+    return shard_load_stop(&shard->timers.carry.load) && is_idle;
+}
+
+void shard_timer_deinit(struct shard *shard)
+{
+    shard_load_deinit(&shard->timers.fire.load);
+    shard_load_deinit(&shard->timers.carry.load);
+}

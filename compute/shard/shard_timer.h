@@ -1,0 +1,26 @@
+/* The owner's work for timers (core/core_timer.h): it loads blocks, makes messages due and carries
+ * the others forward, in the shard's turns and a little in each. */
+#pragma once
+
+#include "compute/shard/shard_load.h"
+
+/* One kind of work. It has a window of bytes that are not durable: clients get the rest. */
+struct shard_timer_lane {
+    struct shard_load load;
+    uint64_t written_bytes;
+    uint64_t written_end; /* log position behind them */
+};
+
+struct shard_timers {
+    struct shard_timer_lane fire, carry;
+    struct env_timer timer;
+    uint64_t timer_ms; /* cluster time that it is set for; 0: it is not */
+};
+
+/* In a turn, while the shard serves and knows what time it is. */
+void shard_timer_turn(struct shard *shard);
+/* Cluster time at which the shard needs an owner; UINT64_MAX: never. */
+uint64_t shard_timer_next_ms(struct shard *shard);
+/* False: something is still in flight. */
+bool shard_timer_stop(struct shard *shard);
+void shard_timer_deinit(struct shard *shard);

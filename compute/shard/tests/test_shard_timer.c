@@ -1,0 +1,123 @@
+/* Goal: a shard makes messages due by itself, on time, while its log is trimmed, its owners change
+ * and its storage is away; and it sleeps only where no timer is near. Method: one shard with peers
+ * in memory. */
+#include "compute/shard/shard_sleep.h"
+#include "compute/shard/tests/shard_scene.h"
+
+static struct scene scene;
+
+static void begin(void)
+{
+    scene_open(&scene, 77, 3);
+    scene.format = FORMAT_TYPES;
+    scene.retention_ms = 16000;
+    scene.limits.timer_near_ms = 70000;
+    start_node(&scene);
+    until_serving(&scene);
+}
+
+static void end(void)
+{
+    scene_close(&scene);
+}
+
+TestSuite(shard_timer, .init = begin, .fini = end);
+
+static void send_at(uint64_t due_ms)
+{
+    uint64_t id = env_sim_now_ns(scene.world);
+    struct one_send one = { .message = { .message_id = bytes_make(&id, sizeof(id)),
+                                .body = BYTES_LITERAL("body"),
+                                .delivery_time_ms = due_ms } };
+
+    one.op = (struct shard_send){
+        .topic = { 7 }, .messages = &one.message, .message_count = 1, .head.done = on_one
+    };
+    shard_send_submit(scene.shard, &one.op);
+    cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
+    cr_assert_eq(one.op.head.status, STATUS_OK);
+}
+
+static void run_until_ms(uint64_t wall_ms)
+{
+    run_ms(&scene, wall_ms - wall(&scene));
+}
+
+static void restart(void)
+{
+    crash_node(&scene);
+    start_node(&scene);
+    until_serving(&scene);
+}
+
+Test(shard_timer, what_waits_outlives_retention_and_holds_nothing_back)
+{
+    uint64_t near_ms = wall(&scene) + 60000, far_ms = wall(&scene) + 300000;
+
+    for (unsigned i = 0; i < 20; i++) {
+        send_at(near_ms);
+        send_at(far_ms);
+    }
+    send_many(&scene, 5);
+    run_ms(&scene, 30000);
+    cr_expect_geq(scene.fake->shard.trim, 45);
+    restart();
+    run_until_ms(near_ms - 1);
+    cr_expect_eq(messages_left(&scene), 0);
+    run_ms(&scene, 500);
+    cr_expect_eq(messages_left(&scene), 20);
+    run_ms(&scene, 14000);
+    cr_expect_eq(messages_left(&scene), 20, "retention counts from the due time");
+    run_until_ms(far_ms - 1);
+    cr_expect_eq(messages_left(&scene), 0);
+    run_ms(&scene, 3);
+    cr_expect_eq(messages_left(&scene), 20);
+    run_ms(&scene, 60000);
+    uint32_t append_count = scene.fake->append_count;
+    run_ms(&scene, 200000);
+    cr_expect_eq(scene.fake->append_count, append_count, "it writes on its own account");
+    cr_expect_eq(env_sim_log_errors(scene.world), 0);
+}
+
+Test(shard_timer, storage_that_is_away_or_full_makes_it_late_and_loses_nothing)
+{
+    scene.limits.cache_bytes_max = 1;
+    restart();
+    send_at(wall(&scene) + 2000);
+    send_at(wall(&scene) + 50000);
+    send_many(&scene, 3);
+    memset(scene.fake->is_node_down, true, sizeof(scene.fake->is_node_down));
+    run_ms(&scene, 5000);
+    cr_expect_eq(messages_left(&scene), 3);
+    memset(scene.fake->is_node_down, false, sizeof(scene.fake->is_node_down));
+    run_ms(&scene, 4000);
+    cr_expect_eq(messages_left(&scene), 4);
+    scene.fake->is_nearly_full = true;
+    run_ms(&scene, 50000);
+    cr_expect_eq(messages_left(&scene), 0, "trims go on, and nothing becomes due");
+    scene.fake->is_nearly_full = false;
+    run_ms(&scene, 4000);
+    cr_expect_eq(messages_left(&scene), 1);
+}
+
+Test(shard_timer, it_sleeps_until_a_timer_is_near)
+{
+    uint64_t due_ms = wall(&scene) + 14000;
+    struct sleep_idle idle;
+
+    send_at(due_ms);
+    cr_expect(!shard_sleep_is_idle(scene.shard, 1000, 0, &idle));
+    run_ms(&scene, 1500);
+    cr_assert(shard_sleep_is_idle(scene.shard, 1000, 0, &idle));
+    shard_sleep_begin(scene.shard);
+    shard_close(scene.shard, true, on_closed, &scene);
+    cr_assert(env_sim_run_while_not(scene.world, &scene.is_closed, 5 * SECOND_NS));
+    cr_expect_eq(scene.fake->shard.sleep.due_ms, due_ms);
+    run_until_ms(due_ms - SLEEP_DUE_LEAD_MS);
+    start_shard(&scene);
+    until_serving(&scene);
+    run_ms(&scene, 2000);
+    cr_expect(!shard_sleep_is_idle(scene.shard, 1000, scene.shard->epoch, &idle));
+    run_until_ms(due_ms + 500);
+    cr_expect_eq(messages_left(&scene), 1);
+}
