@@ -94,3 +94,14 @@ void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll)
         instance == NULL || instance->route == META_ROUTE_ACCESS_POINT ||
         !asker_is_new(op->gateway, asker_key(op, request->message_queue, poll), poll->attempt_id);
 }
+
+/* Go's push consumer goes on to the next message of an answer while a failed one waits for its
+ * retry. That of C++ retries without end, and makes no dead letter, unless an answer has one. */
+uint32_t grpc_ordered_batch(const struct grpc_op *op, const struct receive_op *poll)
+{
+    bool is_push = (poll->order & SHARD_ORDER_ONE_LANE) != 0;
+
+    if (is_push && (op->language == CLIENT_GO || op->language == CLIENT_CPP))
+        return 1;
+    return RECEIVE_MESSAGES_MAX;
+}

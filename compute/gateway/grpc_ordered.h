@@ -12,3 +12,5 @@ bool grpc_ordered_check_send(
     struct grpc_op *op, const struct record_message *messages, uint32_t count);
 /* Makes the poll of a ReceiveMessage an ordered one. It has its topic. */
 void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll);
+/* The most messages that this client can be given in one answer to that poll. */
+uint32_t grpc_ordered_batch(const struct grpc_op *op, const struct receive_op *poll);

@@ -289,7 +289,7 @@ static void receive_start(struct grpc_op *op)
     if (state->request->auto_renew)
         session->kind = SESSION_PUSH;
     session->group = poll->group;
-    uint64_t allowance = grpc_given_allowance(op, session);
+    uint64_t allowance = u64_min(grpc_given_allowance(op, session), grpc_ordered_batch(op, poll));
     if (session->poll_count >= op->node->config->poll_limit_per_client || allowance == 0) {
         receive_hold(op, session);
         return;

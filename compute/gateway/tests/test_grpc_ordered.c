@@ -109,6 +109,27 @@ Test(grpc_ordered, shards_hear_how_it_is_ordered)
     cr_assert_eq(fake_reads.last_receive.retry.fixed_ms, 3000);
 }
 
+Test(grpc_ordered, push_consumers_of_go_and_cpp_get_one_message_at_a_time)
+{
+    static const struct {
+        const char *language, *group;
+        bool is_push;
+        uint32_t message_max;
+    } cases[] = { { "GO", "gfifo", true, 1 }, { "CPP", "gfifo", true, 1 },
+        { "JAVA", "gfifo", true, 16 }, { "GO", "gfifo", false, 16 }, { "GO", "g", true, 16 } };
+
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct caller caller = { .language = cases[i].language };
+        V2(ReceiveMessageRequest) *request = make_receive(&r, "fifo", cases[i].group, 16);
+
+        request->auto_renew = cases[i].is_push;
+        request->long_polling_timeout = make_duration(&r, 200);
+        ask_start(&r, &asked, "ReceiveMessage", &request->base, &caller, 3000);
+        ask_wait(&asked);
+        cr_assert_eq(fake_reads.last_receive.message_max, cases[i].message_max, "case %u", i);
+    }
+}
+
 Test(grpc_ordered, what_may_be_a_repetition_asks_all_shards_first)
 {
     cr_assert_eq(receive("one", true), 2 * CR_SHARDS); /* the connection's first */
