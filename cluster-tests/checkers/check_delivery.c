@@ -166,10 +166,12 @@ void check_delivery_run(struct check *check)
         (void)snprintf(story.name, sizeof(story.name), "%s of group %.50s",
             check_place(check, story.got[0], place),
             history_name_text(check->history, story.got[0]->group));
+        first += story.count;
+        if (check_is_rewound(check, story.got[0]))
+            continue;
         acked_stays(&story);
         attempts_grow(&story);
         log_agrees(&story);
         exclusive(&story);
-        first += story.count;
     }
 }

@@ -22,6 +22,8 @@ struct check {
     struct check_list uncertain;  /* RECEIVE as info, by group, invocation */
     struct check_list given;      /* GIVEN by group, topic, queue, offset, attempt */
     struct check_list recalls;    /* RECALL by value */
+    struct check_list writes;     /* RESET and COMMIT by group, topic, queue, offset */
+    struct check_list reads;      /* POSITION and LAG, the same */
     bool has_stored;
 };
 
@@ -44,7 +46,13 @@ bool check_is_promised(const struct check *check, check_ref send, uint64_t until
 uint64_t check_drained_us(check_ref group);
 /* A receive of this group that ended uncertain and was invoked before `us`. */
 bool check_has_uncertain(const struct check *check, uint32_t group, uint64_t us);
+/* A write of its group's position may have brought this message again: C13 judges its
+ * deliveries. */
+bool check_is_rewound(const struct check *check, check_ref delivery);
+/* The group's position may have been written somewhere: a message may be its dead letter twice. */
+bool check_is_reset(const struct check *check, uint32_t group);
 
+void check_offsets_run(struct check *check); /* C13 */
 void check_durable_run(struct check *check); /* C1 C2 C3 C8 C19 */
 void check_order_run(struct check *check);   /* C7 C15 */
 uint64_t check_hidden_until_us(check_ref got, const check_ref *answers, size_t count);

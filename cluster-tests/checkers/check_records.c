@@ -22,11 +22,14 @@ static void one_record(struct check *check)
 {
     const struct check_list *list = &check->values;
     char before[96], now[96];
+    uint32_t group;
 
     for (size_t i = 1; i < list->count; i++) {
         check_ref a = list->at[i - 1], b = list->at[i];
 
         if (a->value != b->value || a->topic != b->topic || check_compare_place(a, b) == 0)
+            continue;
+        if (check_is_dead_topic(check, b->topic, &group) && check_is_reset(check, group))
             continue;
         if (is_in_window(check, b))
             check_breach(check, 9, "value %llu stands at %s and at %s", U64(b->value),
@@ -176,6 +179,8 @@ static void dead_letters(struct check *check)
     for (size_t g = 0; g < check->groups.count; g++) {
         check_ref group = check->groups.at[g];
 
+        if (check_is_reset(check, group->group))
+            continue;
         for (size_t i = 0; group->max > 0 && i < check->sends.count; i++) {
             check_ref send = check->sends.at[i];
 

@@ -8,7 +8,7 @@
 #include "net/json.h"
 
 static const char *const kinds[] = { NULL, "send", "got", "receive", "ack", "hide", "stored",
-    "group", "given", "recall" };
+    "group", "given", "recall", "reset", "commit", "position", "lag" };
 static const char *const outcomes[] = { "ok", "fail", "info" };
 
 void history_init(struct history *history, struct mem *mem)
@@ -139,6 +139,9 @@ static void write_event(const struct history *history, const struct history_even
     write_known(out, "due", e->due_us);
     write_known(out, "stored", e->stored_us);
     write_known(out, "max", e->max);
+    write_known(out, "end", e->end);
+    write_known(out, "lag", e->lag);
+    write_known(out, "inflight", e->inflight);
     write_known(out, "code", e->code);
     if (e->is_renewed)
         (void)fprintf(out, ",\"renewed\":true");
@@ -170,7 +173,8 @@ static const char *read_event(struct history *history, const struct json_value *
     uint8_t raw[8];
 
     if (kind < 0)
-        return "f is none of send got receive ack hide stored group given recall";
+        return "f is none of send got receive ack hide stored group given recall reset commit "
+               "position lag";
     if (outcome < 0)
         return "o is none of ok fail info";
     if (json_get(line, "hash") != NULL) {
@@ -201,6 +205,9 @@ static const char *read_event(struct history *history, const struct json_value *
     e->due_us = json_get_u64(line, "due", 0);
     e->stored_us = json_get_u64(line, "stored", 0);
     e->max = (uint32_t)json_get_u64(line, "max", 0);
+    e->end = json_get_u64(line, "end", 0);
+    e->lag = json_get_u64(line, "lag", 0);
+    e->inflight = json_get_u64(line, "inflight", 0);
     e->code = (uint32_t)json_get_u64(line, "code", 0);
     e->is_renewed = json_get_bool(line, "renewed", false);
     e->is_drained = json_get_bool(line, "drained", false);

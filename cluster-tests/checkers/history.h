@@ -5,7 +5,7 @@
  * A line is one object; what does not apply is left out. Times are microseconds of one clock that
  * all clients share.
  *
- *   f        send got receive ack hide stored given group recall
+ *   f        send got receive ack hide stored given group recall reset commit position lag
  *   o        ok, fail (the answer says: no effect), info (anything else: it may have happened)
  *   p        the logical client           t0 t1   invoked, completed
  *   topic group value hash shard queue offset epoch attempt told code
@@ -18,7 +18,11 @@
  * receive: one that ended as info (what it took is not known). stored: one message on one replica's
  * disk after the end. given: one delivery of one message as a replica's log has it. group: a group
  * that consumed the topic; drained: until nothing was left, which was at t1 (none: at the end);
- * max: attempts before a message goes to "%DLQ%<group>". recall: of a value. */
+ * max: attempts before a message goes to "%DLQ%<group>". recall: of a value.
+ *
+ * Of a group in one queue. reset, commit: it is put at `offset`, by an operator or a client; an
+ * uncertain reset may have none. position: its committed offset was read. lag: the same, with the
+ * queue's `end`, and `lag` and `inflight` in messages. */
 #pragma once
 
 #include <stdio.h>
@@ -37,6 +41,10 @@ enum history_kind {
     HISTORY_GROUP,
     HISTORY_GIVEN,
     HISTORY_RECALL,
+    HISTORY_RESET,
+    HISTORY_COMMIT,
+    HISTORY_POSITION,
+    HISTORY_LAG,
 };
 
 #define HISTORY_SLACK_US 50000u
@@ -61,6 +69,7 @@ struct history_event {
     uint64_t shard, offset, epoch; /* epoch 0: unknown */
     uint64_t hidden_ms;
     uint64_t due_us, stored_us; /* SEND, GOT; 0: none */
+    uint64_t end, lag, inflight; /* LAG */
 };
 
 struct history {

@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_isolation.h"
+#include "cluster-tests/sim/sim_offsets.h"
 #include "net/hmac.h"
 #include "net/grpc.h"
 
@@ -329,6 +330,8 @@ static void on_timer(struct env_timer *timer)
         sim_client_next(process, 1 + prng_below(&process->prng, 100));
     else if (process->kind == SIM_PRODUCER)
         sim_producer_step(process);
+    else if (process->kind == SIM_COMMITTER)
+        sim_offsets_step(process);
     else if (process->kind == SIM_PROBE)
         sim_isolation_step(process);
     else

@@ -45,7 +45,7 @@ struct sim_machine {
     char authorization[256], client_id[32];
 };
 
-enum sim_kind_of_process { SIM_PRODUCER, SIM_CONSUMER, SIM_PROBE };
+enum sim_kind_of_process { SIM_PRODUCER, SIM_CONSUMER, SIM_PROBE, SIM_COMMITTER };
 
 typedef void (*sim_message_cb)(struct grpc_client_call *call, struct bytes message, void *context);
 typedef void (*sim_end_cb)(

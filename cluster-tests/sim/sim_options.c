@@ -157,6 +157,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
             *field(options, &table[i]) = number;
             if (table[i].at == offsetof(struct sim_options, years) && number != 0)
                 sim_years_draw(options);
+            if (table[i].at == offsetof(struct sim_options, offsets) && number != 0)
+                options->retention_s = 0;
             return STATUS_OK;
         }
     }

@@ -10,6 +10,7 @@
 #include "cluster-tests/sim/sim_elastic.h"
 #include "cluster-tests/sim/sim_join.h"
 #include "cluster-tests/sim/sim_neighbour.h"
+#include "cluster-tests/sim/sim_offsets.h"
 #include "cluster-tests/sim/sim_operator.h"
 #include "cluster-tests/sim/sim_restore.h"
 #include "cluster-tests/sim/sim_retention.h"
@@ -463,6 +464,7 @@ static void story(struct run *run)
     check_text(run, sim_quota_begin(&run->quota, &run->op));
     check_text(run, sim_elastic_begin(&run->elastic));
     sim_audit_start(&run->audit, &run->op);
+    struct sim_offsets *offsets = sim_offsets_start(&run->op, run->clients);
     sim_client_start(run->clients);
     sim_sleep_start(&run->sleep, &run->op, run->clients);
     struct sim_join *join = sim_join_start(&run->op);
@@ -488,6 +490,7 @@ static void story(struct run *run)
     check_text(run, sim_turnover_served(&run->nemesis.turnover));
     check_text(run, sim_audit_judge(&run->audit));
     check_text(run, sim_join_end(join));
+    check_text(run, sim_offsets_settle(offsets));
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
     sim_delay_end(run->clients);
@@ -500,6 +503,7 @@ static void story(struct run *run)
     must_serve_without_meta(run);
     check_text(run, sim_quota_end(&run->quota, &run->op));
     drain(run, false);
+    sim_offsets_end(offsets);
     power_cut_of_all(run);
     sim_client_audit(run->clients, true);
     drain(run, true);

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "compute/router/forward_codec.h"
+#include "net/proto/group.h"
 
 #define MEMORY_BYTES (16u << 20)
 
@@ -106,6 +107,35 @@ static void receipt(struct bytes in)
     ASSERT(memcmp(bytes, in.base, same_bytes) == 0);
 }
 
+/* Questions and orders, and what is said of groups: any input may be one of them. */
+static void asked(struct bytes in, struct arena *arena)
+{
+    union forward_any_op op = { .send.queue = 0 };
+    struct ask_answer answer = { .bytes = in };
+    struct group_members members = { 0 };
+    struct ask_request request;
+    struct group_reset reset;
+    struct group_move *moves;
+    struct group_lag lag;
+    struct shard_id shard;
+    uint32_t count;
+
+    if (forward_codec_request_decode(FORWARD_ASK, in, arena, &shard, &op) == STATUS_OK)
+        ASSERT(op.ask.request.size_bytes <= ASK_REQUEST_BYTES_MAX);
+    if (ask_request_decode(in, &request) == STATUS_OK)
+        ASSERT(ask_request_bytes(&request) >= in.size_bytes);
+    if (group_reset_decode(in, &reset) == STATUS_OK)
+        ASSERT(reset.topics.size_bytes % sizeof(struct group_topic) == 0);
+    if (group_lag_collect((struct group_id){ 1 }, &answer, 1, arena, &lag) == STATUS_OK)
+        ASSERT(lag.count * sizeof(*lag.queues) <= in.size_bytes);
+    if (group_moves_collect(&answer, 1, arena, &moves, &count) == STATUS_OK)
+        ASSERT(count * sizeof(*moves) == in.size_bytes);
+    for (unsigned i = 0; i < 2 && group_members_add(&members, in, arena) == STATUS_OK; i++)
+        ASSERT(members.count < in.size_bytes);
+    for (struct reader answers = { in }; ask_answer_next(&answers, &answer) == STATUS_OK;)
+        ASSERT(answer.shard < SHARDS_PER_INSTANCE_MAX);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     struct arena arena;
@@ -133,6 +163,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         receipt(in);
         break;
     }
+    asked(in, &arena);
     arena_deinit(&arena);
     mem_deinit(&mem);
     return 0;

@@ -66,7 +66,7 @@ void group_queue_add(struct group_queue *sum, const struct group_queue *queue)
 
 static bool is_sound(const struct group_queue *queue)
 {
-    return queue->queue < QUEUES_MAX && queue->has_position <= 1 &&
+    return queue->queue < GROUP_LITE_QUEUE + SHARDS_PER_INSTANCE_MAX && queue->has_position <= 1 &&
            queue->min_offset <= queue->committed && queue->committed <= queue->next &&
            queue->next <= queue->max_offset;
 }
@@ -169,7 +169,7 @@ enum status group_moves_collect(const struct ask_answer *answers, uint32_t answe
     TRY(rows_collect(answers, answer_count, sizeof(struct group_move), arena, &rows, &count));
     struct group_move *moves = (struct group_move *)rows;
     for (uint32_t i = 0; i < count; i++) {
-        if (moves[i].queue >= QUEUES_MAX || moves[i].to > moves[i].max_offset)
+        if (moves[i].queue > UINT32_MAX || moves[i].to > moves[i].max_offset)
             return STATUS_CORRUPT;
     }
     *out = moves;

@@ -19,6 +19,10 @@
 
 /* ---- lag ------------------------------------------------------------------------------------- */
 
+/* + a shard's number: the row with the sum of a topic's lite topics there. It has no offsets, and
+ * its ages may be too low. */
+#define GROUP_LITE_QUEUE QUEUES_MAX
+
 /* Below `committed` all is done, and from `next` on nothing was delivered. A group without a
  * position is counted from the queue's first message. */
 struct group_queue {

@@ -107,23 +107,23 @@ static struct json_value *queue_json(const struct group_queue *queue, uint32_t s
     return object;
 }
 
-/* `rows`: those of the topic, by queue. A queue without one never had a message. */
+/* `rows`: those of the topic, by queue. A queue without one never had a message. Lite topics are in
+ * the sum alone. */
 static struct json_value *topic_json(const struct tool_meta *meta,
     const struct cmd_group_topic *topic, const struct group_lag *rows, const bool *is_answered,
     struct group_queue *total)
 {
     struct json_value *object = json_make_object(), *queues = json_make_array();
-    uint32_t count =
-        u32_max(topic->topic.queue_count, (uint32_t)rows->queues[rows->count - 1].queue + 1);
     struct group_queue sum = { 0 };
 
-    for (uint32_t number = 0, i = 0; number < count; number++) {
+    for (uint32_t i = 0; i < rows->count; i++)
+        group_queue_add(&sum, &rows->queues[i]);
+    for (uint32_t number = 0, i = 0; number < topic->topic.queue_count; number++) {
         uint32_t shard = (topic->topic.shard_base + number) % meta->instance.shard_count;
         struct group_queue queue = { .queue = number };
 
         if (i < rows->count && rows->queues[i].queue == number)
             queue = rows->queues[i++];
-        group_queue_add(&sum, &queue);
         if (is_answered[shard])
             json_append(queues, queue_json(&queue, shard));
     }

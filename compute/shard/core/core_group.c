@@ -2,8 +2,10 @@
 #include "compute/shard/core/core_group.h"
 
 #include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/order.h"
 
-#define NO_OFFSET UINT64_MAX
+#define NO_OFFSET     UINT64_MAX
+#define TOPIC_IDS_END (UINT64_C(1) << 59) /* the bits from here on mark internal queues */
 
 enum age_kind { AGE_LAG, AGE_INFLIGHT, AGE_READY, AGE_KINDS };
 
@@ -35,7 +37,8 @@ static struct group_queue queue_counts(
 
         row.committed = u64_max(consumption_committed(group), row.min_offset);
         row.next = u64_max(group->next, row.min_offset);
-        row.ready = group->ready.count;
+        row.ready = BUG(core, lag_forgets_visible) ? 0 : group->ready.count;
+        row.ready += consumption_waiting(group);
         row.inflight = group->unacked_count - group->ready.count;
         row.ready_ms = visible == NULL ? 0 : age_ms(core, visible->key);
     }
@@ -70,20 +73,45 @@ static enum status store_time(struct shard_core *core, const struct shard_queue 
     return status == STATUS_AGAIN ? STATUS_AGAIN : STATUS_OK;
 }
 
+/* Nothing was ready before the oldest message was stored, whose age comes first. */
 static void age_set(struct group_queue *row, enum age_kind kind, uint64_t ms)
 {
-    uint64_t *age = kind == AGE_LAG        ? &row->lag_ms
-                    : kind == AGE_INFLIGHT ? &row->inflight_ms
-                                           : &row->ready_ms;
-
-    *age = u64_max(*age, ms);
+    if (kind == AGE_LAG)
+        row->lag_ms = ms;
+    else if (kind == AGE_INFLIGHT)
+        row->inflight_ms = ms;
+    else
+        row->ready_ms = u64_max(row->ready_ms, ms);
+    row->ready_ms = u64_min(row->ready_ms, row->lag_ms);
 }
 
-static void ages_wanted(const struct group_queue *row, uint64_t offsets[AGE_KINDS])
+/* The offsets whose store times give the ages, but for what is in flight. */
+static void ages_wanted(
+    const struct group_queue *row, const struct consumption *group, uint64_t offsets[AGE_KINDS])
 {
     offsets[AGE_LAG] = group_queue_lag(row) > 0 ? row->committed : NO_OFFSET;
     offsets[AGE_INFLIGHT] = NO_OFFSET;
     offsets[AGE_READY] = row->next < row->max_offset ? row->next : NO_OFFSET;
+    if (group != NULL && consumption_waiting(group) > 0)
+        offsets[AGE_READY] = order_first_waiting(group->order);
+}
+
+/* With the ages that memory gives. */
+static struct group_queue queue_guess(struct shard_core *core, const struct consumption *group)
+{
+    struct group_queue row = queue_counts(core, group->queue, group);
+    uint64_t offsets[AGE_KINDS];
+
+    ages_wanted(&row, group, offsets);
+    for (unsigned kind = 0; kind < AGE_KINDS; kind++) {
+        uint64_t position = 0, time_ms;
+
+        if (offsets[kind] == NO_OFFSET)
+            continue;
+        (void)store_time(core, group->queue, offsets[kind], &position, &time_ms);
+        age_set(&row, (enum age_kind)kind, age_ms(core, time_ms));
+    }
+    return row;
 }
 
 void core_group_each(struct shard_core *core, core_group_visit visit, void *context)
@@ -94,18 +122,8 @@ void core_group_each(struct shard_core *core, core_group_visit visit, void *cont
 
         for (uint32_t k = 0; k < queue->group_count; k++) {
             struct consumption *group = queue->groups[k];
-            struct group_queue row = queue_counts(core, queue, group);
-            uint64_t offsets[AGE_KINDS];
+            const struct group_queue row = queue_guess(core, group);
 
-            ages_wanted(&row, offsets);
-            for (unsigned kind = 0; kind < AGE_KINDS; kind++) {
-                uint64_t position = 0, time_ms;
-
-                if (offsets[kind] == NO_OFFSET)
-                    continue;
-                (void)store_time(core, queue, offsets[kind], &position, &time_ms);
-                age_set(&row, (enum age_kind)kind, age_ms(core, time_ms));
-            }
             visit(group->group, &row, group->buried_count, context);
             group->buried_count = 0;
         }
@@ -122,12 +140,38 @@ struct lag_walk {
     struct group_queue row;
     uint64_t offsets[AGE_KINDS];
     uint64_t position;
+    struct group_queue lite;
 };
 
+/* Also where the group has no position. */
 static bool is_listed(const struct shard_queue *queue, struct group_id group)
 {
-    return queue->min_offset < queue->next_offset &&
-           (!topic_is_dead(queue->topic) || queue->topic.value == topic_dead(group).value);
+    return queue->min_offset < queue->next_offset && queue->queue < QUEUES_MAX &&
+           (queue->topic.value < TOPIC_IDS_END || queue->topic.value == topic_dead(group).value);
+}
+
+static void row_put(struct ask_work *work, const struct group_queue *row)
+{
+    writer_copy(core_ask_answer(work, sizeof(*row)), row, sizeof(*row));
+}
+
+/* The lite topics that were summed are all of their topic. */
+static void lite_flush(struct ask_work *work, struct lag_walk *walk)
+{
+    if (walk->lite.has_position != 0)
+        row_put(work, &walk->lite);
+    walk->lite = (struct group_queue){ 0 };
+}
+
+static void lite_add(struct shard_core *core, struct ask_work *work, struct lag_walk *walk,
+    const struct consumption *group)
+{
+    const struct group_queue row = queue_guess(core, group);
+
+    walk->lite.topic = row.topic;
+    walk->lite.queue = GROUP_LITE_QUEUE + work->shard_number;
+    walk->lite.has_position = 1;
+    group_queue_add(&walk->lite, &row);
 }
 
 /* A block that cannot be read costs an exact age, not the answer. */
@@ -162,21 +206,25 @@ enum status core_ask_group_lag(struct shard_core *core, struct ask_work *work)
     for (uint32_t left = SHARD_SCAN_MAX; left > 0; left--) {
         if (walk->is_open) {
             TRY(lag_ages(core, work, walk));
-            writer_copy(core_ask_answer(work, sizeof(walk->row)), &walk->row, sizeof(walk->row));
+            row_put(work, &walk->row);
             walk->queue++;
         }
         uint32_t i = shard_state_queue_index(state, walk->topic, walk->queue);
+        if (i == state->queue_count || state->queues[i]->topic.value != walk->topic.value)
+            lite_flush(work, walk);
         if (i == state->queue_count)
             return STATUS_OK;
         const struct shard_queue *queue = state->queues[i];
         const struct consumption *group =
             shard_state_consumption(state, id, queue->topic, queue->queue);
 
+        if (group != NULL && queue->queue >= QUEUES_MAX)
+            lite_add(core, work, walk, group);
         walk->topic = queue->topic;
-        walk->is_open = group != NULL || is_listed(queue, id);
+        walk->is_open = group != NULL ? queue->queue < QUEUES_MAX : is_listed(queue, id);
         walk->queue = queue->queue + !walk->is_open;
         walk->row = queue_counts(core, queue, group);
-        ages_wanted(&walk->row, walk->offsets);
+        ages_wanted(&walk->row, group, walk->offsets);
         if (group != NULL && walk->row.inflight > 0)
             walk->offsets[AGE_INFLIGHT] = consumption_first_hidden(group);
     }
@@ -192,23 +240,35 @@ struct reset_walk {
     struct message_walk search;
 };
 
-static uint32_t moves_list(
-    const struct group_reset *reset, uint32_t shard_number, struct group_move *moves)
+static uint32_t move_add(
+    struct group_move *moves, uint32_t count, struct topic_id topic, uint32_t queue)
+{
+    if (moves != NULL)
+        moves[count] = (struct group_move){ .topic = topic, .queue = queue };
+    return count + 1;
+}
+
+/* The topics' queues in this shard, and their lite topics in which the group has a position. */
+static uint32_t moves_list(const struct shard_state *state, const struct group_reset *reset,
+    uint32_t shard_number, struct group_move *moves)
 {
     struct reader in = { reset->topics };
     struct group_topic topic;
     uint32_t count = 0;
 
-    while (reader_copy(&in, &topic, sizeof(topic)) == STATUS_OK) {
+    while (
+        count <= GROUP_RESET_QUEUES_MAX && reader_copy(&in, &topic, sizeof(topic)) == STATUS_OK) {
         uint32_t first = shard_number + reset->shard_count - topic.shard_base % reset->shard_count;
 
         for (uint32_t queue = first % reset->shard_count; queue < topic.queue_count;
-             queue += reset->shard_count, count++) {
-            if (moves != NULL)
-                moves[count] = (struct group_move){ .topic = topic.id, .queue = queue };
+             queue += reset->shard_count)
+            count = move_add(moves, count, topic.id, queue);
+        for (uint32_t i = shard_state_queue_index(state, topic.id, QUEUES_MAX);
+             i < state->queue_count && state->queues[i]->topic.value == topic.id.value; i++) {
+            if (shard_state_consumption(state, reset->group, topic.id, state->queues[i]->queue) !=
+                NULL)
+                count = move_add(moves, count, topic.id, state->queues[i]->queue);
         }
-        if (count > GROUP_RESET_QUEUES_MAX)
-            break;
     }
     return count;
 }
@@ -262,13 +322,13 @@ static enum status plan(struct shard_core *core, struct ask_work *work, struct g
     if (work->shard_number >= reset->shard_count)
         return STATUS_INVALID;
     if (walk->moves == NULL) {
-        walk->count = moves_list(reset, work->shard_number, NULL);
+        walk->count = moves_list(&core->state, reset, work->shard_number, NULL);
         if (walk->count <= GROUP_RESET_QUEUES_MAX)
             walk->moves = (struct group_move *)arena_alloc(
                 &work->arena, (walk->count + 1) * sizeof(*walk->moves));
         if (walk->moves == NULL)
             return STATUS_TOO_LARGE;
-        (void)moves_list(reset, work->shard_number, walk->moves);
+        (void)moves_list(&core->state, reset, work->shard_number, walk->moves);
     }
     if (reset->to == GROUP_TO_TIME)
         TRY(moves_search(core, work, walk, reset->time_ms));
@@ -308,6 +368,8 @@ enum status core_ask_group_reset(struct shard_core *core, struct ask_work *work)
 
         if (BUG(core, reset_spares_last_queue) && i > 0 && i + 1 == walk->count)
             break;
+        if (move->queue >= QUEUES_MAX && move->had_position == 0)
+            continue; /* a lite topic that has ended meanwhile */
         (void)shard_core_write(core,
             &(struct record){ .type = RECORD_RESET,
                 .offset = { reset.group, move->topic, (uint32_t)move->queue, move->to, true } });

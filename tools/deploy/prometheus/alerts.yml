@@ -225,3 +225,10 @@ groups:
         annotations:
           summary: "Somebody keeps trying to join, and is refused."
           runbook: docs/OPERATIONS.md#joining
+      - alert: TideMQGroupLags
+        expr: max by (cluster, instance_id, consumer_group, topic) (rocketmq_consumer_queueing_latency) > 300000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages of {{ $labels.topic }} wait more than five minutes for group {{ $labels.consumer_group }} of {{ $labels.instance_id }}."
+          runbook: docs/OPERATIONS.md#a-group-falls-behind

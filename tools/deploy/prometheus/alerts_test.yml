@@ -219,3 +219,11 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQJoinsRefused"})', exp_samples: []}
       - {eval_time: 70m, expr: 'count(ALERTS{alertname="TideMQJoinsRefused",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: GroupLags
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_consumer_queueing_latency{cluster="c",instance="a",consumer_group="g"}', values: 200000x30 400000x30}
+      - {series: 'rocketmq_consumer_queueing_latency{cluster="c",instance="b",consumer_group="g"}', values: 200000x60}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQGroupLags"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQGroupLags",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}

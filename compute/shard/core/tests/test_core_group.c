@@ -5,6 +5,7 @@
 
 #include <criterion/criterion.h>
 
+#include "compute/shard/core/core_read.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define TOPIC        7u
@@ -13,6 +14,7 @@
 
 static const uint32_t format = ASK_FORMAT;
 static struct harness h;
+static uint8_t order; /* of its receives */
 
 /* Forty messages in queue 0, a second apart and each in a block, of which the cache holds one. */
 static void begin(void)
@@ -40,6 +42,7 @@ static uint64_t receive(uint32_t count, uint64_t *given)
         .queue_count = 4,
         .queue_step = 2,
         .message_max = 1,
+        .order = order,
         .invisible_ms = INVISIBLE_MS };
     uint64_t first = UINT64_MAX;
 
@@ -197,4 +200,50 @@ Test(core_group, receipts_end_for_later_owners_too, .init = begin, .fini = end)
         h.core.format = &format;
         cr_expect_eq(shard_state_hash(&h.core.state), hash);
     }
+}
+
+/* All are of one message group, so one batch is out and the rest waits behind it. */
+Test(core_group, an_ordered_group_has_lag_and_is_reset, .init = begin, .fini = end)
+{
+    struct group_move moves[2];
+    uint64_t before, after;
+
+    order = SHARD_ORDERED | SHARD_ORDER_ONE_LANE;
+    for (uint64_t offset = 0; offset < 2; offset++) {
+        cr_assert_eq(receive(1, &before), offset);
+        cr_assert_eq(harness_ack(&h, GROUP, TOPIC, 0, offset, 1), STATUS_OK);
+    }
+    cr_assert_eq(receive(1, &before), 2);
+    struct group_queue row = lag();
+    cr_expect(row.committed == 2 && row.inflight == 1 && row.ready == 37);
+    cr_expect(row.lag_ms == 38000 && row.ready_ms == 37000);
+    cr_assert_eq(reset(ASK_GROUP_RESET, GROUP_TO_TIME, HARNESS_START_MS + 1000, moves), STATUS_OK);
+    cr_expect(moves[0].lag == 38 && lag().ready == 39);
+    cr_expect_eq(receive(1, &after), 1, "its lane is free, and goes on from there");
+    cr_expect(is_ended(GROUP, before) && !is_ended(GROUP, after));
+    cr_assert_eq(reset(ASK_GROUP_RESET, GROUP_TO_TIME, HARNESS_START_MS + 30000, moves), STATUS_OK);
+    harness_take_over(&h);
+    h.core.format = &format;
+    cr_expect_eq(lag().ready, 10);
+    cr_expect_eq(receive(1, &after), 30);
+}
+
+/* Queues beyond those that a topic can have, and those of an internal topic. */
+Test(core_group, lite_topics_are_one_row, .init = begin, .fini = end)
+{
+    const uint64_t group = GROUP;
+    struct group_queue rows[2];
+    struct bytes answer;
+
+    (void)harness_send(&h, TOPIC | UINT64_C(1) << 59, 0, "internal", NULL);
+    for (uint32_t queue = 70000; queue < 70003; queue++) {
+        struct shard_offset_set set = { .group = { GROUP }, .topic = { TOPIC }, .queue = queue };
+
+        (void)harness_send(&h, TOPIC, queue, "lite", NULL);
+        cr_assert(queue == 70001 || core_read_set(&h.core, &set) == STATUS_OK);
+    }
+    cr_assert_eq(harness_ask(&h, ASK_GROUP_LAG, bytes_make(&group, 8), &answer), STATUS_OK);
+    cr_assert_eq(answer.size_bytes, sizeof(rows));
+    memcpy(rows, answer.base, sizeof(rows));
+    cr_expect(rows[1].queue == GROUP_LITE_QUEUE + 1 && rows[1].ready == 2);
 }
