@@ -28,7 +28,8 @@ void grpc_members_note(struct session *session, const struct grpc_op *op)
     (void)text_copy(
         session->address, sizeof(session->address), bytes_from_text(grpc_call_peer(op->call)));
     (void)text_copy(session->language, sizeof(session->language),
-        grpc_call_metadata(op->call, "x-mq-language"));
+        op->language == CLIENT_NODE_JS ? BYTES_LITERAL("NODE_JS") /* which says HTTP */
+                                       : grpc_call_metadata(op->call, "x-mq-language"));
     (void)text_copy(session->version, sizeof(session->version),
         grpc_call_metadata(op->call, "x-mq-client-version"));
 }

@@ -22,7 +22,7 @@ const base = {
 const INVALID_RECEIPT = 40013;
 const pause = ms => new Promise(done => setTimeout(done, ms));
 const now = () => Number(process.hrtime.bigint() / 1000n);
-const step = text => console.log(`step: ${text}`);
+const step = text => console.log(`step: ${text} (at ${Math.round(process.uptime())} s)`);
 const started = async client => {
     await client.startup();
     return client;

@@ -84,7 +84,7 @@ uint64_t consumption_wake_at_ms(const struct consumption *consumption);
 /* An offset behind all that are there. */
 MUST_USE enum status consumption_add(
     struct consumption *consumption, uint64_t offset, uint32_t attempt, uint64_t visible_at_ms);
-/* An offset that is not there, below others or not: visible, with attempt 1. There must be space. */
+/* An offset that is not there, below others or not: visible, with attempt 1. It needs space. */
 struct unacked *consumption_insert(struct consumption *consumption, uint64_t offset);
 void consumption_move(struct consumption *consumption, struct unacked *entry, uint32_t attempt,
     uint64_t visible_at_ms);
