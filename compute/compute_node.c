@@ -10,6 +10,7 @@
 #include "compute/admission.h"
 #include "compute/gateway/receive.h"
 #include "compute/forget.h"
+#include "compute/transactions.h"
 #include "compute/gateway/grpc_gateway.h"
 #include "compute/gateway/port.h"
 #include "compute/group_metrics.h"
@@ -115,6 +116,7 @@ void compute_node_stop_for(struct compute_node *node, enum status reason, const 
     admission_stop(node->admission);
     renewal_stop(node->renewal);
     forget_stop(node->forget);
+    transactions_stop(node->transactions);
     metering_stop(node->metering);
     sleeping_stop(node->sleeping);
     router_wake(node, STATUS_CANCELLED);
@@ -144,6 +146,7 @@ void compute_node_destroy(struct compute_node *node)
     admission_destroy(node->admission);
     renewal_destroy(node->renewal);
     forget_destroy(node->forget);
+    transactions_destroy(node->transactions);
     metering_destroy(node->metering);
     sleeping_destroy(node->sleeping);
     group_metrics_destroy(node->group_metrics);
@@ -515,6 +518,7 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
         access_create(node->env, node->view, node->config->allow_clear, node->config->insecure);
     node->renewal = renewal_create(node);
     node->forget = forget_create(node);
+    node->transactions = transactions_create(node);
     compute_metrics_register(node);
     node->metering = metering_create(node);
     node->sleeping = sleeping_create(node);

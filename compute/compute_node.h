@@ -48,6 +48,7 @@ struct compute_node {
     struct admission *admission;
     struct renewal *renewal;
     struct forget *forget;
+    struct transactions *transactions;
     struct metering *metering;
     struct sleeping *sleeping;
     struct arrivals arrivals; /* of push consumers, through this node */

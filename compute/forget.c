@@ -25,6 +25,8 @@ struct forget {
 
 static bool is_there(struct cluster_view *view, struct topic_id topic, struct group_id group)
 {
+    if (topic_is_half(topic))
+        topic = topic_of_half(topic);
     return topic.value != 0 ? cluster_view_topic_by_id(view, topic) != NULL
                             : cluster_view_group_by_id(view, group) != NULL;
 }

@@ -359,6 +359,10 @@ static void ownership_open(struct owned_shard *owned)
             .cache_bytes_max = owned_cache_bytes(owned),
             .segment_bytes_max = node->config->segment_bytes,
             .trouble_ms_max = (uint32_t)node->config->trouble_ms,
+            .transaction_first_ms = node->config->transaction_first_ms,
+            .transaction_check_ms = node->config->transaction_check_ms,
+            .transaction_check_count = (uint32_t)node->config->transaction_check_count,
+            .transaction_open_max = (uint32_t)node->config->transaction_limit,
             .checkpoint_bytes = node->config->checkpoint_bytes /
                                 (cluster_view_is_elastic(node->view) ? ELASTIC_CHECKPOINTS : 1),
             .timer_near_ms = node->config->timer_near_ms,

@@ -372,6 +372,11 @@ bool grpc_call_send_all(struct grpc_call *call, const struct ProtobufCMessage *c
     return true;
 }
 
+bool grpc_call_is_sent(const struct grpc_call *call)
+{
+    return call->session->conn != NULL && h2_queued_bytes(state_of(call)->stream) == 0;
+}
+
 bool grpc_call_is_writable(const struct grpc_call *call)
 {
     struct grpc_call_state *state = state_of(call);

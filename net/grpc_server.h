@@ -101,7 +101,9 @@ struct grpc_arrival {
     bool is_unwanted;
     struct grpc_arrival *prev, *next;
 };
-/* In on_end with reason OK only. */
+/* Nothing that was sent waits in its stream any more. */
+bool grpc_call_is_sent(const struct grpc_call *call);
+/* In on_end with reason OK, or of an open stream when grpc_call_is_sent(). */
 void grpc_call_await_arrival(struct grpc_call *call, struct grpc_arrival *arrival);
 
 struct grpc_server_options {

@@ -174,7 +174,7 @@ static void count(struct check *check)
         check_ref e = &check->history->events[i];
         uint32_t group;
 
-        if (e->kind == HISTORY_SEND) {
+        if (e->kind == HISTORY_SEND || e->kind == HISTORY_HALF) {
             report->sends++;
             report->sends_ok += e->outcome == HISTORY_OK;
             report->sends_uncertain += e->outcome == HISTORY_INFO;
@@ -201,7 +201,7 @@ void check_history(const struct history *history, struct check_report *out)
     const uint32_t seen = 1u << HISTORY_GOT | 1u << HISTORY_STORED;
 
     memset(out, 0, sizeof(*out));
-    list_make(&check, &check.sends, 1u << HISTORY_SEND, sort_sends);
+    list_make(&check, &check.sends, 1u << HISTORY_SEND | 1u << HISTORY_HALF_COMMIT, sort_sends);
     list_make(&check, &check.places, seen, sort_places);
     list_make(&check, &check.values, seen, sort_values);
     list_make(&check, &check.deliveries, 1u << HISTORY_GOT, sort_deliveries);
@@ -214,6 +214,7 @@ void check_history(const struct history *history, struct check_report *out)
     list_make(&check, &check.reads, 1u << HISTORY_POSITION | 1u << HISTORY_LAG, sort_answers);
     count(&check);
     check_offsets_run(&check);
+    check_transaction_run(&check);
     check_durable_run(&check);
     check_order_run(&check);
     check_delivery_run(&check);

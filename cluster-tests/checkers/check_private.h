@@ -53,6 +53,7 @@ bool check_is_rewound(const struct check *check, check_ref delivery);
 bool check_is_reset(const struct check *check, uint32_t group);
 
 void check_offsets_run(struct check *check); /* C13 */
+void check_transaction_run(struct check *check); /* C10 */
 void check_durable_run(struct check *check); /* C1 C2 C3 C8 C19 */
 void check_order_run(struct check *check);   /* C7 C15 */
 uint64_t check_hidden_until_us(check_ref got, const check_ref *answers, size_t count);

@@ -8,7 +8,8 @@
 #include "net/json.h"
 
 static const char *const kinds[] = { NULL, "send", "got", "receive", "ack", "hide", "stored",
-    "group", "given", "recall", "reset", "commit", "position", "lag" };
+    "group", "given", "recall", "reset", "commit", "position", "lag", "half", "half_commit",
+    "half_rollback", "check" };
 static const char *const outcomes[] = { "ok", "fail", "info" };
 
 void history_init(struct history *history, struct mem *mem)
@@ -123,7 +124,7 @@ static void write_event(const struct history *history, const struct history_even
     if (e->group != 0)
         (void)fprintf(out, ",\"group\":\"%s\"", history_name_text(history, e->group));
     if (e->kind == HISTORY_SEND || e->kind == HISTORY_GOT || e->kind == HISTORY_STORED ||
-        e->kind == HISTORY_RECALL) {
+        e->kind == HISTORY_RECALL || (e->kind >= HISTORY_HALF && e->kind <= HISTORY_CHECK)) {
         write_number(out, "value", e->value);
         (void)fprintf(out, ",\"hash\":\"%016" PRIx64 "\"", e->hash);
     }
@@ -142,6 +143,7 @@ static void write_event(const struct history *history, const struct history_even
     write_known(out, "end", e->end);
     write_known(out, "lag", e->lag);
     write_known(out, "inflight", e->inflight);
+    write_known(out, "every", e->interval_ms);
     write_known(out, "code", e->code);
     if (e->is_renewed)
         (void)fprintf(out, ",\"renewed\":true");
@@ -174,7 +176,7 @@ static const char *read_event(struct history *history, const struct json_value *
 
     if (kind < 0)
         return "f is none of send got receive ack hide stored group given recall reset commit "
-               "position lag";
+               "position lag half half_commit half_rollback check";
     if (outcome < 0)
         return "o is none of ok fail info";
     if (json_get(line, "hash") != NULL) {
@@ -204,6 +206,7 @@ static const char *read_event(struct history *history, const struct json_value *
     e->hidden_ms = json_get_u64(line, "ms", 0);
     e->due_us = json_get_u64(line, "due", 0);
     e->stored_us = json_get_u64(line, "stored", 0);
+    e->interval_ms = json_get_u64(line, "every", 0);
     e->max = (uint32_t)json_get_u64(line, "max", 0);
     e->end = json_get_u64(line, "end", 0);
     e->lag = json_get_u64(line, "lag", 0);

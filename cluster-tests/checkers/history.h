@@ -6,12 +6,17 @@
  * all clients share.
  *
  *   f        send got receive ack hide stored given group recall reset commit position lag
+ *            half half_commit half_rollback check
  *   o        ok, fail (the answer says: no effect), info (anything else: it may have happened)
  *   p        the logical client           t0 t1   invoked, completed
  *   topic group value hash shard queue offset epoch attempt told code
  *   ms       got: invisible time; hide: until when it is hidden from t0 on; group: none
  *   due      send: when it is to be delivered      stored   got: when the broker says it became due
  *   renewed  got: true where the broker renews that time for as long as the client works
+ *
+ * half: as send, of a transaction; its first check is due after `ms`, further ones after `every`,
+ * and after `max` it is rolled back. half_commit, half_rollback: one try to end it, with topic,
+ * value and hash. check: a producer was asked about it, at t0.
  *
  * send: one message and one try; a value that is tried again has a line per try. got: one delivered
  * message; attempt, shard, queue, offset and epoch as the receipt says, `told` as the message says.
@@ -45,6 +50,10 @@ enum history_kind {
     HISTORY_COMMIT,
     HISTORY_POSITION,
     HISTORY_LAG,
+    HISTORY_HALF,
+    HISTORY_HALF_COMMIT,
+    HISTORY_HALF_ROLLBACK,
+    HISTORY_CHECK,
 };
 
 #define HISTORY_SLACK_US 50000u
@@ -70,6 +79,7 @@ struct history_event {
     uint64_t hidden_ms;
     uint64_t due_us, stored_us; /* SEND, GOT; 0: none */
     uint64_t end, lag, inflight; /* LAG */
+    uint64_t interval_ms;        /* HALF */
 };
 
 struct history {

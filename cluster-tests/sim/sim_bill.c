@@ -271,7 +271,8 @@ static struct bounds bounds_of(struct sim_bill *bill, const struct history *hist
 
     for (const struct history_event *event = history->events;
          event < history->events + history->count; event++) {
-        if ((event->kind != HISTORY_SEND && event->kind != HISTORY_GOT) ||
+        if ((event->kind != HISTORY_SEND && event->kind != HISTORY_HALF &&
+                event->kind != HISTORY_GOT) ||
             event->value >= SIM_VALUES_MAX)
             continue;
         uint64_t units = bill->units[event->value];

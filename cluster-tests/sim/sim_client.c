@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_isolation.h"
 #include "cluster-tests/sim/sim_offsets.h"
+#include "cluster-tests/sim/sim_transaction.h"
 #include "net/hmac.h"
 #include "net/grpc.h"
 
@@ -15,7 +16,6 @@
 #define LINK_PATIENCE 3000000000u /* a connection that does not open is given up */
 #define MS            1000000ull
 #define SERVICE       "/apache.rocketmq.v2.MessagingService/"
-#define DATE          "20260101T000000Z"
 
 uint64_t sim_client_now_us(const struct sim_clients *clients)
 {
@@ -184,7 +184,7 @@ bool sim_client_call(struct sim_process *process, const char *method,
     void *message = mem_alloc(machine->env->mem, size_bytes + 1);
     const struct h2_header metadata[] = {
         { BYTES_LITERAL("x-mq-client-id"), bytes_from_text(machine->client_id) },
-        { BYTES_LITERAL("x-mq-date-time"), BYTES_LITERAL(DATE) },
+        { BYTES_LITERAL("x-mq-date-time"), BYTES_LITERAL(SIM_DATE) },
         { BYTES_LITERAL("authorization"), bytes_from_text(machine->authorization) },
     };
 
@@ -328,6 +328,9 @@ static void on_timer(struct env_timer *timer)
     ASSERT(!process->is_busy);
     if (process->clients->world->is_pause)
         sim_client_next(process, 1 + prng_below(&process->prng, 100));
+    else if (process->kind == SIM_PRODUCER && process->topic == 0 &&
+             process->clients->world->options.transactions != 0)
+        sim_transaction_step(process);
     else if (process->kind == SIM_PRODUCER)
         sim_producer_step(process);
     else if (process->kind == SIM_COMMITTER)
@@ -372,7 +375,7 @@ static void add_machine(struct sim_clients *clients, uint32_t number, const char
     machine->env = clients->world->machine_env[number];
     struct hmac_key *key =
         hmac_key_create(machine->env->mem, HMAC_SHA1, BYTES_LITERAL(SIM_SECRET_KEY));
-    hmac_sign(key, BYTES_LITERAL(DATE), mac);
+    hmac_sign(key, BYTES_LITERAL(SIM_DATE), mac);
     hmac_key_destroy(key);
     text_hex(mac, sizeof(mac), true, hex);
     (void)text_format(machine->authorization, sizeof(machine->authorization),

@@ -21,11 +21,14 @@
 
 #define SIM_VALUE "v" /* the property of a message whose id is another one's, too */
 
+#define SIM_DATE "20260101T000000Z" /* that all calls sign */
+
 #define SIM_CODE_OK       20000
 #define SIM_CODE_NOTHING  40401
 #define SIM_CODE_TOO_MANY 42900
 
 struct sim_clients;
+struct sim_transactions;
 
 /* One machine's connection to one compute node. */
 struct sim_link {
@@ -115,6 +118,7 @@ struct sim_process {
 struct sim_clients {
     struct sim_world *world;
     struct history history;
+    struct sim_transactions *transactions; /* sim_transaction.h; NULL: none now */
     struct sim_watched watched;
     struct sim_delay_clients delay;
     struct sim_machine machines[SIM_MACHINES];

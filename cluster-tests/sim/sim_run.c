@@ -17,6 +17,7 @@
 #include "cluster-tests/sim/sim_scrub.h"
 #include "cluster-tests/sim/sim_secrets.h"
 #include "cluster-tests/sim/sim_sleep.h"
+#include "cluster-tests/sim/sim_transaction.h"
 #include "cluster-tests/sim/sim_upgrade.h"
 #include "cluster-tests/sim/sim_watch.h"
 #include "compute/ownership.h"
@@ -349,7 +350,8 @@ static void forget_expired(struct run *run)
     for (size_t i = 0; i < history->count; i++) {
         struct history_event *event = &history->events[i];
 
-        if (event->kind == HISTORY_SEND && event->outcome == HISTORY_OK && !is_got[event->value] &&
+        if ((event->kind == HISTORY_SEND || event->kind == HISTORY_HALF_COMMIT) &&
+            event->outcome == HISTORY_OK && !is_got[event->value] &&
             !sim_delay_is_promised(run->clients, event))
             event->outcome = HISTORY_INFO;
     }
@@ -466,6 +468,7 @@ static void story(struct run *run)
     sim_audit_start(&run->audit, &run->op);
     struct sim_offsets *offsets = sim_offsets_start(&run->op, run->clients);
     sim_client_start(run->clients);
+    sim_transaction_start(run->clients);
     sim_sleep_start(&run->sleep, &run->op, run->clients);
     struct sim_join *join = sim_join_start(&run->op);
     run->restore = sim_restore_start(&run->op, run->clients);
@@ -502,6 +505,7 @@ static void story(struct run *run)
     check_text(run, sim_secrets_settle(&run->secrets));
     must_serve_without_meta(run);
     check_text(run, sim_quota_end(&run->quota, &run->op));
+    check_text(run, sim_transaction_end(run->clients));
     drain(run, false);
     sim_offsets_end(offsets);
     power_cut_of_all(run);

@@ -9,6 +9,7 @@
 #include "cluster-tests/sim/sim_bill.h"
 #include "cluster-tests/sim/sim_scrub.h"
 #include "cluster-tests/sim/sim_tls.h"
+#include "cluster-tests/sim/sim_transaction.h"
 #include "cluster-tests/sim/sim_turnover.h"
 #include "cluster-tests/sim/sim_upgrade.h"
 #include "cluster-tests/sim/sim_voters.h"
@@ -140,6 +141,11 @@ static void configure_compute(struct sim_node *node)
     config_defaults(&compute_config_table, config);
     config->invisible_push_ms = SIM_PUSH_MS;
     config->timer_near_ms = node->world->options.seed % 4 == 0 ? config->timer_near_ms : 2000;
+    if (node->world->options.transactions != 0) {
+        config->transaction_first_ms = SIM_FIRST_CHECK_MS;
+        config->transaction_check_ms = SIM_CHECK_MS;
+        config->transaction_check_count = SIM_CHECK_COUNT;
+    }
     SET(config->name, "compute-%u", node->number);
     SET(config->listen, "c%u:8081", node->number);
     SET(config->http, "c%u:0", node->number);

@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "compute/gateway/grpc_delay.h"
 #include "compute/gateway/grpc_private.h"
+#include "compute/gateway/transaction.h"
 #include "net/proto/limits.h"
 
 #define SERVICE "/apache.rocketmq.v2.MessagingService/"
@@ -18,6 +19,7 @@ static const struct grpc_method gateway_methods[] = {
     { METHOD("ChangeInvisibleDuration", GRPC_UNARY, grpc_ack_invisible_rpc) },
     { METHOD("ForwardMessageToDeadLetterQueue", GRPC_UNARY, grpc_ack_dead_rpc) },
     { METHOD("RecallMessage", GRPC_UNARY, grpc_delay_recall_rpc) },
+    { METHOD("EndTransaction", GRPC_UNARY, transaction_end_rpc) },
     { METHOD("QueryOffset", GRPC_UNARY, grpc_queue_query_rpc) },
     { METHOD("GetOffset", GRPC_UNARY, grpc_queue_get_rpc) },
     { METHOD("UpdateOffset", GRPC_UNARY, grpc_queue_update_rpc) },
@@ -49,6 +51,7 @@ struct grpc_gateway *grpc_gateway_create(struct compute_node *node)
     gateway->env = node->env;
     gateway->op_count_max = GATEWAY_OPS_MAX;
     gateway->server = grpc_server_create(&options);
+    transaction_checks_create(gateway);
     return gateway;
 }
 
@@ -87,6 +90,7 @@ void grpc_gateway_stop(
     gateway->is_stopping = true;
     gateway->done = done;
     gateway->done_context = context;
+    transaction_checks_stop(gateway);
     for (struct grpc_op *op = gateway->ops; op != NULL; op = op->next) {
         if (op->rpc->stop != NULL)
             op->rpc->stop(op);
@@ -132,6 +136,7 @@ void grpc_gateway_destroy(struct grpc_gateway *gateway)
     ASSERT(gateway->op_count == 0);
     ASSERT(gateway->given_count == 0);
     ASSERT(gateway->tenants == NULL);
+    transaction_checks_destroy(gateway);
     grpc_op_drop_spares(gateway);
     mem_free(gateway->env->mem, gateway->repeats);
     mem_free(gateway->env->mem, gateway->askers);

@@ -30,6 +30,8 @@ struct grpc_tenant;
 struct telemetry;
 struct receive_op;
 struct send_repeat;
+struct transaction_checks;
+PB(Message);
 
 /* Clients that need an answer of their own; the header x-mq-language of each call says who asks, so
  * that it needs no settings. */
@@ -115,6 +117,7 @@ struct grpc_gateway {
     uint32_t given_count;     /* answers of which is not known whether they arrived */
     struct send_repeat *repeats; /* send.c's: what C++ clients sent; NULL: nothing yet */
     struct grpc_asker *askers;   /* grpc_ordered.c's: attempt ids; NULL: none yet */
+    struct transaction_checks *checks;
     bool is_stopping;
     void (*done)(void *context);
     void *done_context;
@@ -212,6 +215,9 @@ extern const struct grpc_op_rpc grpc_session_goodbye_rpc;
 MUST_USE enum status receive_send_messages(struct grpc_op *op, PB(Status) * first,
     PB(Resource) * topic, const struct record_message *messages, uint32_t count,
     const struct receipt *receipt);
+/* A message without a receipt, and without its topic; in `arena`. NULL: there is no memory. */
+PB(Message) * receive_make_message(
+                  struct grpc_op *op, struct arena *arena, const struct record_message *message);
 /* The last frame of each answer to a receive, also of a refusal: when it was sent. */
 void receive_send_time(struct grpc_op *op);
 /* The client ended, or so it seems: its parked polls are answered empty. One that lives after all
@@ -232,5 +238,7 @@ void grpc_session_on_half_close(struct grpc_call *call, void *context);
 struct bytes grpc_session_settings(const struct session *session);
 /* The op is a call of that session's client. */
 void grpc_members_note(struct session *session, const struct grpc_op *op);
+/* The op's client may be asked about transactions of this topic, on its streams here. */
+void grpc_session_publishes(const struct grpc_op *op, struct bytes topic_name);
 /* All clients of an instance. */
 void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instance);

@@ -18,6 +18,7 @@
 #include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/grpc_settings.h"
+#include "compute/gateway/transaction.h"
 #include "compute/renewal.h"
 #include "net/grpc.h"
 
@@ -37,6 +38,7 @@ struct telemetry {
     struct env_timer again;
     PB(TelemetryCommand) * command;
     uint64_t session_number;
+    struct transaction_producer *producer; /* NULL: it is asked about no transaction */
     struct telemetry *next; /* an older one of the same client */
 };
 
@@ -62,6 +64,7 @@ static void telemetry_leave(struct telemetry *telemetry)
         LL_DELETE(streams, telemetry);
         session->telemetry = streams;
     }
+    transaction_producer_end(&telemetry->producer);
     telemetry->next = NULL;
     telemetry->session_number = 0;
 }
@@ -94,8 +97,20 @@ struct bytes grpc_session_settings(const struct session *session)
 /* Its streams stay, but stand for nobody: no later session has its number. */
 static void session_end(struct session_table *table, struct session *session)
 {
+    for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next)
+        transaction_producer_end(&at->producer);
     receive_end_polls(session);
     session_remove(table, session);
+}
+
+void grpc_session_publishes(const struct grpc_op *op, struct bytes topic_name)
+{
+    const struct session *session = grpc_op_find_session(op);
+
+    if (session == NULL || session->kind != SESSION_PRODUCER)
+        return;
+    for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next)
+        transaction_producer_add(&at->producer, at->op, topic_name);
 }
 
 struct forgotten {
@@ -171,6 +186,11 @@ static void telemetry_introduce(
         session->request_timeout_ms =
             u64_min(grpc_check_duration_ms(settings->request_timeout), 600000);
     telemetry_join(telemetry, session);
+    if (settings->pub_sub_case != PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING))
+        return;
+    for (size_t i = 0; i < settings->publishing->n_topics; i++)
+        transaction_producer_add(&telemetry->producer, telemetry->op,
+            bytes_from_text(settings->publishing->topics[i]->name));
 }
 
 /* Refused settings end the start of most clients with the reason. C++ and older versions of Go,

@@ -897,15 +897,15 @@ static void frame_fill_delivery(struct frame *frame, const struct record_message
 }
 
 /* NULL: there is no memory. */
-static PB(Message) * frame_make(struct grpc_op *op, const struct record_message *from,
-                         const struct receipt *receipt, const struct view_instance *instance,
-                         uint64_t now_ms)
+static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
+                         const struct record_message *from, const struct receipt *receipt,
+                         const struct view_instance *instance, uint64_t now_ms)
 {
-    struct frame *frame = (struct frame *)arena_alloc(&op->arena, sizeof(*frame));
+    struct frame *frame = (struct frame *)arena_alloc(arena, sizeof(*frame));
 
     if (frame == NULL)
         return NULL;
-    frame->arena = &op->arena;
+    frame->arena = arena;
     frame->message = (PB(Message))PB_INIT(MESSAGE);
     frame->system = (PB(SystemProperties))PB_INIT(SYSTEM_PROPERTIES);
     frame->system.store_host = op->node->advertise;
@@ -918,6 +918,12 @@ static PB(Message) * frame_make(struct grpc_op *op, const struct record_message 
         frame_fill_delivery(frame, from, *receipt, instance, now_ms);
     frame_fill_lists(frame, from);
     return frame->is_short ? NULL : &frame->message;
+}
+
+PB(Message) * receive_make_message(
+                  struct grpc_op *op, struct arena *arena, const struct record_message *message)
+{
+    return frame_make(op, arena, message, NULL, NULL, 0);
 }
 
 enum status receive_send_messages(struct grpc_op *op, PB(Status) * first, PB(Resource) * topic,
@@ -935,7 +941,7 @@ enum status receive_send_messages(struct grpc_op *op, PB(Status) * first, PB(Res
     for (uint32_t i = 1; i <= count; i++) {
         frames[i] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
         frames[i].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE);
-        frames[i].message = frame_make(op, &messages[i - 1], receipt, instance, now_ms);
+        frames[i].message = frame_make(op, &op->arena, &messages[i - 1], receipt, instance, now_ms);
         if (frames[i].message == NULL)
             return STATUS_TOO_LARGE;
         frames[i].message->topic = topic;

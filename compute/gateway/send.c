@@ -33,6 +33,7 @@
 #include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/throttled.h"
+#include "compute/gateway/transaction.h"
 #include "compute/metering.h"
 #include "compute/renewal.h"
 #include "compute/shard/core/order.h"
@@ -171,6 +172,8 @@ static bool send_check_types(
         return grpc_ordered_check_send(op, state->messages, (uint32_t)state->request->n_messages);
     if (topic->type == META_TOPIC_DELAY)
         return grpc_delay_fill(op, state->request, state->messages);
+    if (topic->type == META_TOPIC_TRANSACTION)
+        return transaction_send_begin(op, topic, state->request, &state->messages[0]);
     if (topic->type != META_TOPIC_NORMAL) {
         grpc_op_refuse_with(op, CODE_UNSUPPORTED,
             "%s messages are not built yet: this server takes NORMAL messages",
@@ -406,6 +409,7 @@ static void send_answer(struct grpc_op *op, const struct send_state *state)
     PB(SendResultEntry) *entries =
         (PB(SendResultEntry) *)grpc_op_alloc(op, count * sizeof(*entries));
     PB(SendResultEntry) **list = (PB(SendResultEntry) **)grpc_op_alloc(op, count * sizeof(*list));
+    char transaction_id[TRANSACTION_ID_TEXT_BYTES];
 
     if (entries == NULL || list == NULL)
         return;
@@ -418,8 +422,16 @@ static void send_answer(struct grpc_op *op, const struct send_state *state)
         if (op->language == CLIENT_CPP)
             repeat_succeeded(op, entries[i].message_id);
     }
-    if (state->messages[0].delivery_time_ms != 0 && !grpc_delay_answer(op, &state->send, entries))
+    if (state->messages[0].message_type == META_TOPIC_TRANSACTION) {
+        transaction_id_format(
+            &(struct transaction_id){ state->send.topic, state->send.queue, state->send.offsets[0],
+                transaction_tag(state->messages[0].message_id) },
+            transaction_id);
+        entries[0].transaction_id = transaction_id;
+    } else if (state->messages[0].delivery_time_ms != 0 &&
+               !grpc_delay_answer(op, &state->send, entries)) {
         return;
+    }
     answer.status = &ok;
     answer.n_entries = count;
     answer.entries = list;
@@ -440,6 +452,8 @@ static void send_on_done(struct send_op *send)
         throttled_refuse(op, send->topic, &send->throttled);
     else if (send->status == STATUS_FULL && send->is_instance_full)
         throttled_refuse_full(op);
+    else if (send->status == STATUS_IN_USE)
+        transaction_send_refuse_many(op, send->topic);
     else
         grpc_op_fail(op, send->status, ANSWER_SEND);
 }

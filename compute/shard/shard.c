@@ -18,9 +18,11 @@
 #include "compute/shard/core/core_send.h"
 #include "compute/shard/core/core_timer.h"
 #include "compute/shard/core/timer_fold.h"
+#include "compute/shard/core/core_transaction.h"
 
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
 #define PULLS_MAX       1024u /* that are parked, per shard */
+#define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
 
 bool shard_is_serving(const struct shard *shard)
 {
@@ -192,6 +194,8 @@ static enum status decide(struct shard *shard, struct shard_op *op)
         return STATUS_EXPIRED;
     switch ((enum shard_op_kind)op->wait.kind) {
     case SHARD_OP_SEND:
+        if (((struct shard_send *)op)->messages[0].message_type == META_TOPIC_TRANSACTION)
+            return core_transaction_send(core, (struct shard_send *)op);
         return core_send(core, (struct shard_send *)op);
     case SHARD_OP_RECEIVE:
         return receive_decide(shard, (struct shard_receive *)op);
@@ -225,7 +229,7 @@ static enum shard_waiter_state refusal_waits(struct shard_op *op, enum status st
     if (kind == SHARD_OP_ACK || kind == SHARD_OP_INVISIBLE || kind == SHARD_OP_DEAD ||
         kind == SHARD_OP_RECALL)
         return receipt_refused(op, status);
-    if (kind == SHARD_OP_ASK && core_ask_is_proven(status))
+    if (kind == SHARD_OP_ASK && core_ask_is_proven((struct shard_ask *)op, status))
         return WAITER_APPENDED;
     if ((kind == SHARD_OP_QUERY && status == STATUS_NOT_FOUND) ||
         (kind == SHARD_OP_PULL && status == STATUS_INVALID))
@@ -240,9 +244,11 @@ static void op_step(struct shard_op *op)
 {
     struct shard *shard = op->shard;
     bool is_early = BUG(shard->env, delivered_before_durable) && op->wait.kind == SHARD_OP_RECEIVE;
-
-    shard->is_used = true;
     enum status status = may_decide(shard) ? decide(shard, op) : STATUS_NOT_OWNER;
+
+    shard->is_used |= op->wait.kind != SHARD_OP_ASK ||
+                      ask_manner(((struct shard_ask *)op)->verb) != ASK_POLL ||
+                      (status != STATUS_NOT_FOUND && status != STATUS_NOT_OWNER);
     if (status == STATUS_OK) {
         op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
     } else if (status == STATUS_AGAIN) {
@@ -393,7 +399,7 @@ static void ask_tell(struct shard_ask *op)
     struct ask_work *work = op->work;
     struct mem *mem = op->head.shard->env->mem;
 
-    if (!core_ask_is_proven(op->head.status))
+    if (!core_ask_is_proven(op, op->head.status))
         op->answer = BYTES_NONE;
     op->work = NULL;
     op->head.done(&op->head);
@@ -488,6 +494,12 @@ void shard_client_gone(struct shard *shard, const struct shard_clients *clients)
         return;
     core_renew_gone(&shard->core, clients);
     shard_turn_later(shard);
+}
+
+void shard_transactions(struct shard *shard, struct shard_transactions *sum)
+{
+    if (core_transaction_is_used(&shard->core.state) && may_decide(shard))
+        core_transaction_tally(&shard->core, sum);
 }
 
 void shard_each_known(struct shard *shard,
@@ -588,6 +600,25 @@ static void step_waiting(struct shard *shard)
     }
 }
 
+/* A turn follows each step: when its block is loaded, or its records are durable. After a failure,
+ * retention's next look brings one. */
+static void carry_halves(struct shard *shard)
+{
+    struct shard_core *core = &shard->core;
+    uint64_t position;
+
+    if (core->pending_bytes > CARRY_PENDING_BYTES_MAX)
+        return;
+    enum status status = core_transaction_carry(core, core->carry_below, &position);
+    if (status != STATUS_AGAIN) {
+        shard_load_release(&shard->half_load);
+    } else if (position != SHARD_NO_POSITION) {
+        status = shard_load_want(shard, &shard->half_load, position, false);
+        if (status != STATUS_AGAIN)
+            core_receive_unreadable(core, position, status);
+    }
+}
+
 static void fire_hints(struct shard *shard)
 {
     while (shard->core.firing != NULL) {
@@ -648,6 +679,8 @@ static void on_turn(struct env_req *req)
     tell_finished(shard);
     if (shard->core.state.timers.page_count > 0 && may_decide(shard))
         shard_timer_turn(shard);
+    if (shard->core.carry_below != 0 && may_decide(shard))
+        carry_halves(shard);
     step_waiting(shard);
     fire_hints(shard);
     if (shard->hint_rounds > 0 && shard_is_serving(shard)) {

@@ -125,3 +125,5 @@ struct shard_figures {
     const char *state;
 };
 void shard_figures(const struct shard *shard, struct shard_figures *out);
+/* Adds what is open, and what happened since the last call. */
+void shard_transactions(struct shard *shard, struct shard_transactions *sum);

@@ -69,6 +69,7 @@ struct shard {
     uint64_t expiry_at_ms;
 
     struct shard_timers timers;
+    struct shard_load half_load; /* of half messages that are carried forward */
 
     /* shard_retention.c */
     bool is_retention_on;    /* retention_reader and trim are usable */

@@ -2,6 +2,7 @@
  * log's time, when a receive comes. Timers do, and the leader wakes the shard for them. */
 #include "compute/shard/shard_sleep.h"
 
+#include "compute/shard/core/core_transaction.h"
 #include "compute/shard/shard_private.h"
 
 /* Each time awake leaves a segment until retention takes it. */
@@ -58,6 +59,8 @@ bool shard_sleep_is_idle(
     if (shard->is_used || has_waiters(shard))
         shard->used_ns = now_ns;
     shard->is_used = shard->is_idle = false;
+    if (core_transaction_lowest(&shard->core.state) != UINT64_MAX)
+        after_ms = u64_max(after_ms, TRANSACTION_AWAKE_MS);
     if ((shard->used_ns != 0 || shard->epoch != brief_epoch) &&
         (now_ns - u64_max(shard->used_ns, shard->opened_ns)) / 1000000u < after_ms)
         return false;

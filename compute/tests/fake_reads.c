@@ -192,3 +192,9 @@ void shard_client_gone(struct shard *shard, const struct shard_clients *clients)
     fake_reads.gone_count++;
     fake_reads.gone_client = clients->ids[0];
 }
+
+void shard_transactions(UNUSED struct shard *shard, struct shard_transactions *sum)
+{
+    sum->open_count += fake_reads.hopeless_count;
+    sum->hopeless_count += fake_reads.hopeless_count;
+}

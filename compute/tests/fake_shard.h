@@ -51,6 +51,7 @@ struct fake_reads_script {
     uint32_t group_count;     /* so many, from 201 on */
     uint64_t buried_count;    /* once */
     struct shard_offset_set last_set;
+    unsigned hopeless_count;           /* transactions, in each shard */
     struct shard_receive last_receive; /* as it was submitted */
     unsigned dead_count, waiting_count;
     uint64_t seen_client, seen_period_ms, gone_client; /* the last */

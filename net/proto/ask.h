@@ -32,7 +32,7 @@ enum ask_verb {
 #undef ASK
 };
 
-enum ask_manner { ASK_UNKNOWN, ASK_QUESTION, ASK_ORDER, ASK_REPEATABLE };
+enum ask_manner { ASK_UNKNOWN, ASK_QUESTION, ASK_ORDER, ASK_REPEATABLE, ASK_POLL };
 
 /* What the audit says of an order. Slices are borrowed. */
 struct ask_note {

@@ -74,6 +74,24 @@ static inline struct topic_id topic_of_timers(struct topic_id topic)
     return (struct topic_id){ topic.value & ~TOPIC_TIMER_BIT };
 }
 
+/* The half messages of a topic's transactions lie in queues of their own, beside the topic's. */
+#define TOPIC_HALF_BIT (UINT64_C(1) << 61)
+
+static inline struct topic_id topic_half(struct topic_id topic)
+{
+    return (struct topic_id){ topic.value | TOPIC_HALF_BIT };
+}
+
+static inline bool topic_is_half(struct topic_id topic)
+{
+    return topic.value / TOPIC_HALF_BIT == 1;
+}
+
+static inline struct topic_id topic_of_half(struct topic_id half)
+{
+    return (struct topic_id){ half.value & ~TOPIC_HALF_BIT };
+}
+
 static inline bool uuid_equal(struct uuid a, struct uuid b)
 {
     return memcmp(a.bytes, b.bytes, sizeof(a.bytes)) == 0;

@@ -346,6 +346,15 @@ static const struct codec move_codec = { .fields = { FIELD(move.group), FIELD(mo
     .write = message_version_write,
     .is_valid = move_is_valid };
 
+static const struct codec commit_codec = { .fields = { FIELD(half.number), FIELD(half.by) } };
+static const struct codec half_codec = { .fields = { FIELD(half.number) } };
+static const struct codec rollback_codec = { .fields = { FIELD(time_ms), FIELD(half.topic),
+                                                 FIELD(half.queue), FIELD(half.number),
+                                                 FIELD(half.by) } };
+static const struct codec check_codec = { .fields = { FIELD(time_ms), FIELD(half.topic),
+                                              FIELD(half.queue), FIELD(half.number),
+                                              FIELD(half.check_at_ms), FIELD(half.check_count) } };
+
 static bool meter_is_valid(const struct record *record)
 {
     return record->meter.rules.unit_bytes != 0 && record->meter.rules.advanced_weight != 0;

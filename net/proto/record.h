@@ -78,6 +78,15 @@
  *   STEP        time topic page kind position next
  *               1 the spot at `position` is due at next - 1, or (0) is gone; 2 the page's chain
  *               becomes its walk; 3 the walk goes on below `position`.
+ *   COMMIT      number by, then a MESSAGE's body
+ *               A MESSAGE of topic_half() opens a transaction, whose number is its offset and whose
+ *               first check comes delivery_time after its store_time. This ends it, and puts the
+ *               message into the topic's queue of the same number: one record, so it comes once.
+ *   ROLLBACK    time topic queue number by
+ *   CHECK       time topic queue number check_at check_count
+ *               The next check is due then, and so many have reached a producer.
+ *   HALF        number, then a MESSAGE's body
+ *               The half message of an open transaction again, before a trim takes its block.
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -269,6 +278,16 @@ struct record_step {
     uint64_t position, next_ms;
 };
 
+/* COMMIT, ROLLBACK, CHECK and HALF. Those with a message have topic and queue there. */
+struct record_half {
+    struct topic_id topic; /* as clients know it */
+    uint32_t queue;
+    uint32_t by; /* enum transaction_by */
+    uint64_t number;
+    uint64_t check_at_ms;
+    uint32_t check_count;
+};
+
 /* One of both is 0. */
 struct record_forget {
     struct topic_id topic;
@@ -315,6 +334,7 @@ struct record {
         struct record_checkpoint checkpoint;
         struct record_receipt move;
         struct record_forget forget;
+        struct record_half half;
         struct record_meter meter;
         struct record_timer timer;
         struct record_timer_end timer_end;

@@ -30,6 +30,9 @@ void cmd_shard_name(
 /* By name or id; NULL: none. */
 const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *wanted);
 
+int cmd_message_transactions(struct tool *tool, const struct tool_args *args);
+int cmd_message_resolve(struct tool *tool, const struct tool_args *args);
+
 int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args);
 
 extern const struct tool_command tool_cmd_login[], tool_cmd_token[];

@@ -1,5 +1,7 @@
 /* tidectl message: by the public gRPC port, as any client. Here: send, and what all verbs need. */
 #include "tools/tidectl/cmd_message.h"
+#include "tools/tidectl/cmd.h"
+#include "tools/tidectl/tool_kind.h"
 
 #include <apache/rocketmq/v2/service.pb-c.h>
 #include <inttypes.h>
@@ -568,6 +570,17 @@ static const struct tool_flag tail_flags[] = {
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
+static const struct tool_flag transactions_flags[] = {
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "show the oldest N (100)" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag resolve_flags[] = {
+    { "commit", 0, TOOL_FLAG_BOOL, "", "the message is delivered" },
+    { "rollback", 0, TOOL_FLAG_BOOL, "", "it never is" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
 
 const struct tool_command tool_cmd_message[] = {
     { "message", "send", "TOPIC [BODY] [--count N --size N --rate N]",
@@ -584,5 +597,12 @@ const struct tool_command tool_cmd_message[] = {
         "Follows all queues of a topic, without a consumer group",
         "tidectl message tail demo --from -15m --tag greeting", tail_flags, 1, 1, NULL,
         cmd_message_tail },
+    { "message", "transactions", "[TOPIC] [--count N]", "Lists open transactions, oldest first",
+        "tidectl message transactions payments", transactions_flags, 0, 1, NULL,
+        cmd_message_transactions },
+    { "message", "resolve", "ID --commit|--rollback",
+        "Ends an open transaction, by its message id or transaction id",
+        "tidectl message resolve 01AABBCCDDEEFF00010000002A00000001 --commit", resolve_flags, 1, 1,
+        NULL, cmd_message_resolve },
     { 0 },
 };

@@ -42,6 +42,9 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
         SAY("as %s, by token %016" PRIx64, identity, record->from);
     else if (type == EVENTS_TOKEN_CREATED)
         SAY("for one compute node, by operator %s", identity);
+    else if (type == EVENTS_TRANSACTION_GIVEN_UP)
+        SAY("%" PRIu64 " rolled back after the last check, such as message %.*s", record->to,
+            TEXT(record->detail));
     else if (type == EVENTS_LEADER_CHANGED)
         SAY("it leads in term %" PRIu64, record->to);
     else if (type == EVENTS_CLUSTER_FORMAT)

@@ -9,6 +9,7 @@
 enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJECT_TIMERS = 12 };
 #define OBJECT_LAST (OBJECT_GROUP + CONSUMPTION_RECEIVES)
 #define OBJECT_RESET 24 /* with a group's reset_mark, before its kind */
+#define OBJECT_HALVES 16 /* a queue, and its transactions */
 
 #define HEAD_BYTES_MAX 96
 
@@ -17,6 +18,8 @@ size_t checkpoint_object_bytes(
 {
     if (consumption == NULL && queue->timers != NULL)
         return HEAD_BYTES_MAX + queue_index_bytes(&queue->index) + timer_page_bytes(queue->timers);
+    if (consumption == NULL && queue->halves != NULL)
+        return HEAD_BYTES_MAX + queue_index_bytes(&queue->index) + half_set_bytes(queue->halves);
     return HEAD_BYTES_MAX + (consumption == NULL ? queue_index_bytes(&queue->index)
                                                  : consumption_bytes(consumption));
 }
@@ -46,6 +49,8 @@ void checkpoint_object_encode(
         ordered_encode(out, consumption);
         return;
     }
+    if (queue->halves != NULL)
+        queue_kind = OBJECT_HALVES;
     writer_u8(out, (uint8_t)(consumption == NULL ? queue_kind : OBJECT_GROUP + form));
     writer_varint(out, queue->topic.value);
     writer_varint(out, queue->queue);
@@ -62,6 +67,8 @@ void checkpoint_object_encode(
     queue_index_encode(out, &queue->index);
     if (queue->timers != NULL)
         timer_page_encode(out, queue->timers);
+    if (queue->halves != NULL)
+        half_set_encode(out, queue->halves);
 }
 
 /* `need` bytes behind the first `used` ones, which stay. */
@@ -232,6 +239,15 @@ static enum status queue_decode(
     return STATUS_OK;
 }
 
+static enum status halves_decode(
+    struct reader *in, struct shard_state *state, struct topic_id topic, uint32_t number)
+{
+    TRY(topic_is_half(topic) ? queue_decode(in, state, topic, number) : STATUS_INVALID);
+    struct shard_queue *queue = shard_state_queue(state, topic, number);
+    queue->halves = half_set_create(state->mem);
+    return half_set_decode(in, state->mem, queue->next_offset, queue->halves);
+}
+
 static enum status group_decode(struct reader *in, struct shard_state *state, struct topic_id topic,
     uint32_t number, enum consumption_form form, struct group_id *group)
 {
@@ -271,6 +287,8 @@ static enum status object_decode(
         return STATUS_INVALID;
     if (kind == OBJECT_QUEUE || kind == OBJECT_TIMERS)
         TRY(queue_decode(in, state, topic, (uint32_t)number));
+    else if (kind == OBJECT_HALVES)
+        TRY(halves_decode(in, state, topic, (uint32_t)number));
     else if (kind >= OBJECT_GROUP && kind <= OBJECT_LAST)
         TRY(group_decode(in, state, topic, (uint32_t)number,
             (enum consumption_form)(kind - OBJECT_GROUP), &group));

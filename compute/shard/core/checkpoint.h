@@ -11,6 +11,7 @@
  *   4           as 3; behind renew_until comes receive:u64
  *   8           as 4, of an ordered group; then its lanes (order.h)
  *   12          as 1, then a page of timers (timer_page.h)
+ *   16          as 1, for a queue of half messages; then what half_set.h encodes
  * Before a group that was reset stand 24:u8 and its reset_mark. */
 #pragma once
 
@@ -24,6 +25,8 @@ static_assert(40 + (CONSUMPTION_ENTRY_BYTES + ORDER_ENTRY_BYTES) * CONSUMPTION_U
                       ORDER_LANE_BYTES * ORDER_LANES_MAX + 128 <
                   RECORD_PART_BYTES_MAX,
     "a group fits");
+static_assert(20 + 24 * QUEUE_INDEX_ENTRIES_MAX + 128 + HALF_SET_BYTES_MAX < RECORD_PART_BYTES_MAX,
+    "a queue of half messages fits");
 
 /* How far the owner is in writing one. */
 struct checkpoint_writer {

@@ -90,7 +90,7 @@ enum status core_ask(struct shard_core *core, struct ask_work *work)
         return STATUS_OVERLOAD;
     enum status status =
         shard_core_format(core) >= ASK_FORMAT ? decide(core, work) : STATUS_VERSION;
-    if (!core_ask_is_proven(status))
+    if (!core_ask_is_proven(op, status))
         return status;
     op->head.wait.position = shard_core_barrier(core);
     TRY(writer_done(&work->answer));

@@ -49,7 +49,8 @@ void core_ask_init(struct ask_work *work, struct shard_ask *op, struct mem *mem)
 void core_ask_deinit(struct ask_work *work);
 MUST_USE enum status core_ask(struct shard_core *core, struct ask_work *work);
 /* Does this outcome wait for op->head.wait.position? */
-static inline bool core_ask_is_proven(enum status status)
+static inline bool core_ask_is_proven(const struct shard_ask *op, enum status status)
 {
-    return status == STATUS_OK || status_class(status) == STATUS_CLASS_FINAL;
+    return status == STATUS_OK ||
+           (status_class(status) == STATUS_CLASS_FINAL && ask_manner(op->verb) != ASK_POLL);
 }

@@ -28,7 +28,7 @@ static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i,
     message->queue = op->queue;
     message->offset = op->offsets[i] = queue == NULL ? 0 : queue->next_offset;
     message->store_time_ms = record.time_ms = op->store_time_ms;
-    if (core_timer_is_wanted(core, message->delivery_time_ms)) {
+    if (core_timer_is_wanted(core, message->delivery_time_ms) && !topic_is_half(op->topic)) {
         op->offsets[i] = core_timer_start(core, &record);
         return true;
     }
@@ -56,7 +56,8 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
         if (sizes[i] == 0)
             return STATUS_TOO_LARGE;
         size_bytes += sizes[i];
-        if (!core_timer_is_wanted(core, op->messages[i].delivery_time_ms))
+        if (!core_timer_is_wanted(core, op->messages[i].delivery_time_ms) ||
+            topic_is_half(op->topic))
             continue;
         TRY(core_timer_check(core, op->topic, op->messages[i].delivery_time_ms));
         size_bytes += RECORD_MOVE_BYTES_MAX;

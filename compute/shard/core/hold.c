@@ -1,6 +1,7 @@
 /* See hold.h. */
 #include "compute/shard/core/hold.h"
 
+#include "compute/shard/core/core_transaction.h"
 #include "compute/shard/core/timer_fold.h"
 
 uint64_t hold_lowest(const struct shard_state *state)
@@ -8,6 +9,7 @@ uint64_t hold_lowest(const struct shard_state *state)
     uint64_t lowest = UINT64_MAX;
 
     lowest = u64_min(lowest, timer_fold_lowest(state));
+    lowest = u64_min(lowest, core_transaction_lowest(state));
     return lowest;
 }
 

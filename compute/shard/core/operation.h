@@ -33,6 +33,10 @@ struct shard_limits {
     uint32_t compress_inline_bytes; /* below: on the loop instead of in a worker; 16 KiB */
     uint64_t timer_near_ms;    /* timers that are due within it are known block by block; 70 min */
     uint32_t age_segments_max; /* a quiet shard with more says its age more rarely; any number */
+    uint64_t transaction_first_ms;    /* from a half message to its first check; 6 s */
+    uint64_t transaction_check_ms;    /* between checks; 30 s */
+    uint32_t transaction_check_count; /* then it is rolled back; 15 */
+    uint32_t transaction_open_max;    /* per queue; 10,000 */
 };
 
 #define SHARD_NO_POSITION UINT64_MAX
@@ -105,7 +109,8 @@ static inline bool shard_op_may_take(struct shard_op *op, uint8_t type, size_t b
  * Of a larger send whose outcome is uncertain, the first messages may be there. */
 
 struct shard_send {
-    /* Status: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, UNCERTAIN class */
+    /* Status: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, IN_USE (too many open transactions),
+     * UNCERTAIN class */
     struct shard_op head;
     struct topic_id topic;                 /* in */
     uint32_t queue;                        /* in: must live in this shard; out: the first one's */
@@ -303,6 +308,15 @@ struct shard_ask {
 
     /* private */
     struct ask_work *work;
+};
+
+/* ---- transactions: core_transaction.h -------------------------------------------------------- */
+
+struct shard_transactions {
+    uint64_t half_count, commit_count, rollback_count, check_count; /* since the last look */
+    uint64_t open_count;
+    uint64_t hopeless_count; /* of these: their last check is over */
+    uint64_t oldest_ms;      /* the age of the oldest */
 };
 
 /* ---- renewal -------------------------------------------------------------------------- */

@@ -43,6 +43,14 @@ struct shard_limits shard_core_limits(const struct shard_limits *limits)
         out.timer_near_ms = TIMER_NEAR_MS_DEFAULT;
     if (out.age_segments_max == 0)
         out.age_segments_max = UINT32_MAX;
+    if (out.transaction_first_ms == 0)
+        out.transaction_first_ms = SHARD_FIRST_CHECK_MS_DEFAULT;
+    if (out.transaction_check_ms == 0)
+        out.transaction_check_ms = SHARD_CHECK_MS_DEFAULT;
+    if (out.transaction_check_count == 0)
+        out.transaction_check_count = SHARD_CHECK_COUNT_DEFAULT;
+    if (out.transaction_open_max == 0 || out.transaction_open_max > HALF_OPEN_MAX)
+        out.transaction_open_max = HALF_OPEN_MAX;
     return out;
 }
 

@@ -19,6 +19,9 @@
 #define SHARD_TROUBLE_MS_DEFAULT       30000u
 #define SHARD_CHECKPOINT_BYTES_DEFAULT (8u << 20)
 #define SHARD_COMPRESS_INLINE_DEFAULT  (16u << 10)
+#define SHARD_FIRST_CHECK_MS_DEFAULT   6000u
+#define SHARD_CHECK_MS_DEFAULT         30000u
+#define SHARD_CHECK_COUNT_DEFAULT      15u
 /* Message ids do not compress, and there are as many as messages: a checkpoint that has them comes
  * less often. */
 #define SHARD_IDS_CHECKPOINT_SHARE 64u
@@ -95,6 +98,7 @@ struct shard_core {
 
     uint64_t message_count, delivery_count, ack_count; /* since it serves */
     uint64_t duplicate_count, dead_count, renew_count;
+    struct shard_transactions transactions;
 };
 
 /* The limits with their defaults in place of zeroes. */

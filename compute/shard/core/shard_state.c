@@ -52,6 +52,7 @@ static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
         consumption_destroy(state, queue->groups[i]);
     mem_free(state->mem, queue->groups);
     timer_fold_drop(state, queue);
+    half_set_destroy(queue->halves, state->mem);
     queue_index_deinit(&queue->index, state->mem);
     mem_free(state->mem, queue);
 }
@@ -300,6 +301,8 @@ uint64_t shard_state_memory(struct shard_state *state)
 
         state->memory_bytes +=
             sizeof(*queue) + queue->index.count * sizeof(struct queue_index_entry);
+        if (queue->halves != NULL)
+            state->memory_bytes += half_set_memory(queue->halves);
         if (queue->timers != NULL)
             state->memory_bytes += timer_page_memory(queue->timers);
         for (uint32_t k = 0; k < queue->group_count; k++) {
@@ -393,6 +396,24 @@ static enum status add_message(
     return STATUS_OK;
 }
 
+/* One more message of a queue of half messages, which opens transaction `number` or carries it. */
+static enum status add_half(struct shard_state *state, const struct record_message *message,
+    uint64_t number, uint64_t position)
+{
+    struct shard_queue *queue = shard_state_queue(state, message->topic, message->queue);
+    uint64_t expected = queue == NULL ? 0 : queue->next_offset;
+
+    TRY(add_message(state, message, position));
+    queue = shard_state_queue(state, message->topic, message->queue);
+    if (queue == NULL)
+        return STATUS_OK; /* it comes with a later part */
+    if (queue->halves == NULL)
+        queue->halves = half_set_create(state->mem);
+    half_set_advance(queue->halves, expected, message->offset);
+    enum status status = half_set_put(queue->halves, state->mem, number, message, position);
+    return state->has_gap ? STATUS_OK : status; /* it may have lost the ends of many */
+}
+
 /* A client has sent it. `key`: its sent_ids_key(). */
 static inline void count_sent(struct shard_state *state, const struct record_message *message,
     uint64_t key, uint64_t position)
@@ -412,7 +433,8 @@ static inline void count_sent(struct shard_state *state, const struct record_mes
 static enum status add_sent(struct shard_state *state, const struct record_message *message,
     uint64_t key, uint64_t position)
 {
-    TRY(add_message(state, message, position));
+    TRY(topic_is_half(message->topic) ? add_half(state, message, message->offset, position)
+                                      : add_message(state, message, position));
     count_sent(state, message, key, position);
     return STATUS_OK;
 }
@@ -669,6 +691,70 @@ static enum status fold_step(
                : STATUS_OK;
 }
 
+/* The queue of an open transaction, or NULL: it comes with a later part, or it began in a gap. */
+static enum status fold_transaction(struct shard_state *state, struct topic_id topic,
+    uint32_t number, const struct record *record, struct shard_queue **out)
+{
+    struct shard_queue *queue = shard_state_queue(state, topic_half(topic), number);
+    bool is_open = queue != NULL && queue->halves != NULL &&
+                   half_set_find(queue->halves, record->half.number) != NULL;
+
+    *out = is_open ? queue : NULL;
+    if (topic.value >= TOPIC_HALF_BIT)
+        return STATUS_CORRUPT;
+    bool is_known =
+        is_loaded(state, shard_state_key(topic_half(topic), number, (struct group_id){ 0 }));
+    return is_open || !is_known || state->has_gap ? STATUS_OK : STATUS_CORRUPT;
+}
+
+static enum status fold_commit(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    struct shard_queue *queue;
+
+    TRY(fold_transaction(state, record->message.topic, record->message.queue, record, &queue));
+    if (queue != NULL)
+        half_set_end(queue->halves, state->mem, record->half.number, true, queue->next_offset);
+    return add_message(state, &record->message, position);
+}
+
+static enum status fold_rollback(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    struct shard_queue *queue;
+
+    TRY(fold_transaction(state, record->half.topic, record->half.queue, record, &queue));
+    if (queue != NULL)
+        half_set_end(queue->halves, state->mem, record->half.number, false, queue->next_offset);
+    return STATUS_OK;
+}
+
+static enum status fold_check(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    struct shard_queue *queue;
+
+    TRY(fold_transaction(state, record->half.topic, record->half.queue, record, &queue));
+    if (queue == NULL)
+        return STATUS_OK;
+    struct half *half = half_set_find(queue->halves, record->half.number);
+    half->check_at_ms = record->half.check_at_ms;
+    half->check_count = record->half.check_count;
+    return STATUS_OK;
+}
+
+static enum status fold_half(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    const struct record_message *message = &record->message;
+    struct shard_queue *queue;
+
+    if (!topic_is_half(message->topic) || record->half.number >= message->offset)
+        return STATUS_CORRUPT;
+    TRY(fold_transaction(state, topic_of_half(message->topic), message->queue, record, &queue));
+    return add_half(state, message, record->half.number, position);
+}
+
 static enum status fold_nothing(
     UNUSED struct shard_state *state, UNUSED const struct record *record, UNUSED uint64_t position)
 {
@@ -691,6 +777,8 @@ static enum status fold_time(
         queue->created_ms = u64_min(queue->created_ms, record->time_ms);
         queue->last_time_ms = u64_min(queue->last_time_ms, record->time_ms);
         queue_index_set_back(&queue->index, record->time_ms);
+        if (queue->halves != NULL)
+            half_set_back(queue->halves, record->back_ms);
         for (uint32_t j = 0; j < queue->group_count; j++) {
             consumption_set_back(queue->groups[j], record->back_ms);
             shard_state_schedule(state, queue->groups[j]);

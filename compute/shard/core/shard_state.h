@@ -11,6 +11,7 @@
 #pragma once
 
 #include "compute/shard/core/consumption.h"
+#include "compute/shard/core/half_set.h"
 #include "compute/shard/core/meter.h"
 #include "compute/shard/core/queue_index.h"
 #include "compute/shard/core/sent_ids.h"
@@ -35,6 +36,7 @@ struct shard_queue {
     uint64_t last_time_ms;  /* of its last message */
     uint64_t last_position; /* of its last message's block */
     struct queue_index index;
+    struct half_set *halves;     /* owned; of a queue of half messages, else NULL */
     struct consumption **groups; /* owned, by group id */
     uint32_t group_count;
     struct timer_page *timers; /* owned: what an internal queue of timers has instead; else NULL */

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "net/proto/record.h"
+#include "net/proto/transaction.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
@@ -27,6 +28,24 @@ static void try_message(struct bytes body, struct arena *arena)
     free(bytes);
 }
 
+/* The same bytes as what is said of transactions. */
+static void try_transaction(struct bytes bytes)
+{
+    struct transaction_check check;
+    struct transaction_open open;
+    struct transaction_list list;
+    struct transaction_end end;
+    struct transaction_id id;
+
+    (void)!transaction_id_parse(bytes, &id);
+    (void)!transaction_end_decode(bytes, &end);
+    (void)!transaction_list_decode(bytes, &list);
+    if (transaction_check_decode(&(struct reader){ bytes }, &check) == STATUS_OK)
+        ASSERT(check.message.size_bytes < bytes.size_bytes);
+    if (transaction_open_decode(&(struct reader){ bytes }, &open) == STATUS_OK)
+        ASSERT(open.message_id.size_bytes <= TRANSACTION_MESSAGE_ID_BYTES);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     struct reader in = { bytes_make(data, size_bytes) };
@@ -34,6 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     struct mem mem;
     struct arena arena;
 
+    try_transaction(in.rest);
     mem_init(&mem, 0);
     arena_init(&arena, &mem, 1u << 20);
     while (record_next(&in, &frame) == STATUS_OK) {

@@ -165,6 +165,19 @@ groups:
         annotations:
           summary: "Shards that do not serve, or lack blocks: {{ $value }}."
           runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+      - alert: TideMQTransactionsGivenUp
+        expr: sum by (cluster) (increase(tidemq_compute_transactions_given_up_total[30m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Transactions were rolled back because their checks brought no decision."
+          runbook: docs/OPERATIONS.md#transactions-stay-open
+      - alert: TideMQTransactionsOpen
+        expr: max by (cluster) (tidemq_compute_transaction_oldest_seconds) > 7200
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction is open for {{ $value | humanizeDuration }}. Its topic may have no producer."
+          runbook: docs/OPERATIONS.md#transactions-stay-open
       - alert: TideMQSendsFail
         expr: >-
           sum by (cluster) (rate(tidemq_compute_sends_failed_total[5m]))

@@ -161,6 +161,20 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQShardsClosed"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQShardsClosed",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: TransactionsGivenUp
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_transactions_given_up_total{cluster="c",instance="a"}', values: 3x40 4x20}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQTransactionsGivenUp"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQTransactionsGivenUp",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: TransactionsOpen
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_transaction_oldest_seconds{cluster="c",instance="a"}', values: 400x30 8000x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQTransactionsOpen"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQTransactionsOpen",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: SendsFail
     interval: 1m
     input_series:

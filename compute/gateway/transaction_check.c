@@ -1,0 +1,437 @@
+/* Check-back. Owners do not know where producers are, so each gateway fetches the checks that are
+ * due for the topics of the producers whose Telemetry it has, about once a second. That needs
+ * nothing of a change of owner. One errand is one answer of one shard:
+ *
+ *   FETCHING --> SENDING --> ARRIVING --> COUNTING --> gone, or a next one
+ *      |  the commands leave   the producer   the shard is told
+ *      '--> gone               answers a PING
+ *
+ * A producer with checks that have not arrived gets no more: one that hangs cannot keep them from
+ * the others. An instance that sleeps is woken, unless it had no open transaction of the topic a
+ * moment before. */
+#define uthash_malloc(size)    mem_alloc(checks->gateway->env->mem, size)
+#define uthash_free(ptr, size) mem_free(checks->gateway->env->mem, ptr)
+
+#include <apache/rocketmq/v2/service.pb-c.h>
+
+#include "base/assert.h"
+#include "base/hash.h"
+#include "base/list.h"
+#include "base/sm.h"
+#include "compute/gateway/transaction.h"
+#include "compute/router/ask_all.h"
+#include "compute/transactions.h"
+
+#define MS            UINT64_C(1000000)
+#define FETCH_MS      5000u
+#define COUNT_MS      10000u
+#define SENDING_MS    5u    /* between looks whether the commands have left; then ever longer */
+#define TOPICS_MAX    1024u /* of one producer */
+#define ARENA_BYTES   (64u << 20)
+#define COUNTED_BYTES 32u /* of a check without its message */
+
+struct transaction_producer {
+    struct transaction_checks *checks;
+    struct grpc_op *op;  /* borrowed; NULL: its stream is over, and it goes with its last errand */
+    struct bytes *names; /* owned, with their bytes */
+    uint32_t name_count;
+    uint32_t errand_count, unheard_count;
+    struct transaction_producer *prev, *next;
+};
+
+struct watched_shard {
+    uint64_t clear_ns; /* nothing was open then; 0: not known */
+    bool is_fetching;
+};
+
+/* A topic of type TRANSACTION that has a producer here. */
+struct watch {
+    struct topic_id topic;
+    struct transaction_producer *chosen; /* in this round; NULL: all hang */
+    uint32_t ready_count, errand_count;
+    bool is_wanted; /* in this round */
+    UT_hash_handle hh;
+    uint32_t shard_count;
+    struct watched_shard shards[];
+};
+
+struct transaction_checks {
+    struct grpc_gateway *gateway; /* borrowed */
+    struct transaction_producer *producers;
+    struct watch *watches;
+    struct env_timer timer;
+    bool is_timing;
+};
+
+enum errand_state { FETCHING, SENDING, ARRIVING, COUNTING };
+
+static const struct sm_state errand_states[] = {
+    [FETCHING] = { "fetching", SM_TO(SENDING) },
+    [SENDING] = { "sending", SM_TO(ARRIVING) },
+    [ARRIVING] = { "arriving", SM_TO(COUNTING) },
+    [COUNTING] = { "counting", 0 },
+};
+
+struct errand {
+    struct transaction_producer *producer;
+    struct watch *watch;
+    struct sm sm;
+    struct ask_all ask;
+    uint64_t begun_ns;
+    struct env_timer timer;
+    struct grpc_arrival arrival;
+    uint8_t topic[sizeof(uint64_t)];
+    struct writer sent; /* the checks that were put into the stream */
+    uint8_t sent_bytes[TRANSACTION_CHECKS_MAX * COUNTED_BYTES];
+};
+
+static void errand_begin(
+    struct transaction_producer *producer, struct watch *watch, uint32_t shard);
+
+/* ---- producers ------------------------------------------------------------------------------- */
+
+static void checks_on_round(struct env_timer *timer);
+
+static void round_later(struct transaction_checks *checks)
+{
+    struct grpc_gateway *gateway = checks->gateway;
+
+    if (checks->is_timing || gateway->is_stopping)
+        return;
+    checks->is_timing = true;
+    env_timer_after_ms(gateway->env, &checks->timer, transactions_period_ms(gateway->node->config),
+        checks_on_round);
+}
+
+/* A name that is not known here may be that of a topic which was made a moment ago. */
+void transaction_producer_add(
+    struct transaction_producer **of_stream, struct grpc_op *op, struct bytes name)
+{
+    const struct view_topic *topic = cluster_view_topic(op->node->view, op->grant.instance, name);
+    struct transaction_producer *producer = *of_stream;
+    struct mem *mem = op->gateway->env->mem;
+
+    if ((topic != NULL && topic->type != META_TOPIC_TRANSACTION) || name.size_bytes == 0 ||
+        name.size_bytes > TOPIC_NAME_BYTES_MAX)
+        return;
+    if (producer == NULL) {
+        *of_stream = producer = (struct transaction_producer *)mem_alloc(mem, sizeof(*producer));
+        producer->checks = op->gateway->checks;
+        producer->op = op;
+        DL_APPEND(producer->checks->producers, producer);
+        round_later(producer->checks);
+    }
+    for (uint32_t i = 0; i < producer->name_count; i++) {
+        if (bytes_equal(producer->names[i], name))
+            return;
+    }
+    if (producer->name_count == TOPICS_MAX)
+        return;
+    void *copy = mem_alloc(mem, name.size_bytes);
+    memcpy(copy, name.base, name.size_bytes);
+    producer->names = (struct bytes *)mem_realloc(
+        mem, producer->names, (producer->name_count + 1) * sizeof(name));
+    producer->names[producer->name_count++] = bytes_make(copy, name.size_bytes);
+}
+
+static void producer_settle(struct transaction_producer *producer)
+{
+    struct mem *mem = producer->checks->gateway->env->mem;
+
+    if (producer->op != NULL || producer->errand_count > 0)
+        return;
+    for (uint32_t i = 0; i < producer->name_count; i++)
+        mem_free(mem, (void *)(uintptr_t)producer->names[i].base);
+    mem_free(mem, producer->names);
+    mem_free(mem, producer);
+}
+
+void transaction_producer_end(struct transaction_producer **of_stream)
+{
+    struct transaction_producer *producer = *of_stream;
+
+    if (producer == NULL)
+        return;
+    *of_stream = NULL;
+    DL_DELETE(producer->checks->producers, producer);
+    producer->op = NULL;
+    producer_settle(producer);
+}
+
+static bool producer_is_there(const struct transaction_producer *producer)
+{
+    const struct grpc_op *op = producer->op;
+
+    return op != NULL && op->call != NULL && !op->is_answered && !op->node->is_stopping;
+}
+
+/* ---- an errand ------------------------------------------------------------------------------- */
+
+static void errand_end(struct errand *errand)
+{
+    struct grpc_gateway *gateway = errand->producer->checks->gateway;
+
+    errand->watch->errand_count--;
+    errand->producer->errand_count--;
+    producer_settle(errand->producer);
+    mem_free(gateway->env->mem, errand);
+    gateway->given_count--;
+    grpc_gateway_step_stop(gateway);
+}
+
+/* There may be more. */
+static void errand_on_counted(struct ask_all *ask)
+{
+    struct errand *errand = CONTAINER_OF(ask, struct errand, ask);
+
+    if (ask_all_status(ask) == STATUS_OK && producer_is_there(errand->producer) &&
+        !errand->watch->shards[ask->request.shard].is_fetching)
+        errand_begin(errand->producer, errand->watch, ask->request.shard);
+    errand_end(errand);
+}
+
+static void errand_on_arrival(struct grpc_arrival *arrival, bool has_arrived)
+{
+    struct errand *errand = CONTAINER_OF(arrival, struct errand, arrival);
+    struct compute_node *node = errand->producer->checks->gateway->node;
+
+    errand->producer->unheard_count--;
+    if (!has_arrived || !producer_is_there(errand->producer)) { /* it may have left the stream */
+        errand_end(errand);
+        return;
+    }
+    sm_move(&errand->sm, COUNTING);
+    errand->ask.request.verb = ASK_TRANSACTION_CHECKED;
+    errand->ask.request.bytes = writer_slice(&errand->sent);
+    errand->ask.until_ns = env_now_ns(node->env) + COUNT_MS * MS;
+    errand->ask.done = errand_on_counted;
+    ask_all_submit(node, &errand->ask);
+}
+
+/* A PING overtakes what waits in a stream. */
+static void errand_on_sending(struct env_timer *timer)
+{
+    struct errand *errand = CONTAINER_OF(timer, struct errand, timer);
+    struct transaction_producer *producer = errand->producer;
+    struct env *env = producer->checks->gateway->env;
+
+    if (!producer_is_there(producer)) {
+        errand_on_arrival(&errand->arrival, false);
+    } else if (grpc_call_is_sent(producer->op->call)) {
+        sm_move(&errand->sm, ARRIVING);
+        errand->arrival.done = errand_on_arrival;
+        grpc_call_await_arrival(producer->op->call, &errand->arrival);
+    } else {
+        env_timer_after_ms(env, &errand->timer,
+            u64_min(SENDING_MS + (env_now_ns(env) - errand->begun_ns) / MS, 1000),
+            errand_on_sending);
+    }
+}
+
+static enum status check_send(struct grpc_op *op, struct arena *arena,
+    const struct view_topic *topic, const struct transaction_check *check)
+{
+    PB(RecoverOrphanedTransactionCommand) recover = PB_INIT(RECOVER_ORPHANED_TRANSACTION_COMMAND);
+    PB(TelemetryCommand) command = PB_INIT(TELEMETRY_COMMAND);
+    PB(Resource) resource = PB_INIT(RESOURCE);
+    PB(Status) ok = grpc_op_status(CODE_OK, "OK");
+    const struct ProtobufCMessage *frame = &command.base;
+    char id[TRANSACTION_ID_TEXT_BYTES];
+    struct record_message message;
+
+    TRY(record_message_decode(check->message, arena, &message));
+    message.delivery_time_ms = 0; /* it said when the first check is due */
+    recover.message = receive_make_message(op, arena, &message);
+    if (recover.message == NULL)
+        return STATUS_TOO_LARGE;
+    resource.name = (char *)(uintptr_t)topic->name;
+    recover.message->topic = &resource;
+    transaction_id_format(&check->id, id);
+    recover.transaction_id = id;
+    command.status = &ok;
+    command.command_case = PB_ENUM(TELEMETRY_COMMAND__COMMAND_RECOVER_ORPHANED_TRANSACTION_COMMAND);
+    command.recover_orphaned_transaction_command = &recover;
+    return grpc_op_send_all(op, &frame, 1) ? STATUS_OK : STATUS_OVERLOAD;
+}
+
+/* What cannot be sent comes again after its interval. */
+static void errand_send(struct errand *errand, struct bytes answer)
+{
+    struct grpc_op *op = errand->producer->op;
+    const struct view_topic *topic = cluster_view_topic_by_id(op->node->view, errand->watch->topic);
+    struct reader in = { answer };
+    struct transaction_check check;
+    struct arena arena;
+
+    arena_init(&arena, op->gateway->env->mem, ARENA_BYTES);
+    for (uint32_t i = 0; i < TRANSACTION_CHECKS_MAX && topic != NULL &&
+                         transaction_check_decode(&in, &check) == STATUS_OK;
+         i++) {
+        if (check_send(op, &arena, topic, &check) == STATUS_OK) {
+            check.message = BYTES_NONE;
+            transaction_check_encode(&errand->sent, &check);
+        }
+        arena_reset(&arena);
+    }
+    ASSERT(!errand->sent.failed);
+    arena_deinit(&arena);
+}
+
+static void errand_on_fetched(struct ask_all *ask)
+{
+    struct errand *errand = CONTAINER_OF(ask, struct errand, ask);
+    struct watched_shard *shard = &errand->watch->shards[ask->request.shard];
+    enum status status = ask_all_status(ask);
+
+    shard->is_fetching = false;
+    shard->clear_ns = status == STATUS_NOT_FOUND ? errand->begun_ns : 0;
+    if (status == STATUS_OK && producer_is_there(errand->producer))
+        errand_send(errand, ask->answers[0].bytes);
+    if (errand->sent.used_bytes == 0) {
+        errand_end(errand);
+        return;
+    }
+    sm_move(&errand->sm, SENDING);
+    errand->producer->unheard_count++;
+    env_timer_after_ms(
+        errand->producer->checks->gateway->env, &errand->timer, SENDING_MS, errand_on_sending);
+}
+
+static void errand_begin(struct transaction_producer *producer, struct watch *watch, uint32_t shard)
+{
+    struct grpc_gateway *gateway = producer->checks->gateway;
+    struct errand *errand = (struct errand *)mem_alloc(gateway->env->mem, sizeof(*errand));
+    struct writer out = writer_make(errand->topic, sizeof(errand->topic));
+
+    writer_u64_le(&out, watch->topic.value);
+    errand->producer = producer;
+    errand->watch = watch;
+    errand->begun_ns = env_now_ns(gateway->env);
+    errand->sent = writer_make(errand->sent_bytes, sizeof(errand->sent_bytes));
+    sm_init(&errand->sm, errand_states, ARRAY_COUNT(errand_states), FETCHING);
+    errand->ask = (struct ask_all){ .request = { .instance = producer->op->grant.instance,
+                                        .shard = shard,
+                                        .verb = ASK_TRANSACTION_CHECK,
+                                        .bytes = writer_slice(&out) },
+        .until_ns = errand->begun_ns + FETCH_MS * MS,
+        .done = errand_on_fetched };
+    watch->shards[shard].is_fetching = true;
+    watch->errand_count++;
+    producer->errand_count++;
+    gateway->given_count++;
+    ask_all_submit(gateway->node, &errand->ask);
+}
+
+/* ---- a round --------------------------------------------------------------------------------- */
+
+/* Each of a topic's producers that are ready is as likely to be chosen. */
+static void round_offer(struct transaction_checks *checks, struct transaction_producer *producer,
+    const struct view_topic *topic, uint32_t shard_count)
+{
+    struct env *env = checks->gateway->env;
+    struct watch *watch;
+
+    HASH_FIND(hh, checks->watches, &topic->id, sizeof(topic->id), watch);
+    if (watch == NULL) {
+        watch = (struct watch *)mem_alloc(
+            env->mem, sizeof(*watch) + shard_count * sizeof(watch->shards[0]));
+        watch->topic = topic->id;
+        watch->shard_count = shard_count;
+        HASH_ADD(hh, checks->watches, topic, sizeof(watch->topic), watch);
+    }
+    watch->is_wanted = true;
+    if (producer->unheard_count == 0 && env_random(env) % ++watch->ready_count == 0)
+        watch->chosen = producer;
+}
+
+/* A shard with an open transaction stays awake for TRANSACTION_AWAKE_MS after its last use. */
+static void round_fetch(struct compute_node *node, struct watch *watch)
+{
+    const struct view_topic *topic = cluster_view_topic_by_id(node->view, watch->topic);
+    uint64_t now_ns = env_now_ns(node->env);
+
+    for (uint32_t queue = 0; queue < u64_min(topic->queue_count, watch->shard_count); queue++) {
+        uint32_t number = cluster_view_shard_number(topic, watch->shard_count, queue);
+        const struct view_shard *row =
+            cluster_view_shard_by_number(node->view, topic->instance, number);
+        struct watched_shard *shard = &watch->shards[number];
+
+        if (row == NULL || shard->is_fetching)
+            continue;
+        if (row->row.is_asleep && shard->clear_ns != 0 &&
+            now_ns - shard->clear_ns < TRANSACTION_AWAKE_MS * MS)
+            shard->clear_ns = now_ns;
+        else
+            errand_begin(watch->chosen, watch, number);
+    }
+}
+
+static void watch_drop(struct transaction_checks *checks, struct watch *watch)
+{
+    ASSERT(watch->errand_count == 0);
+    HASH_DELETE(hh, checks->watches, watch);
+    mem_free(checks->gateway->env->mem, watch);
+}
+
+static void checks_on_round(struct env_timer *timer)
+{
+    struct transaction_checks *checks = CONTAINER_OF(timer, struct transaction_checks, timer);
+    struct compute_node *node = checks->gateway->node;
+    struct transaction_producer *producer;
+    struct watch *watch, *next;
+
+    checks->is_timing = false;
+    DL_FOREACH(checks->producers, producer)
+    {
+        const struct view_instance *instance = grpc_op_instance(producer->op);
+
+        if (instance == NULL || !producer_is_there(producer) ||
+            *cluster_view_format(node->view) < FORMAT_TYPES)
+            continue;
+        for (uint32_t i = 0; i < producer->name_count; i++) {
+            const struct view_topic *topic =
+                cluster_view_topic(node->view, instance->id, producer->names[i]);
+
+            if (topic != NULL && topic->type == META_TOPIC_TRANSACTION)
+                round_offer(checks, producer, topic, instance->shard_count);
+        }
+    }
+    HASH_ITER(hh, checks->watches, watch, next)
+    {
+        bool is_wanted = watch->is_wanted;
+
+        if (watch->chosen != NULL)
+            round_fetch(node, watch);
+        watch->chosen = NULL;
+        watch->ready_count = 0;
+        watch->is_wanted = false;
+        if (!is_wanted && watch->errand_count == 0)
+            watch_drop(checks, watch);
+    }
+    if (checks->producers != NULL || checks->watches != NULL)
+        round_later(checks);
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+void transaction_checks_create(struct grpc_gateway *gateway)
+{
+    gateway->checks =
+        (struct transaction_checks *)mem_alloc(gateway->env->mem, sizeof(*gateway->checks));
+    gateway->checks->gateway = gateway;
+}
+
+void transaction_checks_stop(struct grpc_gateway *gateway)
+{
+    env_timer_stop(gateway->env, &gateway->checks->timer);
+}
+
+void transaction_checks_destroy(struct grpc_gateway *gateway)
+{
+    struct transaction_checks *checks = gateway->checks;
+
+    ASSERT(checks->producers == NULL);
+    while (checks->watches != NULL)
+        watch_drop(checks, checks->watches);
+    mem_free(gateway->env->mem, checks);
+}

@@ -1,0 +1,481 @@
+/* See core_transaction.h. A record may change a half_set: no pointer into one is used behind it. */
+#include "compute/shard/core/core_transaction.h"
+
+#include "base/assert.h"
+#include "compute/shard/core/core_ask.h"
+#include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_send.h"
+
+#define CHECK_BYTES_MAX (1u << 20) /* of the messages in one answer; at least one */
+#define TRIES_MAX       64u        /* of one message within a minute, each rolled back */
+#define CARRY_MAX       64u        /* in one call */
+#define ARENA_BYTES_MAX (1u << 20) /* keys' and properties' slices */
+
+/* ---- finding --------------------------------------------------------------------------------- */
+
+/* The next queue of half messages from *i on, of this topic or (0) of any. NULL: none. */
+static struct shard_queue *queue_next(
+    const struct shard_state *state, struct topic_id topic, uint32_t *i)
+{
+    *i = u32_max(*i, shard_state_queue_index(state, topic_half(topic), 0));
+    while (*i < state->queue_count && topic_is_half(state->queues[*i]->topic)) {
+        struct shard_queue *queue = state->queues[(*i)++];
+
+        if (topic.value != 0 && queue->topic.value != topic_half(topic).value)
+            break;
+        if (queue->halves != NULL)
+            return queue;
+    }
+    return NULL;
+}
+
+static struct transaction_id id_of(const struct shard_queue *queue, const struct half *half)
+{
+    return (struct transaction_id){ topic_of_half(queue->topic), queue->queue, half->number,
+        half->tag };
+}
+
+/* NULL: no such transaction ever began here. */
+static struct shard_queue *queue_of(const struct shard_core *core, const struct transaction_id *id)
+{
+    struct shard_queue *queue = shard_state_queue(&core->state, topic_half(id->topic), id->queue);
+
+    if (queue == NULL || queue->halves == NULL || id->number >= queue->next_offset)
+        return NULL;
+    const struct half *half = half_set_find(queue->halves, id->number);
+    return half == NULL || half->tag == id->tag ? queue : NULL;
+}
+
+/* AGAIN: its block has to be loaded. NOT_FOUND: that was lost, and given up. */
+static enum status message_find(struct shard_core *core, const struct shard_queue *queue,
+    const struct half *half, struct message_cursor *cursor)
+{
+    if (half->position < core->state.trim)
+        return STATUS_NOT_FOUND;
+    cursor->block = shard_core_block(core, half->position);
+    if (cursor->block == NULL)
+        return shard_core_unreadable(core, half->position);
+    int64_t found = raw_block_find(cursor->block, 0, queue->topic, queue->queue, half->offset);
+    if (found < 0 || cursor->block->messages[found].offset != half->offset)
+        return STATUS_NOT_FOUND;
+    cursor->message = (uint32_t)found;
+    return STATUS_OK;
+}
+
+static bool is_due(const struct shard_core *core, const struct half *half)
+{
+    return half->check_at_ms <= core->now_ms;
+}
+
+static bool has_checks_left(const struct shard_core *core, const struct half *half)
+{
+    return half->check_count < core->limits.transaction_check_count;
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+static void write_rollback(struct shard_core *core, struct transaction_id id, uint32_t by)
+{
+    (void)shard_core_write(core,
+        &(struct record){ .type = RECORD_ROLLBACK,
+            .half = { .topic = id.topic, .queue = id.queue, .number = id.number, .by = by } });
+    core->transactions.rollback_count++;
+}
+
+static void write_check(
+    struct shard_core *core, struct transaction_id id, uint64_t check_at_ms, uint32_t check_count)
+{
+    (void)shard_core_write(core, &(struct record){ .type = RECORD_CHECK,
+                                     .half = { .topic = id.topic,
+                                         .queue = id.queue,
+                                         .number = id.number,
+                                         .check_at_ms = check_at_ms,
+                                         .check_count = check_count } });
+}
+
+/* `record` is a COMMIT or a HALF, and has the half message as it lies in the log. */
+static enum status write_at_end(struct shard_core *core, struct record *record)
+{
+    struct record_message *message = &record->message;
+    size_t size_bytes = record_bytes(record);
+
+    if (size_bytes > BLOCK_RAW_BYTES_MAX)
+        return STATUS_CORRUPT; /* no send takes such a message */
+    if (shard_core_is_overloaded(core, size_bytes, false))
+        return STATUS_OVERLOAD;
+    if (record->type != RECORD_HALF) {
+        message->topic = topic_of_half(message->topic);
+        message->delivery_time_ms = 0;
+    }
+    const struct shard_queue *to = shard_state_queue(&core->state, message->topic, message->queue);
+    message->offset = to == NULL ? 0 : to->next_offset;
+    message->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
+    (void)shard_core_write(core, record);
+    if (record->type != RECORD_HALF && core->interest_count > 0)
+        core_interest_on_message(core, message);
+    return STATUS_OK;
+}
+
+/* Writes the message under the cursor again, in `record`. */
+static enum status write_again(
+    struct shard_core *core, const struct message_cursor *cursor, struct record *record)
+{
+    struct arena arena;
+
+    if (core->is_full && record->type != RECORD_HALF) /* a trim waits for that */
+        return STATUS_FULL;
+    struct raw_block *block = raw_block_ref(cursor->block);
+    if (block == core->open)
+        shard_core_close(core); /* what is written below moves an open block's bytes */
+    arena_init(&arena, core->mem, ARENA_BYTES_MAX);
+    enum status status = record_message_decode(core_find_body(cursor), &arena, &record->message);
+    if (status == STATUS_OK)
+        status = write_at_end(core, record);
+    arena_deinit(&arena);
+    raw_block_unref(block);
+    return status == STATUS_INVALID ? STATUS_CORRUPT : status;
+}
+
+/* ---- begin and end --------------------------------------------------------------------------- */
+
+/* An application may try again with the message of a transaction that it has just rolled back, and
+ * in some clients that has one id for ever. Each such time counts as another client's. */
+static bool find_resend(const struct shard_core *core, struct record_message *message)
+{
+    uint64_t now_ms = u64_max(core->now_ms, core->state.time_ms);
+
+    for (uint32_t i = 0; i < TRIES_MAX; i++, message->client++) {
+        const struct sent_id *sent = sent_ids_find(&core->state.ids, sent_ids_key(message), now_ms);
+
+        if (sent == NULL)
+            return false;
+        const struct shard_queue *queue =
+            shard_state_queue(&core->state, message->topic, sent->queue);
+        if (queue == NULL || queue->halves == NULL || sent->offset >= queue->next_offset ||
+            half_set_find(queue->halves, sent->offset) != NULL ||
+            half_set_outcome(queue->halves, sent->offset, queue->next_offset) != HALF_ROLLED_BACK)
+            return true;
+    }
+    return sent_ids_find(&core->state.ids, sent_ids_key(message), now_ms) != NULL;
+}
+
+enum status core_transaction_send(struct shard_core *core, struct shard_send *op)
+{
+    struct record_message message = op->messages[0];
+    struct shard_send half = *op;
+
+    if (op->message_count != 1 || op->topic.value >= TOPIC_HALF_BIT)
+        return STATUS_INVALID;
+    if (shard_core_format(core) < FORMAT_TYPES)
+        return STATUS_UNAVAILABLE; /* the gateway's view is a moment ahead of this node's */
+    half.topic = message.topic = topic_half(op->topic);
+    half.messages = &message;
+    if (message.delivery_time_ms == 0)
+        message.delivery_time_ms = core->limits.transaction_first_ms;
+    bool is_resend = find_resend(core, &message);
+    const struct shard_queue *queue = shard_state_queue(&core->state, half.topic, op->queue);
+    if (!is_resend && queue != NULL && queue->halves != NULL &&
+        queue->halves->count >= core->limits.transaction_open_max)
+        return STATUS_IN_USE;
+    enum status status = core_send(core, &half);
+    half.topic = op->topic;
+    half.messages = op->messages;
+    *op = half;
+    core->transactions.half_count += status == STATUS_OK && !is_resend;
+    return status;
+}
+
+static enum status commit(struct shard_core *core, struct ask_work *work,
+    const struct shard_queue *queue, const struct half *half, uint32_t by)
+{
+    struct record record = { .type = RECORD_COMMIT, .half = { .number = half->number, .by = by } };
+    struct message_cursor cursor;
+    enum status status = message_find(core, queue, half, &cursor);
+
+    if (status == STATUS_AGAIN)
+        return core_ask_load(core, work, half->position);
+    if (status == STATUS_NOT_FOUND) {
+        write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+        return STATUS_CONFLICT;
+    }
+    TRY(status);
+    TRY(write_again(core, &cursor, &record));
+    core->transactions.commit_count++;
+    return STATUS_OK;
+}
+
+/* A planted bug. */
+static void commit_again(struct shard_core *core, const struct shard_queue *queue, uint64_t number)
+{
+    struct message_cursor cursor = core_find_from(queue, number);
+
+    if (core_find(core, queue, number, &cursor) == STATUS_OK)
+        MAYBE(write_again(core, &cursor, &(struct record){ .type = RECORD_MESSAGE }) == STATUS_OK);
+}
+
+enum status core_ask_transaction_end(struct shard_core *core, struct ask_work *work)
+{
+    struct transaction_end end;
+
+    TRY(transaction_end_decode(work->request, &end));
+    const struct shard_queue *queue = queue_of(core, &end.id);
+    if (queue == NULL)
+        return STATUS_NOT_FOUND;
+    const struct half *half = half_set_find(queue->halves, end.id.number);
+    if (half != NULL && end.is_commit)
+        return commit(core, work, queue, half, end.by);
+    if (half != NULL) {
+        write_rollback(core, end.id, end.by);
+        return STATUS_OK;
+    }
+    enum half_outcome outcome = half_set_outcome(queue->halves, end.id.number, queue->next_offset);
+    if (outcome == HALF_FORGOTTEN)
+        return STATUS_EXPIRED;
+    if (BUG(core, committed_twice) && end.is_commit && outcome == HALF_COMMITTED)
+        commit_again(core, queue, end.id.number);
+    if (BUG(core, any_end_is_ok))
+        return STATUS_OK;
+    return (outcome == HALF_COMMITTED) == end.is_commit ? STATUS_OK : STATUS_CONFLICT;
+}
+
+/* ---- checks ---------------------------------------------------------------------------------- */
+
+struct offer {
+    uint32_t count;
+    uint64_t size_bytes;
+    uint64_t load_position; /* of the first that is due, and not in memory */
+    bool is_open;           /* some transaction of the topic */
+};
+
+static bool offer_is_full(const struct offer *offer)
+{
+    return offer->count == TRANSACTION_CHECKS_MAX || offer->size_bytes >= CHECK_BYTES_MAX;
+}
+
+static void offer_one(struct shard_core *core, struct ask_work *work, struct offer *offer,
+    struct transaction_check check)
+{
+    struct writer *out = core_ask_answer(work, transaction_check_bytes(&check));
+    uint64_t interval_ms = core->limits.transaction_check_ms;
+    uint32_t count = check.attempt - 1;
+
+    transaction_check_encode(out, &check);
+    offer->count++;
+    offer->size_bytes += check.message.size_bytes;
+    if (BUG(core, unheard_checks_count))
+        count++;
+    write_check(
+        core, check.id, core->now_ms + (BUG(core, checks_without_pause) ? 0 : interval_ms), count);
+}
+
+/* One whose block cannot be read holds up no other. */
+static void offer_queue(struct shard_core *core, struct ask_work *work,
+    const struct shard_queue *queue, struct offer *offer)
+{
+    offer->is_open |= queue->halves->count > 0;
+    for (uint32_t i = 0; i < queue->halves->count && !offer_is_full(offer); i++) {
+        const struct half *half = &queue->halves->open[i];
+        struct message_cursor cursor;
+
+        if (!is_due(core, half) || !has_checks_left(core, half))
+            continue;
+        enum status status = message_find(core, queue, half, &cursor);
+        if (status == STATUS_AGAIN)
+            offer->load_position = u64_min(offer->load_position, half->position);
+        else if (status == STATUS_NOT_FOUND) /* the next takes its index, and waits a round */
+            write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+        else if (status == STATUS_OK)
+            offer_one(core, work, offer,
+                (struct transaction_check){
+                    id_of(queue, half), half->check_count + 1, core_find_body(&cursor) });
+    }
+}
+
+enum status core_ask_transaction_check(struct shard_core *core, struct ask_work *work)
+{
+    struct offer offer = { .load_position = SHARD_NO_POSITION };
+    struct reader in = { work->request };
+    const struct shard_queue *queue;
+    struct topic_id topic;
+
+    TRY(reader_u64_le(&in, &topic.value));
+    if (topic.value == 0 || reader_left(&in) != 0)
+        return STATUS_INVALID;
+    if (core->is_full)
+        return STATUS_FULL; /* no commit would be taken: checks would be used up for nothing */
+    for (uint32_t i = 0; (queue = queue_next(&core->state, topic, &i)) != NULL;)
+        offer_queue(core, work, queue, &offer);
+    if (offer.count > 0)
+        return STATUS_OK;
+    if (offer.load_position != SHARD_NO_POSITION)
+        return core_ask_load(core, work, offer.load_position);
+    return offer.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
+}
+
+/* The last check has a whole interval for its answer, however long it was on its way. */
+enum status core_ask_transaction_checked(struct shard_core *core, struct ask_work *work)
+{
+    struct reader in = { work->request };
+
+    for (uint32_t i = 0; i < TRANSACTION_CHECKS_MAX && reader_left(&in) > 0; i++) {
+        struct transaction_check check;
+
+        TRY(transaction_check_decode(&in, &check));
+        const struct shard_queue *queue = queue_of(core, &check.id);
+        const struct half *half =
+            queue == NULL ? NULL : half_set_find(queue->halves, check.id.number);
+        if (half != NULL && check.attempt != half->check_count + 1)
+            continue; /* it was counted */
+        core->transactions.check_count++;
+        if (half == NULL)
+            continue;
+        bool is_last = check.attempt >= core->limits.transaction_check_count;
+        write_check(core, check.id,
+            is_last ? core->now_ms + core->limits.transaction_check_ms : half->check_at_ms,
+            check.attempt);
+    }
+    return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static void answer_open(
+    struct ask_work *work, const struct shard_queue *queue, const struct half *half)
+{
+    transaction_open_encode(core_ask_answer(work, TRANSACTION_OPEN_BYTES_MAX),
+        &(struct transaction_open){ id_of(queue, half), half->stored_ms, half->check_at_ms,
+            half->check_count, bytes_make(half->id, half->id_bytes) });
+}
+
+static bool is_hopeless(const struct shard_core *core, const struct half *half)
+{
+    return is_due(core, half) && !has_checks_left(core, half) && !core->is_full;
+}
+
+enum status core_ask_transaction_give_up(struct shard_core *core, struct ask_work *work)
+{
+    const struct shard_queue *queue;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        for (uint32_t k = 0; k < queue->halves->count && count < TRANSACTION_LINES_MAX;) {
+            const struct half *half = &queue->halves->open[k];
+
+            if (!is_hopeless(core, half)) {
+                k++;
+                continue;
+            }
+            answer_open(work, queue, half);
+            write_rollback(core, id_of(queue, half), TRANSACTION_BY_CHECKS);
+            count++;
+        }
+    }
+    return count > 0 ? STATUS_OK : STATUS_NOT_FOUND;
+}
+
+/* ---- what is open ---------------------------------------------------------------------------- */
+
+enum status core_ask_transaction_list(struct shard_core *core, struct ask_work *work)
+{
+    const struct shard_queue *queue;
+    struct transaction_list list;
+    uint32_t count = 0;
+
+    TRY(transaction_list_decode(work->request, &list));
+    struct topic_id from = topic_half(list.from.topic);
+    for (uint32_t i = shard_state_queue_index(&core->state, from, list.from.queue);
+         (queue = queue_next(&core->state, list.topic, &i)) != NULL;) {
+        bool is_first = queue->topic.value == from.value && queue->queue == list.from.queue;
+
+        for (uint32_t k = is_first ? half_set_index(queue->halves, list.from.number) : 0;
+             k < queue->halves->count && count < TRANSACTION_LINES_MAX; k++) {
+            if (list.from.tag != 0 && queue->halves->open[k].tag != list.from.tag)
+                continue;
+            answer_open(work, queue, &queue->halves->open[k]);
+            count++;
+        }
+    }
+    return STATUS_OK;
+}
+
+bool core_transaction_is_used(const struct shard_state *state)
+{
+    return queue_next(state, (struct topic_id){ 0 }, &(uint32_t){ 0 }) != NULL;
+}
+
+void core_transaction_tally(struct shard_core *core, struct shard_transactions *sum)
+{
+    const struct shard_queue *queue;
+
+    sum->half_count += core->transactions.half_count;
+    sum->commit_count += core->transactions.commit_count;
+    sum->rollback_count += core->transactions.rollback_count;
+    sum->check_count += core->transactions.check_count;
+    core->transactions = (struct shard_transactions){ 0 };
+    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        sum->open_count += queue->halves->count;
+        for (uint32_t k = 0; k < queue->halves->count; k++) {
+            const struct half *half = &queue->halves->open[k];
+
+            sum->hopeless_count += is_hopeless(core, half);
+            sum->oldest_ms =
+                u64_max(sum->oldest_ms, core->now_ms - u64_min(core->now_ms, half->stored_ms));
+        }
+    }
+}
+
+/* ---- retention ------------------------------------------------------------------------------- */
+
+uint64_t core_transaction_lowest(const struct shard_state *state)
+{
+    const struct shard_queue *queue;
+    uint64_t lowest = UINT64_MAX;
+
+    for (uint32_t i = 0; (queue = queue_next(state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        for (uint32_t k = 0; k < queue->halves->count; k++)
+            lowest = u64_min(lowest, queue->halves->open[k].position);
+    }
+    return lowest;
+}
+
+/* Those that lie in one block, which is in memory or lost. */
+static enum status carry_queue(
+    struct shard_core *core, const struct shard_queue *queue, uint64_t position, uint32_t *left)
+{
+    for (uint32_t k = 0; k<queue->halves->count && * left> 0; k++) {
+        const struct half *half = &queue->halves->open[k];
+        struct message_cursor cursor;
+
+        if (half->position != position)
+            continue;
+        enum status status = message_find(core, queue, half, &cursor);
+        --*left;
+        if (status == STATUS_NOT_FOUND) {
+            write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+            continue;
+        }
+        TRY(status);
+        TRY(write_again(core, &cursor,
+            &(struct record){ .type = RECORD_HALF, .half = { .number = half->number } }));
+    }
+    return STATUS_OK;
+}
+
+enum status core_transaction_carry(struct shard_core *core, uint64_t end, uint64_t *load_position)
+{
+    const struct shard_queue *queue;
+    uint64_t position;
+
+    *load_position = SHARD_NO_POSITION;
+    for (uint32_t left = CARRY_MAX; (position = core_transaction_lowest(&core->state)) < end;) {
+        if (left == 0)
+            return STATUS_AGAIN;
+        for (uint32_t i = 0;
+             (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+            enum status status = carry_queue(core, queue, position, &left);
+
+            if (status == STATUS_AGAIN)
+                *load_position = position;
+            TRY(status);
+        }
+    }
+    return STATUS_OK;
+}

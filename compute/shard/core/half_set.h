@@ -1,0 +1,76 @@
+/* Core. The transactions of one queue: those that are open, and how the others ended. Part of the
+ * state, written by the fold alone. It belongs to the queue of topic_half() in which their half
+ * messages lie; a transaction's number is the first offset that its message had there.
+ *
+ * An outcome is one bit, kept for the last HALF_OUTCOMES numbers. A transaction that was open for
+ * long may be behind these when it ends: the last HALF_LATE_MAX of that kind are kept by number.
+ *
+ * In a checkpoint, varints: known_from, count, and for each that is open: number (a step) offset
+ * position stored_ms check_at_ms check_count tag:u64 message_id; then the bits as a blob, then
+ * count (2 x number + is_rolled_back)... */
+#pragma once
+
+#include "base/mem.h"
+#include "net/proto/record.h"
+#include "net/proto/transaction.h"
+
+#define HALF_OPEN_MAX    10000u
+#define HALF_OUTCOMES    (1u << 18)
+#define HALF_LATE_MAX    1024u
+#define HALF_ENTRY_BYTES (64u + TRANSACTION_MESSAGE_ID_BYTES) /* encoded, at most */
+#define HALF_SET_BYTES_MAX                                                                         \
+    (40u + HALF_OPEN_MAX * HALF_ENTRY_BYTES + HALF_OUTCOMES / 8u + HALF_LATE_MAX * 10u)
+
+struct half {
+    uint64_t number;
+    uint64_t offset, position; /* where its message lies now */
+    uint64_t stored_ms, check_at_ms;
+    uint64_t tag;
+    uint32_t check_count; /* that reached a producer */
+    uint8_t id_bytes;
+    uint8_t id[TRANSACTION_MESSAGE_ID_BYTES];
+};
+
+struct half_set {
+    struct half *open; /* by number; borrowed from `memory` */
+    uint32_t count;
+
+    /* private */
+    struct half *memory;
+    uint32_t capacity;
+    uint64_t known_from;  /* records of numbers below it were lost */
+    uint8_t *rolled_back; /* bit number % HALF_OUTCOMES; what is behind its end is 0 */
+    uint32_t rolled_back_bytes;
+    uint64_t *late; /* oldest first */
+    uint32_t late_count;
+};
+
+enum half_outcome { HALF_FORGOTTEN, HALF_COMMITTED, HALF_ROLLED_BACK };
+
+struct half_set *half_set_create(struct mem *mem);
+void half_set_destroy(struct half_set *set, struct mem *mem); /* NULL is fine */
+
+/* The index of the first open one whose number is not below `number`. */
+uint32_t half_set_index(const struct half_set *set, uint64_t number);
+/* NULL: it is not open. Valid until the next change. */
+struct half *half_set_find(const struct half_set *set, uint64_t number);
+/* Of one that is not open, below the queue's `next_offset`. */
+enum half_outcome half_set_outcome(
+    const struct half_set *set, uint64_t number, uint64_t next_offset);
+
+/* The queue's next message is at `offset`, after `expected` was. */
+void half_set_advance(struct half_set *set, uint64_t expected, uint64_t offset);
+/* Opens transaction `number`, or says where its message lies now. CORRUPT: too many. */
+MUST_USE enum status half_set_put(struct half_set *set, struct mem *mem, uint64_t number,
+    const struct record_message *message, uint64_t position);
+void half_set_end(
+    struct half_set *set, struct mem *mem, uint64_t number, bool is_commit, uint64_t next_offset);
+/* Time was set back by so much. */
+void half_set_back(struct half_set *set, uint64_t back_ms);
+
+uint64_t half_set_memory(const struct half_set *set);
+size_t half_set_bytes(const struct half_set *set); /* upper bound of the encoded size */
+void half_set_encode(struct writer *out, const struct half_set *set);
+/* Into an empty one, of a queue with this `next_offset`. */
+MUST_USE enum status half_set_decode(
+    struct reader *in, struct mem *mem, uint64_t next_offset, struct half_set *set);

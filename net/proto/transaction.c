@@ -1,0 +1,158 @@
+/* See transaction.h. */
+#include "net/proto/transaction.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/text.h"
+#include "net/proto/limits.h"
+
+#define ID_BYTES     26u
+#define SEALED_BYTES (ID_BYTES + 4u)
+
+static_assert(2 * SEALED_BYTES + 1 == TRANSACTION_ID_TEXT_BYTES, "in hex");
+static_assert(QUEUES_MAX <= UINT16_MAX, "a queue has two bytes");
+
+uint64_t transaction_tag(struct bytes message_id)
+{
+    return checksum_xxh3(message_id) | 1u;
+}
+
+static void id_encode(struct writer *out, const struct transaction_id *id)
+{
+    writer_u64_le(out, id->topic.value);
+    writer_u16_le(out, (uint16_t)id->queue);
+    writer_u64_le(out, id->number);
+    writer_u64_le(out, id->tag);
+}
+
+static enum status id_decode(struct reader *in, struct transaction_id *out)
+{
+    struct transaction_id id;
+    uint16_t queue;
+
+    TRY(reader_u64_le(in, &id.topic.value));
+    TRY(reader_u16_le(in, &queue));
+    TRY(reader_u64_le(in, &id.number));
+    TRY(reader_u64_le(in, &id.tag));
+    id.queue = queue;
+    *out = id;
+    return STATUS_OK;
+}
+
+void transaction_id_format(const struct transaction_id *id, char out[TRANSACTION_ID_TEXT_BYTES])
+{
+    uint8_t bytes[SEALED_BYTES];
+    struct writer sealed = writer_make(bytes, sizeof(bytes));
+
+    id_encode(&sealed, id);
+    writer_u32_le(&sealed, crc32c(0, bytes, ID_BYTES));
+    ASSERT(!sealed.failed);
+    text_hex(bytes, sizeof(bytes), true, out);
+}
+
+enum status transaction_id_parse(struct bytes text, struct transaction_id *out)
+{
+    uint8_t bytes[SEALED_BYTES];
+    struct transaction_id id;
+    uint32_t crc;
+
+    TRY(text_parse_hex(text, bytes, sizeof(bytes)));
+    struct reader in = { bytes_make(bytes, sizeof(bytes)) };
+    TRY(id_decode(&in, &id));
+    TRY(reader_u32_le(&in, &crc));
+    if (crc != crc32c(0, bytes, ID_BYTES))
+        return STATUS_INVALID;
+    *out = id;
+    return STATUS_OK;
+}
+
+void transaction_open_encode(struct writer *out, const struct transaction_open *open)
+{
+    ASSERT(open->message_id.size_bytes <= TRANSACTION_MESSAGE_ID_BYTES);
+    id_encode(out, &open->id);
+    writer_u64_le(out, open->stored_ms);
+    writer_u64_le(out, open->check_at_ms);
+    writer_u32_le(out, open->check_count);
+    writer_blob(out, open->message_id);
+}
+
+enum status transaction_open_decode(struct reader *in, struct transaction_open *out)
+{
+    struct transaction_open open;
+
+    TRY(id_decode(in, &open.id));
+    TRY(reader_u64_le(in, &open.stored_ms));
+    TRY(reader_u64_le(in, &open.check_at_ms));
+    TRY(reader_u32_le(in, &open.check_count));
+    TRY(reader_blob(in, TRANSACTION_MESSAGE_ID_BYTES, &open.message_id));
+    *out = open;
+    return STATUS_OK;
+}
+
+void transaction_end_encode(struct writer *out, const struct transaction_end *end)
+{
+    id_encode(out, &end->id);
+    writer_u8(out, end->is_commit);
+    writer_u8(out, end->by);
+}
+
+enum status transaction_end_decode(struct bytes request, struct transaction_end *out)
+{
+    struct reader in = { request };
+    struct transaction_end end;
+    uint8_t is_commit;
+
+    TRY(id_decode(&in, &end.id));
+    TRY(reader_u8(&in, &is_commit));
+    TRY(reader_u8(&in, &end.by));
+    if (reader_left(&in) != 0 || is_commit > 1 || topic_is_half(end.id.topic) ||
+        (end.by != TRANSACTION_BY_PRODUCER && end.by != TRANSACTION_BY_OPERATOR))
+        return STATUS_INVALID;
+    end.is_commit = is_commit == 1;
+    *out = end;
+    return STATUS_OK;
+}
+
+void transaction_list_encode(struct writer *out, const struct transaction_list *list)
+{
+    writer_u64_le(out, list->topic.value);
+    id_encode(out, &list->from);
+}
+
+enum status transaction_list_decode(struct bytes request, struct transaction_list *out)
+{
+    struct reader in = { request };
+    struct transaction_list list;
+
+    TRY(reader_u64_le(&in, &list.topic.value));
+    TRY(id_decode(&in, &list.from));
+    if (reader_left(&in) != 0)
+        return STATUS_INVALID;
+    *out = list;
+    return STATUS_OK;
+}
+
+size_t transaction_check_bytes(const struct transaction_check *check)
+{
+    return ID_BYTES + 4 + 5 + check->message.size_bytes;
+}
+
+void transaction_check_encode(struct writer *out, const struct transaction_check *check)
+{
+    id_encode(out, &check->id);
+    writer_u32_le(out, check->attempt);
+    writer_blob(out, check->message);
+}
+
+enum status transaction_check_decode(struct reader *in, struct transaction_check *out)
+{
+    struct transaction_check check;
+
+    TRY(id_decode(in, &check.id));
+    TRY(reader_u32_le(in, &check.attempt));
+    TRY(reader_blob(in, BLOCK_RAW_BYTES_MAX, &check.message));
+    if (check.attempt == 0 || topic_is_half(check.id.topic))
+        return STATUS_INVALID;
+    *out = check;
+    return STATUS_OK;
+}

@@ -1,0 +1,81 @@
+/* What clients, compute nodes and tidectl say of a transaction: its id, and the requests and
+ * answers of the verbs in ask.def. Little endian.
+ *
+ *   id     topic u64, queue u16, number u64, tag u64. Clients get it with its crc32c, in hex
+ *   end    id, is_commit u8, by u8
+ *   list   topic u64, id
+ *   open   id, stored_ms u64, check_at_ms u64, check_count u32, message id blob
+ *   check  id, attempt u32, message blob
+ *
+ * An id says all that any node needs to find the transaction, however late. It is no secret: it
+ * counts only with a request for its own topic, by a user who may write that. */
+#pragma once
+
+#include "base/reader.h"
+#include "base/writer.h"
+#include "net/proto/ids.h"
+
+#define TRANSACTION_ID_TEXT_BYTES 61u
+/* Of a message's id so much is kept in memory. Those of the official clients have 34. */
+#define TRANSACTION_MESSAGE_ID_BYTES  40u
+#define TRANSACTION_OPEN_BYTES_MAX    (26u + 20u + 1u + TRANSACTION_MESSAGE_ID_BYTES)
+#define TRANSACTION_REQUEST_BYTES_MAX 34u  /* an end or a list */
+#define TRANSACTION_LINES_MAX         256u /* open ones in one answer */
+#define TRANSACTION_CHECKS_MAX        32u  /* in one answer or request */
+/* A shard with an open transaction does not sleep sooner after its last use. */
+#define TRANSACTION_AWAKE_MS 10000u
+
+struct transaction_id {
+    struct topic_id topic;
+    uint32_t queue;
+    uint64_t number; /* the first offset of its half message */
+    uint64_t tag;    /* transaction_tag(): a restored log gives numbers a second time */
+};
+
+struct transaction_open {
+    struct transaction_id id;
+    uint64_t stored_ms, check_at_ms;
+    uint32_t check_count;    /* that reached a producer */
+    struct bytes message_id; /* borrowed; its first TRANSACTION_MESSAGE_ID_BYTES */
+};
+
+/* Who ended one. Numbers are stored. */
+enum transaction_by {
+    TRANSACTION_BY_PRODUCER = 1,
+    TRANSACTION_BY_OPERATOR,
+    TRANSACTION_BY_CHECKS, /* the last check brought no decision */
+    TRANSACTION_BY_LOSS,   /* its half message was in a block that was given up */
+};
+
+struct transaction_end {
+    struct transaction_id id;
+    bool is_commit;
+    uint8_t by; /* PRODUCER or OPERATOR */
+};
+
+/* Lines come by topic, queue and number. */
+struct transaction_list {
+    struct topic_id topic; /* 0: all */
+    struct transaction_id
+        from; /* the first that may come; only those of its tag, unless that is 0 */
+};
+
+struct transaction_check {
+    struct transaction_id id;
+    uint32_t attempt;     /* 1 + the checks that were counted before it */
+    struct bytes message; /* borrowed: the body of a MESSAGE record; empty when it is counted */
+};
+
+uint64_t transaction_tag(struct bytes message_id); /* never 0 */
+void transaction_id_format(const struct transaction_id *id, char out[TRANSACTION_ID_TEXT_BYTES]);
+MUST_USE enum status transaction_id_parse(struct bytes text, struct transaction_id *out);
+
+void transaction_end_encode(struct writer *out, const struct transaction_end *end);
+MUST_USE enum status transaction_end_decode(struct bytes request, struct transaction_end *out);
+void transaction_list_encode(struct writer *out, const struct transaction_list *list);
+MUST_USE enum status transaction_list_decode(struct bytes request, struct transaction_list *out);
+size_t transaction_check_bytes(const struct transaction_check *check); /* upper bound */
+void transaction_check_encode(struct writer *out, const struct transaction_check *check);
+MUST_USE enum status transaction_check_decode(struct reader *in, struct transaction_check *out);
+void transaction_open_encode(struct writer *out, const struct transaction_open *open);
+MUST_USE enum status transaction_open_decode(struct reader *in, struct transaction_open *out);
