@@ -347,6 +347,8 @@ int cmd_group_show(struct tool *tool, const struct tool_args *args, const struct
 {
     const struct meta_row *cluster = tool_view_next(&tool->service->view, META_TABLE_CLUSTER, NULL);
     bool is_asked = !tool_args_has(args, "settings");
+    /* Scripts that read a group's settings need no shard, and must not keep an instance awake. */
+    bool is_strict = tool_args_has(args, "lag");
     struct cmd_group_topic only;
     int code = cmd_group_topic_named(tool->service, args, &only);
 
@@ -358,9 +360,15 @@ int cmd_group_show(struct tool *tool, const struct tool_args *args, const struct
         tool_say("note: lag and members are shown after `tidectl cluster upgrade finalize`");
         is_asked = false;
     }
+    if (is_asked && !is_strict && tool->service->instance.is_asleep) {
+        tool_say("note: the instance sleeps; --lag wakes it and shows the lag");
+        is_asked = false;
+    }
     if (!is_asked)
         return tool_print(tool, columns, object, NULL);
     code = gather(tool->service, group, only.topic.id, object);
+    if (!is_strict)
+        code = TOOL_DONE;
     if (tool->output == TOOL_JSON) {
         (void)tool_print_json(tool, object);
         return code;

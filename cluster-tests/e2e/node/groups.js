@@ -67,7 +67,7 @@ async function commands(producer)
         held.push(...await consumer.receive(1, 600000));
     await consumer.ack(held[0]);
     await consumer.ack(held[1]);
-    const shown = await tidectl('group', 'show', 'billing');
+    const shown = await tidectl('group', 'show', 'billing', '--lag');
     assert.deepEqual(
         [ shown.lag, shown.inflight, shown.ready, shown.complete ], [ 10, 3, 7, true ]);
     assert(shown.lagMs >= shown.inflightMs && shown.inflightMs > 0 && shown.readyMs > 0);
@@ -130,7 +130,7 @@ async function commands(producer)
         }
     }));
     await until(async () => {
-        const { members, deadLetters, lag } = await tidectl('group', 'show', 'failing');
+        const { members, deadLetters, lag } = await tidectl('group', 'show', 'failing', '--lag');
         return members.some(one => one.type === 'push') && deadLetters >= 1 && lag === 0;
     });
     assert(await metric('rocketmq_send_to_dlq_messages_total', 'failing') >= 1);
