@@ -179,6 +179,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .permission = row->topic.permission,
             .queue_count = row->topic.queue_count,
             .shard_base = row->topic.shard_base,
+            .lite_ttl_ms = row->topic.lite_ttl_ms,
             .created_ms = row->topic.created_ms,
             .max_send_tps = row->topic.max_send_tps,
             .ordered_queue_count =
@@ -190,6 +191,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
         to->group = (struct view_group){ .id = row->group.id,
             .instance = row->group.instance,
             .fifo = row->group.fifo,
+            .is_lite_exclusive = row->group.is_lite_exclusive,
             .max_attempts = row->group.max_attempts,
             .retry = group_retry(&row->group),
             .retry_fixed_ms = group_retry_fixed_ms(&row->group),

@@ -43,6 +43,7 @@ struct view_topic {
     char name[NAME_BYTES_MAX + 1];
     uint8_t type, permission;
     uint32_t queue_count, shard_base;
+    uint64_t lite_ttl_ms;  /* 0: none */
     uint32_t max_send_tps; /* 0: no cap */
     uint64_t created_ms;
     uint32_t ordered_queue_count; /* as of meta_topic */
@@ -51,7 +52,7 @@ struct view_group {
     struct group_id id;
     struct instance_id instance;
     char name[NAME_BYTES_MAX + 1];
-    bool fifo;
+    bool fifo, is_lite_exclusive;
     uint32_t max_attempts;
     uint8_t retry;
     uint64_t retry_fixed_ms, max_renew_ms, created_ms;

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "compute/admission.h"
+#include "compute/gateway/grpc_lite.h"
 #include "compute/gateway/receive.h"
 #include "compute/forget.h"
 #include "compute/transactions.h"
@@ -296,6 +297,7 @@ static void compute_sweep(struct env_timer *timer)
     struct compute_node *node = CONTAINER_OF(timer, struct compute_node, sweep_timer);
 
     session_sweep(node->sessions);
+    grpc_lite_sweep(node);
     env_timer_after_ms(node->env, &node->sweep_timer, COMPUTE_SWEEP_MS, compute_sweep);
 }
 

@@ -358,6 +358,8 @@ static void ownership_open(struct owned_shard *owned)
         .limits = { .pending_bytes_max = node->config->pending_bytes,
             .cache_bytes_max = owned_cache_bytes(owned),
             .segment_bytes_max = node->config->segment_bytes,
+            .lite_topics_max = (uint32_t)node->config->lite_topics_max,
+            .lite_subscriptions_max = (uint32_t)node->config->lite_subscriptions_max,
             .trouble_ms_max = (uint32_t)node->config->trouble_ms,
             .transaction_first_ms = node->config->transaction_first_ms,
             .transaction_check_ms = node->config->transaction_check_ms,

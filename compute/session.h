@@ -11,11 +11,13 @@
 struct session_table;
 
 enum session_kind { SESSION_UNKNOWN, SESSION_PRODUCER, SESSION_PUSH, SESSION_SIMPLE };
+enum session_lite { SESSION_PERHAPS_LITE, SESSION_LITE, SESSION_NOT_LITE };
 
 struct session {
     struct instance_id instance;
     char client_id[NAME_BYTES_MAX + 1];
     enum session_kind kind;
+    enum session_lite lite;      /* once it has named its type */
     struct group_id group;       /* consumers; 0 if none */
     uint64_t request_timeout_ms; /* from settings; 3,000 */
     uint64_t seen_ns;

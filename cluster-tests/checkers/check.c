@@ -220,6 +220,7 @@ void check_history(const struct history *history, struct check_report *out)
     check_delivery_run(&check);
     check_records_run(&check);
     check_delay_run(&check);
+    check_filter_run(&check);
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++)
         mem_free(history->mem, lists[i]->at);
 }

@@ -133,7 +133,7 @@ static void accounting(struct check *check)
         for (size_t i = 0; group->is_drained && i < check->sends.count; i++) {
             check_ref send = check->sends.at[i];
 
-            if (send->topic == group->topic &&
+            if (send->topic == group->topic && !check_filter_skips(group, send->value) &&
                 check_is_promised(check, send, check_drained_us(group)))
                 came_to_group(check, group, send);
         }

@@ -54,6 +54,9 @@ bool check_is_reset(const struct check *check, uint32_t group);
 
 void check_offsets_run(struct check *check); /* C13 */
 void check_transaction_run(struct check *check); /* C10 */
+/* That consumer or group does not want the value. */
+bool check_filter_skips(check_ref chooser, uint64_t value);
+void check_filter_run(struct check *check);  /* C3 C10 */
 void check_durable_run(struct check *check); /* C1 C2 C3 C8 C19 */
 void check_order_run(struct check *check);   /* C7 C15 */
 uint64_t check_hidden_until_us(check_ref got, const check_ref *answers, size_t count);

@@ -136,6 +136,10 @@ static void write_event(const struct history *history, const struct history_even
     write_known(out, "epoch", e->epoch);
     write_known(out, "attempt", e->attempt);
     write_known(out, "told", e->told);
+    write_known(out, "skips", e->skips);
+    write_known(out, "rank", e->rank);
+    if (e->is_lite)
+        (void)fprintf(out, ",\"lite\":true");
     write_known(out, "ms", e->hidden_ms);
     write_known(out, "due", e->due_us);
     write_known(out, "stored", e->stored_us);
@@ -213,6 +217,9 @@ static const char *read_event(struct history *history, const struct json_value *
     e->inflight = json_get_u64(line, "inflight", 0);
     e->code = (uint32_t)json_get_u64(line, "code", 0);
     e->is_renewed = json_get_bool(line, "renewed", false);
+    e->is_lite = json_get_bool(line, "lite", false);
+    e->skips = (uint32_t)json_get_u64(line, "skips", 0);
+    e->rank = (uint32_t)json_get_u64(line, "rank", 0);
     e->is_drained = json_get_bool(line, "drained", false);
     return NULL;
 }

@@ -12,6 +12,8 @@
  *   topic group value hash shard queue offset epoch attempt told code
  *   ms       got: invisible time; hide: until when it is hidden from t0 on; group: none
  *   due      send: when it is to be delivered      stored   got: when the broker says it became due
+ *   skips    got, group: bit n is set if it does not want values whose rest by 8 is n
+ *   rank     got: its priority + 1       lite     got: true if it is of a lite topic
  *   renewed  got: true where the broker renews that time for as long as the client works
  *
  * half: as send, of a transaction; its first check is due after `ms`, further ones after `every`,
@@ -56,6 +58,7 @@ enum history_kind {
     HISTORY_CHECK,
 };
 
+#define HISTORY_LABELS   8u
 #define HISTORY_SLACK_US 50000u
 
 enum history_outcome { HISTORY_OK, HISTORY_FAIL, HISTORY_INFO };
@@ -67,10 +70,12 @@ struct history_event {
     uint8_t kind, outcome;
     bool is_drained;  /* GROUP */
     bool is_renewed;  /* GOT */
+    bool is_lite;     /* GOT */
     uint32_t process; /* STORED, GIVEN: replica */
     uint32_t topic, group;
     uint32_t queue; /* of the topic; SEND: often unknown, HISTORY_NO_QUEUE */
     uint32_t attempt, told;
+    uint32_t skips, rank; /* GOT; skips also of GROUP */
     uint32_t max; /* GROUP; 0: none */
     uint32_t code;
     uint64_t invoked_us, completed_us;

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
+#include "cluster-tests/sim/sim_filter.h"
 #include "cluster-tests/sim/sim_isolation.h"
 #include "cluster-tests/sim/sim_offsets.h"
 #include "cluster-tests/sim/sim_transaction.h"
@@ -69,6 +70,10 @@ void sim_client_exists(struct sim_clients *clients, uint64_t value)
     if (value == 0 || value >= SIM_VALUES_MAX || (clients->values[value] & 1) != 0)
         return;
     clients->values[value] |= 1;
+    for (uint32_t g = 0; g < SIM_GROUPS_MAX; g++) { /* who does not want it has done with it */
+        if ((sim_filter_skips(&clients->world->options, g) >> (value % HISTORY_LABELS) & 1) != 0)
+            clients->values[value] |= (uint8_t)(2u << g);
+    }
     for (uint32_t g = 0; g <= SIM_GROUPS_MAX; g++)
         clients->pending[g] += (clients->values[value] >> (1 + g) & 1) == 0;
 }

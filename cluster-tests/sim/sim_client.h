@@ -94,6 +94,7 @@ struct sim_process {
     uint32_t route[SIM_COMPUTES_MAX];
     uint32_t route_count;
     uint64_t routed_ns;
+    uint64_t sync_at_us; /* when it says its lite subscriptions next */
     bool is_routing;
     /* a send */
     uint32_t batch, tries; /* tries: of these values so far */

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_delay.h"
+#include "cluster-tests/sim/sim_filter.h"
 #include "cluster-tests/sim/sim_sleep.h"
 #include "net/grpc.h"
 
@@ -102,6 +103,7 @@ static void keep(struct sim_process *process, const V2(Message) * message)
     if (system->has_receipt_handle_case != 0)
         event_from_receipt(event, system->receipt_handle);
     sim_delay_got(clients, system, event);
+    sim_filter_got(process, system, event);
     clients->got++;
     sim_client_exists(clients, event->value);
     held->event = *event;
@@ -178,8 +180,9 @@ void sim_consumer_step(struct sim_process *process)
     }
     if (process->clients->world->options.sleep_ms != 0)
         poll_ms %= SIM_SLEEP_POLL_MS;
-    if (sim_client_link(process) == NULL)
+    if (sim_client_link(process) == NULL || sim_filter_sync(process))
         return;
+    request.filter_expression = sim_filter_expression(process);
     topic.name = (char *)(uintptr_t)sim_operator_topic(process->topic, topic_name);
     group.name = (char *)(uintptr_t)sim_operator_group(process->group, group_name);
     queue.topic = &topic;

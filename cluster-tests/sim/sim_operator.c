@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_delay.h"
+#include "cluster-tests/sim/sim_filter.h"
 
 #define COMMAND_MS   5000u
 #define SETUP_MS_MAX 60000u
@@ -326,7 +327,7 @@ static bool make_topics(struct sim_operator *op)
     char name[16];
 
     for (uint32_t i = 0; i < options->topics; i++) {
-        const struct meta_row row = { .table = META_TABLE_TOPIC,
+        struct meta_row row = { .table = META_TABLE_TOPIC,
             .topic = { .instance = op->instance,
                 .name = bytes_from_text(sim_operator_topic(i, name)),
                 .type = i == 0 && options->transactions != 0 ? META_TOPIC_TRANSACTION
@@ -335,6 +336,7 @@ static bool make_topics(struct sim_operator *op)
                 .permission = META_PERM_READ_WRITE,
                 .queue_count = (uint32_t)options->queues } };
 
+        row.topic.type = sim_filter_topic_type(options, row.topic.type);
         if (!command(op, &row, META_TOPIC_CREATE))
             return false;
     }

@@ -8,6 +8,7 @@
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_delay.h"
 #include "cluster-tests/sim/sim_elastic.h"
+#include "cluster-tests/sim/sim_filter.h"
 #include "cluster-tests/sim/sim_join.h"
 #include "cluster-tests/sim/sim_neighbour.h"
 #include "cluster-tests/sim/sim_offsets.h"
@@ -326,6 +327,7 @@ static void add_groups(struct run *run)
             event->group = group;
             event->is_drained = run->world.options.retention_s == 0;
             event->completed_us = run->drained_us;
+            event->skips = sim_filter_skips(&run->world.options, g);
             event->max = g < SIM_GROUPS_MAX ? (uint32_t)run->world.options.attempts : 0;
         }
     }

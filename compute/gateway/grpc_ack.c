@@ -10,6 +10,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
 #include "compute/shard/core/retry.h"
+#include "net/proto/lite.h"
 
 #define ACK_ENTRIES_MAX 256
 
@@ -34,6 +35,7 @@ struct ack_state {
     enum shard_op_kind kind; /* ACK, INVISIBLE or DEAD */
     struct bytes group_name, topic_name;
     uint64_t invisible_ms;
+    bool is_suspend;
     void (*answer)(struct grpc_op *op);
     uint32_t open_count; /* entries that are on their way; the op is held once for all */
     uint32_t entry_count;
@@ -138,7 +140,8 @@ static uint64_t ack_invisible_ms(const struct ack_entry *entry)
     const struct session *session = grpc_op_find_session(op);
     const struct view_group *group = cluster_view_group_by_id(op->node->view, entry->receipt.group);
 
-    if (session == NULL || session->kind != SESSION_PUSH || group == NULL)
+    if (session == NULL || session->kind != SESSION_PUSH || group == NULL ||
+        entry->receipt.queue >= LITE_QUEUE_FIRST)
         return wanted_ms;
     if (op->language == CLIENT_CPP || op->language == CLIENT_PYTHON)
         return retry_delay_ms(group->retry, group->retry_fixed_ms, entry->receipt.attempt);
@@ -168,6 +171,7 @@ static void ack_attempt(struct router_request *route)
                 .topic_name = state->topic_name } };
     } else if (state->kind == SHARD_OP_INVISIBLE) {
         entry->invisible = (struct shard_invisible){ DELIVERY(entry->receipt),
+            .is_suspend = state->is_suspend && entry->receipt.queue >= LITE_QUEUE_FIRST,
             .invisible_ms = ack_invisible_ms(entry) };
     } else {
         entry->ack = (struct shard_ack){ DELIVERY(entry->receipt) };
@@ -385,6 +389,7 @@ static void invisible_run(struct grpc_op *op)
         return;
     }
     state->entries[0].handle = request->receipt_handle;
+    state->is_suspend = request->has_suspend_case != 0 && request->suspend;
     state->answer = invisible_answer;
     grpc_op_topic(op, state->topic_name, ack_on_topic);
 }

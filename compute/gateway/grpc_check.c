@@ -253,19 +253,18 @@ bool grpc_check_client(const PB(Settings) * settings, struct refusal *out)
             "the settings carry neither publishing nor subscription");
     if (settings->has_client_type_case == PB_ENUM(SETTINGS__HAS_CLIENT_TYPE__NOT_SET))
         return true;
-    if (settings->client_type == PB_ENUM(CLIENT_TYPE__LITE_PUSH_CONSUMER) ||
-        settings->client_type == PB_ENUM(CLIENT_TYPE__LITE_SIMPLE_CONSUMER))
-        return grpc_answer_refuse(out, CODE_UNSUPPORTED, "lite consumers are not built yet");
     bool is_publishing = settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
     if (settings->client_type == PB_ENUM(CLIENT_TYPE__PRODUCER))
         return is_publishing || grpc_answer_refuse(out, CODE_UNRECOGNIZED_CLIENT_TYPE,
                                     "a producer's settings must be publishing settings");
     if (settings->client_type == PB_ENUM(CLIENT_TYPE__PUSH_CONSUMER) ||
-        settings->client_type == PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER))
+        settings->client_type == PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER) ||
+        settings->client_type == PB_ENUM(CLIENT_TYPE__LITE_PUSH_CONSUMER) ||
+        settings->client_type == PB_ENUM(CLIENT_TYPE__LITE_SIMPLE_CONSUMER))
         return !is_publishing || grpc_answer_refuse(out, CODE_UNRECOGNIZED_CLIENT_TYPE,
                                      "a consumer's settings must be subscription settings");
     return grpc_answer_refuse(out, CODE_UNRECOGNIZED_CLIENT_TYPE,
-        "client type %d is not known: producer, push consumer or simple consumer",
+        "client type %d is not known: producer, or push, simple or lite consumer",
         (int)settings->client_type);
 }
 

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/gateway/grpc_delay.h"
+#include "compute/gateway/grpc_lite.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/transaction.h"
 #include "net/proto/limits.h"
@@ -24,6 +25,7 @@ static const struct grpc_method gateway_methods[] = {
     { METHOD("GetOffset", GRPC_UNARY, grpc_queue_get_rpc) },
     { METHOD("UpdateOffset", GRPC_UNARY, grpc_queue_update_rpc) },
     { METHOD("PullMessage", GRPC_SERVER_STREAM, grpc_queue_pull_rpc) },
+    { METHOD("SyncLiteSubscription", GRPC_UNARY, grpc_lite_sync_rpc) },
     { METHOD("Heartbeat", GRPC_UNARY, grpc_session_heartbeat_rpc) },
     { METHOD("QueryRoute", GRPC_UNARY, grpc_route_rpc) },
     { METHOD("QueryAssignment", GRPC_UNARY, grpc_route_assignment_rpc) },

@@ -240,5 +240,7 @@ struct bytes grpc_session_settings(const struct session *session);
 void grpc_members_note(struct session *session, const struct grpc_op *op);
 /* The op's client may be asked about transactions of this topic, on its streams here. */
 void grpc_session_publishes(const struct grpc_op *op, struct bytes topic_name);
+/* A command on the client's newest Telemetry stream, if it has one that it reads. */
+void grpc_session_notify(const struct session *session, const struct ProtobufCMessage *command);
 /* All clients of an instance. */
 void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instance);

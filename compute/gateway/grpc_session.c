@@ -15,6 +15,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
+#include "compute/gateway/grpc_lite.h"
 #include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/grpc_settings.h"
@@ -133,6 +134,22 @@ void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instan
     session_each(forgotten.table, forget_visit, &forgotten);
 }
 
+void grpc_session_notify(const struct session *session, const struct ProtobufCMessage *command)
+{
+    const struct telemetry *telemetry = (const struct telemetry *)session->telemetry;
+
+    while (telemetry != NULL && (telemetry->op->call == NULL || telemetry->op->is_answered))
+        telemetry = telemetry->next;
+    if (telemetry == NULL || !grpc_call_is_writable(telemetry->op->call))
+        return;
+    struct mem *mem = telemetry->op->gateway->env->mem;
+    size_t size_bytes = grpc_packed_bytes(command);
+    uint8_t *packed = (uint8_t *)mem_alloc(mem, size_bytes);
+    grpc_pack(command, packed);
+    grpc_call_send(telemetry->op->call, bytes_make(packed, size_bytes));
+    mem_free(mem, packed);
+}
+
 /* ---- settings -------------------------------------------------------------------------------- */
 
 /* The command that came while none could be looked at. */
@@ -181,6 +198,9 @@ static void telemetry_introduce(
     const PB(Settings) *settings = telemetry->command->settings;
 
     session->kind = grpc_settings_kind(settings);
+    if (settings->has_client_type_case != 0)
+        session->lite =
+            grpc_lite_is_client(settings->client_type) ? SESSION_LITE : SESSION_NOT_LITE;
     session->group = group == NULL ? (struct group_id){ 0 } : group->id;
     if (grpc_check_duration_ms(settings->request_timeout) > 0)
         session->request_timeout_ms =
@@ -412,8 +432,11 @@ static enum session_kind heartbeat_kind(Apache__Rocketmq__V2__ClientType type)
 {
     if (type == PB_ENUM(CLIENT_TYPE__PRODUCER))
         return SESSION_PRODUCER;
-    if (type == PB_ENUM(CLIENT_TYPE__PUSH_CONSUMER))
+    if (type == PB_ENUM(CLIENT_TYPE__PUSH_CONSUMER) ||
+        type == PB_ENUM(CLIENT_TYPE__LITE_PUSH_CONSUMER))
         return SESSION_PUSH;
+    if (type == PB_ENUM(CLIENT_TYPE__LITE_SIMPLE_CONSUMER))
+        return SESSION_SIMPLE;
     return type == PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER) ? SESSION_SIMPLE : SESSION_UNKNOWN;
 }
 
@@ -444,6 +467,9 @@ static void heartbeat_run(struct grpc_op *op)
         return;
     }
     session->kind = kind;
+    if (session->telemetry == NULL) /* its settings know better */
+        session->lite =
+            grpc_lite_is_client(request->client_type) ? SESSION_LITE : SESSION_PERHAPS_LITE;
     if (group != NULL)
         session->group = group->id;
     grpc_op_answer_ok(op);

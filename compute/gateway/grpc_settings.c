@@ -6,6 +6,7 @@
 
 #include <apache/rocketmq/v2/service.pb-c.h>
 
+#include "compute/gateway/grpc_lite.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/shard/core/retry.h"
 #include "net/proto/group_defaults.h"
@@ -13,8 +14,6 @@
 #define PRODUCER_ATTEMPTS 3
 #define PRODUCER_WAIT_MS  10
 #define THROTTLED_WAIT_MS 200 /* clients wait twice and four times that: over a quota's second */
-#define LITE_QUOTA        2000
-#define LITE_NAME_BYTES   64
 
 static Google__Protobuf__Duration *settings_duration(struct arena *arena, uint64_t ms)
 {
@@ -101,7 +100,10 @@ static bool settings_merge_subscription(
 {
     PB(Subscription) *subscription = settings->subscription;
     bool is_node_js = grpc_settings_is_node_js(settings);
+    const struct view_group ordered = grpc_lite_group(group);
 
+    if (settings->has_client_type_case != 0 && grpc_lite_is_client(settings->client_type))
+        group = &ordered;
     subscription->has_fifo_case = PB_ENUM(SUBSCRIPTION__HAS_FIFO_FIFO);
     subscription->fifo = group->fifo;
     subscription->has_receive_batch_size_case =
@@ -110,10 +112,10 @@ static bool settings_merge_subscription(
     subscription->long_polling_timeout = settings_duration(arena, SETTINGS_POLL_MS);
     subscription->has_lite_subscription_quota_case =
         PB_ENUM(SUBSCRIPTION__HAS_LITE_SUBSCRIPTION_QUOTA_LITE_SUBSCRIPTION_QUOTA);
-    subscription->lite_subscription_quota = LITE_QUOTA;
+    subscription->lite_subscription_quota = LITE_CLIENT_MAX;
     subscription->has_max_lite_topic_size_case =
         PB_ENUM(SUBSCRIPTION__HAS_MAX_LITE_TOPIC_SIZE_MAX_LITE_TOPIC_SIZE);
-    subscription->max_lite_topic_size = LITE_NAME_BYTES;
+    subscription->max_lite_topic_size = LITE_NAME_BYTES_MAX;
     settings->backoff_policy = settings_policy(arena, (int32_t)group->max_attempts);
     return subscription->long_polling_timeout != NULL && settings->backoff_policy != NULL &&
            settings_consumer_backoff(settings->backoff_policy, group, is_node_js, arena);
@@ -148,7 +150,8 @@ enum session_kind grpc_settings_kind(const PB(Settings) * settings)
     if (settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING))
         return SESSION_PRODUCER;
     return settings->has_client_type_case != 0 &&
-                   settings->client_type == PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER)
+                   (settings->client_type == PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER) ||
+                       settings->client_type == PB_ENUM(CLIENT_TYPE__LITE_SIMPLE_CONSUMER))
                ? SESSION_SIMPLE
                : SESSION_PUSH;
 }

@@ -37,7 +37,9 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
+#include "compute/gateway/grpc_lite.h"
 #include "compute/gateway/grpc_ordered.h"
+#include "compute/gateway/grpc_priority.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/membership.h"
 #include "compute/metering.h"
@@ -139,9 +141,11 @@ static void receive_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     struct receive_state *state = (struct receive_state *)op->state;
 
-    if (!grpc_op_may_read(op, topic))
+    if (!grpc_op_may_read(op, topic) || !grpc_lite_prepare(op, topic, &state->poll))
         return;
     state->poll.topic = topic->id;
+    state->poll.filter.is_by_priority =
+        topic->type == META_TOPIC_PRIORITY && *cluster_view_format(op->node->view) >= FORMAT_TYPES;
     grpc_op_group(op, bytes_from_text(state->request->group->name), receive_on_group);
 }
 
@@ -163,7 +167,8 @@ static void receive_on_group(struct grpc_op *op, const struct view_group *group)
         return;
     }
     state->poll.group = group->id;
-    if (group->fifo)
+    state->poll.filter.is_by_priority &= !group->fifo; /* order goes before priority */
+    if (group->fifo || state->poll.filter.lite_client != 0)
         grpc_ordered_prepare(op, &state->poll);
     /* A client that does not read what it was given already gets no more. */
     if (grpc_call_is_writable(op->call))
@@ -383,13 +388,13 @@ static void poll_on_begun(struct group_start_wait *wait)
     poll_step(CONTAINER_OF(wait, struct receive_op, start));
 }
 
-/* Dead letters are history: who reads them wants all. */
+/* Dead letters are history: who reads them wants all. In a lite topic a subscription says it. */
 static void poll_begin(struct receive_op *poll)
 {
     if (poll_waits_for_wake(poll))
         return;
     poll->start.done = poll_on_begun;
-    if (poll->is_cancelled || topic_is_dead(poll->topic) ||
+    if (poll->is_cancelled || topic_is_dead(poll->topic) || poll->filter.lite_client != 0 ||
         !group_start_submit(poll->node->starts, poll->group, poll->topic, &poll->start))
         poll_step(poll);
 }
@@ -409,7 +414,7 @@ static bool poll_queues(
     const struct view_topic *topic, uint32_t shard_count, uint32_t number, uint32_t *first)
 {
     *first = (number + shard_count - topic->shard_base % shard_count) % shard_count;
-    return *first < topic->queue_count;
+    return *first < topic->queue_count || topic->type == META_TOPIC_LITE;
 }
 
 static bool may_have_taken(enum status status)
@@ -461,17 +466,38 @@ static uint64_t poll_limit_ns(const struct receive_op *poll)
  * to wait for such a word, and first in some polls: so that what is here never starves it. */
 static bool poll_asks_there(const struct receive_op *poll, uint32_t k)
 {
-    return poll->asks_all || poll->is_seeking || (k == 0 && (poll->is_told || poll->is_roaming));
+    return poll->asks_all || poll->is_seeking || poll->filter.priority_min > 0 ||
+           (k == 0 && (poll->is_told || poll->is_roaming));
+}
+
+/* Which shard of the round is next; false: none. A poll by priority first goes down the highest
+ * levels, each at its shard: so a backlog leaves by priority, in whichever shards it lies. */
+static bool poll_next(struct receive_op *poll, const struct view_topic *topic, uint32_t *k)
+{
+    uint32_t count = poll->shard_count;
+
+    poll->filter.priority_min = 0;
+    if (poll->filter.is_by_priority && count > 1 &&
+        poll->level_count < GRPC_PRIORITY_LEVELS_ASKED &&
+        poll->level_count + 1 < topic->queue_count) {
+        poll->filter.priority_min = (uint16_t)(topic->queue_count - ++poll->level_count);
+        *k = (cluster_view_shard_number(topic, count, poll->filter.priority_min) + count -
+                 poll->first) %
+             count;
+        return true;
+    }
+    *k = poll->tried;
+    poll->tried += *k < count;
+    return *k < count;
 }
 
 /* Asks the next shard; true: an answer will come. */
 static bool poll_ask(
     struct receive_op *poll, const struct view_topic *topic, const struct view_group *group)
 {
-    uint32_t number, first;
+    uint32_t k, number, first;
 
-    while (poll->tried < poll->shard_count) {
-        uint32_t k = poll->tried++;
+    while (poll_next(poll, topic, &k)) {
         const struct view_shard *row = poll_row(poll, k, &number);
 
         if (row == NULL || !poll_queues(topic, poll->shard_count, number, &first))
@@ -506,6 +532,14 @@ static bool poll_ask(
             .renew_ms_max = group_renew_ms(group->max_renew_ms),
             .group_created_ms = group_start_time_ms(poll->node->starts, group, poll->topic)
         };
+        if (poll->filter.lite_client != 0) {
+            const struct view_group ordered = grpc_lite_group(group);
+
+            poll->attempt.retry.kind = ordered.retry;
+            poll->attempt.retry.fixed_ms = ordered.retry_fixed_ms;
+        }
+        if (BUG(poll->node->env, filter_not_forwarded) && target.place == ROUTER_THERE)
+            poll->attempt.filter.sql = NULL;
         if (poll->client != 0 && *cluster_view_format(poll->node->view) >= 4)
             arrivals_begin(&poll->node->arrivals, poll->node->env, &poll->taken);
         poll->attempt.receive = poll->taken.number;
@@ -838,6 +872,14 @@ static void frame_fill_optional(struct frame *frame, const struct record_message
         system->has_message_group_case =
             PB_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
         system->message_group = frame_text(frame, from->message_group);
+    }
+    if (from->has_priority) {
+        system->has_priority_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY);
+        system->priority = (int32_t)from->priority;
+    }
+    if (from->lite_topic.size_bytes > 0) {
+        system->has_lite_topic_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_LITE_TOPIC_LITE_TOPIC);
+        system->lite_topic = frame_text(frame, from->lite_topic);
     }
     if (from->has_trace_context) {
         system->has_trace_context_case =

@@ -30,7 +30,9 @@
 #include "base/checksum.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_delay.h"
+#include "compute/gateway/grpc_lite.h"
 #include "compute/gateway/grpc_ordered.h"
+#include "compute/gateway/grpc_priority.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/throttled.h"
 #include "compute/gateway/transaction.h"
@@ -126,6 +128,11 @@ static bool send_fill(struct grpc_op *op, const PB(Message) * from, struct recor
         to->trace_context = bytes_from_text(system->trace_context);
     if (to->has_message_group)
         to->message_group = bytes_from_text(system->message_group);
+    if (to->message_type == META_TOPIC_LITE)
+        to->lite_topic = bytes_from_text(system->lite_topic);
+    to->has_priority = to->message_type == META_TOPIC_PRIORITY;
+    if (to->has_priority)
+        to->priority = (uint32_t)system->priority;
     return send_fill_lists(op, from, to);
 }
 
@@ -153,7 +160,7 @@ static void send_run(struct grpc_op *op)
 
 /* ---- 2. the topic ---------------------------------------------------------------------------- */
 
-/* Types are compared with the topic's; what is not built is said in words. */
+/* Types are compared with the topic's; then each type has its own checks. */
 static bool send_check_types(
     struct grpc_op *op, struct send_state *state, const struct view_topic *topic)
 {
@@ -168,18 +175,17 @@ static bool send_check_types(
             return false;
         }
     }
+    if (topic->type == META_TOPIC_PRIORITY)
+        return grpc_priority_check_send(
+            op, topic, state->messages, (uint32_t)state->request->n_messages);
+    if (topic->type == META_TOPIC_LITE)
+        return grpc_lite_check_send(op, state->messages, (uint32_t)state->request->n_messages);
     if (topic->type == META_TOPIC_FIFO)
         return grpc_ordered_check_send(op, state->messages, (uint32_t)state->request->n_messages);
     if (topic->type == META_TOPIC_DELAY)
         return grpc_delay_fill(op, state->request, state->messages);
     if (topic->type == META_TOPIC_TRANSACTION)
         return transaction_send_begin(op, topic, state->request, &state->messages[0]);
-    if (topic->type != META_TOPIC_NORMAL) {
-        grpc_op_refuse_with(op, CODE_UNSUPPORTED,
-            "%s messages are not built yet: this server takes NORMAL messages",
-            grpc_check_message_type_name(topic->type));
-        return false;
-    }
     return true;
 }
 
@@ -227,20 +233,30 @@ static uint32_t send_ordered_queue(const struct send_op *send, const struct view
                       (is_kept ? topic->ordered_queue_count : topic->queue_count));
 }
 
+static uint32_t send_fixed_queue(
+    const struct send_op *send, const struct view_topic *topic, uint32_t shard_count)
+{
+    if (topic->type == META_TOPIC_LITE)
+        return lite_queue_of(send->messages[0].lite_topic, shard_count);
+    return topic->type == META_TOPIC_PRIORITY ? grpc_priority_queue(topic, &send->messages[0])
+                                              : send_ordered_queue(send, topic);
+}
+
 /* A client's queue id is only advice. The choice goes by the message id, so that a resend finds
  * what it repeats: a queue that is served here, else one that is served elsewhere. */
 static struct router_target send_choose(
     struct send_op *send, const struct view_topic *topic, uint32_t shard_count, uint32_t *queue)
 {
     const struct record_message *first = &send->messages[0];
-    bool is_grouped = topic->type == META_TOPIC_FIFO || topic->type == META_TOPIC_LITE;
+    bool is_grouped = topic->type == META_TOPIC_FIFO || topic->type == META_TOPIC_LITE ||
+                      topic->type == META_TOPIC_PRIORITY;
     struct router_target best = { .place = ROUTER_NOWHERE };
     uint32_t start = first->message_id.size_bytes > 0 ? (uint32_t)checksum_xxh3(first->message_id)
                                                       : (uint32_t)env_random(send->node->env);
 
     for (uint32_t i = 0; i < topic->queue_count; i++) {
-        uint32_t candidate =
-            is_grouped ? send_ordered_queue(send, topic) : (start + i) % topic->queue_count;
+        uint32_t candidate = is_grouped ? send_fixed_queue(send, topic, shard_count)
+                                        : (start + i) % topic->queue_count;
         const struct view_shard *row = cluster_view_shard_by_number(send->node->view,
             send->instance, cluster_view_shard_number(topic, shard_count, candidate));
         struct router_target target = { .place = ROUTER_NOWHERE };
@@ -448,6 +464,8 @@ static void send_on_done(struct send_op *send)
         return;
     if (send->status == STATUS_OK)
         send_answer(op, state);
+    else if (send->status == STATUS_DENIED && state->messages[0].message_type == META_TOPIC_LITE)
+        grpc_lite_refuse_topic(op);
     else if (send->status == STATUS_THROTTLED)
         throttled_refuse(op, send->topic, &send->throttled);
     else if (send->status == STATUS_FULL && send->is_instance_full)

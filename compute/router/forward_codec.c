@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/reader.h"
 #include "net/proto/ask.h"
+#include "net/proto/lite.h"
 
 #define FIELDS_MAX     11
 #define DELIVERY_BYTES 12 /* what the answer to a receive adds to a record */
@@ -289,7 +290,8 @@ static void ack_encode(struct writer *out, const struct shard_op *op)
 {
     bool is_invisible = op->kind == SHARD_OP_INVISIBLE;
 
-    writer_u8(out, is_invisible);
+    writer_u8(
+        out, is_invisible && ((const struct shard_invisible *)op)->is_suspend ? 2 : is_invisible);
     writer_u64_le(out, is_invisible ? ((const struct shard_invisible *)op)->invisible_ms : 0);
 }
 
@@ -303,8 +305,11 @@ static enum status ack_decode(struct reader *in, struct arena *arena, struct sha
     (void)arena;
     TRY(reader_u8(in, &is_invisible));
     TRY(reader_u64_le(in, &((union forward_any_op *)op)->invisible.invisible_ms));
-    op->kind = is_invisible == 1 ? SHARD_OP_INVISIBLE : SHARD_OP_ACK;
-    return is_invisible <= 1 ? STATUS_OK : STATUS_INVALID;
+    op->kind = is_invisible != 0 ? SHARD_OP_INVISIBLE : SHARD_OP_ACK;
+    ((union forward_any_op *)op)->invisible.is_suspend = is_invisible == 2;
+    return is_invisible <= (((struct shard_ack *)op)->queue >= LITE_QUEUE_FIRST ? 2 : 1)
+               ? STATUS_OK
+               : STATUS_INVALID;
 }
 
 static const struct layout ack_layout = { .fields = { FIELD(shard_ack, group),

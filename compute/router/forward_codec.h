@@ -9,8 +9,9 @@
  *             4 on, unless it is 0, the receive's number u64
  *             answer: epoch u64, count u8, then of each attempt u32, invisible_until_ms u64 and a
  *             MESSAGE record
- *   ACK       shard, group, topic u64, queue u32, offset u64, attempt u32, is_invisible u8,
- *             invisible_ms u64; answer to a change of the invisible time: invisible_until_ms u64
+ *   ACK       shard, group, topic u64, queue u32, offset u64, attempt u32, is_invisible u8
+ *             (2: of a lite topic, suspended), invisible_ms u64; answer to a change of the
+ *             invisible time: invisible_until_ms u64
  *   DEAD      shard, group, topic u64, queue u32, offset u64, attempt u32, retry
  *   QUERY     shard, topic u64, queue u32, kind u8, time_ms, group u64; answer: offset u64
  *   SET       shard, group, topic u64, queue u32, offset u64

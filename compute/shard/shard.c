@@ -13,6 +13,7 @@
 #include "base/list.h"
 #include "compute/shard/core/core_ask.h"
 #include "compute/shard/core/core_group.h"
+#include "compute/shard/core/core_lite.h"
 #include "compute/shard/core/core_read.h"
 #include "compute/shard/core/core_renew.h"
 #include "compute/shard/core/core_send.h"
@@ -522,6 +523,15 @@ void shard_forget(struct shard *shard, struct topic_id topic, struct group_id gr
     if (!may_decide(shard))
         return;
     shard_core_forget(&shard->core, topic, group);
+    shard_turn_later(shard);
+}
+
+void shard_lite_sweep(
+    struct shard *shard, uint64_t (*ttl_of)(struct topic_id topic, void *context), void *context)
+{
+    if (shard->core.state.lite.names.count == 0 || !may_decide(shard))
+        return;
+    core_lite_sweep(&shard->core, ttl_of, context);
     shard_turn_later(shard);
 }
 

@@ -109,6 +109,9 @@ void shard_each_known(struct shard *shard,
     void (*visit)(struct topic_id topic, struct group_id group, void *context), void *context);
 /* It is gone for good: so is what the shard knew of it, here and for later owners. */
 void shard_forget(struct shard *shard, struct topic_id topic, struct group_id group);
+/* Ends lite topics that have expired, and subscriptions of clients that are silent. */
+void shard_lite_sweep(
+    struct shard *shard, uint64_t (*ttl_of)(struct topic_id topic, void *context), void *context);
 
 /* ---- figures ------------------------------------------------------------------------- */
 

@@ -79,6 +79,7 @@ enum status fsm_group_ensure(struct fsm_call *call)
     TRY(status);
     wanted.group.max_receive_tps = before.group.max_receive_tps;
     wanted.group.max_renew_ms = before.group.max_renew_ms;
+    wanted.group.is_lite_exclusive = before.group.is_lite_exclusive;
     if (wanted.group.fifo == before.group.fifo &&
         wanted.group.max_attempts == before.group.max_attempts &&
         wanted.group.retry == before.group.retry &&

@@ -28,7 +28,8 @@ static bool has_same_settings(const struct meta_group *stored, const struct meta
     bool is_old_default = stored->max_attempts == GROUP_ATTEMPTS_BEFORE &&
                           wanted->max_attempts == GROUP_ATTEMPTS_DEFAULT;
 
-    return stored->fifo == wanted->fifo && stored->max_receive_tps == wanted->max_receive_tps &&
+    return stored->fifo == wanted->fifo && stored->is_lite_exclusive == wanted->is_lite_exclusive &&
+           stored->max_receive_tps == wanted->max_receive_tps &&
            (stored->max_attempts == wanted->max_attempts || is_old_default) &&
            stored->retry == wanted->retry && stored->retry_fixed_ms == wanted->retry_fixed_ms &&
            group_renew_ms(stored->max_renew_ms) == group_renew_ms(wanted->max_renew_ms);

@@ -7,6 +7,20 @@
 
 #define CAP_TOO_LARGE "a topic's cap is 1 to 100000000 TPS"
 
+#define LITE_TTL_MS_MIN 1000u
+#define LITE_TTL_MS_MAX (3650ull * 24 * 3600 * 1000)
+
+static const char *lite_ttl_check(const struct meta_topic *topic)
+{
+    if (topic->lite_ttl_ms == 0)
+        return NULL;
+    if (topic->type != META_TOPIC_LITE)
+        return "only a topic of type LITE has a TTL for lite topics";
+    return topic->lite_ttl_ms < LITE_TTL_MS_MIN || topic->lite_ttl_ms > LITE_TTL_MS_MAX
+               ? "the TTL of lite topics is 1 s to 3650 days"
+               : NULL;
+}
+
 const char *fsm_topic_check(const struct meta_topic *topic)
 {
     if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_PRIORITY)
@@ -17,7 +31,7 @@ const char *fsm_topic_check(const struct meta_topic *topic)
         return "a topic has 1 to 4096 queues";
     if (topic->ordered_queue_count > topic->queue_count)
         return "a topic's message groups lie in no more queues than it has";
-    return topic->max_send_tps > CAPACITY_TPS_MAX ? CAP_TOO_LARGE : NULL;
+    return topic->max_send_tps > CAPACITY_TPS_MAX ? CAP_TOO_LARGE : lite_ttl_check(topic);
 }
 
 enum status fsm_topic_create(struct fsm_call *call)
@@ -48,6 +62,9 @@ enum status fsm_topic_create(struct fsm_call *call)
                 FSM_NAME(row.topic.name), before.topic.type, before.topic.permission,
                 before.topic.queue_count,
                 before.topic.max_send_tps != row.topic.max_send_tps ? ", another cap" : "");
+        if (before.topic.lite_ttl_ms != row.topic.lite_ttl_ms)
+            return fsm_call_refuse(call, STATUS_CONFLICT,
+                "topic %.*s is there with another TTL for lite topics", FSM_NAME(row.topic.name));
         return fsm_call_unchanged(call, NULL);
     }
     if (status != STATUS_NOT_FOUND)
@@ -81,6 +98,10 @@ enum status fsm_topic_update(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, CAP_TOO_LARGE);
     if (asked.max_send_tps != 0)
         row.topic.max_send_tps = asked.max_send_tps == CAPACITY_TPS_NONE ? 0 : asked.max_send_tps;
+    if (asked.lite_ttl_ms != 0)
+        row.topic.lite_ttl_ms = asked.lite_ttl_ms == META_LITE_TTL_NONE ? 0 : asked.lite_ttl_ms;
+    if (lite_ttl_check(&row.topic) != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", lite_ttl_check(&row.topic));
     if (asked.permission != 0)
         row.topic.permission = asked.permission;
     if (asked.queue_count > row.topic.queue_count && row.topic.ordered_queue_count == 0 &&

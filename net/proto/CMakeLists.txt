@@ -2,7 +2,7 @@
 tide_library(tide_proto SOURCES block.c storage.c meta.c meta_row.c record.c
         ask.c group.c
         bill.c capacity.c copies.c disk.c enrol.c events.c fields.c operators.c pool.c probe.c quota.c shard_report.c space.c voters.c
-        filter*.c
+        filter*.c lite.c
         transaction.c
     USES tide_base)
 
@@ -20,7 +20,7 @@ add_custom_command(OUTPUT "${out}/filter_scan.c"
 set_source_files_properties("${out}/filter_grammar.c" "${out}/filter_scan.c"
     PROPERTIES COMPILE_OPTIONS -w COMPILE_DEFINITIONS NDEBUG)
 target_sources(tide_proto PRIVATE "${out}/filter_grammar.c" "${out}/filter_scan.c")
-tide_test(filter_tests SOURCES tests/test_filter*.c USES tide_proto)
+tide_test(filter_tests SOURCES tests/test_filter*.c tests/test_lite.c USES tide_proto)
 tide_bench(bench_filter SOURCES bench/bench_filter.c USES tide_proto)
 tide_fuzz(fuzz_filter SOURCES fuzz/fuzz_filter.c CORPUS fuzz/corpus_filter USES tide_proto)
 

@@ -6,8 +6,10 @@
 #define HAS_PARTS      0xFFFFu /* in place of a count of tags */
 #define PART_TAGS      (1u << 0)
 #define PART_SQL       (1u << 1)
-#define PARTS_ALL      (PART_TAGS | PART_SQL)
-#define FIXED_BYTES    16
+#define PART_PRIORITY  (1u << 2)
+#define PART_LITE      (1u << 3)
+#define PARTS_ALL      (PART_TAGS | PART_SQL | PART_PRIORITY | PART_LITE)
+#define FIXED_BYTES    24
 #define TERMS_PER_TAGS 16 /* take about as long as finding a message and its tag */
 
 uint32_t filter_budget(const struct filter *filter, uint32_t count)
@@ -76,7 +78,9 @@ size_t filter_bytes(const struct filter *filter)
 
 void filter_encode(struct writer *out, const struct filter *filter)
 {
-    unsigned parts = filter->sql != NULL ? PART_SQL : 0;
+    unsigned parts = (filter->sql != NULL ? PART_SQL : 0) |
+                     (filter->is_by_priority ? PART_PRIORITY : 0) |
+                     (filter->lite_client != 0 ? PART_LITE : 0);
 
     ASSERT(filter->tag_count <= FILTER_TAGS_MAX);
     if (parts != 0) {
@@ -87,6 +91,10 @@ void filter_encode(struct writer *out, const struct filter *filter)
         texts_write(out, filter->tags, filter->tag_count);
     if (filter->sql != NULL)
         text_write(out, filter->sql->text);
+    if (filter->is_by_priority)
+        writer_u16_le(out, filter->priority_min);
+    if (filter->lite_client != 0)
+        writer_u64_le(out, filter->lite_client);
 }
 
 enum status filter_decode(struct reader *in, struct arena *arena, struct filter *out)
@@ -112,6 +120,11 @@ enum status filter_decode(struct reader *in, struct arena *arena, struct filter 
         TRY(text_read(in, &text));
         TRY(filter_sql_compile(text, arena, &filter.sql, sentence));
     }
+    filter.is_by_priority = (parts & PART_PRIORITY) != 0;
+    if (filter.is_by_priority)
+        TRY(reader_u16_le(in, &filter.priority_min));
+    if ((parts & PART_LITE) != 0)
+        TRY(reader_u64_le(in, &filter.lite_client));
     *out = filter;
     return STATUS_OK;
 }

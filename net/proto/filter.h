@@ -5,7 +5,9 @@
  *   tags    count u16, then of each length u16 and bytes
  *   others  0xFFFF u16, parts u8, and for each bit of `parts` (from format 10 on):
  *             1  tags, as above
- *             2  an expression: length u16 and its text */
+ *             2  an expression: length u16 and its text
+ *             4  by priority: the lowest level u16
+ *             8  a lite consumer: its client u64 */
 #pragma once
 
 #include "net/proto/record.h"
@@ -23,6 +25,10 @@ struct filter {
     const struct bytes *tags; /* any of them; none: any tag, or no tag */
     uint32_t tag_count;
     const struct filter_sql *sql; /* NULL: none */
+    /* Of a receive: which of the topic's queues it takes from. */
+    bool is_by_priority;   /* the highest first, */
+    uint16_t priority_min; /* and none below this */
+    uint64_t lite_client;  /* the lite topics that this client subscribes to; 0: it is none */
 };
 
 /* The result points into `text` and `arena`. INVALID: `sentence` says what to change; OVERLOAD: the

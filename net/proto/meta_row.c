@@ -170,6 +170,7 @@ static const struct field topic_fields[] = {
     { "created_ms", FIELD_U64, AT(topic.created_ms), 0, 1 },
     { "max_send_tps", FIELD_U32, AT(topic.max_send_tps), 0, 7 },
     { "ordered_queue_count", FIELD_U32, AT(topic.ordered_queue_count), 0, 10 },
+    { "lite_ttl_ms", FIELD_U64, AT(topic.lite_ttl_ms), 0, 10 },
 #ifdef TIDE_NEXT_FORMAT
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif
@@ -186,6 +187,7 @@ static const struct field group_fields[] = {
     { "max_renew_ms", FIELD_U64, AT(group.max_renew_ms), 0, 1 },
     { "created_ms", FIELD_U64, AT(group.created_ms), 0, 1 },
     { "max_receive_tps", FIELD_U32, AT(group.max_receive_tps), 0, 7 },
+    { "is_lite_exclusive", FIELD_BOOL, AT(group.is_lite_exclusive), 0, 10 },
 };
 
 static const struct field user_fields[] = {

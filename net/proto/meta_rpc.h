@@ -228,6 +228,8 @@ static inline int meta_segment_place(const struct meta_segment *segment, struct 
     return -1;
 }
 
+#define META_LITE_TTL_NONE UINT64_MAX /* in an update, where 0 leaves it as it is */
+
 struct meta_topic {
     struct topic_id id;
     struct instance_id instance;
@@ -241,6 +243,7 @@ struct meta_topic {
     /* Of a FIFO or LITE topic that has grown: its message groups stay in the first so many queues.
      * 0: they are in all. */
     uint32_t ordered_queue_count;
+    uint64_t lite_ttl_ms; /* a lite topic without a message for so long expires; 0: never */
 #ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif
@@ -257,6 +260,7 @@ struct meta_group {
     uint64_t max_renew_ms;
     uint64_t created_ms;
     uint32_t max_receive_tps; /* 0: no cap */
+    bool is_lite_exclusive;   /* a lite topic has one subscriber, the newest */
 };
 
 struct meta_user {

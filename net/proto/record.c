@@ -3,6 +3,7 @@
 #include "net/proto/record.h"
 
 #include "base/assert.h"
+#include "net/proto/lite.h"
 
 #define VERSIONS_MAX      4
 #define FIELDS_MAX        7
@@ -334,6 +335,33 @@ static bool forget_is_valid(const struct record *record)
 static const struct codec forget_codec = { .fields = { FIELD(time_ms), FIELD(forget.topic),
                                                FIELD(forget.group) },
     .is_valid = forget_is_valid };
+
+static uint8_t lite_write(struct writer *out, const struct record *record)
+{
+    writer_blob(out, record->lite.name);
+    return RECORD_VERSION;
+}
+
+static enum status lite_read(struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    return reader_blob(in, LITE_NAME_BYTES_MAX, &out->lite.name);
+}
+
+static bool lite_is_valid(const struct record *record)
+{
+    const struct record_lite *lite = &record->lite;
+
+    return lite->kind >= RECORD_LITE_SUBSCRIBE && lite->kind <= RECORD_LITE_DROP &&
+           (lite->group.value != 0) == (lite->kind <= RECORD_LITE_SUSPEND) &&
+           (lite->name.size_bytes > 0) == (lite->kind == RECORD_LITE_SUBSCRIBE);
+}
+
+static const struct codec lite_codec = { .fields = { FIELD(time_ms), FIELD(lite.kind),
+                                             FIELD(lite.topic), FIELD(lite.queue),
+                                             FIELD(lite.group), FIELD(lite.number) },
+    .write = lite_write,
+    .read = lite_read,
+    .is_valid = lite_is_valid };
 
 static bool move_is_valid(const struct record *record)
 {

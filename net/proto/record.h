@@ -87,6 +87,13 @@
  *               The next check is due then, and so many have reached a producer.
  *   HALF        number, then a MESSAGE's body
  *               The half message of an open transaction again, before a trim takes its block.
+ *   LITE        time kind topic queue group number name
+ *               About the lite topic that is this queue (lite.h). What a kind lacks is 0, or empty:
+ *                 1 SUBSCRIBE    client `number` of the group; it makes the lite topic `name`
+ *                 2 UNSUBSCRIBE  client `number` of the group
+ *                 3 SUSPEND      the group's next delivery of offset `number` is no new attempt
+ *                 4 CLEAR        its messages have expired
+ *                 5 DROP         it is gone
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -294,6 +301,23 @@ struct record_forget {
     struct group_id group;
 };
 
+enum record_lite_kind {
+    RECORD_LITE_SUBSCRIBE = 1,
+    RECORD_LITE_UNSUBSCRIBE,
+    RECORD_LITE_SUSPEND,
+    RECORD_LITE_CLEAR,
+    RECORD_LITE_DROP,
+};
+
+struct record_lite {
+    uint32_t kind; /* enum record_lite_kind */
+    uint32_t queue;
+    struct topic_id topic;
+    struct group_id group;
+    uint64_t number;
+    struct bytes name;
+};
+
 enum record_checkpoint_kind {
     RECORD_CHECKPOINT_BEGIN = 1,
     RECORD_CHECKPOINT_PART = 2,
@@ -339,6 +363,7 @@ struct record {
         struct record_timer timer;
         struct record_timer_end timer_end;
         struct record_step step;
+        struct record_lite lite;
         uint64_t trim_position;
         uint64_t back_ms; /* TIME */
         uint64_t kept_ms; /* AGE; not later than time_ms */

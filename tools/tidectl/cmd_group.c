@@ -42,6 +42,7 @@ static struct json_value *group_json(const struct tool_view *view, const struct 
     json_put_u64(object, "maxRenewMs", group_renew_ms(row->group.max_renew_ms));
     api_json_put_time(object, "created", row->group.created_ms);
     json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
+    json_put_text(object, "lite", row->group.is_lite_exclusive ? "exclusive" : "shared");
     return object;
 }
 
@@ -69,10 +70,15 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
 {
     const char *order = tool_args_text(args, "order", NULL);
     const char *retry = tool_args_text(args, "retry", NULL);
+    const char *lite = tool_args_text(args, "lite", NULL);
     int code = capacity_text_cap(args, "max-receive-tps", 0, &group->max_receive_tps);
 
     if (code != TOOL_DONE)
         return code;
+    if (lite != NULL && strcmp(lite, "shared") != 0 && strcmp(lite, "exclusive") != 0)
+        return tool_fail(TOOL_USAGE, "--lite", "shared or exclusive", "%s is none", lite);
+    if (lite != NULL)
+        group->is_lite_exclusive = strcmp(lite, "exclusive") == 0;
     if (order != NULL && strcmp(order, "fifo") != 0 && strcmp(order, "concurrent") != 0)
         return tool_fail(TOOL_USAGE, "--order", "concurrent or fifo", "%s is none", order);
     if (order != NULL)
@@ -148,6 +154,8 @@ static const struct tool_flag create_flags[] = {
     { "retry", 0, TOOL_FLAG_TEXT, "HOW",
         "ladder (default), exponential, fixed:10s; fifo: fixed:3s" },
     { "max-renew", 0, TOOL_FLAG_DURATION, "TIME", "longest a push delivery is renewed (3h)" },
+    { "lite", 0, TOOL_FLAG_TEXT, "HOW",
+        "shared (default), or exclusive: a lite topic has one subscriber" },
     { "max-receive-tps", 0, TOOL_FLAG_NUMBER, "N", "cap in units a second; 0: none" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },

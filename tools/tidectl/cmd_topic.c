@@ -40,6 +40,8 @@ static struct json_value *topic_json(const struct tool_view *view, const struct 
         api_json_word(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
     api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
+    if (row->topic.type == META_TOPIC_LITE)
+        json_put_u64(object, "liteTtlMs", row->topic.lite_ttl_ms);
     if (row->topic.ordered_queue_count != 0)
         json_put_u64(object, "orderedQueues", row->topic.ordered_queue_count);
     return object;
@@ -63,6 +65,7 @@ static int wanted_settings(const struct tool_args *args, uint32_t no_cap, struct
     int code = capacity_text_cap(args, "max-send-tps", no_cap, &topic->max_send_tps);
 
     topic->queue_count = (uint32_t)u64_min(queues, UINT32_MAX);
+    topic->lite_ttl_ms = tool_args_number(args, "lite-ttl", 0);
     if (code != TOOL_DONE || permission == NULL)
         return code;
     topic->permission = value_of(permission_names, ARRAY_COUNT(permission_names), permission);
@@ -104,10 +107,13 @@ static int update(struct tool *tool, const struct tool_args *args)
     struct meta_command command = { .type = META_TOPIC_UPDATE }; /* zero: as it is */
 
     if (!tool_args_has(args, "queues") && !tool_args_has(args, "permission") &&
-        !tool_args_has(args, "max-send-tps"))
+        !tool_args_has(args, "max-send-tps") && !tool_args_has(args, "lite-ttl"))
         return tool_fail(TOOL_USAGE, "topic update",
-            "--queues N, --permission P or --max-send-tps N", "nothing is to be changed");
+            "--queues N, --permission P, --max-send-tps N or --lite-ttl TIME",
+            "nothing is to be changed");
     int code = wanted_settings(args, CAPACITY_TPS_NONE, &command.row.topic);
+    if (tool_args_has(args, "lite-ttl") && command.row.topic.lite_ttl_ms == 0)
+        command.row.topic.lite_ttl_ms = META_LITE_TTL_NONE;
     return code != TOOL_DONE ? code : change(tool, args, &command, "updated");
 }
 
@@ -170,6 +176,8 @@ static int show(struct tool *tool, const struct tool_args *args)
             row.topic.queue_count, json_get_text(object, "permission", ""));
         if (row.topic.max_send_tps != 0)
             printf(", sends capped at %u TPS", row.topic.max_send_tps);
+        if (row.topic.lite_ttl_ms != 0)
+            printf(", lite topics expire after %" PRIu64 " s", row.topic.lite_ttl_ms / 1000);
         if (row.topic.ordered_queue_count != 0)
             printf(", message groups stay in the first %u queues", row.topic.ordered_queue_count);
         printf("\n");
@@ -183,6 +191,8 @@ static const struct tool_flag create_flags[] = {
     { "queues", 0, TOOL_FLAG_NUMBER, "N", "queues (default 8)" },
     { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write (default)" },
     { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second (none)" },
+    { "lite-ttl", 0, TOOL_FLAG_DURATION, "TIME",
+        "a lite topic without a message for so long expires; 0s: never" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -191,6 +201,8 @@ static const struct tool_flag update_flags[] = {
         "more queues than now; message groups stay where they are" },
     { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write" },
     { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second; 0: none" },
+    { "lite-ttl", 0, TOOL_FLAG_DURATION, "TIME",
+        "a lite topic without a message for so long expires; 0s: never" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

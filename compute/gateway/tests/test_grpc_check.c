@@ -244,8 +244,8 @@ static int settings_code(void)
 
 Test(grpc_check, settings)
 {
-    static const int producer[] = { 40015, 20000, 40015, 40015, 40015, 50500, 50500, 40015 };
-    static const int consumer[] = { 40015, 40015, 20000, 20000, 40015, 50500, 50500, 40015 };
+    static const int producer[] = { 40015, 20000, 40015, 40015, 40015, 40015, 40015, 40015 };
+    static const int consumer[] = { 40015, 40015, 20000, 20000, 40015, 20000, 20000, 40015 };
 
     for (int type = 0; type < 8; type++) {
         settings_make(true, type);

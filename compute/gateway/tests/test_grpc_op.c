@@ -189,8 +189,8 @@ Test(grpc_op, what_is_no_request, .init = open_fixture)
     static const char *const rpcs[] = { "SendMessage", "ReceiveMessage", "AckMessage",
         "ChangeInvisibleDuration", "Heartbeat", "QueryRoute", "QueryAssignment", "PullMessage",
         "UpdateOffset", "GetOffset", "QueryOffset", "ForwardMessageToDeadLetterQueue",
-        "EndTransaction", "NotifyClientTermination" };
-    static const char *const unbuilt[] = { "SyncLiteSubscription", "Nonsense" };
+        "EndTransaction", "SyncLiteSubscription", "NotifyClientTermination" };
+    static const char *const unbuilt[] = { "Nonsense" };
     V2(Resource) garbage = V2_INIT(RESOURCE); /* {2: "..."}: no submessage */
 
     garbage.resource_namespace = (char *)(uintptr_t) "\x0f\x0f\x0f";

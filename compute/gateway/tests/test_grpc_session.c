@@ -445,7 +445,8 @@ Test(grpc_session, who_cannot_fail_starts, .init = open_fixture)
     V2(TelemetryCommand) *lite = make_settings(false, NULL, "g");
     lite->settings->client_type = V2_ENUM(CLIENT_TYPE__LITE_PUSH_CONSUMER);
     const struct caller python = { .language = "PYTHON", .client_id = "p" };
-    cr_assert_eq(start_with(&streams[0][3], &python, lite), 50500);
+    cr_assert_eq(start_with(&streams[0][3], &python, lite), 20000);
+    cr_assert(heard(&streams[0][3], 0)->settings->subscription->fifo, "whatever its group is");
     compute_fixture_close(&r);
 }
 

@@ -20,8 +20,9 @@ size_t checkpoint_object_bytes(
         return HEAD_BYTES_MAX + queue_index_bytes(&queue->index) + timer_page_bytes(queue->timers);
     if (consumption == NULL && queue->halves != NULL)
         return HEAD_BYTES_MAX + queue_index_bytes(&queue->index) + half_set_bytes(queue->halves);
-    return HEAD_BYTES_MAX + (consumption == NULL ? queue_index_bytes(&queue->index)
-                                                 : consumption_bytes(consumption));
+    return HEAD_BYTES_MAX + (queue->lite_name != NULL ? lite_state_object_bytes(consumption) : 0) +
+           (consumption == NULL ? queue_index_bytes(&queue->index)
+                                : consumption_bytes(consumption));
 }
 
 static void ordered_encode(struct writer *out, const struct consumption *consumption)
@@ -41,6 +42,8 @@ void checkpoint_object_encode(
         consumption == NULL ? CONSUMPTION_PLAIN : consumption_form(consumption);
     unsigned queue_kind = queue->timers == NULL ? OBJECT_QUEUE : OBJECT_TIMERS;
 
+    if (queue->lite_name != NULL)
+        lite_state_object_encode(out, queue, consumption);
     if (consumption != NULL && consumption->reset_mark != 0) {
         writer_u8(out, OBJECT_RESET);
         writer_varint(out, consumption->reset_mark);
@@ -281,6 +284,8 @@ static enum status object_decode(
     uint8_t kind;
 
     TRY(reader_u8(in, &kind));
+    if (kind == LITE_OBJECT_QUEUE || kind == LITE_OBJECT_GROUP)
+        return lite_state_object_decode(in, kind, state, key);
     TRY(reader_varint(in, &topic.value));
     TRY(reader_varint(in, &number));
     if (number > UINT32_MAX)

@@ -12,7 +12,8 @@
  *   8           as 4, of an ordered group; then its lanes (order.h)
  *   12          as 1, then a page of timers (timer_page.h)
  *   16          as 1, for a queue of half messages; then what half_set.h encodes
- * Before a group that was reset stand 24:u8 and its reset_mark. */
+ * Before a group that was reset stand 24:u8 and its reset_mark.
+ * Kinds 20 and 21 are in lite_state.h. */
 #pragma once
 
 #include "compute/shard/core/order.h"

@@ -181,6 +181,7 @@ void consumption_move(struct consumption *consumption, struct unacked *entry, ui
 
     heap_remove(heap_of(consumption, entry), &entry->by_time);
     entry->is_ready = false;
+    entry->is_suspended = false;
     entry->attempt = attempt;
     entry->by_time.key = visible_at_ms;
     heap_insert(&consumption->by_time, &entry->by_time);
@@ -218,6 +219,18 @@ uint32_t consumption_renewed(
 
         if (entry != NULL && entry->client != 0)
             out[count++] = entry;
+    }
+    return count;
+}
+
+uint32_t consumption_oldest(
+    const struct consumption *consumption, struct unacked **out, uint32_t max)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < consumption->count && count < max; i++) {
+        if (consumption->slots[consumption->first + i].entry != NULL)
+            out[count++] = consumption->slots[consumption->first + i].entry;
     }
     return count;
 }

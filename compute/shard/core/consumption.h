@@ -12,12 +12,14 @@
 #define CONSUMPTION_UNACKED_MAX 32768u /* hard; the owner's own limit lies below */
 #define CONSUMPTION_ENTRY_BYTES 51u    /* of one delivery, encoded, at most */
 
+struct lite_subscription;
 struct order;
 struct order_lane;
 
 struct unacked {
     struct heap_node by_time; /* key: visible_at_ms */
     bool is_ready;            /* in `ready` instead of `by_time` */
+    bool is_suspended;        /* of a lite topic: its next delivery has the same attempt */
     uint64_t offset;
     uint32_t attempt; /* of the newest delivery */
     /* Renewed while this client lives, until then; 0: not. */
@@ -46,6 +48,8 @@ struct consumption {
     uint32_t renewed_count; /* of them, those with a client */
     uint32_t unsure_count;  /* of those, the ones that may not have arrived */
     struct order *order;    /* owned; NULL: it is not ordered, or has looked at nothing yet */
+    struct lite_subscription *subscriptions; /* owned; of a lite topic */
+    uint32_t subscription_count;
 
     /* private */
     struct unacked_slot *slots; /* by offset, with holes */
@@ -95,6 +99,9 @@ void consumption_arrived(struct consumption *consumption, struct unacked *entry)
 /* Up to `max` deliveries with a client from `from` on, by offset; returns how many. */
 uint32_t consumption_renewed(
     const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max);
+/* Up to `max` deliveries, by offset; returns how many. */
+uint32_t consumption_oldest(
+    const struct consumption *consumption, struct unacked **out, uint32_t max);
 /* Time was set back by so much: what is left of each invisible time stays. */
 void consumption_set_back(struct consumption *consumption, uint64_t back_ms);
 /* It goes on at `offset`: what was delivered is no longer its. */

@@ -5,8 +5,10 @@
 #include "base/assert.h"
 #include "compute/shard/core/core_group.h"
 #include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_lite.h"
 #include "compute/shard/core/core_order.h"
 #include "compute/shard/core/core_plan.h"
+#include "compute/shard/core/core_priority.h"
 #include "compute/shard/core/retry.h"
 
 #define BURY_MAX              32u        /* dead letters in one call */
@@ -73,6 +75,10 @@ enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *
     op->invisible_until_ms = core->now_ms + op->invisible_ms;
     op->head.wait.position =
         delivery_write(core, RECORD_INVISIBLE, &delivery, op->invisible_until_ms);
+    if (op->is_suspend && op->queue >= LITE_QUEUE_FIRST) {
+        core_lite_suspend(core, &delivery);
+        op->head.wait.position = shard_core_position(core);
+    }
     return STATUS_OK;
 }
 
@@ -565,8 +571,8 @@ static uint32_t first_queue(const struct shard_core *core, const struct receive_
     return first;
 }
 
-static void take_from(struct shard_core *core, struct receive_work *work, struct shard_queue *queue,
-    enum consumption_kind kind)
+void core_receive_take(struct shard_core *core, struct receive_work *work,
+    struct shard_queue *queue, enum consumption_kind kind)
 {
     struct consumption *group = queue == NULL ? NULL : group_in(core, work, queue);
 
@@ -586,7 +592,7 @@ static void take_from_each(
     uint32_t first = core_plan_may_take(work) ? first_queue(core, work, count, kind) : 0;
 
     for (uint32_t i = 0; i < count && core_plan_may_take(work); i++)
-        take_from(core, work, queue_at(core, work->op->topic, (first + i) % count), kind);
+        core_receive_take(core, work, queue_at(core, work->op->topic, (first + i) % count), kind);
 }
 
 /* AGAIN: nothing is taken before all that can start have started. */
@@ -625,9 +631,29 @@ static bool take_cold(struct shard_core *core, struct receive_work *work)
 {
     struct shard_queue *queue = shard_state_queue(&core->state, work->op->topic, work->walk_queue);
 
-    take_from(core, work, queue, CONSUMPTION_DUE);
-    take_from(core, work, queue, CONSUMPTION_FRESH);
+    core_receive_take(core, work, queue, CONSUMPTION_DUE);
+    core_receive_take(core, work, queue, CONSUMPTION_FRESH);
     return work->taken_count == 0 && work->op->head.wait.load_position != SHARD_NO_POSITION;
+}
+
+/* AGAIN: nothing is taken yet. */
+static enum status take_from_topic(struct shard_core *core, struct receive_work *work)
+{
+    uint32_t count = queue_count(core, work->op->topic);
+
+    TRY(start_each(core, work, count));
+    if (work->op->filter.is_by_priority && !BUG(core, priorities_take_turns)) {
+        core_priority_take(core, work);
+        return STATUS_OK;
+    }
+    if (!work->is_started)
+        choose_cold(core, work, count);
+    work->is_started = true;
+    if (work->is_cold && take_cold(core, work))
+        return STATUS_AGAIN;
+    take_from_each(core, work, count, CONSUMPTION_DUE);
+    take_from_each(core, work, count, CONSUMPTION_FRESH);
+    return STATUS_OK;
 }
 
 enum status core_receive(struct shard_core *core, struct receive_work *work)
@@ -656,16 +682,12 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     }
     if (work->is_throttled || (work->op->order & SHARD_ORDER_REPEAT_ONLY) != 0)
         return work->is_throttled ? STATUS_THROTTLED : STATUS_NOT_FOUND;
-    uint32_t count = queue_count(core, work->op->topic);
-    TRY(start_each(core, work, count));
-    if (!work->is_started)
-        choose_cold(core, work, count);
-    work->is_started = true;
-    if (work->is_cold && take_cold(core, work))
-        return STATUS_AGAIN;
-    take_from_each(core, work, count, CONSUMPTION_DUE);
-    take_from_each(core, work, count, CONSUMPTION_FRESH);
-    if (work->op->order != 0 && work->taken_count > 0) /* it may have found more lanes */
+    if (work->op->filter.lite_client != 0)
+        core_lite_take(core, work);
+    else
+        TRY(take_from_topic(core, work));
+    if (work->op->order != 0 && work->op->filter.lite_client == 0 &&
+        work->taken_count > 0) /* it may have found more lanes */
         core_interest_offer(core, work->op->topic, work->op->group);
     if (work->taken_count > 0)
         return STATUS_OK;

@@ -69,6 +69,9 @@ void core_receive_deinit(struct receive_work *work);
  * With OK that is what was passed over, worth loading for the next receive. CORRUPT, UNAVAILABLE:
  * what is there cannot be read, and nothing else is there. */
 MUST_USE enum status core_receive(struct shard_core *core, struct receive_work *work);
+/* One step of it, for those who go through the queues in another order. */
+void core_receive_take(struct shard_core *core, struct receive_work *work,
+    struct shard_queue *queue, enum consumption_kind kind);
 /* The block at `position` cannot be loaded. Call those that wait for it again. */
 void core_receive_unreadable(struct shard_core *core, uint64_t position, enum status status);
 /* Fills op->messages from what was taken; blocks are closed by now. */

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/shard/core/core_lite.h"
 #include "compute/shard/core/core_order.h"
 
 /* Index of the first set that is not before (topic, group). */
@@ -120,6 +121,37 @@ static bool is_available(
     return false;
 }
 
+/* Polls of lite topics differ in what they subscribe to: each is asked. */
+static bool is_for(const struct shard_core *core, const struct shard_interest *interest)
+{
+    return interest->filter.lite_client != 0 ? core_lite_has_ready(core, interest)
+                                             : is_available(core, interest->topic, interest->group);
+}
+
+/* The oldest poll of the set that could get something. */
+static void offer(struct shard_core *core, const struct interest_set *set)
+{
+    struct shard_interest *interest = set->parked;
+
+    while (interest != NULL && !is_for(core, interest))
+        interest = interest->filter.lite_client != 0 ? interest->next : NULL;
+    if (interest != NULL)
+        fire(core, interest);
+}
+
+void core_interest_on_lite(struct shard_core *core, const struct consumption *group)
+{
+    const struct interest_set *set = set_find(core, group->queue->topic, group->group);
+    struct shard_interest *interest = set == NULL ? NULL : set->parked;
+
+    if (group->subscriptions == NULL || !core_lite_is_ready(core, group))
+        return;
+    while (interest != NULL && lite_state_subscription(group, interest->filter.lite_client) == NULL)
+        interest = interest->next;
+    if (interest != NULL)
+        fire(core, interest);
+}
+
 void core_interest_add(struct shard_core *core, struct shard_interest *interest)
 {
     struct interest_set *set = set_make(core, interest->topic, interest->group);
@@ -128,7 +160,7 @@ void core_interest_add(struct shard_core *core, struct shard_interest *interest)
     interest->is_firing = false;
     DL_APPEND(set->parked, interest);
     set->parked_count++;
-    if (is_available(core, interest->topic, interest->group))
+    if (is_for(core, interest))
         fire(core, interest); /* what came while the caller looked elsewhere */
 }
 
@@ -140,7 +172,9 @@ void core_interest_remove(struct shard_core *core, struct shard_interest *intere
         DL_DELETE(core->firing, interest);
         interest->is_firing = false;
         set = set_find(core, interest->topic, interest->group);
-        if (set != NULL)
+        if (set != NULL && interest->filter.lite_client != 0)
+            offer(core, set);
+        else if (set != NULL)
             fire(core, set->parked);
     } else if (set != NULL) {
         DL_DELETE(set->parked, interest);
@@ -175,6 +209,14 @@ void core_interest_on_message(struct shard_core *core, const struct record_messa
 {
     uint32_t i = set_index(core, message->topic, (struct group_id){ 0 });
 
+    if (message->queue >= LITE_QUEUE_FIRST) {
+        const struct shard_queue *queue =
+            shard_state_queue(&core->state, message->topic, message->queue);
+
+        for (uint32_t k = 0; queue != NULL && k < queue->group_count; k++)
+            core_interest_on_lite(core, queue->groups[k]);
+        return;
+    }
     while (i < core->interest_count && core->interests[i]->topic.value == message->topic.value) {
         struct interest_set *set = core->interests[i];
         struct shard_interest *interest;
@@ -200,6 +242,10 @@ void core_interest_on_time(struct shard_core *core)
     while ((due = shard_state_announce(&core->state, core->now_ms, &left)) != NULL) {
         struct interest_set *set;
 
+        if (due->queue->lite_name != NULL) {
+            core_interest_on_lite(core, due);
+            continue;
+        }
         while (left-- > 0 && (set = set_find(core, due->queue->topic, due->group)) != NULL)
             fire(core, set->parked);
     }
@@ -215,7 +261,9 @@ void core_interest_on_ack(
     const struct shard_queue *found = shard_state_queue(&core->state, topic, queue);
     const struct consumption *consumption =
         shard_state_consumption(&core->state, group, topic, queue);
-    if (consumption != NULL && has_fresh(core, found, consumption))
+    if (consumption != NULL && found->lite_name != NULL)
+        core_interest_on_lite(core, consumption);
+    else if (consumption != NULL && has_fresh(core, found, consumption))
         fire(core, set->parked);
 }
 
@@ -223,8 +271,8 @@ void core_interest_offer(struct shard_core *core, struct topic_id topic, struct 
 {
     struct interest_set *set = set_find(core, topic, group);
 
-    if (set != NULL && is_available(core, topic, group))
-        fire(core, set->parked);
+    if (set != NULL)
+        offer(core, set);
 }
 
 void core_interest_look_again(struct shard_core *core)
@@ -232,7 +280,7 @@ void core_interest_look_again(struct shard_core *core)
     for (uint32_t i = core->interest_count; i-- > 0;) {
         struct interest_set *set = core->interests[i];
 
-        if (!is_available(core, set->topic, set->group))
+        if (set->parked->filter.lite_client == 0 && !is_available(core, set->topic, set->group))
             continue;
         for (uint32_t left = set->parked_count; left > 0; left--) /* the last takes the set along */
             fire(core, set->parked);

@@ -21,3 +21,5 @@ void core_interest_on_ack(
 void core_interest_offer(struct shard_core *core, struct topic_id topic, struct group_id group);
 /* All whose group could get something: after a change that touches many, which is rare. */
 void core_interest_look_again(struct shard_core *core);
+/* Something has changed in a lite topic: one poll of its subscribers, if it could get something. */
+void core_interest_on_lite(struct shard_core *core, const struct consumption *group);

@@ -442,7 +442,8 @@ static enum status take_free(struct visit *visit)
  * wait for it: they do not become dead letters for what another has done. */
 static bool comes_along(const struct shard_receive *op, const struct unacked *entry)
 {
-    return entry->attempt == 1 && (op->retry.attempt_max == 0 || op->retry.attempt_max > 2);
+    return entry->is_suspended ||
+           (entry->attempt == 1 && (op->retry.attempt_max == 0 || op->retry.attempt_max > 2));
 }
 
 /* The lane's first is under the cursor, and was looked at. */
@@ -454,9 +455,9 @@ static enum status take_again(
     enum look look = LOOK_TAKE;
     struct batch batch;
 
-    batch_init(&batch, visit, lane, RECORD_AGAIN, lane->out[0]->attempt + 1);
+    batch_init(&batch, visit, lane, RECORD_AGAIN, core_plan_attempt(lane->out[0]));
     for (uint32_t i = 0; failure == STATUS_OK && look == LOOK_TAKE;) {
-        core_plan_take(work, &batch.plan, cursor, lane->out[i]->attempt + 1);
+        core_plan_take(work, &batch.plan, cursor, core_plan_attempt(lane->out[i]));
         if (BUG(visit->core, retry_skips_one) && i + 2 < lane->out_count)
             i++;
         if (++i == lane->out_count || !core_plan_may_take(work) ||
@@ -602,31 +603,44 @@ static enum status repeat_lane(struct visit *visit, struct order_lane *lane)
     return failure;
 }
 
-static enum status each_repeated(struct shard_core *core, struct receive_work *work,
-    enum status (*step)(struct visit *visit, struct order_lane *lane))
+typedef enum status (*lane_step)(struct visit *visit, struct order_lane *lane);
+
+static enum status each_repeated_in(
+    struct shard_core *core, struct receive_work *work, struct consumption *group, lane_step step)
+{
+    struct order_lane *lanes[RECEIVE_MESSAGES_MAX]; /* a step moves them in their table */
+    uint64_t attempt_id = work->op->attempt_id;
+    uint32_t count = 0;
+
+    if (group == NULL || group->order == NULL)
+        return STATUS_OK;
+    const struct order_table *table = &group->order->attempts;
+    for (uint32_t k = order_table_index(table, attempt_id);
+         k < table->count && table->slots[k].key == attempt_id && count < ARRAY_COUNT(lanes); k++)
+        lanes[count++] = table->slots[k].lane;
+    struct visit visit = visit_make(core, work, group);
+    for (uint32_t k = 0; k < count && wants_more(work); k++)
+        TRY(step(&visit, lanes[k]));
+    return STATUS_OK;
+}
+
+/* In the topic's queues; of lite topics, in those that the client subscribes to. */
+static enum status each_repeated(struct shard_core *core, struct receive_work *work, lane_step step)
 {
     const struct shard_receive *op = work->op;
     const struct shard_state *state = &core->state;
+    const struct lite_subscriber *lite =
+        lite_state_subscriber(state, op->topic, op->group, op->filter.lite_client);
 
+    for (const struct lite_subscription *at = lite == NULL ? NULL : lite->subscriptions; at != NULL;
+         at = at->next)
+        TRY(each_repeated_in(core, work, at->consumption, step));
     for (uint32_t i = shard_state_queue_index(state, op->topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == op->topic.value; i++) {
-        struct consumption *group =
-            shard_state_consumption(state, op->group, op->topic, state->queues[i]->queue);
-        struct order_lane *lanes[RECEIVE_MESSAGES_MAX]; /* a step moves them in their table */
-        uint32_t count = 0;
-
-        if (group == NULL || group->order == NULL)
-            continue;
-        const struct order_table *table = &group->order->attempts;
-        for (uint32_t k = order_table_index(table, op->attempt_id);
-             k < table->count && table->slots[k].key == op->attempt_id &&
-             count < ARRAY_COUNT(lanes);
-             k++)
-            lanes[count++] = table->slots[k].lane;
-        struct visit visit = visit_make(core, work, group);
-        for (uint32_t k = 0; k < count && wants_more(work); k++)
-            TRY(step(&visit, lanes[k]));
-    }
+         i < state->queue_count && state->queues[i]->topic.value == op->topic.value &&
+         state->queues[i]->queue < LITE_QUEUE_FIRST;
+         i++)
+        TRY(each_repeated_in(core, work,
+            shard_state_consumption(state, op->group, op->topic, state->queues[i]->queue), step));
     return STATUS_OK;
 }
 

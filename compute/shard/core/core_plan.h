@@ -48,5 +48,12 @@ static inline bool core_plan_wants(
 
 static inline bool core_plan_is_dead(const struct shard_receive *op, const struct unacked *unacked)
 {
-    return op->retry.attempt_max > 0 && unacked->attempt >= op->retry.attempt_max;
+    return op->retry.attempt_max > 0 && unacked->attempt >= op->retry.attempt_max &&
+           !unacked->is_suspended;
+}
+
+/* Of its next delivery. */
+static inline uint32_t core_plan_attempt(const struct unacked *unacked)
+{
+    return unacked->attempt + (unacked->is_suspended ? 0 : 1);
 }

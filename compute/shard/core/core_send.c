@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_lite.h"
 #include "compute/shard/core/core_timer.h"
 
 /* True: appended; false: it is there since a moment ago, and its place is the answer. */
@@ -62,6 +63,8 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
         TRY(core_timer_check(core, op->topic, op->messages[i].delivery_time_ms));
         size_bytes += RECORD_MOVE_BYTES_MAX;
     }
+    if (op->messages[0].message_type == META_TOPIC_LITE)
+        TRY(core_lite_place(core, op));
     if (shard_core_is_overloaded(core, size_bytes, true))
         return STATUS_OVERLOAD;
 

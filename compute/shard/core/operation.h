@@ -37,6 +37,8 @@ struct shard_limits {
     uint64_t transaction_check_ms;    /* between checks; 30 s */
     uint32_t transaction_check_count; /* then it is rolled back; 15 */
     uint32_t transaction_open_max;    /* per queue; 10,000 */
+    uint32_t lite_topics_max;         /* 25,000 */
+    uint32_t lite_subscriptions_max;  /* 100,000 */
 };
 
 #define SHARD_NO_POSITION UINT64_MAX
@@ -110,7 +112,7 @@ static inline bool shard_op_may_take(struct shard_op *op, uint8_t type, size_t b
 
 struct shard_send {
     /* Status: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, IN_USE (too many open transactions),
-     * UNCERTAIN class */
+     * DENIED (too many lite topics), UNCERTAIN class */
     struct shard_op head;
     struct topic_id topic;                 /* in */
     uint32_t queue;                        /* in: must live in this shard; out: the first one's */
@@ -223,6 +225,7 @@ struct shard_invisible {
     uint32_t queue;
     uint64_t offset;
     uint32_t attempt;
+    bool is_suspend;             /* in, of a lite topic: the next delivery is no further attempt */
     uint64_t invisible_ms;       /* in: from now; 0: visible at once */
     uint64_t invisible_until_ms; /* out */
 };

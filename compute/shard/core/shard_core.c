@@ -29,6 +29,10 @@ struct shard_limits shard_core_limits(const struct shard_limits *limits)
         out.unacked_max = SHARD_UNACKED_DEFAULT;
     if (out.unacked_max > CONSUMPTION_UNACKED_MAX)
         out.unacked_max = CONSUMPTION_UNACKED_MAX;
+    if (out.lite_topics_max == 0)
+        out.lite_topics_max = SHARD_LITE_TOPICS_DEFAULT;
+    if (out.lite_subscriptions_max == 0)
+        out.lite_subscriptions_max = SHARD_LITE_SUBSCRIPTIONS_DEFAULT;
     if (out.segment_bytes_max == 0)
         out.segment_bytes_max = SHARD_SEGMENT_BYTES_DEFAULT;
     if (out.trouble_ms_max == 0)

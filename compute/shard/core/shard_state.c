@@ -42,6 +42,7 @@ static void consumption_destroy(struct shard_state *state, struct consumption *c
 {
     if (heap_contains(&consumption->due))
         heap_remove(&state->due, &consumption->due);
+    lite_state_drop_group(state, consumption);
     consumption_deinit(consumption);
     mem_free(state->mem, consumption);
 }
@@ -53,15 +54,18 @@ static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
     mem_free(state->mem, queue->groups);
     timer_fold_drop(state, queue);
     half_set_destroy(queue->halves, state->mem);
+    lite_state_drop_queue(state, queue);
     queue_index_deinit(&queue->index, state->mem);
     mem_free(state->mem, queue);
 }
 
 void shard_state_deinit(struct shard_state *state)
 {
+    lite_state_drop_names(state, (struct topic_id){ 0 });
     for (uint32_t i = 0; i < state->queue_count; i++)
         queue_destroy(state, state->queues[i]);
     mem_free(state->mem, state->queues);
+    lite_state_deinit(state);
     sent_ids_deinit(&state->ids, state->mem);
     meter_deinit(&state->meter, state->mem);
     heap_deinit(&state->due);
@@ -207,6 +211,8 @@ static void forget(struct shard_state *state, struct topic_id topic, struct grou
 {
     uint32_t kept = 0;
 
+    if (topic.value != 0)
+        lite_state_drop_names(state, topic);
     for (uint32_t i = 0; i < state->queue_count; i++) {
         struct shard_queue *queue = state->queues[i];
 
@@ -296,6 +302,7 @@ uint64_t shard_state_memory(struct shard_state *state)
         return state->memory_bytes; /* only a record changes it */
     state->memory_raw_bytes = state->raw_bytes;
     state->memory_bytes = 0;
+    state->memory_bytes += lite_state_memory(state);
     for (uint32_t i = 0; i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
 
@@ -380,6 +387,8 @@ static enum status add_message(
     if (!is_loaded(state, shard_state_key(message->topic, message->queue, (struct group_id){ 0 })))
         return STATUS_OK;
     struct shard_queue *queue = shard_state_queue_make(state, message->topic, message->queue);
+    if (message->queue >= LITE_QUEUE_FIRST && message->lite_topic.size_bytes > 0)
+        TRY(lite_state_name(state, queue, message->lite_topic));
     if (state->has_gap)
         mend_queue(queue, message);
     if (message->offset != queue->next_offset || message->store_time_ms < queue->last_time_ms ||
@@ -753,6 +762,16 @@ static enum status fold_half(
         return STATUS_CORRUPT;
     TRY(fold_transaction(state, topic_of_half(message->topic), message->queue, record, &queue));
     return add_half(state, message, record->half.number, position);
+}
+
+static enum status fold_lite(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_lite *lite = &record->lite;
+
+    return lite_state_fold(state, lite,
+        is_loaded(state, shard_state_key(lite->topic, lite->queue, (struct group_id){ 0 })),
+        is_loaded(state, shard_state_key(lite->topic, lite->queue, lite->group)));
 }
 
 static enum status fold_nothing(

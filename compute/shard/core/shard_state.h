@@ -12,6 +12,7 @@
 
 #include "compute/shard/core/consumption.h"
 #include "compute/shard/core/half_set.h"
+#include "compute/shard/core/lite_state.h"
 #include "compute/shard/core/meter.h"
 #include "compute/shard/core/queue_index.h"
 #include "compute/shard/core/sent_ids.h"
@@ -40,6 +41,7 @@ struct shard_queue {
     struct consumption **groups; /* owned, by group id */
     uint32_t group_count;
     struct timer_page *timers; /* owned: what an internal queue of timers has instead; else NULL */
+    char *lite_name;           /* owned; NULL: it is no lite topic */
 
     /* private */
     uint32_t group_capacity;
@@ -65,6 +67,7 @@ struct shard_state {
     struct sent_ids ids;
     struct meter meter;
     struct shard_state_timers timers;
+    struct lite_state lite;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
 
     /* Records were lost, and given up, before what is folded now: the rest need not fit. What it

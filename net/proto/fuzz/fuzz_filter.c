@@ -1,8 +1,10 @@
-/* Any bytes as an SQL92 expression, and as a filter from a peer. A refusal has a sentence in UTF-8.
+/* Any bytes as an SQL92 expression, and as a filter or lite subscriptions from a peer.
+ * A refusal has a sentence in UTF-8.
  * What is taken arrives at another node, and says the same of a sent and a stored message. */
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/proto/filter.h"
+#include "net/proto/lite.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
@@ -39,6 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     struct bytes value = bytes_make(data, size_bytes % 16);
     char sentence[FILTER_SENTENCE_BYTES];
     struct filter filter = { 0 };
+    struct lite_sync sync;
     struct arena arena;
     struct mem mem;
 
@@ -52,6 +55,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     }
     if (filter_decode(&(struct reader){ text }, &arena, &filter) == STATUS_OK)
         try_filter(&filter, value, &arena);
+    if (lite_sync_decode(text, &sync) == STATUS_OK)
+        ASSERT(sync.names.size_bytes == size_bytes - LITE_SYNC_HEAD_BYTES);
     arena_deinit(&arena);
     mem_deinit(&mem);
     return 0;

@@ -279,6 +279,19 @@ Test(filter_sql, travels_and_is_checked_again)
     cr_assert_eq(filter_decode(&(struct reader){ encoded }, &arena, &found), STATUS_INVALID);
 }
 
+Test(filter_sql, priority_and_a_lite_client_travel)
+{
+    const struct filter filter = { .is_by_priority = true, .priority_min = 5, .lite_client = 9 };
+    uint8_t space[64];
+    struct writer out = writer_make(space, filter_bytes(&filter));
+    struct filter found;
+
+    filter_encode(&out, &filter);
+    cr_assert(bytes_equal(writer_slice(&out), BYTES_LITERAL("\xff\xff\x0c\5\0\x09\0\0\0\0\0\0\0")));
+    cr_assert_eq(filter_decode(&(struct reader){ writer_slice(&out) }, &arena, &found), STATUS_OK);
+    cr_assert(found.is_by_priority && found.priority_min == 5 && found.lite_client == 9);
+}
+
 Test(filter_sql, a_long_expression_looks_at_fewer_messages_in_a_turn)
 {
     struct filter filter = { 0 };

@@ -1,0 +1,53 @@
+/* See core_priority.h. */
+#include "compute/shard/core/core_priority.h"
+
+#include "compute/shard/core/core_order.h"
+
+static bool is_due(const struct shard_core *core, const struct consumption *group)
+{
+    const struct unacked *due = consumption_first_due(group);
+
+    return due != NULL && due->by_time.key <= core->now_ms;
+}
+
+static bool is_waiting(const struct shard_core *core, const struct consumption *group)
+{
+    if (group->order != NULL) /* it was an ordered group when it began here */
+        return core_order_is_available(core, group);
+    return is_due(core, group) || (group->next < group->queue->next_offset &&
+                                      group->unacked_count < shard_core_unacked_max(core));
+}
+
+/* False: some of it still waits, behind a block that is loaded or beyond a limit of this call. */
+static bool take_all(struct shard_core *core, struct receive_work *work, struct consumption *group)
+{
+    enum status failure = work->failure;
+
+    work->failure = STATUS_OK;
+    core_receive_take(core, work, group->queue, CONSUMPTION_DUE);
+    core_receive_take(core, work, group->queue, CONSUMPTION_FRESH);
+    if (work->failure != STATUS_OK)
+        return work->failure == STATUS_CORRUPT;
+    work->failure = failure;
+    return !is_waiting(core, group);
+}
+
+void core_priority_take(struct shard_core *core, struct receive_work *work)
+{
+    const struct shard_state *state = &core->state;
+    const struct shard_receive *op = work->op;
+    uint32_t end = QUEUES_MAX; /* a number: dead letters may bring a new queue while one walks */
+
+    for (uint32_t i; (i = shard_state_queue_index(state, op->topic, end)) > 0;) {
+        const struct shard_queue *queue = state->queues[i - 1];
+
+        if (queue->topic.value != op->topic.value || queue->queue < op->filter.priority_min)
+            return;
+        end = queue->queue;
+        struct consumption *group = shard_state_consumption(state, op->group, op->topic, end);
+        if (group != NULL && !take_all(core, work, group)) {
+            work->has_more = true;
+            return;
+        }
+    }
+}

@@ -1,0 +1,109 @@
+/* Goal: an SQL92 expression decides what a receive and a pull give, what comes again, and which
+ * parked poll a send wakes. Method: a shard core with its log in memory. */
+#include <criterion/criterion.h>
+
+#include "compute/shard/core/core_read.h"
+#include "compute/shard/core/tests/shard_harness.h"
+
+#define TOPIC        7
+#define GROUP        3
+#define INVISIBLE_MS 10000
+
+static struct harness h;
+static struct arena arena;
+
+static void set_up(void)
+{
+    harness_init(&h, &(struct shard_limits){ 0 });
+    arena_init(&arena, &h.mem, MIB(1));
+}
+
+static void tear_down(void)
+{
+    arena_deinit(&arena);
+    harness_deinit(&h);
+}
+
+TestSuite(core_filter, .init = set_up, .fini = tear_down);
+
+static struct filter sql(const char *text)
+{
+    char sentence[FILTER_SENTENCE_BYTES];
+    struct filter filter = { 0 };
+
+    cr_assert_eq(
+        filter_sql_compile(bytes_from_text(text), &arena, &filter.sql, sentence), STATUS_OK);
+    return filter;
+}
+
+/* A message for each letter, which is its body and its property n. */
+static void send_all(const char *letters)
+{
+    for (; *letters != 0; letters++) {
+        const struct record_property n = { BYTES_LITERAL("n"), bytes_make(letters, 1) };
+        const struct record_message message = {
+            .properties = &n, .property_count = 1, .body = n.value
+        };
+        struct shard_send op = { .topic = { TOPIC }, .messages = &message, .message_count = 1 };
+
+        shard_core_time(&h.core, h.now_ms);
+        cr_assert_eq(core_send(&h.core, &op), STATUS_OK);
+    }
+}
+
+static const char *receive(const char *text)
+{
+    static char got[RECEIVE_MESSAGES_MAX + 1];
+    struct receive_work work;
+    struct shard_receive op = { .group = { GROUP },
+        .topic = { TOPIC },
+        .message_max = RECEIVE_MESSAGES_MAX,
+        .invisible_ms = INVISIBLE_MS,
+        .filter = sql(text) };
+    enum status status = harness_receive(&h, &work, &op);
+
+    memset(got, 0, sizeof(got));
+    cr_assert(status == STATUS_OK || status == STATUS_NOT_FOUND);
+    for (uint32_t i = 0; status == STATUS_OK && i < op.message_count; i++)
+        got[i] = (char)op.messages[i].body.base[0];
+    core_receive_deinit(&work);
+    return got;
+}
+
+Test(core_filter, what_comes_again_goes_through_the_expression_of_that_receive)
+{
+    send_all("1x579");
+    cr_assert_str_eq(receive("n > 3"), "579");
+    h.now_ms += INVISIBLE_MS;
+    cr_assert_str_eq(receive("n = 7"), "7");
+    h.now_ms += INVISIBLE_MS;
+    cr_assert_str_eq(receive("TRUE"), "7", "what was passed over is done");
+}
+
+Test(core_filter, a_pull_passes_over_what_does_not_match)
+{
+    struct shard_pull op = { .topic = { TOPIC }, .message_max = 8, .filter = sql("n IN ('x')") };
+    struct pull_work work;
+
+    send_all("1x5");
+    core_read_pull_init(&work, &op, &h.mem);
+    cr_assert_eq(core_read_pull(&h.core, &work), STATUS_OK);
+    cr_assert_eq(work.taken_count, 1);
+    cr_assert_eq(work.at, 3);
+    core_read_pull_deinit(&work);
+}
+
+Test(core_filter, only_a_match_wakes_a_parked_poll)
+{
+    struct shard_interest low = { .group = { GROUP }, .topic = { TOPIC }, .filter = sql("n < 3") };
+    struct shard_interest high = { .group = { GROUP }, .topic = { TOPIC }, .filter = sql("n > 6") };
+
+    core_interest_add(&h.core, &low);
+    core_interest_add(&h.core, &high);
+    send_all("x45");
+    cr_assert_null(core_interest_take(&h.core));
+    send_all("9");
+    cr_assert_eq(core_interest_take(&h.core), &high);
+    cr_assert_null(core_interest_take(&h.core));
+    core_interest_remove(&h.core, &low);
+}
