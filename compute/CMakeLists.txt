@@ -5,7 +5,7 @@ endif()
 tide_library(tide_compute
     SOURCES *.c core/*.c gateway/*.c router/*.c
     EXCEPT main.c
-    USES tide_bill_link tide_revoked tide_grpc tide_proto tide_net)
+    USES tide_bill_link tide_revoked tide_json tide_grpc tide_proto tide_net)
 
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
 tide_test(compute_tests
@@ -21,6 +21,8 @@ tide_fuzz(fuzz_forward SOURCES fuzz/fuzz_forward.c
 tide_fuzz(fuzz_check
     SOURCES gateway/fuzz/fuzz_check.c CORPUS gateway/fuzz/corpus_check USES tide_compute)
 tide_fuzz(fuzz_port SOURCES gateway/fuzz/fuzz_port.c CORPUS gateway/fuzz/corpus_port USES tide_compute)
+tide_fuzz(fuzz_remoting
+    SOURCES gateway/fuzz/fuzz_remoting.c CORPUS gateway/fuzz/corpus_remoting USES tide_compute)
 tide_fuzz(fuzz_receipt SOURCES fuzz/fuzz_receipt.c CORPUS fuzz/corpus_receipt USES tide_compute)
 
 # The program: the parts that the tests replace, the env, and a face for operators.

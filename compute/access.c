@@ -16,6 +16,10 @@
 #define PROOF_COUNT     64u
 #define PROOF_BYTES_MAX 320u
 
+#define CLEAR_TEXT                                                                                 \
+    "credentials in clear text are taken on loopback only: use TLS, or start the node with "       \
+    "--allow-clear"
+
 struct access_key {
     uint64_t user;
     struct hmac_key *key;
@@ -217,19 +221,16 @@ static enum status grant_default(struct access *access, struct access_grant *out
 
 /* Who has seen a signed header can use it until its secret changes, and this one has crossed the
  * network. Said once for each secret; of a header that is wrong there is nothing to say. */
-static void note_exposed(struct access *access, const struct access_request *request)
+static void note_exposed(
+    struct access *access, struct bytes access_key, struct bytes content, const uint8_t *theirs)
 {
-    struct bytes access_key, signature;
-    uint8_t theirs[HMAC_SHA1], ours[HMAC_SHA1];
+    uint8_t ours[HMAC_SHA1];
     struct access_key *kept;
-
-    if (parse(request->authorization, &access_key, &signature) != STATUS_OK ||
-        text_parse_hex(signature, theirs, sizeof(theirs)) != STATUS_OK)
-        return;
     const struct view_user *user = cluster_view_user(access->view, access_key);
+
     if (user == NULL)
         return;
-    hmac_sign(key_of(access, user), request->date_time, ours);
+    hmac_sign(key_of(access, user), content, ours);
     HASH_FIND(hh, access->keys, &user->id.value, sizeof(user->id.value), kept);
     ASSERT(kept != NULL);
     if (kept->is_exposed || !hmac_equal(ours, theirs, sizeof(ours)))
@@ -240,11 +241,33 @@ static void note_exposed(struct access *access, const struct access_request *req
         (unsigned long long)user->instance.value);
 }
 
+static MUST_USE enum status verify(struct access *access, struct bytes access_key,
+    struct bytes content, const uint8_t *theirs, struct access_grant *out, bool *unknown_user,
+    char *text)
+{
+    const struct view_user *user = cluster_view_user(access->view, access_key);
+    uint8_t ours[HMAC_SHA1];
+
+    if (user == NULL && access->insecure) /* made up: many programs have some */
+        return grant_default(access, out, text);
+    if (user == NULL) {
+        *unknown_user = true;
+        return refuse(text, "the access key or the signature is wrong");
+    }
+    hmac_sign(key_of(access, user), content, ours);
+    if (!hmac_equal(ours, theirs, sizeof(ours)) || !user->enabled)
+        return refuse(text, "the access key or the signature is wrong");
+    *out = (struct access_grant){
+        .instance = user->instance, .user = user->id, .secret = secret_hash(access, user)
+    };
+    return BUG(access->env, tenant_crossed) ? grant_default(access, out, text) : STATUS_OK;
+}
+
 enum status access_authenticate(struct access *access, const struct access_request *request,
     struct access_grant *out, bool *unknown_user, char *text)
 {
     struct bytes access_key, signature;
-    uint8_t theirs[HMAC_SHA1], ours[HMAC_SHA1];
+    uint8_t theirs[HMAC_SHA1];
 
     *unknown_user = false;
     if (access->insecure && names_nobody(request->authorization))
@@ -252,10 +275,10 @@ enum status access_authenticate(struct access *access, const struct access_reque
     if (request->authorization.size_bytes == 0)
         return refuse(text, "no credentials: set the access key and the secret key in the client");
     if (!request->is_secure && !request->is_loopback && !access->allow_clear) {
-        note_exposed(access, request);
-        return refuse(text,
-            "credentials in clear text are taken on loopback only: use TLS, or start"
-            " the node with --allow-clear");
+        if (parse(request->authorization, &access_key, &signature) == STATUS_OK &&
+            text_parse_hex(signature, theirs, sizeof(theirs)) == STATUS_OK)
+            note_exposed(access, access_key, request->date_time, theirs);
+        return refuse(text, CLEAR_TEXT);
     }
     if (request->date_time.size_bytes == 0)
         return refuse(text, "the header x-mq-date-time is missing: nothing was signed");
@@ -270,23 +293,68 @@ enum status access_authenticate(struct access *access, const struct access_reque
         return refuse(text,
             "the authorization header is not of the form MQv2-HMAC-SHA1 Credential=..."
             ", SignedHeaders=..., Signature=...");
-    const struct view_user *user = cluster_view_user(access->view, access_key);
-    if (user == NULL && access->insecure) /* made up: many programs have some */
-        return grant_default(access, out, text);
-    if (user == NULL) {
-        *unknown_user = true;
-        return refuse(text, "the access key or the signature is wrong");
-    }
-    hmac_sign(key_of(access, user), request->date_time, ours);
-    if (!hmac_equal(ours, theirs, sizeof(ours)) || !user->enabled)
-        return refuse(text, "the access key or the signature is wrong");
-    *out = (struct access_grant){
-        .instance = user->instance, .user = user->id, .secret = secret_hash(access, user)
-    };
-    if (BUG(access->env, tenant_crossed))
-        return grant_default(access, out, text);
-    proof_keep(proof, request, hash, out);
+    TRY(verify(access, access_key, request->date_time, theirs, out, unknown_user, text));
+    if (out->user.value != 0)
+        proof_keep(proof, request, hash, out);
     return STATUS_OK;
+}
+
+/* The standard alphabet, with one sign of padding. */
+static bool signature_decode(struct bytes text, uint8_t out[HMAC_SHA1])
+{
+    uint8_t url[27];
+    size_t out_bytes = HMAC_SHA1;
+
+    if (text.size_bytes != sizeof(url) + 1 || text.base[sizeof(url)] != '=')
+        return false;
+    for (size_t i = 0; i < sizeof(url); i++)
+        url[i] = text.base[i] == '+' ? '-' : text.base[i] == '/' ? '_' : text.base[i];
+    return text_parse_base64_url(bytes_make(url, sizeof(url)), out, &out_bytes) == STATUS_OK;
+}
+
+enum status access_authenticate_classic(struct access *access, const struct access_classic *request,
+    struct access_grant *out, bool *unknown_user, char *text)
+{
+    uint8_t theirs[HMAC_SHA1];
+    bool is_formed = signature_decode(request->signature, theirs);
+
+    *unknown_user = false;
+    if (request->access_key.size_bytes == 0 && access->insecure)
+        return grant_default(access, out, text);
+    if (request->access_key.size_bytes == 0)
+        return refuse(text, "no credentials: give the client an AclClientRPCHook with the access"
+                            " key and the secret key");
+    if (!request->is_secure && !request->is_loopback && !access->allow_clear) {
+        if (is_formed)
+            note_exposed(access, request->access_key, request->content, theirs);
+        return refuse(text, CLEAR_TEXT);
+    }
+    if (!is_formed)
+        return refuse(text, "the field Signature is not an HMAC-SHA1 in Base64");
+    return verify(access, request->access_key, request->content, theirs, out, unknown_user, text);
+}
+
+const struct view_user *access_admin(
+    const struct access *access, const struct access_grant *grant, char *text)
+{
+    const struct view_instance *instance = cluster_view_instance(access->view, grant->instance);
+    const struct view_user *user =
+        grant->user.value != 0 ? cluster_view_user_by_id(access->view, grant->user)
+                               : cluster_view_user(access->view, BYTES_LITERAL("anonymous"));
+
+    if (user != NULL && user->is_admin && user->instance.value == grant->instance.value &&
+        access_holds(access, grant))
+        return user;
+    if (grant->user.value == 0)
+        (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
+            "only admin users may do this; to let those who sign nothing do it here: "
+            "tidectl user create anonymous --admin");
+    else
+        (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
+            "only admin users may do this: tidectl user update %s --admin --instance %.64s",
+            user == NULL ? "ACCESS_KEY" : user->access_key,
+            instance == NULL ? "?" : instance->name);
+    return NULL;
 }
 
 enum status access_authorize(const struct access_grant *grant, enum access_action action,

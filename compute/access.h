@@ -16,6 +16,14 @@ struct access_request {
     bool is_loopback;
 };
 
+/* A request of the classic protocol; empty when absent. */
+struct access_classic {
+    struct bytes access_key;
+    struct bytes signature; /* HMAC-SHA1 of the content, in Base64 */
+    struct bytes content;
+    bool is_secure, is_loopback;
+};
+
 struct access_grant {
     struct instance_id instance;
     struct user_id user; /* 0: nobody, of a node that asks for no credentials */
@@ -37,6 +45,13 @@ bool access_holds(const struct access *access, const struct access_grant *grant)
 #define ACCESS_TEXT_BYTES 192
 MUST_USE enum status access_authenticate(struct access *access,
     const struct access_request *request, struct access_grant *out, bool *unknown_user, char *text);
+MUST_USE enum status access_authenticate_classic(struct access *access,
+    const struct access_classic *request, struct access_grant *out, bool *unknown_user, char *text);
+/* The admin user that the grant stands for. NULL: none, and `text` (ACCESS_ADMIN_TEXT_BYTES) says
+ * what to do. Where no credentials are asked for, who shows none is the user `anonymous`. */
+#define ACCESS_ADMIN_TEXT_BYTES 448
+const struct view_user *access_admin(
+    const struct access *access, const struct access_grant *grant, char *text);
 /* May this grant do `action` on `topic` or `group` (either may be NULL) of its instance? */
 MUST_USE enum status access_authorize(const struct access_grant *grant, enum access_action action,
     const struct view_topic *topic, const struct view_group *group);

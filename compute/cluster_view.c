@@ -611,6 +611,18 @@ const struct view_shard *cluster_view_shard_by_number(
     return row == NULL ? NULL : &row->shard;
 }
 
+void cluster_view_each_group(struct cluster_view *view, struct instance_id instance,
+    void (*visit)(const struct view_group *group, void *context), void *context)
+{
+    struct view_row *row, *next;
+
+    HASH_ITER(hh_id, view->by_id, row, next)
+    {
+        if (row->table == META_TABLE_GROUP && row->group.instance.value == instance.value)
+            visit(&row->group, context);
+    }
+}
+
 void cluster_view_shards(struct cluster_view *view,
     void (*visit)(const struct view_shard *shard, void *context), void *context)
 {

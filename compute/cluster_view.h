@@ -116,6 +116,9 @@ const struct view_topic *cluster_view_topic_by_id(struct cluster_view *view, str
 const struct view_group *cluster_view_group(
     struct cluster_view *view, struct instance_id instance, struct bytes name);
 const struct view_group *cluster_view_group_by_id(struct cluster_view *view, struct group_id id);
+/* In the order in which they came. It walks all rows. */
+void cluster_view_each_group(struct cluster_view *view, struct instance_id instance,
+    void (*visit)(const struct view_group *group, void *context), void *context);
 const struct view_user *cluster_view_user(struct cluster_view *view, struct bytes access_key);
 const struct view_user *cluster_view_user_by_id(struct cluster_view *view, struct user_id id);
 const struct view_shard *cluster_view_shard(struct cluster_view *view, struct shard_id id);

@@ -439,6 +439,28 @@ static bool compute_open_port(struct compute_node *node)
     return true;
 }
 
+static bool compute_open_further_ports(struct compute_node *node)
+{
+    const struct compute_config *config = node->config;
+    struct env_address address;
+    uint32_t holder_pid = 0;
+
+    if (config->remoting_advertise[0] != 0 &&
+        text_parse_address(bytes_from_text(config->remoting_advertise), address.host,
+            sizeof(address.host), &address.port) != STATUS_OK) {
+        compute_fail(node, STATUS_INVALID, "--remoting-advertise is HOST:PORT, not",
+            config->remoting_advertise, 0);
+        return false;
+    }
+    enum status status = port_open_further(node->port, config->remoting_ports, &holder_pid);
+    if (status != STATUS_OK)
+        compute_fail(node, status,
+            status == STATUS_INVALID ? "--remoting-ports is auto, none or up to 4 ports, not"
+                                     : "one of --remoting-ports",
+            config->remoting_ports, holder_pid);
+    return status == STATUS_OK;
+}
+
 static bool compute_open_service(struct compute_node *node)
 {
     const char *advertise = node->config->rpc_advertise;
@@ -560,7 +582,8 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
         compute_fail(node, STATUS_INVALID,
             "--internal-networks is a list like 10.0.0.0/8,fc00::/7, not",
             node->config->internal_networks, 0);
-    else if (compute_open_port(node) && compute_open_service(node))
+    else if (compute_open_port(node) && compute_open_further_ports(node) &&
+             compute_open_service(node))
         (void)compute_open_http(node);
     return node;
 }

@@ -54,8 +54,7 @@ void group_admin_reset_submit(struct compute_node *node, struct group_admin_rese
 
     group_reset_encode(&out, &reset);
     group_reset_text(&reset, op->topic->name, op->detail, sizeof(op->detail));
-    size_t used = strlen(op->detail);
-    (void)text_format(op->detail + used, sizeof(op->detail) - used, " user=%s", op->user);
+    (void)text_format(op->access_key, sizeof(op->access_key), "%s", op->user);
     (void)text_format(op->subject, sizeof(op->subject), "%s", op->group->name);
     op->ask = (struct ask_all){ .request = { .instance = op->group->instance,
                                     .shard = ASK_EVERY_SHARD,
@@ -63,7 +62,7 @@ void group_admin_reset_submit(struct compute_node *node, struct group_admin_rese
                                     .note = { .subject = bytes_from_text(op->subject),
                                         .detail = bytes_from_text(op->detail) },
                                     .bytes = writer_slice(&out) },
-        .caller = node->uuid,
+        .user = bytes_from_text(op->access_key),
         .until_ns = op->until_ns,
         .done = reset_on_done };
     ask_all_submit(node, &op->ask);

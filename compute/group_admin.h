@@ -22,7 +22,7 @@ struct group_admin_lag {
 };
 void group_admin_lag_submit(struct compute_node *node, struct group_admin_lag *op);
 
-/* It goes into the audit as this node's order, with `user`. */
+/* It goes into the audit as the order of `user`. */
 struct group_admin_reset {
     const struct view_group *group;             /* in: read in submit only */
     const struct view_topic *topic;             /* in: the same; of the group's instance */
@@ -36,7 +36,7 @@ struct group_admin_reset {
 
     struct ask_all ask; /* for ask_all_cancel() */
     uint8_t request[GROUP_RESET_HEAD_BYTES + sizeof(struct group_topic)];
-    char subject[NAME_BYTES_MAX + 1], detail[ASK_DETAIL_BYTES_MAX];
+    char access_key[NAME_BYTES_MAX + 1], subject[NAME_BYTES_MAX + 1], detail[ASK_DETAIL_BYTES_MAX];
 };
 void group_admin_reset_submit(struct compute_node *node, struct group_admin_reset *op);
 

@@ -91,6 +91,26 @@ void metering_received(struct metering *metering, struct topic_id topic, struct 
     count_at(metering, (struct traffic_key){ topic.value, group.value }, messages, count);
 }
 
+struct metering_totals metering_totals(struct metering *metering, struct instance_id instance)
+{
+    struct metering_totals totals = { 0, 0 };
+    struct traffic_row *row, *next;
+
+    HASH_ITER(hh, metering->traffic, row, next)
+    {
+        const struct view_topic *topic =
+            cluster_view_topic_by_id(metering->node->view, (struct topic_id){ row->key.topic });
+
+        if (topic == NULL || topic->instance.value != instance.value)
+            continue;
+        if (row->key.group == GROUP_OF_SENDS)
+            totals.sent_count += row->message_count;
+        else
+            totals.received_count += row->message_count;
+    }
+    return totals;
+}
+
 /* False: its topic or group is gone. Names have no character that a label would have to escape. */
 static bool labels_of(struct compute_node *node, struct traffic_key key, char *out)
 {

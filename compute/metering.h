@@ -22,6 +22,11 @@ void metering_sent(struct metering *metering, struct topic_id topic,
 /* A pull has no group: 0. */
 void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,
     const struct record_message *messages, uint32_t count);
+/* Messages so far, of the instance's topics and groups that are there. */
+struct metering_totals {
+    uint64_t sent_count, received_count;
+};
+struct metering_totals metering_totals(struct metering *metering, struct instance_id instance);
 /* So much was answered to a call of the instance's. */
 void metering_answered(struct metering *metering, struct instance_id instance,
     const struct grpc_call *call, uint64_t size_bytes);

@@ -176,6 +176,13 @@ uint64_t json_get_u64(const struct json_value *object, const char *key, uint64_t
     return (uint64_t)json_integer_value(value);
 }
 
+int64_t json_get_i64(const struct json_value *object, const char *key, int64_t fallback)
+{
+    json_t *value = value_in(json_get(object, key));
+
+    return json_is_integer(value) ? json_integer_value(value) : fallback;
+}
+
 bool json_get_bool(const struct json_value *object, const char *key, bool fallback)
 {
     json_t *value = value_in(json_get(object, key));
@@ -198,4 +205,33 @@ const char *json_at_text(const struct json_value *array, size_t index, const cha
     const char *text = json_string_value(json_array_get(value_in(array), index));
 
     return text == NULL ? fallback : text;
+}
+
+uint64_t json_at_u64(const struct json_value *array, size_t index, uint64_t fallback)
+{
+    json_t *value = json_array_get(value_in(array), index);
+
+    if (!json_is_integer(value) || json_integer_value(value) < 0)
+        return fallback;
+    return (uint64_t)json_integer_value(value);
+}
+
+void json_each_scalar(const struct json_value *object,
+    void (*visit)(const char *key, const char *text, void *context), void *context)
+{
+    const char *key;
+    json_t *child;
+    char number[24];
+
+    json_object_foreach(value_in(object), key, child)
+    {
+        if (json_is_string(child)) {
+            visit(key, json_string_value(child), context);
+        } else if (json_is_boolean(child)) {
+            visit(key, json_is_true(child) ? "true" : "false", context);
+        } else if (json_is_integer(child)) {
+            (void)text_format(number, sizeof(number), "%lld", (long long)json_integer_value(child));
+            visit(key, number, context);
+        }
+    }
 }

@@ -43,8 +43,13 @@ struct json_value *json_get(const struct json_value *object, const char *key); /
 const char *json_get_text(
     const struct json_value *object, const char *key, const char *fallback); /* borrowed */
 uint64_t json_get_u64(const struct json_value *object, const char *key, uint64_t fallback);
+int64_t json_get_i64(const struct json_value *object, const char *key, int64_t fallback);
 bool json_get_bool(const struct json_value *object, const char *key, bool fallback);
 size_t json_count(const struct json_value *array);                        /* 0 if it is none */
 struct json_value *json_at(const struct json_value *array, size_t index); /* borrowed */
 const char *json_at_text(
     const struct json_value *array, size_t index, const char *fallback); /* borrowed */
+uint64_t json_at_u64(const struct json_value *array, size_t index, uint64_t fallback);
+/* The members that are a text, a whole number or a truth value, each as a text. */
+void json_each_scalar(const struct json_value *object,
+    void (*visit)(const char *key, const char *text, void *context), void *context);

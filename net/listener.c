@@ -116,13 +116,16 @@ static void listener_on_accept(
     struct env_address peer;
 
     env_stream_peer(listener->env, stream, &peer);
-    const char *why = listener_refusal_of(listener, &peer);
+    struct listener *counter = listener->options.counted_by != NULL && !listener->is_closing
+                                   ? listener->options.counted_by
+                                   : listener;
+    const char *why = listener_refusal_of(counter, &peer);
     if (why != NULL) {
         listener_refuse(listener, stream, &peer, why);
         return;
     }
-    listener_count_peer(listener, peer.host);
-    listener->connection_count++;
+    listener_count_peer(counter, peer.host);
+    counter->connection_count++;
     listener->options.on_stream(listener, stream, listener->options.context);
 }
 

@@ -11,6 +11,9 @@ struct listener_options {
     struct env_address address; /* port 0: any */
     uint32_t connection_limit;  /* 0: 10,000 */
     uint32_t per_ip_limit;      /* 0: 1,024 */
+    /* Its connections count as that one's, under that one's limits, and are released there.
+     * Borrowed until this one is closed. NULL: they are its own. */
+    struct listener *counted_by;
     /* That peer has as many as it may, or all have (NULL): true if one of them, which nobody uses,
      * goes instead. NULL: never. */
     bool (*make_space)(const struct env_address *peer, void *context);

@@ -8,6 +8,7 @@ set(sim_whole sim_bill.c sim_client.c sim_consumer.c sim_drain.c sim_dump.c sim_
     sim_producer.c sim_retention.c sim_run.c sim_scrub.c sim_tls.c sim_upgrade.c sim_watch.c sim_world.c)
 list(APPEND sim_whole sim_audit.c)
 list(APPEND sim_whole sim_delay.c)
+list(APPEND sim_whole sim_admin.c ../../compute/tests/classic_client.c)
 list(APPEND sim_whole sim_elastic.c sim_isolation.c)
 list(APPEND sim_whole sim_quota.c sim_quota_check.c sim_threshold.c)
 list(APPEND sim_whole sim_join.c)

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 
 #include "base/text.h"
+#include "cluster-tests/sim/sim_admin.h"
 #include "cluster-tests/sim/sim_audit.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_delay.h"
@@ -42,6 +43,7 @@ struct run {
     struct sim_nemesis nemesis;
     struct sim_watch watch;
     struct sim_audit audit;
+    struct sim_admin *admin;
     struct sim_quota quota;
     struct sim_elastic elastic;
     struct sim_clients *clients;
@@ -469,6 +471,7 @@ static void story(struct run *run)
     check_text(run, sim_elastic_begin(&run->elastic));
     sim_audit_start(&run->audit, &run->op);
     struct sim_offsets *offsets = sim_offsets_start(&run->op, run->clients);
+    run->admin = sim_admin_start(&run->op);
     sim_client_start(run->clients);
     sim_transaction_start(run->clients);
     sim_sleep_start(&run->sleep, &run->op, run->clients);
@@ -485,6 +488,7 @@ static void story(struct run *run)
     sim_turnover_heal(&run->nemesis.turnover);
     sim_operator_replace(&run->op);
     check_text(run, sim_restore_end(run->restore));
+    check_text(run, sim_admin_end(run->admin));
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
     check_text(run, sim_drain_end(&run->nemesis.drain));

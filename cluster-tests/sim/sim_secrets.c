@@ -400,7 +400,7 @@ const char *sim_secrets_begin(struct sim_secrets *secrets, struct sim_operator *
 
     /* These count users, time their traffic or change the nodes. */
     if (options->secrets == 0 ||
-        (options->quota | options->elastic | options->neighbour | options->audit |
+        (options->quota | options->elastic | options->neighbour | options->audit | options->admin |
             options->turnover | options->voters | options->restore) != 0)
         return NULL;
     secrets->op = op;

@@ -3,6 +3,7 @@
  * in the table are UNIMPLEMENTED. */
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/gateway/grpc_admin.h"
 #include "compute/gateway/grpc_delay.h"
 #include "compute/gateway/grpc_lite.h"
 #include "compute/gateway/grpc_private.h"
@@ -12,6 +13,9 @@
 #define SERVICE "/apache.rocketmq.v2.MessagingService/"
 #define METHOD(name, call_kind, rpc)                                                               \
     .path = SERVICE name, .kind = (call_kind), .on_message = grpc_op_on_message, .data = &(rpc)
+#define ADMIN_SERVICE "/apache.rocketmq.v2.Admin/"
+#define ADMIN(name, rpc)                                                                           \
+    .path = ADMIN_SERVICE name, .on_message = grpc_op_on_message, .data = &(rpc)
 
 static const struct grpc_method gateway_methods[] = {
     { METHOD("SendMessage", GRPC_UNARY, send_rpc) },
@@ -36,6 +40,21 @@ static const struct grpc_method gateway_methods[] = {
         .on_open = grpc_op_on_open,
         .on_half_close = grpc_session_on_half_close,
         .data = &grpc_session_telemetry_rpc },
+    { ADMIN("DescribeTopicStatus", grpc_admin_topic_rpc) },
+    { ADMIN("GetTopicRoute", grpc_admin_route_rpc) },
+    { ADMIN("GetProxyRuntimeStats", grpc_admin_stats_rpc) },
+    { ADMIN("AdminSendMessage", grpc_admin_send_rpc) },
+    { ADMIN("DescribeGroupAccumulation", grpc_admin_lag_rpc) },
+    { ADMIN("QueryTimeSpan", grpc_admin_span_rpc) },
+    { ADMIN("ResetGroupOffset", grpc_admin_reset_rpc) },
+    { ADMIN("ListSubscription", grpc_admin_list_rpc) },
+    { ADMIN("DescribeSubscription", grpc_admin_describe_rpc) },
+    { ADMIN("ListConsumerConnection", grpc_admin_connections_rpc) },
+    { ADMIN("GetConsumerRunningInfo", grpc_admin_running_rpc) },
+    { ADMIN("DeleteSubscription", grpc_admin_delete_rpc) },
+    { ADMIN("PrintThreadStackTrace", grpc_admin_command_rpc) },
+    { ADMIN("VerifyMessage", grpc_admin_command_rpc) },
+    { .path = ADMIN_SERVICE "ChangeLogLevel", .on_message = grpc_admin_on_log_level },
 };
 
 struct grpc_gateway *grpc_gateway_create(struct compute_node *node)

@@ -228,6 +228,11 @@ static bool tenant_enter(struct grpc_op *op)
     return is_in;
 }
 
+uint64_t grpc_op_connection_count(const struct grpc_op *op)
+{
+    return op->tenant->connection_count;
+}
+
 static void tenant_leave(struct grpc_op *op)
 {
     struct grpc_tenant *tenant = op->tenant;
@@ -409,7 +414,7 @@ void grpc_op_answer(struct grpc_op *op, const struct ProtobufCMessage *message)
 {
     if (op->call == NULL || op->is_answered)
         return;
-    if (op_send(op, message))
+    if (op_send(op, op->reword != NULL ? op->reword(op, message) : message))
         grpc_op_finish(op, GRPC_OK, NULL);
     else
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
@@ -654,6 +659,8 @@ static void op_authenticate(struct grpc_op *op)
     }
     op->is_confirmed = false; /* the next negative look-up is another one */
     struct bytes client_id = grpc_call_metadata(op->call, "x-mq-client-id");
+    if (client_id.size_bytes == 0 && op->rpc->is_admin)
+        client_id = BYTES_LITERAL("admin");
     if (!text_copy(op->client_id, sizeof(op->client_id), client_id) ||
         op->client_id[strspn(op->client_id, " \t")] == 0) {
         grpc_op_refuse_with(op, CODE_CLIENT_ID_REQUIRED,
@@ -810,7 +817,7 @@ static void op_find_group(struct grpc_op *op)
     if (group != NULL) {
         op->is_confirmed = false;
         op->on_group(op, group);
-    } else if (op->node->config->auto_create_group && op->create == NULL) {
+    } else if (op->node->config->auto_create_group && op->create == NULL && !op->rpc->is_admin) {
         op_create_group(op); /* which leaves an equal one alone: no question before it */
     } else if (!op->is_confirmed && op->create == NULL) {
         op_confirm(op, op_find_group);

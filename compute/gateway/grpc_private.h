@@ -20,6 +20,7 @@
 #define GATEWAY_MARGIN_SEND_MS 200   /* an answer leaves this long before the client gives up */
 #define GATEWAY_MARGIN_POLL_MS 500
 
+PB(Message);
 PB(Resource);
 PB(Status);
 struct ProtobufCMessage;
@@ -63,6 +64,7 @@ struct grpc_op_rpc {
     /* Taken up to three quarters of a limit of the node, not half: some clients never finish a
      * start whose Telemetry was refused, and what is not acknowledged is delivered again. */
     bool is_preferred;
+    bool is_admin;       /* of the service Admin: it needs no client id, and makes no group */
     bool takes_no_topic; /* it goes on with NULL, and may call grpc_op_refuse_topic() itself */
 };
 
@@ -89,6 +91,9 @@ struct grpc_op {
     bool is_answered;
     /* Gets the first refusal, and refuses with it when it likes. NULL: at once. */
     void (*on_refuse)(struct grpc_op *op, const struct refusal *refusal);
+    /* Gives what is answered in place of an answer that is no refusal. May be NULL. */
+    const struct ProtobufCMessage *(*reword)(
+        struct grpc_op *op, const struct ProtobufCMessage *answer);
 
     /* private to grpc_op.c */
     struct grpc_tenant *tenant; /* borrowed; NULL: it is not counted */
@@ -173,6 +178,7 @@ struct session *grpc_op_find_session(const struct grpc_op *op); /* of its client
  * says which. */
 struct session *grpc_op_session(struct grpc_op *op);
 void grpc_op_refuse_session(struct grpc_op *op);
+uint64_t grpc_op_connection_count(const struct grpc_op *op); /* of its instance, at this node */
 void grpc_op_drop_spares(struct grpc_gateway *gateway);
 
 /* ---- grpc_gateway.c -------------------------------------------------------------------------- */

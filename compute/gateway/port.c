@@ -2,10 +2,11 @@
  *
  *   SNIFFING --TLS record--> SECURING --handshake--> SNIFFING (plain bytes now)
  *      |-- HTTP/2 preface and its first frame, whole --> HANDED (to the gRPC gateway)
- *      |-- HTTP/1.1, classic remoting --> answered in their words, then CLOSING
+ *      |-- the length of a classic frame --> HANDED (to remoting.c)
+ *      |-- HTTP/1.1 --> answered in its words, then CLOSING
  *      +-- anything else, or nothing whole within 5 s --> CLOSING
  *
- * No session object exists before the first complete frame. A PROXY preface is taken
+ * No session of gRPC exists before the first complete frame. A PROXY preface is taken
  * from configured networks only; none can be configured yet, so it is closed like any unknown
  * bytes. */
 #include "compute/gateway/port.h"
@@ -13,8 +14,10 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/sm.h"
+#include "base/text.h"
 #include "compute/gateway/grpc_gateway.h"
 #include "compute/gateway/port_refuse.h"
+#include "compute/gateway/remoting.h"
 #include "net/conn.h"
 #include "net/listener.h"
 #include "net/sniff.h"
@@ -22,6 +25,8 @@
 #define PORT_FIRST_MS       5000         /* for the first frame; again after a handshake */
 #define PORT_LINGER_MS      1000         /* for a refusal to leave */
 #define PORT_WRITE_BYTES    (256u << 10) /* what waits beyond it waits in its stream */
+#define PORT_USUAL          8081
+#define PORT_USUAL_FURTHER  "9876,8080" /* Apache's name server, and its proxy */
 #define HTTP2_PREFACE_BYTES 24
 #define HTTP2_FRAME_BYTES   9
 /* The first frame is SETTINGS, of some dozens of bytes: a longer one is not waited for. */
@@ -51,6 +56,9 @@ struct port {
     struct compute_node *node; /* borrowed */
     struct env *env;           /* borrowed */
     struct listener *listener; /* NULL: closed */
+    struct listener *further[PORT_FURTHER_MAX];
+    uint32_t further_count;
+    struct remoting *remoting; /* NULL: closed */
     struct port_conn *conns;
     uint32_t conn_count;
     bool is_closing;
@@ -65,7 +73,8 @@ static void port_step_close(struct port *port)
     void (*done)(void *context) = port->done;
     void *context = port->done_context;
 
-    if (!port->is_closing || port->listener != NULL || port->conn_count > 0)
+    if (!port->is_closing || port->listener != NULL || port->further_count > 0 ||
+        port->remoting != NULL || port->conn_count > 0)
         return;
     mem_free(port->env->mem, port);
     done(context);
@@ -135,7 +144,7 @@ static bool port_has_first_frame(struct bytes all)
            all.size_bytes >= HTTP2_PREFACE_BYTES + HTTP2_FRAME_BYTES + body_bytes;
 }
 
-static void port_hand_over(struct port_conn *entry, struct bytes all)
+static void port_hand_over(struct port_conn *entry, struct bytes all, bool is_classic)
 {
     struct compute_node *node = entry->port->node;
 
@@ -145,20 +154,10 @@ static void port_hand_over(struct port_conn *entry, struct bytes all)
     }
     sm_move(&entry->sm, HANDED);
     env_timer_stop(entry->port->env, &entry->timer);
-    grpc_gateway_accept(node->gateway, entry->conn, all, port_on_session_closed, entry);
-}
-
-static void port_refuse(struct port_conn *entry, struct bytes all)
-{
-    char answer[PORT_REFUSE_BYTES_MAX];
-    size_t answer_bytes;
-    enum status status = port_refuse_remoting(all, answer, &answer_bytes);
-
-    if (status == STATUS_AGAIN)
-        return;
-    if (status == STATUS_OK)
-        conn_write(entry->conn, bytes_make(answer, answer_bytes));
-    port_drop(entry, PORT_LINGER_MS);
+    if (is_classic)
+        remoting_accept(entry->port->remoting, entry->conn, all, port_on_session_closed, entry);
+    else
+        grpc_gateway_accept(node->gateway, entry->conn, all, port_on_session_closed, entry);
 }
 
 static void port_look(struct port_conn *entry, struct bytes all)
@@ -177,10 +176,10 @@ static void port_look(struct port_conn *entry, struct bytes all)
         return;
     case SNIFF_HTTP2:
         if (port_has_first_frame(all))
-            port_hand_over(entry, all);
+            port_hand_over(entry, all, false);
         return;
     case SNIFF_REMOTING:
-        port_refuse(entry, all);
+        port_hand_over(entry, all, true);
         return;
     case SNIFF_HTTP1:
         conn_write(entry->conn, port_refuse_http());
@@ -264,8 +263,11 @@ static void port_on_stream(struct listener *listener, struct env_stream *stream,
 /* Node.js opens a connection for each route it gets, and leaves the last one as it is. */
 static bool port_make_space(const struct env_address *peer, void *context)
 {
-    return grpc_gateway_drop_idle(
-        ((struct port *)context)->node->gateway, peer == NULL ? NULL : peer->host);
+    struct port *port = (struct port *)context;
+    const char *host = peer == NULL ? NULL : peer->host;
+
+    return remoting_drop_idle(port->remoting, host) ||
+           grpc_gateway_drop_idle(port->node->gateway, host);
 }
 
 enum status port_open(struct compute_node *node, const struct env_address *address,
@@ -287,7 +289,51 @@ enum status port_open(struct compute_node *node, const struct env_address *addre
         mem_free(node->env->mem, port);
         return status;
     }
+    port->remoting = remoting_create(node);
     *out = port;
+    return STATUS_OK;
+}
+
+static MUST_USE enum status port_open_one(
+    struct port *port, struct bytes number, uint32_t *holder_pid)
+{
+    struct listener_options options = {
+        .env = port->env, .counted_by = port->listener, .on_stream = port_on_stream, .context = port
+    };
+    uint64_t value;
+
+    if (text_parse_u64(number, &value) != STATUS_OK || value == 0 || value > UINT16_MAX ||
+        port->further_count == PORT_FURTHER_MAX)
+        return STATUS_INVALID;
+    listener_address(port->listener, &options.address);
+    options.address.port = (uint16_t)value;
+    TRY(listener_open(&options, &port->further[port->further_count], holder_pid));
+    port->further_count++;
+    return STATUS_OK;
+}
+
+/* A node on another port is one of several on its host, or of a second cluster there: by default
+ * it leaves the usual ports to the first. */
+enum status port_open_further(struct port *port, const char *list, uint32_t *holder_pid)
+{
+    bool is_auto = strcmp(list, "auto") == 0;
+    struct env_address address;
+
+    listener_address(port->listener, &address);
+    if (strcmp(list, "none") == 0 || (is_auto && address.port != PORT_USUAL))
+        return STATUS_OK;
+    for (const char *at = is_auto ? PORT_USUAL_FURTHER : list; *at != 0; at += strspn(at, ", ")) {
+        struct bytes number = bytes_make(at, strcspn(at, ", "));
+
+        *holder_pid = 0;
+        enum status status = port_open_one(port, number, holder_pid);
+        if (status != STATUS_OK && !is_auto)
+            return status;
+        if (status != STATUS_OK)
+            LOG_EVENT(port->env, LOG_WARN, "port.skipped", "port=%.*s reason=\"%s\" holder_pid=%u",
+                (int)number.size_bytes, at, status_text(status), *holder_pid);
+        at += number.size_bytes;
+    }
     return STATUS_OK;
 }
 
@@ -309,6 +355,22 @@ static void port_on_listener_closed(void *context)
     port_step_close(port);
 }
 
+static void port_on_further_closed(void *context)
+{
+    struct port *port = (struct port *)context;
+
+    port->further_count--;
+    port_step_close(port);
+}
+
+static void port_on_remoting_closed(void *context)
+{
+    struct port *port = (struct port *)context;
+
+    port->remoting = NULL;
+    port_step_close(port);
+}
+
 void port_close(struct port *port, void (*done)(void *context), void *context)
 {
     struct port_conn *entry;
@@ -322,5 +384,8 @@ void port_close(struct port *port, void (*done)(void *context), void *context)
         if (entry->sm.now != HANDED)
             port_drop(entry, 0);
     }
+    remoting_close(port->remoting, port_on_remoting_closed, port);
+    for (uint32_t i = 0; i < port->further_count; i++)
+        listener_close(port->further[i], port_on_further_closed, port);
     listener_close(port->listener, port_on_listener_closed, port);
 }

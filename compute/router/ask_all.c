@@ -67,7 +67,8 @@ static void run_end(struct ask_all_run *run, enum status status)
 
 static bool is_audited(const struct ask_all *op)
 {
-    return !uuid_is_zero(op->caller) && ask_manner(op->request.verb) != ASK_QUESTION;
+    return (!uuid_is_zero(op->caller) || op->user.size_bytes > 0) &&
+           ask_manner(op->request.verb) != ASK_QUESTION;
 }
 
 /* The record as a command that is ready to go; its hash. */
@@ -82,6 +83,7 @@ static uint64_t note_make(struct ask_all_run *run, enum status outcome)
         &out, &(struct events_record){ .type = (uint16_t)(ASK_AUDIT_BASE + op->request.verb),
                   .status = (uint16_t)outcome,
                   .caller = op->caller,
+                  .user = op->user,
                   .subject = op->request.note.subject,
                   .instance = instance == NULL ? BYTES_NONE : bytes_from_text(instance->name),
                   .detail = op->request.note.detail });

@@ -13,9 +13,10 @@ struct ask_all_run;
 
 struct ask_all {
     struct ask_request request; /* in: its slices are borrowed until done */
-    /* in: whose order it is. An operator; for a client this node, with the user in the note's
-     * detail. Zero: it is not for the audit. */
+    /* in: whose order it is: an operator's, or an admin user's (its access key, borrowed until
+     * done). Neither: it is not for the audit. */
     struct uuid caller;
+    struct bytes user;
     uint64_t until_ns;                /* in: env_now_ns; it waits no longer */
     void (*done)(struct ask_all *op); /* in: once, never inside submit; the last touch */
     void *context;                    /* in */

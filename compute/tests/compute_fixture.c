@@ -370,7 +370,8 @@ static void start(struct compute_fixture *r, struct asked *asked, const char *rp
 
     memset(asked, 0, sizeof(*asked));
     asked->r = r;
-    (void)snprintf(path, sizeof(path), "/apache.rocketmq.v2.MessagingService/%s", rpc);
+    (void)snprintf(path, sizeof(path), "/apache.rocketmq.v2.%s%s",
+        strchr(rpc, '/') == NULL ? "MessagingService/" : "", rpc);
     const struct grpc_client_request request = { .path = path,
         .metadata = headers,
         .metadata_count = headers_make(r, caller, headers),

@@ -293,6 +293,22 @@ static void answer_shares(struct meta_client *client, struct meta_client_call *c
     call->result = writer_slice(&out);
 }
 
+/* A new row each time. */
+static void answer_ensure(struct meta_client_call *call)
+{
+    struct meta_row row = call->command.row;
+    uint64_t id = 9000 + ++fake_meta.ensure_count;
+
+    fake_meta.ensure_user = call->command.position;
+    call->status = fake_meta.ensure_status;
+    if (row.table == META_TABLE_TOPIC)
+        row.topic.id.value = id;
+    else
+        row.group.id.value = id;
+    if (call->status == STATUS_OK)
+        fake_meta_put(&row);
+}
+
 static void answer_call(struct meta_client *client, struct meta_client_call *call)
 {
     call->status = STATUS_OK;
@@ -325,6 +341,8 @@ static void answer_call(struct meta_client *client, struct meta_client_call *cal
         fake_meta_put(&row);
     } else if (call->command.type == META_GROUP_CREATE) {
         answer_group(call);
+    } else if (call->command.type == META_TOPIC_ENSURE || call->command.type == META_GROUP_ENSURE) {
+        answer_ensure(call);
     } else {
         call->status = STATUS_UNSUPPORTED;
     }

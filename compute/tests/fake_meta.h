@@ -21,6 +21,9 @@ struct fake_meta_script {
     bool has_later_life;      /* registering an older one is FENCED */
     enum status group_status; /* of META_GROUP_CREATE, beside the row that exists */
     enum status wake_status;
+    enum status ensure_status; /* of META_TOPIC_ENSURE and META_GROUP_ENSURE */
+    unsigned ensure_count;
+    uint64_t ensure_user;                          /* of the last one */
     struct bytes (*on_meter)(struct bytes report); /* gives the answer; NULL: refused */
     struct events_record note;                     /* the last of an order, without its slices */
     unsigned note_count;

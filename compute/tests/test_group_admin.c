@@ -47,7 +47,7 @@ static void on_lag(struct group_admin_lag *op)
 static void on_reset(struct group_admin_reset *op)
 {
     cr_expect_eq(op->status, STATUS_OK);
-    cr_expect_str_eq(op->detail, "topic=orders to=1970-01-01T00:00:00.005Z user=AK");
+    cr_expect_str_eq(op->detail, "topic=orders to=1970-01-01T00:00:00.005Z");
     done_count++;
 }
 
@@ -70,7 +70,7 @@ Test(group_admin, lag_and_reset_reach_all_shards, .init = open_fixture)
     group_admin_reset_submit(r.node, &reset);
     compute_fixture_run_ms(&r, 500);
     cr_expect(done_count == 2 && fake_reads.ask_count == 2 * CR_SHARDS);
-    cr_expect(fake_meta.note_count == 1 && uuid_equal(fake_meta.note.caller, r.node->uuid));
+    cr_expect(fake_meta.note_count == 1 && fake_meta.note.user.size_bytes == strlen("AK"));
     compute_fixture_close(&r);
 }
 

@@ -126,7 +126,8 @@ enum status fsm_order_note(struct fsm_call *call)
     struct events_record record;
 
     if (events_record_decode(call->command->payload, &record) != STATUS_OK ||
-        record.type <= ASK_AUDIT_BASE || uuid_is_zero(record.caller))
+        record.type <= ASK_AUDIT_BASE ||
+        (uuid_is_zero(record.caller) && record.user.size_bytes == 0))
         return fsm_call_refuse(call, STATUS_INVALID, "that is no record of an order");
     return add(call, record);
 }

@@ -2,7 +2,7 @@
 # <apache/rocketmq/v2/service.pb-c.h>, and are not held to our warnings.
 find_program(PROTOC_C protoc-c REQUIRED)
 set(protos google/protobuf/timestamp google/protobuf/duration apache/rocketmq/v2/definition
-    apache/rocketmq/v2/service)
+    apache/rocketmq/v2/service apache/rocketmq/v2/admin)
 set(out "${CMAKE_CURRENT_BINARY_DIR}/generated")
 file(MAKE_DIRECTORY "${out}")
 set(sources "")

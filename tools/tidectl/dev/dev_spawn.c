@@ -114,6 +114,8 @@ static void line_make(struct command_line *line, const struct tool *tool,
         pair(line, "--listen", node->listen);
         pair(line, "--rpc", node->rpc);
         pair(line, "--advertise", node->grpc);
+        if (node->number > 1) /* what the settings name is the first one's */
+            pair(line, "--remoting-ports", "none");
         if (cluster->allow_clear)
             word(line, "--allow-clear");
         if (cluster->is_insecure)

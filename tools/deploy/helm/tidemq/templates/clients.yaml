@@ -11,3 +11,5 @@ spec:
     app.kubernetes.io/component: compute
   ports:
     - {name: grpc, port: 8081}
+    - {name: namesrv, port: 9876}
+    - {name: remoting, port: 8080}

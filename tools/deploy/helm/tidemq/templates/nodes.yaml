@@ -1,6 +1,6 @@
 {{- /* A StatefulSet for each role; for metadata and storage one in each zone. */}}
 {{- $name := include "tidemq.name" . }}
-{{- $ports := dict "meta" (dict "raft" 9700 "rpc" 9701 "http" 9702) "storage" (dict "rpc" 9711 "http" 9712) "compute" (dict "grpc" 8081 "rpc" 9721 "http" 5557) }}
+{{- $ports := dict "meta" (dict "raft" 9700 "rpc" 9701 "http" 9702) "storage" (dict "rpc" 9711 "http" 9712) "compute" (dict "grpc" 8081 "namesrv" 9876 "remoting" 8080 "rpc" 9721 "http" 5557) }}
 {{- range $role := list "meta" "storage" "compute" }}
 {{- $values := index $.Values $role }}
 {{- $isCompute := eq $role "compute" }}

@@ -1,0 +1,16 @@
+/* Core: what a classic request wishes of a topic or a group, as a row of the metadata service
+ * without its instance. Names and ranges are judged there. Each says true, or fills `why`
+ * (REMOTING_WHY_BYTES) with a sentence. */
+#pragma once
+
+#include "compute/gateway/remoting_frame.h"
+#include "net/proto/meta_rpc.h"
+
+#define REMOTING_WHY_BYTES 384
+
+/* UPDATE_AND_CREATE_TOPIC. The name is borrowed from the request. Type 0: it names none. */
+MUST_USE bool remoting_wish_topic(
+    const struct remoting_request *request, struct meta_topic *out, char *why);
+/* UPDATE_AND_CREATE_SUBSCRIPTIONGROUP. The name is in the arena. */
+MUST_USE bool remoting_wish_group(
+    const struct remoting_request *request, struct arena *arena, struct meta_group *out, char *why);

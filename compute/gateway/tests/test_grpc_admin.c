@@ -1,0 +1,127 @@
+/* The service Admin. Goal: calls stay in the caller's instance, make nothing by asking, and outlive
+ * a client that goes away. cluster-tests/e2e/admin has each call on real shards. */
+#include <apache/rocketmq/v2/admin.pb-c.h>
+#include <criterion/criterion.h>
+
+#include "compute/tests/compute_fixture.h"
+#include "net/proto/group.h"
+
+static struct compute_fixture r;
+static struct asked asked;
+
+static void begin(void)
+{
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
+    compute_fixture_format(ASK_FORMAT);
+    compute_fixture_run_ms(&r, 10);
+}
+
+static void end(void)
+{
+    compute_fixture_close(&r);
+}
+
+TestSuite(grpc_admin, .init = begin, .fini = end);
+
+static int call(const char *rpc, const struct ProtobufCMessage *request)
+{
+    ask_start(&r, &asked, rpc, request, &(struct caller){ .has_no_id = true }, 3000);
+    ask_wait(&asked);
+    return asked_code(&asked, 0);
+}
+
+static enum status on_ask(UNUSED struct shard_id shard, struct shard_ask *op)
+{
+    static struct group_queue queues[CR_SHARDS];
+
+    queues[op->shard_number] = (struct group_queue){ .topic = { op->shard_number == 0 ? 107 : 101 },
+        .queue = op->shard_number,
+        .has_position = 1,
+        .inflight = 1,
+        .ready = 10 };
+    op->answer = bytes_make(&queues[op->shard_number], sizeof(queues[0]));
+    return STATUS_OK;
+}
+
+Test(grpc_admin, lag_of_all_topics_or_some)
+{
+    V2(DescribeGroupAccumulationRequest) request = V2_INIT(DESCRIBE_GROUP_ACCUMULATION_REQUEST);
+    V2(Resource) * topics[] = { make_resource(&r, "one"), make_resource(&r, "none") };
+
+    fake_reads.on_ask = on_ask;
+    request.group = make_resource(&r, "g");
+    request.topics = topics;
+    for (request.n_topics = 0; request.n_topics < 2; request.n_topics++) {
+        cr_assert_eq(call("Admin/DescribeGroupAccumulation", &request.base), 20000);
+        const V2(DescribeGroupAccumulationResponse) *answer =
+            (const V2(DescribeGroupAccumulationResponse) *)asked_unpack(
+                &asked, 0, &apache__rocketmq__v2__describe_group_accumulation_response__descriptor);
+        cr_expect_eq(answer->accumulation->accumulation, request.n_topics == 0 ? 44 : 11);
+        cr_expect_eq(answer->n_topic_accumulation, 2 - request.n_topics);
+    }
+    cr_expect_eq(call("Admin/DescribeGroupAccumulation", &request.base), 40402);
+    request.n_topics = 0;
+    request.deployment_name = (char *)(uintptr_t) "other";
+    cr_expect_eq(call("Admin/DescribeGroupAccumulation", &request.base), 40300);
+    request.deployment_name = (char *)(uintptr_t) "default";
+    request.group = make_resource(&r, "new");
+    cr_expect_eq(call("Admin/DescribeGroupAccumulation", &request.base), 40403);
+    cr_expect_eq(fake_meta.group_count, 0);
+    request.group = NULL;
+    cr_expect_eq(call("Admin/DescribeGroupAccumulation", &request.base), 40003);
+}
+
+Test(grpc_admin, a_reset_needs_a_time_and_an_admin)
+{
+    V2(ResetGroupOffsetRequest) request = V2_INIT(RESET_GROUP_OFFSET_REQUEST);
+    Google__Protobuf__Timestamp when = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
+
+    request.group = make_resource(&r, "g");
+    request.topic = make_resource(&r, "orders");
+    cr_expect_eq(call("Admin/ResetGroupOffset", &request.base), 40000);
+    request.reset_timestamp = &when;
+    when.seconds = INT64_MAX;
+    cr_expect_eq(call("Admin/ResetGroupOffset", &request.base), 40000);
+    when.seconds = 5;
+    cr_expect_eq(call("Admin/ResetGroupOffset", &request.base), 40300);
+    cr_expect_eq(fake_reads.ask_count + fake_meta.note_count, 0);
+}
+
+Test(grpc_admin, rates_are_of_the_callers_instance)
+{
+    V2(GetProxyRuntimeStatsRequest) request = V2_INIT(GET_PROXY_RUNTIME_STATS_REQUEST);
+    const struct caller other = { .access_key = "AK2", .secret_key = "SK2" };
+    struct asked both[2];
+
+    (void)send_one(&r, "one", "before");
+    for (unsigned i = 0; i < 2; i++)
+        ask_start(
+            &r, &both[i], "Admin/GetProxyRuntimeStats", &request.base, i ? &other : NULL, 3000);
+    compute_fixture_run_ms(&r, 100);
+    for (unsigned i = 0; i < 3; i++)
+        (void)send_one(&r, "one", "meanwhile");
+    for (unsigned i = 0; i < 2; i++) {
+        ask_wait(&both[i]);
+        const V2(GetProxyRuntimeStatsResponse) *answer =
+            (const V2(GetProxyRuntimeStatsResponse) *)asked_unpack(
+                &both[i], 0, &apache__rocketmq__v2__get_proxy_runtime_stats_response__descriptor);
+        cr_expect_float_eq(answer->in_tps, i == 0 ? 3 : 0, 0.1);
+    }
+}
+
+Test(grpc_admin, a_client_goes_away)
+{
+    V2(ListSubscriptionRequest) list = V2_INIT(LIST_SUBSCRIPTION_REQUEST);
+    V2(GetProxyRuntimeStatsRequest) stats = V2_INIT(GET_PROXY_RUNTIME_STATS_REQUEST);
+    struct asked second;
+
+    list.topic = make_resource(&r, "orders");
+    compute_fixture_shard(&r, 12, 0, CR_SECOND); /* nobody serves it */
+    compute_fixture_run_ms(&r, 100);
+    ask_start(&r, &asked, "Admin/ListSubscription", &list.base, NULL, 30000);
+    ask_start(&r, &second, "Admin/GetProxyRuntimeStats", &stats.base, NULL, 30000);
+    compute_fixture_run_ms(&r, 100);
+    cr_assert_not(asked.is_done || second.is_done);
+    compute_fixture_disconnect(&r);
+}

@@ -1,0 +1,30 @@
+/* Requests of the classic protocol as Apache's client writes and signs them, and its answers. It
+ * shares no code with the gateway's. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/mem.h"
+
+#define CLASSIC_REQUEST_BYTES 2048
+
+struct classic_request {
+    int code, opaque, flag;
+    bool is_binary;
+    const char *access_key, *secret_key; /* NULL: it is not signed */
+    const char *fields[12];              /* key, value, ..., NULL; sorted, and behind "AccessKey" */
+    const char *body;                    /* may be NULL */
+};
+
+struct classic_answer {
+    int code, opaque;
+    bool is_binary;
+    char remark[512];
+    struct bytes body; /* borrowed */
+    size_t frame_bytes;
+};
+
+/* `out` has CLASSIC_REQUEST_BYTES. */
+struct bytes classic_encode(struct mem *mem, const struct classic_request *request, uint8_t *out);
+/* False: the first frame is not whole yet. */
+bool classic_decode(struct bytes in, struct classic_answer *out);
+bool classic_has(const struct classic_answer *answer, const char *text); /* in remark or body */
