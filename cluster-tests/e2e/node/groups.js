@@ -43,7 +43,7 @@ async function until(condition)
 const simple = (consumerGroup, topic, filter, awaitDuration) => started(new SimpleConsumer(
     {...base, consumerGroup, awaitDuration, subscriptions : new Map([ [ topic, filter ] ]) }));
 const counts = async group => {
-    const { lag, inflight, ready } = await tidectl('group', 'show', group);
+    const { lag, inflight, ready } = await tidectl('group', 'show', group, '--lag');
     return [ lag, inflight, ready ];
 };
 async function metric(name, group)
