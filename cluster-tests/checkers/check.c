@@ -197,7 +197,7 @@ void check_history(const struct history *history, struct check_report *out)
     struct check check = { .history = history, .report = out };
     struct check_list *lists[] = { &check.sends, &check.places, &check.values, &check.deliveries,
         &check.answers, &check.groups, &check.uncertain, &check.given, &check.recalls,
-        &check.writes, &check.reads };
+        &check.writes, &check.reads, &check.dead };
     const uint32_t seen = 1u << HISTORY_GOT | 1u << HISTORY_STORED;
 
     memset(out, 0, sizeof(*out));
@@ -206,6 +206,7 @@ void check_history(const struct history *history, struct check_report *out)
     list_make(&check, &check.values, seen, sort_values);
     list_make(&check, &check.deliveries, 1u << HISTORY_GOT, sort_deliveries);
     list_make(&check, &check.answers, 1u << HISTORY_ACK | 1u << HISTORY_HIDE, sort_answers);
+    list_make(&check, &check.dead, 1u << HISTORY_DEAD, sort_answers);
     list_make(&check, &check.groups, 1u << HISTORY_GROUP, NULL);
     list_make(&check, &check.uncertain, 1u << HISTORY_RECEIVE, sort_uncertain);
     list_make(&check, &check.given, 1u << HISTORY_GIVEN, sort_given);
@@ -217,6 +218,7 @@ void check_history(const struct history *history, struct check_report *out)
     check_transaction_run(&check);
     check_durable_run(&check);
     check_order_run(&check);
+    check_fifo_run(&check);
     check_delivery_run(&check);
     check_records_run(&check);
     check_delay_run(&check);

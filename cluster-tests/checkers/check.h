@@ -2,10 +2,11 @@
  * C2 (nothing is there that was not sent as it is, or whose answer said "no effect"), C3 (each
  * acknowledged send comes to each group that was drained, and is acknowledged or dead there), C4
  * (an acknowledged delivery does not come again), C5 (attempts grow by one, each comes once), C6
- * (no second delivery inside the first one's invisible time), C7 (offsets follow real time), C8 (an
- * offset names one value for ever, without holes), C9 (one record for one message), C10
- * (transactions), C11 (due times and recalls), C12 (dead letters), C13 (positions, lag and resets),
- * C15 (no ok of an old epoch after one of a later), C19 (what was shown is durable).
+ * (no second delivery inside the first one's invisible time), C7 (offsets follow real time, and
+ * message groups keep their order), C8 (an offset names one value for ever, without holes), C9 (one
+ * record for one message), C10 (transactions), C11 (due times and recalls), C12 (dead letters), C13
+ * (positions, lag and resets), C15 (no ok of an old epoch after one of a later), C19 (what was
+ * shown is durable).
  *
  * An operation that ended as info may have happened or not, at any time after its invocation. A
  * send whose message somebody got has happened: it is promised as if it had been answered. */

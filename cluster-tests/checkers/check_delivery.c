@@ -34,6 +34,12 @@ static void acked_stays(const struct delivery_story *story)
     }
 }
 
+/* A receive with the attempt id of an earlier one gets the same attempt again. */
+static bool is_repetition(check_ref a, check_ref b)
+{
+    return a->asked != 0 && a->asked == b->asked;
+}
+
 /* C5: each attempt once; a number that nobody saw was taken by a receive of unknown outcome, unless
  * the log itself is here and says more. */
 static void attempts_grow(const struct delivery_story *story)
@@ -47,7 +53,7 @@ static void attempts_grow(const struct delivery_story *story)
             check_breach(story->check, 5, "%s says attempt %u, its receipt %u", story->name,
                 got->told, got->attempt);
         for (size_t k = 0; k < i; k++) {
-            if (story->got[k]->attempt == got->attempt)
+            if (story->got[k]->attempt == got->attempt && !is_repetition(story->got[k], got))
                 check_breach(
                     story->check, 5, "%s came twice as attempt %u", story->name, got->attempt);
         }
@@ -76,7 +82,8 @@ static void log_agrees(const struct delivery_story *story)
         check_ref given = story->given[i];
 
         for (size_t k = i; k > 0 && story->given[k - 1]->attempt == given->attempt; k--) {
-            if (story->given[k - 1]->process == given->process)
+            if (story->given[k - 1]->process == given->process &&
+                !is_repetition(story->given[k - 1], given))
                 check_breach(story->check, 5, "%s stands twice in the log as attempt %u",
                     story->name, given->attempt);
         }

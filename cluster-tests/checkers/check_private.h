@@ -18,6 +18,7 @@ struct check {
     struct check_list values;     /* GOT and STORED by value, topic, queue, offset */
     struct check_list deliveries; /* GOT by group, topic, queue, offset, completion */
     struct check_list answers;    /* ACK and HIDE by group, topic, queue, offset, invocation */
+    struct check_list dead;       /* DEAD, as the answers */
     struct check_list groups;     /* GROUP */
     struct check_list uncertain;  /* RECEIVE as info, by group, invocation */
     struct check_list given;      /* GIVEN by group, topic, queue, offset, attempt */
@@ -59,6 +60,7 @@ bool check_filter_skips(check_ref chooser, uint64_t value);
 void check_filter_run(struct check *check);  /* C3 C10 */
 void check_durable_run(struct check *check); /* C1 C2 C3 C8 C19 */
 void check_order_run(struct check *check);   /* C7 C15 */
+void check_fifo_run(struct check *check);    /* C5 C7 of message groups */
 uint64_t check_hidden_until_us(check_ref got, const check_ref *answers, size_t count);
 void check_delivery_run(struct check *check); /* C4 C5 C6 */
 void check_records_run(struct check *check);  /* C9 C12 */

@@ -54,6 +54,8 @@ struct dead_value {
     uint32_t attempt_max;
     uint64_t last_asked_us; /* invocation of the last delivery in the group */
     bool is_done, is_done_perhaps;
+    bool is_given_up;     /* a client asked for it to be dead, and was not refused */
+    uint64_t given_up_us; /* when that was answered, if the delivery hid it until then; 0: never */
 };
 
 /* Did the acknowledgement, the last of `answers`, come while the delivery surely hid its message?
@@ -95,6 +97,23 @@ static bool may_be_in_time(check_ref delivery, const check_ref *answers, size_t 
                ack->invoked_us <= delivery->completed_us + delivery->hidden_ms * 1000u);
 }
 
+static void look_given_up(const struct check *check, check_ref got, struct dead_value *out)
+{
+    size_t first, end, from, to;
+
+    check_range(&check->answers, check_compare_delivery, got, &from, &to);
+    check_range(&check->dead, check_compare_delivery, got, &first, &end);
+    for (size_t i = first; i < end; i++) {
+        check_ref call = check->dead.at[i];
+
+        out->is_given_up |= call->outcome != HISTORY_FAIL;
+        if (call->outcome == HISTORY_OK && call->attempt == got->attempt &&
+            call->completed_us + check->history->slack_us <
+                check_hidden_until_us(got, &check->answers.at[from], to - from))
+            out->given_up_us = call->completed_us;
+    }
+}
+
 static void look(const struct check *check, check_ref group, check_ref send, struct dead_value *out)
 {
     size_t first, end, from, to;
@@ -118,6 +137,7 @@ static void look(const struct check *check, check_ref group, check_ref send, str
         if (found->attempt > out->attempt_max)
             out->attempt_max = found->attempt;
         out->last_asked_us = u64_max(out->last_asked_us, found->invoked_us);
+        look_given_up(check, found, out);
         check_range(&check->answers, check_compare_delivery, found, &from, &to);
         for (size_t k = from; k < to; k++) {
             check_ref answer = check->answers.at[k];
@@ -157,14 +177,15 @@ static void judge_value(struct check *check, check_ref group, check_ref send)
     if (found.places > 1)
         check_breach(check, 12, "value %llu is dead in group %s at %u places", U64(send->value),
             name, found.places);
-    if (found.places > 0 && found.is_done)
+    if (found.places > 0 && found.is_done && !found.is_given_up)
         check_breach(check, 12, "value %llu was done in group %s and is dead there too",
             U64(send->value), name);
-    if (found.places > 0 && found.attempt_max < group->max &&
+    if (found.places > 0 && found.attempt_max < group->max && !found.is_given_up &&
         !check_has_uncertain(check, group->group, UINT64_MAX))
         check_breach(check, 12, "value %llu is dead in group %s after attempt %u of %u",
             U64(send->value), name, found.attempt_max, group->max);
-    if (found.dead != NULL && found.last_asked_us > found.dead->completed_us)
+    if ((found.dead != NULL && found.last_asked_us > found.dead->completed_us) ||
+        (found.given_up_us != 0 && found.last_asked_us > found.given_up_us))
         check_breach(
             check, 12, "value %llu came to group %s after it was dead", U64(send->value), name);
     if (found.places == 0 && group->is_drained && found.attempt_max >= group->max &&

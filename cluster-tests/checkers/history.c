@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "net/json.h"
 
-static const char *const kinds[] = { NULL, "send", "got", "receive", "ack", "hide", "stored",
+static const char *const kinds[] = { NULL, "send", "got", "receive", "ack", "hide", "dead", "stored",
     "group", "given", "recall", "reset", "commit", "position", "lag", "half", "half_commit",
     "half_rollback", "check" };
 static const char *const outcomes[] = { "ok", "fail", "info" };
@@ -136,6 +136,10 @@ static void write_event(const struct history *history, const struct history_even
     write_known(out, "epoch", e->epoch);
     write_known(out, "attempt", e->attempt);
     write_known(out, "told", e->told);
+    write_known(out, "key", e->key);
+    write_known(out, "asked", e->asked);
+    if (e->is_ordered)
+        (void)fprintf(out, ",\"ordered\":true");
     write_known(out, "skips", e->skips);
     write_known(out, "rank", e->rank);
     if (e->is_lite)
@@ -179,7 +183,7 @@ static const char *read_event(struct history *history, const struct json_value *
     uint8_t raw[8];
 
     if (kind < 0)
-        return "f is none of send got receive ack hide stored group given recall reset commit "
+        return "f is none of send got receive ack hide dead stored group given recall reset commit "
                "position lag half half_commit half_rollback check";
     if (outcome < 0)
         return "o is none of ok fail info";
@@ -206,6 +210,9 @@ static const char *read_event(struct history *history, const struct json_value *
     e->offset = json_get_u64(line, "offset", HISTORY_NO_OFFSET);
     e->epoch = json_get_u64(line, "epoch", 0);
     e->attempt = (uint32_t)json_get_u64(line, "attempt", 0);
+    e->key = json_get_u64(line, "key", 0);
+    e->asked = json_get_u64(line, "asked", 0);
+    e->is_ordered = json_get_bool(line, "ordered", false);
     e->told = (uint32_t)json_get_u64(line, "told", 0);
     e->hidden_ms = json_get_u64(line, "ms", 0);
     e->due_us = json_get_u64(line, "due", 0);

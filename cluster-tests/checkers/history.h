@@ -5,13 +5,16 @@
  * A line is one object; what does not apply is left out. Times are microseconds of one clock that
  * all clients share.
  *
- *   f        send got receive ack hide stored given group recall reset commit position lag
+ *   f        send got receive ack hide dead stored given group recall reset commit position lag
  *            half half_commit half_rollback check
  *   o        ok, fail (the answer says: no effect), info (anything else: it may have happened)
  *   p        the logical client           t0 t1   invoked, completed
  *   topic group value hash shard queue offset epoch attempt told code
  *   ms       got: invisible time; hide: until when it is hidden from t0 on; group: none
  *   due      send: when it is to be delivered      stored   got: when the broker says it became due
+ *   key      got: its message group, as a number; none: it has none
+ *   asked    got, given: the receive's attempt id, as a number
+ *   ordered  group: true for a FIFO group. A client's dead-letter call is `dead`, written as an ack
  *   skips    got, group: bit n is set if it does not want values whose rest by 8 is n
  *   rank     got: its priority + 1       lite     got: true if it is of a lite topic
  *   renewed  got: true where the broker renews that time for as long as the client works
@@ -44,6 +47,7 @@ enum history_kind {
     HISTORY_RECEIVE,
     HISTORY_ACK,
     HISTORY_HIDE,
+    HISTORY_DEAD,
     HISTORY_STORED,
     HISTORY_GROUP,
     HISTORY_GIVEN,
@@ -69,6 +73,7 @@ enum history_outcome { HISTORY_OK, HISTORY_FAIL, HISTORY_INFO };
 struct history_event {
     uint8_t kind, outcome;
     bool is_drained;  /* GROUP */
+    bool is_ordered;  /* GROUP */
     bool is_renewed;  /* GOT */
     bool is_lite;     /* GOT */
     uint32_t process; /* STORED, GIVEN: replica */
@@ -80,6 +85,7 @@ struct history_event {
     uint32_t code;
     uint64_t invoked_us, completed_us;
     uint64_t value, hash;
+    uint64_t key, asked;           /* 0: none */
     uint64_t shard, offset, epoch; /* epoch 0: unknown */
     uint64_t hidden_ms;
     uint64_t due_us, stored_us; /* SEND, GOT; 0: none */

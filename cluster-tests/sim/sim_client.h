@@ -107,6 +107,10 @@ struct sim_process {
     uint32_t held_count, next_held, held_from, held_tries;
     struct sim_held held[SIM_BATCH_MAX];
     struct history_event pending; /* of the ack or hide in flight */
+    /* sim_fifo.h: the message group of a send; the attempt id and size of a receive */
+    uint64_t key, asked;
+    int32_t asked_count;
+    bool is_asked_used, is_repeating;
     /* an answer */
     sim_message_cb on_message;
     sim_end_cb on_end;

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_delay.h"
+#include "cluster-tests/sim/sim_fifo.h"
 #include "cluster-tests/sim/sim_filter.h"
 #include "cluster-tests/sim/sim_sleep.h"
 #include "net/grpc.h"
@@ -103,6 +104,7 @@ static void keep(struct sim_process *process, const V2(Message) * message)
     if (system->has_receipt_handle_case != 0)
         event_from_receipt(event, system->receipt_handle);
     sim_delay_got(clients, system, event);
+    sim_fifo_got(process, system, event);
     sim_filter_got(process, system, event);
     clients->got++;
     sim_client_exists(clients, event->value);
@@ -161,7 +163,10 @@ static void receive_on_end(
         return;
     }
     process->next_held = 0;
-    consumer_answer(process);
+    if (sim_fifo_repeats(process))
+        sim_client_next(process, 1 + prng_below(&process->prng, 1000));
+    else
+        consumer_answer(process);
 }
 
 void sim_consumer_step(struct sim_process *process)
@@ -171,10 +176,10 @@ void sim_consumer_step(struct sim_process *process)
     V2(MessageQueue) queue = V2_INIT(MESSAGE_QUEUE);
     Google__Protobuf__Duration invisible = GOOGLE__PROTOBUF__DURATION__INIT;
     Google__Protobuf__Duration polling = GOOGLE__PROTOBUF__DURATION__INIT;
-    char topic_name[16], group_name[16];
+    char topic_name[16], group_name[16], attempt_id[SIM_FIFO_ID_BYTES];
     uint64_t poll_ms = prng_below(&process->prng, is_draining(process) ? 200 : POLL_MS_MAX);
 
-    if (process->next_held < process->held_count) {
+    if (process->next_held < process->held_count && !process->is_repeating) {
         consumer_answer(process);
         return;
     }
@@ -200,8 +205,10 @@ void sim_consumer_step(struct sim_process *process)
     request.batch_size = 1 + (int32_t)prng_below(&process->prng, SIM_BATCH_MAX);
     request.invisible_duration = &invisible;
     request.long_polling_timeout = &polling;
+    if (!sim_fifo_request(process, &request, attempt_id))
+        process->held_count = 0;
     process->code = 0;
-    process->held_count = process->next_held = process->held_tries = 0;
+    process->next_held = process->held_tries = 0;
     process->held_from = process->link->compute;
     process->invoked_us = sim_client_now_us(process->clients);
     process->is_busy = true;
@@ -344,8 +351,9 @@ static void consumer_answer(struct sim_process *process)
         process->pending.invoked_us = sim_client_now_us(process->clients);
         process->code = 0;
         process->is_busy = true;
-        if (lot < 18 && !is_draining(process) ? hide_start(process, held)
-                                              : ack_start(process, held))
+        if (sim_fifo_gives_up(process)          ? sim_fifo_give_up(process, held, answer_on_end)
+            : lot < 18 && !is_draining(process) ? hide_start(process, held)
+                                                : ack_start(process, held))
             return;
         process->is_busy = false;
         process->next_held--;

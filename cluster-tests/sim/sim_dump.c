@@ -20,6 +20,7 @@ struct dump {
     struct compress *compress;
     struct arena arena;
     uint32_t replica;
+    uint64_t asked; /* the attempt id of the DELIVERY that comes next */
 };
 
 static void on_read(struct rpc_call *call)
@@ -131,6 +132,7 @@ static void store_delivery(
         event->shard = header->segment.shard.value;
         event->queue = consume->queue;
         event->offset = consume->entries[i].offset;
+        event->asked = dump->asked;
         event->attempt = consume->entries[i].attempt;
         event->epoch = header->segment.epoch;
     }
@@ -149,6 +151,11 @@ static void dump_records(struct dump *dump, const struct block_header *header, s
 
         if (frame.type == RECORD_DELIVERY && record_decode(&frame, &record) == STATUS_OK)
             store_delivery(dump, header, &record.consume);
+        if (frame.type == RECORD_DELIVERY)
+            dump->asked = 0;
+        if ((frame.type == RECORD_BATCH || frame.type == RECORD_AGAIN) &&
+            record_decode(&frame, &record) == STATUS_OK && record.batch.count > 0)
+            dump->asked = record.batch.attempt_id;
         struct bytes body;
         if (record_message_body(&frame, &body) != STATUS_OK)
             continue;

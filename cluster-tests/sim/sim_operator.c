@@ -330,7 +330,7 @@ static bool make_topics(struct sim_operator *op)
         struct meta_row row = { .table = META_TABLE_TOPIC,
             .topic = { .instance = op->instance,
                 .name = bytes_from_text(sim_operator_topic(i, name)),
-                .type = i == 0 && options->transactions != 0 ? META_TOPIC_TRANSACTION
+                .type = options->fifo != 0 ? META_TOPIC_FIFO : i == 0 && options->transactions != 0 ? META_TOPIC_TRANSACTION
                         : sim_delay_is_topic(options, i)     ? META_TOPIC_DELAY
                                                              : META_TOPIC_NORMAL,
                 .permission = META_PERM_READ_WRITE,
@@ -354,6 +354,7 @@ static bool make_groups(struct sim_operator *op)
                 .max_attempts = i == SIM_GROUPS_MAX ? 16 : (uint32_t)op->world->options.attempts,
                 .retry = META_RETRY_FIXED,
                 .retry_fixed_ms = 2000,
+                .fifo = op->world->options.fifo != 0 && i < SIM_GROUPS_MAX,
                 .max_renew_ms = 900000 } };
 
         if ((i < op->world->options.groups || i == SIM_GROUPS_MAX) &&

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_delay.h"
+#include "cluster-tests/sim/sim_fifo.h"
 #include "cluster-tests/sim/sim_filter.h"
 #include "cluster-tests/sim/sim_isolation.h"
 #include "net/grpc.h"
@@ -148,6 +149,7 @@ static V2(Message) * message_make(struct sim_process *process, uint32_t index, V
     system->message_type = V2_ENUM(MESSAGE_TYPE__NORMAL);
     system->body_encoding = V2_ENUM(ENCODING__IDENTITY);
     sim_delay_fill(process, index, system);
+    sim_fifo_message(process, system);
     sim_filter_fill(process, value, message);
     process->hashes[index] = sim_client_hash(bytes_from_text(id), bytes_make(body, size_bytes));
     return message;
@@ -157,6 +159,7 @@ static void draw_values(struct sim_process *process)
 {
     struct sim_clients *clients = process->clients;
 
+    sim_fifo_draw(process);
     process->serial += process->batch;
     process->batch = 1;
     if (prng_chance(&process->prng, 200) && clients->world->options.filters <= SIM_FILTERS_SQL)

@@ -9,6 +9,7 @@
 #include "cluster-tests/sim/sim_client.h"
 #include "cluster-tests/sim/sim_delay.h"
 #include "cluster-tests/sim/sim_elastic.h"
+#include "cluster-tests/sim/sim_fifo.h"
 #include "cluster-tests/sim/sim_filter.h"
 #include "cluster-tests/sim/sim_join.h"
 #include "cluster-tests/sim/sim_neighbour.h"
@@ -328,6 +329,7 @@ static void add_groups(struct run *run)
             event->topic = topic;
             event->group = group;
             event->is_drained = run->world.options.retention_s == 0;
+            event->is_ordered = run->world.options.fifo != 0 && g < SIM_GROUPS_MAX;
             event->completed_us = run->drained_us;
             event->skips = sim_filter_skips(&run->world.options, g);
             event->max = g < SIM_GROUPS_MAX ? (uint32_t)run->world.options.attempts : 0;
@@ -496,6 +498,7 @@ static void story(struct run *run)
     if (run->world.options.elastic != 0) /* it has started the voters again */
         run->healed_ms = sim_world_now_ms(&run->world);
     settle(run);
+    check_text(run, sim_fifo_grow(&run->op));
     check_text(run, sim_turnover_served(&run->nemesis.turnover));
     check_text(run, sim_audit_judge(&run->audit));
     check_text(run, sim_join_end(join));

@@ -250,6 +250,8 @@ static void op_step(struct shard_op *op)
     shard->is_used |= op->wait.kind != SHARD_OP_ASK ||
                       ask_manner(((struct shard_ask *)op)->verb) != ASK_POLL ||
                       (status != STATUS_NOT_FOUND && status != STATUS_NOT_OWNER);
+    if (BUG(shard->env, head_released_on_info_ack) && op->wait.kind == SHARD_OP_ACK)
+        is_early = true;
     if (status == STATUS_OK) {
         op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
     } else if (status == STATUS_AGAIN) {

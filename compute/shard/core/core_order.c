@@ -584,6 +584,8 @@ static enum status repeat_lane(struct visit *visit, struct order_lane *lane)
     struct batch batch;
 
     batch_init(&batch, visit, lane, RECORD_AGAIN, lane->out[0]->attempt);
+    batch.plan.delivery.consume.visible_at_ms = /* its client may have the first answer after all */
+        u64_max(batch.plan.delivery.consume.visible_at_ms, lane->by_time.key);
     for (; count < given_count && core_plan_may_take(visit->work); count++) {
         const struct message_cursor *pin = pin_find(visit, lane->out[count]->offset);
         enum look look = LOOK_STOP;

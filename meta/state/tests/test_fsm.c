@@ -259,6 +259,31 @@ Test(fsm, topics)
     fsm_fixture_deinit(&fixture);
 }
 
+/* Below the format no message group has a queue yet. */
+Test(fsm, message_groups_stay_in_the_queues_before_the_first_growth)
+{
+    struct fsm_fixture fixture;
+    struct meta_command steps = topic("steps", 4);
+
+    world(&fixture, 1, 4, 1);
+    steps.row.topic.type = META_TOPIC_FIFO;
+    cr_assert_eq(apply(&fixture, steps), STATUS_OK);
+    cr_assert_eq(apply(&fixture, topic("orders", 4)), STATUS_OK);
+    steps.row.topic.queue_count = 5;
+    cr_assert_eq(apply(&fixture, as(steps, META_TOPIC_UPDATE)), STATUS_OK);
+    cr_assert_eq(heard.rows[0].topic.ordered_queue_count, 0);
+    fsm_fixture_raise(&fixture, FORMAT_TYPES);
+    for (uint32_t queues = 6; queues < 8; queues++) {
+        steps.row.topic.queue_count = queues;
+        cr_assert_eq(apply(&fixture, as(steps, META_TOPIC_UPDATE)), STATUS_OK);
+        cr_assert_eq(heard.rows[0].topic.ordered_queue_count, 5);
+    }
+    cr_assert_eq(apply(&fixture, as(topic("orders", 8), META_TOPIC_UPDATE)), STATUS_OK);
+    cr_assert_eq(heard.rows[0].topic.ordered_queue_count, 0);
+    fsm_fixture_reopen(&fixture);
+    fsm_fixture_deinit(&fixture);
+}
+
 Test(fsm, groups_and_users)
 {
     struct fsm_fixture fixture;
