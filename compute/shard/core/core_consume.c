@@ -163,6 +163,8 @@ enum status core_dead(struct shard_core *core, struct shard_dead *op)
     enum status status = delivery_check(core, &delivery, STATUS_EXPIRED);
     if (status != STATUS_OK && (status != STATUS_EXPIRED || !is_still_its(core, &delivery)))
         return status;
+    if (core->is_full && is_still_its(core, &delivery))
+        return STATUS_FULL; /* it asks again, and the delivery stays as it is meanwhile */
     const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
     struct message_cursor cursor = core_find_from(queue, op->offset);
     status = core_find(core, queue, op->offset, &cursor);

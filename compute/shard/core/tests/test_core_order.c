@@ -231,6 +231,10 @@ Test(core_order, what_is_given_up_late_is_moved_once, .fini = end)
     send_lanes("aa");
     expect(PUSH, 1, 0, "0/1");
     shard_core_time(&h.core, h.now_ms += HIDDEN);
+    h.core.is_full = true;
+    cr_assert_eq(core_dead(&h.core, &op), STATUS_FULL);
+    cr_assert_null(h.core.open, "a refusal changes nothing");
+    h.core.is_full = false;
     cr_assert_eq(core_dead(&h.core, &op), STATUS_OK);
     cr_assert_eq(core_dead(&h.core, &op), STATUS_EXPIRED);
     cr_assert_eq(dead_count(), 1);
