@@ -7,9 +7,9 @@
 #include "base/text.h"
 #include "net/json.h"
 
-static const char *const kinds[] = { NULL, "send", "got", "receive", "ack", "hide", "dead", "stored",
-    "group", "given", "recall", "reset", "commit", "position", "lag", "half", "half_commit",
-    "half_rollback", "check" };
+static const char *const kinds[] = { NULL, "send", "got", "receive", "ack", "hide", "dead",
+    "stored", "group", "given", "recall", "reset", "commit", "position", "lag", "half",
+    "half_commit", "half_rollback", "check" };
 static const char *const outcomes[] = { "ok", "fail", "info" };
 
 void history_init(struct history *history, struct mem *mem)

@@ -330,9 +330,10 @@ static bool make_topics(struct sim_operator *op)
         struct meta_row row = { .table = META_TABLE_TOPIC,
             .topic = { .instance = op->instance,
                 .name = bytes_from_text(sim_operator_topic(i, name)),
-                .type = options->fifo != 0 ? META_TOPIC_FIFO : i == 0 && options->transactions != 0 ? META_TOPIC_TRANSACTION
-                        : sim_delay_is_topic(options, i)     ? META_TOPIC_DELAY
-                                                             : META_TOPIC_NORMAL,
+                .type = options->fifo != 0                     ? META_TOPIC_FIFO
+                        : i == 0 && options->transactions != 0 ? META_TOPIC_TRANSACTION
+                        : sim_delay_is_topic(options, i)       ? META_TOPIC_DELAY
+                                                               : META_TOPIC_NORMAL,
                 .permission = META_PERM_READ_WRITE,
                 .queue_count = (uint32_t)options->queues } };
 

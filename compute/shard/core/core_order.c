@@ -147,6 +147,59 @@ static void line_write(struct visit *visit, struct line *line)
     }
 }
 
+/* The lane that is next has its first message in memory, and could get a fuller batch. */
+static bool is_worth_reading(const struct visit *visit)
+{
+    const struct shard_receive *op = visit->work->op;
+    const struct order *order = visit->group->order;
+
+    if (order == NULL || order->free == NULL)
+        return true;
+    const struct order_lane *lane = order->free;
+    if ((op->order & SHARD_ORDER_ONE_LANE) == 0 && order->free_count >= op->message_max)
+        return false; /* other lanes fill the answer */
+    return lane->waiting_count < op->message_max && lane->hint_count > 0 &&
+           order->lanes.count < shard_core_unacked_max(visit->core) / 2 &&
+           shard_core_block(visit->core, order_hint_at(lane, 0)->position) != NULL;
+}
+
+/* One more load leaves in the cache what is next in each queue of the topic: they share blocks. */
+static bool has_cache_left(const struct visit *visit)
+{
+    const struct shard_state *state = &visit->core->state;
+    struct topic_id topic = visit->queue->topic;
+
+    for (uint32_t i = shard_state_queue_index(state, topic, 0);
+         i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+        const struct consumption *group =
+            shard_state_consumption(state, visit->group->group, topic, state->queues[i]->queue);
+        const struct order *order = group == NULL ? NULL : group->order;
+
+        if (order == NULL || order->free == NULL || order->free->hint_count == 0)
+            continue;
+        uint32_t read_kib = (uint32_t)(order->read_bytes >> 10);
+        if (read_kib - order_hint_at(order->free, 0)->read_kib >=
+            visit->core->limits.cache_bytes_max / 2 >> 10)
+            return false;
+    }
+    return true;
+}
+
+/* `next` has come to a block that is in no memory. Where lanes are free, it is loaded only to make
+ * their batches fuller. */
+static void line_miss(struct visit *visit, uint64_t offset, uint64_t position)
+{
+    const struct order *order = visit->group->order;
+
+    if (order != NULL && order->free_count >= FREE_LANES_MIN &&
+        (visit->work->op->order & SHARD_ORDER_ONE_LANE) != 0) {
+        if (!has_cache_left(visit))
+            return;
+        raw_cache_favour_cold(&visit->core->cache);
+    }
+    visit_miss(visit, offset, position);
+}
+
 /* One record's worth from the group's `next` on. OK: there may be more. END: not now. */
 static enum status line_up(struct visit *visit)
 {
@@ -170,7 +223,7 @@ static enum status line_up(struct visit *visit)
 
         status = core_find(visit->core, visit->queue, to->next, &cursor);
         if (status == STATUS_AGAIN)
-            visit_miss(visit, to->next, cursor.position);
+            line_miss(visit, to->next, cursor.position);
         if (status == STATUS_NOT_FOUND) /* the last ones were lost, and given up */
             to->next = visit->queue->next_offset;
         if (status == STATUS_OK)
@@ -186,24 +239,6 @@ static enum status line_up(struct visit *visit)
     if (status == STATUS_INVALID)
         return STATUS_CORRUPT;
     return status == STATUS_OK && to->next > to->from ? STATUS_OK : STATUS_END;
-}
-
-/* The lane that is next could get a fuller batch, and its first message is still in memory when
- * `next` has gone further. */
-static bool is_worth_reading(const struct visit *visit)
-{
-    const struct order *order = visit->group->order;
-
-    if (order == NULL || order->free == NULL)
-        return true;
-    const struct order_lane *lane = order->free;
-    if (lane->waiting_count >= visit->work->op->message_max || lane->hint_count == 0 ||
-        order->lanes.count >= shard_core_unacked_max(visit->core) / 2)
-        return false;
-    const struct order_hint *first = order_hint_at(lane, 0);
-    uint32_t span_kib = (uint32_t)(order->read_bytes >> 10) - first->read_kib;
-    return span_kib < visit->core->limits.cache_bytes_max / 8 >> 10 &&
-           shard_core_block(visit->core, first->position) != NULL;
 }
 
 static enum status line_up_enough(struct visit *visit)
@@ -387,8 +422,10 @@ static enum status take_batch(struct visit *visit, struct order_lane *lane)
         enum look look = LOOK_SKIP;
         enum status status = find_hinted(visit, hint, &cursor);
 
-        if (status == STATUS_AGAIN && batch.plan.delivery.consume.count == 0)
+        if (status == STATUS_AGAIN && batch.plan.delivery.consume.count == 0) {
+            raw_cache_favour_cold(&visit->core->cache); /* each lane reads at a place of its own */
             visit_miss(visit, hint->offset, hint->position);
+        }
         if (status == STATUS_OK)
             failure = core_plan_look(work, &cursor, &look);
         if (status == STATUS_AGAIN || failure != STATUS_OK || look == LOOK_STOP)

@@ -264,6 +264,21 @@ static void evict(struct raw_cache *cache, struct raw_block *first, const uint64
     }
 }
 
+void raw_cache_favour_cold(struct raw_cache *cache)
+{
+    cache->favoured_bytes = cache->hot_bytes_max;
+}
+
+static void evict_both(struct raw_cache *cache)
+{
+    bool is_swapped = cache->favoured_bytes > 0;
+    uint64_t cold_max = is_swapped ? cache->hot_bytes_max : cache->cold_bytes_max;
+    uint64_t hot_max = is_swapped ? cache->cold_bytes_max : cache->hot_bytes_max;
+
+    evict(cache, cache->cold, &cache->cold_bytes, cold_max);
+    evict(cache, cache->hot, &cache->hot_bytes, hot_max);
+}
+
 void raw_cache_add(struct raw_cache *cache, struct raw_block *block, bool is_cold)
 {
     if (raw_cache_find(cache, block->position) != NULL)
@@ -277,18 +292,17 @@ void raw_cache_add(struct raw_cache *cache, struct raw_block *block, bool is_col
     if (is_cold) {
         DL_APPEND(cache->cold, block);
         cache->cold_bytes += raw_block_memory_bytes(block);
-        evict(cache, cache->cold, &cache->cold_bytes, cache->cold_bytes_max);
     } else {
         DL_APPEND(cache->hot, block);
         cache->hot_bytes += raw_block_memory_bytes(block);
-        evict(cache, cache->hot, &cache->hot_bytes, cache->hot_bytes_max);
+        cache->favoured_bytes -= u64_min(cache->favoured_bytes, block->raw_bytes);
     }
+    evict_both(cache);
 }
 
 void raw_cache_limit(struct raw_cache *cache, uint64_t bytes_max)
 {
     cache->hot_bytes_max = bytes_max - bytes_max / 4;
     cache->cold_bytes_max = bytes_max / 4;
-    evict(cache, cache->cold, &cache->cold_bytes, cache->cold_bytes_max);
-    evict(cache, cache->hot, &cache->hot_bytes, cache->hot_bytes_max);
+    evict_both(cache);
 }

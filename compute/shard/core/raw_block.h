@@ -63,6 +63,7 @@ struct raw_cache {
     /* private */
     struct mem *mem;
     uint64_t hot_bytes_max, cold_bytes_max;
+    uint64_t favoured_bytes;      /* the budgets are exchanged until so much more is appended */
     struct raw_block *hot, *cold; /* oldest first */
     struct raw_block **slots;     /* open addressing by position */
     uint32_t slot_count;
@@ -71,6 +72,8 @@ struct raw_cache {
 void raw_cache_init(struct raw_cache *cache, struct mem *mem, uint64_t bytes_max);
 /* From now on; what is above it goes. */
 void raw_cache_limit(struct raw_cache *cache, uint64_t bytes_max);
+/* For a while loaded blocks get the larger budget, and appended ones the smaller. */
+void raw_cache_favour_cold(struct raw_cache *cache);
 void raw_cache_deinit(struct raw_cache *cache);
 /* NULL: not there. Borrowed: raw_block_ref() to keep it. */
 struct raw_block *raw_cache_find(const struct raw_cache *cache, uint64_t position);

@@ -376,6 +376,24 @@ Test(core_order, batches_of_interleaved_message_groups_are_full, .fini = end)
     cr_assert_eq(consumption_committed(group()), lanes * 64);
 }
 
+/* A round of all message groups is an eighth of the cache, and the backlog three times the cache. */
+Test(core_order, a_backlog_of_interleaved_message_groups_is_loaded_once, .fini = end)
+{
+    const uint32_t lanes = 500, count = lanes * 24;
+    uint32_t answers = 0;
+
+    begin((struct shard_limits){ .cache_bytes_max = KIB(4096) });
+    for (uint32_t i = 0; i < count; i++)
+        (void)send_to(i % 2, i % lanes, 1000, NULL);
+    harness_flush(&h);
+    uint64_t block_count = h.block_count;
+    for (; receive_by(asking(PUSH, 32, 0)) > 0; answers++)
+        ack_all();
+    cr_assert_eq(h.core.ack_count, count);
+    cr_assert_lt(answers, count / 3);
+    cr_assert_lt(h.load_count, block_count + block_count / 4);
+}
+
 Test(core_order, a_trim_and_a_reset_take_what_waits, .fini = end)
 {
     struct shard_offset_set set = { .group = { GROUP }, .topic = { TOPIC } };
