@@ -376,7 +376,7 @@ Test(core_order, batches_of_interleaved_message_groups_are_full, .fini = end)
     cr_assert_eq(consumption_committed(group()), lanes * 64);
 }
 
-/* A round of all message groups is an eighth of the cache, and the backlog three times the cache. */
+/* A round of all message groups is an eighth of the cache; the backlog is three caches. */
 Test(core_order, a_backlog_of_interleaved_message_groups_is_loaded_once, .fini = end)
 {
     const uint32_t lanes = 500, count = lanes * 24;
