@@ -210,7 +210,7 @@ static void commit_again(struct shard_core *core, const struct shard_queue *queu
     struct message_cursor cursor = core_find_from(queue, number);
 
     if (core_find(core, queue, number, &cursor) == STATUS_OK)
-        MAYBE(write_again(core, &cursor, &(struct record){ .type = RECORD_MESSAGE }) == STATUS_OK);
+        (void)!write_again(core, &cursor, &(struct record){ .type = RECORD_MESSAGE });
 }
 
 enum status core_ask_transaction_end(struct shard_core *core, struct ask_work *work)
