@@ -30,20 +30,20 @@ static const struct {
 };
 
 struct actor {
-    struct sim_admin *admin;
-    uint32_t cast;
-    struct env *env;
     struct env_req connect;
-    struct env_stream *stream;
-    struct env_address address;
-    struct conn *conn;
     struct env_timer timer;
-    bool is_busy;
+    struct sim_admin *admin;
+    struct env *env;
+    struct env_stream *stream;
+    struct conn *conn;
+    size_t got_bytes;
+    uint32_t cast;
     int code;
     uint32_t number, next; /* of the name that it asks about, and that it makes next */
+    struct env_address address;
+    bool is_busy;
     uint8_t wishes[NAMES_MAX];
     uint8_t got[4096];
-    size_t got_bytes;
 };
 
 struct sim_admin {
