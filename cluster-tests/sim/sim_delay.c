@@ -85,14 +85,21 @@ void sim_delay_sent(const struct sim_process *process, uint32_t index, struct hi
     event->offset = HISTORY_NO_OFFSET;
 }
 
+static uint64_t timestamp_us(
+    const struct sim_clients *clients, const Google__Protobuf__Timestamp *at)
+{
+    return history_us(clients, (uint64_t)at->seconds * 1000 + (uint64_t)at->nanos / 1000000);
+}
+
+/* What is due behind the calm meets the stops of the run's end: how late it is says nothing. */
 void sim_delay_got(const struct sim_clients *clients, const V2(SystemProperties) * system,
     struct history_event *event)
 {
-    const Google__Protobuf__Timestamp *stored = system->store_timestamp;
-
-    if (system->delivery_timestamp != NULL && stored != NULL)
-        event->stored_us = history_us(
-            clients, (uint64_t)stored->seconds * 1000 + (uint64_t)stored->nanos / 1000000);
+    if (system->delivery_timestamp == NULL || system->store_timestamp == NULL)
+        return;
+    if (clients->delay.calm_us == 0 ||
+        timestamp_us(clients, system->delivery_timestamp) <= clients->delay.calm_end_us)
+        event->stored_us = timestamp_us(clients, system->store_timestamp);
 }
 
 /* ---- recalling ------------------------------------------------------------------------------- */

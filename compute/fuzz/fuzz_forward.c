@@ -136,6 +136,19 @@ static void asked(struct bytes in, struct arena *arena)
         ASSERT(answer.shard < SHARDS_PER_INSTANCE_MAX);
 }
 
+static void recall(struct bytes in)
+{
+    union forward_any_op op = { .send.queue = 0 };
+    uint8_t bytes[FORWARD_HEAD_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct shard_id shard;
+
+    if (forward_codec_request_decode(FORWARD_RECALL, in, NULL, &shard, &op) != STATUS_OK)
+        return;
+    forward_codec_request_encode(&out, shard, &op.head);
+    ASSERT(bytes_equal(writer_slice(&out), in));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     struct arena arena;
@@ -161,6 +174,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         break;
     default:
         receipt(in);
+        recall(in);
         break;
     }
     asked(in, &arena);

@@ -58,8 +58,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     if (size_bytes < 2 || size_bytes > 200)
         return 0;
     memcpy(raw, data, size_bytes);
-    hmac_sha256(
-        bytes_make(keys[raw[1] % 2].key, sizeof(keys[0].key)), bytes_make(raw, size_bytes), mac);
+    hmac_sha256(bytes_make(keys[(raw[1] + 1) % 2].key, sizeof(keys[0].key)),
+        bytes_make(raw, size_bytes), mac);
     memcpy(raw + size_bytes, mac, MAC_BYTES);
     if (text_base64_url(bytes_make(raw, size_bytes + MAC_BYTES), text, sizeof(text)) == STATUS_OK)
         decode(bytes_from_text(text));

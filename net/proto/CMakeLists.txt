@@ -24,7 +24,7 @@ tide_test(filter_tests SOURCES tests/test_filter*.c tests/test_lite.c USES tide_
 tide_bench(bench_filter SOURCES bench/bench_filter.c USES tide_proto)
 tide_fuzz(fuzz_filter SOURCES fuzz/fuzz_filter.c CORPUS fuzz/corpus_filter USES tide_proto)
 
-tide_test(record_tests SOURCES tests/test_record.c tests/test_record_message.c USES tide_proto)
+tide_test(record_tests SOURCES tests/test_record.c tests/test_record_message.c tests/test_record_timer.c USES tide_proto)
 tide_test(transaction_tests SOURCES tests/test_transaction.c USES tide_proto)
 tide_fuzz(fuzz_record SOURCES fuzz/fuzz_record.c CORPUS fuzz/corpus_record USES tide_proto)
 tide_test(proto_tests SOURCES tests/test_bill.c tests/test_block.c tests/test_copies.c tests/test_disk.c disk.c tests/test_events.c tests/test_enrol.c tests/test_fields.c tests/test_probe.c tests/test_shard_report.c tests/test_space.c tests/test_storage.c USES tide_proto)
