@@ -9,6 +9,7 @@ import subprocess
 import tarfile
 
 import cluster
+import typed
 
 # Journals of the replicas are alike and 16 MiB or more apart: a window that sees two at once.
 COMPRESSION = [{"id": lzma.FILTER_LZMA2, "preset": 9 | lzma.PRESET_EXTREME, "dict_size": 192 << 20}]
@@ -184,6 +185,7 @@ def check_all(checks):
     checks.messages()
     checks.offsets()
     checks.deliveries()
+    typed.check(checks)
     checks.sends("new")
 
 
