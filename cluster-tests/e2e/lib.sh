@@ -115,5 +115,23 @@ python_venv() { python3 -m venv venv && venv/bin/pip install -q -r requirements.
 rust_client() { make_client rust make_rust "$1/Cargo.toml" "$1"/src/*.rs "$1"/src/bin/*.rs; } # source folder
 make_rust() { # built in the shared folder, where the client's own crates are built already
     mkdir -p "$downloads/rust" && rm -rf "$downloads/rust/src" && cp -r "$(dirname "$2")"/{Cargo.toml,src} "$downloads/rust/" &&
-        (cd "$downloads/rust" && cargo build) && cp "$downloads"/rust/target/debug/{e2e,load} "$1/"
+        (cd "$downloads/rust" && cargo build) && cp "$downloads"/rust/target/debug/{e2e,load,agent} "$1/"
+}
+
+# No registry has the C++ client. TIDE_CPP_CLIENT names its source, the folder `cpp` of apache/rocketmq-clients, or a tar archive of
+# that folder. It is built in the shared folder, once for each source, with TIDE_CPP_JOBS compilers at a time.
+cpp_client() { # source folder
+    [ -e "${TIDE_CPP_CLIENT:-}" ] || { echo "TIDE_CPP_CLIENT does not name the C++ client's source: see docs/TESTING.md"; return 1; }
+    (cd "$(dirname "$TIDE_CPP_CLIENT")" && find -L "$(basename "$TIDE_CPP_CLIENT")" -type f -exec sha256sum {} + | sort) >"$cache/cpp-source.txt" &&
+        TIDE_CPP_CLIENT=$(realpath "$TIDE_CPP_CLIENT") make_client cpp make_cpp "$1/agent.cpp" "$cache/cpp-source.txt"
+}
+make_cpp() {
+    download cpp "$3" cpp_unpack && cp "$2" "$have/source/" &&
+        cmake -S "$have/source" -B "$have/build" -G Ninja -DBUILD_EXAMPLES=OFF -DCMAKE_CXX_FLAGS=-g0 &&
+        ninja -C "$have/build" -j "${TIDE_CPP_JOBS:-$(nproc)}" agent && cp "$have/build/agent" "$1/"
+}
+cpp_unpack() { # Only its build file is changed: for Debian 12's Abseil and protobuf, and to make our program.
+    if [ -d "$TIDE_CPP_CLIENT" ]; then cp -rL "$TIDE_CPP_CLIENT" source; else mkdir source && tar -xf "$TIDE_CPP_CLIENT" -C source --strip-components=1; fi &&
+        sed -i -e 's/CMAKE_CXX_STANDARD 11/CMAKE_CXX_STANDARD 17/; s/find_package(protobuf \(.*\) CONFIG/find_package(Protobuf \1/' \
+            -e '$a add_executable(agent agent.cpp)\ntarget_link_libraries(agent PRIVATE rocketmq api)' source/CMakeLists.txt
 }
