@@ -136,6 +136,7 @@ static void line_write(struct visit *visit, struct line *line)
 
     (void)shard_core_write(visit->core, &line->record);
     struct order *order = visit->group->order;
+    ASSERT(order != NULL); /* the fold made it */
     order->read_bytes = line->read_bytes;
     order->read_block = line->read_block;
     for (uint32_t i = 0; i < written->count; hint += written->runs[i++].count) {
