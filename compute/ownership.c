@@ -347,6 +347,7 @@ static void ownership_open(struct owned_shard *owned)
         .env = node->env,
         .id = row->row.id,
         .owner = { node->uuid, node->incarnation },
+        .owner_name = node->config->name,
         .replica_count = instance->replicas,
         .ack_quorum = instance->ack_quorum,
         .retention_ms = instance->retention_ms,

@@ -217,6 +217,7 @@ void check_history(const struct history *history, struct check_report *out)
     check_offsets_run(&check);
     check_transaction_run(&check);
     check_durable_run(&check);
+    check_search_run(&check);
     check_order_run(&check);
     check_fifo_run(&check);
     check_delivery_run(&check);

@@ -59,6 +59,7 @@ void check_transaction_run(struct check *check); /* C10 */
 bool check_filter_skips(check_ref chooser, uint64_t value);
 void check_filter_run(struct check *check);  /* C3 C10 */
 void check_durable_run(struct check *check); /* C1 C2 C3 C8 C19 */
+void check_search_run(struct check *check);  /* C1 C2 */
 void check_order_run(struct check *check);   /* C7 C15 */
 void check_fifo_run(struct check *check);    /* C5 C7 of message groups */
 uint64_t check_hidden_until_us(check_ref got, const check_ref *answers, size_t count);

@@ -9,7 +9,7 @@
 
 static const char *const kinds[] = { NULL, "send", "got", "receive", "ack", "hide", "dead",
     "stored", "group", "given", "recall", "reset", "commit", "position", "lag", "half",
-    "half_commit", "half_rollback", "check" };
+    "half_commit", "half_rollback", "check", "search" };
 static const char *const outcomes[] = { "ok", "fail", "info" };
 
 void history_init(struct history *history, struct mem *mem)
@@ -124,7 +124,8 @@ static void write_event(const struct history *history, const struct history_even
     if (e->group != 0)
         (void)fprintf(out, ",\"group\":\"%s\"", history_name_text(history, e->group));
     if (e->kind == HISTORY_SEND || e->kind == HISTORY_GOT || e->kind == HISTORY_STORED ||
-        e->kind == HISTORY_RECALL || (e->kind >= HISTORY_HALF && e->kind <= HISTORY_CHECK)) {
+        e->kind == HISTORY_RECALL || e->kind == HISTORY_SEARCH ||
+        (e->kind >= HISTORY_HALF && e->kind <= HISTORY_CHECK)) {
         write_number(out, "value", e->value);
         (void)fprintf(out, ",\"hash\":\"%016" PRIx64 "\"", e->hash);
     }
@@ -184,7 +185,7 @@ static const char *read_event(struct history *history, const struct json_value *
 
     if (kind < 0)
         return "f is none of send got receive ack hide dead stored group given recall reset commit "
-               "position lag half half_commit half_rollback check";
+               "position lag half half_commit half_rollback check search";
     if (outcome < 0)
         return "o is none of ok fail info";
     if (json_get(line, "hash") != NULL) {

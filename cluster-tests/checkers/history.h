@@ -32,7 +32,10 @@
  *
  * Of a group in one queue. reset, commit: it is put at `offset`, by an operator or a client; an
  * uncertain reset may have none. position: its committed offset was read. lag: the same, with the
- * queue's `end`, and `lag` and `inflight` in messages. */
+ * queue's `end`, and `lag` and `inflight` in messages.
+ *
+ * search: one for a value, by its id or key; ok: to the end of all logs; told: how often it was
+ * found; ms: how long messages are kept at least, none: for ever. */
 #pragma once
 
 #include <stdio.h>
@@ -60,6 +63,7 @@ enum history_kind {
     HISTORY_HALF_COMMIT,
     HISTORY_HALF_ROLLBACK,
     HISTORY_CHECK,
+    HISTORY_SEARCH,
 };
 
 #define HISTORY_LABELS   8u

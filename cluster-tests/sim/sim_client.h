@@ -19,6 +19,7 @@
 #define SIM_BATCH_MAX     16
 #define SIM_VALUES_MAX    (1u << 18)
 
+#define SIM_ID_FORMAT "01AABBCCDDEEFF%04X%016llX" /* of a sender and a number */
 #define SIM_VALUE "v" /* the property of a message whose id is another one's, too */
 
 #define SIM_DATE "20260101T000000Z" /* that all calls sign */

@@ -7,6 +7,7 @@
 #include "cluster-tests/sim/sim_fifo.h"
 #include "cluster-tests/sim/sim_filter.h"
 #include "cluster-tests/sim/sim_isolation.h"
+#include "cluster-tests/sim/sim_search.h"
 #include "net/grpc.h"
 
 #define SEND_MS   4000u
@@ -131,8 +132,7 @@ static V2(Message) * message_make(struct sim_process *process, uint32_t index, V
     char *id = (char *)take(process, 40);
 
     ASSERT(value < SIM_VALUES_MAX);
-    (void)text_format(
-        id, 40, "01AABBCCDDEEFF%04X%016llX", (unsigned)sender & 0xFFFF, (unsigned long long)number);
+    (void)text_format(id, 40, SIM_ID_FORMAT, (unsigned)sender & 0xFFFF, (unsigned long long)number);
     for (size_t i = 0; i < size_bytes; i++)
         body[i] =
             (uint8_t)(i % 23 == 0 || process->clients->is_noise ? prng_next(&prng) : 'a' + i % 23);
@@ -145,6 +145,11 @@ static V2(Message) * message_make(struct sim_process *process, uint32_t index, V
     message->body.len = size_bytes;
     if (options->twins != 0)
         name_value(process, message, value);
+    if (options->search != 0) {
+        system->keys = (char **)take(process, sizeof(*system->keys));
+        system->keys[system->n_keys++] = (char *)take(process, SIM_SEARCH_TEXT_BYTES);
+        sim_search_key(value, system->keys[0]);
+    }
     system->message_id = id;
     system->message_type = V2_ENUM(MESSAGE_TYPE__NORMAL);
     system->body_encoding = V2_ENUM(ENCODING__IDENTITY);

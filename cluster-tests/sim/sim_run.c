@@ -18,6 +18,7 @@
 #include "cluster-tests/sim/sim_restore.h"
 #include "cluster-tests/sim/sim_retention.h"
 #include "cluster-tests/sim/sim_scrub.h"
+#include "cluster-tests/sim/sim_search.h"
 #include "cluster-tests/sim/sim_secrets.h"
 #include "cluster-tests/sim/sim_sleep.h"
 #include "cluster-tests/sim/sim_transaction.h"
@@ -478,6 +479,7 @@ static void story(struct run *run)
     sim_transaction_start(run->clients);
     sim_sleep_start(&run->sleep, &run->op, run->clients);
     struct sim_join *join = sim_join_start(&run->op);
+    struct sim_search *search = sim_search_start(&run->op, run->clients);
     run->restore = sim_restore_start(&run->op, run->clients);
     check_text(run, sim_secrets_begin(&run->secrets, &run->op));
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
@@ -503,6 +505,7 @@ static void story(struct run *run)
     check_text(run, sim_audit_judge(&run->audit));
     check_text(run, sim_join_end(join));
     check_text(run, sim_offsets_settle(offsets));
+    check_text(run, sim_search_end(search));
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
     sim_delay_end(run->clients);

@@ -216,6 +216,8 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
         world->options.sleep_ms = 0; /* their judges count on clients that go on */
     if (options->turnover != 0)
         world->options.stays_full = 0; /* its copies could never be made whole */
+    if (options->search != 0)          /* an id names one value, and a search wakes the instance */
+        world->options.twins = world->options.sleep_ms = 0;
     if (options->voters != 0)
         world->options.clocks = 1; /* how many there are in all changes */
     if (options->restore != 0) { /* three nodes have to serve, whatever becomes of the fourth */

@@ -153,6 +153,7 @@ static void load_next(struct shard *shard)
     if (first == NULL && !shard->has_wanted)
         return;
     shard->reader.position = first != NULL ? first->load_position : shard->wanted;
+    shard->reader.is_one_block = first != NULL && first->is_one_block;
     shard->has_wanted &= first != NULL;
     shard->reader.is_quiet = !shard_is_told(shard->unreadable_count);
     log_reader_read(&shard->reader);
@@ -654,8 +655,10 @@ static void flush(struct shard *shard)
     if (append_rounds_has_place(&shard->log.member) &&
         (open == NULL ||
             storage_link_may_close(shard->options.link, &shard->log.member, open->record_count))) {
-        if (shard_is_serving(shard))
+        if (shard_is_serving(shard)) {
             shard_checkpoint_write(shard);
+            shard_core_index(&shard->core);
+        }
         shard_core_close(&shard->core);
     }
     while ((block = shard_core_take(&shard->core)) != NULL)

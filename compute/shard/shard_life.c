@@ -107,6 +107,7 @@ static void serve(struct shard *shard)
     shard->opened_ns = env_now_ns(shard->env);
     sm_move(&shard->sm, SHARD_SERVING);
     shard_core_start(&shard->core, shard->end);
+    shard_core_own(&shard->core, shard->epoch, shard->options.owner_name);
     shard->log.checkpoint = shard->replay.checkpoint;
     shard_core_time(&shard->core, shard_time_ms(shard));
     shard_core_keep(&shard->core, env_now_ns(shard->env));

@@ -24,6 +24,10 @@ tide_test(filter_tests SOURCES tests/test_filter*.c tests/test_lite.c USES tide_
 tide_bench(bench_filter SOURCES bench/bench_filter.c USES tide_proto)
 tide_fuzz(fuzz_filter SOURCES fuzz/fuzz_filter.c CORPUS fuzz/corpus_filter USES tide_proto)
 
+target_sources(tide_proto PRIVATE search.c)
+tide_test(search_tests SOURCES tests/test_search.c USES tide_proto)
+tide_fuzz(fuzz_search SOURCES fuzz/fuzz_search.c CORPUS fuzz/corpus_search USES tide_proto)
+
 tide_test(record_tests SOURCES tests/test_record.c tests/test_record_message.c tests/test_record_timer.c USES tide_proto)
 tide_test(transaction_tests SOURCES tests/test_transaction.c USES tide_proto)
 tide_fuzz(fuzz_record SOURCES fuzz/fuzz_record.c CORPUS fuzz/corpus_record USES tide_proto)

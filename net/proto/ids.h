@@ -92,6 +92,26 @@ static inline struct topic_id topic_of_half(struct topic_id half)
     return (struct topic_id){ half.value & ~TOPIC_HALF_BIT };
 }
 
+/* A dead letter that is resent goes into a queue of its topic that only its group reads. No route
+ * names such a queue. Its number is made of the group's id, and lies in this range. */
+#define QUEUE_RESENT_FIRST 4096u
+#define QUEUE_RESENT_END   (1u << 30)
+
+static inline uint32_t queue_resent(struct group_id group)
+{
+    return QUEUE_RESENT_FIRST + (uint32_t)group.value;
+}
+
+static inline bool queue_is_resent(uint32_t queue)
+{
+    return queue >= QUEUE_RESENT_FIRST && queue < QUEUE_RESENT_END;
+}
+
+static inline bool queue_is_for(uint32_t queue, struct group_id group)
+{
+    return !queue_is_resent(queue) || queue - QUEUE_RESENT_FIRST == group.value;
+}
+
 static inline bool uuid_equal(struct uuid a, struct uuid b)
 {
     return memcmp(a.bytes, b.bytes, sizeof(a.bytes)) == 0;

@@ -12,7 +12,7 @@
 #include "net/proto/ids.h"
 #include "net/proto/limits.h"
 
-#define LITE_QUEUE_FIRST     (1u << 16)
+#define LITE_QUEUE_FIRST     QUEUE_RESENT_END
 #define LITE_QUEUE_END       (1u << 31) /* clients read a queue's number as an int32 */
 #define LITE_NAME_BYTES_MAX  64
 #define LITE_CLIENT_MAX      2000u   /* subscriptions of one client */

@@ -670,6 +670,68 @@ static enum status checkpoint_read(struct reader *in, uint8_t version, struct re
 
 static const struct codec checkpoint_codec = { .write = checkpoint_write, .read = checkpoint_read };
 
+void record_owner_encode(struct writer *out, const struct record_owner *owner)
+{
+    writer_varint(out, owner->epoch);
+    writer_varint(out, owner->position);
+    writer_varint(out, owner->time_ms);
+    writer_blob(out, bytes_from_text(owner->name));
+}
+
+enum status record_owner_decode(struct reader *in, struct record_owner *out)
+{
+    struct record_owner owner = { 0 };
+    struct bytes name;
+
+    TRY(reader_varint(in, &owner.epoch));
+    TRY(reader_varint(in, &owner.position));
+    TRY(reader_varint(in, &owner.time_ms));
+    TRY(reader_blob(in, sizeof(owner.name) - 1, &name));
+    memcpy(owner.name, name.base, name.size_bytes);
+    if (strlen(owner.name) != name.size_bytes)
+        return STATUS_INVALID;
+    *out = owner;
+    return STATUS_OK;
+}
+
+static uint8_t owner_write(struct writer *out, const struct record *record)
+{
+    record_owner_encode(out, &record->owner);
+    return RECORD_VERSION;
+}
+
+static enum status owner_read(struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    TRY(record_owner_decode(in, &out->owner));
+    return out->owner.epoch != 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static const struct codec owner_codec = {
+    .fields = { FIELD(time_ms) }, .write = owner_write, .read = owner_read
+};
+
+static uint8_t index_write(struct writer *out, const struct record *record)
+{
+    record_owner_encode(out, &record->index.owner);
+    writer_blob(out, record->index.filter);
+    return RECORD_VERSION;
+}
+
+static enum status index_read(struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    TRY(record_owner_decode(in, &out->index.owner));
+    TRY(reader_blob(in, RECORD_FILTER_BYTES_MAX, &out->index.filter));
+    return out->index.filter.size_bytes % RECORD_FILTER_LINE_BYTES == 0 ? STATUS_OK
+                                                                        : STATUS_INVALID;
+}
+
+static const struct codec index_codec = {
+    .fields = { FIELD(time_ms), FIELD(index.previous) }, .write = index_write, .read = index_read
+};
+
+static const struct codec resend_codec = { .fields = { FIELD(move.group), FIELD(move.queue),
+                                               FIELD(move.offset) } };
+
 /* ---- any record ------------------------------------------------------------------------------ */
 
 static const struct {
@@ -725,6 +787,8 @@ size_t record_bytes(const struct record *record)
 
     if (types[record->type].has_message)
         return record_message_bytes(&record->message) + RECORD_MOVE_BYTES_MAX;
+    if (record->type == RECORD_INDEX)
+        return RECORD_SMALL_BYTES_MAX + record->index.filter.size_bytes;
     if (record->type == RECORD_CHECKPOINT)
         return RECORD_SMALL_BYTES_MAX + checkpoint->content.size_bytes +
                checkpoint->ids.size_bytes + checkpoint->meter.size_bytes;

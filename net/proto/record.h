@@ -94,6 +94,14 @@
  *                 3 SUSPEND      the group's next delivery of offset `number` is no new attempt
  *                 4 CLEAR        its messages have expired
  *                 5 DROP         it is gone
+ *   OWNER       time owner
+ *               The first record of an epoch. owner: epoch position time name, of that record.
+ *   INDEX       time previous owner filter
+ *               Ends a run of blocks, which that owner wrote, before its own block. The run began
+ *               with the block of the INDEX before, at `previous` - 1; 0: with the log. log_index.h
+ *               says what a filter is.
+ *   RESEND      group queue offset, then a MESSAGE's body
+ *               That dead letter of the group is a message of its topic again, in queue_resent().
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -121,6 +129,10 @@
 #define RECORD_METER_BYTES_MAX (RECORD_HEADER_BYTES + 60)
 /* What a MOVE has more than the MESSAGE it moves: its source, a longer topic id, and where from. */
 #define RECORD_MOVE_BYTES_MAX (5 * 10 + 10 + 5 + NAME_BYTES_MAX)
+#define RECORD_OWNER_NAME_BYTES  64 /* with its NUL */
+#define RECORD_OWNER_BYTES_MAX   (30 + RECORD_OWNER_NAME_BYTES)
+#define RECORD_FILTER_LINE_BYTES 32u
+#define RECORD_FILTER_BYTES_MAX  (512u << 10)
 
 enum record_type {
 #define RECORD(number, NAME, ...) RECORD_##NAME = (number),
@@ -318,6 +330,19 @@ struct record_lite {
     struct bytes name;
 };
 
+/* The node that writes an epoch of the log, and where and when that began. */
+struct record_owner {
+    uint64_t epoch; /* 0: not known */
+    uint64_t position, time_ms;
+    char name[RECORD_OWNER_NAME_BYTES];
+};
+
+struct record_index {
+    uint64_t previous;
+    struct record_owner owner;
+    struct bytes filter;
+};
+
 enum record_checkpoint_kind {
     RECORD_CHECKPOINT_BEGIN = 1,
     RECORD_CHECKPOINT_PART = 2,
@@ -356,7 +381,9 @@ struct record {
         struct record_batch batch;
         struct record_offset offset;
         struct record_checkpoint checkpoint;
-        struct record_receipt move;
+        struct record_receipt move; /* of a RESEND: group, queue and offset of the dead letter */
+        struct record_owner owner;
+        struct record_index index;
         struct record_forget forget;
         struct record_half half;
         struct record_meter meter;
@@ -390,6 +417,8 @@ void record_encode(struct writer *out, const struct record *record);
 /* Sets what the type has, a message as record_message_peek() does. After a failure *out is junk. */
 MUST_USE enum status record_decode(const struct record_frame *frame, struct record *out);
 MUST_USE enum status record_rules_decode(struct reader *in, struct record_rules *out);
+void record_owner_encode(struct writer *out, const struct record_owner *owner);
+MUST_USE enum status record_owner_decode(struct reader *in, struct record_owner *out);
 
 /* A message alone, as a MESSAGE record. */
 size_t record_message_bytes(const struct record_message *message); /* upper bound, header in */

@@ -10,6 +10,7 @@
 
 #include "base/text.h"
 #include "net/proto/limits.h"
+#include "tools/tidectl/cmd_message_find.h"
 
 #define SEND_TIMEOUT_MS 10000u
 #define SEND_WINDOW     64
@@ -604,5 +605,19 @@ const struct tool_command tool_cmd_message[] = {
         "Ends an open transaction, by its message id or transaction id",
         "tidectl message resolve 01AABBCCDDEEFF00010000002A00000001 --commit", resolve_flags, 1, 1,
         NULL, cmd_message_resolve },
+    { "message", "show", "ID", "Shows a message, and its dead letters, by its id",
+        "tidectl message show 0156F7E71C361B21BC024CCDBE00000000", cmd_message_id_flags, 1, 1,
+        &tool_search_kind, cmd_message_show },
+    { "message", "query", "[TOPIC] [--key K] [--time FROM[..TO]]",
+        "Finds messages by a key, or those of a topic by their time",
+        "tidectl message query orders --key order-7 --time -2h", cmd_message_query_flags, 0, 1,
+        &tool_search_kind, cmd_message_query },
+    { "message", "story", "ID", "Tells each event of a message's life, and where groups stand",
+        "tidectl message story 0156F7E71C361B21BC024CCDBE00000000", cmd_message_id_flags, 1, 1,
+        &tool_search_kind, cmd_message_story },
+    { "message", "dlq", "list GROUP | resend GROUP ID... | resend GROUP --all",
+        "Lists a group's dead letters, or gives them to that group again",
+        "tidectl message dlq resend billing --all --time -2h", cmd_message_dlq_flags, 2,
+        TOOL_WORDS_MAX, &tool_search_kind, cmd_message_dlq },
     { 0 },
 };

@@ -62,6 +62,9 @@ static const char *const mqadmin[][2] = {
     { "deleteUser -u U", "tidectl user delete U" },
     { "sendMessage -t T -p BODY", "tidectl message send T BODY" },
     { "printMsg -t T", "tidectl message tail T --from earliest" },
+    { "queryMsgByUniqueKey -i ID", "tidectl message show ID" },
+    { "queryMsgByKey -t T -k K", "tidectl message query T --key K" },
+    { "queryMsgTraceById -i ID", "tidectl message story ID" },
     { "consumeMessage -t T -g G", "tidectl message receive T --group G --ack" },
     { "clusterRT", "tidectl message send T --count 1000 --size 1KiB" },
 };

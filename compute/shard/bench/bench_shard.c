@@ -17,6 +17,8 @@
 #define BODIES     64
 #define KEPT_BYTES (8u << 20) /* what a replay folds: they count against the cache */
 
+static const uint32_t format = FORMAT_TYPES;
+
 struct bench {
     struct env *env;
     struct shard_core core;
@@ -75,6 +77,7 @@ static void pack_all(struct bench *bench)
 {
     struct raw_block *block;
 
+    shard_core_index(&bench->core);
     shard_core_close(&bench->core);
     while ((block = shard_core_take(&bench->core)) != NULL) {
         struct block_pack pack = {.compress = block_pack_take(&bench->pool),
@@ -183,6 +186,8 @@ static void measure(struct bench *bench, uint32_t batch, uint32_t messages)
 
     shard_core_init(&bench->core, bench->env->mem, &limits);
     shard_core_start(&bench->core, 0);
+    bench->core.format = &format;
+    shard_core_own(&bench->core, 1, "bench");
     shard_core_time(&bench->core, 1790000000000u);
     bench->pool = (struct block_pack_pool){ .mem = bench->env->mem };
     bench->send_ns = bench->pack_ns = bench->receive_ns = bench->ack_ns = 0;

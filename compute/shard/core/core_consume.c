@@ -265,9 +265,13 @@ static enum status group_start(
 
     if (shard_state_consumption(&core->state, op->group, op->topic, queue->queue) != NULL)
         return STATUS_OK;
+    if (!queue_is_for(queue->queue, op->group))
+        return STATUS_OK;
     if (core->restriction == SHARD_NO_GROWTH)
         return STATUS_OVERLOAD;
-    if (queue->min_offset == 0 && queue->created_ms + SHARD_YOUNG_MS > core->now_ms)
+    if (queue_is_resent(queue->queue))
+        offset = queue->min_offset;
+    else if (queue->min_offset == 0 && queue->created_ms + SHARD_YOUNG_MS > core->now_ms)
         offset = 0;
     else if (queue->last_time_ms < op->group_created_ms)
         offset = queue->next_offset;

@@ -107,6 +107,8 @@ static bool is_available(
         const struct consumption *consumption =
             shard_state_consumption(state, group, topic, queue->queue);
 
+        if (!queue_is_for(queue->queue, group))
+            continue;
         if (consumption == NULL) {
             if (queue->next_offset > queue->min_offset && core->restriction != SHARD_NO_GROWTH)
                 return true;

@@ -36,7 +36,8 @@ void core_priority_take(struct shard_core *core, struct receive_work *work)
 {
     const struct shard_state *state = &core->state;
     const struct shard_receive *op = work->op;
-    uint32_t end = QUEUES_MAX; /* a number: dead letters may bring a new queue while one walks */
+    /* A number: dead letters may bring a new queue while one walks. What was resent goes first. */
+    uint32_t end = QUEUE_RESENT_END;
 
     for (uint32_t i; (i = shard_state_queue_index(state, op->topic, end)) > 0;) {
         const struct shard_queue *queue = state->queues[i - 1];

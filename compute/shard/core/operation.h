@@ -49,6 +49,7 @@ struct shard_waiter {
     uint64_t position;      /* of the block with its last record */
     uint64_t load_position; /* of the block that it has to read; none: it only needs another turn */
     uint8_t kind, state;
+    bool is_one_block; /* those behind load_position are of no use to it */
     enum status status;
 };
 

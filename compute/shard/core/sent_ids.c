@@ -42,6 +42,11 @@ uint64_t sent_ids_key(const struct record_message *message)
         message->message_id, body ^ checksum_xxh3_seeded(sender, message->topic.value));
 }
 
+uint64_t sent_ids_resend_key(struct group_id group, uint64_t offset)
+{
+    return checksum_xxh3_seeded(bytes_make(&offset, sizeof(offset)), topic_dead(group).value);
+}
+
 static uint32_t ring_index(const struct sent_ids *ids, uint32_t i)
 {
     return (ids->first + i) & (ids->capacity - 1);

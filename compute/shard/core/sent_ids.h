@@ -46,6 +46,8 @@ struct sent_ids {
 void sent_ids_deinit(struct sent_ids *ids, struct mem *mem);
 /* 0 for a message without an id: such a one is never taken for a resend. */
 uint64_t sent_ids_key(const struct record_message *message);
+/* Of the RESEND of a dead letter. */
+uint64_t sent_ids_resend_key(struct group_id group, uint64_t offset);
 /* Of the last minute before now_ms; NULL: none. Valid until the next change. */
 const struct sent_id *sent_ids_find(const struct sent_ids *ids, uint64_t key, uint64_t now_ms);
 /* Times never fall. */

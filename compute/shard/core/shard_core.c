@@ -3,6 +3,7 @@
 #include "compute/shard/core/shard_core.h"
 
 #include "base/assert.h"
+#include "base/text.h"
 #include "compute/shard/core/core_interest.h"
 #include "compute/shard/core/core_renew.h"
 #include "compute/shard/core/core_timer.h"
@@ -154,10 +155,59 @@ static uint64_t append(struct shard_core *core, struct record *record, size_t si
     return core->open->position;
 }
 
+void shard_core_own(struct shard_core *core, uint64_t epoch, const char *name)
+{
+    core->owner = (struct record_owner){ .epoch = epoch };
+    (void)text_copy(core->owner.name, sizeof(core->owner.name), bytes_from_text(name));
+    core->is_owner_due = true;
+    if (BUG(core, terms_lost_at_failover))
+        core->state.index.count = 0;
+}
+
+/* A block begins with it, and with the OWNER if that is due. Searches read that block, so it is
+ * better not filled further. */
+static void write_index(struct shard_core *core)
+{
+    struct record index, owner = { .type = RECORD_OWNER };
+    void *filter = log_index_record(&core->state.index, core->mem, &index);
+
+    shard_core_close(core);
+    open_for(core, RECORD_SMALL_BYTES_MAX + record_bytes(&index));
+    if (core->is_owner_due) {
+        core->is_owner_due = false;
+        core->owner.position = core->open->position;
+        core->owner.time_ms = core->now_ms;
+        owner.owner = core->owner;
+        (void)append(core, &owner, RECORD_SMALL_BYTES_MAX);
+    }
+    (void)append(core, &index, record_bytes(&index));
+    mem_free(core->mem, filter);
+}
+
+static bool is_indexing(const struct shard_core *core)
+{
+    return core->owner.epoch != 0 && shard_core_format(core) >= FORMAT_TYPES;
+}
+
+/* Not before there is something else to write: an owner that writes nothing leaves no segment. */
+static void tell_owner(struct shard_core *core)
+{
+    if (core->is_owner_due && is_indexing(core))
+        write_index(core);
+}
+
+void shard_core_index(struct shard_core *core)
+{
+    if (core->open != NULL && is_indexing(core) &&
+        log_index_is_due(&core->state.index, core->next_position, core->state.raw_bytes))
+        write_index(core);
+}
+
 static void write_age(struct shard_core *core)
 {
     struct record age = { .type = RECORD_AGE, .kept_ms = u64_min(core->kept_ms, core->now_ms) };
 
+    tell_owner(core);
     open_for(core, RECORD_SMALL_BYTES_MAX);
     (void)append(core, &age, RECORD_SMALL_BYTES_MAX);
 }
@@ -169,6 +219,7 @@ static void tell_age(struct shard_core *core)
     uint64_t little_ms = u64_min(AGE_LITTLE_MS, core->retention_ms / 16);
     uint64_t fine_ms = core->kept_ms + little_ms;
 
+    tell_owner(core);
     if (core->now_ms <= fine_ms || core->retention_ms == 0 || core->kept_ms == 0 ||
         shard_core_format(core) < 5 || told_at(core, core->now_ms) <= fine_ms)
         return;
@@ -499,6 +550,8 @@ bool shard_core_checkpoint_step(struct shard_core *core)
     (void)shard_core_write(core, &record);
     if (is_begin)
         core->checkpoint_begin = core->open->position;
+    if (is_begin && is_indexing(core))
+        write_index(core);
     return record.checkpoint.kind == RECORD_CHECKPOINT_END;
 }
 

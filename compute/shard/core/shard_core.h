@@ -79,6 +79,9 @@ struct shard_core {
     uint64_t open_bytes_max; /* where the open block ends, if it is above the target */
     uint64_t pending_bytes;  /* raw, not durable yet */
 
+    struct record_owner owner; /* this one; epoch 0: not told */
+    bool is_owner_due;         /* no record has named it yet */
+
     struct checkpoint_writer checkpoint;
     uint8_t *part; /* buffer for parts */
     size_t part_bytes;
@@ -110,6 +113,10 @@ void shard_core_init(struct shard_core *core, struct mem *mem, const struct shar
 void shard_core_deinit(struct shard_core *core);
 /* Replay is over: the next block has this position. */
 void shard_core_start(struct shard_core *core, uint64_t next_position);
+/* Its first record will be an OWNER that says so, and it indexes the log (log_index.h). */
+void shard_core_own(struct shard_core *core, uint64_t epoch, const char *name);
+/* Ends the open run of blocks with an INDEX, if it is long enough. Only between operations. */
+void shard_core_index(struct shard_core *core);
 /* Cluster time is `clock_ms`. Where the log is ahead of it, since all clocks were wrong or another
  * owner's was, the log's time does not stand until it is caught up with: nothing would become
  * visible again. It goes on a little slower. */

@@ -68,6 +68,7 @@ void shard_state_deinit(struct shard_state *state)
     lite_state_deinit(state);
     sent_ids_deinit(&state->ids, state->mem);
     meter_deinit(&state->meter, state->mem);
+    log_index_deinit(&state->index, state->mem);
     heap_deinit(&state->due);
     heap_deinit(&state->timers.due);
     *state = (struct shard_state){ .mem = state->mem };
@@ -216,6 +217,11 @@ static void forget(struct shard_state *state, struct topic_id topic, struct grou
     for (uint32_t i = 0; i < state->queue_count; i++) {
         struct shard_queue *queue = state->queues[i];
 
+        if (topic.value == 0 && queue_is_resent(queue->queue) &&
+            queue_is_for(queue->queue, group)) {
+            queue_destroy(state, queue);
+            continue;
+        }
         if (topic.value != 0 && topic_of_timers(queue->topic).value == topic.value) {
             queue_destroy(state, queue);
             continue;
@@ -270,6 +276,7 @@ uint64_t shard_state_hash(const struct shard_state *state)
         meter_encode(&ids, &state->meter);
     ASSERT(!ids.failed);
     hash = checksum_xxh3_seeded(writer_slice(&ids), hash);
+    hash = log_index_hash(&state->index, hash);
 
     for (uint32_t i = 0; i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
@@ -303,6 +310,7 @@ uint64_t shard_state_memory(struct shard_state *state)
     state->memory_raw_bytes = state->raw_bytes;
     state->memory_bytes = 0;
     state->memory_bytes += lite_state_memory(state);
+    state->memory_bytes += state->index.count * sizeof(uint32_t);
     for (uint32_t i = 0; i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
 
@@ -774,6 +782,27 @@ static enum status fold_lite(
         is_loaded(state, shard_state_key(lite->topic, lite->queue, lite->group)));
 }
 
+/* The same order again is told by the ids of the last minute, as a send is. */
+static enum status fold_resend(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    const struct record_message *message = &record->message;
+
+    if (!queue_is_resent(message->queue) || !queue_is_for(message->queue, record->move.group))
+        return STATUS_CORRUPT;
+    TRY(add_message(state, message, position));
+    sent_ids_add(&state->ids, state->mem,
+        &(struct sent_id){ sent_ids_resend_key(record->move.group, record->move.offset),
+            state->time_ms, message->offset, message->queue });
+    return STATUS_OK;
+}
+
+static enum status fold_index(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    return log_index_fold(&state->index, state->mem, record, position, state->raw_bytes);
+}
+
 static enum status fold_nothing(
     UNUSED struct shard_state *state, UNUSED const struct record *record, UNUSED uint64_t position)
 {
@@ -896,6 +925,8 @@ static enum status fold_records(
         TRY(record_decode(&frame, &record));
         state->time_ms = u64_max(state->time_ms, record.time_ms);
         TRY(folds[record.type](state, &record, position));
+        if (state->index.last != 0)
+            TRY(log_index_add(&state->index, state->mem, &record));
         state->raw_bytes += frame.size_bytes;
     }
     return count == record_count ? STATUS_OK : STATUS_CORRUPT;
@@ -914,6 +945,8 @@ enum status shard_state_fold_sent(struct shard_state *state, const struct record
 {
     ASSERT_SLOW(key == sent_ids_key(message));
     TRY(add_sent(state, message, key, position));
+    if (state->index.last != 0)
+        log_index_add_sent(&state->index, state->mem, message);
     state->raw_bytes += size_bytes;
     return STATUS_OK;
 }

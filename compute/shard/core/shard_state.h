@@ -13,6 +13,7 @@
 #include "compute/shard/core/consumption.h"
 #include "compute/shard/core/half_set.h"
 #include "compute/shard/core/lite_state.h"
+#include "compute/shard/core/log_index.h"
 #include "compute/shard/core/meter.h"
 #include "compute/shard/core/queue_index.h"
 #include "compute/shard/core/sent_ids.h"
@@ -68,6 +69,7 @@ struct shard_state {
     struct meter meter;
     struct shard_state_timers timers;
     struct lite_state lite;
+    struct log_index index;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
 
     /* Records were lost, and given up, before what is folded now: the rest need not fit. What it

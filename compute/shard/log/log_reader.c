@@ -278,7 +278,7 @@ static void read_call(struct log_reader *reader)
 {
     struct storage_read_request request = { .segment = reader->segment.id,
         .index = reader->position - reader->segment.base,
-        .bytes_max = reader->bytes_max };
+        .bytes_max = reader->is_one_block ? 1 : reader->bytes_max };
     uint8_t payload[64];
     struct writer out = writer_make(payload, sizeof(payload));
 

@@ -26,6 +26,7 @@ struct log_reader {
     uint32_t inline_bytes;              /* in, once: answers above it are unpacked by a worker */
     uint64_t position;                  /* in */
     uint32_t bytes_max;                 /* in: of blocks in one answer */
+    bool is_one_block;                  /* in: whatever bytes_max says */
     uint32_t attempt_max;               /* in: 0: for ever */
     bool is_quiet;                      /* in: its failures were told before */
     void (*done)(struct log_reader *reader); /* in: never inside log_reader_read() */

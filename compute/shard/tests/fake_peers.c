@@ -171,7 +171,8 @@ static enum status do_command(struct fake *fake, const struct meta_command *comm
     }
 }
 
-/* An answer has what is left, and what the command itself sealed. */
+/* An answer has what is left, and what the command itself sealed. That of a roll has nothing older:
+ * it may come behind that of a later trim. */
 static bool is_trimmed(
     const struct fake *fake, const struct meta_command *command, const struct fake_segment *segment)
 {
@@ -179,7 +180,8 @@ static bool is_trimmed(
         command->type == META_SEGMENT_ROLL && segment_equal(command->roll.segment, segment->row.id);
 
     return segment->row.state == META_SEGMENT_SEALED && !is_its &&
-           segment->row.base + segment->row.length <= fake->shard.trim;
+           (command->type == META_SEGMENT_ROLL ||
+               segment->row.base + segment->row.length <= fake->shard.trim);
 }
 
 static void meta_apply(struct meta_pending *pending)

@@ -1,0 +1,41 @@
+/* Finds messages of an instance by id, by key or by time, for a gateway: one page a call. It asks
+ * the shards one after the other, each in bounded steps (net/proto/search.h), and keeps nothing
+ * between pages: `scroll` says where the next one begins. */
+#pragma once
+
+#include "compute/compute_node.h"
+#include "net/proto/search.h"
+
+#define MESSAGE_SEARCH_PAGE_MAX     256u
+#define MESSAGE_SEARCH_SCROLL_BYTES ((SEARCH_CURSOR_BYTES_MAX + 16) * 4 / 3 + 4)
+
+struct message_search_run;
+
+struct message_search {
+    struct instance_id instance; /* in */
+    enum search_by by;           /* in: SEARCH_BY_ID, SEARCH_BY_KEY or SEARCH_BY_TIME */
+    struct topic_id topic;       /* in: may be 0, for any, but not by time */
+    struct bytes text;           /* in: the id or the key; borrowed until done */
+    uint64_t from_ms, to_ms;     /* in: store times, both included; to_ms 0: no end */
+    uint32_t message_max;        /* in: at least 1; a page has MESSAGE_SEARCH_PAGE_MAX at most */
+    struct bytes scroll;         /* in: `next` of the page before, as a client gave it; or empty */
+    uint64_t until_ns;           /* in: env_now_ns; no step begins in the last half of the time */
+    void (*done)(struct message_search *op); /* in: once, never inside submit; the last touch */
+    void *context;                           /* in */
+
+    /* out. OK, also with no message. INVALID: the scroll is none of ours, or an id, key or topic
+     * is missing. VERSION: the cluster's format is below FORMAT_TYPES. CORRUPT: a block that might
+     * have one cannot be read. Else as ask_all_status(). */
+    enum status status;
+    const struct record_message *messages;  /* out: valid until done returns */
+    uint32_t message_count;                 /* out: a page may be short, and yet have a next */
+    char next[MESSAGE_SEARCH_SCROLL_BYTES]; /* out: text; empty: all was searched */
+
+    /* private */
+    struct message_search_run *run;
+};
+
+/* Who submits keeps the node from being destroyed until done. */
+void message_search_submit(struct compute_node *node, struct message_search *op);
+/* Nobody waits for it any more. Done still comes. */
+void message_search_cancel(struct message_search *op);

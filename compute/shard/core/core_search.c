@@ -1,0 +1,470 @@
+/* Core. One step of a search (net/proto/search.h), as the verb ASK_SEARCH.
+ *
+ * By id, key and place it follows the chain of INDEX records from the newest back (log_index.h),
+ * and reads the runs whose filter may have a term. What no INDEX tells of is read whole: the open
+ * run, a log of an earlier format, and all before an INDEX that is lost. By time it reads forward,
+ * and leaps as the queues' own indexes allow.
+ *
+ * Blocks are loaded as for a late consumer, so the tail stays in the cache. A turn looks at few
+ * records, and a step at few blocks. The cursor may come from a client: whatever it says, only this
+ * log is read, and each step goes forward in a run or back in the chain. */
+#include "base/assert.h"
+#include "compute/shard/core/core_ask.h"
+#include "compute/shard/core/order.h"
+
+#define STEP_BLOCKS_MAX    4096u
+#define STEP_LOADS_MAX     128u
+#define STEP_BYTES_MAX     (32u << 20)  /* raw, of the blocks that were looked at */
+#define STEP_ANSWER_BYTES  (512u << 10) /* no further hit above it */
+#define BLOCK_RECORDS_LIKE 8u           /* a block costs a turn as much as so many records */
+
+static_assert(STEP_ANSWER_BYTES + BLOCK_RAW_BYTES_MAX + KIB(256) <= ASK_ANSWER_BYTES_MAX,
+    "the largest message fits behind it");
+
+struct search {
+    struct shard_core *core; /* borrowed */
+    struct ask_work *work;   /* borrowed */
+    bool is_begun;
+    struct search_query query;
+    struct search_cursor cursor;
+    struct search_effort effort;
+    uint32_t terms[SEARCH_PLACES_MAX];
+    uint32_t term_count;
+    uint32_t hit_count, load_count;
+    uint64_t raw_bytes;
+    uint64_t turn_records;
+};
+
+static uint64_t floor_of(const struct search *search)
+{
+    return u64_max(search->query.floor, search->core->state.trim);
+}
+
+static uint64_t end_of_log(const struct shard_core *core)
+{
+    return core->next_position + (core->open != NULL ? 1 : 0);
+}
+
+static bool is_page_full(const struct search *search)
+{
+    return search->hit_count >= search->query.hit_max ||
+           search->work->answer.used_bytes >= STEP_ANSWER_BYTES;
+}
+
+/* ---- hits ------------------------------------------------------------------------------------ */
+
+static void hit_write(struct search *search, struct search_hit hit)
+{
+    hit.owner = search->cursor.owner;
+    search_hit_encode(
+        core_ask_answer(search->work, SEARCH_ITEM_BYTES_MAX + hit.record.size_bytes), &hit);
+    search->hit_count++;
+}
+
+static void hit_write_record(
+    struct search *search, struct search_hit hit, const struct record *record)
+{
+    size_t size_bytes = record_bytes(record);
+    struct writer out = writer_make(mem_realloc(search->core->mem, NULL, size_bytes), size_bytes);
+
+    record_encode(&out, record);
+    ASSERT(!out.failed);
+    hit.record = writer_slice(&out);
+    hit_write(search, hit);
+    mem_free(search->core->mem, out.base);
+}
+
+/* The record under the cursor; a long body is cut. */
+static enum status hit_add(struct search *search, struct bytes raw, const struct record *record)
+{
+    struct search_hit hit = {
+        .position = search->cursor.position, .number = search->cursor.number, .record = raw
+    };
+    struct record cut;
+
+    if (record_has_message(record->type))
+        hit.body_bytes = record->message.body.size_bytes;
+    if (hit.body_bytes <= search->query.body_bytes_max) {
+        hit_write(search, hit);
+        return STATUS_OK;
+    }
+    arena_reset(&search->work->arena);
+    TRY(search_hit_record(&hit, &search->work->arena, &cut));
+    cut.message.body.size_bytes = search->query.body_bytes_max;
+    hit_write_record(search, hit, &cut);
+    return STATUS_OK;
+}
+
+/* From here on the log is this owner's. */
+static void owner_change(struct search *search, const struct record_owner *owner)
+{
+    search->cursor.owner = *owner;
+    if (search->query.by == SEARCH_BY_PLACE && owner->position > floor_of(search))
+        hit_write_record(search, (struct search_hit){ .position = owner->position },
+            &(struct record){ .type = RECORD_OWNER, .time_ms = owner->time_ms, .owner = *owner });
+}
+
+/* ---- what matches ---------------------------------------------------------------------------- */
+
+static bool is_in_time(const struct search_query *query, const struct record_message *message)
+{
+    return message->store_time_ms >= query->from_ms &&
+           (query->to_ms == 0 || message->store_time_ms <= query->to_ms);
+}
+
+static bool has_key(const struct record_message *message, struct bytes wanted)
+{
+    struct reader keys = search_keys(message);
+    struct bytes key;
+
+    for (uint32_t i = 0; i < message->key_count; i++) {
+        if (reader_blob(&keys, RECORD_TEXT_BYTES_MAX, &key) == STATUS_OK &&
+            bytes_equal(key, wanted))
+            return true;
+    }
+    return false;
+}
+
+static bool names_place(const struct search_query *query, const struct record *record)
+{
+    struct search_place named[SEARCH_NAMED_MAX];
+    uint32_t count = search_named(record, named);
+
+    for (uint32_t i = 0; i < count; i++) {
+        for (uint32_t k = 0; k < query->place_count; k++) {
+            if (search_place_equal(named[i], query->places[k]))
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool is_listed(struct topic_id wanted, struct topic_id topic, uint32_t queue)
+{
+    return search_topic_of(topic).value == wanted.value && search_is_readable(topic) &&
+           !queue_is_resent(queue);
+}
+
+static bool matches(const struct search_query *query, const struct record *record)
+{
+    const struct record_message *message = &record->message;
+
+    if (query->by == SEARCH_BY_PLACE)
+        return names_place(query, record);
+    if (!record_has_message(record->type) || !is_in_time(query, message))
+        return false;
+    if (query->by == SEARCH_BY_TIME)
+        return is_listed(query->topic, message->topic, message->queue);
+    if (query->topic.value != 0 && search_topic_of(message->topic).value != query->topic.value)
+        return false;
+    return query->by == SEARCH_BY_ID ? bytes_equal(message->message_id, query->text)
+                                     : has_key(message, query->text);
+}
+
+/* ---- by time --------------------------------------------------------------------------------- */
+
+static void time_begin(struct search *search)
+{
+    const struct shard_state *state = &search->core->state;
+    struct search_cursor *cursor = &search->cursor;
+    uint32_t count = 0;
+
+    *cursor = (struct search_cursor){ .position = end_of_log(search->core) };
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct shard_queue *queue = state->queues[i];
+
+        if (!is_listed(search->query.topic, queue->topic, queue->queue) ||
+            queue->index.count == 0 || queue->last_time_ms < search->query.from_ms)
+            continue;
+        const struct queue_index_entry *entry =
+            queue_index_find_time(&queue->index, search->query.from_ms);
+        if (entry == NULL)
+            entry = queue_index_first(&queue->index);
+        cursor->position = u64_min(cursor->position, entry->position);
+        cursor->end = u64_max(cursor->end, queue->last_position + 1);
+        if (count < SEARCH_PLACES_MAX)
+            cursor->marks[count] =
+                (struct search_place){ queue->topic, queue->queue, entry->offset };
+        count++;
+    }
+    cursor->mark_count = count <= SEARCH_PLACES_MAX ? count : 0;
+}
+
+/* To the first block that may have the next message of a queue. */
+static void time_leap(struct search *search)
+{
+    struct search_cursor *cursor = &search->cursor;
+    uint64_t next = cursor->end;
+
+    for (uint32_t i = 0; i < cursor->mark_count; i++) {
+        const struct search_place *mark = &cursor->marks[i];
+        const struct shard_queue *queue =
+            shard_state_queue(&search->core->state, mark->topic, mark->queue);
+
+        if (queue != NULL && mark->offset < queue->next_offset)
+            next = u64_min(next, core_find_from(queue, mark->offset).position);
+    }
+    if (cursor->mark_count > 0 && next > cursor->position) {
+        cursor->position = next;
+        cursor->number = 0;
+    }
+}
+
+/* A message of a time that was set back since says nothing about those behind it. */
+static void time_pass(struct search *search, const struct record_message *message)
+{
+    struct search_cursor *cursor = &search->cursor;
+
+    for (uint32_t i = 0; i < cursor->mark_count; i++) {
+        struct search_place *mark = &cursor->marks[i];
+
+        if (mark->topic.value == message->topic.value && mark->queue == message->queue)
+            mark->offset = u64_max(mark->offset, message->offset + 1);
+    }
+    if (search->query.to_ms != 0 && message->store_time_ms > search->query.to_ms &&
+        message->store_time_ms <= search->core->state.time_ms)
+        cursor->end = cursor->position + 1;
+}
+
+/* ---- blocks ---------------------------------------------------------------------------------- */
+
+/* OK and NULL: every copy of it is bad. */
+static enum status block_get(struct search *search, uint64_t position, const struct raw_block **out)
+{
+    *out = shard_core_block(search->core, position);
+    if (*out != NULL) {
+        search->raw_bytes += (*out)->raw_bytes;
+        search->turn_records += BLOCK_RECORDS_LIKE;
+        return STATUS_OK;
+    }
+    search->load_count++;
+    enum status status = core_ask_load(search->core, search->work, position);
+    search->effort.unread_count += status == STATUS_CORRUPT;
+    return status == STATUS_CORRUPT ? STATUS_OK : status;
+}
+
+/* From the cursor's record on, until the block ends or the page is full. */
+static enum status block_scan(struct search *search, const struct raw_block *block)
+{
+    struct search_cursor *cursor = &search->cursor;
+    struct reader in = { bytes_make(block->raw, block->raw_bytes) };
+    struct record_frame frame;
+    struct record record;
+
+    for (uint32_t number = 0; reader_left(&in) > 0; number++) {
+        const uint8_t *begin = in.rest.base;
+
+        TRY(record_next(&in, &frame));
+        if (number < cursor->number)
+            continue;
+        cursor->number = number;
+        if (is_page_full(search))
+            return STATUS_OK;
+        search->turn_records++;
+        TRY(record_decode(&frame, &record));
+        if (record.type == RECORD_OWNER && record.owner.epoch != cursor->owner.epoch)
+            owner_change(search, &record.owner); /* in a run that no INDEX tells of */
+        if (search->query.by == SEARCH_BY_TIME && record_has_message(record.type))
+            time_pass(search, &record.message);
+        if (matches(&search->query, &record))
+            TRY(hit_add(search, bytes_make(begin, frame.size_bytes), &record));
+    }
+    search->effort.block_count++;
+    cursor->position++;
+    cursor->number = 0;
+    return STATUS_OK;
+}
+
+static enum status run_step(struct search *search)
+{
+    const struct raw_block *block;
+
+    TRY(block_get(search, search->cursor.position, &block));
+    if (block != NULL)
+        return block_scan(search, block) == STATUS_OK ? STATUS_OK : STATUS_CORRUPT;
+    search->cursor.position++;
+    search->cursor.number = 0;
+    return STATUS_OK;
+}
+
+/* ---- the chain ------------------------------------------------------------------------------- */
+
+/* The run that ends before `end`; `filter` is its. */
+static void run_enter(struct search *search, const struct record_index *index, uint64_t end)
+{
+    uint64_t first = index->previous == 0 ? 0 : index->previous - 1;
+    bool may_have = false;
+
+    for (uint32_t i = 0; i < search->term_count; i++)
+        may_have |= log_index_may_have(index->filter, search->terms[i]);
+    search->cursor = (struct search_cursor){ .position = may_have ? first : end,
+        .end = end,
+        .previous = index->previous,
+        .owner = index->owner };
+    if (index->owner.epoch != 0 && index->owner.position == first)
+        owner_change(search, &index->owner);
+}
+
+/* It is the block's first record, or the second behind an OWNER. */
+static bool index_find(const struct raw_block *block, struct record *out)
+{
+    struct reader in = { bytes_make(block->raw, block->raw_bytes) };
+    struct record_frame frame;
+
+    for (int i = 0; i < 2 && record_next(&in, &frame) == STATUS_OK; i++) {
+        if (frame.type == RECORD_INDEX)
+            return record_decode(&frame, out) == STATUS_OK &&
+                   out->index.previous <= block->position;
+    }
+    return false;
+}
+
+static enum status chain_step(struct search *search)
+{
+    uint64_t position = search->cursor.previous - 1;
+    const struct raw_block *block;
+    struct record record;
+    enum status status = block_get(search, position, &block);
+
+    search->work->op->head.wait.is_one_block = status == STATUS_AGAIN;
+    TRY(status);
+    search->effort.filter_count++;
+    if (block == NULL || !index_find(block, &record))
+        run_enter(search, &(struct record_index){ 0 }, position);
+    else if (record.time_ms < search->query.from_ms)
+        search->cursor.previous = 0; /* all before it is too old */
+    else
+        run_enter(search, &record.index, position);
+    return STATUS_OK;
+}
+
+/* ---- the first step -------------------------------------------------------------------------- */
+
+static struct search_standing standing_of(
+    const struct search *search, const struct consumption *group, struct search_place place)
+{
+    const struct order_lane *lane =
+        group->order == NULL ? NULL : order_find(group->order, search->query.lane);
+    const struct unacked *unacked = consumption_find(group, place.offset);
+    struct search_standing standing = { .place = place, .group = group->group };
+
+    standing.state = place.offset >= group->next ? SEARCH_READY : SEARCH_DONE;
+    if (lane != NULL && lane->waiting_count > 0 && place.offset >= lane->from &&
+        place.offset <= lane->last)
+        standing.state = lane->out_count > 0 ? SEARCH_HELD : SEARCH_READY;
+    if (unacked == NULL)
+        return standing;
+    standing.state = unacked->by_time.key > search->core->now_ms ? SEARCH_IN_FLIGHT : SEARCH_DUE;
+    standing.attempt = unacked->attempt;
+    standing.visible_at_ms = unacked->by_time.key;
+    return standing;
+}
+
+static void standings_write(struct search *search)
+{
+    uint32_t left = SEARCH_STANDINGS_MAX;
+
+    for (uint32_t i = 0; i < search->query.place_count; i++) {
+        struct search_place place = search->query.places[i];
+        const struct shard_queue *queue =
+            shard_state_queue(&search->core->state, place.topic, place.queue);
+
+        if (queue == NULL || place.offset >= queue->next_offset || place.offset < queue->min_offset)
+            continue;
+        for (uint32_t k = 0; k < queue->group_count && left > 0; k++, left--) {
+            struct search_standing standing = standing_of(search, queue->groups[k], place);
+
+            search_standing_encode(core_ask_answer(search->work, SEARCH_ITEM_BYTES_MAX), &standing);
+        }
+    }
+}
+
+static uint64_t oldest_ms(const struct shard_state *state)
+{
+    uint64_t time_ms = UINT64_MAX;
+
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct queue_index_entry *first = queue_index_first(&state->queues[i]->index);
+
+        if (first != NULL)
+            time_ms = u64_min(time_ms, first->time_ms);
+    }
+    return time_ms == UINT64_MAX ? 0 : time_ms;
+}
+
+static enum status search_begin(struct search *search)
+{
+    const struct shard_core *core = search->core;
+    const struct log_index *index = &core->state.index;
+    struct search_query *query = &search->query;
+
+    TRY(search_query_decode(search->work->request, query));
+    search->is_begun = true;
+    search->effort.oldest_ms = oldest_ms(&core->state);
+    if (query->by != SEARCH_BY_PLACE)
+        search->terms[search->term_count++] = log_index_text_term(query->text);
+    for (uint32_t i = 0; query->by == SEARCH_BY_PLACE && i < query->place_count; i++)
+        search->terms[search->term_count++] = log_index_place_term(query->places[i]);
+    if (query->cursor.size_bytes > 0) {
+        TRY(search_cursor_decode(query->cursor, &search->cursor));
+        if (u64_max(search->cursor.end, search->cursor.previous) <= end_of_log(core))
+            return STATUS_OK;
+        return STATUS_INVALID; /* of another log: an owner that was replaced answers nothing */
+    }
+    if (query->by == SEARCH_BY_TIME) {
+        time_begin(search);
+        return STATUS_OK;
+    }
+    if (query->by == SEARCH_BY_PLACE)
+        standings_write(search);
+    run_enter(search, &(struct record_index){ .previous = index->last, .owner = index->owner },
+        end_of_log(core));
+    return STATUS_OK;
+}
+
+/* ---- the whole ------------------------------------------------------------------------------- */
+
+/* Over what was trimmed or is not wanted. True: nothing is left. */
+static bool cursor_settle(struct search *search)
+{
+    struct search_cursor *cursor = &search->cursor;
+    uint64_t floor = floor_of(search);
+
+    if (cursor->position < floor) {
+        cursor->position = floor;
+        cursor->number = 0;
+        if (BUG(search->core, trimmed_run_skipped) && search->core->state.trim > 0)
+            cursor->position = cursor->end;
+    }
+    if (search->query.by == SEARCH_BY_TIME)
+        time_leap(search);
+    return cursor->position >= cursor->end && cursor->previous <= floor + 1;
+}
+
+static bool is_step_over(const struct search *search)
+{
+    return is_page_full(search) || search->raw_bytes >= STEP_BYTES_MAX ||
+           search->load_count > STEP_LOADS_MAX ||
+           search->effort.block_count + search->effort.filter_count >= STEP_BLOCKS_MAX;
+}
+
+enum status core_ask_search(struct shard_core *core, struct ask_work *work)
+{
+    struct search *search = (struct search *)core_ask_state(work, sizeof(*search));
+    bool is_done;
+
+    search->core = core;
+    search->work = work;
+    search->turn_records = 0;
+    work->op->head.wait.is_one_block = false;
+    if (!search->is_begun)
+        TRY(search_begin(search));
+    while (!(is_done = cursor_settle(search)) && !is_step_over(search)) {
+        if (search->turn_records >= SHARD_SCAN_MAX)
+            return STATUS_AGAIN;
+        TRY(search->cursor.position < search->cursor.end ? run_step(search) : chain_step(search));
+    }
+    search_end_encode(core_ask_answer(work, SEARCH_ITEM_BYTES_MAX), &search->effort,
+        is_done ? NULL : &search->cursor);
+    return STATUS_OK;
+}

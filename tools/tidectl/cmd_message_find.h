@@ -1,0 +1,47 @@
+/* The verbs of `tidectl message` that read the logs. They ask as an operator, not as a client. */
+#pragma once
+
+#include "tools/tidectl/tool_search.h"
+
+#define MESSAGE_LIMIT_DEFAULT 32u
+#define MESSAGE_LIMIT_MAX     10000u
+#define MESSAGE_LISTED_BYTES  256u /* of a body in a list */
+
+extern const struct tool_flag cmd_message_id_flags[], cmd_message_query_flags[],
+    cmd_message_dlq_flags[];
+
+int cmd_message_show(struct tool *tool, const struct tool_args *args);
+int cmd_message_query(struct tool *tool, const struct tool_args *args);
+int cmd_message_story(struct tool *tool, const struct tool_args *args);
+int cmd_message_dlq(struct tool *tool, const struct tool_args *args);
+
+/* ---- what they share ------------------------------------------------------------------------- */
+
+struct message_row {
+    struct json_value *json;
+    uint64_t time_ms, position;
+    uint32_t shard, number;
+    bool is_readable;
+};
+
+/* Messages that were found, to be shown by their times. */
+struct message_list {
+    struct mem *mem; /* in; the rest is zero at first */
+    struct message_row *rows;
+    uint32_t count, capacity;
+    uint32_t shard_counts[SHARDS_PER_INSTANCE_MAX];
+};
+
+/* Returns its JSON, borrowed. */
+struct json_value *cmd_message_list_add(struct message_list *list, const struct tool_search *search,
+    uint32_t shard, const struct search_hit *hit, const struct record *record);
+/* An object: "messages", the oldest `limit`, and "more". The list is gone after it. */
+struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limit);
+/* These give an enum tool_exit. The flag --limit. */
+int cmd_message_limit(const struct tool_args *args, uint32_t *out);
+/* A search by the id that is the first word, with cmd_message_id_flags. `what` has 128 bytes. */
+int cmd_message_by_id(
+    struct tool *tool, const struct tool_args *args, char *what, struct tool_search *out);
+/* Of a hit of such a search: where it was sent, older logs need not be read. */
+void cmd_message_narrow(struct tool_search *search, const struct record *record);
+int cmd_message_no_id(const struct tool_search *search);

@@ -1,0 +1,281 @@
+/* tidectl message story: searches until core/story.h has all, and words it. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/proto/transaction.h"
+#include "tools/tidectl/cmd_message_find.h"
+#include "tools/tidectl/core/story.h"
+
+#define DETAIL_BYTES 512
+
+struct shard_standing {
+    uint32_t shard;
+    struct search_standing standing;
+};
+
+struct telling {
+    struct tool *tool;
+    struct story story;
+    struct shard_standing *standings;
+    uint32_t standing_count;
+};
+
+static bool on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record)
+{
+    struct telling *telling = (struct telling *)search->context;
+
+    if (search->query.by == SEARCH_BY_ID)
+        cmd_message_narrow(search, record);
+    story_add(&telling->story, shard, hit, record);
+    return !telling->story.is_cut;
+}
+
+static void on_standing(
+    struct tool_search *search, uint32_t shard, const struct search_standing *standing)
+{
+    struct telling *telling = (struct telling *)search->context;
+
+    if (telling->standing_count < SEARCH_STANDINGS_MAX)
+        telling->standings[telling->standing_count++] = (struct shard_standing){ shard, *standing };
+}
+
+/* ---- words ----------------------------------------------------------------------------------- */
+
+/* Of an object with tool_search_put_place(). */
+static void place_text(const struct json_value *object, char *out, size_t out_bytes)
+{
+    const char *topic = json_get_text(object, "topic", "");
+    uint64_t queue = json_get_u64(object, "queue", UINT64_MAX);
+
+    if (queue == UINT64_MAX)
+        (void)text_format(out, out_bytes, "%s", topic);
+    else
+        (void)text_format(out, out_bytes, "%s, queue %" PRIu64 ", offset %" PRIu64, topic, queue,
+            json_get_u64(object, "offset", 0));
+}
+
+/* Of what happens before a group can get it. */
+static void early_text(
+    const struct story_event *event, const char *place, const char *until, char *out)
+{
+    static const char *const deciders[] = { [TRANSACTION_BY_PRODUCER] = "a producer",
+        [TRANSACTION_BY_OPERATOR] = "an operator",
+        [TRANSACTION_BY_CHECKS] = "the server, after the last check",
+        [TRANSACTION_BY_LOSS] = "the server, since its block was lost" };
+    const char *by = api_json_word(deciders, ARRAY_COUNT(deciders), event->by);
+
+    if (event->kind == STORY_WAITING)
+        (void)text_format(out, DETAIL_BYTES, "sent to %s, to be delivered at %s", place, until);
+    else if (event->kind == STORY_CARRIED)
+        (void)text_format(out, DETAIL_BYTES, "it still waits, and was written again");
+    else if (event->kind == STORY_RECALLED)
+        (void)text_format(out, DETAIL_BYTES, "it is never delivered");
+    else if (event->kind == STORY_DUE)
+        (void)text_format(out, DETAIL_BYTES, "now in %s", place);
+    else if (event->kind == STORY_HALF)
+        (void)text_format(out, DETAIL_BYTES, "sent to %s, in a transaction", place);
+    else if (event->kind == STORY_CHECKED)
+        (void)text_format(out, DETAIL_BYTES, "%u known to have reached a producer; the next at %s",
+            event->count, until);
+    else if (event->kind == STORY_COMMITTED)
+        (void)text_format(out, DETAIL_BYTES, "by %s; now in %s", by, place);
+    else
+        (void)text_format(out, DETAIL_BYTES, "by %s", by);
+}
+
+static void detail_text(const struct story_event *event, const char *place, char *out)
+{
+    char until[TEXT_TIME_BYTES];
+
+    text_time(event->until_ms, until);
+    switch ((int)event->kind) {
+    case STORY_SENT:
+        (void)text_format(out, DETAIL_BYTES, "to %s", place);
+        return;
+    case STORY_DELIVERED:
+        (void)text_format(out, DETAIL_BYTES, "attempt %u, invisible until %s%s%s", event->attempt,
+            until, topic_is_dead(event->place.topic) ? ", from " : "",
+            topic_is_dead(event->place.topic) ? place : "");
+        return;
+    case STORY_RENEWED:
+        (void)text_format(out, DETAIL_BYTES, "attempt %u, renewal %u, invisible until %s",
+            event->attempt, event->count, until);
+        return;
+    case STORY_NACKED:
+        (void)text_format(
+            out, DETAIL_BYTES, "attempt %u, visible again at %s", event->attempt, until);
+        return;
+    case STORY_ACKNOWLEDGED:
+        (void)text_format(out, DETAIL_BYTES, "attempt %u", event->attempt);
+        return;
+    case STORY_DEAD:
+        (void)text_format(out, DETAIL_BYTES, "after attempt %u, to %s", event->attempt, place);
+        return;
+    case STORY_RESENT:
+        (void)text_format(out, DETAIL_BYTES, "to %s, for this group alone", place);
+        return;
+    case STORY_RESET:
+        (void)text_format(out, DETAIL_BYTES, "to offset %" PRIu64 ", %s", event->from.offset,
+            event->from.offset > event->place.offset ? "behind it" : "so it is to come");
+        return;
+    case STORY_MOVED:
+        (void)text_format(out, DETAIL_BYTES, "its shard came from %s, epoch %" PRIu64,
+            event->before[0] != 0 ? event->before : "an owner that the log does not name",
+            event->owner.epoch);
+        return;
+    case STORY_REOPENED:
+        (void)text_format(
+            out, DETAIL_BYTES, "its shard was opened again, epoch %" PRIu64, event->owner.epoch);
+        return;
+    default:
+        early_text(event, place, until, out);
+    }
+}
+
+static struct json_value *event_json(const struct tool_meta *meta, const struct story_event *event)
+{
+    struct json_value *object = json_make_object();
+    char place[DETAIL_BYTES], detail[DETAIL_BYTES] = "";
+
+    api_json_put_time(object, "at", event->time_ms);
+    json_put_text(object, "event", story_word(event->kind));
+    json_put_text(object, "node", event->owner.name[0] == 0 ? NULL : event->owner.name);
+    json_put_u64(object, "epoch", event->owner.epoch);
+    tool_search_put_position(meta, object, event->shard, event->position);
+    tool_search_put_group(meta, object, event->group);
+    tool_search_put_place(meta, object, event->place);
+    if (event->attempt != 0)
+        json_put_u64(object, "attempt", event->attempt);
+    if (event->until_ms != 0)
+        api_json_put_time(object, "until", event->until_ms);
+    if (event->kind == STORY_MOVED)
+        json_put_text(object, "from", event->before[0] == 0 ? NULL : event->before);
+    place_text(object, place, sizeof(place));
+    detail_text(event, place, detail);
+    json_put_text(object, "detail", detail);
+    return object;
+}
+
+/* Returns the state's word. */
+static const char *standing_text(
+    const struct story *story, const struct shard_standing *at, char *detail)
+{
+    const struct search_standing *standing = &at->standing;
+    const struct story_event *end = story_end_of(story, at->shard, standing);
+    char time[TEXT_TIME_BYTES];
+
+    text_time(standing->visible_at_ms, time);
+    switch (standing->state) {
+    case SEARCH_READY:
+        (void)text_format(detail, DETAIL_BYTES, "the group has not come to it");
+        return "ready";
+    case SEARCH_IN_FLIGHT:
+        (void)text_format(
+            detail, DETAIL_BYTES, "attempt %u, invisible until %s", standing->attempt, time);
+        return "inflight";
+    case SEARCH_DUE:
+        (void)text_format(
+            detail, DETAIL_BYTES, "after attempt %u, visible since %s", standing->attempt, time);
+        return "ready";
+    case SEARCH_HELD:
+        (void)text_format(detail, DETAIL_BYTES, "behind an earlier message of its message group");
+        return "waiting";
+    case SEARCH_DONE:
+        break;
+    }
+    if (end != NULL)
+        return story_word(end->kind);
+    (void)text_format(
+        detail, DETAIL_BYTES, "its filter left it out, or the group began or was set behind it");
+    return "passed";
+}
+
+static struct json_value *standing_json(
+    const struct telling *telling, const struct shard_standing *at)
+{
+    struct json_value *object = json_make_object();
+    char detail[DETAIL_BYTES] = "";
+
+    tool_search_put_group(telling->tool->service, object, at->standing.group);
+    tool_search_put_place(telling->tool->service, object, at->standing.place);
+    json_put_text(object, "state", standing_text(&telling->story, at, detail));
+    json_put_text(object, "detail", detail);
+    return object;
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
+
+static const struct tool_column event_columns[] = {
+    { "TIME", "at", NULL },
+    { "EVENT", "event", NULL },
+    { "GROUP", "group", NULL },
+    { "NODE", "node", tool_search_cell_text },
+    { "SHARD", "shard", NULL },
+    { "POSITION", "position", NULL },
+    { "DETAIL", "detail", tool_search_cell_text },
+    { 0 },
+};
+
+static const struct tool_column standing_columns[] = {
+    { "GROUP", "group", NULL },
+    { "TOPIC", "topic", NULL },
+    { "NOW", "state", NULL },
+    { "DETAIL", "detail", NULL },
+    { 0 },
+};
+
+static int print(const struct telling *telling)
+{
+    struct tool *tool = telling->tool;
+    struct json_value *object = json_make_object();
+    struct json_value *events = json_make_array(), *groups = json_make_array();
+
+    for (uint32_t i = 0; i < telling->story.event_count; i++)
+        json_append(events, event_json(tool->service, &telling->story.events[i]));
+    for (uint32_t i = 0; i < telling->standing_count; i++)
+        json_append(groups, standing_json(telling, &telling->standings[i]));
+    json_put_bytes(object, "messageId", telling->story.id);
+    json_put(object, "events", events);
+    json_put(object, "groups", groups);
+    json_put_bool(object, "more", telling->story.is_cut);
+    if (telling->story.is_cut)
+        tool_say("note: it has more than %u events or %u copies; the rest is left out",
+            STORY_EVENTS_MAX, STORY_COPIES_MAX);
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    tool_print_table(tool, event_columns, events);
+    printf("\n%s", telling->standing_count == 0 ? "No group can receive it now.\n" : "");
+    if (telling->standing_count > 0)
+        tool_print_table(tool, standing_columns, groups);
+    json_release(object);
+    return TOOL_DONE;
+}
+
+int cmd_message_story(struct tool *tool, const struct tool_args *args)
+{
+    struct telling telling = { .tool = tool };
+    struct tool_search search;
+    char what[128];
+    int code = cmd_message_by_id(tool, args, what, &search);
+
+    search.on_hit = on_hit;
+    search.on_standing = on_standing;
+    search.context = &telling;
+    story_init(&telling.story, tool->mem, search.query.text);
+    telling.standings = (struct shard_standing *)mem_alloc(
+        tool->mem, SEARCH_STANDINGS_MAX * sizeof(*telling.standings));
+    if (code == TOOL_DONE)
+        code = tool_search_run(&search);
+    if (code == TOOL_DONE && telling.story.event_count == 0)
+        code = cmd_message_no_id(&search);
+    while (code == TOOL_DONE && story_next(&telling.story, &search.shard, &search.query))
+        code = tool_search_run(&search);
+    story_finish(&telling.story);
+    if (code == TOOL_DONE)
+        code = tool_search_check(&search, print(&telling));
+    story_deinit(&telling.story);
+    mem_free(tool->mem, telling.standings);
+    return code;
+}

@@ -1,0 +1,349 @@
+/* See story.h. */
+#include "tools/tidectl/core/story.h"
+
+#include <stdlib.h>
+
+#include "compute/shard/core/order.h"
+
+#define EVENTS_FIRST 16u
+
+const char *story_word(enum story_kind kind)
+{
+    static const char *const words[] = {
+        [STORY_SENT] = "sent",
+        [STORY_WAITING] = "waiting",
+        [STORY_CARRIED] = "carried",
+        [STORY_RECALLED] = "recalled",
+        [STORY_DUE] = "due",
+        [STORY_HALF] = "half",
+        [STORY_CHECKED] = "checked",
+        [STORY_COMMITTED] = "committed",
+        [STORY_ROLLED_BACK] = "rolled-back",
+        [STORY_DELIVERED] = "delivered",
+        [STORY_RENEWED] = "renewed",
+        [STORY_NACKED] = "nacked",
+        [STORY_ACKNOWLEDGED] = "acknowledged",
+        [STORY_DEAD] = "dead-lettered",
+        [STORY_RESENT] = "resent",
+        [STORY_RESET] = "reset",
+        [STORY_MOVED] = "moved",
+        [STORY_REOPENED] = "reopened",
+    };
+
+    return words[kind];
+}
+
+void story_init(struct story *story, struct mem *mem, struct bytes id)
+{
+    *story = (struct story){ .id = id, .mem = mem };
+    story->copies = (struct story_copy *)mem_alloc(mem, STORY_COPIES_MAX * sizeof(*story->copies));
+}
+
+void story_deinit(struct story *story)
+{
+    mem_free(story->mem, story->events);
+    mem_free(story->mem, story->copies);
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+static void event_add(struct story *story, struct story_event event, enum story_kind kind)
+{
+    story->is_cut |= story->event_count == STORY_EVENTS_MAX;
+    if (story->event_count == STORY_EVENTS_MAX)
+        return;
+    if (story->event_count == story->event_capacity) {
+        story->event_capacity = u32_max(EVENTS_FIRST, 2 * story->event_capacity);
+        story->events = (struct story_event *)mem_realloc(
+            story->mem, story->events, story->event_capacity * sizeof(event));
+    }
+    event.kind = kind;
+    story->events[story->event_count++] = event;
+}
+
+static struct story_copy *copy_find(
+    const struct story *story, uint32_t shard, struct search_place place)
+{
+    for (uint32_t i = 0; i < story->copy_count; i++) {
+        if (story->copies[i].shard == shard && search_place_equal(story->copies[i].place, place))
+            return &story->copies[i];
+    }
+    return NULL;
+}
+
+static void copy_add(struct story *story, const struct story_event *event, uint64_t lane)
+{
+    struct story_copy *known = copy_find(story, event->shard, event->place);
+
+    if (known != NULL) {
+        known->position = u64_min(known->position, event->position);
+        return;
+    }
+    story->is_cut |= story->copy_count == STORY_COPIES_MAX;
+    if (story->copy_count < STORY_COPIES_MAX)
+        story->copies[story->copy_count++] =
+            (struct story_copy){ event->shard, event->place, event->position, lane, false };
+}
+
+static void message_add(struct story *story, struct story_event event, const struct record *record)
+{
+    event.time_ms = record->message.store_time_ms;
+    event.place = search_place_of(&record->message);
+    if (record->type == RECORD_HALF) /* records go on naming it by its first offset */
+        event.place.offset = record->half.number;
+    copy_add(story, &event, order_key(&record->message));
+    switch ((int)record->type) {
+    case RECORD_TIMER:
+    case RECORD_CARRY:
+        event.until_ms = record->message.delivery_time_ms;
+        event_add(story, event, record->type == RECORD_TIMER ? STORY_WAITING : STORY_CARRIED);
+        return;
+    case RECORD_DUE:
+        event_add(story, event, STORY_DUE);
+        return;
+    case RECORD_HALF:
+        event_add(story, event, STORY_CARRIED);
+        return;
+    case RECORD_COMMIT:
+        event.by = record->half.by;
+        event_add(story, event, STORY_COMMITTED);
+        return;
+    case RECORD_MOVE:
+        event.group = record->move.group;
+        event.attempt = record->move.attempt;
+        event.from =
+            (struct search_place){ record->move.topic, record->move.queue, record->move.offset };
+        event_add(story, event, STORY_DEAD);
+        return;
+    case RECORD_RESEND:
+        event.group = record->move.group;
+        event_add(story, event, STORY_RESENT);
+        return;
+    default:
+        event_add(story, event, topic_is_half(event.place.topic) ? STORY_HALF : STORY_SENT);
+    }
+}
+
+static void consume_add(struct story *story, struct story_event event,
+    const struct record_consume *consume, enum story_kind kind)
+{
+    event.group = consume->group;
+    event.until_ms = consume->visible_at_ms;
+    for (uint32_t i = 0; i < consume->count; i++) {
+        event.place =
+            (struct search_place){ consume->topic, consume->queue, consume->entries[i].offset };
+        event.attempt = consume->entries[i].attempt;
+        if (copy_find(story, event.shard, event.place) != NULL)
+            event_add(story, event, kind);
+    }
+}
+
+/* A record that names one place, and no group. */
+static void named_add(struct story *story, struct story_event event, const struct record *record,
+    enum story_kind kind)
+{
+    struct search_place places[SEARCH_NAMED_MAX];
+
+    if (search_named(record, places) != 1 || copy_find(story, event.shard, places[0]) == NULL)
+        return;
+    event.place = places[0];
+    if (kind == STORY_ROLLED_BACK)
+        event.by = record->half.by;
+    if (kind == STORY_CHECKED) {
+        event.count = record->half.check_count;
+        event.until_ms = record->half.check_at_ms;
+    }
+    event_add(story, event, kind);
+}
+
+static void reset_add(struct story *story, struct story_event event, const struct record_offset *to)
+{
+    event.group = to->group;
+    event.from = (struct search_place){ to->topic, to->queue, to->offset };
+    for (uint32_t i = 0; i < story->copy_count; i++) {
+        const struct story_copy *copy = &story->copies[i];
+
+        event.place = copy->place;
+        if (copy->shard == event.shard && copy->position <= event.position &&
+            copy->place.topic.value == to->topic.value && copy->place.queue == to->queue)
+            event_add(story, event, STORY_RESET);
+    }
+}
+
+void story_add(
+    struct story *story, uint32_t shard, const struct search_hit *hit, const struct record *record)
+{
+    const struct story_event event = { .time_ms = record->time_ms,
+        .shard = shard,
+        .number = hit->number,
+        .position = hit->position,
+        .owner = hit->owner,
+        .count = 1 };
+
+    if (record_has_message(record->type)) {
+        if (bytes_equal(record->message.message_id, story->id))
+            message_add(story, event, record);
+        return;
+    }
+    switch ((int)record->type) {
+    case RECORD_OWNER:
+        event_add(story, event, STORY_MOVED);
+        return;
+    case RECORD_RECALL:
+        named_add(story, event, record, STORY_RECALLED);
+        return;
+    case RECORD_CHECK:
+        named_add(story, event, record, STORY_CHECKED);
+        return;
+    case RECORD_ROLLBACK:
+        named_add(story, event, record, STORY_ROLLED_BACK);
+        return;
+    case RECORD_RESET:
+        reset_add(story, event, &record->offset);
+        return;
+    case RECORD_DELIVERY:
+        consume_add(story, event, &record->consume, STORY_DELIVERED);
+        return;
+    case RECORD_RENEW:
+        consume_add(story, event, &record->consume, STORY_RENEWED);
+        return;
+    case RECORD_INVISIBLE:
+        consume_add(story, event, &record->consume, STORY_NACKED);
+        return;
+    case RECORD_ACK:
+        consume_add(story, event, &record->consume, STORY_ACKNOWLEDGED);
+        return;
+    default:
+        return;
+    }
+}
+
+bool story_next(struct story *story, uint32_t *shard, struct search_query *out)
+{
+    *out = (struct search_query){
+        .by = SEARCH_BY_PLACE, .floor = UINT64_MAX, .hit_max = SEARCH_HITS_MAX
+    };
+    for (uint32_t i = 0; i < story->copy_count && out->place_count + 2 <= SEARCH_PLACES_MAX; i++) {
+        struct story_copy *copy = &story->copies[i];
+
+        if (copy->is_followed ||
+            (out->place_count > 0 && (copy->shard != *shard || copy->lane != out->lane)))
+            continue;
+        copy->is_followed = true;
+        *shard = copy->shard;
+        out->lane = copy->lane;
+        out->floor = u64_min(out->floor, copy->position);
+        out->places[out->place_count++] = copy->place;
+        if (search_is_readable(copy->place.topic) && !topic_is_dead(copy->place.topic))
+            out->places[out->place_count++] =
+                (struct search_place){ copy->place.topic, copy->place.queue, SEARCH_WHOLE_QUEUE };
+    }
+    return out->place_count > 0;
+}
+
+/* ---- order ----------------------------------------------------------------------------------- */
+
+static int event_compare(const void *left, const void *right)
+{
+    const struct story_event *a = (const struct story_event *)left;
+    const struct story_event *b = (const struct story_event *)right;
+    const uint64_t keys[][2] = { { a->shard, b->shard }, { a->position, b->position },
+        { a->number, b->number }, { a->place.offset, b->place.offset } };
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        if (keys[i][0] != keys[i][1])
+            return keys[i][0] < keys[i][1] ? -1 : 1;
+    }
+    return 0;
+}
+
+static bool is_owner(const struct story_event *event)
+{
+    return event->kind == STORY_MOVED || event->kind == STORY_REOPENED;
+}
+
+static bool is_same_delivery(const struct story_event *a, const struct story_event *b)
+{
+    return a->shard == b->shard && a->group.value == b->group.value &&
+           search_place_equal(a->place, b->place);
+}
+
+/* A renewal takes the place of the one before it, if nothing but renewals lies between. */
+static void renewal_join(struct story_event *events, uint32_t *count, struct story_event *renewal)
+{
+    for (uint32_t i = *count; i-- > 0 && events[i].kind == STORY_RENEWED;) {
+        if (!is_same_delivery(&events[i], renewal))
+            continue;
+        renewal->count += events[i].count;
+        memmove(events + i, events + i + 1, (--*count - i) * sizeof(*events));
+        return;
+    }
+}
+
+/* A check has a record when it leaves, and one when it has arrived: the second takes its place. */
+static void check_join(const struct story_event *events, uint32_t *count, struct story_event *check)
+{
+    const struct story_event *before = *count == 0 ? NULL : &events[*count - 1];
+
+    if (before != NULL && before->kind == STORY_CHECKED && is_same_delivery(before, check) &&
+        before->count + 1 == check->count)
+        --*count;
+}
+
+static void owners_cut(const struct story_event *events, uint32_t *count)
+{
+    while (*count > 0 && is_owner(&events[*count - 1]))
+        --*count;
+}
+
+void story_finish(struct story *story)
+{
+    struct story_event *events = story->events;
+    uint32_t count = 0;
+
+    if (story->event_count > 0)
+        qsort(events, story->event_count, sizeof(*events), event_compare);
+    for (uint32_t i = 0; i < story->event_count; i++) {
+        struct story_event event = events[i];
+        bool is_first = count == 0 || events[count - 1].shard != event.shard;
+
+        if (is_first)
+            owners_cut(events, &count);
+        if (is_first ? is_owner(&event) : event_compare(&events[count - 1], &event) == 0)
+            continue;
+        if (is_owner(&event)) {
+            memcpy(event.before, events[count - 1].owner.name, sizeof(event.before));
+            event.kind = strcmp(event.before, event.owner.name) == 0 ? STORY_REOPENED : STORY_MOVED;
+        }
+        if (event.kind == STORY_RENEWED)
+            renewal_join(events, &count, &event);
+        if (event.kind == STORY_CHECKED)
+            check_join(events, &count, &event);
+        events[count++] = event;
+    }
+    owners_cut(events, &count);
+    story->event_count = count;
+}
+
+const struct story_event *story_end_of(
+    const struct story *story, uint32_t shard, const struct search_standing *standing)
+{
+    const struct story_event wanted = {
+        .shard = shard, .group = standing->group, .place = standing->place
+    };
+    const struct story_event *last = NULL;
+
+    for (uint32_t i = 0; i < story->event_count; i++) {
+        const struct story_event *event = &story->events[i];
+
+        if (event->kind == STORY_RESET && event->from.offset > event->place.offset)
+            continue; /* behind it: what it had done with it stays so */
+        if (event->kind == STORY_DEAD
+                ? event->shard == shard && event->group.value == standing->group.value &&
+                      search_place_equal(event->from, standing->place)
+                : event->kind != STORY_RESENT && is_same_delivery(event, &wanted))
+            last = event;
+    }
+    return last != NULL && (last->kind == STORY_ACKNOWLEDGED || last->kind == STORY_DEAD) ? last
+                                                                                          : NULL;
+}

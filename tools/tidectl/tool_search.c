@@ -1,0 +1,381 @@
+/* See tool_search.h. */
+#include "tools/tidectl/tool_search.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "tools/tidectl/message_from.h"
+#include "tools/tidectl/tool_ask.h"
+
+#define ARENA_BYTES_MAX (256u << 20)
+#define PROGRESS_MS     5000u
+#define CELL_BYTES      257
+#define BODY_CELL_BYTES 61
+#define DEAD_PREFIX     "%DLQ%"
+#define ENCODING_GZIP   2
+
+const struct tool_kind tool_search_kind = { "message", META_TABLE_TOPIC, true, NULL, NULL };
+
+/* ---- steps ----------------------------------------------------------------------------------- */
+
+struct kept_cursor {
+    size_t size_bytes; /* 0: the shard is done */
+    uint8_t bytes[SEARCH_CURSOR_BYTES_MAX];
+};
+
+static void effort_add(struct search_effort *sum, const struct search_effort *step)
+{
+    if (step->oldest_ms != 0 && (sum->oldest_ms == 0 || step->oldest_ms < sum->oldest_ms))
+        sum->oldest_ms = step->oldest_ms;
+    sum->filter_count += step->filter_count;
+    sum->block_count += step->block_count;
+    sum->unread_count += step->unread_count;
+}
+
+static enum status page_take(struct tool_search *search, const struct ask_answer *answer,
+    struct arena *arena, struct kept_cursor *cursors)
+{
+    struct search_page page;
+    bool goes_on = true;
+
+    if (answer->shard >= SHARDS_PER_INSTANCE_MAX)
+        return STATUS_INVALID;
+    TRY(search_page_decode(answer->bytes, arena, &page));
+    effort_add(&search->effort, &page.effort);
+    for (uint32_t i = 0; i < page.standing_count && search->on_standing != NULL; i++)
+        search->on_standing(search, answer->shard, &page.standings[i]);
+    for (uint32_t i = 0; i < page.hit_count && goes_on; i++) {
+        struct record record;
+
+        TRY(search_hit_record(&page.hits[i], arena, &record));
+        if (search->query.by != SEARCH_BY_PLACE && !record_has_message(record.type))
+            return STATUS_INVALID;
+        goes_on = search->on_hit(search, answer->shard, &page.hits[i], &record);
+    }
+    struct kept_cursor *kept = &cursors[answer->shard];
+    kept->size_bytes = goes_on ? page.cursor.size_bytes : 0;
+    return reader_copy(&(struct reader){ page.cursor }, kept->bytes, kept->size_bytes);
+}
+
+static int step(
+    struct tool_search *search, uint32_t shard, struct bytes cursor, struct kept_cursor *cursors)
+{
+    struct mem *mem = search->meta->tool->mem;
+    struct search_query query = search->query;
+    struct tool_asked asked;
+    struct arena arena;
+
+    query.cursor = cursor;
+    size_t size_bytes = search_query_bytes(&query);
+    struct writer out = writer_make(mem_alloc(mem, size_bytes), size_bytes);
+    search_query_encode(&out, &query);
+    ASSERT(!out.failed);
+    const struct ask_request request = { .instance = search->meta->instance.id,
+        .shard = shard,
+        .verb = ASK_SEARCH,
+        .bytes = writer_slice(&out) };
+    int code = tool_ask(search->meta, &request, search->what, &asked);
+    if (code == TOOL_DONE)
+        code = tool_ask_report(&request, &asked, STATUS_OK, search->what);
+    search->shard_count = u32_max(search->shard_count, asked.count);
+    arena_init(&arena, mem, ARENA_BYTES_MAX);
+    for (uint32_t i = 0; code == TOOL_DONE && i < asked.count; i++) {
+        if (page_take(search, &asked.answers[i], &arena, cursors) != STATUS_OK)
+            code = tool_fail(TOOL_FAILED, search->what, "use the tidectl of the cluster's version",
+                "the answer of shard %u cannot be read", asked.answers[i].shard);
+        arena_reset(&arena);
+    }
+    arena_deinit(&arena);
+    tool_ask_free(search->meta, &asked);
+    mem_free(mem, out.base);
+    return code;
+}
+
+int tool_search_run(struct tool_search *search)
+{
+    struct tool *tool = search->meta->tool;
+    uint64_t told_ns = env_now_ns(tool->env);
+
+    if (search->query.by <= SEARCH_BY_KEY &&
+        (search->query.text.size_bytes == 0 ||
+            search->query.text.size_bytes > RECORD_TEXT_BYTES_MAX))
+        return tool_fail(
+            TOOL_USAGE, "message", NULL, "an id or a key has 1 to %u bytes", RECORD_TEXT_BYTES_MAX);
+    struct kept_cursor *cursors =
+        (struct kept_cursor *)mem_alloc(tool->mem, SHARDS_PER_INSTANCE_MAX * sizeof(*cursors));
+    int code = step(search, search->shard, BYTES_NONE, cursors);
+    for (uint32_t k = 0, done_count = 0; code == TOOL_DONE && done_count < SHARDS_PER_INSTANCE_MAX;
+         k = (k + 1) % SHARDS_PER_INSTANCE_MAX) {
+        done_count = cursors[k].size_bytes == 0 ? done_count + 1 : 0;
+        if (done_count == 0)
+            code = step(search, k, bytes_make(cursors[k].bytes, cursors[k].size_bytes), cursors);
+        if (env_now_ns(tool->env) - told_ns < PROGRESS_MS * UINT64_C(1000000))
+            continue;
+        told_ns = env_now_ns(tool->env);
+        tool_say("searching: %" PRIu64 " filters and %" PRIu64 " blocks so far",
+            search->effort.filter_count, search->effort.block_count);
+    }
+    mem_free(tool->mem, cursors);
+    return code;
+}
+
+int tool_search_check(const struct tool_search *search, int code)
+{
+    if (search->effort.unread_count == 0)
+        return code;
+    return tool_fail(TOOL_FAILED, search->what, "tidectl cluster health names the damage",
+        "%" PRIu64 " blocks could not be read, so something may be missing",
+        search->effort.unread_count);
+}
+
+int tool_search_none(const struct tool_search *search, const char *none, const char *hint)
+{
+    const struct bytes name = search->meta->instance.name;
+    char time[TEXT_TIME_BYTES], kept[80] = "which hold no message";
+
+    text_time(search->effort.oldest_ms, time);
+    if (search->effort.oldest_ms != 0)
+        (void)text_format(kept, sizeof(kept), "which hold messages from %s on", time);
+    return tool_search_check(
+        search, tool_fail(TOOL_NOT_FOUND, search->what, hint,
+                    "%s; searched the logs of all %u shards of instance %.*s, %s", none,
+                    search->shard_count, (int)name.size_bytes, (const char *)name.base, kept));
+}
+
+/* ---- arguments ------------------------------------------------------------------------------- */
+
+int tool_search_topic(const struct tool_meta *meta, const char *name, struct topic_id *out)
+{
+    *out = (struct topic_id){ 0 };
+    if (name == NULL)
+        return TOOL_DONE;
+    bool is_dead = strncmp(name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
+    name += is_dead ? strlen(DEAD_PREFIX) : 0;
+    const struct meta_row *row = tool_view_find(
+        &meta->view, is_dead ? META_TABLE_GROUP : META_TABLE_TOPIC, meta->instance.id, name);
+    if (row == NULL)
+        return tool_meta_unknown(is_dead ? "group" : "topic", name);
+    *out = is_dead ? topic_dead(row->group.id) : row->topic.id;
+    return TOOL_DONE;
+}
+
+static bool time_parse(struct bytes text, uint64_t wall_ms, uint64_t *out)
+{
+    char word[64];
+    struct message_from from = { MESSAGE_FROM_EARLIEST, 0 };
+
+    if (!text_copy(word, sizeof(word), text) ||
+        (word[0] != 0 && message_from_parse(word, wall_ms, &from) != STATUS_OK))
+        return false;
+    *out = from.value;
+    return from.kind == MESSAGE_FROM_TIME || from.kind == MESSAGE_FROM_EARLIEST;
+}
+
+int tool_search_time(struct tool *tool, const struct tool_args *args, struct search_query *query)
+{
+    const char *text = tool_args_text(args, "time", "");
+    const char *dots = strstr(text, "..");
+    uint64_t wall_ms = env_wall_ms(tool->env);
+
+    if (!time_parse(bytes_make(text, dots == NULL ? strlen(text) : (size_t)(dots - text)), wall_ms,
+            &query->from_ms) ||
+        !time_parse(bytes_from_text(dots == NULL ? "" : dots + 2), wall_ms, &query->to_ms))
+        return tool_fail(TOOL_USAGE, "--time", "-15m, or 2026-12-18T04:42:00Z..-1h",
+            "%s is neither FROM nor FROM..TO", text);
+    if (query->to_ms != 0 && query->to_ms < query->from_ms)
+        return tool_fail(TOOL_USAGE, "--time", "FROM..TO", "%s ends before it begins", text);
+    return TOOL_DONE;
+}
+
+/* ---- JSON ------------------------------------------------------------------------------------ */
+
+static void name_of(const struct tool_meta *meta, enum meta_table table, uint64_t id,
+    const char *prefix, char out[TOOL_SEARCH_NAME_BYTES])
+{
+    (void)text_format(out, TOOL_SEARCH_NAME_BYTES, "%s(deleted, id %" PRIu64 ")", prefix, id);
+    for (const struct meta_row *row = tool_view_next(&meta->view, table, NULL); row != NULL;
+         row = tool_view_next(&meta->view, table, row)) {
+        bool is_topic = table == META_TABLE_TOPIC;
+        struct bytes name = is_topic ? row->topic.name : row->group.name;
+
+        if ((is_topic ? row->topic.id.value : row->group.id.value) == id)
+            (void)text_format(out, TOOL_SEARCH_NAME_BYTES, "%s%.*s", prefix, (int)name.size_bytes,
+                (const char *)name.base);
+    }
+}
+
+void tool_search_put_group(
+    const struct tool_meta *meta, struct json_value *object, struct group_id group)
+{
+    char name[TOOL_SEARCH_NAME_BYTES];
+
+    name_of(meta, META_TABLE_GROUP, group.value, "", name);
+    json_put_text(object, "group", group.value == 0 ? NULL : name);
+}
+
+void tool_search_put_place(
+    const struct tool_meta *meta, struct json_value *object, struct search_place place)
+{
+    struct topic_id topic = search_topic_of(place.topic);
+    char name[TOOL_SEARCH_NAME_BYTES];
+
+    if (topic_is_dead(topic))
+        name_of(meta, META_TABLE_GROUP, topic.value & ~TOPIC_DEAD_BIT, DEAD_PREFIX, name);
+    else
+        name_of(meta, META_TABLE_TOPIC, topic.value, "", name);
+    json_put_text(object, "topic", topic.value == 0 ? NULL : name);
+    json_put_text(object, "queue", NULL);
+    json_put_text(object, "offset", NULL);
+    if (topic.value == 0 || !search_is_readable(place.topic) || queue_is_resent(place.queue))
+        return;
+    json_put_u64(object, "queue", place.queue);
+    json_put_u64(object, "offset", place.offset);
+}
+
+void tool_search_put_position(
+    const struct tool_meta *meta, struct json_value *object, uint32_t shard, uint64_t position)
+{
+    char name[TOOL_SEARCH_NAME_BYTES];
+
+    (void)text_format(name, sizeof(name), "%.*s-s%u", (int)meta->instance.name.size_bytes,
+        (const char *)meta->instance.name.base, shard);
+    json_put_text(object, "shard", name);
+    json_put_u64(object, "position", position);
+}
+
+static bool is_text(struct bytes body)
+{
+    return text_is_utf8(body) && memchr(body.base, 0, body.size_bytes) == NULL;
+}
+
+static void put_body(struct mem *mem, struct json_value *object, struct bytes body, bool is_whole)
+{
+    for (int i = 0; !is_whole && i < 3 && body.size_bytes > 0 && !is_text(body); i++)
+        body.size_bytes--; /* it may be cut within a character */
+    if (is_text(body))
+        json_put_bytes(object, is_whole ? "body" : "bodyBegin", body);
+    if (is_text(body) || !is_whole)
+        return;
+    size_t text_bytes = body.size_bytes / 3 * 4 + 8;
+    char *text = (char *)mem_alloc(mem, text_bytes);
+    if (text_base64_url(body, text, text_bytes) == STATUS_OK)
+        json_put_text(object, "bodyBase64Url", text);
+    mem_free(mem, text);
+}
+
+static void put_lists(struct mem *mem, struct json_value *object, const struct record_message *from)
+{
+    struct json_value *keys = json_make_array(), *properties = json_make_object();
+
+    for (uint32_t i = 0; i < from->key_count; i++)
+        json_append_bytes(keys, from->keys[i]);
+    for (uint32_t i = 0; i < from->property_count; i++) {
+        const struct record_property *property = &from->properties[i];
+        char *key = (char *)mem_alloc(mem, property->key.size_bytes + 1);
+
+        if (text_copy(key, property->key.size_bytes + 1, property->key) && is_text(property->key))
+            json_put_bytes(properties, key, property->value);
+        mem_free(mem, key);
+    }
+    json_put(object, "keys", keys);
+    json_put(object, "properties", properties);
+}
+
+struct json_value *tool_search_message(const struct tool_meta *meta, uint32_t shard,
+    const struct search_hit *hit, const struct record_message *message)
+{
+    static const char *const types[] = { NULL, "normal", "fifo", "delay", "transaction", "lite",
+        "priority" };
+    struct json_value *object = json_make_object();
+
+    json_put_bytes(object, "messageId", message->message_id);
+    tool_search_put_place(meta, object, search_place_of(message));
+    tool_search_put_position(meta, object, shard, hit->position);
+    json_put_text(object, "type", api_json_word(types, ARRAY_COUNT(types), message->message_type));
+    api_json_put_time(object, "stored", message->store_time_ms);
+    api_json_put_time(object, "born", message->born_time_ms);
+    json_put_bytes(object, "bornHost", message->born_host);
+    json_put_text(object, "tag", NULL);
+    if (message->has_tag)
+        json_put_bytes(object, "tag", message->tag);
+    if (message->has_message_group)
+        json_put_bytes(object, "messageGroup", message->message_group);
+    if (message->has_origin_topic)
+        json_put_bytes(object, "originTopic", message->origin_topic);
+    if (message->delivery_time_ms != 0 && message->message_type == META_TOPIC_DELAY)
+        api_json_put_time(object, "deliveryTime", message->delivery_time_ms);
+    if (message->has_priority)
+        json_put_u64(object, "priority", message->priority);
+    if (message->lite_topic.size_bytes > 0)
+        json_put_bytes(object, "liteTopic", message->lite_topic);
+    put_lists(meta->tool->mem, object, message);
+    json_put_u64(object, "bodyBytes", hit->body_bytes);
+    if (message->body_encoding == ENCODING_GZIP)
+        json_put_text(object, "bodyEncoding", "gzip");
+    put_body(meta->tool->mem, object, message->body, message->body.size_bytes == hit->body_bytes);
+    return object;
+}
+
+/* ---- tables ---------------------------------------------------------------------------------- */
+
+/* Of ASCII, or of the second block of Latin-1. `text` is UTF-8. */
+static bool is_control(const char *text)
+{
+    const unsigned char *at = (const unsigned char *)text;
+
+    return at[0] < 0x20 || at[0] == 0x7F || (at[0] == 0xC2 && at[1] < 0xA0);
+}
+
+static size_t character_bytes(const char *text)
+{
+    return u64_max(1, text_utf8_size(bytes_make(text, strnlen(text, 4))));
+}
+
+static void cell_add(struct tool_table *table, const char *text, size_t limit_bytes, bool is_cut)
+{
+    char cell[CELL_BYTES + 4];
+    size_t used = 0;
+
+    for (; *text != 0 && used + 1 < limit_bytes; text += character_bytes(text)) {
+        size_t size_bytes = is_control(text) ? 1 : character_bytes(text);
+
+        memcpy(cell + used, is_control(text) ? " " : text, size_bytes);
+        used += size_bytes;
+    }
+    tool_table_cell(table, "%.*s%s", (int)used, cell, is_cut || *text != 0 ? "..." : "");
+}
+
+void tool_search_print_text(const char *text)
+{
+    for (; *text != 0; text += character_bytes(text)) {
+        if (is_control(text) && *text != '\n' && *text != '\t')
+            printf(" ");
+        else
+            printf("%.*s", (int)character_bytes(text), text);
+    }
+}
+
+void tool_search_cell_text(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    cell_add(table, json_get_text(row, key, ""), CELL_BYTES, false);
+}
+
+void tool_search_cell_keys(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *keys = json_get(row, key);
+
+    cell_add(table, json_at_text(keys, 0, ""), CELL_BYTES, json_count(keys) > 1);
+}
+
+void tool_search_cell_body(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const char *whole = json_get_text(row, key, NULL);
+    const char *text = json_get_text(row, "bodyBegin", whole);
+
+    if (text != NULL)
+        cell_add(table, text, BODY_CELL_BYTES, whole == NULL);
+    else
+        tool_table_cell(table, "(%" PRIu64 " bytes)", json_get_u64(row, "bodyBytes", 0));
+}

@@ -1,0 +1,60 @@
+/* A search in the logs of an instance (net/proto/search.h), from its first step to its last; and
+ * how what it finds is shown. */
+#pragma once
+
+#include "net/proto/search.h"
+#include "tools/tidectl/tool_kind.h"
+
+#define TOOL_SEARCH_NAME_BYTES (NAME_BYTES_MAX + 32)
+
+extern const struct tool_kind tool_search_kind; /* for a command's line in its table */
+
+struct tool_search {
+    struct tool_meta *meta;    /* in: with a view and an instance */
+    const char *what;          /* in: "message 01AB" */
+    uint32_t shard;            /* in: its number, or ASK_EVERY_SHARD */
+    struct search_query query; /* in: on_hit may narrow its times */
+    /* in. The record lives until return. False: no more of this shard is wanted. */
+    bool (*on_hit)(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+        const struct record *record);
+    /* in: may be NULL */
+    void (*on_standing)(
+        struct tool_search *search, uint32_t shard, const struct search_standing *standing);
+    void *context; /* in */
+
+    uint32_t shard_count;        /* out: that were asked */
+    struct search_effort effort; /* out: of all steps */
+};
+
+/* Shards take turns, a step each; --timeout holds for one step. An enum tool_exit: what is wrong
+ * was said. */
+int tool_search_run(struct tool_search *search);
+/* After a run that found nothing: says what was searched, and gives the exit code. `none`: "no
+ * message has this id". */
+int tool_search_none(const struct tool_search *search, const char *none, const char *hint);
+/* After a run: `code`, or a failure if blocks could not be read. */
+int tool_search_check(const struct tool_search *search, int code);
+
+/* These two give an enum tool_exit. A topic by its name, "%DLQ%" and a group's too; NULL: 0. */
+int tool_search_topic(const struct tool_meta *meta, const char *name, struct topic_id *out);
+/* The flag --time, FROM or FROM..TO, into the query. */
+int tool_search_time(struct tool *tool, const struct tool_args *args, struct search_query *query);
+
+/* Puts names; of what was deleted, its id. */
+void tool_search_put_group(
+    const struct tool_meta *meta, struct json_value *object, struct group_id group);
+/* "topic", "queue", "offset". The last two are null in a queue that no route names. */
+void tool_search_put_place(
+    const struct tool_meta *meta, struct json_value *object, struct search_place place);
+/* "shard", "position" */
+void tool_search_put_position(
+    const struct tool_meta *meta, struct json_value *object, uint32_t shard, uint64_t position);
+/* With its body if that is whole, and else as "bodyBegin" what there is of it. */
+struct json_value *tool_search_message(const struct tool_meta *meta, uint32_t shard,
+    const struct search_hit *hit, const struct record_message *message);
+
+/* Cells of tables. What a client wrote has no control character there. */
+void tool_search_cell_text(struct tool_table *table, const struct json_value *row, const char *key);
+void tool_search_cell_keys(struct tool_table *table, const struct json_value *row, const char *key);
+void tool_search_cell_body(struct tool_table *table, const struct json_value *row, const char *key);
+void tool_search_print_text(const char *text);
