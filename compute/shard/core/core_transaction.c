@@ -53,8 +53,12 @@ static enum status message_find(struct shard_core *core, const struct shard_queu
     if (half->position < core->state.trim)
         return STATUS_NOT_FOUND;
     cursor->block = shard_core_block(core, half->position);
-    if (cursor->block == NULL)
-        return shard_core_unreadable(core, half->position);
+    if (cursor->block == NULL) {
+        enum status status = shard_core_unreadable(core, half->position);
+
+        ASSERT(status != STATUS_OK);
+        return status;
+    }
     int64_t found = raw_block_find(cursor->block, 0, queue->topic, queue->queue, half->offset);
     if (found < 0 || cursor->block->messages[found].offset != half->offset)
         return STATUS_NOT_FOUND;
