@@ -508,8 +508,8 @@ Test(core_order, random_steps_keep_each_order_and_leave_nothing)
 
         prng_init(&prng, seed);
         memset(model, 0, sizeof(model));
-        begin((struct shard_limits){
-            .cache_bytes_max = seed % 3 == 0 ? 0 : 4096 << seed, .checkpoint_part_bytes = 256 });
+        begin((struct shard_limits){ .cache_bytes_max = seed % 3 == 0 ? 0 : UINT64_C(4096) << seed,
+            .checkpoint_part_bytes = 256 });
         for (uint32_t i = 0; i < 5000; i++)
             model_step(&prng);
         uint64_t waiting = 0;
