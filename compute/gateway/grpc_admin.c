@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/remoting_route.h"
+#include "compute/message_search.h"
 #include "compute/metering.h"
 
 #define NS_PER_MS      UINT64_C(1000000)
@@ -297,6 +298,151 @@ static void send_run(struct grpc_op *op)
 const struct grpc_op_rpc grpc_admin_send_rpc = {
     .request = PB_DESCRIPTOR(admin_send_message_request), .run = send_run, .is_admin = true
 };
+
+/* ---- QueryMessage ---------------------------------------------------------------------------- */
+
+struct query {
+    struct message_search search;
+    struct view_topic topic;
+    uint32_t shard_count;
+};
+
+/* With a broker the queue is one of that broker's, as in routes; else as messages name it. */
+static bool query_wants(const PB(ListMessageRequest) * request, const struct query *query,
+    const struct record_message *message)
+{
+    bool has_broker = request->broker_name[0] != 0;
+    PB(Broker) broker = PB_INIT(BROKER);
+    PB(MessageQueue) queue = PB_INIT(MESSAGE_QUEUE);
+
+    broker.name = request->broker_name;
+    queue.broker = &broker;
+    if (has_broker && grpc_check_shard_number(&queue) != cluster_view_shard_number(&query->topic,
+                                                             query->shard_count, message->queue))
+        return false;
+    return request->has_queue_id_case == 0 ||
+           (uint32_t)request->queue_id == message->queue / (has_broker ? query->shard_count : 1);
+}
+
+static void query_answer(struct grpc_op *op, struct query *query)
+{
+    const PB(ListMessageRequest) *request = (const PB(ListMessageRequest) *)op->request;
+    PB(ListMessageResponse) answer = PB_INIT(LIST_MESSAGE_RESPONSE);
+    PB(Status) ok = grpc_op_status(CODE_OK, "OK");
+    PB(Message) * list[MESSAGE_SEARCH_PAGE_MAX];
+
+    for (uint32_t i = 0; i < query->search.message_count; i++) {
+        if (!query_wants(request, query, &query->search.messages[i]))
+            continue;
+        PB(Message) *message = receive_make_message(op, &op->arena, &query->search.messages[i]);
+        if (message == NULL) {
+            grpc_admin_fail(op, STATUS_TOO_LARGE);
+            return;
+        }
+        message->topic = request->topic;
+        list[answer.n_messages++] = message;
+    }
+    answer.status = &ok;
+    answer.messages = list;
+    answer.scroll_id = query->search.next;
+    grpc_op_answer(op, &answer.base);
+}
+
+static void query_on_done(struct message_search *search)
+{
+    struct grpc_op *op = (struct grpc_op *)search->context;
+
+    if (!grpc_op_resume(op))
+        return;
+    if (search->status == STATUS_OK)
+        query_answer(op, (struct query *)op->state);
+    else if (search->status == STATUS_INVALID)
+        grpc_op_refuse_with(op, CODE_BAD_REQUEST,
+            "the id or the key is empty or too long, or scroll_id is not of this query");
+    else
+        grpc_admin_fail(op, search->status);
+}
+
+static void query_on_topic(struct grpc_op *op, const struct view_topic *topic)
+{
+    struct query *query = (struct query *)op->state;
+    const struct view_instance *instance = grpc_op_instance(op);
+
+    if (!grpc_op_may_read(op, topic))
+        return;
+    query->topic = *topic;
+    query->shard_count = instance == NULL ? 1 : instance->shard_count;
+    query->search.topic = topic->id;
+    grpc_op_hold(op);
+    message_search_submit(op->node, &query->search);
+}
+
+static bool query_check(
+    const PB(ListMessageRequest) * request, struct message_search *out, struct refusal *refusal)
+{
+    int32_t count = request->page_size > 0 ? request->page_size : PAGE_DEFAULT;
+
+    if (request->search_key_case == PB_ENUM(LIST_MESSAGE_REQUEST__SEARCH_KEY_MESSAGE_ID))
+        out->by = SEARCH_BY_ID;
+    else if (request->search_key_case == PB_ENUM(LIST_MESSAGE_REQUEST__SEARCH_KEY_MESSAGE_KEY))
+        out->by = SEARCH_BY_KEY;
+    else if (request->search_key_case == PB_ENUM(LIST_MESSAGE_REQUEST__SEARCH_KEY__NOT_SET))
+        out->by = SEARCH_BY_TIME;
+    else
+        return grpc_answer_refuse(refusal, CODE_UNSUPPORTED,
+            "messages are found by message_id, by message_key, or with neither by time");
+    if (request->page_num > 1)
+        return grpc_answer_refuse(refusal, CODE_UNSUPPORTED,
+            "pages have no numbers: give the scroll_id of the page before");
+    if ((request->begin_timestamp != NULL &&
+            !grpc_admin_time_ms(request->begin_timestamp, &out->from_ms)) ||
+        (request->end_timestamp != NULL &&
+            (!grpc_admin_time_ms(request->end_timestamp, &out->to_ms) ||
+                out->to_ms < u64_max(out->from_ms, 1))))
+        return grpc_answer_refuse(refusal, CODE_BAD_REQUEST,
+            "begin_timestamp and end_timestamp are times after 1970, in this order");
+    if (request->max_message_nums > 0 &&
+        (request->page_size <= 0 || request->max_message_nums < count))
+        count = request->max_message_nums;
+    if (out->by != SEARCH_BY_TIME)
+        out->text =
+            bytes_from_text(out->by == SEARCH_BY_ID ? request->message_id : request->message_key);
+    out->message_max = (uint32_t)count;
+    out->scroll = bytes_from_text(request->scroll_id);
+    return true;
+}
+
+static void query_run(struct grpc_op *op)
+{
+    const PB(ListMessageRequest) *request = (const PB(ListMessageRequest) *)op->request;
+    struct refusal refusal;
+
+    if (!grpc_admin_begin(op, request->deployment_name, NULL, &request->topic))
+        return;
+    struct query *query = (struct query *)grpc_op_alloc(op, sizeof(*query));
+    if (query == NULL)
+        return;
+    op->state = query;
+    query->search = (struct message_search){ .instance = op->grant.instance,
+        .until_ns = op->until_ns,
+        .done = query_on_done,
+        .context = op };
+    if (query_check(request, &query->search, &refusal))
+        grpc_op_topic(op, bytes_from_text(request->topic->name), query_on_topic);
+    else
+        grpc_op_refuse(op, &refusal);
+}
+
+static void query_cancel(struct grpc_op *op)
+{
+    if (op->state != NULL)
+        message_search_cancel(&((struct query *)op->state)->search);
+}
+
+const struct grpc_op_rpc grpc_admin_query_rpc = { .request = PB_DESCRIPTOR(list_message_request),
+    .run = query_run,
+    .cancel = query_cancel,
+    .is_admin = true };
 
 /* ---- what is not offered --------------------------------------------------------------------- */
 

@@ -44,6 +44,7 @@ static const struct grpc_method gateway_methods[] = {
     { ADMIN("GetTopicRoute", grpc_admin_route_rpc) },
     { ADMIN("GetProxyRuntimeStats", grpc_admin_stats_rpc) },
     { ADMIN("AdminSendMessage", grpc_admin_send_rpc) },
+    { ADMIN("QueryMessage", grpc_admin_query_rpc) },
     { ADMIN("DescribeGroupAccumulation", grpc_admin_lag_rpc) },
     { ADMIN("QueryTimeSpan", grpc_admin_span_rpc) },
     { ADMIN("ResetGroupOffset", grpc_admin_reset_rpc) },

@@ -70,6 +70,22 @@ async function messages(ids) {
     answer => answer.messageId.length === 34);
   ids.push(sent.messageId);
   await refused('no body', 'AdminSendMessage', { topic }, 'MESSAGE_BODY_EMPTY', /body/);
+  const all = async request => {
+    const found = [];
+    for (let scrollId; ; ) {
+      const answer = await call('QueryMessage', { topic, ...request, scrollId });
+      found.push(...answer.messages ?? [answer]);
+      if (!(scrollId = answer.scrollId)) return found;
+    }
+  };
+  let found = await all({ messageKey: 'by-hand' });
+  check('QueryMessage: by key', found.length === 1 && `${found[0].body}` === 'hand' && found[0].userProperties.p === 'q', found);
+  found = await all({ messageId: ids[3] });
+  check('QueryMessage: by id', found.length === 1 && `${found[0].body}` === 'm3', found);
+  found = await all({ beginTimestamp: { seconds: 1 }, maxMessageNums: 3 });
+  check('QueryMessage: by time, in pages', `${found.map(one => one.systemProperties.messageId).sort()}` === `${[...ids].sort()}`, found);
+  await expect('nothing of another instance', 'QueryMessage', { topic, messageId: ids[3] }, answer => answer.messages.length === 0, 'neighbour');
+  await refused('a scroll id that is none', 'QueryMessage', { topic, scrollId: 'x' }, 'BAD_REQUEST', /scroll_id/);
 }
 
 async function groups(consumer, ids) {
