@@ -184,7 +184,9 @@ enum status core_dead(struct shard_core *core, struct shard_dead *op)
 
 void core_receive_init(struct receive_work *work, struct shard_receive *op, struct mem *mem)
 {
-    *work = (struct receive_work){ .op = op };
+    /* `messages` is most of it, and each is written whole before it is read. */
+    memset(work, 0, offsetof(struct receive_work, messages));
+    work->op = op;
     arena_init(&work->arena, mem, SHARD_ANSWER_BYTES_MAX);
     if (op->bytes_max == 0)
         op->bytes_max = RECEIVE_BYTES_DEFAULT;
