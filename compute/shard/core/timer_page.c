@@ -266,8 +266,10 @@ static enum status ended_decode(struct reader *in, struct mem *mem, struct timer
     page->ended_bytes = last + 1;
     page->ended = (uint8_t *)mem_alloc(mem, ended.size_bytes);
     memcpy(page->ended, ended.base, ended.size_bytes);
-    for (uint32_t i = 0; i <= last; i++)
-        page->waiting_count -= (uint32_t)__builtin_popcount(ended.base[i]);
+    for (uint32_t i = 0; i <= last; i++) {
+        for (unsigned bits = ended.base[i]; bits != 0; bits &= bits - 1)
+            page->waiting_count--;
+    }
     return STATUS_OK;
 }
 

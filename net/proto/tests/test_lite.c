@@ -55,8 +55,8 @@ Test(lite, the_record)
     struct record found;
 
     record_encode(&out, &record);
-    cr_assert(bytes_equal(
-        writer_slice(&out), BYTES_LITERAL("\x0b\0\0\0\x1b\1\0\0\x09\1\7\x80\x80\4\3\5\2ab")));
+    cr_assert(bytes_equal(writer_slice(&out),
+        BYTES_LITERAL("\x0d\0\0\0\x1b\1\0\0\x09\1\7\x80\x80\x80\x80\4\3\5\2ab")));
     cr_assert_eq(record_next(&(struct reader){ writer_slice(&out) }, &frame), STATUS_OK);
     cr_assert_eq(record_format(&frame), FORMAT_TYPES);
     cr_assert_eq(record_decode(&frame, &found), STATUS_OK);
