@@ -27,11 +27,11 @@ TestSuite(grpc_ordered, .init = open_fixture, .fini = close_fixture);
 /* A message for each letter, of that message group. */
 static int send_groups(const char *groups)
 {
-    V2(Message) * messages[SEND_MESSAGES_MAX];
+    V2(Message) * messages[SEND_MESSAGES_MAX] = { NULL };
     char names[SEND_MESSAGES_MAX][2] = { { 0 } };
-    size_t count = strlen(groups);
+    size_t count = 0;
 
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; groups[i] != 0; i++, count++) {
         names[i][0] = groups[i];
         messages[i] = make_message(&r, "fifo", "x");
         messages[i]->system_properties->has_message_group_case =

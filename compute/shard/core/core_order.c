@@ -549,10 +549,12 @@ static enum status take_due(struct visit *visit)
     if (visit->group->order == NULL)
         return STATUS_OK;
     uint32_t count = order_due(visit->group->order, now_ms, due, max);
-    const struct unacked *any = consumption_first_due(visit->group);
-    if (BUG(visit->core, batch_out_twice) && count == 0 && any != NULL &&
-        any->by_time.key <= now_ms)
-        due[count++] = any->lane;
+    if (BUG(visit->core, batch_out_twice) && count == 0) {
+        const struct unacked *any = consumption_first_due(visit->group);
+
+        if (any != NULL && any->by_time.key <= now_ms)
+            due[count++] = any->lane;
+    }
     for (uint32_t i = 0; i < count && wants_more(work) && work->bury_left > 0; i++)
         TRY(take_due_lane(visit, due[i]->key));
     work->has_more |= count == max && visit->miss_count == 0; /* behind those that are over */

@@ -9,9 +9,9 @@
 
 #define PROPERTY(key, value)                                                                       \
     {                                                                                              \
-        { (const uint8_t *)key, sizeof(key) - 1 },                                                 \
+        { (const uint8_t *)(key), sizeof(key) - 1 },                                               \
         {                                                                                          \
-            (const uint8_t *)value, sizeof(value) - 1                                              \
+            (const uint8_t *)(value), sizeof(value) - 1                                            \
         }                                                                                          \
     }
 

@@ -32,7 +32,7 @@ Test(transaction, an_end_is_a_producers_or_an_operators)
     uint8_t bytes[TRANSACTION_REQUEST_BYTES_MAX];
     struct transaction_end end;
 
-    for (uint8_t by = 0; by <= TRANSACTION_BY_LOSS; by++) {
+    for (uint8_t by = 0; by <= (uint8_t)TRANSACTION_BY_LOSS; by++) {
         struct writer out = writer_make(bytes, sizeof(bytes));
         bool is_valid = by == TRANSACTION_BY_PRODUCER || by == TRANSACTION_BY_OPERATOR;
 

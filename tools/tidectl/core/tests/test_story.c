@@ -84,6 +84,8 @@ Test(story, follows_each_place_once_and_orders_by_the_log)
     add(20, "a", naming(RECORD_DELIVERY, 7, 1));
     add(30, "a", naming(RECORD_INVISIBLE, 7, 1));
     cr_expect_str_eq(told(), "sent delivered nacked moved reopened delivered acknowledged");
+    if (story.events == NULL)
+        abort(); /* for the analyzer, which does not know that an assertion ends a test */
     cr_expect_str_eq(story.events[3].before, "a");
     cr_expect_eq(story.events[5].attempt, 2);
     cr_expect_not_null(
