@@ -289,6 +289,9 @@ void order_trim(struct order *order, uint64_t offset)
         struct order_lane *lane =
             CONTAINER_OF(heap_first(&order->by_from), struct order_lane, by_from);
 
+        /* The sweep has passed it over, and would seem to have served it from here on. */
+        if (lane->hinted_to < order->sweep_from)
+            lane->missed_sweep = order->sweep;
         lane_set_waiting(lane, offset, lane->waiting_count);
         lane_settle(lane);
     }

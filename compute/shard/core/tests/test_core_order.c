@@ -412,6 +412,24 @@ Test(core_order, a_trim_and_a_reset_take_what_waits, .fini = end)
     expect(PUSH, 32, 0, "4/1 5/1");
 }
 
+Test(core_order, a_trim_does_not_put_a_lane_into_a_sweep_that_passed_it, .fini = end)
+{
+    begin((struct shard_limits){ 0 });
+    send_lanes("aabbbbbbbbbbbbbb");
+    harness_flush(&h);
+    send_lanes("b"); /* the index has this one, so a trim takes the queue up to it */
+    harness_flush(&h);
+    send_lanes("abab");
+    expect(PUSH, 1, 0, "0/1");
+    take_over();
+    uint32_t count = 0;
+    for (; receive_by(asking(PUSH, 32, 0)) > 0; count += got.count)
+        ack_all();
+    cr_assert_eq(count, 17);
+    shard_core_trim(&h.core, 2);
+    expect(PUSH, 32, 0, "17/1 19/1");
+}
+
 static void on_ready(struct shard_interest *interest)
 {
     (void)interest;
