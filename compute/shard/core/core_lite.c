@@ -289,7 +289,7 @@ static enum status add_one(struct syncing *syncing, struct bytes name)
                          sync->client, name });
     if (moves)
         (void)shard_core_write(
-            core, &(struct record){ .type = RECORD_OFFSET,
+            core, &(struct record){ .type = RECORD_RESET,
                       .offset = { sync->group, sync->topic, number, offset, true } });
     core_interest_on_lite(
         core, shard_state_consumption(&core->state, sync->group, sync->topic, number));

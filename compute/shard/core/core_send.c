@@ -20,7 +20,7 @@ static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i,
                                        : sent_ids_find(&core->state.ids, key, op->store_time_ms);
     if (before != NULL) {
         op->offsets[i] = before->offset;
-        if (i == 0)
+        if (i == 0 && !sent_ids_is_placed(message)) /* the rest of the send follows it */
             op->queue = before->queue;
         return false;
     }

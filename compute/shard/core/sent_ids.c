@@ -34,6 +34,9 @@ uint64_t sent_ids_key(const struct record_message *message)
     if (message->message_id.size_bytes == 0)
         return 0;
     uint64_t body = checksum_xxh3(message->body) ^ message->delivery_time_ms;
+    if (sent_ids_is_placed(message))
+        body ^= checksum_xxh3_seeded(
+            message->lite_topic, checksum_xxh3_seeded(message->message_group, message->priority));
     struct bytes sender = message->client != 0
                               ? bytes_make(&message->client, sizeof(message->client))
                               : host_of(message->born_host);

@@ -274,6 +274,41 @@ Test(core_lite, where_a_new_subscription_begins)
     }
 }
 
+Test(core_lite, a_start_ends_the_receipts_of_what_was_out)
+{
+    send("a", "12");
+    sync(ANN, LITE_PARTIAL_ADD, "a");
+    cr_assert_str_eq(receive(ANN), "12");
+    const struct consumption *group = shard_state_consumption(
+        &h.core.state, (struct group_id){ GROUP }, (struct topic_id){ TOPIC }, held[0].queue);
+    uint64_t mark = group->reset_mark;
+
+    cr_assert_eq(
+        sync_with((struct lite_sync){ .client = BOB, .start = LITE_START_MIN }, "a"), LITE_DONE);
+    cr_assert_neq(group->reset_mark, mark);
+}
+
+Test(core_lite, an_id_that_went_to_another_lite_topic_is_another_message)
+{
+    struct record_message messages[2];
+
+    for (unsigned i = 0; i < 2; i++) {
+        struct shard_send op = {
+            .topic = { TOPIC }, .queue = HOME, .messages = messages, .message_count = i + 1
+        };
+
+        for (unsigned k = 0; k <= i; k++)
+            messages[k] = (struct record_message){ .message_type = META_TOPIC_LITE,
+                .lite_topic = bytes_make(&"ab"[i], 1),
+                .message_id = bytes_make(&"12"[k], 1),
+                .body = bytes_make(&"12"[k], 1) };
+        shard_core_time(&h.core, h.now_ms);
+        cr_assert_eq(core_send(&h.core, &op), STATUS_OK);
+    }
+    sync(ANN, LITE_PARTIAL_ADD, "b");
+    cr_assert_str_eq(receive(ANN), "12");
+}
+
 Test(core_lite, quotas_and_names)
 {
     sync(ANN, LITE_PARTIAL_ADD, "abc");
