@@ -89,19 +89,22 @@ void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll)
     poll->order = SHARD_ORDERED | (request->auto_renew ? SHARD_ORDER_ONE_LANE : 0);
     if (request->has_attempt_id_case == 0 || request->attempt_id[0] == 0)
         return;
+    if (op->language == CLIENT_GO) /* its lite push consumer asks for no renewal */
+        poll->order |= SHARD_ORDER_ONE_LANE;
     poll->attempt_id = u64_max(checksum_xxh3(bytes_from_text(request->attempt_id)), 1);
     poll->is_seeking =
         instance == NULL || instance->route == META_ROUTE_ACCESS_POINT ||
         !asker_is_new(op->gateway, asker_key(op, request->message_queue, poll), poll->attempt_id);
 }
 
-/* Go's push consumer goes on to the next message of an answer while a failed one waits for its
- * retry. That of C++ retries without end, and makes no dead letter, unless an answer has one. */
+/* The push consumers of Go, C# and Rust go on to the next message of an answer while a failed one
+ * waits for its retry. That of C++ retries without end, and makes no dead letter, unless an answer has one. */
 uint32_t grpc_ordered_batch(const struct grpc_op *op, const struct receive_op *poll)
 {
     bool is_push = (poll->order & SHARD_ORDER_ONE_LANE) != 0;
 
-    if (is_push && (op->language == CLIENT_GO || op->language == CLIENT_CPP))
+    if (is_push && (op->language == CLIENT_GO || op->language == CLIENT_CPP ||
+                       op->language == CLIENT_DOTNET || op->language == CLIENT_RUST))
         return 1;
     return RECEIVE_MESSAGES_MAX;
 }

@@ -78,13 +78,26 @@ static bool settings_customized(
     return true;
 }
 
-static bool settings_consumer_backoff(
-    PB(RetryPolicy) * policy, const struct view_group *group, bool is_node_js, struct arena *arena)
+/* Node.js takes the seconds of an interval for milliseconds, up to 1.0.8 at least. */
+static bool settings_misreads_seconds(const PB(Settings) * settings)
 {
+    const char *version = grpc_settings_is_node_js(settings) ? settings->user_agent->version : "";
+
+    return strlen(version) == strlen("1.0.8") && strcmp(version, "1.0.8") <= 0;
+}
+
+static bool settings_consumer_backoff(
+    PB(Settings) * settings, const struct view_group *group, struct arena *arena)
+{
+    PB(RetryPolicy) *policy = settings->backoff_policy;
+    bool is_node_js = grpc_settings_is_node_js(settings);
     uint64_t steps_ms[RETRY_LADDER_STEPS];
 
     if (group->retry == META_RETRY_FIXED && group->retry_fixed_ms > 0) {
         steps_ms[0] = group->retry_fixed_ms;
+        /* An ordered consumer waits by itself, so no call of it can be corrected. */
+        if (group->fifo && settings_misreads_seconds(settings))
+            steps_ms[0] *= 1000;
         return is_node_js ? settings_exponential(policy, arena, steps_ms[0], steps_ms[0])
                           : settings_customized(policy, arena, steps_ms, 1);
     }
@@ -99,7 +112,6 @@ static bool settings_merge_subscription(
     PB(Settings) * settings, const struct view_group *group, struct arena *arena)
 {
     PB(Subscription) *subscription = settings->subscription;
-    bool is_node_js = grpc_settings_is_node_js(settings);
     const struct view_group ordered = grpc_lite_group(group);
 
     if (settings->has_client_type_case != 0 && grpc_lite_is_client(settings->client_type))
@@ -118,7 +130,7 @@ static bool settings_merge_subscription(
     subscription->max_lite_topic_size = LITE_NAME_BYTES_MAX;
     settings->backoff_policy = settings_policy(arena, (int32_t)group->max_attempts);
     return subscription->long_polling_timeout != NULL && settings->backoff_policy != NULL &&
-           settings_consumer_backoff(settings->backoff_policy, group, is_node_js, arena);
+           settings_consumer_backoff(settings, group, arena);
 }
 
 bool grpc_settings_merge(

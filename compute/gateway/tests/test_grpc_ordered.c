@@ -109,20 +109,27 @@ Test(grpc_ordered, shards_hear_how_it_is_ordered)
     cr_assert_eq(fake_reads.last_receive.retry.fixed_ms, 3000);
 }
 
-Test(grpc_ordered, push_consumers_of_go_and_cpp_get_one_message_at_a_time)
+Test(grpc_ordered, push_consumers_that_would_overtake_get_one_message_at_a_time)
 {
     static const struct {
         const char *language, *group;
-        bool is_push;
+        bool is_push, has_attempt_id;
         uint32_t message_max;
-    } cases[] = { { "GO", "gfifo", true, 1 }, { "CPP", "gfifo", true, 1 },
-        { "JAVA", "gfifo", true, 16 }, { "GO", "gfifo", false, 16 }, { "GO", "g", true, 16 } };
+    } cases[] = { { "GO", "gfifo", true, false, 1 }, { "CPP", "gfifo", true, false, 1 },
+        { "DOTNET", "gfifo", true, false, 1 }, { "RUST", "gfifo", true, false, 1 },
+        { "GO", "gfifo", false, true, 1 }, { "JAVA", "gfifo", true, false, 16 },
+        { "GO", "gfifo", false, false, 16 }, { "GO", "g", true, false, 16 } };
 
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         const struct caller caller = { .language = cases[i].language };
         V2(ReceiveMessageRequest) *request = make_receive(&r, "fifo", cases[i].group, 16);
 
         request->auto_renew = cases[i].is_push;
+        if (cases[i].has_attempt_id) {
+            request->has_attempt_id_case =
+                V2_ENUM(RECEIVE_MESSAGE_REQUEST__HAS_ATTEMPT_ID_ATTEMPT_ID);
+            request->attempt_id = (char *)(uintptr_t) "one";
+        }
         request->long_polling_timeout = make_duration(&r, 200);
         ask_start(&r, &asked, "ReceiveMessage", &request->base, &caller, 3000);
         ask_wait(&asked);

@@ -94,6 +94,20 @@ Test(grpc_settings, consumer, .init = make, .fini = done)
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_SIMPLE);
 }
 
+Test(grpc_settings, ordered_retries_of_node_js_take_their_time, .init = make, .fini = done)
+{
+    static char versions[][8] = { "1.0.8", "1.0.9", "1.0.10", "" };
+
+    group = (struct view_group){ .fifo = true, .retry = META_RETRY_FIXED, .retry_fixed_ms = 3000 };
+    agent.language = PB_ENUM(LANGUAGE__NODE_JS);
+    for (unsigned i = 0; i < ARRAY_COUNT(versions); i++) {
+        agent.version = versions[i];
+        cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
+        cr_assert_eq(
+            settings.backoff_policy->exponential_backoff->initial->seconds, i == 0 ? 3000 : 3);
+    }
+}
+
 Test(grpc_settings, retry_by_group_and_language, .init = make, .fini = done)
 {
     static const struct {
