@@ -98,7 +98,8 @@ void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll)
 }
 
 /* The push consumers of Go, C# and Rust go on to the next message of an answer while a failed one
- * waits for its retry. That of C++ retries without end, and makes no dead letter, unless an answer has one. */
+ * waits for its retry. That of C++ retries without end, and makes no dead letter, unless an
+ * answer has one. */
 uint32_t grpc_ordered_batch(const struct grpc_op *op, const struct receive_op *poll)
 {
     bool is_push = (poll->order & SHARD_ORDER_ONE_LANE) != 0;
