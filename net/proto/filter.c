@@ -76,16 +76,24 @@ size_t filter_bytes(const struct filter *filter)
            (filter->sql == NULL ? 0 : filter->sql->text.size_bytes);
 }
 
-void filter_encode(struct writer *out, const struct filter *filter)
+/* 0: tags alone, in the form that earlier formats have. */
+static unsigned parts_of(const struct filter *filter)
 {
     unsigned parts = (filter->sql != NULL ? PART_SQL : 0) |
                      (filter->is_by_priority ? PART_PRIORITY : 0) |
                      (filter->lite_client != 0 ? PART_LITE : 0);
 
+    return parts != 0 && filter->tag_count > 0 ? parts | PART_TAGS : parts;
+}
+
+void filter_encode(struct writer *out, const struct filter *filter)
+{
+    unsigned parts = parts_of(filter);
+
     ASSERT(filter->tag_count <= FILTER_TAGS_MAX);
     if (parts != 0) {
         writer_u16_le(out, HAS_PARTS);
-        writer_u8(out, (uint8_t)(parts | (filter->tag_count > 0 ? PART_TAGS : 0)));
+        writer_u8(out, (uint8_t)parts);
     }
     if (parts == 0 || filter->tag_count > 0)
         texts_write(out, filter->tags, filter->tag_count);
@@ -125,6 +133,8 @@ enum status filter_decode(struct reader *in, struct arena *arena, struct filter 
         TRY(reader_u16_le(in, &filter.priority_min));
     if ((parts & PART_LITE) != 0)
         TRY(reader_u64_le(in, &filter.lite_client));
+    if (first == HAS_PARTS && (parts == 0 || parts != parts_of(&filter)))
+        return STATUS_INVALID; /* a filter has one encoding */
     *out = filter;
     return STATUS_OK;
 }
