@@ -101,9 +101,11 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
     else
         return tool_fail(
             TOOL_USAGE, "--retry", "ladder, exponential or fixed:10s", "%s is none", retry);
+    /* No error: versions that served no ordered group took any policy for one. */
     if (group->retry != group_retry(group) || group->retry_fixed_ms != group_retry_fixed_ms(group))
-        return tool_fail(TOOL_USAGE, "--retry", "fixed:1s to fixed:600s",
-            "%s is not for an ordered group", retry);
+        tool_say("note: an ordered group retries at a fixed interval of 1 to 600 s; this one after "
+                 "%llu ms",
+            (unsigned long long)group_retry_fixed_ms(group));
     return TOOL_DONE;
 }
 
