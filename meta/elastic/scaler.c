@@ -228,6 +228,8 @@ static bool decide_visit(void *context, const struct meta_row *row)
         demand.wanted_tps = capacity.threshold;
     if (decision->pools != NULL && !row->instance.is_asleep)
         pools_second_add(decision->pools, &demand);
+    else
+        demand.held_tps = 0; /* no node is kept for it: all of a rise comes from what is spare */
     if (decision->pools != NULL && decision->pools->rules.is_provisioned &&
         capacity.threshold > row->instance.capacity.threshold)
         riser_add(scaler, (struct riser){ row->instance.id, need, demand.held_tps });
