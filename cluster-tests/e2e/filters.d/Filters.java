@@ -299,17 +299,15 @@ public final class Filters {
         config = ClientConfiguration.newBuilder().setEndpoints(args[0]).setRequestTimeout(Duration.ofSeconds(60))
             .setCredentialProvider(new StaticSessionCredentialsProvider(args[1], args[2])).build();
         producer = PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics("sql", "sql-push", "priority", "lite", "brief").build();
-        Thread[] all = {
-            check("SQL92: each expression gives exactly its messages", Filters::sqlExactSets),
-            check("SQL92: a push consumer gets what matches, and what failed again", Filters::sqlPush),
-            check("SQL92: LIKE, arithmetic, a function, 1,000 levels and 64 KB are 40010 with a sentence", Filters::sqlRefused),
-            check("PRIORITY: all come with their priority, and within a shard the highest first", Filters::priority),
-            check("LITE: each client gets its lite topics in order, and no other", Filters::liteSelective),
-            check("LITE: in an exclusive group the newer subscriber takes over, and the older is told", Filters::liteExclusive),
-            check("LITE: what fails stays first, until it succeeds or is a dead letter", Filters::liteRetried),
-            check("LITE: a bad name, a plain consumer and a plain topic are refused", Filters::liteRefused),
-        };
-        for (Thread thread : all) thread.join();
+        // One after the other: while a client of this JVM closes, one that starts may stand for longer than its handshake may take.
+        check("SQL92: each expression gives exactly its messages", Filters::sqlExactSets).join();
+        check("SQL92: a push consumer gets what matches, and what failed again", Filters::sqlPush).join();
+        check("SQL92: LIKE, arithmetic, a function, 1,000 levels and 64 KB are 40010 with a sentence", Filters::sqlRefused).join();
+        check("PRIORITY: all come with their priority, and within a shard the highest first", Filters::priority).join();
+        check("LITE: each client gets its lite topics in order, and no other", Filters::liteSelective).join();
+        check("LITE: in an exclusive group the newer subscriber takes over, and the older is told", Filters::liteExclusive).join();
+        check("LITE: what fails stays first, until it succeeds or is a dead letter", Filters::liteRetried).join();
+        check("LITE: a bad name, a plain consumer and a plain topic are refused", Filters::liteRefused).join();
         if (args.length > 3) check("LITE: what gets no message for its TTL expires", Filters::liteExpires).join();
         if (args.length > 3) check("LITE: subscriptions and order outlast their owners", () -> liteThroughFailover(args[3])).join();
         check("LITE: beyond the quotas 42901 and 42902", Filters::liteQuotas).join();
