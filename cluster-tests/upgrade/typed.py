@@ -97,6 +97,8 @@ def check(checks):
         return "delayed messages have waited, but for the recalled one", unless(found, expected)
 
     def transaction():
+        """The group has not read the topic, so by itself it would begin ten minutes before today's first receive."""
+        opened.do("group", "reset", "typed", "--topic", "pledges", "--to", "earliest", "--instance", INSTANCE, "--yes")
         listed = opened.ask("message", "transactions", "pledges", "--instance", INSTANCE)["transactions"]
         found = [[entry["transactionId"] for entry in listed], [message["body"] for message in receive("pledges", "typed", 1)]]
         end(opened, client, wanted["open"], COMMIT)
