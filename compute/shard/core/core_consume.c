@@ -165,9 +165,12 @@ enum status core_dead(struct shard_core *core, struct shard_dead *op)
         return status;
     if (core->is_full && is_still_its(core, &delivery))
         return STATUS_FULL; /* it asks again, and the delivery stays as it is meanwhile */
-    const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
-    struct message_cursor cursor = core_find_from(queue, op->offset);
-    status = core_find(core, queue, op->offset, &cursor);
+    const struct consumption *group =
+        shard_state_consumption(&core->state, op->group, op->topic, op->queue);
+    struct order_lane *lane = consumption_find(group, op->offset)->lane;
+    struct message_cursor cursor = core_find_from(group->queue, op->offset);
+    status = lane != NULL ? core_order_find(core, lane, op->offset, &cursor)
+                          : core_find(core, group->queue, op->offset, &cursor);
 
     op->head.wait.load_position = cursor.position;
     if (status == STATUS_AGAIN)

@@ -16,6 +16,15 @@ static uint64_t age_ms(const struct shard_core *core, uint64_t time_ms)
     return core->now_ms - u64_min(core->now_ms, time_ms);
 }
 
+/* A lane does not know how many of its messages a trim took. Together they have no more than the
+ * queue has left. */
+static uint64_t waiting_of(const struct consumption *group)
+{
+    uint64_t open_count = group->next - consumption_committed(group);
+
+    return u64_min(consumption_waiting(group), open_count - group->unacked_count);
+}
+
 /* All but the ages that need a store time. What is visible again was announced. `group` may be
  * NULL. */
 static struct group_queue queue_counts(
@@ -38,7 +47,7 @@ static struct group_queue queue_counts(
         row.committed = u64_max(consumption_committed(group), row.min_offset);
         row.next = u64_max(group->next, row.min_offset);
         row.ready = BUG(core, lag_forgets_visible) ? 0 : group->ready.count;
-        row.ready += consumption_waiting(group);
+        row.ready += waiting_of(group);
         row.inflight = group->unacked_count - group->ready.count;
         row.ready_ms = visible == NULL ? 0 : age_ms(core, visible->key);
     }

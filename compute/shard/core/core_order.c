@@ -323,14 +323,15 @@ static enum status find_hinted(
     return hint->message < cursor->block->message_count ? STATUS_OK : STATUS_NOT_FOUND;
 }
 
-/* The same of a message that is out. With AGAIN the lane knows how far the search came. */
-static enum status find_out(const struct visit *visit, struct order_lane *lane, uint64_t offset,
+enum status core_order_find(struct shard_core *core, struct order_lane *lane, uint64_t offset,
     struct message_cursor *cursor)
 {
-    *cursor = core_find_from(visit->queue, offset);
+    const struct shard_queue *queue = lane->order->group->queue;
+
+    *cursor = core_find_from(queue, offset);
     if (offset >= lane->seek_offset)
         cursor->position = u64_max(cursor->position, lane->seek_position);
-    enum status status = core_find(visit->core, visit->queue, offset, cursor);
+    enum status status = core_find(core, queue, offset, cursor);
     if (status == STATUS_AGAIN) {
         lane->seek_offset = offset;
         lane->seek_position = cursor->position;
@@ -397,12 +398,15 @@ static void write_entries(
 
 /* ---- a new batch ----------------------------------------------------------------------------- */
 
-/* Stuck lanes must not use up the deliveries of all: the second half goes one to a lane. */
+/* Stuck lanes must not use up the deliveries of all: the second half goes one to a lane. Where
+ * the first attempt is the last, those behind a message that fails would die untried. */
 static uint32_t batch_space(const struct visit *visit)
 {
     uint32_t max = shard_core_unacked_max(visit->core), count = visit->group->unacked_count;
 
-    return count >= max ? 0 : count >= max / 2 ? 1 : max / 2 - count;
+    if (count >= max)
+        return 0;
+    return count >= max / 2 || visit->work->op->retry.attempt_max == 1 ? 1 : max / 2 - count;
 }
 
 /* It ends before the first message that is in no memory. The lane may be gone afterwards. */
@@ -500,7 +504,7 @@ static enum status take_again(
             i++;
         if (++i == lane->out_count || !core_plan_may_take(work) ||
             !comes_along(work->op, lane->out[i]) ||
-            find_out(visit, lane, lane->out[i]->offset, cursor) != STATUS_OK)
+            core_order_find(visit->core, lane, lane->out[i]->offset, cursor) != STATUS_OK)
             break;
         failure = core_plan_look(work, cursor, &look);
     }
@@ -518,7 +522,7 @@ static enum status take_due_lane(struct visit *visit, uint64_t key)
            lane->out_count > 0 && lane->out[0]->by_time.key <= visit->core->now_ms) {
         const struct unacked *first = lane->out[0];
         struct message_cursor cursor;
-        enum status status = find_out(visit, lane, first->offset, &cursor);
+        enum status status = core_order_find(visit->core, lane, first->offset, &cursor);
 
         if (status == STATUS_AGAIN) {
             visit_miss(visit, first->offset, cursor.position);
@@ -603,7 +607,7 @@ static enum status pin_lane(struct visit *visit, struct order_lane *lane)
 
         if (pin_find(visit, offset) != NULL)
             continue;
-        enum status status = find_out(visit, lane, offset, &cursor);
+        enum status status = core_order_find(visit->core, lane, offset, &cursor);
         if (status == STATUS_AGAIN)
             visit_miss(visit, offset, cursor.position);
         if (work->op->head.wait.load_position != SHARD_NO_POSITION)

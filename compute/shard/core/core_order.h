@@ -24,5 +24,9 @@ MUST_USE enum status core_order_repeat(struct shard_core *core, struct receive_w
 /* What was taken is written, whatever happens behind it. */
 MUST_USE enum status core_order_take(struct shard_core *core, struct receive_work *work,
     struct consumption *group, enum consumption_kind kind);
+/* A message that the lane has out. NOT_FOUND: it is gone. AGAIN: the block at cursor->position is
+ * in no memory, and the lane knows how far the walk came: it may be longer than the cache. */
+MUST_USE enum status core_order_find(struct shard_core *core, struct order_lane *lane,
+    uint64_t offset, struct message_cursor *cursor);
 /* A receive would get something, or at least come further. */
 bool core_order_is_available(const struct shard_core *core, const struct consumption *group);

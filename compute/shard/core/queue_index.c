@@ -28,6 +28,31 @@ static void thin(struct queue_index *index)
         index->shift++;
 }
 
+/* How many blocks the walk would have without entry `i`. */
+static uint64_t walk_without(const struct queue_index *index, uint32_t i)
+{
+    return live(index)[i + 1].position - live(index)[i - 1].position;
+}
+
+void queue_index_shorten(struct queue_index *index)
+{
+    while (index->count >= QUEUE_INDEX_SHORT_MAX) {
+        uint32_t least = 1;
+
+        for (uint32_t i = 2; i <= index->count - QUEUE_INDEX_SHORT_MAX / 2; i++) {
+            if (walk_without(index, i) < walk_without(index, least))
+                least = i;
+        }
+        index->count--;
+        memmove(live(index) + least, live(index) + least + 1,
+            (index->count - least) * sizeof(index->entries[0]));
+    }
+    if (index->first == 0)
+        return;
+    memmove(index->entries, live(index), index->count * sizeof(index->entries[0]));
+    index->first = 0; /* what was trimmed does not make the array grow */
+}
+
 static void reserve_one(struct queue_index *index, struct mem *mem)
 {
     if (index->count == QUEUE_INDEX_ENTRIES_MAX)

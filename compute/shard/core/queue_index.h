@@ -6,7 +6,11 @@
  * or 16 << shift offsets or 64 KiB << shift of log lie between. At QUEUE_INDEX_ENTRIES_MAX every
  * second entry goes and shift grows: a longer log has longer walks, not more memory. A trim moves
  * the entry that it cuts up to its position. All of it is a function of the records and their
- * positions: replay gives the same index. */
+ * positions: replay gives the same index.
+ *
+ * A shard has many lite topics, and nearly each of their messages wants an entry. So their index is
+ * a short one: when it is full, a new entry takes the place of an old one. The newer half stays
+ * whole, and so a subscriber that keeps up never walks far. */
 #pragma once
 
 #include "base/mem.h"
@@ -14,6 +18,7 @@
 #include "base/writer.h"
 
 #define QUEUE_INDEX_ENTRIES_MAX 32768u
+#define QUEUE_INDEX_SHORT_MAX   128u
 #define QUEUE_INDEX_SHIFT_MAX   20u
 #define QUEUE_INDEX_OFFSETS     16ull /* between entries */
 #define QUEUE_INDEX_RAW_BYTES   KIB(64)
@@ -50,6 +55,8 @@ static inline bool queue_index_wants(
 /* If it is wanted. Offsets and positions never fall. */
 void queue_index_add(struct queue_index *index, struct mem *mem,
     const struct queue_index_entry *entry, uint64_t raw_bytes);
+/* Before each queue_index_add() of an entry that a short index wants. */
+void queue_index_shorten(struct queue_index *index);
 /* The last entry whose offset is <= `offset`: it is in that block or a later one. NULL: none. */
 const struct queue_index_entry *queue_index_find(const struct queue_index *index, uint64_t offset);
 /* The last entry whose time is < time_ms, NULL: none. */

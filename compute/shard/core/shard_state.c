@@ -403,8 +403,11 @@ static enum status add_message(
         position < queue->last_position || message->offset >= QUEUE_OFFSET_MAX)
         return STATUS_CORRUPT;
     struct queue_index_entry entry = { message->offset, position, message->store_time_ms };
-    if (queue_index_wants(&queue->index, &entry, state->raw_bytes))
+    if (queue_index_wants(&queue->index, &entry, state->raw_bytes)) {
+        if (message->queue >= LITE_QUEUE_FIRST)
+            queue_index_shorten(&queue->index);
         queue_index_add(&queue->index, state->mem, &entry, state->raw_bytes);
+    }
     if (queue->created_ms == 0)
         queue->created_ms = u64_max(message->store_time_ms, 1);
     queue->last_time_ms = message->store_time_ms;

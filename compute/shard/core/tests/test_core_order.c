@@ -5,6 +5,7 @@
 
 #include "base/prng.h"
 #include "base/text.h"
+#include "compute/shard/core/core_group.h"
 #include "compute/shard/core/core_order.h"
 #include "compute/shard/core/core_read.h"
 #include "compute/shard/core/tests/shard_harness.h"
@@ -223,6 +224,20 @@ Test(core_order, only_the_one_that_fails_becomes_a_dead_letter, .fini = end)
     cr_assert_eq(dead_count(), 1);
 }
 
+Test(core_order, with_one_attempt_each_message_has_its_own, .fini = end)
+{
+    struct shard_receive op = asking(SHARD_ORDERED, 32, 0);
+
+    begin((struct shard_limits){ 0 });
+    send_lanes("aaab");
+    op.retry.attempt_max = 1;
+    expect_by(op, "0/1 3/1");
+    ack(3, 1);
+    h.now_ms += HIDDEN;
+    expect_by(op, "1/1");
+    cr_assert_eq(dead_count(), 1);
+}
+
 Test(core_order, what_is_given_up_late_is_moved_once, .fini = end)
 {
     struct shard_dead op = { .group = { GROUP }, .topic = { TOPIC }, .attempt = 1 };
@@ -410,6 +425,34 @@ Test(core_order, a_trim_and_a_reset_take_what_waits, .fini = end)
     cr_assert_eq(core_read_set(&h.core, &set), STATUS_OK);
     cr_assert_eq(group()->order->lanes.count, 0);
     expect(PUSH, 32, 0, "4/1 5/1");
+}
+
+static void keep_lag(UNUSED struct group_id id, const struct group_queue *queue,
+    UNUSED uint64_t buried_count, void *context)
+{
+    *(uint64_t *)context = group_queue_lag(queue);
+}
+
+Test(core_order, after_a_trim_the_lag_is_no_more_than_the_queue_has, .fini = end)
+{
+    uint64_t lag;
+
+    begin((struct shard_limits){ 0 });
+    for (int i = 0; i < 3; i++) {
+        send_lanes("abcdabcdabcdabcd");
+        harness_flush(&h);
+    }
+    for (int i = 0; i < 5; i++)
+        cr_assert_eq(receive_by(asking(PUSH, 1, 0)), i < 4);
+    core_group_each(&h.core, keep_lag, &lag);
+    cr_assert_eq(lag, 48);
+    shard_core_trim(&h.core, 2);
+    cr_assert_eq(group()->queue->min_offset, 16);
+    core_group_each(&h.core, keep_lag, &lag);
+    cr_assert_eq(lag, 32);
+    expect(PUSH, 2, 0, "32/1 36/1");
+    core_group_each(&h.core, keep_lag, &lag);
+    cr_assert_eq(lag, 32);
 }
 
 Test(core_order, a_trim_does_not_put_a_lane_into_a_sweep_that_passed_it, .fini = end)
