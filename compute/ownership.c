@@ -306,6 +306,14 @@ static uint64_t owned_lives(const struct meta_segment *segment, void *context)
     return sum;
 }
 
+static uint64_t owned_lite_ttl_ms(struct topic_id id, void *context)
+{
+    const struct owned_shard *owned = (const struct owned_shard *)context;
+    const struct view_topic *topic = cluster_view_topic_by_id(owned->ownership->node->view, id);
+
+    return topic == NULL ? 0 : topic->lite_ttl_ms;
+}
+
 static uint32_t owned_leaving(const struct meta_segment *segment, void *context)
 {
     const struct owned_shard *owned = (const struct owned_shard *)context;
@@ -377,6 +385,7 @@ static void ownership_open(struct owned_shard *owned)
         .leaving = owned_leaving,
         .misplaced = owned_misplaced,
         .lives = owned_lives,
+        .lite_ttl_ms = owned_lite_ttl_ms,
         .context = owned,
         .alike_count = owned->alike_count,
         .standby = standbys_find(owned->ownership->standbys, row->row.id),

@@ -110,21 +110,14 @@ bool grpc_lite_prepare(struct grpc_op *op, const struct view_topic *topic, struc
     return check_format(op);
 }
 
-static uint64_t sweep_ttl_ms(struct topic_id id, void *context)
+static void sweep_shard(struct shard *shard, UNUSED void *context)
 {
-    const struct view_topic *topic = cluster_view_topic_by_id((struct cluster_view *)context, id);
-
-    return topic == NULL ? 0 : topic->lite_ttl_ms;
-}
-
-static void sweep_shard(struct shard *shard, void *context)
-{
-    shard_lite_sweep(shard, sweep_ttl_ms, context);
+    shard_lite_sweep(shard);
 }
 
 void grpc_lite_sweep(struct compute_node *node)
 {
-    ownership_each_serving(node->ownership, sweep_shard, node->view);
+    ownership_each_serving(node->ownership, sweep_shard, NULL);
 }
 
 /* ---- who has lost a lite topic --------------------------------------------------------------- */

@@ -434,6 +434,8 @@ void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_byte
     shard_checkpoint_on_durable(shard);
     while ((waiter = shard->waiters[WAITER_APPENDED]) != NULL && waiter->position < durable)
         op_tell(op_leave(waiter));
+    if (shard->is_lite_due)
+        shard_lite_sweep(shard);
     shard_turn_later(shard);
 }
 
@@ -529,12 +531,13 @@ void shard_forget(struct shard *shard, struct topic_id topic, struct group_id gr
     shard_turn_later(shard);
 }
 
-void shard_lite_sweep(
-    struct shard *shard, uint64_t (*ttl_of)(struct topic_id topic, void *context), void *context)
+void shard_lite_sweep(struct shard *shard)
 {
+    shard->is_lite_due = false;
     if (shard->core.state.lite.names.count == 0 || !may_decide(shard))
         return;
-    core_lite_sweep(&shard->core, ttl_of, context);
+    shard->is_lite_due =
+        core_lite_sweep(&shard->core, shard->options.lite_ttl_ms, shard->options.context);
     shard_turn_later(shard);
 }
 

@@ -47,6 +47,8 @@ struct shard_options {
     uint32_t (*misplaced)(const struct meta_segment *segment, void *context);
     /* Another number when one of the segment's storage nodes began another life. NULL: never. */
     uint64_t (*lives)(const struct meta_segment *segment, void *context);
+    /* After so long without a message a lite topic of this topic expires; 0, NULL: never. */
+    uint64_t (*lite_ttl_ms)(struct topic_id topic, void *context);
     void *context;
     uint32_t alike_count;    /* tries before this one, in a row, that ended with the same report */
     struct standby *standby; /* gives up what it has read; borrowed during create; NULL: none */
@@ -111,8 +113,7 @@ void shard_each_known(struct shard *shard,
 /* It is gone for good: so is what the shard knew of it, here and for later owners. */
 void shard_forget(struct shard *shard, struct topic_id topic, struct group_id group);
 /* Ends lite topics that have expired, and subscriptions of clients that are silent. */
-void shard_lite_sweep(
-    struct shard *shard, uint64_t (*ttl_of)(struct topic_id topic, void *context), void *context);
+void shard_lite_sweep(struct shard *shard);
 
 /* ---- figures ------------------------------------------------------------------------- */
 

@@ -115,6 +115,9 @@ static void serve(struct shard *shard)
         (void)shard_core_barrier(&shard->core); /* in every log a record of the made-up version */
     shard_roll_opened(shard);
     shard_retention_serve(shard);
+    do /* what expired while it slept is gone before a send renews it, or a receive gets it */
+        shard_lite_sweep(shard);
+    while (shard->is_lite_due);
     LOG_EVENT(shard->env, LOG_INFO, "shard.serving",
         "shard=%llu epoch=%llu position=%llu acquire_us=%llu fence_us=%llu replay_us=%llu "
         "open_us=%llu blocks=%llu raw_bytes=%llu queues=%u standby_position=%llu",

@@ -67,6 +67,7 @@ struct shard {
     uint32_t hint_rounds; /* the open block is kept open for who was told of it */
     struct env_timer expiry;
     uint64_t expiry_at_ms;
+    bool is_lite_due; /* the sweep goes on when a block is durable */
 
     struct shard_timers timers;
     struct shard_load half_load; /* of half messages that are carried forward */

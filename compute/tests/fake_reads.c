@@ -199,7 +199,6 @@ void shard_transactions(UNUSED struct shard *shard, struct shard_transactions *s
     sum->hopeless_count += fake_reads.hopeless_count;
 }
 
-void shard_lite_sweep(UNUSED struct shard *shard,
-    UNUSED uint64_t (*ttl_of)(struct topic_id topic, void *context), UNUSED void *context)
+void shard_lite_sweep(UNUSED struct shard *shard)
 {
 }

@@ -362,7 +362,7 @@ static bool has_subscriber(const struct shard_queue *queue)
 }
 
 /* A TTL goes by the time that retention goes by: clocks that leap empty no lite topic. */
-void core_lite_sweep(struct shard_core *core,
+bool core_lite_sweep(struct shard_core *core,
     uint64_t (*ttl_of)(struct topic_id topic, void *context), void *context)
 {
     const struct lite_list *names = &core->state.lite.names;
@@ -371,12 +371,12 @@ void core_lite_sweep(struct shard_core *core,
     uint32_t left = CORE_LITE_SWEEP_MAX;
 
     if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, true))
-        return;
+        return false;
     sweep_subscribers(core);
     for (uint32_t i = names->count; i-- > 0 && left > 0;) {
         const struct shard_queue *queue = (const struct shard_queue *)names->at[i];
 
-        if (queue->topic.value != topic.value)
+        if (queue->topic.value != topic.value && ttl_of != NULL)
             ttl_ms = ttl_of(topic = queue->topic, context);
         bool is_empty = queue->min_offset == queue->next_offset;
         if (!is_empty && (ttl_ms == 0 || queue->last_time_ms + ttl_ms > now_ms))
@@ -389,4 +389,5 @@ void core_lite_sweep(struct shard_core *core,
                              .queue = queue->queue });
         left--;
     }
+    return left == 0;
 }

@@ -25,6 +25,6 @@ bool core_lite_is_ready(const struct shard_core *core, const struct consumption 
 bool core_lite_has_ready(const struct shard_core *core, const struct shard_interest *interest);
 
 /* Ends what has expired, and the subscriptions of clients that are silent. `ttl_of` says a topic's
- * TTL; 0: none. */
-void core_lite_sweep(struct shard_core *core,
+ * TTL; 0, NULL: none. True: it stopped at CORE_LITE_SWEEP_MAX, and there may be more. */
+bool core_lite_sweep(struct shard_core *core,
     uint64_t (*ttl_of)(struct topic_id topic, void *context), void *context);

@@ -23,7 +23,7 @@ struct scene {
     struct shard_limits limits;
     uint64_t incarnation;
     uint8_t ack_quorum;
-    uint64_t retention_ms;
+    uint64_t retention_ms, lite_ttl_ms;
     uint32_t format; /* the cluster's; 0: the first */
     uint64_t lives;  /* of the storage nodes, together; 0: nobody knows */
     bool has_spare;
@@ -88,6 +88,11 @@ static inline uint64_t lives(const struct meta_segment *segment, void *context)
     return ((struct scene *)context)->lives;
 }
 
+static inline uint64_t lite_ttl_ms(UNUSED struct topic_id topic, void *context)
+{
+    return ((struct scene *)context)->lite_ttl_ms;
+}
+
 static inline void on_closed(void *context)
 {
     struct scene *scene = (struct scene *)context;
@@ -115,6 +120,7 @@ static inline void start_shard(struct scene *scene)
         .replace = replace,
         .misplaced = misplaced,
         .lives = scene->lives == 0 ? NULL : lives,
+        .lite_ttl_ms = lite_ttl_ms,
         .context = scene,
         .standby = scene->standby,
         .alike_count = scene->alike_count };

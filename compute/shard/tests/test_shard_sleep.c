@@ -1,5 +1,7 @@
 /* Goal: a shard says that it may sleep only when nobody needs it, tells metadata the truth when it
  * does, and its messages age meanwhile. Method: one shard with peers in memory. */
+#include "base/text.h"
+#include "compute/shard/core/core_lite.h"
 #include "compute/shard/shard_sleep.h"
 #include "compute/shard/tests/shard_scene.h"
 
@@ -161,4 +163,51 @@ Test(shard_sleep, one_with_many_segments_stays_awake)
         wake_after(1000);
     }
     cr_assert(!is_idle_after(2 * AFTER_MS));
+}
+
+#define LITE_TTL_MS 600000u
+#define LITE_COUNT  (2 * CORE_LITE_SWEEP_MAX + 5)
+
+/* A message for each of more lite topics than two sweeps end. */
+static void make_lite_topics(void)
+{
+    scene.format = FORMAT_TYPES;
+    scene.lite_ttl_ms = LITE_TTL_MS;
+    for (unsigned i = 0; i < LITE_COUNT; i++) {
+        char name[16];
+
+        (void)text_format(name, sizeof(name), "s%u", i);
+        struct one_send one = { .message = { .message_type = META_TOPIC_LITE,
+                                    .lite_topic = bytes_from_text(name) } };
+        one.op = (struct shard_send){
+            .topic = { 7 }, .messages = &one.message, .message_count = 1, .head.done = on_one
+        };
+        shard_send_submit(scene.shard, &one.op);
+        cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
+        cr_assert_eq(one.op.head.status, STATUS_OK);
+    }
+}
+
+Test(shard_sleep, lite_topics_that_expired_meanwhile_are_gone_when_it_serves)
+{
+    make_lite_topics();
+    cr_assert(is_idle_after(AFTER_MS));
+    fall_asleep();
+    wake_after(LITE_TTL_MS / 2);
+    cr_assert_eq(scene.shard->core.state.lite.names.count, LITE_COUNT);
+    cr_assert(is_idle_after(2 * AFTER_MS));
+    fall_asleep();
+    wake_after(LITE_TTL_MS / 2);
+    cr_assert_eq(scene.shard->core.state.lite.names.count, 0);
+    send_ok(&scene);
+}
+
+Test(shard_sleep, a_sweep_of_lite_topics_goes_on_to_its_end)
+{
+    make_lite_topics();
+    run_ms(&scene, LITE_TTL_MS);
+    shard_lite_sweep(scene.shard);
+    cr_assert_eq(scene.shard->core.state.lite.names.count, LITE_COUNT - CORE_LITE_SWEEP_MAX);
+    run_ms(&scene, 1000);
+    cr_assert_eq(scene.shard->core.state.lite.names.count, 0);
 }

@@ -144,7 +144,7 @@ static uint64_t ttl_of(struct topic_id topic, void *context)
 static void sweep_after(uint64_t ms, uint64_t ttl_ms)
 {
     shard_core_time(&h.core, h.now_ms += ms);
-    core_lite_sweep(&h.core, ttl_of, &ttl_ms);
+    cr_assert_not(core_lite_sweep(&h.core, ttl_of, &ttl_ms));
 }
 
 static void hand_over(void)
@@ -343,6 +343,89 @@ Test(core_lite, what_gets_no_message_for_its_ttl_expires)
     send("b", "6");
     sync(BOB, LITE_PARTIAL_ADD, "bc");
     cr_assert_str_eq(receive(BOB), "634");
+}
+
+/* Each message has a block of its own, and other traffic lies between two: each wants an entry. */
+static void send_far_apart(uint32_t count)
+{
+    static char other[QUEUE_INDEX_RAW_BYTES];
+
+    memset(other, 'x', sizeof(other) - 1);
+    for (uint32_t i = 0; i < count; i++) {
+        send("a", (const char[]){ (char)('A' + i % 26), 0 });
+        (void)harness_send(&h, TOPIC + 1, 0, other, NULL);
+        harness_flush(&h);
+    }
+}
+
+static const struct queue_index *index_of_a(void)
+{
+    return &lite_state_find(&h.core.state, (struct topic_id){ TOPIC }, BYTES_LITERAL("a"))->index;
+}
+
+static void shrink_cache(void)
+{
+    raw_cache_limit(&h.core.cache, h.core.limits.cache_bytes_max = 1);
+}
+
+Test(core_lite, its_memory_does_not_grow_with_its_messages)
+{
+    const uint32_t count = 3 * QUEUE_INDEX_SHORT_MAX, newest = QUEUE_INDEX_SHORT_MAX / 2;
+    const struct shard_receive one = { .message_max = 1 };
+
+    send_far_apart(count / 2);
+    hand_over();
+    shard_core_trim(&h.core, 5);
+    send_far_apart(count / 2);
+    cr_assert_eq(index_of_a()->count, QUEUE_INDEX_SHORT_MAX);
+    for (uint64_t offset = 5; offset < count; offset++) {
+        uint64_t walked = offset - queue_index_find(index_of_a(), offset)->offset;
+
+        cr_assert_leq(walked, offset >= count - newest ? 0 : 2 * count / newest);
+    }
+    harness_flush(&h);
+    cr_assert_eq(harness_replay(&h, h.checkpoint - 1, true), shard_state_hash(&h.core.state));
+    shrink_cache();
+    sync(ANN, LITE_PARTIAL_ADD, "a");
+    for (uint64_t offset = 5; offset < count; offset++) {
+        cr_assert_eq(receive_with(ANN, one)[0], (char)('A' + offset % (count / 2) % 26));
+        cr_assert_eq(held[0].offset, offset);
+        ack_all();
+    }
+}
+
+Test(core_lite, a_dead_letter_is_found_by_a_walk_that_is_longer_than_the_cache)
+{
+    uint64_t offset = 0;
+    struct bytes outcome;
+    enum status status;
+
+    send_far_apart(3 * QUEUE_INDEX_SHORT_MAX);
+    while (offset + 1 < 3 * QUEUE_INDEX_SHORT_MAX &&
+           offset - queue_index_find(index_of_a(), offset)->offset < 3)
+        offset++;
+    const struct lite_sync add = {
+        .client = ANN, .start = LITE_START_OFFSET, .start_value = offset
+    };
+    cr_assert_eq(sync_with(add, "a"), LITE_DONE);
+    cr_assert_eq(strlen(receive_with(ANN, (struct shard_receive){ .message_max = 1 })), 1);
+    hand_over();
+    shrink_cache();
+    struct shard_dead op = { .group = { GROUP },
+        .topic = { TOPIC },
+        .queue = held[0].queue,
+        .offset = offset,
+        .attempt = 1,
+        .retry.topic_name = BYTES_LITERAL("t") };
+    for (int loads = 0; (status = core_dead(&h.core, &op)) == STATUS_AGAIN && loads < 99; loads++)
+        harness_load(&h, op.head.wait.load_position);
+    cr_assert_eq(status, STATUS_OK);
+
+    uint8_t order[SEARCH_RESEND_BYTES_MAX];
+    struct writer out = writer_make(order, sizeof(order));
+    search_resend_encode(&out, &(struct search_resend){ { GROUP }, 0, 1, { 0 } });
+    cr_assert_eq(harness_ask(&h, ASK_RESEND, writer_slice(&out), &outcome), STATUS_OK);
+    cr_assert_eq(outcome.base[0], SEARCH_OF_LITE, "it cannot be resent, and the answer says so");
 }
 
 Test(core_lite, a_silent_client_loses_its_subscriptions)
