@@ -133,6 +133,10 @@ struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2_
     json_put_text(object, "tag", has_tag ? system->tag : NULL);
     if (system->has_message_group_case != 0)
         json_put_text(object, "messageGroup", system->message_group);
+    if (system->has_priority_case != 0)
+        json_put_i64(object, "priority", system->priority);
+    if (system->has_lite_topic_case != 0)
+        json_put_text(object, "liteTopic", system->lite_topic);
     json_put(object, "keys", keys);
     json_put(object, "properties", properties);
     put_body(mem, object, message);
@@ -280,11 +284,23 @@ static void properties_fill(const struct tool_args *args, pb_message *message, p
     message->user_properties = list;
 }
 
-/* A message group makes it a FIFO message. */
-static void group_fill(const struct tool_args *args, Apache__Rocketmq__V2__SystemProperties *system)
+/* A lite topic, a priority or a message group gives it its type. */
+static void type_fill(const struct tool_args *args, Apache__Rocketmq__V2__SystemProperties *system)
 {
     const char *group = tool_args_text(args, "message-group", NULL);
+    const char *lite = tool_args_text(args, "lite", NULL);
 
+    if (lite != NULL) {
+        system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__LITE;
+        system->has_lite_topic_case =
+            APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_LITE_TOPIC_LITE_TOPIC;
+        system->lite_topic = (char *)(uintptr_t)lite;
+    }
+    if (tool_args_has(args, "priority")) {
+        system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__PRIORITY;
+        system->has_priority_case = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY;
+        system->priority = (int32_t)tool_args_number(args, "priority", 0);
+    }
     if (group == NULL)
         return;
     system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__FIFO;
@@ -337,7 +353,7 @@ static void send_one(struct sending *sending, struct slot *slot)
         system.has_tag_case = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_TAG_TAG;
         system.tag = (char *)(uintptr_t)tag;
     }
-    group_fill(sending->args, &system);
+    type_fill(sending->args, &system);
     due_fill(sending, &system, &due);
     message.topic = &topic;
     message.system_properties = &system;
@@ -490,6 +506,22 @@ static int properties_check(const struct tool_args *args)
     return TOOL_DONE;
 }
 
+static int type_check(const struct tool_args *args, bool is_delayed)
+{
+    unsigned count = is_delayed;
+
+    count += tool_args_has(args, "message-group");
+    count += tool_args_has(args, "priority");
+    count += tool_args_has(args, "lite");
+    if (count > 1)
+        return tool_fail(TOOL_USAGE, "message send",
+            "one of --message-group, --delay, --deliver-at, --priority and --lite",
+            "a message has one type");
+    if (tool_args_number(args, "priority", 0) > INT32_MAX)
+        return tool_fail(TOOL_USAGE, "--priority", NULL, "0 to %d", INT32_MAX);
+    return TOOL_DONE;
+}
+
 static int send(struct tool *tool, const struct tool_args *args)
 {
     struct sending *sending = (struct sending *)mem_alloc(tool->mem, sizeof(*sending));
@@ -499,6 +531,8 @@ static int send(struct tool *tool, const struct tool_args *args)
 
     if (code == TOOL_DONE)
         code = cmd_message_due(args, env_wall_ms(tool->env), &due_ms);
+    if (code == TOOL_DONE)
+        code = type_check(args, due_ms != 0);
     if (code == TOOL_DONE)
         code = properties_check(args);
     if (code == TOOL_DONE)
@@ -540,6 +574,8 @@ static const struct tool_flag send_flags[] = {
     { "property", 0, TOOL_FLAG_LIST, "K=V", "a property; may be repeated" },
     { "delay", 0, TOOL_FLAG_DURATION, "TIME", "a DELAY message, due after so long" },
     { "deliver-at", 0, TOOL_FLAG_TEXT, "TIME", "a DELAY message, due at 2027-01-31T09:00:00Z" },
+    { "priority", 0, TOOL_FLAG_NUMBER, "N", "a PRIORITY message: higher ones go first" },
+    { "lite", 0, TOOL_FLAG_TEXT, "NAME", "a LITE message, to this lite topic" },
     { "count", 0, TOOL_FLAG_NUMBER, "N", "how many (1)" },
     { "size", 0, TOOL_FLAG_SIZE, "SIZE", "a body of that size instead of BODY" },
     { "rate", 0, TOOL_FLAG_NUMBER, "N", "at most N a second" },

@@ -15,6 +15,7 @@
 struct letter {
     uint64_t offset;
     uint32_t shard;
+    uint8_t fate; /* enum search_resent, as far as it is known before a shard is asked */
 };
 
 struct letters {
@@ -27,6 +28,7 @@ struct dead_letters {
     const char *name;
     char what[TOOL_SEARCH_NAME_BYTES];
     struct group_id group;
+    struct topic_id living; /* the last one that was found in the view */
     struct tool_search search;
     uint64_t floors[SHARDS_PER_INSTANCE_MAX]; /* 1 + position of the first that was found */
     struct letters found, resent;
@@ -35,7 +37,7 @@ struct dead_letters {
     uint64_t counts[SEARCH_OF_LITE + 1], before_count;
 };
 
-static bool letters_add(struct mem *mem, struct letters *letters, uint32_t shard, uint64_t offset)
+static bool letters_add(struct mem *mem, struct letters *letters, struct letter letter)
 {
     if (letters->count == LETTERS_MAX)
         return false;
@@ -44,7 +46,7 @@ static bool letters_add(struct mem *mem, struct letters *letters, uint32_t shard
         letters->letters = (struct letter *)mem_realloc(
             mem, letters->letters, letters->capacity * sizeof(struct letter));
     }
-    letters->letters[letters->count++] = (struct letter){ offset, shard };
+    letters->letters[letters->count++] = letter;
     return true;
 }
 
@@ -71,6 +73,29 @@ static bool was_resent(const struct dead_letters *dead, struct letter letter)
 
 /* ---- finding --------------------------------------------------------------------------------- */
 
+/* A shard knows a deleted topic for some more minutes, and would take the message. */
+static bool is_deleted(struct dead_letters *dead, struct topic_id topic)
+{
+    const struct tool_view *view = &dead->tool->service->view;
+    enum meta_table table = topic_is_dead(topic) ? META_TABLE_GROUP : META_TABLE_TOPIC;
+    const struct meta_row *row = NULL;
+
+    while (topic.value != dead->living.value && (row = tool_view_next(view, table, row)) != NULL) {
+        struct topic_id id = topic_is_dead(topic) ? topic_dead(row->group.id) : row->topic.id;
+
+        if (id.value == topic.value)
+            dead->living = topic;
+    }
+    return topic.value != dead->living.value;
+}
+
+static uint8_t fate_of(struct dead_letters *dead, const struct record_receipt *from)
+{
+    if (is_deleted(dead, from->topic))
+        return SEARCH_TOPIC_GONE;
+    return from->queue >= QUEUE_RESENT_END ? SEARCH_OF_LITE : SEARCH_RESENT;
+}
+
 static bool on_letter(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
 {
@@ -81,7 +106,8 @@ static bool on_letter(struct tool_search *search, uint32_t shard, const struct s
     if (dead->floors[shard] == 0 || hit->position < dead->floors[shard])
         dead->floors[shard] = 1 + hit->position;
     if (dead->limit == 0)
-        return letters_add(dead->tool->mem, &dead->found, shard, record->message.offset);
+        return letters_add(dead->tool->mem, &dead->found,
+            (struct letter){ record->message.offset, shard, fate_of(dead, &record->move) });
     json_put_u64(cmd_message_list_add(&dead->list, search, shard, hit, record), "attempts",
         record->move.attempt);
     return dead->list.shard_counts[shard] <= dead->limit;
@@ -93,7 +119,8 @@ static bool on_resend(struct tool_search *search, uint32_t shard,
     struct dead_letters *dead = (struct dead_letters *)search->context;
 
     return record->type != RECORD_RESEND ||
-           letters_add(dead->tool->mem, &dead->resent, shard, record->move.offset);
+           letters_add(dead->tool->mem, &dead->resent,
+               (struct letter){ .offset = record->move.offset, .shard = shard });
 }
 
 static int resent_find(struct dead_letters *dead)
@@ -150,7 +177,8 @@ static int list(struct dead_letters *dead, const struct tool_args *args)
         return code;
     for (uint32_t i = 0; i < dead->list.count; i++) {
         const struct message_row *row = &dead->list.rows[i];
-        const struct letter letter = { json_get_u64(row->json, "offset", 0), row->shard };
+        const struct letter letter = { .offset = json_get_u64(row->json, "offset", 0),
+            .shard = row->shard };
 
         json_put_bool(row->json, "resent", was_resent(dead, letter));
     }
@@ -198,6 +226,8 @@ static int orders_give(struct dead_letters *dead, const char *detail)
         order.queue = letter->shard;
         if (was_resent(dead, *letter))
             dead->before_count++;
+        else if (letter->fate != SEARCH_RESENT)
+            dead->counts[letter->fate]++;
         else
             order.offsets[order.count++] = letter->offset;
         if (order.count == 0 || (!is_last && order.count < SEARCH_RESEND_MAX))
@@ -234,7 +264,8 @@ static int resend_report(struct dead_letters *dead, int code)
     if (code != TOOL_DONE)
         tool_say("note: the same command again resends the rest");
     else if (counts[SEARCH_OF_LITE] > 0)
-        code = tool_fail(TOOL_FAILED, dead->what, "receive them from its %DLQ% topic",
+        code = tool_fail(TOOL_FAILED, dead->what,
+            "receive them from its %DLQ% topic, and send them again with message send --lite",
             "%" PRIu64 " are of lite topics, and cannot be resent", counts[SEARCH_OF_LITE]);
     else if (counts[SEARCH_LETTER_GONE] + counts[SEARCH_TOPIC_GONE] > 0)
         code = tool_fail(TOOL_NOT_FOUND, dead->what, NULL,
