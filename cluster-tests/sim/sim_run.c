@@ -179,7 +179,8 @@ static void settle(struct run *run)
         settled_ms = is_settled ? settled_ms + 100 : 0;
         wait_ms(run, 100);
     }
-    run->result->settled_ms = now_ms - run->healed_ms - SETTLED_MS;
+    run->result->settled_ms =
+        u64_max(run->result->settled_ms, now_ms - run->healed_ms - SETTLED_MS);
     if (settled_ms >= SETTLED_MS)
         return;
     describe(run, why, sizeof(why));
@@ -199,6 +200,41 @@ static void hold_meta(struct run *run, bool is_held)
         if (is_held)
             sim_world_stop(node, false);
     }
+}
+
+struct failover {
+    const struct compute_node *owner;
+    bool has_begun;
+};
+
+static void look_at_epoch(const struct view_shard *row, void *context)
+{
+    struct failover *failover = (struct failover *)context;
+    struct shard *shard = ownership_serving(failover->owner->ownership, row->row.id);
+    struct shard_figures figures;
+
+    if (shard == NULL)
+        return;
+    shard_figures(shard, &figures);
+    failover->has_begun |= figures.epoch < row->row.epoch;
+}
+
+/* Some node has heard of a later epoch than the one that is served. Its owner may fence the log at
+ * any moment, and cannot open it without metadata: requests go to it, and wait there. */
+static bool is_failing_over(const struct sim_world *world)
+{
+    struct failover failover = { 0 };
+
+    for (const struct sim_node *a = world->nodes; a < world->nodes + world->count; a++) {
+        for (const struct sim_node *b = world->nodes; b < world->nodes + world->count; b++) {
+            if (a->role != SIM_COMPUTE || b->role != SIM_COMPUTE || a->env == NULL ||
+                b->env == NULL)
+                continue;
+            failover.owner = a->compute;
+            cluster_view_shards(b->compute->view, look_at_epoch, &failover);
+        }
+    }
+    return failover.has_begun;
 }
 
 /* Metadata's last act may be a false alarm: a compute node that only stood still is lost there, and
@@ -229,19 +265,24 @@ static bool lose_wrongly(struct run *run)
     }
     hold_meta(run, true);
     wait_ms(run, 2 * LOSE_MS); /* it goes on, and what waited for it is answered */
-    return ownership_serving_count(lost->compute->ownership) == owned;
+    return ownership_serving_count(lost->compute->ownership) == owned &&
+           !is_failing_over(&run->world);
 }
 
-/* Meta stops no data path: with all voters dead, sends are answered as before. A segment whose roll
- * had just begun waits for them, and so does a shard on two full disks, which would move to others:
- * such runs are not counted. */
+/* Meta stops no data path: with all voters dead, sends are answered as before. A roll or a move
+ * that had just begun waits for them, and so does a shard on two full disks, which would move to
+ * others: such runs are not counted. */
 static void must_serve_without_meta(struct run *run)
 {
     struct sim_clients *clients = run->clients;
 
     if (run->result->exit != SIM_PASSED)
         return;
-    bool is_counted = lose_wrongly(run);
+    if (!lose_wrongly(run)) { /* the failover ends first */
+        hold_meta(run, false);
+        run->healed_ms = sim_world_now_ms(&run->world);
+        settle(run);
+    }
     uint64_t before = clients->sends_ok, failed = clients->calls_failed;
     uint64_t throttled = clients->sends_throttled;
     hold_meta(run, true);
@@ -249,8 +290,8 @@ static void must_serve_without_meta(struct run *run)
     uint64_t late = sim_client_sends_late(
         clients, SEND_MS_MAX + (run->world.options.quota != 0 ? ADMISSION_HOLD_MS : 0));
     struct shards shards = look_at_shards(run);
-    run->result->without_meta = is_counted && run->world.options.stays_full < 2 &&
-                                shards.rolling_count == 0 &&
+    run->result->without_meta = !is_failing_over(&run->world) &&
+                                run->world.options.stays_full < 2 && shards.rolling_count == 0 &&
                                 shards.count == run->world.options.shards;
     if (run->result->without_meta != 0 &&
         (late > 0 || clients->calls_failed > failed ||
