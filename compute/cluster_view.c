@@ -68,6 +68,7 @@ struct cluster_view {
     uint64_t time_ms, time_at_ns;
     bool has_time;        /* from a leader */
     uint64_t ahead_ms[2]; /* of our time, at the leader's last two words */
+    uint64_t drift_ms;    /* the less of them: one answer may have been late */
     uint32_t format;
     bool is_elastic;
     uint32_t instance_count;
@@ -447,12 +448,17 @@ void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms)
     time_move(view, time_ms);
     view->ahead_ms[1] = view->ahead_ms[0];
     view->ahead_ms[0] = u64_max(cluster_view_time_ms(view), time_ms) - time_ms;
+    view->drift_ms = u64_min(view->ahead_ms[0], view->ahead_ms[1]);
 }
 
-/* One answer may have been late. */
 uint64_t cluster_view_leader_ms(struct cluster_view *view)
 {
-    return cluster_view_time_ms(view) - u64_min(view->ahead_ms[0], view->ahead_ms[1]);
+    return cluster_view_time_ms(view) - view->drift_ms;
+}
+
+const uint64_t *cluster_view_drift_ms(const struct cluster_view *view)
+{
+    return &view->drift_ms;
 }
 
 uint64_t cluster_view_told_ms(struct cluster_view *view)

@@ -363,6 +363,8 @@ static void ownership_open(struct owned_shard *owned)
         .link = node->link,
         .time = cluster_view_clock,
         .time_context = node->view,
+        .drift_ms = cluster_view_drift_ms(node->view),
+        .lost_count = &node->metrics.waiting_lost_count,
         .format = cluster_view_format(node->view),
         .limits = { .pending_bytes_max = node->config->pending_bytes,
             .cache_bytes_max = owned_cache_bytes(owned),

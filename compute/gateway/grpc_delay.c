@@ -174,8 +174,8 @@ static const struct view_shard *recall_check(
     if (shard == NULL)
         grpc_op_refuse_with(op, CODE_INTERNAL_SERVER_ERROR,
             "the recall handle is none of topic \"%s\" in this instance: give the one of the "
-            "send's "
-            "receipt, with the topic that it was sent to",
+            "send's receipt, with the topic that it was sent to; handles from before a restore "
+            "of the cluster are void",
             topic->name);
     return shard;
 }

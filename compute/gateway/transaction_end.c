@@ -79,8 +79,9 @@ static void end_on_done(struct ask_all *ask)
         end_refuse_unknown(op);
     else if (status == STATUS_CONFLICT && is_commit)
         grpc_op_refuse_with(op, CODE_INVALID_TRANSACTION_ID,
-            "the transaction was rolled back, by a producer, by an operator or after its last "
-            "check: its message is never delivered; send it in a new transaction");
+            "the transaction was rolled back, by a producer, by an operator, after its last "
+            "check or because storage lost it: its message is never delivered; send it in a new "
+            "transaction");
     else if (status == STATUS_CONFLICT)
         grpc_op_refuse_with(op, CODE_INVALID_TRANSACTION_ID,
             "the transaction was committed: its message is delivered, and cannot be taken back");

@@ -700,6 +700,7 @@ static void on_turn(struct env_req *req)
     if (shard->core.carry_below != 0 && may_decide(shard))
         carry_halves(shard);
     step_waiting(shard);
+    shard_loss_turn(shard);
     fire_hints(shard);
     if (shard->hint_rounds > 0 && shard_is_serving(shard)) {
         shard->hint_rounds--;

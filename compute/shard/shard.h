@@ -31,6 +31,8 @@ struct shard_options {
     struct storage_link *link; /* borrowed */
     shard_time_fn time;
     void *time_context;
+    const uint64_t *drift_ms;   /* `time` is so far ahead of the leader's; borrowed; NULL: 0 */
+    uint64_t *lost_count;       /* counts waiting messages that are lost; borrowed; NULL: none */
     const uint32_t *format;     /* the cluster's, as it rises; borrowed; NULL: the first */
     struct shard_limits limits; /* 0: the default of each */
     /* SERVING reached, or the shard is over: DEPOSED (someone else owns it), or a failure. After

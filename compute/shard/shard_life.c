@@ -357,6 +357,7 @@ struct shard *shard_create(const struct shard_options *options)
     shard_core_init(&shard->core, options->env->mem, &limits);
     shard->core.bug = options->env->bug;
     shard->core.format = options->format;
+    shard->core.drift_ms = options->drift_ms;
     shard->core.retention_ms = options->retention_ms;
     if (options->standby != NULL)
         standby_give(options->standby, &shard->core, &shard->replay.prefix);

@@ -130,6 +130,25 @@ void shard_loss_given_up(struct shard *shard)
         (unsigned long long)shard->replay.gap_count);
 }
 
+static void say_lost(struct shard *shard, struct shard_state_lost *lost, const char *kind)
+{
+    if (lost->count == 0 || !shard_is_serving(shard))
+        return;
+    LOG_EVENT(shard->env, LOG_ERROR, "data.waiting_lost",
+        "shard=%llu topic_id=%llu kind=%s messages=%llu",
+        (unsigned long long)shard->options.id.value, (unsigned long long)lost->topic.value, kind,
+        (unsigned long long)lost->count);
+    if (shard->options.lost_count != NULL)
+        *shard->options.lost_count += lost->count;
+    lost->count = 0;
+}
+
+void shard_loss_turn(struct shard *shard)
+{
+    say_lost(shard, &shard->core.state.timers.lost, "delayed");
+    say_lost(shard, &shard->core.lost_halves, "half");
+}
+
 /* The block that is read now: a replica that may have it is away. */
 static void replay_report(const struct shard *shard, struct shard_report *out)
 {

@@ -169,6 +169,8 @@ void shard_loss_replayed(struct shard *shard);
 void shard_loss_unreadable(struct shard *shard, uint64_t position, enum status status);
 /* It goes on without blocks that were given up. */
 void shard_loss_given_up(struct shard *shard);
+/* In a turn: reports delayed and half messages that it has ended because their blocks are gone. */
+void shard_loss_turn(struct shard *shard);
 
 /* shard_roll.c */
 /* There is a new open segment. */

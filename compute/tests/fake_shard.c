@@ -65,6 +65,8 @@ struct shard *shard_create(const struct shard_options *options)
     shards[shard_count++] = shard;
     fake_shard.create_count++;
     fake_shard.alike_count = options->alike_count;
+    fake_shard.drift_ms = options->drift_ms;
+    fake_shard.lost_count = options->lost_count;
     env_timer_after_ms(options->env, &shard->timer, 1, on_begin);
     return shard;
 }

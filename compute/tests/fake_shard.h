@@ -16,6 +16,8 @@ struct fake_shard_script {
     uint64_t answer_ms; /* 0: 1 */
     unsigned create_count, close_count, cancel_count, send_count, receive_count;
     uint32_t alike_count;  /* of the last that was created */
+    const uint64_t *drift_ms; /* likewise */
+    uint64_t *lost_count;
     uint64_t retention_ms; /* as it was changed last */
     unsigned retain_count;
     uint64_t cache_bytes;                       /* as it was changed last */

@@ -42,6 +42,19 @@ Test(ownership, follows_the_rows, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+Test(ownership, shards_hear_of_drift_and_count_what_they_lose, .init = open_fixture)
+{
+    cr_assert_eq(fake_shard.lost_count, &r.node->metrics.waiting_lost_count);
+    cr_assert_not_null(fake_shard.drift_ms);
+    fake_meta.ahead_ms = 20000;
+    compute_fixture_run_ms(&r, 1000);
+    cr_assert_lt(*fake_shard.drift_ms, 10);
+    fake_meta.ahead_ms = 0; /* the leader has slewed back */
+    compute_fixture_run_ms(&r, 1000);
+    cr_assert(*fake_shard.drift_ms >= 19990 && *fake_shard.drift_ms <= 20010);
+    compute_fixture_close(&r);
+}
+
 /* What a node has for recent blocks is shared by its shards, however many come; the one shard of
  * the other instance keeps what it has. */
 Test(ownership, shards_share_the_cache, .init = open_fixture)

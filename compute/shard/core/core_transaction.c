@@ -84,6 +84,8 @@ static void write_rollback(struct shard_core *core, struct transaction_id id, ui
         &(struct record){ .type = RECORD_ROLLBACK,
             .half = { .topic = id.topic, .queue = id.queue, .number = id.number, .by = by } });
     core->transactions.rollback_count++;
+    if (by == TRANSACTION_BY_LOSS)
+        shard_state_lost_add(&core->lost_halves, id.topic, 1);
 }
 
 static void write_check(
@@ -247,7 +249,8 @@ enum status core_ask_transaction_end(struct shard_core *core, struct ask_work *w
 struct offer {
     uint32_t count;
     uint64_t size_bytes;
-    uint64_t load_position; /* of the first that is due, and not in memory */
+    uint64_t load_from;     /* this ask has tried the blocks below it */
+    uint64_t load_position; /* of the first behind them that is due, and not in memory */
     bool is_open;           /* some transaction of the topic */
 };
 
@@ -284,7 +287,7 @@ static void offer_queue(struct shard_core *core, struct ask_work *work,
         if (!is_due(core, half) || !has_checks_left(core, half))
             continue;
         enum status status = message_find(core, queue, half, &cursor);
-        if (status == STATUS_AGAIN)
+        if (status == STATUS_AGAIN && half->position >= offer->load_from)
             offer->load_position = u64_min(offer->load_position, half->position);
         else if (status == STATUS_NOT_FOUND) /* the next takes its index, and waits a round */
             write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
@@ -297,7 +300,8 @@ static void offer_queue(struct shard_core *core, struct ask_work *work,
 
 enum status core_ask_transaction_check(struct shard_core *core, struct ask_work *work)
 {
-    struct offer offer = { .load_position = SHARD_NO_POSITION };
+    uint64_t *load_from = (uint64_t *)core_ask_state(work, sizeof(*load_from));
+    struct offer offer = { .load_from = *load_from, .load_position = SHARD_NO_POSITION };
     struct reader in = { work->request };
     const struct shard_queue *queue;
     struct topic_id topic;
@@ -311,8 +315,10 @@ enum status core_ask_transaction_check(struct shard_core *core, struct ask_work 
         offer_queue(core, work, queue, &offer);
     if (offer.count > 0)
         return STATUS_OK;
-    if (offer.load_position != SHARD_NO_POSITION)
+    if (offer.load_position != SHARD_NO_POSITION) {
+        *load_from = offer.load_position + 1; /* the core remembers one unreadable block only */
         return core_ask_load(core, work, offer.load_position);
+    }
     return offer.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
 }
 

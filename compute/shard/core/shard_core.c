@@ -90,13 +90,14 @@ void shard_core_start(struct shard_core *core, uint64_t next_position)
     core->next_position = next_position;
     core->now_ms = u64_max(core->now_ms, core->state.time_ms); /* time in the log never falls */
     core->clock_ms = 0;
+    core->state.timers.lost.count = 0; /* earlier owners have reported them */
     if (BUG(core, meter_lost_at_failover))
         meter_deinit(&core->state.meter, core->mem);
 }
 
 void shard_core_time(struct shard_core *core, uint64_t clock_ms)
 {
-    core->cluster_ms = clock_ms;
+    core->cluster_ms = clock_ms - (core->drift_ms == NULL ? 0 : *core->drift_ms);
     if (core->clock_ms == 0 || clock_ms < core->clock_ms) {
         core->ahead_ms = core->now_ms - u64_min(core->now_ms, clock_ms);
         core->clock_ms = clock_ms;

@@ -58,7 +58,8 @@ struct shard_core {
     uint64_t now_ms;        /* the log's time: never falls, but by shard_core_set_back() */
     uint64_t ahead_ms;      /* it is so far ahead of cluster time */
     uint64_t clock_ms;      /* cluster time when `ahead_ms` was looked at last; 0: not yet */
-    uint64_t cluster_ms;    /* cluster time now: timers go by it */
+    uint64_t cluster_ms;    /* the leader's time now: timers go by it; it may fall a little */
+    const uint64_t *drift_ms; /* borrowed: see shard_options */
     const uint32_t *format; /* borrowed: see shard_options */
     uint64_t retention_ms;  /* 0: for ever */
     uint64_t kept_ms;       /* the time that retention goes by: shard_core_keep(); 0: now */
@@ -104,6 +105,7 @@ struct shard_core {
     uint64_t message_count, delivery_count, ack_count; /* since it serves */
     uint64_t duplicate_count, dead_count, renew_count;
     struct shard_transactions transactions;
+    struct shard_state_lost lost_halves;
 };
 
 /* The limits with their defaults in place of zeroes. */

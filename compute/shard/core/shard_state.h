@@ -48,8 +48,22 @@ struct shard_queue {
     uint32_t group_capacity;
 };
 
+/* Messages that waited, ended because their blocks are gone, and were not reported yet. */
+struct shard_state_lost {
+    uint64_t count;
+    struct topic_id topic; /* the users'; 0: several */
+};
+
+static inline void shard_state_lost_add(
+    struct shard_state_lost *lost, struct topic_id topic, uint64_t count)
+{
+    lost->topic.value = lost->count == 0 || lost->topic.value == topic.value ? topic.value : 0;
+    lost->count += count;
+}
+
 /* See timer_fold.h. */
 struct shard_state_timers {
+    struct shard_state_lost lost; /* not of the log */
     uint32_t page_count;
     struct heap due;  /* pages, by their earliest spot */
     uint64_t look_ms; /* no page is to be carried before it; 0: not known. Not of the log */

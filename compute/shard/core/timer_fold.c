@@ -152,8 +152,10 @@ enum status timer_fold_step(struct shard_state *state, const struct record *reco
     } else {
         page->walk.end = u64_min(page->walk.end, step->position);
     }
-    if (timer_page_lowest(page) == UINT64_MAX)
+    if (timer_page_lowest(page) == UINT64_MAX && page->waiting_count > 0) {
+        shard_state_lost_add(&state->timers.lost, step->topic, page->waiting_count);
         timer_page_end_all(page, state->mem);
+    }
     if (!page_leaves(state, page))
         schedule(state, page, timer_page_due_ms(page));
     return STATUS_OK;

@@ -24,6 +24,7 @@ struct scene {
     uint64_t incarnation;
     uint8_t ack_quorum;
     uint64_t retention_ms, lite_ttl_ms;
+    uint64_t drift_ms, lost_count; /* see shard_options */
     uint32_t format; /* the cluster's; 0: the first */
     uint64_t lives;  /* of the storage nodes, together; 0: nobody knows */
     bool has_spare;
@@ -113,6 +114,8 @@ static inline void start_shard(struct scene *scene)
         .link = scene->link,
         .time = wall,
         .time_context = scene,
+        .drift_ms = &scene->drift_ms,
+        .lost_count = &scene->lost_count,
         .format = scene->format == 0 ? NULL : &scene->format,
         .limits = scene->limits,
         .on_serving = on_serving,

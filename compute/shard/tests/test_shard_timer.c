@@ -100,6 +100,39 @@ Test(shard_timer, storage_that_is_away_or_full_makes_it_late_and_loses_nothing)
     cr_expect_eq(messages_left(&scene), 1);
 }
 
+Test(shard_timer, a_node_that_has_run_ahead_of_the_leader_makes_nothing_early)
+{
+    uint64_t now_ms = wall(&scene);
+
+    send_at(now_ms + 1000);
+    scene.drift_ms = 5000;
+    send_at(now_ms - 1000); /* only by this node's clock it has passed */
+    run_until_ms(now_ms + 3999);
+    cr_expect_eq(messages_left(&scene), 0);
+    run_until_ms(now_ms + 5999);
+    cr_expect_eq(messages_left(&scene), 1);
+    run_ms(&scene, 500);
+    cr_expect_eq(messages_left(&scene), 2);
+}
+
+Test(shard_timer, those_whose_blocks_are_gone_are_reported_once)
+{
+    send_at(wall(&scene) + 2000);
+    send_at(wall(&scene) + 2000);
+    send_many(&scene, 1);
+    uint64_t trim = scene.shard->core.next_position;
+    scene.shard->wants_checkpoint = true;
+    send_many(&scene, 5);
+    scene.fake->shard.trim = trim; /* as if nothing had held it */
+    restart();
+    run_ms(&scene, 3000);
+    cr_expect_eq(scene.lost_count, 2);
+    cr_expect_eq(env_sim_log_errors(scene.world), 1);
+    restart();
+    send_many(&scene, 1);
+    cr_expect_eq(scene.lost_count, 2);
+}
+
 Test(shard_timer, it_sleeps_until_a_timer_is_near)
 {
     uint64_t due_ms = wall(&scene) + 14000;

@@ -165,6 +165,12 @@ groups:
         annotations:
           summary: "Shards that do not serve, or lack blocks: {{ $value }}."
           runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+      - alert: TideMQWaitingMessagesLost
+        expr: sum by (cluster) (increase(tidemq_compute_waiting_messages_lost_total[30m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Delayed or half messages are lost with their blocks. Look for data.waiting_lost in the logs."
+          runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
       - alert: TideMQTransactionsGivenUp
         expr: sum by (cluster) (increase(tidemq_compute_transactions_given_up_total[30m])) > 0
         labels: {severity: warning}

@@ -161,6 +161,13 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQShardsClosed"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQShardsClosed",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: WaitingMessagesLost
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_waiting_messages_lost_total{cluster="c",instance="a"}', values: 0x40 2x20}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQWaitingMessagesLost"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQWaitingMessagesLost",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: TransactionsGivenUp
     interval: 1m
     input_series:

@@ -324,6 +324,41 @@ Test(core_transaction, one_whose_message_is_lost_is_not_called_committed)
     shard_core_trim(&h.core, h.block_count);
     cr_assert_eq(end(a, true), STATUS_CONFLICT);
     cr_assert_eq(end(a, false), STATUS_OK);
+    cr_assert_eq(end(half("b"), false), STATUS_OK);
+    cr_assert(h.core.lost_halves.count == 1 && h.core.lost_halves.topic.value == TOPIC);
+}
+
+/* The core remembers one unreadable block, and the last is whole. */
+Test(core_transaction, blocks_that_cannot_be_read_hold_up_no_check)
+{
+    const uint64_t topic = TOPIC;
+    struct shard_ask op = { .verb = ASK_TRANSACTION_CHECK,
+        .request = bytes_make(&topic, sizeof(topic)) };
+    struct transaction_check check;
+    struct ask_work work;
+    enum status status;
+
+    for (char name[2] = "a"; name[0] <= 'd'; name[0]++) {
+        (void)half(name);
+        harness_flush(&h);
+    }
+    take_over();
+    h.now_ms += 6000;
+    shard_core_time(&h.core, h.now_ms);
+    core_ask_init(&work, &op, &h.mem);
+    for (unsigned loads = 0; (status = core_ask(&h.core, &work)) == STATUS_AGAIN; loads++) {
+        cr_assert_lt(loads, 4, "each block once");
+        if (op.head.wait.load_position == h.block_count - 1)
+            harness_load(&h, op.head.wait.load_position);
+        else
+            core_receive_unreadable(&h.core, op.head.wait.load_position, STATUS_CORRUPT);
+    }
+    cr_assert_eq(status, STATUS_OK);
+    cr_assert_eq(transaction_check_decode(&(struct reader){ op.answer }, &check), STATUS_OK);
+    cr_assert_eq(check.id.number, 3);
+    core_ask_deinit(&work);
+    cr_assert_eq(fetch(&check), STATUS_OK, "the next ask tries them again");
+    cr_assert_eq(check.id.number, 0);
 }
 
 Test(core_transaction, forgotten_with_its_topic)
