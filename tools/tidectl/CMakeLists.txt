@@ -28,4 +28,6 @@ tide_test(tidectl_tests
 
 # Backups.
 tide_test(backup_tests SOURCES backup/tests/*.c backup/core/tests/*.c USES tide_ctl)
+target_link_options(backup_tests PRIVATE
+    -Wl,--wrap=tool_meta_look,--wrap=tool_meta_command,--wrap=tool_meta_call_node)
 tide_fuzz(fuzz_backup SOURCES backup/fuzz/fuzz_backup.c CORPUS backup/fuzz/corpus_backup USES tide_ctl)

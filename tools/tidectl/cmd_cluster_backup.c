@@ -60,7 +60,8 @@ static int verify(struct tool *tool, const struct tool_args *args, const struct 
     if (code != TOOL_DONE)
         return code;
     code = backup_survey_take(dir, &survey);
-    bool is_whole = survey.damaged_file_count == 0 && survey.broken_count == 0;
+    bool is_whole =
+        survey.damaged_file_count == 0 && survey.broken_count == 0 && survey.lacking_count == 0;
     if (code == TOOL_DONE) {
         struct json_value *report = backup_survey_json(dir, &survey);
 

@@ -25,6 +25,7 @@ const struct tool_flag cmd_cluster_restore_flags[] = {
 static const char *const not_restored[] = {
     "the bill's hours: all usage in the backup is the old cluster's to bill",
     "receipts: messages in flight come again after their invisible time",
+    "recall handles: delayed messages in the backup come at their time, and cannot be recalled",
     "raised thresholds and sleep: instances begin awake, at their lossless threshold",
     "nodes, certificates, tokens, the region and the audit log: the new cluster has its own",
     "the times at which users were created: they are those of the restore",
@@ -59,6 +60,10 @@ static int check_backup(const struct run *run, const struct tool_args *args)
         return tool_fail(TOOL_CHECK_FAILED, run->dir.path,
             "take these files from another copy; --accept-loss restores all the rest",
             "%" PRIu64 " blocks are damaged", survey->damaged_block_count);
+    if (survey->lacking_count > 0 && !tool_args_has(args, "accept-loss"))
+        return tool_fail(TOOL_CHECK_FAILED, run->dir.path,
+            "take another backup; --accept-loss restores all the rest",
+            "%" PRIu64 " shards lack delayed or half messages", survey->lacking_count);
     for (uint32_t i = 0; i < run->dir.catalog.shard_count; i++) {
         if (survey->logs[i].run_count > RESTORE_SEGMENTS_MAX)
             return tool_fail(TOOL_REFUSED, run->dir.path, NULL,
@@ -196,7 +201,7 @@ static int write_all(struct run *run)
 static int restore_from(struct run *run, const struct tool_args *args)
 {
     struct tool *tool = run->meta.tool;
-    int code = backup_restore_check(&run->meta);
+    int code = backup_restore_check(&run->meta, &run->dir.catalog);
 
     if (code == TOOL_DONE && run->dir.catalog.secrets.size_bytes > 0 &&
         !tool_args_has(args, "new-secrets"))

@@ -330,7 +330,9 @@ int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
             if (code != TOOL_DONE)
                 return code;
         }
-        cut->is_overtaken[i] |= cut->is_trimmed[i] && !has_checkpoint(shard, pieces);
+        /* What waited below the trim was written again, perhaps behind the cut's end. */
+        cut->is_overtaken[i] |= cut->is_trimmed[i] && (catalog->head.format >= FORMAT_TYPES ||
+                                                          !has_checkpoint(shard, pieces));
         copy->is_overtaken |= cut->is_overtaken[i];
     }
     known_set(copy, catalog);

@@ -19,7 +19,8 @@ struct snapshot {
 
 struct mark {
     uint64_t shard;
-    uint64_t epoch, trim; /* when the backup began */
+    uint64_t epoch; /* when the backup began */
+    uint64_t trim;  /* before its owner was asked */
     uint64_t position;
     bool is_confirmed;
 };
@@ -188,7 +189,8 @@ static void marks_keep(struct marks *marks, const struct backup_cut *before)
 }
 
 /* Seal covers acks. And an owner of the epoch that was when the backup began, or of a later one,
- * has all that was answered until then below its commit position. */
+ * has all that was answered until then below its commit position. A trim since then may
+ * rest on records behind the mark, so the owner is asked again while others are waited for. */
 static void marks_ask(struct tool_meta *meta, const struct snapshot *snapshot, struct marks *marks)
 {
     marks->open_count = 0;
@@ -198,8 +200,9 @@ static void marks_ask(struct tool_meta *meta, const struct snapshot *snapshot, s
             snapshot->rows[i].table == META_TABLE_SHARD ? mark_find(marks, shard->id) : NULL;
         struct backup_committed committed = { 0 };
 
-        if (mark == NULL || mark->is_confirmed)
+        if (mark == NULL || (mark->is_confirmed && mark->trim == shard->trim))
             continue;
+        mark->trim = shard->trim;
         const struct meta_segment *last = last_segment(snapshot, shard->id);
         if (last == NULL || last->state != META_SEGMENT_OPEN) {
             mark->position = last == NULL ? shard->trim : last->base + last->length;

@@ -10,7 +10,7 @@
 struct backup_cut {
     struct catalog catalog; /* its pieces name segments; they say nothing of files yet */
     /* For each shard: it was trimmed between the two steps, perhaps beyond the checkpoint that its
-     * last block here names. */
+     * last block here names, or beyond messages that still wait at that block. */
     bool *is_trimmed;
     /* For each shard, set by who copies: the cluster no longer has what this cut needs of it. */
     bool *is_overtaken;

@@ -52,13 +52,19 @@ static int submit(struct backup_restore *restore, struct meta_command command)
     return refused(&answer);
 }
 
-int backup_restore_check(struct tool_meta *meta)
+int backup_restore_check(struct tool_meta *meta, const struct catalog *catalog)
 {
+    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     const struct restore_size size = { .is_dry = 1 };
     const struct meta_command command = { .type = META_RESTORE_BEGIN,
         .payload = BACKUP_BYTES(size) };
     struct tool_answer answer;
 
+    if (cluster != NULL && cluster->cluster.format < catalog->head.format)
+        return tool_fail(TOOL_CONFLICT, "restore",
+            "upgrade its nodes, then run `tidectl cluster upgrade finalize`",
+            "the backup has format %" PRIu64 ", and this cluster has format %u",
+            catalog->head.format, cluster->cluster.format);
     ask(meta, &command, &answer);
     return answer.status == STATUS_CONFLICT ? TOOL_DONE : refused(&answer); /* it may be ours */
 }

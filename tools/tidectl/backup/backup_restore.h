@@ -23,8 +23,9 @@ struct backup_restore {
     uint8_t *buffer;
 };
 
-/* Before the backup is read: refuses a cluster that is in use. Changes nothing. */
-int backup_restore_check(struct tool_meta *meta);
+/* Before the backup is read: refuses a cluster that is in use, or of an earlier format. Changes
+ * nothing. */
+int backup_restore_check(struct tool_meta *meta, const struct catalog *catalog);
 /* With --dry-run it changes nothing. */
 int backup_restore_begin(struct backup_restore *restore);
 int backup_restore_write(struct backup_restore *restore);

@@ -7,7 +7,7 @@
 #include "base/checksum.h"
 #include "base/compress.h"
 #include "base/text.h"
-#include "compute/shard/core/shard_state.h"
+#include "compute/shard/core/hold.h"
 #include "tools/tidectl/backup/backup_manifest.h"
 
 #define LINES_MAX 20u /* of each list, for people */
@@ -63,6 +63,13 @@ static void note_usage(struct backup_log *log, uint64_t sent, uint64_t delivered
     log->end.delivered = u64_max(log->end.delivered, delivered);
 }
 
+/* A delayed or a half message becomes one when consumers can get it, and ages from then. */
+static bool is_message(const struct record *record)
+{
+    return record->type == RECORD_DUE || record->type == RECORD_COMMIT ||
+           (record->type == RECORD_MESSAGE && !topic_is_half(record->message.topic));
+}
+
 static MUST_USE enum status count_records(struct backup_log *log, struct bytes raw)
 {
     struct record_frame frame;
@@ -73,7 +80,7 @@ static MUST_USE enum status count_records(struct backup_log *log, struct bytes r
         TRY(record_decode(&frame, &record));
         if (record.type == RECORD_METER) /* counts even if the checkpoint is missing */
             note_usage(log, record.meter.sent, record.meter.delivered);
-        if (record.type != RECORD_MESSAGE && record.type != RECORD_DUE)
+        if (!is_message(&record))
             continue;
         uint64_t time_ms = record.message.store_time_ms;
         log->oldest_ms = log->message_count++ == 0 ? time_ms : u64_min(log->oldest_ms, time_ms);
@@ -187,6 +194,8 @@ static int read_shard(struct reading *reading, const struct catalog_shard *shard
     log->is_broken |=
         !reading->has_gap && (reading->state.is_loading || reading->fold_from < shard->first);
     reading->survey->broken_count += log->is_broken;
+    log->lacks_waiting = !reading->has_gap && hold_lowest(&reading->state) < shard->first;
+    reading->survey->lacking_count += log->lacks_waiting;
     shard_state_deinit(&reading->state);
     return code;
 }
@@ -250,6 +259,8 @@ static void shard_json(const struct backup_survey *survey, const struct catalog_
     }
     if (log->is_broken)
         missing_add(missing, name, shard->first, shard->end, "the log does not replay");
+    if (log->lacks_waiting)
+        missing_add(missing, name, 0, shard->first, "trimmed, with delayed or half messages");
     if (shard->is_unconfirmed != 0)
         missing_add(missing, name, shard->end, 0, "the shard had no owner during the backup");
 }

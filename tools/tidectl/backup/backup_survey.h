@@ -21,6 +21,7 @@ struct backup_log {
     uint64_t message_count;
     uint64_t oldest_ms, newest_ms; /* of its messages */
     bool is_broken;                /* its blocks are whole and do not replay */
+    bool lacks_waiting;            /* delayed or half messages wait in blocks before its first */
 };
 
 struct backup_survey {
@@ -29,6 +30,7 @@ struct backup_survey {
     uint32_t run_count, run_capacity;
     bool *is_damaged; /* for each piece: its file is not what was written */
     uint64_t damaged_file_count, damaged_block_count, broken_count;
+    uint64_t lacking_count; /* of logs: `lacks_waiting` */
 };
 
 /* An enum tool_exit. Damage is no failure here. */

@@ -1,10 +1,11 @@
 /* A backup made by hand: one instance with one shard, whose one segment has blocks of one BARRIER
- * record each. */
+ * record each, or those of a shard's core. */
 #pragma once
 
 #include <criterion/criterion.h>
 
 #include "base/checksum.h"
+#include "compute/shard/core/shard_core.h"
 #include "net/proto/record.h"
 #include "tools/tidectl/backup/core/catalog.h"
 #include "tools/tidectl/backup/core/walk.h"
@@ -16,11 +17,12 @@ struct backup_fixture {
     struct catalog_shard shard;
     struct catalog_piece piece;
     struct catalog catalog;
-    uint8_t blocks[FIXTURE_BLOCKS * 256];
-    size_t block_bytes; /* of each */
+    uint8_t blocks[FIXTURE_BLOCKS * 1024];
+    size_t block_bytes; /* of each, if they are alike */
 };
 
-static inline void backup_fixture_init(struct backup_fixture *out)
+/* `raws`: FIXTURE_BLOCKS of them; NULL: a BARRIER in each. */
+static inline void backup_fixture_make(struct backup_fixture *out, struct raw_block *const *raws)
 {
     struct writer blocks = writer_make(out->blocks, sizeof(out->blocks));
     struct block_header header = { .segment = { { 7 }, 3, 2 }, .record_count = 1 };
@@ -29,7 +31,12 @@ static inline void backup_fixture_init(struct backup_fixture *out)
         uint8_t *head = (uint8_t *)writer_reserve(&blocks, BLOCK_HEADER_BYTES);
         size_t at = blocks.used_bytes;
 
-        record_encode(&blocks, &(struct record){ .type = RECORD_BARRIER, .time_ms = 1000 });
+        if (raws == NULL) {
+            record_encode(&blocks, &(struct record){ .type = RECORD_BARRIER, .time_ms = 1000 });
+        } else {
+            writer_copy(&blocks, raws[header.index]->raw, raws[header.index]->raw_bytes);
+            header.record_count = raws[header.index]->record_count;
+        }
         header.raw_bytes = header.payload_bytes = (uint32_t)(blocks.used_bytes - at);
         header.raw_crc = header.payload_crc = crc32c(0, out->blocks + at, header.raw_bytes);
         header.chain = block_chain(header.chain, &header);
@@ -56,4 +63,9 @@ static inline void backup_fixture_init(struct backup_fixture *out)
         .row_count = 2,
         .shard_count = 1,
         .piece_count = 1 };
+}
+
+static inline void backup_fixture_init(struct backup_fixture *out)
+{
+    backup_fixture_make(out, NULL);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "compute/shard/core/core_transaction.h"
 #include "tools/tidectl/backup/backup_manifest.h"
 #include "tools/tidectl/backup/backup_secrets.h"
 #include "tools/tidectl/backup/backup_survey.h"
@@ -103,6 +104,69 @@ Test(backup, blocks_that_were_given_up_are_missing_and_no_damage)
         look();
         cr_assert(survey.run_count == 3 && survey.runs[1].is_missing && survey.runs[1].count == 2);
         cr_expect_eq(survey.damaged_file_count, end == 2);
+    }
+}
+
+/* Blocks 0 to 2: a half message each, at 1, 2 and 3 s. Block 3: a checkpoint. Block 4: the commit
+ * of the first, at 9 s. */
+static void write_transactions(void)
+{
+    const struct shard_limits limits = shard_core_limits(&(struct shard_limits){ 0 });
+    const uint32_t format = FORMAT_TYPES;
+    struct raw_block *raws[FIXTURE_BLOCKS];
+    struct shard_core core;
+
+    shard_core_init(&core, tool.mem, &limits);
+    core.format = &format;
+    shard_core_start(&core, 0);
+    for (unsigned i = 0; i < 3; i++) {
+        struct record_message message = { .message_id = bytes_make(&"abc"[i], 1) };
+
+        shard_core_time(&core, 1000 * (i + 1));
+        cr_assert_eq(
+            core_transaction_send(&core,
+                &(struct shard_send){ .topic = { 5 }, .messages = &message, .message_count = 1 }),
+            STATUS_OK);
+        shard_core_close(&core);
+    }
+    while (!shard_core_checkpoint_step(&core))
+        continue;
+    shard_core_close(&core);
+    shard_core_time(&core, 9000);
+    (void)shard_core_write(
+        &core, &(struct record){ .type = RECORD_COMMIT,
+                   .half.by = TRANSACTION_BY_PRODUCER,
+                   .message = {
+                       .topic = { 5 }, .message_id = BYTES_LITERAL("a"), .store_time_ms = 9000 } });
+    shard_core_close(&core);
+    for (unsigned i = 0; i < FIXTURE_BLOCKS; i++)
+        raws[i] = shard_core_take(&core);
+    backup_fixture_make(&fixture, raws);
+    fixture.piece.checkpoint = 1 + 3;
+    put(BLOCKS, fixture.blocks, fixture.piece.bytes);
+    for (unsigned i = 0; i < FIXTURE_BLOCKS; i++)
+        raw_block_unref(raws[i]);
+    shard_core_deinit(&core);
+}
+
+Test(backup, a_transaction_is_a_message_from_its_commit_on)
+{
+    write_transactions();
+    (void)commit();
+    look();
+    cr_expect(survey.damaged_file_count == 0 && survey.broken_count == 0);
+    cr_expect(survey.logs[0].message_count == 1 && survey.logs[0].oldest_ms == 9000);
+}
+
+Test(backup, what_waits_below_the_first_block_is_missing)
+{
+    write_transactions();
+    for (uint64_t first = 1; first <= 2; first++) {
+        fixture.shard.first = first;
+        (void)commit();
+        look();
+        cr_expect(survey.damaged_file_count == 0 && survey.broken_count == 0);
+        cr_expect_eq(survey.lacking_count, first == 2);
     }
 }
 
