@@ -23,6 +23,8 @@ void transaction_checks_create(struct grpc_gateway *gateway);
 /* What is on its way counts in gateway->given_count. */
 void transaction_checks_stop(struct grpc_gateway *gateway);
 void transaction_checks_destroy(struct grpc_gateway *gateway);
+/* A producer has said the outcome of this one, and has been answered. */
+void transaction_checks_heard(struct grpc_gateway *gateway, const struct transaction_id *id);
 
 /* The client of the Telemetry stream `op` publishes to a topic of this name, and may be asked about
  * its transactions. *producer is the stream's, NULL at first. */

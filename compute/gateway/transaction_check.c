@@ -8,7 +8,12 @@
  *
  * A producer with checks that have not arrived gets no more: one that hangs cannot keep them from
  * the others. An instance that sleeps is woken, unless it had no open transaction of the topic a
- * moment before. */
+ * moment before.
+ *
+ * The C++ client runs its checker on a pool with a thread for each core, and waits there for the
+ * answer to its EndTransaction, which needs a thread of that pool. As many checks as it has cores
+ * stop all its calls. So the errands of such a client are serial: each is WAITING for those before
+ * it, fetches one check, and is ANSWERING until the client has said the outcome. */
 #define uthash_malloc(size)    mem_alloc(checks->gateway->env->mem, size)
 #define uthash_free(ptr, size) mem_free(checks->gateway->env->mem, ptr)
 
@@ -19,6 +24,7 @@
 #include "base/list.h"
 #include "base/sm.h"
 #include "compute/gateway/transaction.h"
+#include "compute/renewal.h"
 #include "compute/router/ask_all.h"
 #include "compute/transactions.h"
 
@@ -26,6 +32,8 @@
 #define FETCH_MS      5000u
 #define COUNT_MS      10000u
 #define SENDING_MS    5u    /* between looks whether the commands have left; then ever longer */
+#define ANSWERING_MS  20u   /* between looks whether it was answered: the client's thread is free */
+#define ANSWER_MS     10000u
 #define TOPICS_MAX    1024u /* of one producer */
 #define ARENA_BYTES   (64u << 20)
 #define COUNTED_BYTES 32u /* of a check without its message */
@@ -36,6 +44,7 @@ struct transaction_producer {
     struct bytes *names; /* owned, with their bytes */
     uint32_t name_count;
     uint32_t errand_count, unheard_count;
+    uint64_t serial_client; /* a hash of its id, if its errands are serial; else 0 */
     struct transaction_producer *prev, *next;
 };
 
@@ -59,17 +68,20 @@ struct transaction_checks {
     struct grpc_gateway *gateway; /* borrowed */
     struct transaction_producer *producers;
     struct watch *watches;
+    struct errand *serial; /* oldest first */
     struct env_timer timer;
     bool is_timing;
 };
 
-enum errand_state { FETCHING, SENDING, ARRIVING, COUNTING };
+enum errand_state { WAITING, FETCHING, SENDING, ARRIVING, COUNTING, ANSWERING };
 
 static const struct sm_state errand_states[] = {
+    [WAITING] = { "waiting", SM_TO(FETCHING) },
     [FETCHING] = { "fetching", SM_TO(SENDING) },
     [SENDING] = { "sending", SM_TO(ARRIVING) },
     [ARRIVING] = { "arriving", SM_TO(COUNTING) },
-    [COUNTING] = { "counting", 0 },
+    [COUNTING] = { "counting", SM_TO(ANSWERING) },
+    [ANSWERING] = { "answering", 0 },
 };
 
 struct errand {
@@ -80,13 +92,16 @@ struct errand {
     uint64_t begun_ns;
     struct env_timer timer;
     struct grpc_arrival arrival;
-    uint8_t topic[sizeof(uint64_t)];
+    struct errand *prev, *next;    /* of a serial one */
+    struct transaction_id awaited; /* the same; topic 0: none, or it was answered */
+    uint8_t request[sizeof(uint64_t) + sizeof(uint32_t)];
     struct writer sent; /* the checks that were put into the stream */
     uint8_t sent_bytes[TRANSACTION_CHECKS_MAX * COUNTED_BYTES];
 };
 
 static void errand_begin(
     struct transaction_producer *producer, struct watch *watch, uint32_t shard);
+static void errand_on_turn(struct env_timer *timer);
 
 /* ---- producers ------------------------------------------------------------------------------- */
 
@@ -118,6 +133,9 @@ void transaction_producer_add(
         *of_stream = producer = (struct transaction_producer *)mem_alloc(mem, sizeof(*producer));
         producer->checks = op->gateway->checks;
         producer->op = op;
+        if (op->language == CLIENT_CPP)
+            producer->serial_client =
+                renewal_client(op->grant.instance, bytes_from_text(op->client_id));
         DL_APPEND(producer->checks->producers, producer);
         round_later(producer->checks);
     }
@@ -167,10 +185,26 @@ static bool producer_is_there(const struct transaction_producer *producer)
 
 /* ---- an errand ------------------------------------------------------------------------------- */
 
+/* The oldest of that producer's client: the one whose turn it is. */
+static struct errand *serial_first(const struct transaction_producer *producer)
+{
+    struct errand *errand = producer->checks->serial;
+
+    while (errand != NULL && errand->producer->serial_client != producer->serial_client)
+        errand = errand->next;
+    return errand;
+}
+
 static void errand_end(struct errand *errand)
 {
     struct grpc_gateway *gateway = errand->producer->checks->gateway;
 
+    if (errand->producer->serial_client != 0) {
+        DL_DELETE(gateway->checks->serial, errand);
+        struct errand *next = serial_first(errand->producer);
+        if (next != NULL)
+            env_timer_after_ms(gateway->env, &next->timer, 0, errand_on_turn);
+    }
     errand->watch->errand_count--;
     errand->producer->errand_count--;
     producer_settle(errand->producer);
@@ -180,14 +214,46 @@ static void errand_end(struct errand *errand)
 }
 
 /* There may be more. */
-static void errand_on_counted(struct ask_all *ask)
+static void errand_on_done(struct env_timer *timer)
 {
-    struct errand *errand = CONTAINER_OF(ask, struct errand, ask);
+    struct errand *errand = CONTAINER_OF(timer, struct errand, timer);
+    const struct ask_all *ask = &errand->ask;
 
     if (ask_all_status(ask) == STATUS_OK && producer_is_there(errand->producer) &&
         !errand->watch->shards[ask->request.shard].is_fetching)
         errand_begin(errand->producer, errand->watch, ask->request.shard);
     errand_end(errand);
+}
+
+static void errand_on_answering(struct env_timer *timer)
+{
+    struct errand *errand = CONTAINER_OF(timer, struct errand, timer);
+    struct env *env = errand->producer->checks->gateway->env;
+    bool is_awaited = errand->awaited.topic.value != 0 && producer_is_there(errand->producer) &&
+                      env_now_ns(env) - errand->begun_ns < ANSWER_MS * MS;
+
+    env_timer_after_ms(env, timer, ANSWERING_MS, is_awaited ? errand_on_answering : errand_on_done);
+}
+
+static void errand_on_counted(struct ask_all *ask)
+{
+    struct errand *errand = CONTAINER_OF(ask, struct errand, ask);
+
+    if (errand->producer->serial_client == 0) {
+        errand_on_done(&errand->timer);
+        return;
+    }
+    sm_move(&errand->sm, ANSWERING);
+    errand_on_answering(&errand->timer);
+}
+
+void transaction_checks_heard(struct grpc_gateway *gateway, const struct transaction_id *id)
+{
+    for (struct errand *errand = gateway->checks->serial; errand != NULL; errand = errand->next) {
+        if (errand->awaited.topic.value == id->topic.value && errand->awaited.queue == id->queue &&
+            errand->awaited.number == id->number)
+            errand->awaited.topic.value = 0;
+    }
 }
 
 static void errand_on_arrival(struct grpc_arrival *arrival, bool has_arrived)
@@ -269,6 +335,7 @@ static void errand_send(struct errand *errand, struct bytes answer)
          i++) {
         if (check_send(op, &arena, topic, &check) == STATUS_OK) {
             check.message = BYTES_NONE;
+            errand->awaited = check.id;
             transaction_check_encode(&errand->sent, &check);
         }
         arena_reset(&arena);
@@ -297,29 +364,47 @@ static void errand_on_fetched(struct ask_all *ask)
         errand->producer->checks->gateway->env, &errand->timer, SENDING_MS, errand_on_sending);
 }
 
+static void errand_on_turn(struct env_timer *timer)
+{
+    struct errand *errand = CONTAINER_OF(timer, struct errand, timer);
+    struct grpc_gateway *gateway = errand->producer->checks->gateway;
+
+    if (!producer_is_there(errand->producer)) {
+        errand_end(errand);
+        return;
+    }
+    sm_move(&errand->sm, FETCHING);
+    errand->begun_ns = env_now_ns(gateway->env);
+    errand->ask.until_ns = errand->begun_ns + FETCH_MS * MS;
+    errand->watch->shards[errand->ask.request.shard].is_fetching = true;
+    ask_all_submit(gateway->node, &errand->ask);
+}
+
 static void errand_begin(struct transaction_producer *producer, struct watch *watch, uint32_t shard)
 {
     struct grpc_gateway *gateway = producer->checks->gateway;
     struct errand *errand = (struct errand *)mem_alloc(gateway->env->mem, sizeof(*errand));
-    struct writer out = writer_make(errand->topic, sizeof(errand->topic));
+    struct writer out = writer_make(errand->request, sizeof(errand->request));
 
     writer_u64_le(&out, watch->topic.value);
+    if (producer->serial_client != 0) {
+        writer_u32_le(&out, 1);
+        DL_APPEND(gateway->checks->serial, errand);
+    }
     errand->producer = producer;
     errand->watch = watch;
-    errand->begun_ns = env_now_ns(gateway->env);
     errand->sent = writer_make(errand->sent_bytes, sizeof(errand->sent_bytes));
-    sm_init(&errand->sm, errand_states, ARRAY_COUNT(errand_states), FETCHING);
+    sm_init(&errand->sm, errand_states, ARRAY_COUNT(errand_states), WAITING);
     errand->ask = (struct ask_all){ .request = { .instance = producer->op->grant.instance,
                                         .shard = shard,
                                         .verb = ASK_TRANSACTION_CHECK,
                                         .bytes = writer_slice(&out) },
-        .until_ns = errand->begun_ns + FETCH_MS * MS,
         .done = errand_on_fetched };
-    watch->shards[shard].is_fetching = true;
     watch->errand_count++;
     producer->errand_count++;
     gateway->given_count++;
-    ask_all_submit(gateway->node, &errand->ask);
+    if (producer->serial_client == 0 || serial_first(producer) == errand)
+        errand_on_turn(&errand->timer);
 }
 
 /* ---- a round --------------------------------------------------------------------------------- */
@@ -340,7 +425,9 @@ static void round_offer(struct transaction_checks *checks, struct transaction_pr
         HASH_ADD(hh, checks->watches, topic, sizeof(watch->topic), watch);
     }
     watch->is_wanted = true;
-    if (producer->unheard_count == 0 && env_random(env) % ++watch->ready_count == 0)
+    bool is_ready =
+        (producer->serial_client != 0 ? producer->errand_count : producer->unheard_count) == 0;
+    if (is_ready && env_random(env) % ++watch->ready_count == 0)
         watch->chosen = producer;
 }
 

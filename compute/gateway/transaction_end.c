@@ -68,9 +68,11 @@ static void end_refuse_unknown(struct grpc_op *op)
 static void end_on_done(struct ask_all *ask)
 {
     struct grpc_op *op = (struct grpc_op *)ask->context;
-    bool is_commit = CONTAINER_OF(ask, struct end_state, ask)->end.is_commit;
+    const struct transaction_end *end = &CONTAINER_OF(ask, struct end_state, ask)->end;
+    bool is_commit = end->is_commit;
     enum status status = ask_all_status(ask);
 
+    transaction_checks_heard(op->gateway, &end->id);
     if (!grpc_op_resume(op))
         return;
     if (status == STATUS_OK)

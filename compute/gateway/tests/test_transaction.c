@@ -15,7 +15,8 @@ static const struct transaction_id due_id = { { TX }, 0, 7, 9 };
 static struct {
     enum status end_status, idle_status;
     struct transaction_end end;
-    bool is_due;
+    bool is_due, stays_due;
+    size_t request_bytes; /* of the last fetch */
     unsigned end_count, fetch_count, checked_count;
     uint8_t answer[512];
 } shards;
@@ -37,7 +38,8 @@ static enum status on_ask(UNUSED struct shard_id shard, struct shard_ask *op)
     if (op->verb == ASK_TRANSACTION_CHECK) {
         if (!shards.is_due)
             return shards.idle_status;
-        shards.is_due = false;
+        shards.is_due = shards.stays_due;
+        shards.request_bytes = op->request.size_bytes;
         record_message_encode(&message, &(struct record_message){ .message_id = BYTES_LITERAL("m"),
                                             .message_type = META_TOPIC_TRANSACTION,
                                             .body = BYTES_LITERAL("half") });
@@ -100,7 +102,7 @@ static void expect_end(const struct caller *caller, const char *topic, const cha
     cr_assert(strstr(asked_message(&asked, 0), words) != NULL, "%s", asked_message(&asked, 0));
 }
 
-static void stream_open(struct asked *stream, const char *client_id, const char *topic)
+static void stream_open_as(struct asked *stream, const struct caller *caller, const char *topic)
 {
     V2(TelemetryCommand) command = V2_INIT(TELEMETRY_COMMAND);
     V2(Settings) settings;
@@ -118,10 +120,15 @@ static void stream_open(struct asked *stream, const char *client_id, const char 
     command.command_case = V2_ENUM(TELEMETRY_COMMAND__COMMAND_SETTINGS);
     command.settings = &settings;
     grpc_pack(&command.base, packed);
-    ask_stream(&r, stream, "Telemetry", &(struct caller){ .client_id = client_id });
+    ask_stream(&r, stream, "Telemetry", caller);
     grpc_client_send(stream->call, bytes_make(packed, grpc_packed_bytes(&command.base)));
     compute_fixture_run_ms(&r, 200);
     cr_assert_eq(stream->frame_count, 1);
+}
+
+static void stream_open(struct asked *stream, const char *client_id, const char *topic)
+{
+    stream_open_as(stream, &(struct caller){ .client_id = client_id }, topic);
 }
 
 static void stream_close(struct asked *stream)
@@ -212,6 +219,30 @@ Test(transaction, a_check_goes_to_a_producer_of_its_topic)
     compute_fixture_run_ms(&r, 5000);
     cr_assert_eq(shards.fetch_count, 0, "nobody is left to ask");
     stream_close(&stranger);
+}
+
+/* It has a stream for each endpoint that it knows, and one pool of threads for all. */
+Test(transaction, a_cpp_producer_has_one_check_at_a_time)
+{
+    const struct caller me = { .client_id = "producer", .language = "CPP" };
+    char id[TRANSACTION_ID_TEXT_BYTES];
+    struct asked streams[2];
+
+    stream_open_as(&streams[0], &me, "tx");
+    stream_open_as(&streams[1], &me, "tx");
+    shards.is_due = shards.stays_due = true;
+    compute_fixture_run_ms(&r, 5000);
+    cr_assert_eq(shards.checked_count, 1);
+    cr_assert_eq(shards.request_bytes, 12, "it names a count");
+    transaction_id_format(&due_id, id);
+    expect_end(&me, "tx", id, 1, 20000, "OK");
+    compute_fixture_run_ms(&r, 200);
+    cr_assert_eq(shards.checked_count, 2);
+    compute_fixture_run_ms(&r, 12000);
+    cr_assert_eq(shards.checked_count, 3, "an answer is not waited for without end");
+    cr_assert_eq(streams[0].frame_count + streams[1].frame_count, 2 + 3);
+    stream_close(&streams[0]);
+    stream_close(&streams[1]);
 }
 
 Test(transaction, a_send_makes_a_producer_of_the_topic)

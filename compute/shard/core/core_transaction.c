@@ -247,7 +247,7 @@ enum status core_ask_transaction_end(struct shard_core *core, struct ask_work *w
 /* ---- checks ---------------------------------------------------------------------------------- */
 
 struct offer {
-    uint32_t count;
+    uint32_t count, count_max;
     uint64_t size_bytes;
     uint64_t load_from;     /* this ask has tried the blocks below it */
     uint64_t load_position; /* of the first behind them that is due, and not in memory */
@@ -256,7 +256,7 @@ struct offer {
 
 static bool offer_is_full(const struct offer *offer)
 {
-    return offer->count == TRANSACTION_CHECKS_MAX || offer->size_bytes >= CHECK_BYTES_MAX;
+    return offer->count == offer->count_max || offer->size_bytes >= CHECK_BYTES_MAX;
 }
 
 static void offer_one(struct shard_core *core, struct ask_work *work, struct offer *offer,
@@ -307,7 +307,11 @@ enum status core_ask_transaction_check(struct shard_core *core, struct ask_work 
     struct topic_id topic;
 
     TRY(reader_u64_le(&in, &topic.value));
-    if (topic.value == 0 || reader_left(&in) != 0)
+    offer.count_max = TRANSACTION_CHECKS_MAX;
+    if (reader_left(&in) > 0)
+        TRY(reader_u32_le(&in, &offer.count_max));
+    if (topic.value == 0 || reader_left(&in) != 0 || offer.count_max == 0 ||
+        offer.count_max > TRANSACTION_CHECKS_MAX)
         return STATUS_INVALID;
     if (core->is_full)
         return STATUS_FULL; /* no commit would be taken: checks would be used up for nothing */
