@@ -16,7 +16,9 @@ uint32_t filter_budget(const struct filter *filter, uint32_t count)
 {
     if (filter->sql == NULL)
         return count;
-    return u32_max(count / (1 + filter->sql->term_count / TERMS_PER_TAGS), 1);
+    /* A CONTAINS may read all of a long property. */
+    return u32_max(
+        count / (1 + filter->sql->term_count / TERMS_PER_TAGS + filter->sql->contains_count), 1);
 }
 
 static size_t texts_bytes(const struct bytes *texts, uint32_t count)

@@ -51,7 +51,7 @@ struct filter_node {
 struct filter_sql {
     struct bytes text;
     const struct filter_node *root;
-    uint32_t term_count;
+    uint32_t term_count, contains_count;
 };
 
 /* One compilation. After its first failure nothing more is built, and nodes are NULL. */
@@ -60,7 +60,7 @@ struct filter_build {
     struct bytes text;
     struct bytes token;    /* the last one that was read; at the end of the text, an empty one */
     int kind, kind_before; /* of it and of the one before: numbers of the grammar */
-    uint32_t term_count;
+    uint32_t term_count, contains_count;
     struct filter_node *root;
     enum status status;
     char *sentence;

@@ -30,10 +30,15 @@ bool filter_real(struct bytes text, double *out)
 {
     char copy[REAL_BYTES_MAX + 1], *end;
 
-    while (text.size_bytes > 0 && text.base[text.size_bytes - 1] == ' ')
+    /* As Java reads it: white space may stand around it, and the letter of a type behind it. */
+    while (text.size_bytes > 0 && text.base[0] <= ' ')
+        text = bytes_after(text, 1);
+    while (text.size_bytes > 0 && text.base[text.size_bytes - 1] <= ' ')
+        text.size_bytes--;
+    if (text.size_bytes > 0 && strchr("dDfF", text.base[text.size_bytes - 1]) != NULL)
         text.size_bytes--;
     if (text.size_bytes == 0 || !text_copy(copy, sizeof(copy), text) ||
-        strspn(copy, " +-.0123456789eE") != text.size_bytes)
+        strspn(copy, "+-.0123456789eE") != text.size_bytes)
         return false;
     double real = strtod(copy, &end);
     if (end != copy + text.size_bytes || !isfinite(real))
@@ -92,6 +97,7 @@ static struct filter_node *node_make(struct filter_build *build, enum filter_ope
         filter_refuse(build, "it has more than 2048 names, values and operators: shorten it");
     struct filter_node *node = (struct filter_node *)take(build, sizeof(*node));
 
+    build->contains_count += what == FILTER_CONTAINS;
     if (node != NULL)
         node->what = what;
     return node;
@@ -267,7 +273,7 @@ enum status filter_sql_compile(struct bytes text, struct arena *arena,
     struct filter_sql *sql = (struct filter_sql *)take(&build, sizeof(*sql));
     if (sql == NULL)
         return build.status;
-    *sql = (struct filter_sql){ text, build.root, build.term_count };
+    *sql = (struct filter_sql){ text, build.root, build.term_count, build.contains_count };
     *out = sql;
     return STATUS_OK;
 }

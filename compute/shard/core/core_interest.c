@@ -6,6 +6,10 @@
 #include "compute/shard/core/core_lite.h"
 #include "compute/shard/core/core_order.h"
 
+/* What a message may cost in the SQL92 expressions of one group's polls: so many short ones, or
+ * fewer long ones. A send is done in one turn of the loop, and each of its messages is tested. */
+#define WAKE_EXPRESSIONS_MAX 8u
+
 /* Index of the first set that is not before (topic, group). */
 static uint32_t set_index(
     const struct shard_core *core, struct topic_id topic, struct group_id group)
@@ -207,6 +211,43 @@ struct shard_interest *core_interest_take(struct shard_core *core)
     return interest;
 }
 
+static bool is_among(const struct filter_sql *sql, const struct bytes *texts, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (bytes_equal(texts[i], filter_sql_text(sql)))
+            return true;
+    }
+    return false;
+}
+
+/* The oldest poll that wants the message, or the first that is too costly to ask: its receive will,
+ * in turns. The polls of a group mostly have one expression, which is tested once. */
+static struct shard_interest *first_wanting(
+    const struct interest_set *set, const struct record_message *message)
+{
+    struct bytes missed[WAKE_EXPRESSIONS_MAX];
+    uint32_t missed_count = 0, cost = 0;
+    struct shard_interest *interest;
+
+    DL_FOREACH(set->parked, interest)
+    {
+        const struct filter *filter = &interest->filter;
+
+        if (filter->sql != NULL) {
+            if (is_among(filter->sql, missed, missed_count))
+                continue;
+            cost += SHARD_SCAN_MAX / filter_budget(filter, SHARD_SCAN_MAX);
+            if (cost > WAKE_EXPRESSIONS_MAX)
+                break;
+        }
+        if (filter_matches(filter, message))
+            break;
+        if (filter->sql != NULL && filter->tag_count == 0)
+            missed[missed_count++] = filter_sql_text(filter->sql);
+    }
+    return interest;
+}
+
 void core_interest_on_message(struct shard_core *core, const struct record_message *message)
 {
     uint32_t i = set_index(core, message->topic, (struct group_id){ 0 });
@@ -220,15 +261,9 @@ void core_interest_on_message(struct shard_core *core, const struct record_messa
         return;
     }
     while (i < core->interest_count && core->interests[i]->topic.value == message->topic.value) {
-        struct interest_set *set = core->interests[i];
-        struct shard_interest *interest;
+        struct shard_interest *interest = first_wanting(core->interests[i], message);
         uint32_t count = core->interest_count;
 
-        DL_FOREACH(set->parked, interest)
-        {
-            if (filter_matches(&interest->filter, message))
-                break;
-        }
         if (interest != NULL)
             fire(core, interest);
         if (core->interest_count == count) /* else the set is gone, the next one is here */

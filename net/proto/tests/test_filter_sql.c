@@ -22,7 +22,9 @@ static const struct record_property properties[] = { PROPERTY("s", "hello"), PRO
     PROPERTY("e", "1e3"), PROPERTY("big", "9223372036854775807"),
     PROPERTY("huge", "9223372036854775808"), PROPERTY("yes", "True"), PROPERTY("no", "false"),
     PROPERTY("empty", ""), PROPERTY("quote", "it's"), PROPERTY("$a_1", "x"), PROPERTY("like", "x"),
-    PROPERTY("blank", " 7 "), PROPERTY("nan", "NaN"), PROPERTY("city", "K\xc3\xb6ln") };
+    PROPERTY("blank", " 7 "), PROPERTY("nan", "NaN"), PROPERTY("city", "K\xc3\xb6ln"),
+    PROPERTY("line", "\t2.5\r\n"), PROPERTY("float", "2.5f"), PROPERTY("twice", "2.5dD"),
+    PROPERTY("zeros", "007") };
 static const struct bytes keys[] = { { (const uint8_t *)"k1", 2 }, { (const uint8_t *)"k2", 2 } };
 static const struct record_message message = { .has_tag = true,
     .tag = { (const uint8_t *)"red", 3 },
@@ -104,6 +106,7 @@ static const struct {
     { "empty = 0.0", FAILS }, { "f > 2", FAILS }, { "huge > 0", FAILS }, { "huge > 0.0", YES },
     { "nan > 0.0", FAILS }, { "yes = TRUE", YES }, { "TRUE = yes", YES }, { "no = FALSE", YES },
     { "s = FALSE", YES }, { "s = TRUE", NO }, { "yes", NO }, { "none", UNKNOWN },
+    { "line = 2.5", YES }, { "float = 2.5", YES }, { "twice = 2.5", FAILS }, { "zeros = 7", YES },
     /* order */
     { "n > 6", YES }, { "n > 7", NO }, { "n >= 7", YES }, { "n >= 8", NO }, { "n < 8", YES },
     { "n < 7", NO }, { "n <= 7", YES }, { "n <= 6", NO }, { "8 > n", YES }, { "m > n", YES },
@@ -302,4 +305,8 @@ Test(filter_sql, a_long_expression_looks_at_fewer_messages_in_a_turn)
         STATUS_OK);
     cr_assert_leq(filter_budget(&filter, 4096), 64);
     cr_assert_eq(filter_budget(&filter, 1), 1);
+    cr_assert_eq(filter_sql_compile(bytes_from_text(repeated("s CONTAINS 'x' OR ", "TRUE", "", 4)),
+                     &arena, &filter.sql, sentence),
+        STATUS_OK);
+    cr_assert_leq(filter_budget(&filter, 4096), 1024, "each may read 16 KiB");
 }

@@ -107,3 +107,44 @@ Test(core_filter, only_a_match_wakes_a_parked_poll)
     cr_assert_null(core_interest_take(&h.core));
     core_interest_remove(&h.core, &low);
 }
+
+/* Which of these parked polls of one group a message with n = 5 wakes; -1: none. */
+static int woken(const char *const *texts, int count)
+{
+    struct shard_interest *polls =
+        (struct shard_interest *)arena_alloc(&arena, (size_t)count * sizeof(*polls));
+
+    (void)receive("TRUE");
+    for (int i = 0; i < count; i++) {
+        polls[i] = (struct shard_interest){
+            .group = { GROUP }, .topic = { TOPIC }, .filter = sql(texts[i])
+        };
+        core_interest_add(&h.core, &polls[i]);
+    }
+    cr_assert_null(core_interest_take(&h.core));
+    send_all("5");
+    const struct shard_interest *found = core_interest_take(&h.core);
+    for (int i = 0; i < count; i++)
+        core_interest_remove(&h.core, &polls[i]);
+    return found == NULL ? -1 : (int)(found - polls);
+}
+
+Test(core_filter, a_send_spends_little_on_the_expressions_of_a_group)
+{
+    const char *distinct[] = { "n = 10", "n = 11", "n = 12", "n = 13", "n = 14", "n = 15", "n = 16",
+        "n = 17", "n = 18" };
+    const char *alike[100];
+    char text[1024], *end = stpcpy(text, "n = 1");
+
+    for (unsigned i = 0; i < ARRAY_COUNT(alike); i++)
+        alike[i] = distinct[i % 2];
+    alike[99] = "n = 5";
+    cr_expect_eq(woken(alike, 100), 99, "each expression is tested once");
+    cr_expect_eq(woken(distinct, 8), -1);
+    cr_expect_eq(woken(distinct, 9), 8, "its receive tests it, in turns");
+    for (int i = 0; i < 41; i++)
+        end = stpcpy(end, " OR n = 1");
+    cr_expect_eq(woken(&(const char *){ text }, 1), -1, "127 terms");
+    (void)stpcpy(end, " OR n = 1");
+    cr_expect_eq(woken(&(const char *){ text }, 1), 0);
+}
