@@ -2,7 +2,8 @@
  *
  *   BEGINNING -> NOTING (the audit) -> ASKING -> CORRECTING (the audit) -> done
  *
- * What is not for the audit has neither NOTING nor CORRECTING. */
+ * What is not for the audit has neither NOTING nor CORRECTING. An order that is cancelled before
+ * its record is written has no ASKING. */
 #include "compute/router/ask_all.h"
 
 #include "base/assert.h"
@@ -19,7 +20,7 @@ enum run_state { BEGINNING, NOTING, ASKING, CORRECTING };
 
 static const struct sm_state run_states[] = {
     [BEGINNING] = { "beginning", SM_TO(NOTING) | SM_TO(ASKING) },
-    [NOTING] = { "noting", SM_TO(ASKING) },
+    [NOTING] = { "noting", SM_TO(ASKING) | SM_TO(CORRECTING) },
     [ASKING] = { "asking", SM_TO(CORRECTING) },
     [CORRECTING] = { "correcting", 0 },
 };
@@ -96,7 +97,18 @@ static uint64_t note_make(struct ask_all_run *run, enum status outcome)
 
 static void run_on_corrected(struct meta_client_call *call)
 {
-    run_end((struct ask_all_run *)call->context, STATUS_OK);
+    struct ask_all_run *run = (struct ask_all_run *)call->context;
+
+    run_end(run, run->answers != NULL ? STATUS_OK : STATUS_CANCELLED);
+}
+
+static void run_correct(struct ask_all_run *run, enum status outcome)
+{
+    sm_move(&run->sm, CORRECTING);
+    (void)note_make(run, outcome);
+    run->note.deadline_ns = env_now_ns(run->node->env) + ASK_CORRECT_MS * UINT64_C(1000000);
+    run->note.done = run_on_corrected;
+    meta_client_call(run->node->meta, &run->note);
 }
 
 /* An order about one thing is not found by the shards that do not have it. */
@@ -120,15 +132,10 @@ static void run_on_asked(struct env_req *req)
     struct ask_all_run *run = CONTAINER_OF(req, struct ask_all_run, req);
     enum status outcome = run_outcome(run);
 
-    if (outcome == STATUS_OK || !is_audited(run->op) || run->node->is_stopping) {
+    if (outcome == STATUS_OK || !is_audited(run->op) || run->node->is_stopping)
         run_end(run, STATUS_OK);
-        return;
-    }
-    sm_move(&run->sm, CORRECTING);
-    (void)note_make(run, outcome);
-    run->note.deadline_ns = env_now_ns(run->node->env) + ASK_CORRECT_MS * UINT64_C(1000000);
-    run->note.done = run_on_corrected;
-    meta_client_call(run->node->meta, &run->note);
+    else
+        run_correct(run, outcome);
 }
 
 static void call_end(struct ask_all_call *call, enum status status, struct bytes bytes)
@@ -257,6 +264,10 @@ static void run_on_noted(struct meta_client_call *call)
 
     if (call->status != STATUS_OK) {
         run_end(run, STATUS_UNAVAILABLE);
+        return;
+    }
+    if (run->is_cancelled && !run->node->is_stopping) {
+        run_correct(run, STATUS_CANCELLED);
         return;
     }
     run->node->noted_order = note_make(run, STATUS_OK);

@@ -122,3 +122,13 @@ Test(ask_all, only_a_question_is_asked_again, .init = open_fixture)
     cr_expect(fake_reads.ask_count == 2 && statuses[1] == STATUS_OK, "nothing had happened");
     compute_fixture_close(&r);
 }
+
+Test(ask_all, the_audit_hears_of_an_order_that_was_never_given, .init = open_fixture)
+{
+    submit(ASK_GROUP_RESET, ASK_EVERY_SHARD, false);
+    ask_all_cancel(&op);
+    compute_fixture_run_ms(&r, 500);
+    cr_expect(done_count == 1 && op.status == STATUS_CANCELLED && fake_reads.ask_count == 0);
+    cr_expect(fake_meta.note_count == 2 && fake_meta.note.status == STATUS_CANCELLED);
+    compute_fixture_close(&r);
+}
