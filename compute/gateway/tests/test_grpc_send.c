@@ -304,3 +304,27 @@ Test(grpc_send, leaving, .init = open_held)
     cr_assert_not_null(strstr(asked.text, "leaving"));
     compute_fixture_close(&r);
 }
+
+Test(grpc_send, a_bad_message_refuses_its_batch_and_says_what_to_do, .init = open_fixture)
+{
+    V2(Message) * list[2] = { make_message(&r, "orders", "a"), make_message(&r, "orders", "b") };
+    V2(SystemProperties) *second = list[1]->system_properties;
+    V2(SendMessageRequest) *batch = make_send(&r, list[0]);
+    char group[65] = "g";
+    struct asked asked;
+
+    batch->n_messages = 2;
+    batch->messages = list;
+    second->has_message_group_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
+    second->message_group = group;
+    ask(&r, &asked, "SendMessage", &batch->base);
+    cr_expect_eq(asked_code(&asked, 0), 40014);
+    cr_expect_str_eq(asked_message(&asked, 0), "message 2 is of type FIFO, topic \"orders\" takes "
+                                               "NORMAL: send it to a topic of type FIFO");
+    memset(group, 'g', sizeof(group) - 1);
+    ask(&r, &asked, "SendMessage", &batch->base);
+    cr_expect_eq(asked_code(&asked, 0), 40006);
+    cr_expect_not_null(strstr(asked_message(&asked, 0), "longer than 63 bytes"));
+    cr_expect_eq(fake_shard.send_count, 0);
+    compute_fixture_close(&r);
+}
