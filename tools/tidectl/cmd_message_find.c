@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/text.h"
 #include "net/proto/ask.h"
 
@@ -14,21 +15,44 @@
 
 /* ---- lists ----------------------------------------------------------------------------------- */
 
+/* `row` is a timer or a half message, and `other` a later record of it. */
+static bool is_outdated(const struct message_row *row, const struct message_row *other)
+{
+    if (row->is_readable || row->id_hash != other->id_hash || row->shard != other->shard)
+        return false;
+    return row->position != other->position ? row->position < other->position
+                                            : row->number < other->number;
+}
+
 struct json_value *cmd_message_list_add(struct message_list *list, const struct tool_search *search,
     uint32_t shard, const struct search_hit *hit, const struct record *record)
 {
     const struct record_message *message = &record->message;
+    const struct message_row row = { tool_search_message(search->meta, shard, hit, message),
+        message->store_time_ms, hit->position, checksum_xxh3(message->message_id), shard,
+        hit->number, search_is_readable(message->topic) };
 
+    list->has_waiting |= !row.is_readable;
+    for (uint32_t i = list->count; list->has_waiting && i-- > 0;) {
+        struct message_row *known = &list->rows[i];
+
+        if (is_outdated(&row, known)) {
+            json_release(row.json);
+            return known->json;
+        }
+        if (is_outdated(known, &row)) {
+            json_release(known->json);
+            *known = row;
+            return known->json;
+        }
+    }
     if (list->count == list->capacity) {
         list->capacity = 2 * list->capacity + MESSAGE_LIMIT_DEFAULT;
         list->rows = (struct message_row *)mem_realloc(
             list->mem, list->rows, list->capacity * sizeof(*list->rows));
     }
     list->shard_counts[shard]++;
-    list->rows[list->count] =
-        (struct message_row){ tool_search_message(search->meta, shard, hit, message),
-            message->store_time_ms, hit->position, shard, hit->number,
-            search_is_readable(message->topic) };
+    list->rows[list->count] = row;
     return list->rows[list->count++].json;
 }
 
@@ -46,19 +70,6 @@ static int row_compare(const void *left, const void *right)
     return 0;
 }
 
-/* A timer or a half message, of which a later record is in the list. */
-static bool is_outdated(const struct message_list *list, uint32_t at)
-{
-    const char *id = json_get_text(list->rows[at].json, "messageId", "");
-
-    for (uint32_t i = at + 1; !list->rows[at].is_readable && i < list->count; i++) {
-        if (list->rows[i].shard == list->rows[at].shard &&
-            strcmp(json_get_text(list->rows[i].json, "messageId", ""), id) == 0)
-            return true;
-    }
-    return false;
-}
-
 struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limit)
 {
     struct json_value *object = json_make_object(), *messages = json_make_array();
@@ -67,7 +78,7 @@ struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limi
     if (list->count > 0)
         qsort(list->rows, list->count, sizeof(*list->rows), row_compare);
     for (uint32_t i = 0; i < list->count; i++) {
-        if (json_count(messages) < limit && !is_outdated(list, i))
+        if (i < limit)
             json_append(messages, list->rows[i].json);
         else
             json_release(list->rows[i].json);
@@ -97,8 +108,10 @@ int cmd_message_by_id(
     *out = (struct tool_search){ .meta = tool->service,
         .what = what,
         .shard = ASK_EVERY_SHARD,
-        .query = {
-            .by = SEARCH_BY_ID, .text = bytes_from_text(args->words[0]), .hit_max = COPIES_MAX } };
+        .query = { .by = SEARCH_BY_ID,
+            .text = bytes_from_text(args->words[0]),
+            .hit_max = COPIES_MAX },
+        .may_lack_shards = true };
     return tool_search_time(tool, args, &out->query);
 }
 
@@ -127,7 +140,7 @@ static bool show_on_hit(struct tool_search *search, uint32_t shard, const struct
     cmd_message_narrow(search, record);
     if (record->type != RECORD_RESEND)
         (void)cmd_message_list_add(list, search, shard, hit, record);
-    return list->shard_counts[shard] < COPIES_MAX;
+    return list->shard_counts[shard] <= COPIES_MAX;
 }
 
 static void show_print(struct tool *tool, const struct json_value *message)
@@ -168,6 +181,8 @@ int cmd_message_show(struct tool *tool, const struct tool_args *args)
         return cmd_message_no_id(&search);
     struct json_value *found = cmd_message_list_end(&list, COPIES_MAX);
     const struct json_value *messages = json_get(found, "messages");
+    if (json_get_bool(found, "more", false))
+        tool_say("note: it has more than %u copies; the rest is left out", COPIES_MAX);
     if (tool->output == TOOL_JSON)
         return tool_search_check(&search, tool_print_json(tool, found));
     for (size_t i = 0; i < json_count(messages); i++) {
@@ -241,7 +256,8 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
             .text = bytes_from_text(key),
             .body_bytes_max = MESSAGE_LISTED_BYTES },
         .on_hit = query_on_hit,
-        .context = &querying };
+        .context = &querying,
+        .may_lack_shards = true };
 
     if (key == NULL && (topic == NULL || !tool_args_has(args, "time")))
         return tool_fail(TOOL_USAGE, "message query", "tidectl message query orders --time -15m",

@@ -19,7 +19,7 @@ int cmd_message_dlq(struct tool *tool, const struct tool_args *args);
 
 struct message_row {
     struct json_value *json;
-    uint64_t time_ms, position;
+    uint64_t time_ms, position, id_hash;
     uint32_t shard, number;
     bool is_readable;
 };
@@ -29,10 +29,12 @@ struct message_list {
     struct mem *mem; /* in; the rest is zero at first */
     struct message_row *rows;
     uint32_t count, capacity;
+    bool has_waiting; /* a timer or a half message was added */
     uint32_t shard_counts[SHARDS_PER_INSTANCE_MAX];
 };
 
-/* Returns its JSON, borrowed. */
+/* Returns its JSON, borrowed. A timer or a half message has one row with the later records of its
+ * message: that of the last. */
 struct json_value *cmd_message_list_add(struct message_list *list, const struct tool_search *search,
     uint32_t shard, const struct search_hit *hit, const struct record *record);
 /* An object: "messages", the oldest `limit`, and "more". The list is gone after it. */

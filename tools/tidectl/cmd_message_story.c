@@ -19,6 +19,9 @@ struct telling {
     struct story story;
     struct shard_standing *standings;
     uint32_t standing_count;
+    uint64_t
+        to_ms; /* the end of --time; 0: none. It picks the message, and does not cut its life */
+    bool is_in_time; /* a record with the message is */
 };
 
 static bool on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
@@ -26,8 +29,11 @@ static bool on_hit(struct tool_search *search, uint32_t shard, const struct sear
 {
     struct telling *telling = (struct telling *)search->context;
 
-    if (search->query.by == SEARCH_BY_ID)
+    if (search->query.by == SEARCH_BY_ID &&
+        (telling->to_ms == 0 || record->message.store_time_ms <= telling->to_ms)) {
+        telling->is_in_time = true;
         cmd_message_narrow(search, record);
+    }
     story_add(&telling->story, shard, hit, record);
     return !telling->story.is_cut;
 }
@@ -187,8 +193,8 @@ static const char *standing_text(
     }
     if (end != NULL)
         return story_word(end->kind);
-    (void)text_format(
-        detail, DETAIL_BYTES, "its filter left it out, or the group began or was set behind it");
+    (void)text_format(detail, DETAIL_BYTES,
+        "its filter left it out, it had expired, or the group began or was set behind it");
     return "passed";
 }
 
@@ -246,9 +252,11 @@ static int print(const struct telling *telling)
     if (tool->output == TOOL_JSON)
         return tool_print_json(tool, object);
     tool_print_table(tool, event_columns, events);
-    printf("\n%s", telling->standing_count == 0 ? "No group can receive it now.\n" : "");
+    printf("\n");
     if (telling->standing_count > 0)
         tool_print_table(tool, standing_columns, groups);
+    else
+        printf("It is in no queue that a group has begun to read.\n");
     json_release(object);
     return TOOL_DONE;
 }
@@ -266,9 +274,12 @@ int cmd_message_story(struct tool *tool, const struct tool_args *args)
     story_init(&telling.story, tool->mem, search.query.text);
     telling.standings = (struct shard_standing *)mem_alloc(
         tool->mem, SEARCH_STANDINGS_MAX * sizeof(*telling.standings));
+    telling.to_ms = search.query.to_ms;
+    search.query.to_ms = 0;
     if (code == TOOL_DONE)
         code = tool_search_run(&search);
-    if (code == TOOL_DONE && telling.story.event_count == 0)
+    search.query.to_ms = telling.to_ms;
+    if (code == TOOL_DONE && !telling.is_in_time)
         code = cmd_message_no_id(&search);
     while (code == TOOL_DONE && story_next(&telling.story, &search.shard, &search.query))
         code = tool_search_run(&search);

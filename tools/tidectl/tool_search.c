@@ -59,6 +59,26 @@ static enum status page_take(struct tool_search *search, const struct ask_answer
     return reader_copy(&(struct reader){ page.cursor }, kept->bytes, kept->size_bytes);
 }
 
+static int answer_take(struct tool_search *search, const struct ask_request *request,
+    struct ask_answer *answer, struct arena *arena, struct kept_cursor *cursors)
+{
+    bool is_silent = answer->status == STATUS_UNAVAILABLE ||
+                     status_class(answer->status) == STATUS_CLASS_UNCERTAIN;
+
+    if (is_silent && search->may_lack_shards && answer->shard < SHARDS_PER_INSTANCE_MAX) {
+        search->silent_count += search->silent_count == 0 || search->silent_shard != answer->shard;
+        search->silent_shard = answer->shard;
+        cursors[answer->shard].size_bytes = 0;
+        return TOOL_DONE;
+    }
+    if (answer->status != STATUS_OK)
+        return tool_ask_report(request, &(struct tool_asked){ answer, 1 }, STATUS_OK, search->what);
+    if (page_take(search, answer, arena, cursors) != STATUS_OK)
+        return tool_fail(TOOL_FAILED, search->what, "use the tidectl of the cluster's version",
+            "the answer of shard %u cannot be read", answer->shard);
+    return TOOL_DONE;
+}
+
 static int step(
     struct tool_search *search, uint32_t shard, struct bytes cursor, struct kept_cursor *cursors)
 {
@@ -77,14 +97,10 @@ static int step(
         .verb = ASK_SEARCH,
         .bytes = writer_slice(&out) };
     int code = tool_ask(search->meta, &request, search->what, &asked);
-    if (code == TOOL_DONE)
-        code = tool_ask_report(&request, &asked, STATUS_OK, search->what);
     search->shard_count = u32_max(search->shard_count, asked.count);
     arena_init(&arena, mem, ARENA_BYTES_MAX);
     for (uint32_t i = 0; code == TOOL_DONE && i < asked.count; i++) {
-        if (page_take(search, &asked.answers[i], &arena, cursors) != STATUS_OK)
-            code = tool_fail(TOOL_FAILED, search->what, "use the tidectl of the cluster's version",
-                "the answer of shard %u cannot be read", asked.answers[i].shard);
+        code = answer_take(search, &request, &asked.answers[i], &arena, cursors);
         arena_reset(&arena);
     }
     arena_deinit(&arena);
@@ -123,6 +139,16 @@ int tool_search_run(struct tool_search *search)
 
 int tool_search_check(const struct tool_search *search, int code)
 {
+    const struct bytes name = search->meta->instance.name;
+    char count[32] = "shard";
+
+    if (search->silent_count > 1)
+        (void)text_format(count, sizeof(count), "%u shards such as", search->silent_count);
+    if (search->silent_count > 0)
+        code =
+            tool_fail(TOOL_UNREACHABLE, search->what, "tidectl cluster health says what is missing",
+                "%s %.*s-s%u did not answer in time, so something may be missing", count,
+                (int)name.size_bytes, (const char *)name.base, search->silent_shard);
     if (search->effort.unread_count == 0)
         return code;
     return tool_fail(TOOL_FAILED, search->what, "tidectl cluster health names the damage",
@@ -135,6 +161,8 @@ int tool_search_none(const struct tool_search *search, const char *none, const c
     const struct bytes name = search->meta->instance.name;
     char time[TEXT_TIME_BYTES], kept[80] = "which hold no message";
 
+    if (search->silent_count > 0)
+        return tool_search_check(search, TOOL_UNREACHABLE);
     text_time(search->effort.oldest_ms, time);
     if (search->effort.oldest_ms != 0)
         (void)text_format(kept, sizeof(kept), "which hold messages from %s on", time);

@@ -21,9 +21,13 @@ struct tool_search {
     void (*on_standing)(
         struct tool_search *search, uint32_t shard, const struct search_standing *standing);
     void *context; /* in */
+    /* in: it goes on without a shard that does not answer; tool_search_check() tells of that */
+    bool may_lack_shards;
 
     uint32_t shard_count;        /* out: that were asked */
     struct search_effort effort; /* out: of all steps */
+    uint32_t silent_count;       /* out: shards that were left out, */
+    uint32_t silent_shard;       /* and the last of them */
 };
 
 /* Shards take turns, a step each; --timeout holds for one step. An enum tool_exit: what is wrong
@@ -32,7 +36,7 @@ int tool_search_run(struct tool_search *search);
 /* After a run that found nothing: says what was searched, and gives the exit code. `none`: "no
  * message has this id". */
 int tool_search_none(const struct tool_search *search, const char *none, const char *hint);
-/* After a run: `code`, or a failure if blocks could not be read. */
+/* After a run: `code`, or a failure if blocks could not be read or shards were left out. */
 int tool_search_check(const struct tool_search *search, int code);
 
 /* These two give an enum tool_exit. A topic by its name, "%DLQ%" and a group's too; NULL: 0. */
