@@ -326,13 +326,14 @@ static void count_timers(struct shard *shard, void *context)
     shard_figures(shard, &figures);
     metrics->timer_count += figures.timer_count;
     metrics->timer_late_ms = u64_max(metrics->timer_late_ms, figures.timer_late_ms);
+    metrics->retention_held_s = u64_max(metrics->retention_held_s, figures.held_ms / 1000);
 }
 
 void compute_node_on_scrape(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
-    node->metrics.timer_count = node->metrics.timer_late_ms = 0;
+    node->metrics.timer_count = node->metrics.timer_late_ms = node->metrics.retention_held_s = 0;
     ownership_each_serving(node->ownership, count_timers, &node->metrics);
     node->metrics.shard_count = ownership_count(node->ownership);
     node->metrics.shard_closed_count = ownership_closed_count(node->ownership);

@@ -695,9 +695,10 @@ static void on_turn(struct env_req *req)
 
     shard->is_turning = false;
     tell_finished(shard);
-    if (shard->core.state.timers.page_count > 0 && may_decide(shard))
+    if ((shard->core.state.timers.page_count > 0 || shard->core.carry_below != 0) &&
+        may_decide(shard))
         shard_timer_turn(shard);
-    if (shard->core.carry_below != 0 && may_decide(shard))
+    if (shard->core.carry_below != 0 && !shard->core.is_tight && may_decide(shard))
         carry_halves(shard);
     step_waiting(shard);
     shard_loss_turn(shard);
@@ -727,8 +728,6 @@ void shard_turn_later(struct shard *shard)
 
 void shard_figures(const struct shard *shard, struct shard_figures *out)
 {
-    uint64_t now_ms = shard->core.cluster_ms;
-
     *out = (struct shard_figures){ .epoch = shard->epoch,
         .lac = shard->log.durable,
         .pending_bytes = shard->core.pending_bytes,
@@ -739,7 +738,8 @@ void shard_figures(const struct shard *shard, struct shard_figures *out)
         .dead_count = shard->core.dead_count,
         .renew_count = shard->core.renew_count,
         .timer_count = timer_fold_waiting(&shard->core.state),
-        .timer_late_ms = now_ms - u64_min(now_ms, core_timer_fire_at_ms(&shard->core)),
+        .timer_late_ms = core_timer_late_ms(&shard->core),
+        .held_ms = shard_retention_held_ms(shard),
         .block_count = shard->log.block_count,
         .raw_bytes = shard->log.raw_bytes,
         .payload_bytes = shard->log.payload_bytes,

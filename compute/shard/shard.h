@@ -127,6 +127,7 @@ struct shard_figures {
     uint64_t duplicate_count, dead_count, renew_count;
     uint64_t timer_count;   /* messages that wait for their time now */
     uint64_t timer_late_ms; /* how long the earliest of them is overdue */
+    uint64_t held_ms;       /* how long retention has waited for the same block to be carried */
     uint64_t block_count, raw_bytes, payload_bytes;
     uint64_t replay_ns, acquire_ns;
     const char *state;

@@ -82,6 +82,11 @@ struct shard {
     uint64_t trim_limit;    /* a later owner starts here or later: a durable block says so */
     uint64_t held;          /* hold_lowest() by records that are durable: no trim passes it */
     uint64_t held_next;     /* the same when the checkpoint that waits is durable */
+    uint64_t scanned;       /* nothing is held below it, by a scan's durable records */
+    uint64_t full_ns;       /* when storage was last seen to be full */
+    uint64_t stuck_position,
+        stuck_ns; /* the block that a trim waits for, and since when; 0: none */
+    bool is_stuck_told;
     uint64_t meta_trim;     /* what meta was told */
     uint64_t trim_position; /* of the block with the TRIM record */
     bool is_first_looked;   /* retention_reader: at a segment's first block, else its last */
@@ -196,7 +201,9 @@ void shard_retention_serve(struct shard *shard);
 void shard_retention_look(struct shard *shard);
 /* In a turn: what is to be told to meta. */
 void shard_retention_turn(struct shard *shard);
-/* The number of segments has changed. */
+/* See shard_figures. */
+uint64_t shard_retention_held_ms(const struct shard *shard);
+/* The number of segments has changed, or whether storage has space. */
 void shard_retention_count(struct shard *shard);
 /* False: something is still in flight. */
 bool shard_retention_stop(struct shard *shard);

@@ -23,6 +23,7 @@
 #define SPARE_SEGMENTS 8u
 #define SPARE_BLOCKS   16u
 #define LOOKS_MAX      3u
+#define HELD_TOLD_MS   300000u
 #define SEGMENT_PARTS  4u /* of a retention is the longest that a segment is open, and more */
 /* Sends are refused and segments grow above this many, so that there is always space for changes of
  * the owner until retention has trimmed some. */
@@ -108,10 +109,70 @@ static void tell_meta(struct shard *shard, uint64_t position)
         &(struct meta_command){ .type = META_SHARD_TRIM, .position = position }, on_trimmed);
 }
 
+/* ---- what is held -------------------------------------------------------------------- */
+
+/* On full storage the next round waits for the trim that pays for this one. */
+static void scan_turn(struct shard *shard)
+{
+    struct hold_scan *scan = &shard->core.scan;
+
+    if (scan->end == 0 || shard->log.durable < scan->written_end)
+        return;
+    shard->is_retention_due |= scan->end > shard->scanned;
+    shard->scanned = u64_max(shard->scanned, scan->end);
+    if (shard->log.is_full && shard->meta_trim < scan->end)
+        return;
+    scan->end = 0;
+    shard_turn_later(shard);
+}
+
+/* For a retention after it was full: whole chains would fill what the trims have just freed. */
+static void look_at_space(struct shard *shard)
+{
+    uint64_t now_ns = env_now_ns(shard->env);
+
+    if (shard->log.is_full)
+        shard->full_ns = now_ns;
+    bool is_tight = shard->log.is_full ||
+                    (shard->core.is_tight &&
+                        (now_ns - shard->full_ns) / 1000000u < shard->options.retention_ms);
+    if (is_tight != shard->core.is_tight)
+        shard->core.state.timers.look_ms = 0;
+    shard->core.is_tight = is_tight;
+}
+
+uint64_t shard_retention_held_ms(const struct shard *shard)
+{
+    if (shard->core.carry_below == 0 || shard->stuck_ns == 0)
+        return 0;
+    return (env_now_ns(shard->env) - shard->stuck_ns) / 1000000u;
+}
+
+/* hold_ask(), and says when that does not get on. */
+static bool ask_holders(struct shard *shard, uint64_t end)
+{
+    uint64_t lowest = hold_lowest(&shard->core.state);
+    bool was_held = shard->core.carry_below != 0, is_held = hold_ask(&shard->core, end);
+
+    if (!was_held || lowest != shard->stuck_position) {
+        shard->stuck_position = lowest;
+        shard->stuck_ns = env_now_ns(shard->env);
+        shard->is_stuck_told = false;
+    }
+    if (!shard->is_stuck_told && shard_retention_held_ms(shard) >= HELD_TOLD_MS) {
+        shard->is_stuck_told = true;
+        LOG_EVENT(shard->env, LOG_WARN, "retention.held", "shard=%llu position=%llu expired=%llu",
+            (unsigned long long)shard->options.id.value, (unsigned long long)lowest,
+            (unsigned long long)end);
+    }
+    return is_held;
+}
+
 void shard_retention_turn(struct shard *shard)
 {
     if (!shard_is_serving(shard))
         return;
+    scan_turn(shard);
     if (shard->core.carry_below != 0 &&
         hold_lowest(&shard->core.state) >= shard->core.carry_below) {
         shard->core.carry_below = 0;
@@ -180,16 +241,18 @@ static void trim_expired(struct shard *shard, const struct expired *expired)
 {
     const struct shard_state *state = &shard->core.state;
     uint64_t newest = shard->log.checkpoint == 0 ? 0 : shard->log.checkpoint - 1;
-    uint64_t end =
-        BUG(shard->env, trim_not_held) ? expired->end : u64_min(expired->end, shard->held);
+    uint64_t held = u64_max(shard->held, shard->scanned);
+    uint64_t end = BUG(shard->env, trim_not_held) ? expired->end : u64_min(expired->end, held);
 
-    if (!is_worth_trim(shard, expired))
+    if (!is_worth_trim(shard, expired)) {
+        shard->core.carry_below = 0;
         return;
+    }
     if (shard->sm.now == SHARD_OPENING) {
         tell_meta(shard, u64_min(end, shard->trim_limit));
         return;
     }
-    bool is_held = hold_ask(&shard->core, expired->end);
+    bool is_held = ask_holders(shard, expired->end);
     if (is_held)
         shard_turn_later(shard);
     if ((newest < end || (end < expired->end && !is_held)) && !shard->has_checkpoint_end &&
@@ -373,6 +436,7 @@ void shard_retention_count(struct shard *shard)
             (unsigned long long)shard->options.id.value, shard->segments.count);
     shard->is_crowded = is_crowded;
     shard->core.is_full = shard->log.is_full || is_crowded;
+    look_at_space(shard);
 }
 
 uint64_t shard_retention_period_ms(const struct shard *shard)
@@ -399,6 +463,7 @@ static void on_look_timer(struct env_timer *timer)
     struct shard *shard = CONTAINER_OF(timer, struct shard, look);
 
     look_later(shard);
+    look_at_space(shard);
     name_checkpoint(shard);
     shard_roll_look(shard);
     shard_retention_look(shard);

@@ -1,7 +1,7 @@
 /* See shard_timer.h. */
 #include "compute/shard/shard_timer.h"
 
-#include "compute/shard/core/core_timer.h"
+#include "compute/shard/core/hold.h"
 #include "compute/shard/shard_private.h"
 
 #define WINDOW_BYTES (512u << 10)
@@ -53,7 +53,7 @@ static void on_timer(struct env_timer *timer)
     shard_turn_later(shard);
 }
 
-/* Without space nothing becomes due, as nothing is sent. Carrying goes on: a trim waits for it. */
+/* Without space only the scan writes: a trim pays for that. */
 void shard_timer_turn(struct shard *shard)
 {
     struct shard_timers *timers = &shard->timers;
@@ -64,10 +64,15 @@ void shard_timer_turn(struct shard *shard)
     bool is_fired =
         !shard->log.is_full && lane_run(shard, &timers->fire,
                                    (struct lane_work){ core_timer_fire, core_timer_fire_later });
-    bool is_carried = lane_run(
-        shard, &timers->carry, (struct lane_work){ core_timer_carry, core_timer_carry_later });
+    bool is_carried =
+        !shard->log.is_full && lane_run(shard, &timers->carry,
+                                   (struct lane_work){ core_timer_carry, core_timer_carry_later });
     uint64_t at_ms = core->cluster_ms + LOOK_MS;
 
+    if (core->is_tight)
+        (void)lane_run(shard, &timers->scan, (struct lane_work){ hold_scan, hold_scan_later });
+    else
+        shard_load_release(&timers->scan.load);
     if (is_fired)
         at_ms = u64_min(at_ms, core_timer_fire_at_ms(core));
     if (is_carried)
@@ -89,6 +94,7 @@ bool shard_timer_stop(struct shard *shard)
 {
     bool is_idle = shard_load_stop(&shard->timers.fire.load);
 
+    is_idle &= shard_load_stop(&shard->timers.scan.load);
     env_timer_stop(shard->env, &shard->timers.timer);
     return shard_load_stop(&shard->timers.carry.load) && is_idle;
 }
@@ -97,4 +103,5 @@ void shard_timer_deinit(struct shard *shard)
 {
     shard_load_deinit(&shard->timers.fire.load);
     shard_load_deinit(&shard->timers.carry.load);
+    shard_load_deinit(&shard->timers.scan.load);
 }

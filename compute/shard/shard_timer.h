@@ -1,5 +1,5 @@
 /* The owner's work for timers (core/core_timer.h): it loads blocks, makes messages due and carries
- * the others forward, in the shard's turns and a little in each. */
+ * the others forward, in the shard's turns and a little in each. Also the scan of core/hold.h. */
 #pragma once
 
 #include "compute/shard/shard_load.h"
@@ -12,7 +12,7 @@ struct shard_timer_lane {
 };
 
 struct shard_timers {
-    struct shard_timer_lane fire, carry;
+    struct shard_timer_lane fire, carry, scan;
     struct env_timer timer;
     uint64_t timer_ms; /* cluster time that it is set for; 0: it is not */
 };

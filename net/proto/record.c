@@ -412,7 +412,7 @@ static const struct codec recall_codec = { .fields = { FIELD(time_ms), FIELD(tim
 
 static bool step_is_valid(const struct record *record)
 {
-    return record->step.kind >= RECORD_STEP_SPOT && record->step.kind <= RECORD_STEP_WALK;
+    return record->step.kind >= RECORD_STEP_SPOT && record->step.kind <= RECORD_STEP_RETRY;
 }
 
 static const struct codec step_codec = { .fields = { FIELD(time_ms), FIELD(step.topic),

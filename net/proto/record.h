@@ -77,7 +77,9 @@
  *               That timer ends, and a send with this key (sent_ids.h) is no resend any more.
  *   STEP        time topic page kind position next
  *               1 the spot at `position` is due at next - 1, or (0) is gone; 2 the page's chain
- *               becomes its walk; 3 the walk goes on below `position`.
+ *               becomes its walk; 3 the walk goes on below `position`; 4 no far message waits
+ *               below `position`; 5 the walk leaves the block at `position` unread; 6 what was
+ *               left unread goes on below `position`.
  *   COMMIT      number by, then a MESSAGE's body
  *               A MESSAGE of topic_half() opens a transaction, whose number is its offset and whose
  *               first check comes delivery_time after its store_time. This ends it, and puts the
@@ -288,7 +290,14 @@ struct record_timer_end {
     uint64_t number, due_ms, key;
 };
 
-enum record_step_kind { RECORD_STEP_SPOT = 1, RECORD_STEP_BEGIN = 2, RECORD_STEP_WALK = 3 };
+enum record_step_kind {
+    RECORD_STEP_SPOT = 1,
+    RECORD_STEP_BEGIN = 2,
+    RECORD_STEP_WALK = 3,
+    RECORD_STEP_FIRST = 4,
+    RECORD_STEP_PASS = 5,
+    RECORD_STEP_RETRY = 6,
+};
 
 struct record_step {
     struct topic_id topic;

@@ -184,8 +184,10 @@ static void write_step(struct shard_core *core, const struct timer_page *page,
 static void visit_end(
     struct visit *visit, enum record_step_kind kind, uint64_t position, uint64_t due_ms)
 {
-    const struct timer_page *page = visit_page(visit);
+    struct timer_page *page = visit_page(visit);
 
+    if (page != NULL && kind == RECORD_STEP_SPOT && page->put_off.position == position)
+        page->put_off.due_ms = 0;
     if (page != NULL && page->waiting_count > 0)
         write_step(visit->core, page, kind, position, due_ms);
     if (visit->block != NULL)
@@ -270,7 +272,32 @@ static uint64_t later_ms(const struct shard_core *core, enum status status)
 void core_timer_fire_later(
     struct shard_core *core, const struct timer_want *want, enum status status)
 {
+    const struct timer_spot *spot = timer_page_find(want->page, want->position, UINT64_MAX);
+
+    if (spot != NULL && want->page->put_off.due_ms == 0)
+        want->page->put_off = *spot;
     write_step(core, want->page, RECORD_STEP_SPOT, want->position, later_ms(core, status));
+}
+
+static uint64_t chain_due_ms(const struct timer_chain *chain)
+{
+    return chain->end == 0 ? UINT64_MAX : chain->due_ms;
+}
+
+uint64_t core_timer_late_ms(const struct shard_core *core)
+{
+    uint64_t due_ms = u64_min(core->cluster_ms, core_timer_fire_at_ms(core));
+    const struct timer_page *page;
+
+    for (uint32_t at = 0; (page = timer_fold_next(&core->state, &at)) != NULL;) {
+        const struct timer_spot *spot = timer_page_find(page, page->put_off.position, UINT64_MAX);
+
+        due_ms = u64_min(due_ms, u64_min(chain_due_ms(&page->chain), chain_due_ms(&page->walk)));
+        due_ms = u64_min(due_ms, chain_due_ms(&page->unread));
+        if (page->put_off.due_ms != 0 && spot != NULL && spot->position == page->put_off.position)
+            due_ms = u64_min(due_ms, page->put_off.due_ms);
+    }
+    return core->cluster_ms - due_ms;
 }
 
 /* ---- what is carried forward ----------------------------------------------------------------- */
@@ -282,6 +309,7 @@ static void place_carried(const struct visit *visit, struct record *record)
     record->timer.link = link_of(visit->core, visit_page(visit), record->message.delivery_time_ms);
 }
 
+/* On full storage nothing else makes messages due, and those that fill it would stay for ever. */
 static void carry(struct visit *visit)
 {
     struct shard_core *core = visit->core;
@@ -291,7 +319,8 @@ static void carry(struct visit *visit)
         return;
     if (core->open != NULL && core->open->raw_bytes >= CARRIED_BYTES)
         shard_core_close(core);
-    visit_write(visit, &record, place_carried);
+    bool is_due = core->is_full && visit->record.message.delivery_time_ms <= core->cluster_ms;
+    visit_write(visit, &record, is_due ? place_due : place_carried);
 }
 
 static enum status carry_spot(
@@ -308,10 +337,11 @@ static enum status carry_spot(
 }
 
 /* Where no record names the block before, since blocks were lost, each one is looked into. */
-static enum status carry_walk(
-    struct shard_core *core, struct timer_page *page, struct timer_want *want)
+static enum status carry_walk(struct shard_core *core, struct timer_page *page,
+    enum record_step_kind kind, struct timer_want *want)
 {
-    uint64_t position = page->walk.end - 1, end = position;
+    uint64_t position = (kind == RECORD_STEP_WALK ? page->walk.end : page->unread.end) - 1;
+    uint64_t end = position;
     struct visit visit;
 
     if (!visit_begin(&visit, core, page, position, want))
@@ -323,7 +353,7 @@ static enum status carry_walk(
     }
     if (position < core->state.trim || BUG(core, timer_walk_stops))
         end = 0;
-    visit_end(&visit, RECORD_STEP_WALK, end, UINT64_MAX);
+    visit_end(&visit, kind, end, UINT64_MAX);
     return STATUS_OK;
 }
 
@@ -332,6 +362,28 @@ static uint64_t walk_at_ms(const struct shard_core *core, const struct timer_cha
     if (chain->end == 0)
         return UINT64_MAX;
     return chain->due_ms - u64_min(chain->due_ms, core->limits.timer_near_ms / LEAD_PARTS);
+}
+
+static void walk_begin(struct shard_core *core, const struct timer_page *page)
+{
+    if (core->open != NULL && core->open->position < page->chain.end)
+        shard_core_close(core); /* no block is in two chains */
+    write_step(core, page, RECORD_STEP_BEGIN, 0, UINT64_MAX);
+}
+
+static bool has_expired_spot(const struct shard_core *core, const struct timer_page *page)
+{
+    const struct timer_spot *oldest = timer_page_find(page, 0, UINT64_MAX);
+
+    return oldest != NULL && oldest->position < core->carry_below;
+}
+
+/* It is carried now, although its time may be far. */
+static bool is_in_the_way(const struct shard_core *core, const struct timer_page *page)
+{
+    return !core->is_tight && (page->walk.end != 0 ||
+                                  (page->chain.end != 0 && page->chain.first < core->carry_below) ||
+                                  (core->carry_below != 0 && has_expired_spot(core, page)));
 }
 
 /* The page that has to be carried first, or NULL; sets when that is. Of several whose time has come
@@ -343,9 +395,10 @@ static struct timer_page *look(struct shard_core *core)
 
     for (uint32_t at = 0; (page = timer_fold_next(&core->state, &at)) != NULL;) {
         uint64_t near_ms = u64_min(walk_at_ms(core, &page->chain), walk_at_ms(core, &page->walk));
-        bool is_now = page->walk.end != 0 || timer_page_lowest(page) < core->carry_below;
-        uint64_t at_ms = u64_max(is_now ? 0 : near_ms, page->retry_ms);
+        uint64_t at_ms = u64_max(is_in_the_way(core, page) ? 0 : near_ms, page->retry_ms);
 
+        if (page->unread.end != 0)
+            at_ms = u64_min(at_ms, page->unread_ms);
         look_ms = u64_min(look_ms, at_ms);
         if (at_ms <= core->cluster_ms && (best == NULL || near_ms < best_ms)) {
             best = page;
@@ -369,20 +422,102 @@ enum status core_timer_carry(struct shard_core *core, struct timer_want *want)
 
     if (page == NULL)
         return STATUS_NOT_FOUND;
+    if (page->unread.end != 0 && page->unread_ms <= core->cluster_ms)
+        return carry_walk(core, page, RECORD_STEP_RETRY, want);
     if (page->walk.end != 0)
-        return carry_walk(core, page, want);
-    const struct timer_spot *oldest = timer_page_find(page, 0, UINT64_MAX);
-    if (oldest != NULL && oldest->position < core->carry_below &&
-        walk_at_ms(core, &page->chain) > core->cluster_ms)
-        return carry_spot(core, page, oldest->position, want);
-    if (core->open != NULL && core->open->position < page->chain.end)
-        shard_core_close(core); /* no block is in two chains */
-    write_step(core, page, RECORD_STEP_BEGIN, 0, UINT64_MAX);
+        return carry_walk(core, page, RECORD_STEP_WALK, want);
+    if (has_expired_spot(core, page) && walk_at_ms(core, &page->chain) > core->cluster_ms)
+        return carry_spot(core, page, timer_page_find(page, 0, UINT64_MAX)->position, want);
+    walk_begin(core, page);
     return STATUS_OK;
 }
 
+/* A walk passes one run of damaged blocks. To remember two as one would carry what lies between
+ * them twice. */
 void core_timer_carry_later(
     struct shard_core *core, const struct timer_want *want, enum status status)
 {
-    want->page->retry_ms = later_ms(core, status);
+    struct timer_page *page = want->page;
+    uint64_t end = want->position + 1;
+
+    if (end == page->unread.end && page->unread_ms <= core->cluster_ms) {
+        page->unread_ms = later_ms(core, status);
+    } else if (status == STATUS_CORRUPT && end == page->walk.end &&
+               (page->unread.end == 0 || page->unread.first == end)) {
+        page->unread_ms = later_ms(core, status);
+        write_step(core, page, RECORD_STEP_PASS, want->position, UINT64_MAX);
+    } else {
+        page->retry_ms = later_ms(core, status);
+    }
+}
+
+/* ---- the oldest block first ------------------------------------------------------------------ */
+
+uint64_t core_timer_oldest(const struct shard_core *core, uint64_t from)
+{
+    const struct timer_page *page;
+    uint64_t oldest = UINT64_MAX;
+
+    for (uint32_t at = 0; (page = timer_fold_next(&core->state, &at)) != NULL;) {
+        const struct timer_spot *spot = timer_page_find(page, 0, UINT64_MAX);
+
+        oldest = u64_min(oldest, timer_page_far_from(page, from));
+        if (spot != NULL)
+            oldest = u64_min(oldest, spot->position);
+    }
+    return oldest;
+}
+
+/* The copies begin a chain of their own where they can, so that the old one ends where it did. */
+static void carry_far(struct shard_core *core, struct timer_page *page, uint64_t position)
+{
+    struct timer_want want;
+    struct visit visit;
+
+    if (page->walk.end == 0 && page->chain.end != 0 && page->chain.first <= position)
+        walk_begin(core, page);
+    ASSERT(visit_begin(&visit, core, page, position, &want));
+    while (visit_next(&visit, false))
+        carry(&visit);
+    visit_end(&visit, RECORD_STEP_FIRST, position + 1, UINT64_MAX);
+}
+
+void core_timer_carry_block(struct shard_core *core, uint64_t position)
+{
+    const struct raw_block *block = shard_core_block(core, position);
+    struct timer_page *page;
+    struct timer_want want;
+
+    for (uint32_t i = 0; block != NULL && i < block->message_count; i++) {
+        const struct topic_id topic = { block->messages[i].topic };
+        const struct shard_queue *queue =
+            topic_is_timers(topic)
+                ? shard_state_queue(&core->state, topic, block->messages[i].queue)
+                : NULL;
+
+        if (queue != NULL && queue->timers != NULL &&
+            timer_page_far_from(queue->timers, position) == position)
+            carry_far(core, queue->timers, position);
+    }
+    for (uint32_t at = 0; (page = timer_fold_next(&core->state, &at)) != NULL;) {
+        const struct timer_spot *spot = timer_page_find(page, 0, UINT64_MAX);
+        uint32_t page_count = core->state.timers.page_count;
+
+        if (spot != NULL && spot->position == position)
+            ASSERT(carry_spot(core, page, position, &want) == STATUS_OK);
+        at -= page_count - core->state.timers.page_count;
+    }
+}
+
+void core_timer_let_go(struct shard_core *core, uint64_t position)
+{
+    const struct timer_page *page;
+
+    for (uint32_t at = 0; (page = timer_fold_next(&core->state, &at)) != NULL;) {
+        uint32_t page_count = core->state.timers.page_count;
+
+        if (timer_page_far_from(page, 0) < position)
+            write_step(core, page, RECORD_STEP_FIRST, position, UINT64_MAX);
+        at -= page_count - core->state.timers.page_count;
+    }
 }

@@ -36,9 +36,11 @@ struct timer_want {
 };
 
 /* Each does one block's work. OK: there may be more. NOT_FOUND: nothing is to do now. AGAIN: *want.
- * This one makes messages due, the earliest first to within a second. */
+ * This one makes messages due. It takes all that is due in a block, and far ones as they are
+ * carried: so those that are overdue together come in any order. */
 MUST_USE enum status core_timer_fire(struct shard_core *core, struct timer_want *want);
-/* This one writes again what comes near, and what lies below core->carry_below. */
+/* This one writes again what comes near, and whole chains that begin below core->carry_below
+ * (but not while core->is_tight). */
 MUST_USE enum status core_timer_carry(struct shard_core *core, struct timer_want *want);
 /* The block that one of them has just wanted cannot be read: others go first for a while. */
 void core_timer_fire_later(
@@ -46,6 +48,16 @@ void core_timer_fire_later(
 void core_timer_carry_later(
     struct shard_core *core, const struct timer_want *want, enum status status);
 
+/* For a scan (hold.h), which has passed all chains below `from`: the oldest block that may have a
+ * message that waits; UINT64_MAX: none. */
+uint64_t core_timer_oldest(const struct shard_core *core, uint64_t from);
+/* What waits in that block is written again. The caller has a reference, or it is trimmed. */
+void core_timer_carry_block(struct shard_core *core, uint64_t position);
+/* The scan has found nothing more below `position`: chains begin there. */
+void core_timer_let_go(struct shard_core *core, uint64_t position);
+
+/* How long the earliest message may be overdue, whatever keeps it. */
+uint64_t core_timer_late_ms(const struct shard_core *core);
 /* Cluster time of the next work of each, as far as is known; UINT64_MAX: there is none. */
 uint64_t core_timer_fire_at_ms(const struct shard_core *core);
 uint64_t core_timer_carry_at_ms(struct shard_core *core);

@@ -49,6 +49,15 @@ struct interest_set {
     uint32_t parked_count;
 };
 
+/* See hold.h. Not of the log. */
+struct hold_scan {
+    uint64_t position;                  /* chains were looked into below it */
+    uint64_t carried_bytes, read_bytes; /* in this round */
+    uint64_t end;         /* of the round that is over: nothing is held below it; 0: one goes on */
+    uint64_t written_end; /* log position behind the records that say so */
+    uint64_t retry_ms;    /* cluster time before which no round begins */
+};
+
 struct shard_core {
     struct mem *mem;
     const char *bug;            /* base/bug.h */
@@ -68,6 +77,8 @@ struct shard_core {
     uint64_t carry_below; /* a trim waits for what is held below this position: hold.h */
     uint32_t age_count;   /* records that were written to say it */
     bool is_full;         /* storage has no space: sends are refused */
+    bool is_tight;        /* or it had none lately: what is held is carried by `scan` */
+    struct hold_scan scan;
     enum shard_restriction restriction;
 
     struct record_rules rules; /* the instance's; unit_bytes 0: not told */

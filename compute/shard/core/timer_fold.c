@@ -135,6 +135,29 @@ static void walk_begin(struct timer_page *page)
     }
 }
 
+/* Only its blocks in [first, end) are left. */
+static void chain_cut(struct timer_chain *chain, uint64_t first, uint64_t end)
+{
+    chain->first = u64_max(chain->first, first);
+    chain->end = u64_min(chain->end, end);
+    if (chain->end <= chain->first)
+        *chain = (struct timer_chain){ 0 };
+}
+
+static void walk_pass(struct timer_page *page, uint64_t position)
+{
+    struct timer_chain *unread = &page->unread;
+
+    if (position < page->walk.first || position >= page->walk.end)
+        return; /* the walk began in a gap */
+    if (unread->end == 0)
+        *unread = (struct timer_chain){ .first = position, .due_ms = UINT64_MAX };
+    unread->first = u64_min(unread->first, position);
+    unread->end = u64_max(unread->end, position + 1);
+    unread->due_ms = u64_min(unread->due_ms, page->walk.due_ms);
+    chain_cut(&page->walk, 0, position);
+}
+
 enum status timer_fold_step(struct shard_state *state, const struct record *record)
 {
     const struct record_step *step = &record->step;
@@ -147,10 +170,14 @@ enum status timer_fold_step(struct shard_state *state, const struct record *reco
     } else if (step->kind == RECORD_STEP_BEGIN) {
         walk_begin(page);
         state->timers.look_ms = 0;
-    } else if (step->position <= page->walk.first) {
-        page->walk = (struct timer_chain){ 0 };
+    } else if (step->kind == RECORD_STEP_FIRST) {
+        chain_cut(&page->chain, step->position, UINT64_MAX);
+        chain_cut(&page->walk, step->position, UINT64_MAX);
+        chain_cut(&page->unread, step->position, UINT64_MAX);
+    } else if (step->kind == RECORD_STEP_PASS) {
+        walk_pass(page, step->position);
     } else {
-        page->walk.end = u64_min(page->walk.end, step->position);
+        chain_cut(step->kind == RECORD_STEP_WALK ? &page->walk : &page->unread, 0, step->position);
     }
     if (timer_page_lowest(page) == UINT64_MAX && page->waiting_count > 0) {
         shard_state_lost_add(&state->timers.lost, step->topic, page->waiting_count);
@@ -170,7 +197,7 @@ void timer_fold_set_back(struct shard_state *state)
     state->timers.look_ms = 0;
     for (uint32_t at = 0; (page = timer_fold_next(state, &at)) != NULL;) {
         timer_page_set_back(page, state->time_ms);
-        page->retry_ms = 0;
+        page->retry_ms = page->unread_ms = page->put_off.due_ms = 0;
         schedule(state, page, timer_page_due_ms(page));
     }
 }

@@ -7,8 +7,9 @@
 #define RUN            128u /* spots */
 #define CAPACITY_FIRST 4u
 #define GONE           UINT64_MAX
-#define HEAD_BYTES_MAX 128u
+#define HEAD_BYTES_MAX 160u
 #define SPOT_BYTES_MAX 20u
+#define HAS_UNREAD     (2 * TIMER_PAGE_COUNT)
 
 static_assert(2 * HEAD_BYTES_MAX + TIMER_PAGE_COUNT / 8 + TIMER_PAGE_SPOTS_MAX * SPOT_BYTES_MAX <
                   RECORD_PART_BYTES_MAX,
@@ -55,7 +56,7 @@ void timer_page_end(struct timer_page *page, struct mem *mem, uint64_t number)
     if (--page->waiting_count > 0)
         return;
     spots_drop(page, mem);
-    page->chain = page->walk = (struct timer_chain){ 0 };
+    page->chain = page->walk = page->unread = (struct timer_chain){ 0 };
 }
 
 void timer_page_end_all(struct timer_page *page, struct mem *mem)
@@ -188,13 +189,22 @@ const struct timer_spot *timer_page_find(
     return NULL;
 }
 
+static uint64_t chain_from(const struct timer_chain *chain, uint64_t position)
+{
+    return position < chain->end ? u64_max(position, chain->first) : UINT64_MAX;
+}
+
+uint64_t timer_page_far_from(const struct timer_page *page, uint64_t position)
+{
+    return u64_min(chain_from(&page->chain, position),
+        u64_min(chain_from(&page->walk, position), chain_from(&page->unread, position)));
+}
+
 uint64_t timer_page_lowest(const struct timer_page *page)
 {
     uint64_t lowest = page->spot_count == 0 ? UINT64_MAX : page->spots[page->begin].position;
 
-    if (page->chain.end != 0)
-        lowest = u64_min(lowest, page->chain.first);
-    return page->walk.end != 0 ? u64_min(lowest, page->walk.first) : lowest;
+    return u64_min(lowest, timer_page_far_from(page, 0));
 }
 
 /* ---- in a checkpoint ------------------------------------------------------------------------- */
@@ -224,11 +234,13 @@ void timer_page_encode(struct writer *out, const struct timer_page *page)
     while (ended_bytes > 0 && page->ended[ended_bytes - 1] == 0)
         ended_bytes--;
     writer_varint(out, page->first);
-    writer_varint(out, page->count);
+    writer_varint(out, page->count + (page->unread.end != 0 ? HAS_UNREAD : 0));
     writer_varint(out, page->fired_ms);
     writer_varint(out, page->recalled_ms);
     chain_encode(out, &page->chain);
     chain_encode(out, &page->walk);
+    if (page->unread.end != 0)
+        chain_encode(out, &page->unread);
     writer_blob(out, bytes_make(page->ended, ended_bytes));
     writer_varint(out, page->spot_count);
     for (uint32_t i = page->begin; i < page->end; i++) {
@@ -280,6 +292,8 @@ enum status timer_page_decode(struct reader *in, struct mem *mem, struct timer_p
 
     TRY(reader_varint(in, &page->first));
     TRY(reader_varint(in, &count));
+    bool has_unread = count >= HAS_UNREAD;
+    count -= has_unread ? HAS_UNREAD : 0;
     if (count == 0 || count > TIMER_PAGE_COUNT || page->first > RECORD_TIMER_NUMBER_MAX)
         return STATUS_INVALID;
     page->count = (uint32_t)count;
@@ -287,6 +301,10 @@ enum status timer_page_decode(struct reader *in, struct mem *mem, struct timer_p
     TRY(reader_varint(in, &page->recalled_ms));
     TRY(chain_decode(in, &page->chain));
     TRY(chain_decode(in, &page->walk));
+    if (has_unread)
+        TRY(chain_decode(in, &page->unread));
+    if (has_unread && page->unread.end == 0)
+        return STATUS_INVALID;
     TRY(ended_decode(in, mem, page));
     TRY(reader_varint(in, &count));
     for (uint64_t i = 0; i < count; i++) {

@@ -10,8 +10,10 @@
  *         page knows only the two ends: far timers take no memory. When its time comes near, or its
  *         oldest block expires, the chain becomes the walk. That is read from its last block to its
  *         first, and what still waits is written again, near or into the next chain.
+ *         One run of blocks that no replica can read is left behind as `unread`, and tried again.
  *
  * In a checkpoint, varints: first count fired_ms recalled_ms, chain and walk (end first due_ms),
+ * `unread` likewise if 65,536 was added to count,
  * `ended` as a blob without its last zeroes, then count (position due_ms)..., positions as steps
  * and times as zigzag steps. */
 #pragma once
@@ -42,13 +44,15 @@ struct timer_page {
     uint64_t first;
     uint32_t count, waiting_count;
     uint64_t fired_ms, recalled_ms; /* the latest due time of those that ended so */
-    struct timer_chain chain, walk;
+    struct timer_chain chain, walk, unread;
     uint32_t spot_count;
 
     /* Not of the log. */
     struct heap_node due; /* by its earliest spot */
     uint64_t swept;       /* position from which the owner looks for the next spot */
     uint64_t retry_ms;    /* a block could not be read: it is not carried before then */
+    uint64_t unread_ms;   /* `unread` is not tried before then */
+    struct timer_spot put_off; /* as it was before its block could not be read; due_ms 0: none */
 
     /* private */
     uint8_t *ended;
@@ -84,6 +88,8 @@ uint64_t timer_page_due_ms(const struct timer_page *page);
 /* The first spot from `position` on that is due by `due_ms`; NULL: none. */
 const struct timer_spot *timer_page_find(
     const struct timer_page *page, uint64_t position, uint64_t due_ms);
+/* The first block from `position` on that may have a far copy that counts; UINT64_MAX: none. */
+uint64_t timer_page_far_from(const struct timer_page *page, uint64_t position);
 /* Of the oldest block that it needs; UINT64_MAX: it needs none. */
 uint64_t timer_page_lowest(const struct timer_page *page);
 

@@ -338,6 +338,26 @@ static bool append_unwritten(struct fake *fake, uint8_t node,
     return true;
 }
 
+uint64_t fake_used_bytes(const struct fake *fake, uint8_t replica)
+{
+    uint64_t used_bytes = 0;
+
+    for (uint32_t i = 0; i < fake->segment_count; i++) {
+        const struct fake_segment *segment = &fake->segments[i];
+        const struct fake_replica *stored = segment->replicas[replica];
+
+        for (uint64_t k = 0; stored != NULL && k < stored->stored; k++)
+            used_bytes +=
+                segment->row.base + k < fake->shard.trim ? 0 : stored->blocks[k].size_bytes;
+    }
+    return used_bytes;
+}
+
+static bool is_above(const struct fake *fake, uint8_t replica, uint64_t limit_bytes)
+{
+    return limit_bytes != 0 && fake_used_bytes(fake, replica) >= limit_bytes;
+}
+
 static enum status append_one(struct fake *fake, uint8_t node,
     const struct storage_append_part *part, struct storage_append_result *result)
 {
@@ -348,7 +368,8 @@ static enum status append_one(struct fake *fake, uint8_t node,
     else
         fake->announce_count++;
     result->epoch = fake->fence_epoch;
-    result->is_nearly_full = fake->is_nearly_full || fake->full_node == 1u + node;
+    result->is_nearly_full = fake->is_nearly_full || fake->full_node == 1u + node ||
+                             is_above(fake, node, fake->nearly_full_bytes);
     if (part->epoch < fake->fence_epoch)
         return STATUS_FENCED;
     if (part->epoch == fake->fence_epoch && !owner_equal(part->owner, fake->fence_owner))
@@ -361,8 +382,11 @@ static enum status append_one(struct fake *fake, uint8_t node,
         return STATUS_GAP;
     if (part->first == replica->stored)
         cr_assert_eq(part->chain_prev, replica->chain, "what it hangs on");
-    if (part->count > 0 && fake->is_full && part->first + part->count > replica->stored)
+    if (part->count > 0 && part->first + part->count > replica->stored &&
+        (fake->is_full || is_above(fake, node, fake->full_bytes))) {
+        fake->full_count++;
         return STATUS_FULL;
+    }
     if (fake->next_append != STATUS_OK) {
         enum status status = fake->next_append;
 

@@ -59,6 +59,9 @@ struct fake {
     bool is_meta_down;
     bool is_leaderless; /* meta answers that it has no leader */
     bool is_full, is_nearly_full;
+    /* Of blocks that are not trimmed: from there on a node is nearly full, and full. 0: never. */
+    uint64_t nearly_full_bytes, full_bytes;
+    uint32_t full_count; /* appends that ended FULL */
     uint32_t full_node; /* one alone is nearly full; 0: none, else 1 + replica */
     bool is_cut;        /* storage says it cut a tail at boot */
     uint8_t health;
@@ -75,6 +78,8 @@ void fake_destroy(struct fake *fake);
 struct uuid fake_node(uint8_t replica);
 struct meta_client *fake_meta(struct fake *fake, struct env *env);
 struct rpc_peers *fake_storage(struct fake *fake, struct env *env);
+/* Of the blocks that a node has and that are not trimmed. */
+uint64_t fake_used_bytes(const struct fake *fake, uint8_t replica);
 /* Its last block is gone. */
 void fake_lose_last(struct fake_replica *replica);
 /* Somebody else acquires: the epoch moves on and storage is fenced. */

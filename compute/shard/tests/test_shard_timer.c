@@ -23,11 +23,11 @@ static void end(void)
 
 TestSuite(shard_timer, .init = begin, .fini = end);
 
-static void send_at(uint64_t due_ms)
+static void send_body_at(uint64_t due_ms, struct bytes body)
 {
     uint64_t id = env_sim_now_ns(scene.world);
     struct one_send one = { .message = { .message_id = bytes_make(&id, sizeof(id)),
-                                .body = BYTES_LITERAL("body"),
+                                .body = body,
                                 .delivery_time_ms = due_ms } };
 
     one.op = (struct shard_send){
@@ -36,6 +36,51 @@ static void send_at(uint64_t due_ms)
     shard_send_submit(scene.shard, &one.op);
     cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
     cr_assert_eq(one.op.head.status, STATUS_OK);
+}
+
+static void send_at(uint64_t due_ms)
+{
+    send_body_at(due_ms, BYTES_LITERAL("body"));
+}
+
+/* It does not compress. */
+static void send_large_at(uint64_t due_ms)
+{
+    static uint64_t body[8192];
+
+    for (size_t i = 0; i < ARRAY_COUNT(body); i++)
+        body[i] = prng_below(&scene.prng, UINT64_MAX);
+    send_body_at(due_ms, bytes_make(body, sizeof(body)));
+}
+
+static uint64_t queue_end(void)
+{
+    const struct shard_queue *queue =
+        shard_state_queue(&scene.shard->core.state, (struct topic_id){ 7 }, 0);
+
+    return queue == NULL ? 0 : queue->next_offset;
+}
+
+/* On all replicas. Once more mends it. */
+static void damage(uint64_t position)
+{
+    for (uint32_t i = 0; i < scene.fake->segment_count; i++) {
+        const struct fake_segment *segment = &scene.fake->segments[i];
+        uint64_t index = position - segment->row.base;
+
+        for (uint8_t k = 0; k < 3; k++) {
+            if (segment->replicas[k] != NULL && index < segment->replicas[k]->stored)
+                segment->replicas[k]->blocks[index].frame[BLOCK_HEADER_BYTES] ^= 1;
+        }
+    }
+}
+
+static struct shard_figures figures(void)
+{
+    struct shard_figures out;
+
+    shard_figures(scene.shard, &out);
+    return out;
 }
 
 static void run_until_ms(uint64_t wall_ms)
@@ -93,7 +138,7 @@ Test(shard_timer, storage_that_is_away_or_full_makes_it_late_and_loses_nothing)
     run_ms(&scene, 4000);
     cr_expect_eq(messages_left(&scene), 4);
     scene.fake->is_nearly_full = true;
-    run_ms(&scene, 50000);
+    run_ms(&scene, 42000);
     cr_expect_eq(messages_left(&scene), 0, "trims go on, and nothing becomes due");
     scene.fake->is_nearly_full = false;
     run_ms(&scene, 4000);
@@ -131,6 +176,94 @@ Test(shard_timer, those_whose_blocks_are_gone_are_reported_once)
     restart();
     send_many(&scene, 1);
     cr_expect_eq(scene.lost_count, 2);
+}
+
+/* 12 MiB wait between 6 MiB of other messages, and 4 MiB are left. An owner dies on the way. */
+Test(shard_timer, a_full_disk_heals_by_retention_although_more_waits_than_is_left)
+{
+    uint64_t due_ms = wall(&scene) + 400000;
+
+    scene.retention_ms = 3600000;
+    scene.limits.cache_bytes_max = 1;
+    restart();
+    for (unsigned i = 0; i < 288; i++)
+        send_large_at(i % 3 == 2 ? 0 : due_ms + i);
+    uint64_t used_bytes = fake_used_bytes(scene.fake, 0);
+    scene.fake->nearly_full_bytes = used_bytes - MIB(4);
+    scene.fake->full_bytes = used_bytes + MIB(4);
+    run_ms(&scene, 70000);
+    scene.retention_ms = 60000;
+    restart();
+    for (unsigned i = 0; i < 10000 && scene.fake->shard.trim < 50; i++)
+        run_ms(&scene, 10);
+    cr_expect(scene.shard->log.is_full);
+    restart();
+    run_ms(&scene, 40000);
+    cr_assert_eq(scene.fake->full_count, 0, "acknowledgements always had space");
+    cr_assert_lt(fake_used_bytes(scene.fake, 0), MIB(13));
+    while (wall(&scene) < due_ms - 11000) { /* also when the copies expire */
+        run_ms(&scene, 500);
+        cr_assert_eq(scene.fake->full_count, 0);
+    }
+    scene.fake->nearly_full_bytes = scene.fake->full_bytes = 0;
+    run_until_ms(due_ms - 1);
+    cr_expect_eq(queue_end(), 96);
+    run_ms(&scene, 3000);
+    cr_expect_eq(queue_end(), 288);
+    cr_expect_eq(env_sim_log_errors(scene.world), 0);
+}
+
+Test(shard_timer, a_disk_that_is_full_of_overdue_messages_heals)
+{
+    uint64_t due_ms = wall(&scene) + 5000;
+
+    for (unsigned i = 0; i < 16; i++)
+        send_large_at(due_ms);
+    scene.fake->nearly_full_bytes = KIB(512);
+    send_many(&scene, 1);
+    run_until_ms(due_ms + 1000);
+    cr_expect_eq(queue_end(), 1);
+    cr_expect_gt(figures().timer_late_ms, 0);
+    run_ms(&scene, 60000);
+    cr_expect_eq(queue_end(), 17, "they came when their blocks expired");
+    cr_expect(!scene.shard->log.is_full);
+}
+
+static void unreadable_among_five(uint64_t delay_ms)
+{
+    uint64_t due_ms = wall(&scene) + delay_ms, position = 0;
+
+    scene.limits.cache_bytes_max = 1;
+    restart();
+    for (unsigned i = 0; i < 5; i++) {
+        send_at(due_ms);
+        if (i == 2)
+            position = scene.shard->core.next_position - 1;
+    }
+    send_many(&scene, 3);
+    damage(position);
+    run_until_ms(due_ms + 60000);
+    cr_expect_eq(queue_end(), 3 + 4, "the others come");
+    cr_expect_geq(figures().timer_late_ms, 58000);
+    cr_expect_leq(scene.fake->shard.trim, position);
+    run_ms(&scene, 400000);
+    cr_expect_geq(figures().held_ms, 400000);
+    damage(position);
+    run_ms(&scene, 30000);
+    cr_expect_eq(queue_end(), 3 + 5);
+    cr_expect_eq(figures().timer_late_ms, 0);
+    cr_expect_gt(scene.fake->shard.trim, position);
+    cr_expect_eq(figures().held_ms, 0);
+}
+
+Test(shard_timer, an_unreadable_block_of_far_ones_holds_back_its_own_and_shows)
+{
+    unreadable_among_five(100000);
+}
+
+Test(shard_timer, an_unreadable_block_of_near_ones_holds_back_its_own_and_shows)
+{
+    unreadable_among_five(5000);
 }
 
 Test(shard_timer, it_sleeps_until_a_timer_is_near)

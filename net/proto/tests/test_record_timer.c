@@ -57,7 +57,7 @@ Test(record_timer, wild_fields)
     const struct record wild[] = {
         { .type = RECORD_TIMER, .timer = { .index = RECORD_TIMER_INDEXES }, MESSAGE },
         { .type = RECORD_STEP, .step = { .kind = 0 } },
-        { .type = RECORD_STEP, .step = { .kind = RECORD_STEP_WALK + 1 } },
+        { .type = RECORD_STEP, .step = { .kind = RECORD_STEP_RETRY + 1 } },
     };
     struct record_frame frame;
 

@@ -184,6 +184,20 @@ groups:
         annotations:
           summary: "A transaction is open for {{ $value | humanizeDuration }}. Its topic may have no producer."
           runbook: docs/OPERATIONS.md#transactions-stay-open
+      - alert: TideMQTimersLate
+        expr: tidemq_compute_timers_late_milliseconds > 60000
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Delayed messages on {{ $labels.instance }} are more than a minute overdue."
+          runbook: docs/OPERATIONS.md#delayed-messages-are-late-or-hold-retention
+      - alert: TideMQRetentionHeld
+        expr: tidemq_compute_retention_held_seconds > 1800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A shard on {{ $labels.instance }} has not been trimmed for {{ $value | humanizeDuration }}: messages that wait are in the way."
+          runbook: docs/OPERATIONS.md#delayed-messages-are-late-or-hold-retention
       - alert: TideMQSendsFail
         expr: >-
           sum by (cluster) (rate(tidemq_compute_sends_failed_total[5m]))

@@ -182,6 +182,20 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQTransactionsOpen"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQTransactionsOpen",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: TimersLate
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_timers_late_milliseconds{cluster="c",instance="a"}', values: 2000x30 90000x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQTimersLate"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQTimersLate",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: RetentionHeld
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_retention_held_seconds{cluster="c",instance="a"}', values: 120x30 2000x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQRetentionHeld"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQRetentionHeld",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: SendsFail
     interval: 1m
     input_series:

@@ -132,6 +132,48 @@ Test(core_timer, a_block_that_cannot_be_read_delays_no_other)
     cr_expect_eq(due_count(), 2);
 }
 
+/* Until nothing is to do. No block of the bits in `damaged` can be read. */
+static void work_without(uint64_t now_ms, uint64_t damaged)
+{
+    struct timer_want want;
+    enum status status;
+
+    set_time(now_ms);
+    while ((status = core_timer_carry(&harness.core, &want)) != STATUS_NOT_FOUND) {
+        if (status == STATUS_AGAIN && want.position < 64 && (damaged >> want.position & 1) != 0)
+            core_timer_carry_later(&harness.core, &want, STATUS_CORRUPT);
+        else if (status == STATUS_AGAIN)
+            harness_load(&harness, want.position);
+    }
+    while (step(core_timer_fire))
+        continue;
+}
+
+Test(core_timer, a_walk_passes_one_run_of_damaged_blocks_and_the_next_owner_knows_it)
+{
+    const uint64_t due_ms = START_MS + DAY_MS;
+
+    for (uint64_t i = 0; i < 9; i++) {
+        (void)send_at(i, due_ms);
+        harness_flush(&harness);
+    }
+    take_over();
+    work_without(due_ms, 1u << 2 | 1u << 5 | 1u << 6);
+    cr_expect_eq(due_count(), 4, "it stands at the second");
+    checkpoint();
+    uint64_t hash = shard_state_hash(&harness.core.state);
+    take_over();
+    cr_expect_eq(shard_state_hash(&harness.core.state), hash);
+    work_without(due_ms + 10000, 1u << 5 | 1u << 6);
+    cr_expect_eq(due_count(), 7);
+    cr_expect_eq(hold_lowest(&harness.core.state), 5);
+    cr_expect_eq(core_timer_late_ms(&harness.core), 10000);
+    harness.blocks[6].raw_bytes = harness.blocks[6].record_count = 0; /* given up */
+    work_without(due_ms + 20000, 0);
+    cr_expect_eq(due_count(), 8);
+    cr_expect_eq(harness.core.state.timers.page_count, 0);
+}
+
 /* Whichever block was lost and given up, before or behind the checkpoint, the messages of all
  * others come. */
 Test(core_timer, a_lost_block_takes_only_its_own)
@@ -202,11 +244,29 @@ static void read_log(struct story *story)
     }
 }
 
+static void scan_step(void)
+{
+    harness.core.scan.end = 0;
+    (void)step(hold_scan);
+}
+
+/* The block that is wanted next cannot be read, this once. */
+static void fail_in_step(void)
+{
+    struct timer_want want;
+
+    if (core_timer_carry(&harness.core, &want) == STATUS_AGAIN)
+        core_timer_carry_later(&harness.core, &want, STATUS_CORRUPT);
+}
+
 /* The last record of a step is lost with its owner, as when it began a block of its own. */
 static void crash_in_step(struct story *story)
 {
     read_log(story);
-    (void)step(prng_chance(&story->prng, 500) ? core_timer_carry : core_timer_fire);
+    if (harness.core.is_tight)
+        scan_step();
+    else
+        (void)step(prng_chance(&story->prng, 500) ? core_timer_carry : core_timer_fire);
     harness_flush(&harness);
     if (story->read_position < harness.block_count) {
         struct harness_block *block = &harness.blocks[harness.block_count - 1];
@@ -226,7 +286,10 @@ static void trim_all(struct story *story)
     read_log(story);
     uint64_t position = harness.block_count;
 
+    set_time(harness.now_ms + 10000); /* blocks that failed are tried again */
     (void)hold_ask(&harness.core, position);
+    while (harness.core.is_tight && hold_lowest(&harness.core.state) < position)
+        scan_step();
     while (step(core_timer_carry))
         continue;
     cr_assert_geq(hold_lowest(&harness.core.state), position);
@@ -251,6 +314,14 @@ static void story_step(struct story *story)
         story->is_over[some] |= is_early;
     } else if (lot < 500) {
         set_time(harness.now_ms + ahead_ms / 64);
+    } else if (lot < 504) {
+        read_log(story);
+        harness.core.is_tight = !harness.core.is_tight;
+        (void)hold_ask(&harness.core, harness.core.is_tight ? harness.block_count : 0);
+    } else if (lot < 550 && harness.core.is_tight) {
+        scan_step();
+    } else if (lot >= 550 && lot < 560) {
+        fail_in_step();
     } else if (lot < 650) {
         (void)step(core_timer_carry);
     } else if (lot < 850) {
