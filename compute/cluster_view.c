@@ -629,6 +629,20 @@ void cluster_view_each_group(struct cluster_view *view, struct instance_id insta
     }
 }
 
+void cluster_view_each_name(struct cluster_view *view,
+    void (*visit)(struct instance_id instance, enum meta_table table, void *context), void *context)
+{
+    struct view_row *row, *next;
+
+    HASH_ITER(hh_id, view->by_id, row, next)
+    {
+        if (row->table == META_TABLE_TOPIC)
+            visit(row->topic.instance, META_TABLE_TOPIC, context);
+        else if (row->table == META_TABLE_GROUP)
+            visit(row->group.instance, META_TABLE_GROUP, context);
+    }
+}
+
 void cluster_view_shards(struct cluster_view *view,
     void (*visit)(const struct view_shard *shard, void *context), void *context)
 {

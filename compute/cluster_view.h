@@ -120,6 +120,10 @@ const struct view_group *cluster_view_group_by_id(struct cluster_view *view, str
 /* In the order in which they came. It walks all rows. */
 void cluster_view_each_group(struct cluster_view *view, struct instance_id instance,
     void (*visit)(const struct view_group *group, void *context), void *context);
+/* Each topic and each group of all instances. It walks all rows. */
+void cluster_view_each_name(struct cluster_view *view,
+    void (*visit)(struct instance_id instance, enum meta_table table, void *context),
+    void *context);
 const struct view_user *cluster_view_user(struct cluster_view *view, struct bytes access_key);
 const struct view_user *cluster_view_user_by_id(struct cluster_view *view, struct user_id id);
 const struct view_shard *cluster_view_shard(struct cluster_view *view, struct shard_id id);

@@ -11,6 +11,7 @@
 #include "compute/gateway/grpc_lite.h"
 #include "compute/gateway/receive.h"
 #include "compute/forget.h"
+#include "compute/topic_metrics.h"
 #include "compute/transactions.h"
 #include "compute/gateway/grpc_gateway.h"
 #include "compute/gateway/port.h"
@@ -151,6 +152,7 @@ void compute_node_destroy(struct compute_node *node)
     metering_destroy(node->metering);
     sleeping_destroy(node->sleeping);
     group_metrics_destroy(node->group_metrics);
+    topic_metrics_destroy(node->topic_metrics);
     group_start_destroy(node->starts);
     forward_destroy(node->forwarder);
     ownership_destroy(node->ownership);
@@ -548,6 +550,7 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
     node->metering = metering_create(node);
     node->sleeping = sleeping_create(node);
     node->group_metrics = group_metrics_create(node);
+    node->topic_metrics = topic_metrics_create(node);
     node->starts = group_start_create(node);
     compute_sweep(&node->sweep_timer);
 }

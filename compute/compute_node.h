@@ -54,6 +54,7 @@ struct compute_node {
     struct arrivals arrivals; /* of push consumers, through this node */
     struct group_start *starts;
     struct group_metrics *group_metrics;
+    struct topic_metrics *topic_metrics;
     struct access *access;
     struct session_table *sessions;
     struct grpc_gateway *gateway;
@@ -74,6 +75,9 @@ struct compute_node {
     /* private to ask_service.c and router/ask_all.c */
     uint32_t operator_ask_count;
     uint64_t noted_order; /* hash of the last record that it wrote into the audit */
+
+    /* private to message_search.c */
+    struct message_search_run *searches;
 
     /* private to router.c */
     struct router_wait *waits;

@@ -137,6 +137,12 @@ static bool labels_of(struct compute_node *node, struct row_key key, char *out)
         group == NULL ? "" : "\",consumer_group=\"", group == NULL ? "" : group->name);
 }
 
+bool group_metrics_labels(struct compute_node *node, struct instance_id instance,
+    struct topic_id topic, struct group_id group, char *out)
+{
+    return labels_of(node, (struct row_key){ instance.value, topic, group }, out);
+}
+
 static uint64_t figure_of(const struct group_row *row, enum group_figure figure)
 {
     const uint64_t figures[] = { [FIGURE_LAG] = group_queue_lag(&row->sum),

@@ -12,3 +12,7 @@ struct group_metrics *group_metrics_create(struct compute_node *node);
 void group_metrics_destroy(struct group_metrics *metrics);
 /* The shard is about to close here: its dead letters since the last scrape are counted. */
 void group_metrics_shard_gone(struct group_metrics *metrics, struct shard *shard);
+/* RocketMQ's labels, into METRICS_FAMILY_LABELS_BYTES_MAX. The topic and the group may be 0, for
+ * none. False: one of them was deleted. */
+bool group_metrics_labels(struct compute_node *node, struct instance_id instance,
+    struct topic_id topic, struct group_id group, char *out);

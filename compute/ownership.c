@@ -23,6 +23,7 @@
 #include "compute/shard/shard_meter.h"
 #include "compute/shard/shard_sleep.h"
 #include "compute/standbys.h"
+#include "compute/topic_metrics.h"
 
 #define OWNERSHIP_RETRY_MS    100
 #define OWNERSHIP_DOUBLINGS   5u     /* 3.2 s: a replica that comes back is not waited for longer */
@@ -234,6 +235,7 @@ static void owned_close(struct owned_shard *owned, bool release)
     if (owned->ownership->node->service != NULL)
         forward_service_shard_gone(owned->ownership->node->service, owned->shard);
     group_metrics_shard_gone(owned->ownership->node->group_metrics, owned->shard);
+    topic_metrics_shard_gone(owned->ownership->node->topic_metrics, owned->shard);
     shard_close(owned->shard, release, owned_on_closed, owned);
 }
 

@@ -13,3 +13,9 @@ void shard_group_each(struct shard *shard, core_group_visit visit, void *context
     if (shard->core.firing != NULL)
         shard_turn_later(shard);
 }
+
+void shard_group_tallies(struct shard *shard, core_tally_visit visit, void *context)
+{
+    if (shard->opened_ns != 0)
+        core_tally_each(&shard->core, visit, context);
+}

@@ -1,9 +1,12 @@
-/* A shard's groups, as its node sees them. */
+/* A shard's groups and the tallies of its topics, as its node sees them. */
 #pragma once
 
 #include "compute/shard/core/core_group.h"
+#include "compute/shard/core/core_tally.h"
 #include "compute/shard/shard.h"
 
 /* core_group_each(), of what this owner knows: it may not be durable yet. Nothing unless it serves
  * or has served. The shard does not count as used, so it may fall asleep. */
 void shard_group_each(struct shard *shard, core_group_visit visit, void *context);
+/* core_tally_each(), on the same terms. */
+void shard_group_tallies(struct shard *shard, core_tally_visit visit, void *context);

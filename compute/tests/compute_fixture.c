@@ -525,3 +525,22 @@ int64_t send_one(struct compute_fixture *r, const char *topic, const char *body)
     cr_assert_eq(answer->n_entries, 1);
     return answer->entries[0]->offset;
 }
+
+uint64_t compute_fixture_scrape(struct compute_fixture *fixture, const char *name, const char *end)
+{
+    struct mem *mem = fixture->node->env->mem;
+    uint64_t value = UINT64_MAX;
+    char *page, *rest;
+    size_t page_bytes;
+
+    metrics_render(fixture->node->env->metrics, mem, &page, &page_bytes);
+    for (char *line = strtok_r(page, "\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\n", &rest)) {
+        const char *at = strstr(line, end);
+
+        if (strncmp(line, name, strlen(name)) == 0 && at != NULL)
+            cr_assert_eq(text_parse_u64(bytes_from_text(at + strlen(end)), &value), STATUS_OK);
+    }
+    mem_free(mem, page);
+    return value;
+}

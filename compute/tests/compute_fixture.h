@@ -122,3 +122,6 @@ V2(Resource) * make_resource(struct compute_fixture *r, const char *name);
 Google__Protobuf__Duration *make_duration(struct compute_fixture *r, int64_t ms);
 /* Sends one; its offset. */
 int64_t send_one(struct compute_fixture *r, const char *topic, const char *body);
+
+/* The metric whose line begins with `name` and whose labels end so; UINT64_MAX: there is none. */
+uint64_t compute_fixture_scrape(struct compute_fixture *fixture, const char *name, const char *end);

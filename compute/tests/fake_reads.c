@@ -103,6 +103,15 @@ void shard_ask_submit(struct shard *shard, struct shard_ask *op)
     later(shard, &op->head);
 }
 
+void shard_group_tallies(UNUSED struct shard *shard, core_tally_visit visit, void *context)
+{
+    for (unsigned i = 0; fake_reads.tally_topic.value != 0 && i < TALLY_FIGURES; i++) {
+        visit(fake_reads.tally_topic, (enum tally_figure)i, fake_reads.tallies[i], context);
+        if (i < TALLY_HALVES)
+            fake_reads.tallies[i] = 0;
+    }
+}
+
 void shard_group_each(UNUSED struct shard *shard, core_group_visit visit, void *context)
 {
     for (uint32_t i = 0; i < fake_reads.group_count; i++) {

@@ -3,6 +3,7 @@
  * owner: the shard of the same id on another node has it. */
 #pragma once
 
+#include "compute/shard/core/core_tally.h"
 #include "compute/shard/shard_group.h"
 
 #define FAKE_EPOCH 77u /* of every owner, whatever meta's rows say */
@@ -52,6 +53,8 @@ struct fake_reads_script {
     struct group_queue queue; /* where each shard says that groups stand */
     uint32_t group_count;     /* so many, from 201 on */
     uint64_t buried_count;    /* once */
+    struct topic_id tally_topic;     /* 0: shards tell of none */
+    uint64_t tallies[TALLY_FIGURES]; /* totals are told once */
     struct shard_offset_set last_set;
     unsigned hopeless_count;           /* transactions, in each shard */
     struct shard_receive last_receive; /* as it was submitted */

@@ -4,30 +4,14 @@
 
 #include <criterion/criterion.h>
 
-#include "base/text.h"
 #include "compute/ownership.h"
 #include "compute/tests/compute_fixture.h"
 
 static struct compute_fixture r;
 
-/* Of the series whose labels end so; UINT64_MAX: there is none. */
 static uint64_t scrape(const char *name, const char *end)
 {
-    struct mem *mem = r.node->env->mem;
-    uint64_t value = UINT64_MAX;
-    char *page, *rest;
-    size_t page_bytes;
-
-    metrics_render(r.node->env->metrics, mem, &page, &page_bytes);
-    for (char *line = strtok_r(page, "\n", &rest); line != NULL;
-         line = strtok_r(NULL, "\n", &rest)) {
-        const char *at = strstr(line, end);
-
-        if (strncmp(line, name, strlen(name)) == 0 && at != NULL)
-            cr_assert_eq(text_parse_u64(bytes_from_text(at + strlen(end)), &value), STATUS_OK);
-    }
-    mem_free(mem, page);
-    return value;
+    return compute_fixture_scrape(&r, name, end);
 }
 
 #define OF_G "instance_id=\"default\",topic=\"orders\",consumer_group=\"g\"} "

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_tally.h"
 #include "compute/shard/core/timer_fold.h"
 
 #define LEAD_PARTS     7u    /* of timer_near_ms: so long before its time a chain is walked */
@@ -48,6 +49,7 @@ uint64_t core_timer_start(struct shard_core *core, struct record *record)
         timer_fold_page(&core->state, message->topic, due_ms, UINT64_MAX);
     const struct timer_page *page = last != NULL && last->count < TIMER_PAGE_COUNT ? last : NULL;
 
+    core_tally_add(core, message->topic, TALLY_TIMERS_SET);
     record->type = RECORD_TIMER;
     record->timer = (struct record_timer){ .queue = message->queue,
         .index = page == NULL ? 0 : page->count,
@@ -167,6 +169,8 @@ static void visit_write(struct visit *visit, struct record *record,
     place(visit, record);
     if (record_bytes(record) <= BLOCK_RAW_BYTES_MAX) { /* no send takes a larger one */
         (void)shard_core_write(visit->core, record);
+        if (record->type == RECORD_DUE)
+            core_tally_add(visit->core, record->message.topic, TALLY_TIMERS_DUE);
         if (record->type == RECORD_DUE && visit->core->interest_count > 0)
             core_interest_on_message(visit->core, &record->message);
     }

@@ -5,6 +5,7 @@
 #include "compute/shard/core/core_ask.h"
 #include "compute/shard/core/core_interest.h"
 #include "compute/shard/core/core_send.h"
+#include "compute/shard/core/core_tally.h"
 
 #define CHECK_BYTES_MAX (1u << 20) /* of the messages in one answer; at least one */
 #define TRIES_MAX       64u        /* of one message within a minute, each rolled back */
@@ -86,6 +87,7 @@ static void write_rollback(struct shard_core *core, struct transaction_id id, ui
     core->transactions.rollback_count++;
     if (by == TRANSACTION_BY_LOSS)
         shard_state_lost_add(&core->lost_halves, id.topic, 1);
+    core_tally_add(core, id.topic, TALLY_ROLLBACKS);
 }
 
 static void write_check(
@@ -207,6 +209,7 @@ static enum status commit(struct shard_core *core, struct ask_work *work,
     TRY(status);
     TRY(write_again(core, &cursor, &record));
     core->transactions.commit_count++;
+    core_tally_add(core, record.message.topic, TALLY_COMMITS);
     return STATUS_OK;
 }
 

@@ -77,6 +77,7 @@ void shard_core_deinit(struct shard_core *core)
     raw_cache_deinit(&core->cache);
     shard_state_deinit(&core->state);
     mem_free(core->mem, core->part);
+    mem_free(core->mem, core->tallies);
     core_renew_deinit(core);
     for (uint32_t i = 0; i < core->interest_count; i++)
         mem_free(core->mem, core->interests[i]);

@@ -117,6 +117,8 @@ struct shard_core {
     uint64_t duplicate_count, dead_count, renew_count;
     struct shard_transactions transactions;
     struct shard_state_lost lost_halves;
+    struct core_tally *tallies; /* core_tally.c's, by topic */
+    uint32_t tally_count;
 };
 
 /* The limits with their defaults in place of zeroes. */

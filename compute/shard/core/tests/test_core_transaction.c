@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
+#include "compute/shard/core/core_tally.h"
 #include "compute/shard/core/core_transaction.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
@@ -163,6 +164,25 @@ Test(core_transaction, a_message_is_tried_again_after_its_rollback)
     cr_assert_eq(end(second, true), STATUS_OK);
     cr_assert_eq(half("a").number, second.number, "a late one");
     cr_assert_str_eq(received(), "a");
+}
+
+static void add_tally(struct topic_id topic, enum tally_figure figure, uint64_t count, void *sums)
+{
+    cr_assert_eq(topic.value, TOPIC);
+    ((uint64_t *)sums)[figure] += count;
+}
+
+Test(core_transaction, metrics_count_each_end_once)
+{
+    struct transaction_id ids[] = { half("a"), half("b"), half("c"), half("d") };
+    uint64_t sums[TALLY_FIGURES] = { 0 };
+
+    for (unsigned i = 0; i < 6; i++)
+        cr_assert_eq(end(ids[i / 2], i < 4), STATUS_OK);
+    core_tally_each(&h.core, add_tally, sums);
+    cr_expect_eq(sums[TALLY_COMMITS], 2);
+    cr_expect_eq(sums[TALLY_ROLLBACKS], 1);
+    cr_expect_eq(sums[TALLY_HALVES], 1);
 }
 
 Test(core_transaction, ids_that_never_were)

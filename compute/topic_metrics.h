@@ -1,0 +1,13 @@
+/* Transactions, timers and the size of instances under RocketMQ's names. They are looked up when
+ * somebody scrapes. A node tells of the shards that it serves, and keeps the totals of those that
+ * it has served. */
+#pragma once
+
+#include "compute/compute_node.h"
+
+#define TOPIC_METRICS_ROWS_MAX 4096u /* topics; further ones have no series */
+
+struct topic_metrics *topic_metrics_create(struct compute_node *node);
+void topic_metrics_destroy(struct topic_metrics *metrics);
+/* The shard is about to close here: what it did since the last scrape is counted. */
+void topic_metrics_shard_gone(struct topic_metrics *metrics, struct shard *shard);
