@@ -254,7 +254,7 @@ static void change_on_answer(struct meta_client_call *call)
 }
 
 static void change_submit(struct remoting_op *op, const struct view_user *user,
-    enum meta_command_type type, const struct meta_row *row)
+    enum meta_command_type type, const struct meta_row *row, uint64_t named)
 {
     if (!remoting_op_may_change(op))
         return;
@@ -266,6 +266,7 @@ static void change_submit(struct remoting_op *op, const struct view_user *user,
     change->call.method = META_COMMAND;
     change->call.command = (struct meta_command){ .type = type,
         .position = user->id.value,
+        .epoch = named,
         .payload = bytes_from_text(change->user),
         .row = *row };
     change->call.deadline_ns = op->until_ns;
@@ -286,23 +287,24 @@ static void topic_run(struct remoting_op *op)
         return;
     }
     row.topic.instance = user->instance;
-    change_submit(op, user, META_TOPIC_ENSURE, &row);
+    change_submit(op, user, META_TOPIC_ENSURE, &row, 0);
 }
 
 static void group_run(struct remoting_op *op)
 {
     const struct view_user *user = admin_of(op, group_run);
     struct meta_row row = { .table = META_TABLE_GROUP };
+    uint64_t named;
     char why[REMOTING_WHY_BYTES];
 
     if (user == NULL)
         return;
-    if (!remoting_wish_group(&op->request, &op->arena, &row.group, why)) {
+    if (!remoting_wish_group(&op->request, &op->arena, &row.group, &named, why)) {
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%s", why);
         return;
     }
     row.group.instance = user->instance;
-    change_submit(op, user, META_GROUP_ENSURE, &row);
+    change_submit(op, user, META_GROUP_ENSURE, &row, named);
 }
 
 remoting_op_next remoting_admin_call(int32_t code)

@@ -5,14 +5,28 @@
 #include "base/text.h"
 #include "net/json.h"
 #include "net/proto/group_defaults.h"
+#include "net/proto/lite.h"
 
 #define PERM_WRITE 2u
 #define PERM_READ  4u
+
+#define EXPIRATION "+lite.topic.expiration="
 
 #define SAY(...)    ((void)text_format(why, REMOTING_WHY_BYTES, __VA_ARGS__), false)
 #define TEXT(slice) (int)u64_min((slice).size_bytes, 64), (const char *)(slice).base
 
 /* ---- topics ---------------------------------------------------------------------------------- */
+
+static bool expiration_take(struct bytes value, struct meta_topic *topic, char *why)
+{
+    uint64_t minutes = 0;
+
+    if (!bytes_equal_text(value, "-1") &&
+        (text_parse_u64(value, &minutes) != STATUS_OK || minutes > UINT32_MAX))
+        return SAY("lite.topic.expiration: give minutes, or -1 for never");
+    topic->lite_ttl_ms = minutes == 0 ? META_LITE_TTL_NONE : minutes * 60000;
+    return true;
+}
 
 static bool attribute_take(struct bytes attribute, struct meta_topic *topic, char *why)
 {
@@ -32,6 +46,11 @@ static bool attribute_take(struct bytes attribute, struct meta_topic *topic, cha
         { "", 0 },
     };
 
+    if (bytes_equal_text(attribute, "-lite.topic.expiration"))
+        return expiration_take(BYTES_LITERAL("-1"), topic, why);
+    if (attribute.size_bytes >= strlen(EXPIRATION) &&
+        memcmp(attribute.base, EXPIRATION, strlen(EXPIRATION)) == 0)
+        return expiration_take(bytes_after(attribute, strlen(EXPIRATION)), topic, why);
     for (unsigned i = 0; i < ARRAY_COUNT(known); i++) {
         if (bytes_equal_text(attribute, known[i].text)) {
             topic->type = known[i].type != 0 ? known[i].type : topic->type;
@@ -39,7 +58,7 @@ static bool attribute_take(struct bytes attribute, struct meta_topic *topic, cha
         }
     }
     return SAY("the attribute \"%.*s\" is not supported: a topic takes +message.type= with NORMAL, "
-               "FIFO, DELAY, TRANSACTION, LITE or PRIORITY",
+               "FIFO, DELAY, TRANSACTION, LITE or PRIORITY, and " EXPIRATION,
         TEXT(attribute));
 }
 
@@ -118,6 +137,47 @@ static bool retry_take(const struct json_value *policy, struct meta_group *group
                            "or CUSTOMIZED with one interval for all retries");
 }
 
+struct group_attributes {
+    bool has_lite_model, is_lite_exclusive, is_refused;
+    char *why;
+};
+
+/* A key with "-" before it goes back to its default. */
+static void group_attribute_visit(const char *key, const char *value, void *context)
+{
+    static const struct {
+        const char *key, *value; /* the one that holds here; NULL: none changes anything */
+    } known[] = {
+        { "lite.bind.topic", NULL },
+        { "lite.sub.client.max.event.cnt", NULL },
+        { "lite.sub.client.quota", "2000" },
+        { "lite.sub.reset.offset.exclusive", "false" },
+        { "lite.sub.reset.offset.unsubscribe", "false" },
+        { "priority.factor", "100" },
+    };
+    static_assert(LITE_CLIENT_MAX == 2000, "as in the table");
+    struct group_attributes *attributes = (struct group_attributes *)context;
+    bool is_default = key[0] == '-';
+    const char *name = key + (is_default || key[0] == '+');
+
+    if (strcmp(name, "lite.sub.model") == 0) {
+        attributes->has_lite_model = true;
+        attributes->is_lite_exclusive = !is_default && strcmp(value, "Exclusive") == 0;
+        if (is_default || attributes->is_lite_exclusive || strcmp(value, "Shared") == 0)
+            return;
+    }
+    for (unsigned i = 0; i < ARRAY_COUNT(known); i++) {
+        if (strcmp(name, known[i].key) == 0 &&
+            (is_default || known[i].value == NULL || strcmp(value, known[i].value) == 0))
+            return;
+    }
+    attributes->is_refused = true;
+    (void)text_format(attributes->why, REMOTING_WHY_BYTES,
+        "the attribute \"%.64s=%.64s\" is not supported: a group takes +lite.sub.model with Shared "
+        "or Exclusive, +lite.bind.topic, and the others with their defaults",
+        key, value);
+}
+
 static bool group_take(
     const struct json_value *config, struct arena *arena, struct meta_group *group, char *why)
 {
@@ -136,18 +196,23 @@ static bool group_take(
     return retry_take(json_get(config, "groupRetryPolicy"), group, why);
 }
 
-bool remoting_wish_group(
-    const struct remoting_request *request, struct arena *arena, struct meta_group *out, char *why)
+bool remoting_wish_group(const struct remoting_request *request, struct arena *arena,
+    struct meta_group *out, uint64_t *named, char *why)
 {
+    struct group_attributes attributes = { .why = why };
     struct meta_group group = { .retry = META_RETRY_LADDER };
     char error[JSON_ERROR_BYTES];
     struct json_value *config;
 
     if (json_parse(request->body, &config, error) != STATUS_OK)
         return SAY("the body is no SubscriptionGroupConfig: %s", error);
-    bool is_good = group_take(config, arena, &group, why);
+    json_each_scalar(json_get(config, "attributes"), group_attribute_visit, &attributes);
+    bool is_good = !attributes.is_refused && group_take(config, arena, &group, why);
     json_release(config);
-    if (is_good)
-        *out = group;
-    return is_good;
+    if (!is_good)
+        return false;
+    group.is_lite_exclusive = attributes.is_lite_exclusive;
+    *out = group;
+    *named = attributes.has_lite_model ? GROUP_NAMES_LITE_MODEL : 0;
+    return true;
 }

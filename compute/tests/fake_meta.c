@@ -299,6 +299,7 @@ static void answer_ensure(struct meta_client_call *call)
     struct meta_row row = call->command.row;
     uint64_t id = 9000 + ++fake_meta.ensure_count;
 
+    fake_meta.ensure_named = call->command.epoch;
     fake_meta.ensure_user = call->command.position;
     call->status = fake_meta.ensure_status;
     if (row.table == META_TABLE_TOPIC)

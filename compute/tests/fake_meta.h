@@ -23,6 +23,7 @@ struct fake_meta_script {
     enum status wake_status;
     enum status ensure_status; /* of META_TOPIC_ENSURE and META_GROUP_ENSURE */
     unsigned ensure_count;
+    uint64_t ensure_named;                         /* the last one's `epoch` */
     uint64_t ensure_user;                          /* of the last one */
     struct bytes (*on_meter)(struct bytes report); /* gives the answer; NULL: refused */
     struct events_record note;                     /* the last of an order, without its slices */

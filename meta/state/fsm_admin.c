@@ -2,6 +2,7 @@
  * there, and changed if it is. Whether the user may is decided here, in the order of the log: a
  * compute node's view may be behind. What only operators set (caps, renewal) stays as it is. */
 #include "meta/state/fsm_call.h"
+#include "net/proto/group_defaults.h"
 
 static MUST_USE enum status check_user(struct fsm_call *call, enum meta_table table)
 {
@@ -38,27 +39,32 @@ static MUST_USE enum status run_with(
     return status;
 }
 
-/* Type 0: as it is, or NORMAL. Queues that it has beyond the wish stay: they hold messages. */
+/* Type 0: as it is, or NORMAL. TTL 0: as it is. Queues that it has beyond the wish stay: they hold
+ * messages. */
 enum status fsm_topic_ensure(struct fsm_call *call)
 {
     const struct meta_topic *asked = &call->command->row.topic;
     struct meta_row wanted = { .table = META_TABLE_TOPIC }, before;
+    uint64_t ttl_ms = asked->lite_ttl_ms == META_LITE_TTL_NONE ? 0 : asked->lite_ttl_ms;
 
     TRY(check_user(call, META_TABLE_TOPIC));
     wanted.topic = (struct meta_topic){ .instance = asked->instance,
         .name = asked->name,
         .type = asked->type,
         .permission = asked->permission,
-        .queue_count = asked->queue_count };
+        .queue_count = asked->queue_count,
+        .lite_ttl_ms = asked->lite_ttl_ms };
     enum status status = store_find(
         call->store, call->arena, META_TABLE_TOPIC, asked->instance.value, asked->name, &before);
     if (status == STATUS_NOT_FOUND) {
         wanted.topic.type = asked->type == 0 ? META_TOPIC_NORMAL : asked->type;
+        wanted.topic.lite_ttl_ms = ttl_ms;
         return run_with(call, fsm_topic_create, &wanted);
     }
     TRY(status);
     wanted.topic.queue_count = u32_max(asked->queue_count, before.topic.queue_count);
     if ((asked->type == 0 || asked->type == before.topic.type) &&
+        (asked->lite_ttl_ms == 0 || ttl_ms == before.topic.lite_ttl_ms) &&
         asked->permission == before.topic.permission &&
         wanted.topic.queue_count == before.topic.queue_count)
         return fsm_call_unchanged(call, &before);
@@ -79,8 +85,10 @@ enum status fsm_group_ensure(struct fsm_call *call)
     TRY(status);
     wanted.group.max_receive_tps = before.group.max_receive_tps;
     wanted.group.max_renew_ms = before.group.max_renew_ms;
-    wanted.group.is_lite_exclusive = before.group.is_lite_exclusive;
+    if ((call->command->epoch & GROUP_NAMES_LITE_MODEL) == 0)
+        wanted.group.is_lite_exclusive = before.group.is_lite_exclusive;
     if (wanted.group.fifo == before.group.fifo &&
+        wanted.group.is_lite_exclusive == before.group.is_lite_exclusive &&
         wanted.group.max_attempts == before.group.max_attempts &&
         wanted.group.retry == before.group.retry &&
         wanted.group.retry_fixed_ms == before.group.retry_fixed_ms)

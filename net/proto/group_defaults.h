@@ -40,3 +40,6 @@ static inline uint64_t group_retry_fixed_ms(const struct meta_group *group)
     return u64_min(
         u64_max(group->retry_fixed_ms, GROUP_ORDERED_RETRY_MS_MIN), GROUP_ORDERED_RETRY_MS_MAX);
 }
+
+/* `epoch` of META_GROUP_ENSURE: is_lite_exclusive is wished for. Without it that stays as it is. */
+#define GROUP_NAMES_LITE_MODEL 1u

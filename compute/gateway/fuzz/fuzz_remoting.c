@@ -38,7 +38,7 @@ static void check_request(const struct remoting_request *request, struct arena *
         ASSERT(topic.permission - 1u < META_PERM_READ_WRITE);
     }
     check_answer(request, why, arena);
-    if (remoting_wish_group(request, arena, &group, why)) {
+    if (remoting_wish_group(request, arena, &group, &(uint64_t){ 0 }, why)) {
         ASSERT(group.name.size_bytes <= NAME_BYTES_MAX);
         ASSERT(group.max_attempts > 0);
     }

@@ -7,6 +7,7 @@
 #include "compute/gateway/remoting.h"
 #include "compute/tests/classic_client.h"
 #include "compute/tests/compute_fixture.h"
+#include "net/proto/group_defaults.h"
 
 struct client {
     struct net_end end;
@@ -254,6 +255,41 @@ Test(remoting, only_an_admin_makes_something, .init = begin, .fini = end)
     EXPECT_HAS("may be done or not");
     write_request(&first, group); /* its connection and the node end while it waits */
     compute_fixture_run_ms(&r, 10);
+}
+
+Test(remoting, attributes_of_a_group, .init = begin, .fini = end)
+{
+    static const struct {
+        const char *attributes;
+        int code;
+        bool has_lite_model, is_exclusive;
+    } cases[] = {
+        { "\"+lite.sub.model\":\"Exclusive\",\"+lite.bind.topic\":\"t\"", 0, true, true },
+        { "\"lite.sub.model\":\"Shared\"", 0, true, false },
+        { "\"-lite.sub.model\":\"\"", 0, true, false },
+        { "\"+priority.factor\":\"100\",\"-lite.sub.client.quota\":\"\"", 0, false, false },
+        { "\"+lite.sub.model\":\"Mine\"", 29, false, false },
+        { "\"+priority.factor\":\"50\",\"+lite.bind.topic\":\"t\"", 29, false, false },
+        { "\"+lite.sub.reset.offset.exclusive\":\"true\"", 29, false, false },
+        { "\"\":\"1\"", 29, false, false },
+    };
+    char body[256], name[8];
+
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        (void)text_format(name, sizeof(name), "new%u", i);
+        (void)text_format(body, sizeof(body), "{\"groupName\":\"%s\",\"attributes\":{%s}}", name,
+            cases[i].attributes);
+        cr_expect_eq(
+            call((struct classic_request){ .code = 200, .access_key = "BOSS", .body = body }),
+            cases[i].code, "case %u: %s", i, heard.remark);
+        const struct view_group *group =
+            cluster_view_group(r.node->view, (struct instance_id){ 1 }, bytes_from_text(name));
+        cr_expect_eq(group != NULL, cases[i].code == 0, "case %u", i);
+        if (group == NULL)
+            continue;
+        cr_expect_eq(group->is_lite_exclusive, cases[i].is_exclusive, "case %u", i);
+        cr_expect_eq(fake_meta.ensure_named, cases[i].has_lite_model ? GROUP_NAMES_LITE_MODEL : 0);
+    }
 }
 
 Test(remoting, no_credentials_where_none_are_asked_for, .fini = end)

@@ -105,7 +105,7 @@ Test(remoting_frame, wishes_for_topics)
 {
     static const struct {
         const char *read, *perm, *attributes;
-        const char *said; /* "type permission queues", or a part of the refusal */
+        const char *said; /* "type permission queues TTL", or a part of the refusal */
     } cases[] = {
         { "8", "6", "", "0 3 8" },
         { "0", "2", "+message.type=FIFO", "2 2 4" },
@@ -115,6 +115,11 @@ Test(remoting_frame, wishes_for_topics)
         { "8", "1", "", "perm:" },
         { "8", "6", "+message.type=MIXED", "\"+message.type=MIXED\" is not supported" },
         { "8", "6", "+cleanup.policy=COMPACTION", "is not supported" },
+        { "8", "6", "+message.type=LITE,+lite.topic.expiration=30", "5 3 8 1800000" },
+        { "8", "6", "+lite.topic.expiration=-1", "0 3 8 -1" },
+        { "8", "6", "-lite.topic.expiration", "0 3 8 -1" },
+        { "8", "6", "+lite.topic.expiration=soon", "minutes" },
+        { "8", "6", "+lite.topic.expiration=307445734561826", "minutes" },
     };
     struct meta_topic topic;
     char header[256];
@@ -126,8 +131,8 @@ Test(remoting_frame, wishes_for_topics)
             cases[i].read, cases[i].perm, cases[i].attributes);
         cr_assert_eq(decode(header, ""), STATUS_OK);
         if (remoting_wish_topic(&request, &topic, why))
-            (void)text_format(
-                why, sizeof(why), "%u %u %u", topic.type, topic.permission, topic.queue_count);
+            (void)text_format(why, sizeof(why), "%u %u %u %lld", topic.type, topic.permission,
+                topic.queue_count, (long long)topic.lite_ttl_ms);
         cr_expect_not_null(strstr(why, cases[i].said), "case %u: %s", i, why);
     }
 }
@@ -153,7 +158,7 @@ Test(remoting_frame, wishes_for_groups)
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         (void)text_format(body, sizeof(body), "{\"groupName\":\"g\",%s}", cases[i].members);
         cr_assert_eq(decode("{}", body), STATUS_OK);
-        if (remoting_wish_group(&request, &arena, &group, why))
+        if (remoting_wish_group(&request, &arena, &group, &(uint64_t){ 0 }, why))
             (void)text_format(why, sizeof(why), "%d %u %u %llu", group.fifo, group.max_attempts,
                 group.retry, (unsigned long long)group.retry_fixed_ms);
         cr_expect_not_null(strstr(why, cases[i].said), "case %u: %s", i, why);

@@ -4,6 +4,7 @@
 #include "meta/state/audit.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
+#include "net/proto/group_defaults.h"
 
 static struct fsm_fixture fixture;
 static struct fsm_heard heard;
@@ -161,6 +162,54 @@ Test(fsm_admin, a_group_is_made_then_changed)
     cr_expect_eq(heard.rows[0].group.max_receive_tps, 50);
     cr_expect_eq(group(META_GROUP_ENSURE, false, 9, 0), STATUS_CONFLICT);
     cr_expect_eq(group(META_GROUP_ENSURE, true, 1001, 0), STATUS_INVALID);
+}
+
+static bool is_exclusive_after(uint64_t named, bool is_exclusive)
+{
+    cr_assert_eq(apply((struct meta_command){ .type = META_GROUP_ENSURE,
+                     .position = 1,
+                     .epoch = named,
+                     .payload = BYTES_LITERAL("boss"),
+                     .row = { .table = META_TABLE_GROUP,
+                         .group = { .instance = { 1 },
+                             .name = BYTES_LITERAL("agents"),
+                             .max_attempts = 3,
+                             .is_lite_exclusive = is_exclusive } } }),
+        STATUS_OK, "%s", heard.text);
+    return heard.rows[0].group.is_lite_exclusive;
+}
+
+Test(fsm_admin, a_lite_model_stays_unless_it_is_named)
+{
+    cr_expect(is_exclusive_after(GROUP_NAMES_LITE_MODEL, true));
+    cr_expect(is_exclusive_after(0, false));
+    cr_expect_not(is_exclusive_after(GROUP_NAMES_LITE_MODEL, false));
+    cr_expect(is_exclusive_after(GROUP_NAMES_LITE_MODEL, true));
+}
+
+static uint64_t ttl_after(const char *name, uint64_t ttl_ms)
+{
+    struct meta_command command = meta_fixture_topic(1, name, 4);
+
+    command.type = META_TOPIC_ENSURE;
+    command.position = 1;
+    command.payload = BYTES_LITERAL("boss");
+    command.row.topic.type = META_TOPIC_LITE;
+    command.row.topic.permission = META_PERM_READ_WRITE;
+    command.row.topic.lite_ttl_ms = ttl_ms;
+    cr_assert_eq(apply(command), STATUS_OK, "%s", heard.text);
+    return heard.rows[0].topic.lite_ttl_ms;
+}
+
+Test(fsm_admin, a_lite_ttl_stays_unless_it_is_named)
+{
+    cr_expect_eq(ttl_after("sessions", 60000), 60000);
+    cr_expect_eq(ttl_after("sessions", 0), 60000);
+    cr_expect_eq(ttl_after("sessions", 120000), 120000);
+    cr_expect_eq(ttl_after("sessions", META_LITE_TTL_NONE), 0);
+    cr_expect_eq(ttl_after("sessions", META_LITE_TTL_NONE), 0);
+    cr_expect_str_eq(heard.text, "unchanged");
+    cr_expect_eq(ttl_after("other", META_LITE_TTL_NONE), 0);
 }
 
 Test(fsm_admin, users_push_out_no_record_of_an_operator)
