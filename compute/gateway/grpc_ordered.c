@@ -79,6 +79,16 @@ bool grpc_ordered_check_send(
     return true;
 }
 
+/* Go's lite push consumer of 5.1.4 asks for no renewal, and its retries outlast the invisible time
+ * that it names. Of Go's consumers only push consumers send an attempt id. */
+bool grpc_ordered_is_push(const struct grpc_op *op)
+{
+    const PB(ReceiveMessageRequest) *request = (const PB(ReceiveMessageRequest) *)op->request;
+
+    return request->auto_renew || (op->language == CLIENT_GO && request->has_attempt_id_case != 0 &&
+                                      request->attempt_id[0] != 0);
+}
+
 /* Push consumers work through an answer one by one: a second message group in it would wait for the
  * retries of the first. Behind an access point a connection is a proxy's, and says nothing. */
 void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll)
@@ -86,11 +96,9 @@ void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll)
     const PB(ReceiveMessageRequest) *request = (const PB(ReceiveMessageRequest) *)op->request;
     const struct view_instance *instance = grpc_op_instance(op);
 
-    poll->order = SHARD_ORDERED | (request->auto_renew ? SHARD_ORDER_ONE_LANE : 0);
+    poll->order = SHARD_ORDERED | (grpc_ordered_is_push(op) ? SHARD_ORDER_ONE_LANE : 0);
     if (request->has_attempt_id_case == 0 || request->attempt_id[0] == 0)
         return;
-    if (op->language == CLIENT_GO) /* its lite push consumer asks for no renewal */
-        poll->order |= SHARD_ORDER_ONE_LANE;
     poll->attempt_id = u64_max(checksum_xxh3(bytes_from_text(request->attempt_id)), 1);
     poll->is_seeking =
         instance == NULL || instance->route == META_ROUTE_ACCESS_POINT ||

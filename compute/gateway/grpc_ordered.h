@@ -14,3 +14,5 @@ bool grpc_ordered_check_send(
 void grpc_ordered_prepare(struct grpc_op *op, struct receive_op *poll);
 /* The most messages that this client can be given in one answer to that poll. */
 uint32_t grpc_ordered_batch(const struct grpc_op *op, const struct receive_op *poll);
+/* Whether a receive is a push consumer's, whose deliveries the server renews. */
+bool grpc_ordered_is_push(const struct grpc_op *op);

@@ -69,6 +69,7 @@ struct receive_state {
     struct receive_state *prev, *next; /* the same client's that wait */
     struct grpc_op *op;
     struct env_timer late;
+    bool is_push;
     bool is_late;                  /* answered after a moment, and asks no shard */
     const struct refusal *refusal; /* with it; NULL: there is no new message */
 };
@@ -113,8 +114,8 @@ static bool receive_check(struct grpc_op *op, struct receive_state *state, struc
     if (!grpc_filter_of(op, request->filter_expression, &state->poll.filter, refusal))
         return false;
     state->poll.invisible_ms = op->node->config->invisible_push_ms;
-    return request->auto_renew || grpc_check_invisible(request->invisible_duration,
-                                      CHECK_INVISIBLE_MS_MIN, &state->poll.invisible_ms, refusal);
+    return state->is_push || grpc_check_invisible(request->invisible_duration,
+                                 CHECK_INVISIBLE_MS_MIN, &state->poll.invisible_ms, refusal);
 }
 
 static void receive_run(struct grpc_op *op)
@@ -126,6 +127,7 @@ static void receive_run(struct grpc_op *op)
         return;
     state->request = (const PB(ReceiveMessageRequest) *)op->request;
     op->state = state;
+    state->is_push = grpc_ordered_is_push(op);
     op->on_refuse = receive_on_refuse;
     if (BUG(op->node->env, payload_crossed))
         op->grant.instance = (struct instance_id){ 1 };
@@ -187,7 +189,7 @@ static bool receive_is_waited_for(const struct grpc_op *op, const struct session
 {
     const struct receive_state *state = (const struct receive_state *)op->state;
 
-    return state->request->auto_renew &&
+    return state->is_push &&
            (op->language == CLIENT_RUST ||
                (op->language == CLIENT_PYTHON && op->version < CLIENT_VERSION(5, 1, 2) &&
                    session != NULL && session->poll_count > 1));
@@ -291,7 +293,7 @@ static void receive_start(struct grpc_op *op)
         return;
     }
     /* Only push consumers leave renewal to the server. */
-    if (state->request->auto_renew)
+    if (state->is_push)
         session->kind = SESSION_PUSH;
     session->group = poll->group;
     uint64_t allowance = u64_min(grpc_given_allowance(op, session), grpc_ordered_batch(op, poll));
@@ -302,7 +304,7 @@ static void receive_start(struct grpc_op *op)
     receive_count(state, session);
     poll->instance = op->grant.instance;
     poll->message_max = batch < 1 ? 1 : (uint32_t)u64_min(allowance, (uint64_t)batch);
-    poll->client = state->request->auto_renew ? receive_client(op) : 0;
+    poll->client = state->is_push ? receive_client(op) : 0;
     poll->poll_until_ns = receive_poll_until_ns(op, session);
     poll->deadline_ns = op->until_ns;
     poll->done = receive_on_done;
@@ -1096,8 +1098,7 @@ static bool receive_is_repeated(const struct grpc_op *op, enum client_code code)
     if (code == CODE_MESSAGE_NOT_FOUND || code == CODE_UNAUTHORIZED)
         return false; /* the one waited, the other ends the connection */
     return op->language == CLIENT_RUST ||
-           (state->request->auto_renew &&
-               (code == CODE_TOO_MANY_REQUESTS) != (op->language == CLIENT_GO));
+           (state->is_push && (code == CODE_TOO_MANY_REQUESTS) != (op->language == CLIENT_GO));
 }
 
 /* Who would ask again at once is told later. */

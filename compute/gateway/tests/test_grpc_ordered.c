@@ -193,3 +193,27 @@ Test(grpc_ordered, an_assignment_has_several_entries_for_a_node)
     for (int32_t i = 0; i < 4; i++)
         cr_assert_eq(answer->assignments[i]->message_queue->id, i);
 }
+
+/* That of 5.1.4 names an invisible time and asks for no renewal, but retries by itself. */
+Test(grpc_ordered, the_lite_push_consumer_of_go_is_renewed)
+{
+    static const struct {
+        const char *language, *attempt_id;
+        bool is_renewed;
+    } cases[] = { { "GO", "one", true }, { "GO", "", false }, { "JAVA", "two", false } };
+
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct caller caller = { .language = cases[i].language };
+        V2(ReceiveMessageRequest) *request = make_receive(&r, "fifo", "gfifo", 16);
+
+        request->has_attempt_id_case = V2_ENUM(RECEIVE_MESSAGE_REQUEST__HAS_ATTEMPT_ID_ATTEMPT_ID);
+        request->attempt_id = (char *)(uintptr_t)cases[i].attempt_id;
+        request->invisible_duration = make_duration(&r, 30000);
+        request->long_polling_timeout = make_duration(&r, 200);
+        ask_start(&r, &asked, "ReceiveMessage", &request->base, &caller, 3000);
+        ask_wait(&asked);
+        cr_expect_eq(fake_reads.last_receive.client != 0, cases[i].is_renewed, "case %u", i);
+        cr_expect_eq(fake_reads.last_receive.invisible_ms,
+            cases[i].is_renewed ? r.node->config->invisible_push_ms : 30000, "case %u", i);
+    }
+}
