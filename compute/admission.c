@@ -607,6 +607,16 @@ void admission_receive(struct admission *admission, struct shard_id id, struct s
         .group_tps = group != NULL ? group->max_receive_tps : 0 };
 }
 
+bool admission_found(struct admission *admission, struct instance_id instance,
+    const struct record_message *message, struct quota_refusal *refusal)
+{
+    struct shard_op op = { .allowance = { .context = admission, .instance = instance } };
+    bool is_taken = receive_take(&op, message->message_type, message->body.size_bytes);
+
+    *refusal = op.refusal;
+    return is_taken;
+}
+
 /* ---- reports --------------------------------------------------------------------------------- */
 
 static void take_answer(struct admission *admission, const struct quota_answer *answer)

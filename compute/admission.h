@@ -29,6 +29,9 @@ MUST_USE bool admission_send(
     struct admission *admission, struct shard_id id, struct shard_send *op, uint64_t deadline_ns);
 /* Gives a receive or a pull its allowance. */
 void admission_receive(struct admission *admission, struct shard_id id, struct shard_op *op);
+/* Charges a message that a search gives out, as a pull's. False: it does not fit now. */
+MUST_USE bool admission_found(struct admission *admission, struct instance_id instance,
+    const struct record_message *message, struct quota_refusal *refusal);
 /* A send that waits ends CANCELLED, and nothing of it is stored. */
 void admission_cancel(struct admission *admission, struct shard_op *op);
 

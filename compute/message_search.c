@@ -4,7 +4,10 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/list.h"
 #include "base/text.h"
+#include "compute/admission.h"
+#include "compute/gateway/throttled.h"
 #include "compute/router/ask_all.h"
 
 #define SCROLL_HEAD_BYTES 8u
@@ -24,6 +27,10 @@ struct message_search_run {
     uint8_t cursor[SEARCH_CURSOR_BYTES_MAX];
     size_t page_bytes;
     uint32_t count, count_max;
+    uint32_t charged_count;
+    struct throttled_backoff backoff;
+    struct env_timer timer;                 /* while it backs off */
+    struct message_search_run *prev, *next; /* among the node's; prev NULL: it is not */
     struct record_message messages[MESSAGE_SEARCH_PAGE_MAX];
 };
 
@@ -77,6 +84,8 @@ static void run_end(struct message_search_run *run, enum status status)
 {
     struct message_search *op = run->op;
 
+    if (run->prev != NULL)
+        DL_DELETE(run->node->searches, run);
     op->status = status;
     op->messages = run->messages;
     op->message_count = status == STATUS_OK ? run->count : 0;
@@ -120,19 +129,51 @@ static enum status run_read(struct message_search_run *run, struct bytes answer)
     return reader_copy(&cursor, run->cursor, run->cursor_bytes);
 }
 
-static void run_on_asked(struct ask_all *ask)
+static void run_step(struct message_search_run *run);
+
+static void run_on_timer(struct env_timer *timer)
 {
-    struct message_search_run *run = (struct message_search_run *)ask->context;
+    struct message_search_run *run = CONTAINER_OF(timer, struct message_search_run, timer);
+
+    throttled_backoff_end(&run->backoff);
+    run_step(run);
+}
+
+/* False: it backs off, or has ended. */
+static bool run_charge(struct message_search_run *run)
+{
+    struct message_search *op = run->op;
+    struct compute_node *node = run->node;
+
+    for (; run->charged_count < run->count; run->charged_count++) {
+        if (admission_found(
+                node->admission, op->instance, &run->messages[run->charged_count], &op->refusal))
+            continue;
+        uint64_t at_ns = throttled_backoff_begin(
+            &run->backoff, node, op->instance, &op->refusal, 0, op->until_ns, op->until_ns);
+        if (at_ns == 0)
+            run_end(run, STATUS_THROTTLED);
+        else
+            env_timer_start(node->env, &run->timer, at_ns, run_on_timer);
+        return false;
+    }
+    return true;
+}
+
+/* A shard has answered. */
+static void run_step(struct message_search_run *run)
+{
     const struct view_instance *instance =
         cluster_view_instance(run->node->view, run->op->instance);
-    enum status status = ask_all_status(ask);
 
-    if (status == STATUS_OK)
-        status = run_read(run, ask->answers[0].bytes);
-    if (status == STATUS_OK && run->is_cancelled)
-        status = STATUS_CANCELLED;
-    if (status != STATUS_OK || instance == NULL || run->shard >= instance->shard_count) {
-        run_end(run, status);
+    if (run->is_cancelled || run->node->is_stopping) {
+        run_end(run, run->is_cancelled ? STATUS_CANCELLED : STATUS_UNAVAILABLE);
+        return;
+    }
+    if (!run_charge(run))
+        return;
+    if (instance == NULL || run->shard >= instance->shard_count) {
+        run_end(run, STATUS_OK);
     } else if (run->count == run->count_max || run->page_bytes >= PAGE_BYTES ||
                env_now_ns(run->node->env) >= run->last_step_ns) {
         scroll_encode(run);
@@ -140,6 +181,19 @@ static void run_on_asked(struct ask_all *ask)
     } else {
         run_ask(run);
     }
+}
+
+static void run_on_asked(struct ask_all *ask)
+{
+    struct message_search_run *run = (struct message_search_run *)ask->context;
+    enum status status = ask_all_status(ask);
+
+    if (status == STATUS_OK)
+        status = run_read(run, ask->answers[0].bytes);
+    if (status == STATUS_OK)
+        run_step(run);
+    else
+        run_end(run, status);
 }
 
 static void run_ask(struct message_search_run *run)
@@ -172,6 +226,20 @@ static void run_ask(struct message_search_run *run)
     ask_all_submit(run->node, &run->ask);
 }
 
+/* A step may read much and find nothing, which no quota counts. */
+static bool run_enter(struct message_search_run *run)
+{
+    uint32_t count = 0;
+
+    for (const struct message_search_run *other = run->node->searches; other != NULL;
+         other = other->next)
+        count += other->op->instance.value == run->op->instance.value;
+    if (count == MESSAGE_SEARCH_OPEN_MAX)
+        return false;
+    DL_APPEND(run->node->searches, run);
+    return true;
+}
+
 static void run_on_begun(struct env_req *req)
 {
     struct message_search_run *run = CONTAINER_OF(req, struct message_search_run, req);
@@ -182,6 +250,8 @@ static void run_on_begun(struct env_req *req)
     else if (run->count_max == 0 || op->text.size_bytes > RECORD_TEXT_BYTES_MAX ||
              (op->scroll.size_bytes > 0 && scroll_decode(run) != STATUS_OK))
         run_end(run, STATUS_INVALID);
+    else if (!run_enter(run))
+        run_end(run, STATUS_IN_USE);
     else
         run_ask(run);
 }

@@ -1,12 +1,14 @@
 /* Finds messages of an instance by id, by key or by time, for a gateway: one page a call. It asks
  * the shards one after the other, each in bounded steps (net/proto/search.h), and keeps nothing
- * between pages: `scroll` says where the next one begins. */
+ * between pages: `scroll` says where the next one begins. What a step found is charged to the
+ * instance's receive quota at this node, and waits for it as a pull does. */
 #pragma once
 
 #include "compute/compute_node.h"
 #include "net/proto/search.h"
 
 #define MESSAGE_SEARCH_PAGE_MAX     256u
+#define MESSAGE_SEARCH_OPEN_MAX     8u /* of one instance, at this node */
 #define MESSAGE_SEARCH_SCROLL_BYTES ((SEARCH_CURSOR_BYTES_MAX + 16) * 4 / 3 + 4)
 
 struct message_search_run;
@@ -25,8 +27,10 @@ struct message_search {
 
     /* out. OK, also with no message. INVALID: the scroll is none of ours, or an id, key or topic
      * is missing. VERSION: the cluster's format is below FORMAT_TYPES. CORRUPT: a block that might
-     * have one cannot be read. Else as ask_all_status(). */
+     * have one cannot be read. IN_USE: the instance has MESSAGE_SEARCH_OPEN_MAX. THROTTLED: the
+     * quota did not admit the page in time. Else as ask_all_status(). */
     enum status status;
+    struct quota_refusal refusal;           /* out: of THROTTLED */
     const struct record_message *messages;  /* out: valid until done returns */
     uint32_t message_count;                 /* out: a page may be short, and yet have a next */
     char next[MESSAGE_SEARCH_SCROLL_BYTES]; /* out: text; empty: all was searched */

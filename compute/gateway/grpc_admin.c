@@ -341,6 +341,8 @@ static void query_answer(struct grpc_op *op, struct query *query)
         }
         message->topic = request->topic;
         list[answer.n_messages++] = message;
+        metering_received(op->node->metering, query->topic.id, (struct group_id){ 0 },
+            &query->search.messages[i], 1);
     }
     answer.status = &ok;
     answer.messages = list;
@@ -359,6 +361,16 @@ static void query_on_done(struct message_search *search)
     else if (search->status == STATUS_INVALID)
         grpc_op_refuse_with(op, CODE_BAD_REQUEST,
             "the id or the key is empty or too long, or scroll_id is not of this query");
+    else if (search->status == STATUS_IN_USE)
+        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
+            "an instance has %u searches at once at a node: try again when one has ended",
+            MESSAGE_SEARCH_OPEN_MAX);
+    else if (search->status == STATUS_THROTTLED)
+        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
+            "throttled: the instance's receive quota gives %u units a second, and this page did "
+            "not "
+            "fit in time; ask for a smaller page, or with a longer deadline",
+            search->refusal.limit);
     else
         grpc_admin_fail(op, search->status);
 }

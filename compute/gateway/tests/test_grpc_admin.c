@@ -3,8 +3,10 @@
 #include <apache/rocketmq/v2/admin.pb-c.h>
 #include <criterion/criterion.h>
 
+#include "compute/metering.h"
 #include "compute/tests/compute_fixture.h"
 #include "net/proto/group.h"
+#include "net/proto/search.h"
 
 static struct compute_fixture r;
 static struct asked asked;
@@ -124,4 +126,80 @@ Test(grpc_admin, a_client_goes_away)
     compute_fixture_run_ms(&r, 100);
     cr_assert_not(asked.is_done || second.is_done);
     compute_fixture_disconnect(&r);
+}
+
+/* As many messages of four units as are asked for, up to 16. */
+static enum status on_search(UNUSED struct shard_id shard, struct shard_ask *op)
+{
+    static uint8_t answer[8192];
+    struct writer out = writer_make(answer, sizeof(answer));
+    struct search_query query;
+
+    TRY(search_query_decode(op->request, &query));
+    for (uint32_t i = 0; i < u64_min(query.hit_max, 16); i++) {
+        uint8_t bytes[256];
+        struct writer record = writer_make(bytes, sizeof(bytes));
+
+        record_message_encode(&record,
+            &(struct record_message){
+                .topic = query.topic, .offset = i, .body = BYTES_LITERAL("16 bytes of body") });
+        search_hit_encode(&out, &(struct search_hit){ .record = writer_slice(&record) });
+    }
+    search_end_encode(&out, &(struct search_effort){ 0 }, &(struct search_cursor){ .end = 1 });
+    op->answer = writer_slice(&out);
+    return STATUS_OK;
+}
+
+Test(grpc_admin, a_page_of_messages_counts_and_is_slowed_as_a_pull)
+{
+    V2(ListMessageRequest) request = V2_INIT(LIST_MESSAGE_REQUEST);
+
+    fake_reads.on_ask = on_search;
+    fake_meta.share_percent = 100;
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_INSTANCE,
+        .instance = { .id = { 1 },
+            .name = BYTES_LITERAL("default"),
+            .shard_count = CR_SHARDS,
+            .replicas = 1,
+            .ack_quorum = 1,
+            .capacity = { .mode = CAPACITY_DEDICATED, .threshold = 16, .unit_bytes = 4 } } });
+    compute_fixture_run_ms(&r, 10);
+    uint64_t began_ms = compute_fixture_now_ms(&r);
+    request.topic = make_resource(&r, "orders");
+    request.page_size = 3;
+    cr_assert_eq(call("Admin/QueryMessage", &request.base), 20000);
+    cr_expect_geq(compute_fixture_now_ms(&r), began_ms + 990, "12 units at 8 a second");
+    compute_fixture_run_ms(&r, 1100);
+    cr_expect_eq(fake_meta.usage.received, 12);
+    cr_expect_eq(metering_totals(r.node->metering, (struct instance_id){ 1 }).received_count, 3);
+
+    request.page_size = 16;
+    cr_assert_eq(call("Admin/QueryMessage", &request.base), 42900);
+    cr_expect_not_null(strstr(asked_message(&asked, 0), "gives 8 units a second"));
+    ask_start(&r, &asked, "Admin/QueryMessage", &request.base, NULL, 30000);
+    compute_fixture_run_ms(&r, 500);
+    cr_assert_not(asked.is_done);
+    compute_fixture_disconnect(&r); /* while it waits for the quota */
+}
+
+Test(grpc_admin, an_instance_has_a_few_searches_at_once)
+{
+    V2(ListMessageRequest) request = V2_INIT(LIST_MESSAGE_REQUEST);
+    struct asked waiting[8];
+
+    fake_reads.on_ask = on_search;
+    request.topic = make_resource(&r, "orders");
+    uint64_t first =
+        cluster_view_shard_by_number(r.node->view, (struct instance_id){ 1 }, 0)->row.id.value;
+    compute_fixture_shard(&r, first, 0, CR_SECOND); /* nobody serves it */
+    compute_fixture_run_ms(&r, 100);
+    for (unsigned i = 0; i < ARRAY_COUNT(waiting); i++)
+        ask_start(&r, &waiting[i], "Admin/QueryMessage", &request.base, NULL, 3000);
+    compute_fixture_run_ms(&r, 100);
+    cr_expect_eq(call("Admin/QueryMessage", &request.base), 42900);
+    cr_expect_not_null(strstr(asked_message(&asked, 0), "8 searches"));
+    for (unsigned i = 0; i < ARRAY_COUNT(waiting); i++)
+        ask_wait(&waiting[i]);
+    (void)call("Admin/QueryMessage", &request.base);
+    cr_expect_null(strstr(asked_message(&asked, 0), "8 searches"));
 }
