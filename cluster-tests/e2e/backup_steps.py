@@ -95,6 +95,7 @@ def make_shop():
     """With a message that will be a dead letter."""
     user = add_instance("shop", "orders", "--shards", "2", "--mode", "reserved", "--reserved", "2000")
     client, at = log_in(old, user), ("--instance", "shop")
+    old.do("user", "create", "shopdeploy", "--admin", *at)
     old.do("group", "create", "billing", *at)
     old.do("group", "create", "strict", "--max-attempts", "1", *at)
     old.do("topic", "create", "withdrawn", *at)  # has the highest id, and the logs keep its records
@@ -121,6 +122,7 @@ def use_shop(user):
                for message in messages["orders"] if message["messageId"] not in done}
     expect("the old cluster has what is to be kept", (len(held), len(pending), len(messages["%DLQ%strict"])) == (3, 20, 1))
     settings = {command: old.ask(*command.split()) for command in ("topic list --instance shop", "group list --instance shop")}
+    settings["user list --instance shop"] = [{"accessKey": "shopapp", "admin": False}, {"accessKey": "shopdeploy", "admin": True}]
     shown = old.ask("instance", "capacity", "shop")
     settings["instance capacity shop"] = {name: shown[name] for name in ("mode", "reserved", "lossless", "maximum")}
     return {"users": [user], "settings": settings, "messages": {"shop": messages}, "inDoubt": {},
