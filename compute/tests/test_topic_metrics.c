@@ -1,5 +1,5 @@
-/* Goal: transactions and timers are summed over a node's shards under RocketMQ's names, and no total
- * falls when a shard leaves. Method: shards that say what the test wants, and a scrape. */
+/* Goal: transactions and timers are summed over a node's shards under RocketMQ's names, and no
+ * total falls when a shard leaves. Method: shards that say what the test wants, and a scrape. */
 #include "compute/topic_metrics.h"
 
 #include <criterion/criterion.h>
