@@ -386,7 +386,8 @@ static void span_on_lag(struct state *state, const struct group_lag *lag)
     for (uint32_t i = 0; i < lag->count && instance != NULL && !state->op->is_answered; i++) {
         const struct view_topic *topic = topic_of(state, &lag->queues[i]);
 
-        if (topic != NULL)
+        /* Lite topics and resent messages are in no queue of a route. */
+        if (topic != NULL && lag->queues[i].queue < QUEUES_MAX)
             span_add(state, instance, topic, &lag->queues[i]);
     }
     answer.status = &ok;

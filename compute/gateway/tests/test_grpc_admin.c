@@ -74,6 +74,28 @@ Test(grpc_admin, lag_of_all_topics_or_some)
     cr_expect_eq(call("Admin/DescribeGroupAccumulation", &request.base), 40003);
 }
 
+static enum status on_ask_with_lite(struct shard_id shard, struct shard_ask *op)
+{
+    static const struct group_queue lite = { .topic = { 101 }, .queue = QUEUES_MAX, .ready = 1 };
+
+    if (op->shard_number != 1)
+        return on_ask(shard, op);
+    op->answer = bytes_make(&lite, sizeof(lite));
+    return STATUS_OK;
+}
+
+Test(grpc_admin, times_are_of_queues_that_a_route_names)
+{
+    V2(QueryTimeSpanRequest) request = V2_INIT(QUERY_TIME_SPAN_REQUEST);
+
+    fake_reads.on_ask = on_ask_with_lite;
+    request.group = make_resource(&r, "g");
+    cr_assert_eq(call("Admin/QueryTimeSpan", &request.base), 20000);
+    const V2(QueryTimeSpanResponse) *answer = (const V2(QueryTimeSpanResponse) *)asked_unpack(
+        &asked, 0, &apache__rocketmq__v2__query_time_span_response__descriptor);
+    cr_expect_eq(answer->n_queue_time_span_list, CR_SHARDS - 1);
+}
+
 Test(grpc_admin, a_reset_needs_a_time_and_an_admin)
 {
     V2(ResetGroupOffsetRequest) request = V2_INIT(RESET_GROUP_OFFSET_REQUEST);
