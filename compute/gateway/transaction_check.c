@@ -10,10 +10,10 @@
  * the others. An instance that sleeps is woken, unless it had no open transaction of the topic a
  * moment before.
  *
- * The C++ client runs its checker on a pool with a thread for each core, and waits there for the
- * answer to its EndTransaction, which needs a thread of that pool. As many checks as it has cores
- * stop all its calls. So the errands of such a client are serial: each is WAITING for those before
- * it, fetches one check, and is ANSWERING until the client has said the outcome. */
+ * The C++ client runs its checker on a pool of two threads, and waits there for the answer to its
+ * EndTransaction, which needs a thread of that pool. Two checks at once stop all its calls. So the
+ * errands of such a client are serial: each is WAITING for those before it, fetches one check, and
+ * is ANSWERING until the client has said the outcome. Other nodes know nothing of that turn. */
 #define uthash_malloc(size)    mem_alloc(checks->gateway->env->mem, size)
 #define uthash_free(ptr, size) mem_free(checks->gateway->env->mem, ptr)
 
@@ -30,6 +30,7 @@
 
 #define MS            UINT64_C(1000000)
 #define FETCH_MS      5000u
+#define FETCH_SERIAL_MS 1000u /* the client's other shards wait for it */
 #define COUNT_MS      10000u
 #define SENDING_MS    5u    /* between looks whether the commands have left; then ever longer */
 #define ANSWERING_MS  20u   /* between looks whether it was answered: the client's thread is free */
@@ -92,6 +93,7 @@ struct errand {
     uint64_t begun_ns;
     struct env_timer timer;
     struct grpc_arrival arrival;
+    bool is_counted;
     struct errand *prev, *next;    /* of a serial one */
     struct transaction_id awaited; /* the same; topic 0: none, or it was answered */
     uint8_t request[sizeof(uint64_t) + sizeof(uint32_t)];
@@ -200,6 +202,7 @@ static void errand_end(struct errand *errand)
     struct grpc_gateway *gateway = errand->producer->checks->gateway;
 
     if (errand->producer->serial_client != 0) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): it is in the list */
         DL_DELETE(gateway->checks->serial, errand);
         struct errand *next = serial_first(errand->producer);
         if (next != NULL)
@@ -219,7 +222,7 @@ static void errand_on_done(struct env_timer *timer)
     struct errand *errand = CONTAINER_OF(timer, struct errand, timer);
     const struct ask_all *ask = &errand->ask;
 
-    if (ask_all_status(ask) == STATUS_OK && producer_is_there(errand->producer) &&
+    if (errand->is_counted && producer_is_there(errand->producer) &&
         !errand->watch->shards[ask->request.shard].is_fetching)
         errand_begin(errand->producer, errand->watch, ask->request.shard);
     errand_end(errand);
@@ -239,6 +242,7 @@ static void errand_on_counted(struct ask_all *ask)
 {
     struct errand *errand = CONTAINER_OF(ask, struct errand, ask);
 
+    errand->is_counted = ask_all_status(ask) == STATUS_OK; /* its answers go with this call */
     if (errand->producer->serial_client == 0) {
         errand_on_done(&errand->timer);
         return;
@@ -375,13 +379,27 @@ static void errand_on_turn(struct env_timer *timer)
     }
     sm_move(&errand->sm, FETCHING);
     errand->begun_ns = env_now_ns(gateway->env);
-    errand->ask.until_ns = errand->begun_ns + FETCH_MS * MS;
+    errand->ask.until_ns =
+        errand->begun_ns + (errand->producer->serial_client != 0 ? FETCH_SERIAL_MS : FETCH_MS) * MS;
     errand->watch->shards[errand->ask.request.shard].is_fetching = true;
     ask_all_submit(gateway->node, &errand->ask);
 }
 
+static bool serial_has_waiting(
+    const struct transaction_producer *producer, const struct watch *watch, uint32_t shard)
+{
+    for (const struct errand *at = producer->checks->serial; at != NULL; at = at->next) {
+        if (at->producer->serial_client == producer->serial_client && at->watch == watch &&
+            at->ask.request.shard == shard && at->sm.now == WAITING)
+            return true;
+    }
+    return false;
+}
+
 static void errand_begin(struct transaction_producer *producer, struct watch *watch, uint32_t shard)
 {
+    if (producer->serial_client != 0 && serial_has_waiting(producer, watch, shard))
+        return;
     struct grpc_gateway *gateway = producer->checks->gateway;
     struct errand *errand = (struct errand *)mem_alloc(gateway->env->mem, sizeof(*errand));
     struct writer out = writer_make(errand->request, sizeof(errand->request));
@@ -425,9 +443,7 @@ static void round_offer(struct transaction_checks *checks, struct transaction_pr
         HASH_ADD(hh, checks->watches, topic, sizeof(watch->topic), watch);
     }
     watch->is_wanted = true;
-    bool is_ready =
-        (producer->serial_client != 0 ? producer->errand_count : producer->unheard_count) == 0;
-    if (is_ready && env_random(env) % ++watch->ready_count == 0)
+    if (producer->unheard_count == 0 && env_random(env) % ++watch->ready_count == 0)
         watch->chosen = producer;
 }
 

@@ -17,7 +17,7 @@ static struct {
     struct transaction_end end;
     bool is_due, stays_due;
     size_t request_bytes; /* of the last fetch */
-    unsigned end_count, fetch_count, checked_count;
+    unsigned end_count, fetch_count, checked_count, other_count;
     uint8_t answer[512];
 } shards;
 
@@ -243,6 +243,33 @@ Test(transaction, a_cpp_producer_has_one_check_at_a_time)
     cr_assert_eq(streams[0].frame_count + streams[1].frame_count, 2 + 3);
     stream_close(&streams[0]);
     stream_close(&streams[1]);
+}
+
+static enum status on_ask_of_a_busy_shard(struct shard_id shard, struct shard_ask *op)
+{
+    shards.is_due = op->shard_number == 0;
+    shards.other_count += !shards.is_due && op->verb == ASK_TRANSACTION_CHECK;
+    return on_ask(shard, op);
+}
+
+Test(transaction, a_busy_shard_keeps_no_other_from_a_cpp_producer)
+{
+    const struct caller me = { .client_id = "producer", .language = "CPP" };
+    char id[TRANSACTION_ID_TEXT_BYTES];
+    struct asked stream;
+
+    fake_reads.on_ask = on_ask_of_a_busy_shard;
+    transaction_id_format(&due_id, id);
+    stream_open_as(&stream, &me, "tx");
+    for (unsigned i = 0; i < 12; i++) {
+        if (i == 4)
+            shards.other_count = 0;
+        compute_fixture_run_ms(&r, 500);
+        expect_end(&me, "tx", id, 1, 20000, "OK");
+    }
+    cr_expect_geq(shards.other_count, 2 * (CR_SHARDS - 1));
+    cr_expect_leq(shards.other_count, 5 * (CR_SHARDS - 1), "once a round");
+    stream_close(&stream);
 }
 
 Test(transaction, a_send_makes_a_producer_of_the_topic)
