@@ -492,6 +492,9 @@ void shard_retention_start(struct shard *shard)
 
 void shard_retention_serve(struct shard *shard)
 {
+    /* That storage was full lately is in no log, but what a scan has left is. */
+    shard->core.is_tight |= core_timer_has_early_walk(&shard->core);
+    shard->full_ns = env_now_ns(shard->env);
     if (shard->meta_trim <= shard->core.state.trim)
         return;
     shard_core_trim(&shard->core, shard->meta_trim); /* meta was told first */

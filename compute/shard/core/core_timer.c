@@ -457,6 +457,17 @@ void core_timer_carry_later(
 
 /* ---- the oldest block first ------------------------------------------------------------------ */
 
+bool core_timer_has_early_walk(const struct shard_core *core)
+{
+    const struct timer_page *page;
+
+    for (uint32_t at = 0; (page = timer_fold_next(&core->state, &at)) != NULL;) {
+        if (page->walk.end != 0 && walk_at_ms(core, &page->walk) > core->cluster_ms)
+            return true;
+    }
+    return false;
+}
+
 uint64_t core_timer_oldest(const struct shard_core *core, uint64_t from)
 {
     const struct timer_page *page;

@@ -51,6 +51,8 @@ void core_timer_carry_later(
 /* For a scan (hold.h), which has passed all chains below `from`: the oldest block that may have a
  * message that waits; UINT64_MAX: none. */
 uint64_t core_timer_oldest(const struct shard_core *core, uint64_t from);
+/* Some page has begun a walk before its time, as a scan leaves them. */
+bool core_timer_has_early_walk(const struct shard_core *core);
 /* What waits in that block is written again. The caller has a reference, or it is trimmed. */
 void core_timer_carry_block(struct shard_core *core, uint64_t position);
 /* The scan has found nothing more below `position`: chains begin there. */

@@ -213,6 +213,30 @@ Test(shard_timer, a_full_disk_heals_by_retention_although_more_waits_than_is_lef
     cr_expect_eq(env_sim_log_errors(scene.world), 0);
 }
 
+/* A scan has begun the walk of a page, and most of that page is young. */
+Test(shard_timer, a_new_owner_does_not_copy_what_a_scan_has_left)
+{
+    uint64_t due_ms = wall(&scene) + 3000000;
+
+    scene.retention_ms = 3600000;
+    restart();
+    for (unsigned i = 0; i < 48; i++)
+        send_large_at(i == 0 ? due_ms : 0);
+    restart(); /* they have a segment of their own */
+    run_ms(&scene, 900000);
+    for (unsigned i = 0; i < 48; i++)
+        send_large_at(due_ms);
+    scene.fake->nearly_full_bytes = fake_used_bytes(scene.fake, 0) - MIB(1);
+    scene.retention_ms = 600000;
+    restart();
+    run_ms(&scene, 200000);
+    cr_assert(scene.shard->core.is_tight && !scene.shard->log.is_full);
+    uint64_t used_bytes = fake_used_bytes(scene.fake, 0);
+    restart();
+    run_ms(&scene, 30000);
+    cr_expect_lt(fake_used_bytes(scene.fake, 0), used_bytes + KIB(512));
+}
+
 Test(shard_timer, a_disk_that_is_full_of_overdue_messages_heals)
 {
     uint64_t due_ms = wall(&scene) + 5000;
