@@ -1,6 +1,5 @@
-/* One HTTP/2 session without sockets, over nghttp2: bytes in, bytes out, events recorded during the
- * library's call and delivered after it. Server and client side. Limits stand in front of the
- * library: header list 16 KiB, CONTINUATION flood, reset budget (received and caused), queued
+/* One HTTP/2 session without sockets: bytes in, bytes out, and events to handlers. Server and client
+ * side. Limits stand in front of it: header list 16 KiB, CONTINUATION flood, reset budget (received and caused), queued
  * control frames, PING and SETTINGS buckets. */
 #pragma once
 

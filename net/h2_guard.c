@@ -2,24 +2,7 @@
 #include "net/h2_guard.h"
 
 #include "base/assert.h"
-
-#define PREFACE_BYTES    24
-#define FRAME_HEAD_BYTES 9
-#define FLAG_END_STREAM  0x1
-#define FLAG_END_HEADERS 0x4
-
-enum frame_type {
-    FRAME_DATA = 0,
-    FRAME_HEADERS = 1,
-    FRAME_PRIORITY = 2,
-    FRAME_RST_STREAM = 3,
-    FRAME_SETTINGS = 4,
-    FRAME_PUSH_PROMISE = 5,
-    FRAME_PING = 6,
-    FRAME_GOAWAY = 7,
-    FRAME_WINDOW_UPDATE = 8,
-    FRAME_CONTINUATION = 9,
-};
+#include "net/h2_frame.h"
 
 /* gRPC clients measure the round trip by a PING for each piece of data they get, and open both
  * windows for it: these follow what we send. */
@@ -39,7 +22,7 @@ static const struct {
 void h2_guard_init(struct h2_guard *guard, bool is_client, uint64_t now_ns)
 {
     *guard = (struct h2_guard){ .is_client = is_client,
-        .preface_left_bytes = is_client ? 0 : PREFACE_BYTES,
+        .preface_left_bytes = is_client ? 0 : H2_PREFACE_BYTES,
         .since_ns = now_ns };
     for (unsigned i = 0; i < H2_GUARD_KINDS; i++) {
         guard->buckets[i].level_milli = (uint64_t)limits[i].burst * 1000;
@@ -99,7 +82,7 @@ static enum status guard_block_begin(
     struct h2_guard *guard, uint8_t flags, uint32_t size_bytes, uint64_t now_ns)
 {
     guard->is_in_block = true;
-    guard->is_block_last = (flags & FLAG_END_HEADERS) != 0;
+    guard->is_block_last = (flags & H2_FLAG_END_HEADERS) != 0;
     guard->continuation_count = 0;
     guard->block_bytes = size_bytes;
     if (guard->is_settled)
@@ -112,8 +95,8 @@ static enum status guard_block_begin(
 static enum status guard_block_continue(struct h2_guard *guard, uint8_t flags, uint32_t size_bytes)
 {
     if (!guard->is_in_block)
-        return STATUS_OK; /* out of order: the library ends the connection */
-    guard->is_block_last = (flags & FLAG_END_HEADERS) != 0;
+        return STATUS_OK; /* out of order: the reader ends the connection */
+    guard->is_block_last = (flags & H2_FLAG_END_HEADERS) != 0;
     guard->continuation_count++;
     guard->block_bytes += size_bytes;
     if (guard->continuation_count > H2_GUARD_CONTINUATIONS_MAX)
@@ -131,22 +114,22 @@ static enum status guard_frame(struct h2_guard *guard, uint64_t now_ns)
 
     guard->payload_left_bytes = size_bytes;
     switch (head[3]) {
-    case FRAME_DATA:
-        if (size_bytes > 0 || (flags & FLAG_END_STREAM) != 0)
+    case H2_DATA:
+        if (size_bytes > 0 || (flags & H2_FLAG_END_STREAM) != 0)
             return STATUS_OK;
         return h2_guard_charge(guard, H2_GUARD_EMPTY, now_ns);
-    case FRAME_HEADERS:
-    case FRAME_PUSH_PROMISE:
+    case H2_HEADERS:
+    case H2_PUSH_PROMISE:
         return guard_block_begin(guard, flags, size_bytes, now_ns);
-    case FRAME_CONTINUATION:
+    case H2_CONTINUATION:
         return guard_block_continue(guard, flags, size_bytes);
-    case FRAME_RST_STREAM:
+    case H2_RST_STREAM:
         return h2_guard_charge(guard, H2_GUARD_RESET, now_ns);
-    case FRAME_SETTINGS:
+    case H2_SETTINGS:
         return h2_guard_charge(guard, H2_GUARD_SETTINGS, now_ns);
-    case FRAME_PING:
+    case H2_PING:
         return h2_guard_charge(guard, H2_GUARD_PING, now_ns);
-    case FRAME_WINDOW_UPDATE:
+    case H2_WINDOW_UPDATE:
         return h2_guard_charge(guard, H2_GUARD_WINDOW, now_ns);
     default: /* PRIORITY, GOAWAY, extensions */
         return h2_guard_charge(guard, H2_GUARD_PRIORITY, now_ns);
@@ -155,7 +138,7 @@ static enum status guard_frame(struct h2_guard *guard, uint64_t now_ns)
 
 static void guard_frame_end(struct h2_guard *guard)
 {
-    if (guard->header[3] == FRAME_SETTINGS)
+    if (guard->header[3] == H2_SETTINGS)
         guard->is_settled = true;
     if (guard->is_in_block && guard->is_block_last)
         guard->is_in_block = false;
@@ -169,12 +152,12 @@ enum status h2_guard_step(struct h2_guard *guard, struct bytes data, uint64_t no
     guard->preface_left_bytes = (uint8_t)(guard->preface_left_bytes - at);
     while (at < data.size_bytes) {
         size_t left = data.size_bytes - at;
-        if (guard->header_used_bytes < FRAME_HEAD_BYTES) {
-            size_t take = u64_min(left, FRAME_HEAD_BYTES - (size_t)guard->header_used_bytes);
+        if (guard->header_used_bytes < H2_FRAME_HEAD_BYTES) {
+            size_t take = u64_min(left, H2_FRAME_HEAD_BYTES - (size_t)guard->header_used_bytes);
             memcpy(guard->header + guard->header_used_bytes, data.base + at, take);
             guard->header_used_bytes = (uint8_t)(guard->header_used_bytes + take);
             at += take;
-            if (guard->header_used_bytes < FRAME_HEAD_BYTES)
+            if (guard->header_used_bytes < H2_FRAME_HEAD_BYTES)
                 break;
             TRY(guard_frame(guard, now_ns));
         } else {

@@ -1,5 +1,5 @@
-/* Core: reads the frame headers of a peer's HTTP/2 bytes before the library sees them, and says
- * stop when the peer is a flood. It decodes nothing else: what is wrong in itself is the library's
+/* Core: reads the frame headers of a peer's HTTP/2 bytes before h2_read.c sees them, and says
+ * stop when the peer is a flood. It decodes nothing else: what is wrong in itself is the reader's
  * to find.
  *
  *  - A header block (HEADERS and its CONTINUATIONs) has at most 8 CONTINUATIONs and 16 KiB, and is
