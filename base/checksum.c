@@ -10,6 +10,9 @@
 #include <sys/auxv.h>
 #endif
 #include <xxhash.h>
+#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+#include <xxh_x86dispatch.h> /* the same numbers, by the widest vectors of this processor */
+#endif
 
 static const uint32_t table[256] = {
     /* clang-format off */

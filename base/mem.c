@@ -636,7 +636,18 @@ static struct arena_chunk *chunk_for(struct arena *arena, size_t size_bytes)
     return chunk;
 }
 
-void *mem_arena_take(struct arena *arena, size_t size_bytes, bool zeroed)
+static void *chunk_take(struct arena *arena, struct arena_chunk *chunk, size_t taken_bytes)
+{
+    uint8_t *pointer = (uint8_t *)(chunk + 1) + chunk->used_bytes;
+
+    chunk->used_bytes += taken_bytes;
+    arena->used_bytes += taken_bytes;
+    return pointer;
+}
+
+/* Not inlined: what is left of mem_arena_take() needs no registers saved. */
+__attribute__((noinline)) static void *arena_take_any(
+    struct arena *arena, size_t size_bytes, bool zeroed)
 {
     size_t left_bytes =
         arena->limit_bytes > arena->used_bytes ? arena->limit_bytes - arena->used_bytes : 0;
@@ -649,10 +660,20 @@ void *mem_arena_take(struct arena *arena, size_t size_bytes, bool zeroed)
     if (chunk == NULL)
         return NULL;
     ASSERT(taken_bytes <= chunk->size_bytes - chunk->used_bytes);
-    uint8_t *pointer = (uint8_t *)(chunk + 1) + chunk->used_bytes;
-    chunk->used_bytes += taken_bytes;
-    arena->used_bytes += taken_bytes;
+    void *pointer = chunk_take(arena, chunk, taken_bytes);
     return zeroed ? memset(pointer, 0, size_bytes) : pointer;
+}
+
+void *mem_arena_take(struct arena *arena, size_t size_bytes, bool zeroed)
+{
+    struct arena_chunk *newest = arena->chunks;
+    size_t taken_bytes = ((size_bytes - 1) | (_Alignof(max_align_t) - 1)) + 1;
+
+    /* A size of 0 is none here, and an absurd one is refused there. */
+    if (zeroed || newest == NULL || taken_bytes - 1 >= newest->size_bytes - newest->used_bytes ||
+        arena->used_bytes + size_bytes > arena->limit_bytes)
+        return arena_take_any(arena, size_bytes, zeroed);
+    return chunk_take(arena, newest, taken_bytes);
 }
 
 void mem_arena_release(struct arena *arena, size_t kept_bytes)

@@ -114,8 +114,25 @@ size_t text_utf8_size(struct bytes text)
     return size_bytes;
 }
 
+/* Eight bytes at a time: nearly all text is. */
+static bool is_ascii(struct bytes text)
+{
+    uint64_t all = 0, word;
+    size_t at = 0;
+
+    for (; at + sizeof(word) <= text.size_bytes; at += sizeof(word)) {
+        memcpy(&word, text.base + at, sizeof(word));
+        all |= word;
+    }
+    for (; at < text.size_bytes; at++)
+        all |= text.base[at];
+    return (all & UINT64_C(0x8080808080808080)) == 0;
+}
+
 bool text_is_utf8(struct bytes text)
 {
+    if (is_ascii(text))
+        return true;
     while (text.size_bytes > 0) {
         size_t size_bytes = text_utf8_size(text);
 

@@ -130,7 +130,7 @@ static size_t data_read(struct h2 *h2, struct bytes data)
             return size_bytes;
         }
     }
-    size_t body_end = reader->left_bytes - u32_min(reader->left_bytes, reader->pad_bytes);
+    size_t body_end = reader->left_bytes - u64_min(reader->left_bytes, reader->pad_bytes);
     struct bytes body = bytes_make(data.base + at, u64_min(size_bytes, body_end) - at);
     struct h2_stream *stream = h2_stream_find(h2, reader->frame.id);
 

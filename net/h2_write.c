@@ -192,7 +192,7 @@ void h2_stream_wake(struct h2 *h2, struct h2_stream *stream)
  * one h2_take() is not to give much more than the others. */
 static void write_data(struct h2 *h2, struct h2_stream *stream)
 {
-    size_t size_bytes = u64_min(stream->queued_bytes, u32_min(h2->peer_frame_bytes, TAKE_BYTES));
+    size_t size_bytes = u64_min(stream->queued_bytes, u64_min(h2->peer_frame_bytes, TAKE_BYTES));
 
     if (size_bytes > 0)
         size_bytes = u64_min(

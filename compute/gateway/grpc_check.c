@@ -61,7 +61,7 @@ bool grpc_check_send_topic(const PB(Resource) * topic, struct refusal *out)
         return false;
     bool is_reserved = strncmp(topic->name, "rmq_sys_", 8) == 0 || topic->name[0] == '%';
     for (unsigned i = 0; i < ARRAY_COUNT(reserved); i++)
-        is_reserved = is_reserved || strcmp(topic->name, reserved[i]) == 0;
+        is_reserved |= topic->name[0] == reserved[i][0] && strcmp(topic->name, reserved[i]) == 0;
     if (is_reserved)
         return grpc_answer_refuse(
             out, CODE_ILLEGAL_TOPIC, "topic \"%s\" belongs to the system", topic->name);
@@ -299,6 +299,8 @@ bool grpc_check_settings(const PB(Settings) * settings, struct arena *arena, str
 static bool has_control(const char *text)
 {
     for (const uint8_t *c = (const uint8_t *)text; *c != 0; c++) {
+        if (*c >= 0x20 && *c < 0x7F)
+            continue;
         if (*c < 0x20 || *c == 0x7F || (c[0] == 0xC2 && c[1] >= 0x80 && c[1] <= 0x9F))
             return true;
     }
@@ -308,7 +310,7 @@ static bool has_control(const char *text)
 /* Not empty, and nothing in it but white space. */
 static bool is_blank(const char *text)
 {
-    return text[0] != 0 && text[strspn(text, " \t\n\v\f\r")] == 0;
+    return text[0] != 0 && (uint8_t)text[0] <= ' ' && text[strspn(text, " \t\n\v\f\r")] == 0;
 }
 
 static bool is_reserved_key(const char *key)
@@ -325,8 +327,10 @@ static bool is_reserved_key(const char *key)
         "TIMER_DELAY_LEVEL", "__BORNHOST", "BORN_TIMESTAMP", "DLQ_ORIGIN_TOPIC",
         "DLQ_ORIGIN_MESSAGE_ID", "__CRC32#", "_SYS_MSG_PRIORITY_" };
 
+    if ((key[0] >= 'a' && key[0] <= 'z') || (key[0] != 0 && key[1] >= 'a' && key[1] <= 'z'))
+        return false; /* none has a small letter */
     for (unsigned i = 0; i < ARRAY_COUNT(reserved); i++) {
-        if (key[0] == reserved[i][0] && strcmp(key, reserved[i]) == 0) /* most differ at once */
+        if (key[0] == reserved[i][0] && strcmp(key, reserved[i]) == 0)
             return true;
     }
     return false;

@@ -1,5 +1,5 @@
 /* Requests of the client port from anything: no crash, no more memory than the arena; what was
- * understood packs, and unpacks to the same bytes again. */
+ * understood is what protobuf-c alone makes of it, packs, and unpacks to the same bytes again. */
 #include <protobuf-c/protobuf-c.h>
 
 #include "apache/rocketmq/v2/service.pb-c.h"
@@ -26,6 +26,16 @@ static const ProtobufCMessageDescriptor *const types[] = {
     V2(pull_message_request),
 };
 
+static void expect_packed(struct mem *mem, const ProtobufCMessage *message, struct bytes packed)
+{
+    uint8_t *again = (uint8_t *)mem_alloc(mem, packed.size_bytes);
+
+    ASSERT(grpc_packed_bytes(message) == packed.size_bytes);
+    grpc_pack(message, again);
+    ASSERT(bytes_equal(packed, bytes_make(again, packed.size_bytes)));
+    mem_free(mem, again);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     struct mem mem;
@@ -42,16 +52,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         uint8_t *packed = (uint8_t *)mem_alloc(&mem, packed_bytes);
 
         grpc_pack(first, packed);
+        second = protobuf_c_message_unpack(type, NULL, size_bytes - 1, data + 1);
+        ASSERT(second != NULL);
+        expect_packed(&mem, second, bytes_make(packed, packed_bytes));
+        protobuf_c_message_free_unpacked(second, NULL);
         enum status status = grpc_unpack(type, &arena, bytes_make(packed, packed_bytes), &second);
         ASSERT(status == STATUS_OK || status == STATUS_OVERLOAD);
-        if (status == STATUS_OK) {
-            uint8_t *again = (uint8_t *)mem_alloc(&mem, packed_bytes);
-
-            ASSERT(grpc_packed_bytes(second) == packed_bytes);
-            grpc_pack(second, again);
-            ASSERT(packed_bytes == 0 || memcmp(packed, again, packed_bytes) == 0);
-            mem_free(&mem, again);
-        }
+        if (status == STATUS_OK)
+            expect_packed(&mem, second, bytes_make(packed, packed_bytes));
         mem_free(&mem, packed);
     }
     ASSERT(mem.peak_bytes < 4 * ARENA_BYTES + 8 * size_bytes);
