@@ -34,7 +34,7 @@ tide_test(meta_client_tests
     SOURCES tests/test_node_identity.c tests/test_meta_client.c
     USES tide_clients tide_env_sim)
 
-# gRPC: sessions over nghttp2, and messages in an arena. tide_pb: C made from the schemas.
+# gRPC: HTTP/2 sessions with nghttp2's HPACK, and messages in an arena. tide_pb: C made from the schemas.
 add_subdirectory(pb)
 tide_library(tide_grpc
     SOURCES grpc*.c h2*.c
@@ -48,14 +48,16 @@ tide_test(net_tests
     USES tide_net tide_http_admin tide_env_uv tide_env_sim)
 tide_test(grpc_tests
     SOURCES tests/grpc_fixture.c tests/h2_fixture.c tests/net_fixture.c tests/test_grpc.c tests/test_grpc_admit.c
-        tests/test_grpc_client.c tests/test_grpc_server.c tests/test_h2.c tests/test_h2_guard.c
-        tests/test_h2_queue.c tests/test_pb.c ../base/tests/env_fixture.c
+        tests/test_grpc_client.c tests/test_grpc_server.c tests/test_h2*.c
+        tests/test_pb.c ../base/tests/env_fixture.c
     USES tide_grpc tide_env_uv tide_env_sim)
 
 tide_fuzz(fuzz_frame SOURCES fuzz/fuzz_frame.c CORPUS fuzz/corpus_frame USES tide_net)
 tide_fuzz(fuzz_rpc SOURCES fuzz/fuzz_rpc.c CORPUS fuzz/corpus_rpc USES tide_net tide_env_sim)
 tide_fuzz(fuzz_tls SOURCES fuzz/fuzz_tls.c CORPUS fuzz/corpus_tls USES tide_net tide_env_sim)
 tide_bench(bench_grpc SOURCES bench/bench_grpc.c tests/h2_fixture.c USES tide_grpc tide_env_uv)
+add_executable(h2_serve tests/h2_serve.c tests/h2_fixture.c)
+target_link_libraries(h2_serve PRIVATE tide_flags tide_grpc tide_env_uv)
 tide_fuzz(fuzz_h2 SOURCES fuzz/fuzz_h2.c tests/h2_fixture.c CORPUS fuzz/corpus_h2 USES tide_grpc)
 tide_fuzz(fuzz_grpc SOURCES fuzz/fuzz_grpc.c CORPUS fuzz/corpus_grpc USES tide_grpc)
 tide_fuzz(fuzz_pb SOURCES fuzz/fuzz_pb.c CORPUS fuzz/corpus_pb USES tide_grpc)

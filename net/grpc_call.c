@@ -461,16 +461,48 @@ static void state_dispatch(struct grpc_call_state *state)
     if (state->is_passing)
         state->message.base = NULL; /* its size is still accounted for */
     state->is_passing = false;
+    if (state->are_headers_passing)
+        state->header_count = 0;
+    state->are_headers_passing = false;
 }
 
-struct bytes grpc_call_keep(struct grpc_call *call)
+/* Names and values into the call's arena, one piece as they are. */
+static bool state_keep_headers(struct grpc_call_state *state)
+{
+    const struct h2_header *from = state->headers;
+    unsigned count = state->header_count;
+    struct h2_header *to = (struct h2_header *)arena_space(&state->arena, state->header_bytes);
+
+    if (to == NULL)
+        return false;
+    uint8_t *text = (uint8_t *)(to + count);
+    memcpy(text, from[0].name.base, state->header_bytes - count * sizeof(*to));
+    for (unsigned i = 0; i < count; i++) {
+        to[i].name = bytes_make(text, from[i].name.size_bytes);
+        to[i].value = bytes_make(text + from[i].name.size_bytes, from[i].value.size_bytes);
+        text += from[i].name.size_bytes + from[i].value.size_bytes;
+    }
+    state->headers = to;
+    state->are_headers_passing = false;
+    return true;
+}
+
+bool grpc_call_keep(struct grpc_call *call, struct bytes *message)
 {
     struct grpc_call_state *state = state_of(call);
 
-    if (state->is_passing)
-        state->message = arena_copy(&state->arena, state->message);
+    if (state->are_headers_passing && !state_keep_headers(state))
+        return false;
+    if (state->is_passing) {
+        struct bytes copy = arena_copy(&state->arena, state->message);
+
+        if (copy.base == NULL)
+            return false;
+        state->message = copy;
+    }
     state->is_passing = false;
-    return state->message;
+    *message = state->message;
+    return true;
 }
 
 /* Keeps the one message of a call until its end, unless it is whole and goes to the handler now. */
@@ -702,31 +734,19 @@ static enum status state_set_deadline(struct grpc_call_state *state, struct byte
     return STATUS_OK;
 }
 
-/* Names and values into the call's arena, one piece. */
-static bool state_keep_headers(
+/* Most requests come whole, and their handlers read the headers at once: nothing is copied. */
+static bool state_take_headers(
     struct grpc_call_state *state, const struct h2_header *headers, unsigned count)
 {
-    size_t size_bytes = count * sizeof(*headers);
+    const struct bytes last = headers[count - 1].value;
 
-    for (unsigned i = 0; i < count; i++)
-        size_bytes += headers[i].name.size_bytes + headers[i].value.size_bytes;
-    state->header_bytes = size_bytes;
-    state->headers = (struct h2_header *)arena_space(&state->arena, size_bytes);
-    if (state->headers == NULL)
-        return false;
-    uint8_t *text = (uint8_t *)(state->headers + count);
-    for (unsigned i = 0; i < count; i++) {
-        struct bytes name = headers[i].name, value = headers[i].value;
-
-        /* A header's value follows its name already: one copy for both. */
-        ASSERT(value.size_bytes == 0 || value.base == name.base + name.size_bytes);
-        memcpy(text, name.base, name.size_bytes + value.size_bytes);
-        state->headers[i].name = bytes_make(text, name.size_bytes);
-        state->headers[i].value = bytes_make(text + name.size_bytes, value.size_bytes);
-        text += name.size_bytes + value.size_bytes;
-    }
+    state->headers = headers;
     state->header_count = count;
-    return true;
+    state->header_bytes =
+        count * sizeof(*headers) + (size_t)(last.base - headers[0].name.base) + last.size_bytes;
+    state->are_headers_passing = true;
+    return (state->call.method->kind != GRPC_BIDI && h2_stream_is_whole(state->stream)) ||
+           state_keep_headers(state);
 }
 
 static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
@@ -748,7 +768,7 @@ static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
     h2_stream_set_context(stream, state);
     DL_APPEND(session->calls, state);
     session->call_count++;
-    if (!state_keep_headers(state, headers, header_count)) {
+    if (!state_take_headers(state, headers, header_count)) {
         state_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the headers");
         return;
     }

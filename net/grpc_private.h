@@ -20,7 +20,7 @@ struct grpc_call_state {
     struct arena arena;
     struct grpc_reader reader;
     struct env_timer deadline;
-    struct h2_header *headers; /* in the arena */
+    const struct h2_header *headers; /* in the arena, unless they are passing */
     unsigned header_count;
     struct bytes message; /* UNARY, SERVER_STREAM: the one */
     uint8_t *owned;       /* what `message` may point into, if not into the arena */
@@ -34,6 +34,7 @@ struct grpc_call_state {
     bool is_gzip;
     bool is_last;    /* nothing follows what is read now */
     bool is_passing; /* `message` stands in what is read now */
+    bool are_headers_passing; /* the same */
     bool has_message;
     bool is_dispatched; /* the handler knows the call */
     bool is_headed;     /* response headers are on their way */

@@ -57,7 +57,7 @@ struct grpc_call {
     struct grpc_session *session;
 };
 
-/* Value of a request header, or empty. */
+/* Value of a request header, or empty. BIDI: at any time; else in on_message, or once kept. */
 struct bytes grpc_call_metadata(const struct grpc_call *call, const char *name);
 /* Text form of the peer's address, "127.0.0.1:51234". */
 const char *grpc_call_peer(const struct grpc_call *call);
@@ -82,8 +82,8 @@ MUST_USE bool grpc_call_send_all(struct grpc_call *call,
 /* False while more than 1 MiB waits on the stream or 4 MiB on its connection: a streaming handler
  * then waits for on_drain. */
 bool grpc_call_is_writable(const struct grpc_call *call);
-/* From inside on_message: the message until on_end. No base: there is no memory for it. */
-struct bytes grpc_call_keep(struct grpc_call *call);
+/* From inside on_message: headers and message stay until on_end. False: there is no memory. */
+MUST_USE bool grpc_call_keep(struct grpc_call *call, struct bytes *message);
 /* Trailers. `text` may be NULL; it is percent-encoded. */
 void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *text);
 /* The caller is not who it says: a connection with many such calls is sent away. */

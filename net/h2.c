@@ -120,6 +120,11 @@ int32_t h2_stream_id(const struct h2_stream *stream)
     return (int32_t)stream->id;
 }
 
+bool h2_stream_is_whole(const struct h2_stream *stream)
+{
+    return stream->is_remote_ended;
+}
+
 bool h2_stream_is_reset(const struct h2_stream *stream)
 {
     return stream->peer_error != H2_NO_ERROR;
@@ -136,18 +141,23 @@ struct h2_event *h2_event_add(struct h2 *h2, enum h2_event_kind kind, struct h2_
     return event;
 }
 
-static const struct h2_header *event_headers(struct h2 *h2, const struct h2_event *event)
+/* Only now: their buffer moves while it grows. */
+static void headers_place(struct h2 *h2)
 {
-    h2->scratch = (struct h2_header *)h2_grow(
-        h2->mem, h2->scratch, &h2->scratch_capacity, event->header_count, sizeof(*h2->scratch));
-    for (uint32_t i = 0; i < event->header_count; i++) {
-        const struct h2_header_place *place = &h2->headers[event->header_index + i];
-        const uint8_t *base = h2->header_bytes.base + place->position;
+    const uint8_t *at = h2->header_bytes.base;
 
-        h2->scratch[i].name = bytes_make(base, place->name_bytes);
-        h2->scratch[i].value = bytes_make(base + place->name_bytes, place->value_bytes);
+    for (uint32_t i = 0; i < h2->header_count; i++) {
+        struct h2_header *header = &h2->headers[i];
+
+        header->name.base = at;
+        header->value.base = at + header->name.size_bytes;
+        at = header->value.base + header->value.size_bytes;
     }
-    return h2->scratch;
+}
+
+static const struct h2_header *event_headers(const struct h2 *h2, const struct h2_event *event)
+{
+    return event->header_count == 0 ? NULL : h2->headers + event->header_index;
 }
 
 static void event_deliver(struct h2 *h2, const struct h2_event *event)
@@ -190,6 +200,7 @@ static void events_deliver(struct h2 *h2)
 {
     ASSERT(!h2->is_delivering);
     h2->is_delivering = true;
+    headers_place(h2);
     for (uint32_t i = 0; i < h2->event_count; i++)
         event_deliver(h2, &h2->events[i]); /* a handler's calls add none */
     h2->is_delivering = false;
@@ -269,7 +280,6 @@ void h2_destroy(struct h2 *h2)
     mem_free(h2->mem, h2->slots);
     mem_free(h2->mem, h2->events);
     mem_free(h2->mem, h2->headers);
-    mem_free(h2->mem, h2->scratch);
     h2_buffer_free(h2->mem, &h2->header_bytes);
     h2_buffer_free(h2->mem, &h2->reader.payload);
     h2_buffer_free(h2->mem, &h2->reader.block);

@@ -18,7 +18,8 @@ struct h2_header {
 };
 
 struct h2_handlers {
-    /* Request headers (server) or response headers (client), whole. `is_end`: no body follows. */
+    /* Request headers (server) or response headers (client), whole; their names and values stand
+     * one behind the other. `is_end`: no body follows. */
     void (*on_headers)(struct h2 *h2, struct h2_stream *stream, const struct h2_header *headers,
         unsigned header_count, bool is_end, void *context);
     /* Body bytes; the stream's flow control credit is given back by h2_consume(), so a reader that
@@ -92,4 +93,6 @@ struct h2_stream *h2_request(
 void h2_stream_set_context(struct h2_stream *stream, void *context);
 void *h2_stream_context(const struct h2_stream *stream);
 int32_t h2_stream_id(const struct h2_stream *stream);
+/* In on_headers: the end of its body has come with them. Then they stay until that is handled. */
+bool h2_stream_is_whole(const struct h2_stream *stream);
 bool h2_stream_is_reset(const struct h2_stream *stream); /* by the peer */

@@ -167,10 +167,10 @@ static bool has_good_characters(struct h2_fields *fields, const nghttp2_nv *fiel
 static void field_keep(struct h2 *h2, struct bytes name, struct bytes value)
 {
     if (h2->header_count == h2->header_capacity)
-        h2->headers = (struct h2_header_place *)h2_grow(h2->mem, h2->headers, &h2->header_capacity,
+        h2->headers = (struct h2_header *)h2_grow(h2->mem, h2->headers, &h2->header_capacity,
             (size_t)h2->header_count + 1, sizeof(*h2->headers));
-    h2->headers[h2->header_count++] = (struct h2_header_place){ h2->header_bytes.used_bytes,
-        (uint32_t)name.size_bytes, (uint32_t)value.size_bytes };
+    h2->headers[h2->header_count++] =
+        (struct h2_header){ { NULL, name.size_bytes }, { NULL, value.size_bytes } };
     uint8_t *at = h2_buffer_add(h2->mem, &h2->header_bytes, name.size_bytes + value.size_bytes);
     memcpy(at, name.base, name.size_bytes);
     memcpy(at + name.size_bytes, value.base, value.size_bytes);
@@ -211,7 +211,9 @@ bool h2_fields_read(struct h2 *h2, struct bytes data, enum h2_block_kind kind, s
     struct block_reader reader = { .block = out, .kind = kind };
     nghttp2_hd_inflater *inflater = h2->fields->inflater;
 
-    *out = (struct h2_block){ .index = h2->header_count, .length_bytes = H2_NO_LENGTH };
+    *out = (struct h2_block){ .index = h2->header_count,
+        .position = h2->header_bytes.used_bytes,
+        .length_bytes = H2_NO_LENGTH };
     for (int flags = 0; (flags & NGHTTP2_HD_INFLATE_FINAL) == 0;) {
         bool is_indexed = data.size_bytes > 0 && (data.base[0] & FIELD_IS_INDEXED) != 0;
         nghttp2_nv field;
@@ -231,8 +233,7 @@ bool h2_fields_read(struct h2 *h2, struct bytes data, enum h2_block_kind kind, s
 
 void h2_fields_drop(struct h2 *h2, const struct h2_block *block)
 {
-    if (block->index < h2->header_count)
-        h2->header_bytes.used_bytes = h2->headers[block->index].position;
+    h2->header_bytes.used_bytes = block->position;
     h2->header_count = block->index;
 }
 

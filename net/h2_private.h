@@ -22,12 +22,6 @@ struct h2_event {
     enum status reason; /* END */
 };
 
-struct h2_header_place { /* in h2->header_bytes: value behind name */
-    uint32_t position;
-    uint32_t name_bytes;
-    uint32_t value_bytes;
-};
-
 /* A piece of a stream's output. */
 struct h2_chunk {
     struct h2_chunk *next;
@@ -120,11 +114,9 @@ struct h2 {
 
     struct h2_event *events;
     uint32_t event_count, event_capacity;
-    struct h2_header_place *headers;
+    struct h2_header *headers; /* their texts stand in header_bytes, one behind the other */
     uint32_t header_count, header_capacity;
     struct h2_buffer header_bytes;
-    struct h2_header *scratch;
-    uint32_t scratch_capacity;
     struct h2_buffer out;
 };
 
@@ -186,7 +178,7 @@ enum h2_block_kind { BLOCK_REQUEST, BLOCK_RESPONSE, BLOCK_TRAILERS };
 
 /* A header block that was read. Its fields are h2->headers from `index` on. */
 struct h2_block {
-    uint32_t index;
+    uint32_t index, position; /* in h2->header_bytes */
     bool is_malformed;
     bool is_too_large;
     bool is_interim;       /* a response with a status of 1xx */

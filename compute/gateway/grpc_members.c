@@ -29,9 +29,8 @@ void grpc_members_note(struct session *session, const struct grpc_op *op)
         session->address, sizeof(session->address), bytes_from_text(grpc_call_peer(op->call)));
     (void)text_copy(session->language, sizeof(session->language),
         op->language == CLIENT_NODE_JS ? BYTES_LITERAL("NODE_JS") /* which says HTTP */
-                                       : grpc_call_metadata(op->call, "x-mq-language"));
-    (void)text_copy(session->version, sizeof(session->version),
-        grpc_call_metadata(op->call, "x-mq-client-version"));
+                                       : bytes_from_text(op->language_text));
+    (void)text_copy(session->version, sizeof(session->version), bytes_from_text(op->version_text));
 }
 
 static struct bytes subscriptions_of(

@@ -560,11 +560,12 @@ static void op_run(struct grpc_op *op)
 }
 
 /* "5.1.2", "5.0.1-rc1", "5.0.1.1": three numbers, and what follows is not looked at. */
-static uint32_t op_version(const struct grpc_op *op)
+static uint32_t op_version(struct grpc_op *op)
 {
     struct bytes text = grpc_call_metadata(op->call, "x-mq-client-version");
     uint32_t parts[3] = { 0 }, count = 0;
 
+    (void)text_copy(op->version_text, sizeof(op->version_text), text);
     for (size_t i = 0; i < text.size_bytes && count < 3; i++) {
         if (text.base[i] == '.')
             count++;
@@ -601,7 +602,7 @@ static void op_confirm(struct grpc_op *op, grpc_op_next next)
     cluster_view_confirm_submit(op->node->view, &op->confirm);
 }
 
-static enum client_language op_language(const struct grpc_op *op)
+static enum client_language op_language(struct grpc_op *op)
 {
     static const struct {
         const char *name;
@@ -611,6 +612,7 @@ static enum client_language op_language(const struct grpc_op *op)
         { "NODE_JS", CLIENT_NODE_JS }, { "HTTP", CLIENT_NODE_JS } /* so it calls itself here */ };
     struct bytes name = grpc_call_metadata(op->call, "x-mq-language");
 
+    (void)text_copy(op->language_text, sizeof(op->language_text), name);
     for (unsigned i = 0; i < ARRAY_COUNT(names) && name.size_bytes > 0; i++) {
         if (bytes_equal_text(name, names[i].name))
             return names[i].language;
@@ -647,14 +649,10 @@ static void op_authenticate(struct grpc_op *op)
                         : text);
             return;
         }
-        if (op->message.size_bytes > 0) {
-            op->message = grpc_call_keep(op->call);
-            if (op->message.base == NULL) {
-                grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the request");
-                return;
-            }
-        }
-        op_confirm(op, op_authenticate);
+        if (grpc_call_keep(op->call, &op->message))
+            op_confirm(op, op_authenticate);
+        else
+            grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the request");
         return;
     }
     op->is_confirmed = false; /* the next negative look-up is another one */

@@ -86,6 +86,7 @@ struct grpc_op {
     char client_id[NAME_BYTES_MAX + 1];
     enum client_language language;
     uint32_t version; /* CLIENT_VERSION(); 0: it names none */
+    char language_text[16], version_text[24]; /* as the client says them, or their beginnings */
     uint64_t begun_ns;
     uint64_t until_ns; /* when it has to be answered */
     bool is_answered;

@@ -108,7 +108,7 @@ static void later_on_message(struct grpc_call *call, struct bytes message, void 
 {
     struct job *job = service_begin(call, message, context);
 
-    job->message = grpc_call_keep(call); /* a copy, with a NUL behind it */
+    cr_assert(grpc_call_keep(call, &job->message)); /* a copy, with a NUL behind it */
     uint64_t ms = strtoull((const char *)job->message.base, NULL, 10);
     env_timer_after_ms(job->g->fixture->env, &job->timer, ms, later_on_timer);
 }
@@ -158,7 +158,7 @@ static void count_on_message(struct grpc_call *call, struct bytes message, void 
     struct job *job = service_begin(call, message, context);
     char *rest;
 
-    job->message = grpc_call_keep(call);
+    cr_assert(grpc_call_keep(call, &job->message));
     job->left = strtoull((const char *)job->message.base, &rest, 10);
     job->each_bytes = (size_t)strtoull(rest, NULL, 10);
     call->on_drain = count_some;
