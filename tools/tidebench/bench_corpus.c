@@ -11,6 +11,8 @@
 #define CORPUS_SEED 20251124u
 #define BATCH_MAX   32
 #define PLACEHOLDER "01ABCDEFABCDEF0000000000000000@@@@"
+#define TOPIC_NUMBER "####"
+#define TOPIC_BYTES  (sizeof(TOPIC_NUMBER) - 1)
 #define GROUP_NAME  "group@@@"
 #define GROUP_BYTES (sizeof(GROUP_NAME) - 1)
 /* A delivery time to be patched: two tags, each with a varint of five bytes. */
@@ -45,21 +47,12 @@ static void corpus_body(struct prng *prng, char *body, size_t size_bytes)
     }
 }
 
-static size_t corpus_find(const uint8_t *base, size_t size_bytes)
+static size_t corpus_find(const uint8_t *base, size_t size_bytes, const char *text)
 {
-    const uint8_t *at =
-        (const uint8_t *)memmem(base, size_bytes, PLACEHOLDER, sizeof(PLACEHOLDER) - 1);
+    const uint8_t *at = (const uint8_t *)memmem(base, size_bytes, text, strlen(text));
 
     ASSERT(at != NULL);
     return (size_t)(at - base);
-}
-
-static size_t corpus_group_step(const uint8_t *id, size_t size_bytes)
-{
-    const uint8_t *at = (const uint8_t *)memmem(id, size_bytes, GROUP_NAME, GROUP_BYTES);
-
-    ASSERT(at != NULL);
-    return (size_t)(at - id);
 }
 
 /* `all`: the bodies, one behind the other; a batch takes this one and those that follow. */
@@ -77,7 +70,8 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
 
     ASSERT(batch >= 1);
     ASSERT(batch <= BATCH_MAX);
-    (void)text_format(name, sizeof(name), "%s", topic);
+    (void)text_format(
+        name, sizeof(name), corpus->topic_count > 0 ? "%s-" TOPIC_NUMBER : "%s", topic);
     resource.name = name;
     born.seconds = 1764000000;
     system.message_id = id;
@@ -110,15 +104,19 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
     corpus->request_bytes[index] = grpc_packed_bytes(&request.base);
     corpus->requests[index] = (uint8_t *)mem_alloc(corpus->mem, corpus->request_bytes[index]);
     grpc_pack(&request.base, corpus->requests[index]);
-    corpus->id_at[index] = corpus_find(corpus->requests[index], corpus->request_bytes[index]);
+    corpus->id_at[index] =
+        corpus_find(corpus->requests[index], corpus->request_bytes[index], PLACEHOLDER);
+    if (corpus->topic_count > 0)
+        corpus->topic_step = corpus->id_at[index] - corpus_find(corpus->requests[index],
+                                                        corpus->id_at[index], TOPIC_NUMBER);
     if (corpus->group_count > 0)
-        corpus->group_step = corpus_group_step(corpus->requests[index] + corpus->id_at[index],
-            corpus->request_bytes[index] - corpus->id_at[index]);
+        corpus->group_step = corpus_find(corpus->requests[index] + corpus->id_at[index],
+            corpus->request_bytes[index] - corpus->id_at[index], GROUP_NAME);
     if (batch > 1) /* messages of one size, one behind the other */
         corpus->id_stride =
             BENCH_ID_BYTES +
             corpus_find(corpus->requests[index] + corpus->id_at[index] + BENCH_ID_BYTES,
-                corpus->request_bytes[index] - corpus->id_at[index] - BENCH_ID_BYTES);
+                corpus->request_bytes[index] - corpus->id_at[index] - BENCH_ID_BYTES, PLACEHOLDER);
     corpus->bodies[index] = (const uint8_t *)memmem(corpus->requests[index],
         corpus->request_bytes[index], all + index * body_bytes, body_bytes);
     ASSERT(corpus->bodies[index] != NULL);
@@ -158,6 +156,8 @@ void bench_corpus_stamp(struct bench_corpus *corpus, uint32_t index, uint64_t se
     for (uint32_t i = 0; i < corpus->batch; i++, id += corpus->id_stride) {
         digits(id + 2, 12, corpus->run);
         digits(id + 14, 20, sequence * corpus->batch + i);
+        if (corpus->topic_count > 0)
+            digits(id - corpus->topic_step, TOPIC_BYTES, sequence % corpus->topic_count);
         if (corpus->group_count > 0)
             digits(id + corpus->group_step, GROUP_BYTES, sequence % corpus->group_count);
     }

@@ -53,6 +53,7 @@ void bench_load_destroy(struct bench_load *load);
 
 #define BENCH_BODIES   1024
 #define BENCH_ID_BYTES 34
+#define BENCH_NUMBERED "%s-%04X" /* the name of one of --topics, or of its group */
 #define BENCH_CODE_OK  20000 /* of the public protocol */
 
 /* The load's messages: 1,024 order events of about one KB of JSON each, made from a fixed seed, so
@@ -66,6 +67,8 @@ struct bench_corpus {
     size_t id_stride;           /* from there to the next message's */
     uint64_t group_count;       /* in, before init: of FIFO messages; 0: they are NORMAL */
     size_t group_step;          /* from a message's id to its message group */
+    uint64_t topic_count;       /* in, before init; 0: one, without a number */
+    size_t topic_step;          /* from the number of a message's topic to its id */
     bool is_delayed;            /* in, before init: its messages have a delivery time */
     size_t due_at;              /* from an id to that */
     uint32_t batch;

@@ -9,21 +9,41 @@
 #define CALL_LIMIT_MS  10000
 #define POLL_SECONDS   5
 #define HIDDEN_SECONDS 60
+#define NAME_BYTES     256
 #define ID_BYTES       64
 #define HANDLE_BYTES   512
 #define CODE_NOTHING   40401
 
 struct received {
     uint32_t count, asked, acked;
+    char topic[NAME_BYTES], group[NAME_BYTES];
     char ids[BATCH_MAX][ID_BYTES];
     char handles[BATCH_MAX][HANDLE_BYTES];
 };
 
+static void name_make(const struct bench_connection *connection, const char *name, char *out)
+{
+    uint64_t count = connection->load->config->topics;
+
+    if (count == 0)
+        (void)text_format(out, NAME_BYTES, "%s", name);
+    else
+        (void)text_format(
+            out, NAME_BYTES, BENCH_NUMBERED, name, (unsigned)(connection->number % count));
+}
+
 static struct received *received_of(struct bench_call *call)
 {
-    if (call->state == NULL)
-        call->state = mem_alloc(call->connection->load->options.env->mem, sizeof(struct received));
-    return (struct received *)call->state;
+    const struct bench_load *load = call->connection->load;
+    struct received *received = (struct received *)call->state;
+
+    if (received != NULL)
+        return received;
+    call->state = received =
+        (struct received *)mem_alloc(load->options.env->mem, sizeof(*received));
+    name_make(call->connection, load->config->topic, received->topic);
+    name_make(call->connection, load->config->group, received->group);
+    return received;
 }
 
 /* ---- acknowledge ---------------------------------------------------------------------------- */
@@ -80,8 +100,8 @@ static void acknowledge(struct bench_call *call)
         entries[i].receipt_handle = received->handles[received->asked];
         list[i] = &entries[i];
     }
-    group.name = (char *)(uintptr_t)load->config->group;
-    topic.name = (char *)(uintptr_t)load->config->topic;
+    group.name = received->group;
+    topic.name = received->topic;
     request.group = &group;
     request.topic = &topic;
     request.entries = list;
@@ -165,8 +185,8 @@ static bool receive_start(struct bench_call *call, uint32_t body)
     (void)body;
     received->count = received->asked = received->acked = 0;
     call->message_count = 0;
-    group.name = (char *)(uintptr_t)load->config->group;
-    topic.name = (char *)(uintptr_t)load->config->topic;
+    group.name = received->group;
+    topic.name = received->topic;
     queue.topic = &topic;
     queue.id = -1;
     filter.type = APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;

@@ -150,6 +150,8 @@ static enum bench_kind kind_of(const struct bench_config *config)
         return BENCH_SEND;
     if (strcmp(config->mode, "receive") == 0)
         return BENCH_RECEIVE;
+    if (config->topics != 0)
+        die("--topics", "goes with --mode send or receive");
     if (strcmp(config->mode, "producer") == 0 && config->connections == 1)
         return BENCH_PRODUCER;
     if (strcmp(config->mode, "nats") != 0)

@@ -1,0 +1,25 @@
+# shellcheck shell=bash
+# What the scripts of this folder share. They set `title`, and source ../e2e/lib.sh through this file.
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+# shellcheck source=cluster-tests/e2e/lib.sh
+. "$root/cluster-tests/e2e/lib.sh"
+passed=0 failed=0 judge=false
+
+give_up() { echo "not ok - ${title:?}: $1"; echo "$passed passed, $((failed + 1)) failed"; exit 1; }
+check() { # name command...
+    local name=$1; shift
+    if "$@"; then passed=$((passed + 1)); echo "ok - $title: $name"; else failed=$((failed + 1)); echo "not ok - $title: $name"; fi
+}
+at_most() { if $judge; then check "$1, at most $3" test "$2" -le "$3"; else echo "# $1"; fi; } # text figure limit
+finish() { echo "$passed passed, $failed failed"; [ "$failed" -eq 0 ]; exit; }
+now_ms() { date +%s%3N; }
+median_of() { printf '%s\n' "$@" | sort -n | sed -n "$(($# / 2 + 1))p"; }
+node_pids() { grep -oE '"pid": *[0-9]+' "${dir:?}/cluster.json" | grep -oE '[0-9]+' | paste -sd,; }
+bench() { # name of its result, then flags
+    local name=$1 usual=(); shift
+    [[ " $* " == *" --warmup "* ]] || usual+=(--warmup 0s)
+    [[ " $* " == *" --seconds "* ]] || usual+=(--seconds 10m)
+    "$root/build/bin/tidebench" --endpoint "$(address compute-1 grpc)" --access-key "$(client accessKey)" --secret-key "$(client secretKey)" \
+        --pids "$(node_pids)" "${usual[@]}" "$@" >"$dir/$name.json"
+}
+figure() { sed -nE "s/.*\"$2\": ([0-9.]+).*/\1/p" "$dir/$1.json"; } # name of a result, key
