@@ -1,20 +1,21 @@
-# Apache RocketMQ 5.5.0 as the peer: one JVM with broker and proxy (local mode, SYNC_FLUSH, 2 GB heap) and a
+# Apache RocketMQ 5.5.1 as the peer: one JVM with broker and proxy (local mode, SYNC_FLUSH, 2 GB heap) and a
 # name server, fetched from Maven Central once per machine. Sourced by run; needs $here.
 peer_cache=${TIDE_PEER_CACHE:-/var/tmp/tidemq-peer}
+peer_classpath=$peer_cache/classpath-5.5.1.txt
 peer_grpc=127.0.0.1:28081
 peer_java=(java --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-exports=java.base/sun.nio.ch=ALL-UNNAMED
     --add-opens=java.base/java.nio=ALL-UNNAMED -XX:+UseG1GC)
 
 peer_fetch() {
     mkdir -p "$peer_cache"
-    [ -s "$peer_cache/classpath.txt" ] ||
-        (cd "$here" && mvn -q -B dependency:build-classpath -Dmdep.outputFile="$peer_cache/classpath.txt") || return 1
+    [ -s "$peer_classpath" ] ||
+        (cd "$here" && mvn -q -B dependency:build-classpath -Dmdep.outputFile="$peer_classpath") || return 1
 }
 
 peer_up() { # directory on the file system that is measured
     local dir=$1 home=$1/peer
     mkdir -p "$home/conf" "$home/logs"
-    peer_java+=("-Drocketmq.home.dir=$home" "-Duser.home=$home" -cp "$(cat "$peer_cache/classpath.txt")")
+    peer_java+=("-Drocketmq.home.dir=$home" "-Duser.home=$home" -cp "$(cat "$peer_classpath")")
     echo "listenPort=29876" >"$home/conf/namesrv.conf"
     cat >"$home/conf/broker.conf" <<C
 brokerClusterName=DefaultCluster

@@ -1,7 +1,7 @@
-# NATS 2.15.2 as the peer: three servers, one JetStream stream with three replicas in files; `default` (a sync every two
+# NATS 2.15.3 as the peer: three servers, one JetStream stream with three replicas in files; `default` (a sync every two
 # minutes) or `always` (a sync before each answer, our durability). Fetched and built once per machine by `go install`.
 # Sourced by run.
-nats_version=v2.15.2
+nats_version=v2.15.3
 nats_port=24222 nats_cluster_port=26222
 nats_pids=""
 
