@@ -36,6 +36,24 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
            (a.size_bytes == 0 || memcmp(a.base, b.base, a.size_bytes) == 0);
 }
 
+/* Takes as long wherever they differ: for what may be a secret. */
+static inline bool bytes_equal_evenly(struct bytes a, struct bytes b)
+{
+    uint64_t difference = 0, x, y;
+    size_t at = 0;
+
+    if (a.size_bytes != b.size_bytes)
+        return false;
+    for (; at + sizeof(x) <= a.size_bytes; at += sizeof(x)) {
+        memcpy(&x, a.base + at, sizeof(x));
+        memcpy(&y, b.base + at, sizeof(y));
+        difference |= x ^ y;
+    }
+    for (; at < a.size_bytes; at++)
+        difference |= (uint64_t)(a.base[at] ^ b.base[at]);
+    return difference == 0;
+}
+
 static inline bool bytes_equal_text(struct bytes a, const char *text)
 {
     return bytes_equal(a, bytes_from_text(text));

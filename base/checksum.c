@@ -5,6 +5,7 @@
 
 #if defined(__x86_64__)
 #include <nmmintrin.h>
+#include <wmmintrin.h>
 #elif defined(__aarch64__)
 #include <arm_acle.h>
 #include <sys/auxv.h>
@@ -62,11 +63,47 @@ uint32_t checksum_crc32c_portable(uint32_t crc, const void *base, size_t size_by
 }
 
 #if defined(__x86_64__)
+#define LANE_BYTES 256u
+#define ONE_LANE   0xB9E02B86 /* x to the power of a lane's bits less 33, by the polynomial */
+#define TWO_LANES  0xDD7E3B0C
+
+/* The instruction takes three cycles, and one can begin in each. So three lanes are summed side by
+ * side, and the sums of the first two are multiplied into their places. */
+__attribute__((target("sse4.2,pclmul"))) static uint32_t crc32c_lanes(
+    uint32_t crc, const uint8_t *at, size_t round_count)
+{
+    const __m128i factors = _mm_set_epi64x(ONE_LANE, TWO_LANES);
+    uint64_t first = ~crc;
+
+    for (; round_count > 0; round_count--, at += 3 * LANE_BYTES) {
+        uint64_t second = 0, third = 0, words[3];
+
+#pragma GCC unroll 8
+        for (size_t i = 0; i < LANE_BYTES; i += sizeof(words[0])) {
+            memcpy(&words[0], at + i, sizeof(words[0]));
+            memcpy(&words[1], at + LANE_BYTES + i, sizeof(words[0]));
+            memcpy(&words[2], at + 2 * LANE_BYTES + i, sizeof(words[0]));
+            first = _mm_crc32_u64(first, words[0]);
+            second = _mm_crc32_u64(second, words[1]);
+            third = _mm_crc32_u64(third, words[2]);
+        }
+        __m128i sums = _mm_set_epi64x((int64_t)second, (int64_t)first);
+        __m128i moved = _mm_xor_si128(
+            _mm_clmulepi64_si128(sums, factors, 0x00), _mm_clmulepi64_si128(sums, factors, 0x11));
+        first = third ^ _mm_crc32_u64(0, (uint64_t)_mm_cvtsi128_si64(moved));
+    }
+    return ~(uint32_t)first;
+}
+
 __attribute__((target("sse4.2"))) static uint32_t crc32c_hardware(
     uint32_t crc, const uint8_t *at, size_t size_bytes)
 {
+    if (size_bytes >= 3 * LANE_BYTES && __builtin_cpu_supports("pclmul")) {
+        crc = crc32c_lanes(crc, at, size_bytes / (3 * LANE_BYTES));
+        at += size_bytes - size_bytes % (3 * LANE_BYTES);
+        size_bytes %= 3 * LANE_BYTES;
+    }
     uint64_t value = ~crc;
-
     for (; size_bytes >= sizeof(uint64_t); size_bytes -= sizeof(uint64_t)) {
         uint64_t word;
 

@@ -1,19 +1,21 @@
-/* Allocation, in three kinds.
+/* Allocation, in two kinds.
  *
  *  - Cells: most allocations of a request are small, short-lived and many. They are cut from slabs
  *    by size class. A slab is one libc allocation; it goes back when its last cell is free and
  *    another slab of its class has a free one. Where a sanitizer looks there are no cells.
  *  - Blocks: each is one libc allocation: padding (aligned blocks only), a header, the caller's
  *    bytes. The headers form a list per owner, so that its memory can be given back in one call.
- *  - Arenas (arena.h): chunks, the newest first; allocation bumps a position in the newest. What is
- *    too big for a normal chunk gets one of its own behind the newest, which stays in use. */
+ *
+ * Cells and the counts belong to the home thread, the one that called mem_init(), and it takes no
+ * lock for them: a locked instruction waits for every write before it, also those that miss the
+ * cache. Other threads get blocks only. What they take or give back waits under the lock until the
+ * home thread next holds it. */
 #include "base/mem.h"
 
 #include <stdlib.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "base/arena.h"
 #include "base/assert.h"
 #include "base/list.h"
 
@@ -37,8 +39,7 @@
 #define FINE_BYTES           256u /* cells up to it: classes 16 bytes apart, above 64 */
 #define FINE_CLASSES         16u
 #define COARSE_BYTES         64u
-#define CHUNK_BYTES_MIN      4096
-#define CHUNK_BYTES_MAX      (64 * 1024)
+#define SPARE_SLABS_MAX      64u
 
 struct mem_cell {
     _Alignas(max_align_t) uint32_t size_bytes;
@@ -74,10 +75,19 @@ _Static_assert(offsetof(struct mem_cell, mark) + 4 == sizeof(struct mem_cell), "
 _Static_assert(sizeof(struct mem_block) <= 48, "small blocks are common");
 _Static_assert(sizeof(struct mem_block) % _Alignof(max_align_t) == 0, "the caller's alignment");
 
+static void away_collect(struct mem *mem);
+
+static bool is_home(const struct mem *mem)
+{
+    return mem->home == __builtin_thread_pointer();
+}
+
 static void mem_lock(struct mem *mem)
 {
     while (__atomic_test_and_set(&mem->lock, __ATOMIC_ACQUIRE)) {
     }
+    if (is_home(mem))
+        away_collect(mem);
 }
 
 static void mem_unlock(struct mem *mem)
@@ -92,28 +102,25 @@ static void fill_slow(UNUSED void *base, UNUSED int pattern, UNUSED size_t size_
 #endif
 }
 
-static void count_locked(struct mem *mem, size_t size_bytes)
+/* On the home thread. Others read `used_bytes`, for the limit. */
+static void count_home(struct mem *mem, int64_t count, int64_t size_bytes)
 {
-    mem->block_count++;
-    mem->used_bytes += size_bytes;
-    mem->peak_bytes = u64_max(mem->peak_bytes, mem->used_bytes);
+    uint64_t used_bytes = mem->used_bytes + (uint64_t)size_bytes;
+
+    mem->block_count += (uint64_t)count;
+    __atomic_store_n(&mem->used_bytes, used_bytes, __ATOMIC_RELAXED);
+    if (size_bytes > 0)
+        mem->peak_bytes = u64_max(mem->peak_bytes, used_bytes);
 }
 
-static void uncount_locked(struct mem *mem, size_t size_bytes)
+static void count_locked(struct mem *mem, int64_t count, int64_t size_bytes)
 {
-    ASSERT(mem->block_count > 0);
-    ASSERT(mem->used_bytes >= size_bytes);
-    mem->block_count--;
-    mem->used_bytes -= size_bytes;
-}
-
-/* A block has changed its size in place. */
-static void recount(struct mem *mem, size_t old_bytes, size_t size_bytes)
-{
-    mem_lock(mem);
-    uncount_locked(mem, old_bytes);
-    count_locked(mem, size_bytes);
-    mem_unlock(mem);
+    if (is_home(mem)) {
+        count_home(mem, count, size_bytes);
+        return;
+    }
+    mem->away_count += count;
+    mem->away_bytes += size_bytes;
 }
 
 static void link_locked(struct mem *mem, struct mem_block *block)
@@ -123,7 +130,7 @@ static void link_locked(struct mem *mem, struct mem_block *block)
     if (mem->head != NULL)
         mem->head->prev = block;
     mem->head = block;
-    count_locked(mem, block->size_bytes);
+    count_locked(mem, 1, (int64_t)block->size_bytes);
 }
 
 static void unlink_locked(struct mem *mem, struct mem_block *block)
@@ -134,7 +141,7 @@ static void unlink_locked(struct mem *mem, struct mem_block *block)
         mem->head = block->next;
     if (block->next != NULL)
         block->next->prev = block->prev;
-    uncount_locked(mem, block->size_bytes);
+    count_locked(mem, -1, -(int64_t)block->size_bytes);
 }
 
 /* ---- cells ----------------------------------------------------------------------------------- */
@@ -171,10 +178,14 @@ static bool slab_has_cell(const struct mem_slab *slab)
 
 static struct mem_slab *slab_new(struct mem_slabs *slabs, uint32_t kind)
 {
-    struct mem_slab *slab = (struct mem_slab *)malloc(SLAB_BYTES);
+    struct mem_slab *slab = slabs->spare;
 
-    if (slab == NULL)
+    if (slab != NULL) {
+        slabs->spare = slab->next;
+        slabs->spare_count--;
+    } else if ((slab = (struct mem_slab *)malloc(SLAB_BYTES)) == NULL) {
         return NULL;
+    }
     *slab = (struct mem_slab){ .kind = kind,
         /* behind a head there must be space for a pointer */
         .cell_bytes = (uint32_t)u64_max(class_bytes(kind), 32),
@@ -186,7 +197,7 @@ static struct mem_slab *slab_new(struct mem_slabs *slabs, uint32_t kind)
 }
 
 /* NULL: libc has no more. The head's mark is the caller's. */
-static struct mem_cell *slab_take_locked(struct mem_slabs *slabs, size_t size_bytes)
+static struct mem_cell *slab_take(struct mem_slabs *slabs, size_t size_bytes)
 {
     uint32_t kind = class_of(size_bytes);
     struct mem_slab *slab = slabs->partial[kind];
@@ -211,7 +222,7 @@ static struct mem_cell *slab_take_locked(struct mem_slabs *slabs, size_t size_by
     return cell;
 }
 
-static void slab_give_locked(struct mem_slabs *slabs, struct mem_cell *cell)
+static void slab_give(struct mem_slabs *slabs, struct mem_cell *cell)
 {
     struct mem_slab *slab = slab_of(cell);
     struct mem_slab **partial = &slabs->partial[slab->kind];
@@ -228,7 +239,13 @@ static void slab_give_locked(struct mem_slabs *slabs, struct mem_cell *cell)
     DL_DELETE2(*partial, slab, partial_prev, partial_next);
     DL_DELETE(slabs->all, slab);
     slabs->count--;
-    free(slab);
+    if (slabs->spare_count == SPARE_SLABS_MAX) {
+        free(slab);
+        return;
+    }
+    slab->next = slabs->spare;
+    slabs->spare = slab;
+    slabs->spare_count++;
 }
 
 static bool is_small(size_t size_bytes)
@@ -253,27 +270,45 @@ static struct mem_cell *cell_of(const struct mem *mem, void *pointer)
 
 static void *cell_new(struct mem *mem, size_t size_bytes, bool zeroed)
 {
-    mem_lock(mem);
-    struct mem_cell *cell = slab_take_locked(&mem->slabs, size_bytes);
-    if (cell != NULL)
-        count_locked(mem, size_bytes);
-    mem_unlock(mem);
+    struct mem_cell *cell = slab_take(&mem->slabs, size_bytes);
+
     if (cell == NULL)
         return NULL;
+    count_home(mem, 1, (int64_t)size_bytes);
     cell->owner = (uint32_t)(uintptr_t)mem;
     cell->mark = CELL_MARK;
-    if (zeroed)
-        memset(cell + 1, 0, size_bytes);
-    return cell + 1;
+    return zeroed ? memset(cell + 1, 0, size_bytes) : cell + 1;
+}
+
+static void cell_give(struct mem *mem, struct mem_cell *cell)
+{
+    count_home(mem, -1, -(int64_t)cell->size_bytes);
+    slab_give(&mem->slabs, cell);
 }
 
 static void cell_free(struct mem *mem, struct mem_cell *cell)
 {
     cell->mark = CELL_MARK_FREED;
+    if (is_home(mem)) {
+        cell_give(mem, cell);
+        return;
+    }
     mem_lock(mem);
-    uncount_locked(mem, cell->size_bytes);
-    slab_give_locked(&mem->slabs, cell);
+    *next_of(cell) = mem->away_cells;
+    mem->away_cells = cell;
     mem_unlock(mem);
+}
+
+static void away_collect(struct mem *mem)
+{
+    count_home(mem, mem->away_count, mem->away_bytes);
+    mem->away_count = mem->away_bytes = 0;
+    while (mem->away_cells != NULL) {
+        struct mem_cell *cell = mem->away_cells;
+
+        mem->away_cells = *next_of(cell);
+        cell_give(mem, cell);
+    }
 }
 
 /* In place if the cell is large enough. */
@@ -281,9 +316,9 @@ static void *cell_realloc(struct mem *mem, struct mem_cell *cell, size_t size_by
 {
     size_t kept_bytes = (size_t)u64_min(cell->size_bytes, size_bytes);
 
-    if (is_small(size_bytes) &&
+    if (is_home(mem) && is_small(size_bytes) &&
         size_bytes <= class_bytes(class_of(cell->size_bytes)) - sizeof(*cell)) {
-        recount(mem, cell->size_bytes, size_bytes);
+        count_home(mem, 0, (int64_t)size_bytes - cell->size_bytes);
         cell->size_bytes = (uint32_t)size_bytes;
         return cell + 1;
     }
@@ -388,8 +423,6 @@ static void *block_new(struct mem *mem, size_t size_bytes, size_t padding_bytes,
 {
     if (size_bytes > BLOCK_BYTES_MAX)
         return NULL;
-    if (padding_bytes == 0 && is_small(size_bytes))
-        return cell_new(mem, size_bytes, zeroed);
     size_t capacity = size_bytes;
     uint32_t kind = padding_bytes == 0 ? kept_class(size_bytes, &capacity) : 0;
     if (kind > 0) {
@@ -418,6 +451,12 @@ static void *block_new(struct mem *mem, size_t size_bytes, size_t padding_bytes,
     return block + 1;
 }
 
+static void *any_new(struct mem *mem, size_t size_bytes, bool zeroed)
+{
+    return is_small(size_bytes) && is_home(mem) ? cell_new(mem, size_bytes, zeroed)
+                                                : block_new(mem, size_bytes, 0, zeroed);
+}
+
 static void block_release(struct mem_block *block)
 {
     void *raw = (uint8_t *)block - block->padding_bytes;
@@ -429,11 +468,19 @@ static void block_release(struct mem_block *block)
 
 void mem_init(struct mem *mem, uint64_t limit_bytes)
 {
-    *mem = (struct mem){ .limit_bytes = limit_bytes };
+    *mem = (struct mem){ .limit_bytes = limit_bytes, .home = __builtin_thread_pointer() };
+}
+
+void mem_settle(struct mem *mem)
+{
+    ASSERT(is_home(mem));
+    mem_lock(mem);
+    mem_unlock(mem);
 }
 
 void mem_deinit(struct mem *mem)
 {
+    away_collect(mem);
     if (mem->block_count != 0)
         (void)fprintf(stderr,
             "mem: %llu blocks left, %llu bytes, the newest large one has %zu bytes\n",
@@ -449,6 +496,7 @@ void mem_release_all(struct mem *mem)
 {
     struct mem_block *block = mem->head;
 
+    away_collect(mem);
     while (block != NULL) {
         struct mem_block *next = block->next;
 
@@ -467,6 +515,12 @@ void mem_release_all(struct mem *mem)
         DL_DELETE(mem->slabs.all, slab);
         free(slab);
     }
+    while (mem->slabs.spare != NULL) {
+        struct mem_slab *slab = mem->slabs.spare;
+
+        mem->slabs.spare = slab->next;
+        free(slab);
+    }
     mem->slabs = (struct mem_slabs){ 0 };
     mem->head = NULL;
     mem->block_count = 0;
@@ -475,7 +529,7 @@ void mem_release_all(struct mem *mem)
 
 void *mem_alloc(struct mem *mem, size_t size_bytes)
 {
-    void *pointer = block_new(mem, size_bytes, 0, true);
+    void *pointer = any_new(mem, size_bytes, true);
 
     if (pointer == NULL)
         out_of_memory(mem, size_bytes);
@@ -489,7 +543,7 @@ void *mem_try_alloc(struct mem *mem, size_t size_bytes)
 
     if (limit_bytes != 0 && (used_bytes > limit_bytes || size_bytes > limit_bytes - used_bytes))
         return NULL;
-    void *pointer = block_new(mem, size_bytes, 0, false);
+    void *pointer = any_new(mem, size_bytes, false);
     if (pointer != NULL)
         fill_slow(pointer, FILL_NEW, size_bytes);
     return pointer;
@@ -526,7 +580,9 @@ void *mem_realloc(struct mem *mem, void *pointer, size_t size_bytes)
         old_bytes = block->size_bytes;
         uint32_t kind = kept_class(size_bytes, &capacity);
         if (kind > 0 && kind == block->kept_class) {
-            recount(mem, old_bytes, size_bytes);
+            mem_lock(mem);
+            count_locked(mem, 0, (int64_t)size_bytes - (int64_t)old_bytes);
+            mem_unlock(mem);
             block->size_bytes = size_bytes;
             return pointer;
         }
@@ -537,7 +593,7 @@ void *mem_realloc(struct mem *mem, void *pointer, size_t size_bytes)
             return block + 1;
         }
     }
-    void *moved = block_new(mem, size_bytes, 0, false);
+    void *moved = any_new(mem, size_bytes, false);
     if (moved == NULL)
         out_of_memory(mem, size_bytes);
     if (pointer != NULL)
@@ -599,114 +655,4 @@ char *mem_copy_text(struct mem *mem, const char *text)
 
     memcpy(copy, text, size_bytes);
     return copy;
-}
-
-/* ---- arenas ---------------------------------------------------------------------------------- */
-
-struct arena_chunk {
-    _Alignas(max_align_t) struct arena_chunk *next;
-    size_t size_bytes;
-    size_t used_bytes;
-};
-
-static struct arena_chunk *chunk_for(struct arena *arena, size_t size_bytes)
-{
-    struct arena_chunk *newest = arena->chunks;
-
-    if (newest != NULL && size_bytes <= newest->size_bytes - newest->used_bytes)
-        return newest;
-    size_t wanted_bytes = newest == NULL ? CHUNK_BYTES_MIN : newest->size_bytes * 2;
-    if (wanted_bytes > CHUNK_BYTES_MAX)
-        wanted_bytes = CHUNK_BYTES_MAX;
-    bool is_big = size_bytes > wanted_bytes;
-    if (is_big)
-        wanted_bytes = size_bytes;
-    struct arena_chunk *chunk =
-        (struct arena_chunk *)mem_try_alloc(arena->mem, sizeof(*chunk) + wanted_bytes);
-    if (chunk == NULL)
-        return NULL;
-    *chunk = (struct arena_chunk){ .size_bytes = wanted_bytes };
-    if (is_big && newest != NULL) {
-        chunk->next = newest->next;
-        newest->next = chunk;
-    } else {
-        chunk->next = newest;
-        arena->chunks = chunk;
-    }
-    return chunk;
-}
-
-static void *chunk_take(struct arena *arena, struct arena_chunk *chunk, size_t taken_bytes)
-{
-    uint8_t *pointer = (uint8_t *)(chunk + 1) + chunk->used_bytes;
-
-    chunk->used_bytes += taken_bytes;
-    arena->used_bytes += taken_bytes;
-    return pointer;
-}
-
-/* Not inlined: what is left of mem_arena_take() needs no registers saved. */
-__attribute__((noinline)) static void *arena_take_any(
-    struct arena *arena, size_t size_bytes, bool zeroed)
-{
-    size_t left_bytes =
-        arena->limit_bytes > arena->used_bytes ? arena->limit_bytes - arena->used_bytes : 0;
-
-    if (size_bytes > left_bytes || size_bytes > SIZE_MAX / 2)
-        return NULL;
-    size_t taken_bytes =
-        (size_t)u64_align_up(size_bytes == 0 ? 1 : size_bytes, _Alignof(max_align_t));
-    struct arena_chunk *chunk = chunk_for(arena, taken_bytes);
-    if (chunk == NULL)
-        return NULL;
-    ASSERT(taken_bytes <= chunk->size_bytes - chunk->used_bytes);
-    void *pointer = chunk_take(arena, chunk, taken_bytes);
-    return zeroed ? memset(pointer, 0, size_bytes) : pointer;
-}
-
-void *mem_arena_take(struct arena *arena, size_t size_bytes, bool zeroed)
-{
-    struct arena_chunk *newest = arena->chunks;
-    size_t taken_bytes = ((size_bytes - 1) | (_Alignof(max_align_t) - 1)) + 1;
-
-    /* A size of 0 is none here, and an absurd one is refused there. */
-    if (zeroed || newest == NULL || taken_bytes - 1 >= newest->size_bytes - newest->used_bytes ||
-        arena->used_bytes + size_bytes > arena->limit_bytes)
-        return arena_take_any(arena, size_bytes, zeroed);
-    return chunk_take(arena, newest, taken_bytes);
-}
-
-void mem_arena_release(struct arena *arena, size_t kept_bytes)
-{
-    struct arena_chunk *chunk = arena->chunks;
-    struct arena_chunk *kept = NULL;
-
-    while (chunk != NULL) {
-        struct arena_chunk *next = chunk->next;
-
-        if (kept == NULL && chunk->size_bytes <= kept_bytes) {
-            fill_slow(chunk + 1, FILL_FREED, chunk->used_bytes);
-            chunk->used_bytes = 0;
-            chunk->next = NULL;
-            kept = chunk;
-        } else {
-            mem_free(arena->mem, chunk);
-        }
-        chunk = next;
-    }
-    arena->chunks = kept;
-    arena->used_bytes = 0;
-}
-
-struct bytes mem_arena_copy(struct arena *arena, struct bytes bytes)
-{
-    if (bytes.size_bytes == SIZE_MAX)
-        return BYTES_NONE;
-    uint8_t *copy = (uint8_t *)mem_arena_take(arena, bytes.size_bytes + 1, false);
-    if (copy == NULL)
-        return BYTES_NONE;
-    copy[bytes.size_bytes] = 0;
-    if (bytes.size_bytes > 0)
-        memcpy(copy, bytes.base, bytes.size_bytes);
-    return bytes_make(copy, bytes.size_bytes);
 }

@@ -11,10 +11,12 @@
 
 struct mem_slabs {
     struct mem_slab *all;
-    uint32_t count;
+    struct mem_slab *spare; /* empty, of no class */
+    uint32_t count, spare_count;
     struct mem_slab *partial[MEM_SLAB_CLASSES]; /* with free cells */
 };
 
+/* The counts lack what other threads than the one of mem_init() did last: see mem_settle(). */
 struct mem {
     uint64_t used_bytes;
     uint64_t peak_bytes;
@@ -22,8 +24,13 @@ struct mem {
     uint64_t limit_bytes; /* 0: none; above it mem_try_alloc() says no */
 
     /* private */
-    struct mem_block *head;
+    const void *home; /* the thread */
     struct mem_slabs slabs;
+
+    /* private, under the lock */
+    int64_t away_count, away_bytes; /* of other threads: not in the counts yet */
+    struct mem_cell *away_cells;    /* that they have freed */
+    struct mem_block *head;
     struct mem_block *kept[MEM_KEPT_LISTS]; /* freed large blocks, by size class */
     uint64_t kept_bytes;
     uint32_t kept_hand; /* the class that gives way next */
@@ -31,6 +38,9 @@ struct mem {
 };
 
 void mem_init(struct mem *mem, uint64_t limit_bytes);
+
+/* Brings the counts up to date, as every larger allocation of this thread does. */
+void mem_settle(struct mem *mem);
 
 /* Asserts that nothing is left: a leak is a mistake of ours. */
 void mem_deinit(struct mem *mem);

@@ -110,11 +110,11 @@ static uint64_t proof_hash(const struct access *access, const struct access_requ
 
 static bool proof_is(const struct access_proof *proof, const struct access_request *request)
 {
-    return proof->authorization_bytes == request->authorization.size_bytes &&
-           proof->date_bytes == request->date_time.size_bytes &&
-           hmac_equal(proof->text, request->authorization.base, proof->authorization_bytes) &&
-           hmac_equal(proof->text + proof->authorization_bytes, request->date_time.base,
-               proof->date_bytes);
+    return bytes_equal_evenly(
+               bytes_make(proof->text, proof->authorization_bytes), request->authorization) &&
+           bytes_equal_evenly(
+               bytes_make(proof->text + proof->authorization_bytes, proof->date_bytes),
+               request->date_time);
 }
 
 static void proof_keep(struct access_proof *proof, const struct access_request *request,

@@ -27,6 +27,7 @@
 /* What this layer looks at in a request's headers. */
 struct request_headers {
     struct bytes method, path, content_type, te, timeout, encoding;
+    struct bytes metadata[GRPC_METADATA_MAX];
 };
 
 static void state_fail(struct grpc_call_state *state, enum grpc_code code, const char *text);
@@ -48,6 +49,7 @@ static struct grpc_call_state *state_take(struct grpc_server *server)
 
         server->spare = state->next;
         server->spare_count--;
+        prefetch(server->spare, sizeof(*state));
         *state = (struct grpc_call_state){ .arena = arena };
     } else {
         state = (struct grpc_call_state *)mem_alloc(server->mem, sizeof(*state));
@@ -79,8 +81,8 @@ static void state_empty(struct grpc_server *server, struct grpc_call_state *stat
     mem_free(server->mem, state->owned);
     state->owned = NULL;
     state->message = BYTES_NONE;
-    state->headers = NULL;
-    state->header_count = 0;
+    grpc_metadata_drop(server->mem, state->metadata);
+    state->metadata = NULL;
     arena_deinit(&state->arena);
 }
 
@@ -461,38 +463,12 @@ static void state_dispatch(struct grpc_call_state *state)
     if (state->is_passing)
         state->message.base = NULL; /* its size is still accounted for */
     state->is_passing = false;
-    if (state->are_headers_passing)
-        state->header_count = 0;
-    state->are_headers_passing = false;
-}
-
-/* Names and values into the call's arena, one piece as they are. */
-static bool state_keep_headers(struct grpc_call_state *state)
-{
-    const struct h2_header *from = state->headers;
-    unsigned count = state->header_count;
-    struct h2_header *to = (struct h2_header *)arena_space(&state->arena, state->header_bytes);
-
-    if (to == NULL)
-        return false;
-    uint8_t *text = (uint8_t *)(to + count);
-    memcpy(text, from[0].name.base, state->header_bytes - count * sizeof(*to));
-    for (unsigned i = 0; i < count; i++) {
-        to[i].name = bytes_make(text, from[i].name.size_bytes);
-        to[i].value = bytes_make(text + from[i].name.size_bytes, from[i].value.size_bytes);
-        text += from[i].name.size_bytes + from[i].value.size_bytes;
-    }
-    state->headers = to;
-    state->are_headers_passing = false;
-    return true;
 }
 
 bool grpc_call_keep(struct grpc_call *call, struct bytes *message)
 {
     struct grpc_call_state *state = state_of(call);
 
-    if (state->are_headers_passing && !state_keep_headers(state))
-        return false;
     if (state->is_passing) {
         struct bytes copy = arena_copy(&state->arena, state->message);
 
@@ -655,7 +631,21 @@ static void call_on_body(
 
 /* ---- begin and end -------------------------------------------------------------------------- */
 
-static struct request_headers request_read(const struct h2_header *headers, unsigned count)
+/* Of two with one name, the first. */
+static void request_note(
+    const struct grpc_server *server, struct request_headers *request, const struct h2_header *header)
+{
+    for (unsigned i = 0; i < server->options.metadata_count; i++) {
+        if (request->metadata[i].base == NULL &&
+            bytes_equal(header->name, server->options.metadata[i])) {
+            request->metadata[i] = header->value;
+            return;
+        }
+    }
+}
+
+static struct request_headers request_read(
+    const struct grpc_server *server, const struct h2_header *headers, unsigned count)
 {
     struct request_headers request = { 0 };
 
@@ -674,6 +664,7 @@ static struct request_headers request_read(const struct h2_header *headers, unsi
             request.timeout = headers[i].value;
         else if (bytes_equal(name, BYTES_LITERAL("grpc-encoding")))
             request.encoding = headers[i].value;
+        request_note(server, &request, &headers[i]);
     }
     return request;
 }
@@ -734,27 +725,12 @@ static enum status state_set_deadline(struct grpc_call_state *state, struct byte
     return STATUS_OK;
 }
 
-/* Most requests come whole, and their handlers read the headers at once: nothing is copied. */
-static bool state_take_headers(
-    struct grpc_call_state *state, const struct h2_header *headers, unsigned count)
-{
-    const struct bytes last = headers[count - 1].value;
-
-    state->headers = headers;
-    state->header_count = count;
-    state->header_bytes =
-        count * sizeof(*headers) + (size_t)(last.base - headers[0].name.base) + last.size_bytes;
-    state->are_headers_passing = true;
-    return (state->call.method->kind != GRPC_BIDI && h2_stream_is_whole(state->stream)) ||
-           state_keep_headers(state);
-}
-
 static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
     const struct h2_header *headers, unsigned header_count, bool is_end, void *context)
 {
     struct grpc_session *session = (struct grpc_session *)context;
     struct grpc_server *server = session->server;
-    struct request_headers request = request_read(headers, header_count);
+    struct request_headers request = request_read(server, headers, header_count);
     const struct grpc_method *method = request_check(session, stream, &request);
 
     if (method == NULL)
@@ -768,10 +744,13 @@ static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
     h2_stream_set_context(stream, state);
     DL_APPEND(session->calls, state);
     session->call_count++;
-    if (!state_take_headers(state, headers, header_count)) {
+    state->metadata = grpc_metadata_take(
+        server->mem, &session->metadata, request.metadata, server->options.metadata_count);
+    if (state->metadata == NULL) {
         state_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the headers");
         return;
     }
+    state->header_bytes = state->metadata->size_bytes;
     if (state_set_deadline(state, request.timeout) != STATUS_OK) {
         state_fail(state, GRPC_INVALID_ARGUMENT, "grpc-timeout: 1 to 8 digits and a unit");
         return;
@@ -805,6 +784,7 @@ static void call_on_end(
         session->idle_since_ns = env_now_ns(session->env);
     grpc_reader_deinit(&state->reader);
     mem_free(server->mem, state->owned);
+    grpc_metadata_drop(server->mem, state->metadata);
     admit_close(state);
     state_release(server, state);
 }
@@ -827,16 +807,16 @@ const struct h2_handlers grpc_call_handlers = {
 
 /* ---- what a handler may ask ----------------------------------------------------------------- */
 
-struct bytes grpc_call_metadata(const struct grpc_call *call, const char *name)
+struct bytes grpc_call_metadata(const struct grpc_call *call, unsigned index)
 {
-    const struct grpc_call_state *state = state_of(call);
-    struct bytes wanted = bytes_from_text(name);
+    ASSERT(index < GRPC_METADATA_MAX);
+    return state_of(call)->metadata->values[index];
+}
 
-    for (unsigned i = 0; i < state->header_count; i++) {
-        if (bytes_equal(state->headers[i].name, wanted))
-            return state->headers[i].value;
-    }
-    return BYTES_NONE;
+void grpc_call_prefetch(const struct grpc_call *call)
+{
+    prefetch(state_of(call), sizeof(struct grpc_call_state));
+    h2_stream_prefetch(state_of(call)->stream);
 }
 
 const char *grpc_call_peer(const struct grpc_call *call)

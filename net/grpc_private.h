@@ -5,6 +5,7 @@
 #pragma once
 
 #include "net/grpc.h"
+#include "net/grpc_metadata.h"
 #include "net/grpc_server.h"
 #include "net/h2.h"
 
@@ -20,8 +21,7 @@ struct grpc_call_state {
     struct arena arena;
     struct grpc_reader reader;
     struct env_timer deadline;
-    const struct h2_header *headers; /* in the arena, unless they are passing */
-    unsigned header_count;
+    struct grpc_metadata *metadata; /* a reference */
     struct bytes message; /* UNARY, SERVER_STREAM: the one */
     uint8_t *owned;       /* what `message` may point into, if not into the arena */
     size_t header_bytes;
@@ -34,7 +34,6 @@ struct grpc_call_state {
     bool is_gzip;
     bool is_last;    /* nothing follows what is read now */
     bool is_passing; /* `message` stands in what is read now */
-    bool are_headers_passing; /* the same */
     bool has_message;
     bool is_dispatched; /* the handler knows the call */
     bool is_headed;     /* response headers are on their way */
@@ -55,6 +54,7 @@ struct grpc_session {
     void (*closed)(void *context);
     void *closed_context;
     struct grpc_call_state *calls, *waiting;
+    struct grpc_metadata *metadata; /* of its newest call */
     struct grpc_arrival *arrivals; /* by ping; those of the next one last */
     uint64_t ping;                 /* the newest that was sent */
     uint32_t call_count;

@@ -343,6 +343,7 @@ static void session_on_close(UNUSED struct conn *conn, UNUSED enum status reason
     ASSERT(session->calls == NULL);
     ASSERT(session->held_bytes == 0);
     ASSERT(session->waiting == NULL);
+    grpc_metadata_drop(server->mem, session->metadata);
     session->conn = NULL;
     session_count_backlog(session, 0);
     DL_DELETE(server->sessions, session);
@@ -404,6 +405,7 @@ struct grpc_server *grpc_server_create(const struct grpc_server_options *options
     if (server->options.idle_ms == 0)
         server->options.idle_ms = IDLE_MS;
     ASSERT(server->options.message_bytes_max <= server->options.connection_bytes_max);
+    ASSERT(options->metadata_count <= GRPC_METADATA_MAX);
     server->paths = (struct bytes *)mem_alloc(mem, options->method_count * sizeof(*server->paths));
     for (unsigned i = 0; i < options->method_count; i++)
         server->paths[i] = bytes_from_text(options->methods[i].path);

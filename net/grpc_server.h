@@ -57,8 +57,10 @@ struct grpc_call {
     struct grpc_session *session;
 };
 
-/* Value of a request header, or empty. BIDI: at any time; else in on_message, or once kept. */
-struct bytes grpc_call_metadata(const struct grpc_call *call, const char *name);
+/* The value of the request header with that index in the server's `metadata`; base NULL: none. */
+struct bytes grpc_call_metadata(const struct grpc_call *call, unsigned index);
+/* It is answered soon: see base/prefetch.h. */
+void grpc_call_prefetch(const struct grpc_call *call);
 /* Text form of the peer's address, "127.0.0.1:51234". */
 const char *grpc_call_peer(const struct grpc_call *call);
 bool grpc_call_is_secure(const struct grpc_call *call); /* TLS */
@@ -82,7 +84,7 @@ MUST_USE bool grpc_call_send_all(struct grpc_call *call,
 /* False while more than 1 MiB waits on the stream or 4 MiB on its connection: a streaming handler
  * then waits for on_drain. */
 bool grpc_call_is_writable(const struct grpc_call *call);
-/* From inside on_message: headers and message stay until on_end. False: there is no memory. */
+/* From inside on_message: the message stays until on_end. False: there is no memory. */
 MUST_USE bool grpc_call_keep(struct grpc_call *call, struct bytes *message);
 /* Trailers. `text` may be NULL; it is percent-encoded. */
 void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *text);
@@ -110,6 +112,8 @@ struct grpc_server_options {
     struct env *env;
     const struct grpc_method *methods; /* borrowed, static */
     unsigned method_count;
+    const struct bytes *metadata; /* borrowed, static: names of the headers that handlers ask for */
+    unsigned metadata_count;
     void *context;               /* given to the methods */
     size_t message_bytes_max;    /* 0: 16 MiB + 64 KiB */
     size_t connection_bytes_max; /* what one connection may hold in requests; 0: 64 MiB */

@@ -8,6 +8,7 @@
  * then on_stream_end follows, as the last event of it. A closed stream takes no more bytes; what
  * the handler still does with it is ignored. */
 #include "base/assert.h"
+#include "base/prefetch.h"
 #include "net/h2_private.h"
 
 #define STREAMS_LIMIT       1024
@@ -120,9 +121,9 @@ int32_t h2_stream_id(const struct h2_stream *stream)
     return (int32_t)stream->id;
 }
 
-bool h2_stream_is_whole(const struct h2_stream *stream)
+void h2_stream_prefetch(const struct h2_stream *stream)
 {
-    return stream->is_remote_ended;
+    prefetch(stream, sizeof(*stream));
 }
 
 bool h2_stream_is_reset(const struct h2_stream *stream)

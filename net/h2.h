@@ -93,6 +93,5 @@ struct h2_stream *h2_request(
 void h2_stream_set_context(struct h2_stream *stream, void *context);
 void *h2_stream_context(const struct h2_stream *stream);
 int32_t h2_stream_id(const struct h2_stream *stream);
-/* In on_headers: the end of its body has come with them. Then they stay until that is handled. */
-bool h2_stream_is_whole(const struct h2_stream *stream);
+void h2_stream_prefetch(const struct h2_stream *stream);
 bool h2_stream_is_reset(const struct h2_stream *stream); /* by the peer */

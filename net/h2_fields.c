@@ -1,4 +1,8 @@
-/* Header blocks: nghttp2's HPACK both ways, and what RFC 9113, section 8 asks of the fields. */
+/* Header blocks: nghttp2's HPACK both ways, and what RFC 9113, section 8 asks of the fields.
+ *
+ * A connection's blocks are nearly all alike, so most fields go round the library's coder. One that
+ * is in a table is looked up there. A literal that neither changes nor needs the dynamic table
+ * means the same each time: the first few of a block are remembered with their bytes. */
 #include <nghttp2/nghttp2.h>
 
 #include "base/assert.h"
@@ -8,19 +12,17 @@
 #define FIELD_COST_BYTES 32 /* RFC 9113, 6.5.2 */
 #define FIELD_IS_INDEXED 0x80
 #define LENGTH_DIGITS    18
-#define KNOWN_BLOCKS     2 /* an answer's headers and its trailers */
-#define KNOWN_FIELDS     2
-#define KNOWN_TEXT_BYTES 48
+#define INDEX_SHORT_MAX  126 /* that fits into a field's first byte */
+#define STATIC_FIELDS    61
+#define LITERALS_KEPT    8
+#define LITERAL_BYTES    400 /* its bytes and its text */
+#define HINTS            64
 
 enum field_seen { METHOD = 1, SCHEME = 2, PATH = 4, AUTHORITY = 8, STATUS = 16, REGULAR = 32 };
 
-/* A block of indexes alone leaves the table as it is: until another block changes that, the same
- * fields are the same bytes. */
-struct known_block {
-    uint8_t count; /* 0: none */
-    uint8_t indexes[KNOWN_FIELDS];
-    uint8_t sizes[KNOWN_FIELDS][2];
-    uint8_t text[KNOWN_TEXT_BYTES];
+struct literal {
+    struct bytes coded;
+    struct h2_header field;
 };
 
 struct h2_fields {
@@ -28,8 +30,12 @@ struct h2_fields {
     nghttp2_hd_inflater *inflater;
     nghttp2_hd_deflater *deflater;
     bool has_bad_field; /* the peer's table may hold one */
-    uint8_t known_next;
-    struct known_block known[KNOWN_BLOCKS];
+    bool is_resized;    /* the next block that is written has to say so */
+    struct literal *read[LITERALS_KEPT], *written[LITERALS_KEPT];
+    /* Where a field was last: its static index; else its dynamic one less `added_count` then. */
+    uint32_t hints[HINTS];
+    bool is_dynamic[HINTS];
+    uint32_t added_count; /* to the table of what is written */
 };
 
 /* ---- memory ---------------------------------------------------------------------------------- */
@@ -80,7 +86,54 @@ void h2_fields_destroy(struct h2_fields *fields)
         nghttp2_hd_inflate_del(fields->inflater);
     if (fields->deflater != NULL)
         nghttp2_hd_deflate_del(fields->deflater);
-    mem_free((struct mem *)fields->mem.mem_user_data, fields);
+    struct mem *mem = (struct mem *)fields->mem.mem_user_data;
+    for (unsigned i = 0; i < LITERALS_KEPT; i++) {
+        mem_free(mem, fields->read[i]);
+        mem_free(mem, fields->written[i]);
+    }
+    mem_free(mem, fields);
+}
+
+/* ---- fields as bytes (RFC 7541, section 6) --------------------------------------------------- */
+
+static bool is_size_update(uint8_t first)
+{
+    return (first & 0xE0) == 0x20;
+}
+
+static bool is_added_to_table(uint8_t first)
+{
+    return (first & 0xC0) == 0x40;
+}
+
+/* A literal that is not added to the table, with a name of its own or of the static table. */
+static bool is_plain_literal(struct bytes coded)
+{
+    return coded.size_bytes > 1 && coded.base[0] < 0x20 &&
+           ((coded.base[0] & 0x0F) < 0x0F || coded.base[1] <= STATIC_FIELDS - 0x0F);
+}
+
+static struct h2_header header_of(const nghttp2_nv *field)
+{
+    return (struct h2_header){ { field->name, field->namelen }, { field->value, field->valuelen } };
+}
+
+static void literal_keep(
+    struct mem *mem, struct literal **place, struct bytes coded, struct h2_header field)
+{
+    struct bytes parts[3] = { coded, field.name, field.value };
+    size_t size_bytes = coded.size_bytes + field.name.size_bytes + field.value.size_bytes;
+
+    if (size_bytes > LITERAL_BYTES)
+        return;
+    *place = (struct literal *)mem_realloc(mem, *place, sizeof(**place) + size_bytes);
+    uint8_t *at = (uint8_t *)(*place + 1);
+    for (unsigned i = 0; i < ARRAY_COUNT(parts); at += parts[i++].size_bytes) {
+        if (parts[i].size_bytes > 0)
+            memcpy(at, parts[i].base, parts[i].size_bytes);
+        parts[i].base = at;
+    }
+    **place = (struct literal){ parts[0], { parts[1], parts[2] } };
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -91,6 +144,7 @@ struct block_reader {
     unsigned seen;
     bool is_connect;
     size_t list_bytes;
+    unsigned literal_count; /* plain ones */
 };
 
 static unsigned pseudo_field(struct bytes name)
@@ -152,13 +206,13 @@ static bool take_regular(struct block_reader *reader, struct bytes name, struct 
            !bytes_equal(name, BYTES_LITERAL("upgrade"));
 }
 
-/* The characters of a field that comes from the table were looked at when it was put there. */
-static bool has_good_characters(struct h2_fields *fields, const nghttp2_nv *field, bool is_indexed)
+/* `is_known`: it comes from a table or was remembered, and was looked at when it was put there. */
+static bool has_good_characters(struct h2_fields *fields, struct h2_header field, bool is_known)
 {
-    if (is_indexed && !fields->has_bad_field)
+    if (is_known && !fields->has_bad_field)
         return true;
-    if (nghttp2_check_header_name(field->name, field->namelen) != 0 &&
-        nghttp2_check_header_value_rfc9113(field->value, field->valuelen) != 0)
+    if (nghttp2_check_header_name(field.name.base, field.name.size_bytes) != 0 &&
+        nghttp2_check_header_value_rfc9113(field.value.base, field.value.size_bytes) != 0)
         return true;
     fields->has_bad_field = true;
     return false;
@@ -177,17 +231,16 @@ static void field_keep(struct h2 *h2, struct bytes name, struct bytes value)
 }
 
 static void field_take(
-    struct h2 *h2, struct block_reader *reader, const nghttp2_nv *field, bool is_indexed)
+    struct h2 *h2, struct block_reader *reader, struct h2_header field, bool is_known)
 {
-    struct bytes name = bytes_make(field->name, field->namelen);
-    struct bytes value = bytes_make(field->value, field->valuelen);
+    struct bytes name = field.name, value = field.value;
     struct h2_block *block = reader->block;
 
     reader->list_bytes += name.size_bytes + value.size_bytes + FIELD_COST_BYTES;
     block->is_too_large = reader->list_bytes > H2_HEADER_LIST_BYTES_MAX;
-    if (block->is_too_large && is_indexed)
+    if (block->is_too_large && is_known)
         return; /* one byte may stand for 4 KiB: it must cost no more than that byte */
-    if (!has_good_characters(h2->fields, field, is_indexed) ||
+    if (!has_good_characters(h2->fields, field, is_known) ||
         !(name.base[0] == ':' ? take_pseudo : take_regular)(reader, name, value))
         block->is_malformed = true;
     else if (!block->is_too_large)
@@ -205,6 +258,29 @@ static bool is_complete(const struct block_reader *reader)
     return (pseudo | AUTHORITY) == (METHOD | SCHEME | PATH | AUTHORITY);
 }
 
+/* The next field, if it needs no decoding. The result is its size in the block, or 0. */
+static size_t known_read(struct h2 *h2, struct block_reader *reader, struct bytes data)
+{
+    size_t index = data.base[0] & (FIELD_IS_INDEXED - 1);
+
+    if ((data.base[0] & FIELD_IS_INDEXED) != 0 && index <= INDEX_SHORT_MAX) {
+        const nghttp2_nv *field = nghttp2_hd_inflate_get_table_entry(h2->fields->inflater, index);
+
+        if (field != NULL)
+            field_take(h2, reader, header_of(field), true);
+        return field != NULL;
+    }
+    const struct literal *literal =
+        reader->literal_count < LITERALS_KEPT ? h2->fields->read[reader->literal_count] : NULL;
+    if (literal == NULL || literal->coded.size_bytes > data.size_bytes ||
+        literal->coded.base[0] != data.base[0] ||
+        !bytes_equal_evenly(literal->coded, bytes_make(data.base, literal->coded.size_bytes)))
+        return 0;
+    reader->literal_count++;
+    field_take(h2, reader, literal->field, true);
+    return literal->coded.size_bytes;
+}
+
 /* To its end whatever is wrong with it: the table is the whole connection's. */
 bool h2_fields_read(struct h2 *h2, struct bytes data, enum h2_block_kind kind, struct h2_block *out)
 {
@@ -215,16 +291,27 @@ bool h2_fields_read(struct h2 *h2, struct bytes data, enum h2_block_kind kind, s
         .position = h2->header_bytes.used_bytes,
         .length_bytes = H2_NO_LENGTH };
     for (int flags = 0; (flags & NGHTTP2_HD_INFLATE_FINAL) == 0;) {
-        bool is_indexed = data.size_bytes > 0 && (data.base[0] & FIELD_IS_INDEXED) != 0;
+        size_t known_bytes = data.size_bytes == 0 ? 0 : known_read(h2, &reader, data);
         nghttp2_nv field;
+
+        data = bytes_after(data, known_bytes);
+        if (known_bytes > 0)
+            continue;
+        if (data.size_bytes > 0 && is_size_update(data.base[0]) && reader.list_bytes > 0)
+            return false; /* the library has not seen the fields before it */
         ssize_t read_bytes =
             nghttp2_hd_inflate_hd2(inflater, &field, &flags, data.base, data.size_bytes, 1);
-
         if (read_bytes < 0 || flags == 0)
             return false;
-        data = bytes_make(data.base + read_bytes, data.size_bytes - (size_t)read_bytes);
-        if ((flags & NGHTTP2_HD_INFLATE_EMIT) != 0)
-            field_take(h2, &reader, &field, is_indexed);
+        struct bytes coded = bytes_make(data.base, (size_t)read_bytes);
+        data = bytes_after(data, coded.size_bytes);
+        if ((flags & NGHTTP2_HD_INFLATE_EMIT) == 0)
+            continue;
+        field_take(h2, &reader, header_of(&field),
+            coded.size_bytes > 0 && (coded.base[0] & FIELD_IS_INDEXED) != 0);
+        if (is_plain_literal(coded) && reader.literal_count < LITERALS_KEPT)
+            literal_keep(
+                h2->mem, &h2->fields->read[reader.literal_count++], coded, header_of(&field));
     }
     (void)nghttp2_hd_inflate_end_headers(inflater);
     out->is_malformed |= !out->is_too_large && !is_complete(&reader);
@@ -239,96 +326,96 @@ void h2_fields_drop(struct h2 *h2, const struct h2_block *block)
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-static bool known_is(
-    const struct known_block *known, const struct h2_header *headers, unsigned count)
+static bool header_equal(struct h2_header a, struct h2_header b)
 {
-    const uint8_t *text = known->text;
-
-    if (known->count != count)
-        return false;
-    for (unsigned i = 0; i < count; i++) {
-        struct bytes name = bytes_make(text, known->sizes[i][0]);
-        struct bytes value = bytes_make(text + name.size_bytes, known->sizes[i][1]);
-
-        if (!bytes_equal(name, headers[i].name) || !bytes_equal(value, headers[i].value))
-            return false;
-        text = value.base + value.size_bytes;
-    }
-    return true;
+    return bytes_equal(a.value, b.value) && bytes_equal(a.name, b.name);
 }
 
-static void known_forget(struct h2_fields *fields)
-{
-    for (unsigned i = 0; i < KNOWN_BLOCKS; i++)
-        fields->known[i].count = 0;
-}
-
-/* `block` is what the library made of the headers. */
-static void known_learn(
-    struct h2_fields *fields, const struct h2_header *headers, unsigned count, struct bytes block)
-{
-    struct known_block known = { .count = (uint8_t)count };
-    size_t text_bytes = 0;
-
-    if (block.size_bytes != count) { /* a literal and a change of size have more than one byte */
-        known_forget(fields);
-        return;
-    }
-    for (unsigned i = 0; i < count; i++) {
-        struct bytes parts[2] = { headers[i].name, headers[i].value };
-
-        if (i == KNOWN_FIELDS ||
-            parts[0].size_bytes + parts[1].size_bytes > KNOWN_TEXT_BYTES - text_bytes)
-            return;
-        known.indexes[i] = block.base[i];
-        for (unsigned k = 0; k < 2 && parts[k].size_bytes > 0; k++) {
-            memcpy(known.text + text_bytes, parts[k].base, parts[k].size_bytes);
-            known.sizes[i][k] = (uint8_t)parts[k].size_bytes;
-            text_bytes += parts[k].size_bytes;
-        }
-    }
-    fields->known[fields->known_next++ % KNOWN_BLOCKS] = known;
-}
-
-static size_t deflate(struct h2 *h2, const struct h2_header *headers, unsigned count)
+/* With one field or none; the result is what it wrote. */
+static struct bytes deflate(struct h2 *h2, const struct h2_header *header)
 {
     nghttp2_hd_deflater *deflater = h2->fields->deflater;
-    nghttp2_nv list[H2_HEADERS_SENT_MAX];
+    size_t count = header != NULL;
+    nghttp2_nv field = { 0 };
 
-    for (unsigned i = 0; i < count; i++)
-        list[i] = (nghttp2_nv){ (uint8_t *)(uintptr_t)headers[i].name.base,
-            (uint8_t *)(uintptr_t)headers[i].value.base, headers[i].name.size_bytes,
-            headers[i].value.size_bytes, NGHTTP2_NV_FLAG_NONE };
-    size_t bound_bytes = nghttp2_hd_deflate_bound(deflater, list, count);
+    if (header != NULL)
+        field = (nghttp2_nv){ (uint8_t *)(uintptr_t)header->name.base,
+            (uint8_t *)(uintptr_t)header->value.base, header->name.size_bytes,
+            header->value.size_bytes, NGHTTP2_NV_FLAG_NONE };
+    size_t bound_bytes = nghttp2_hd_deflate_bound(deflater, &field, count);
     uint8_t *at = h2_buffer_add(h2->mem, &h2->out, bound_bytes);
-    ssize_t size_bytes = nghttp2_hd_deflate_hd(deflater, at, bound_bytes, list, count);
+    ssize_t size_bytes = nghttp2_hd_deflate_hd(deflater, at, bound_bytes, &field, count);
 
     if (size_bytes < 0) { /* no memory, and the table is no longer the peer's */
         h2->is_dead = h2->is_broken = true;
         size_bytes = 0;
     }
     h2->out.used_bytes -= (uint32_t)(bound_bytes - (size_t)size_bytes);
-    known_learn(h2->fields, headers, count, bytes_make(at, (size_t)size_bytes));
-    return (size_t)size_bytes;
+    return bytes_make(at, (size_t)size_bytes);
+}
+
+/* False: it is not where the hint says. */
+static bool indexed_write(struct h2 *h2, struct h2_header header, unsigned hint)
+{
+    struct h2_fields *fields = h2->fields;
+    uint32_t index = fields->hints[hint] + (fields->is_dynamic[hint] ? fields->added_count : 0);
+    const nghttp2_nv *field = index <= INDEX_SHORT_MAX
+                                  ? nghttp2_hd_deflate_get_table_entry(fields->deflater, index)
+                                  : NULL;
+
+    if (field == NULL || !header_equal(header_of(field), header))
+        return false;
+    *h2_buffer_add(h2->mem, &h2->out, 1) = (uint8_t)(FIELD_IS_INDEXED | index);
+    return true;
+}
+
+/* `coded` is what the library made of a field. */
+static void hint_note(struct h2_fields *fields, unsigned hint, struct bytes coded)
+{
+    uint32_t index = coded.size_bytes == 1 ? coded.base[0] & (FIELD_IS_INDEXED - 1) : 0;
+
+    if (coded.size_bytes > 0 && is_added_to_table(coded.base[0])) {
+        fields->added_count++;
+        index = STATIC_FIELDS + 1;
+    }
+    fields->is_dynamic[hint] = index > STATIC_FIELDS;
+    fields->hints[hint] = index - (fields->is_dynamic[hint] ? fields->added_count : 0);
 }
 
 size_t h2_fields_write(struct h2 *h2, const struct h2_header *headers, unsigned count)
 {
-    ASSERT(count > 0 && count <= H2_HEADERS_SENT_MAX);
-    for (unsigned i = 0; i < KNOWN_BLOCKS; i++) {
-        const struct known_block *known = &h2->fields->known[i];
+    struct h2_fields *fields = h2->fields;
+    size_t before_bytes = h2->out.used_bytes;
+    unsigned literal_count = 0;
 
-        if (known_is(known, headers, count)) {
-            memcpy(h2_buffer_add(h2->mem, &h2->out, count), known->indexes, count);
-            return count;
+    if (fields->is_resized)
+        (void)deflate(h2, NULL);
+    fields->is_resized = false;
+    for (unsigned i = 0; i < count; i++) {
+        unsigned hint = (i + 16 * count) % HINTS; /* kinds of blocks differ in their lengths */
+        struct literal **kept = &fields->written[literal_count % LITERALS_KEPT];
+
+        if (indexed_write(h2, headers[i], hint))
+            continue;
+        if (*kept != NULL && header_equal((*kept)->field, headers[i])) {
+            memcpy(h2_buffer_add(h2->mem, &h2->out, (*kept)->coded.size_bytes), (*kept)->coded.base,
+                (*kept)->coded.size_bytes);
+            literal_count++;
+            continue;
+        }
+        struct bytes coded = deflate(h2, &headers[i]);
+        hint_note(fields, hint, coded);
+        if (is_plain_literal(coded)) {
+            literal_keep(h2->mem, kept, coded, headers[i]);
+            literal_count++;
         }
     }
-    return deflate(h2, headers, count);
+    return h2->out.used_bytes - before_bytes;
 }
 
 void h2_fields_limit(struct h2 *h2, uint32_t table_bytes)
 {
-    known_forget(h2->fields);
+    h2->fields->is_resized = true;
     if (nghttp2_hd_deflate_change_table_size(h2->fields->deflater, table_bytes) != 0)
         h2->is_dead = h2->is_broken = true;
 }

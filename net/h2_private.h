@@ -7,7 +7,6 @@
 #include "net/h2_guard.h"
 
 #define H2_CONNECTION_WINDOWS 4 /* windows of a stream that the connection's holds */
-#define H2_HEADERS_SENT_MAX   64
 #define H2_NO_LENGTH          UINT64_MAX
 
 enum h2_event_kind { EVENT_HEADERS, EVENT_BODY, EVENT_TRAILERS, EVENT_END, EVENT_DRAIN };

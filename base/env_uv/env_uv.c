@@ -227,6 +227,7 @@ static void turn_on_prepare(uv_prepare_t *prepare)
     struct env_uv *uv = CONTAINER_OF(prepare, struct env_uv, prepare);
 
     read_order_turn(&uv->order);
+    mem_settle(&uv->mem);
     timers_run(uv);
     deferred_run(uv);
     if (uv->prompt != NULL) {

@@ -17,6 +17,16 @@
 #define ADMIN(name, rpc)                                                                           \
     .path = ADMIN_SERVICE name, .on_message = grpc_op_on_message, .data = &(rpc)
 
+#define NAME(text) { (const uint8_t *)(text), sizeof(text) - 1 }
+
+static const struct bytes gateway_headers[] = {
+    [HEADER_AUTHORIZATION] = NAME("authorization"),
+    [HEADER_DATE_TIME] = NAME("x-mq-date-time"),
+    [HEADER_CLIENT_ID] = NAME("x-mq-client-id"),
+    [HEADER_LANGUAGE] = NAME("x-mq-language"),
+    [HEADER_VERSION] = NAME("x-mq-client-version"),
+};
+
 static const struct grpc_method gateway_methods[] = {
     { METHOD("SendMessage", GRPC_UNARY, send_rpc) },
     { METHOD("ReceiveMessage", GRPC_SERVER_STREAM, receive_rpc) },
@@ -65,6 +75,8 @@ struct grpc_gateway *grpc_gateway_create(struct compute_node *node)
     const struct grpc_server_options options = { .env = node->env,
         .methods = gateway_methods,
         .method_count = ARRAY_COUNT(gateway_methods),
+        .metadata = gateway_headers,
+        .metadata_count = ARRAY_COUNT(gateway_headers),
         .context = gateway,
         .message_bytes_max = GRPC_REQUEST_BYTES_MAX,
         .bytes_max = (size_t)node->config->request_bytes };

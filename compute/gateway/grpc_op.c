@@ -28,6 +28,7 @@
 #include "net/proto/group_defaults.h"
 
 #define OP_SPARES_MAX      1024 /* each with up to ARENA_KEPT_BYTES */
+#define OP_USUAL_BYTES     3584 /* of the arena, by a send of 1 KB */
 #define OP_ARENA_BYTES_MAX (4u * GRPC_REQUEST_BYTES_MAX)
 #define OP_CREATE_LIMIT_MS 2000
 
@@ -295,6 +296,10 @@ static struct grpc_op *op_take(struct grpc_gateway *gateway)
 
         gateway->spare = op->next;
         gateway->spare_count--;
+        if (gateway->spare != NULL) { /* which the request before has fetched */
+            prefetch(gateway->spare->next, sizeof(*op));
+            arena_prefetch(&gateway->spare->arena, OP_USUAL_BYTES);
+        }
         memset(op, 0, sizeof(*op));
         op->arena = arena;
     } else {
@@ -562,7 +567,7 @@ static void op_run(struct grpc_op *op)
 /* "5.1.2", "5.0.1-rc1", "5.0.1.1": three numbers, and what follows is not looked at. */
 static uint32_t op_version(struct grpc_op *op)
 {
-    struct bytes text = grpc_call_metadata(op->call, "x-mq-client-version");
+    struct bytes text = grpc_call_metadata(op->call, HEADER_VERSION);
     uint32_t parts[3] = { 0 }, count = 0;
 
     (void)text_copy(op->version_text, sizeof(op->version_text), text);
@@ -610,7 +615,7 @@ static enum client_language op_language(struct grpc_op *op)
     } names[] = { { "JAVA", CLIENT_JAVA }, { "GO", CLIENT_GO }, { "CPP", CLIENT_CPP },
         { "DOTNET", CLIENT_DOTNET }, { "PYTHON", CLIENT_PYTHON }, { "RUST", CLIENT_RUST },
         { "NODE_JS", CLIENT_NODE_JS }, { "HTTP", CLIENT_NODE_JS } /* so it calls itself here */ };
-    struct bytes name = grpc_call_metadata(op->call, "x-mq-language");
+    struct bytes name = grpc_call_metadata(op->call, HEADER_LANGUAGE);
 
     (void)text_copy(op->language_text, sizeof(op->language_text), name);
     for (unsigned i = 0; i < ARRAY_COUNT(names) && name.size_bytes > 0; i++) {
@@ -632,8 +637,8 @@ static void op_refuse_unknown(struct grpc_op *op, const char *text)
 static void op_authenticate(struct grpc_op *op)
 {
     const struct access_request request = {
-        .authorization = grpc_call_metadata(op->call, "authorization"),
-        .date_time = grpc_call_metadata(op->call, "x-mq-date-time"),
+        .authorization = grpc_call_metadata(op->call, HEADER_AUTHORIZATION),
+        .date_time = grpc_call_metadata(op->call, HEADER_DATE_TIME),
         .is_secure = grpc_call_is_secure(op->call),
         .is_loopback = grpc_call_is_loopback(op->call),
     };
@@ -656,7 +661,7 @@ static void op_authenticate(struct grpc_op *op)
         return;
     }
     op->is_confirmed = false; /* the next negative look-up is another one */
-    struct bytes client_id = grpc_call_metadata(op->call, "x-mq-client-id");
+    struct bytes client_id = grpc_call_metadata(op->call, HEADER_CLIENT_ID);
     if (client_id.size_bytes == 0 && op->rpc->is_admin)
         client_id = BYTES_LITERAL("admin");
     if (!text_copy(op->client_id, sizeof(op->client_id), client_id) ||

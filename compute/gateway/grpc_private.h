@@ -47,6 +47,15 @@ enum client_language {
     CLIENT_RUST
 };
 
+/* What is read of a request's headers: for grpc_call_metadata(). */
+enum gateway_header {
+    HEADER_AUTHORIZATION,
+    HEADER_DATE_TIME,
+    HEADER_CLIENT_ID,
+    HEADER_LANGUAGE,
+    HEADER_VERSION
+};
+
 /* Versions in order: 5.1.3 is less than 5.1.4. */
 #define CLIENT_VERSION(major, minor, patch)                                                        \
     ((uint32_t)(major) << 16 | (uint32_t)(minor) << 8 | (uint32_t)(patch))

@@ -55,6 +55,7 @@ struct send_state {
 };
 
 static void send_on_topic(struct grpc_op *op, const struct view_topic *topic);
+static void send_on_soon(struct shard_op *head);
 static void send_on_outcome(struct shard_op *head);
 static void send_on_done(struct send_op *send);
 static uint32_t repeat_begin(struct grpc_op *op, const char *message_id);
@@ -310,7 +311,7 @@ static void send_attempt(struct router_request *route)
     struct send_op *send = CONTAINER_OF(route, struct send_op, route);
 
     send->attempt = (struct shard_send){
-        .head = { .kind = SHARD_OP_SEND, .done = send_on_outcome, .context = send },
+        .head = { .kind = SHARD_OP_SEND, .done = send_on_outcome, .soon = send_on_soon, .context = send },
         .topic = send->topic,
         .queue = send->queue,
         .messages = send->messages,
@@ -378,6 +379,17 @@ static bool send_again(struct send_op *send)
     return true;
 }
 
+/* What the outcome and the answer will read; nothing of it is read here. */
+static void send_on_soon(struct shard_op *head)
+{
+    struct send_op *send = CONTAINER_OF(head, struct send_op, attempt.head);
+
+    prefetch(send, offsetof(struct send_op, route));
+    prefetch(&send->attempt.queue, PREFETCH_LINE_BYTES);
+    prefetch(&send->attempt.first_offset,
+        sizeof(*send) - offsetof(struct send_op, attempt.first_offset) + sizeof(*send->messages));
+}
+
 static void send_on_outcome(struct shard_op *head)
 {
     struct send_op *send = (struct send_op *)head->context;
@@ -422,17 +434,13 @@ static void send_answer(struct grpc_op *op, const struct send_state *state)
     uint32_t count = state->send.message_count;
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     PB(SendMessageResponse) answer = PB_INIT(SEND_MESSAGE_RESPONSE);
-    PB(SendResultEntry) *entries =
-        (PB(SendResultEntry) *)grpc_op_alloc(op, count * sizeof(*entries));
-    PB(SendResultEntry) **list = (PB(SendResultEntry) **)grpc_op_alloc(op, count * sizeof(*list));
+    PB(SendResultEntry) entries[SEND_MESSAGES_MAX], *list[SEND_MESSAGES_MAX];
     char transaction_id[TRANSACTION_ID_TEXT_BYTES];
 
-    if (entries == NULL || list == NULL)
-        return;
     for (uint32_t i = 0; i < count; i++) {
         entries[i] = (PB(SendResultEntry))PB_INIT(SEND_RESULT_ENTRY);
         entries[i].status = &ok;
-        entries[i].message_id = state->request->messages[i]->system_properties->message_id;
+        entries[i].message_id = (char *)(uintptr_t)state->messages[i].message_id.base; /* a C string */
         entries[i].offset = (int64_t)state->send.offsets[i];
         list[i] = &entries[i];
         if (op->language == CLIENT_CPP)
@@ -457,8 +465,12 @@ static void send_answer(struct grpc_op *op, const struct send_state *state)
 static void send_on_done(struct send_op *send)
 {
     struct grpc_op *op = (struct grpc_op *)send->context;
-    struct send_state *state = (struct send_state *)op->state;
+    struct send_state *state = CONTAINER_OF(send, struct send_state, send);
 
+    prefetch(op, sizeof(*op));
+    prefetch(state->messages[0].message_id.base, state->messages[0].message_id.size_bytes);
+    if (op->call != NULL)
+        grpc_call_prefetch(op->call);
     send_count(op, send);
     if (!grpc_op_resume(op))
         return;

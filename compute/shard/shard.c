@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "base/prefetch.h"
 #include "compute/shard/core/core_ask.h"
 #include "compute/shard/core/core_group.h"
 #include "compute/shard/core/core_lite.h"
@@ -425,6 +426,18 @@ static void op_tell(struct shard_op *op)
         op->done(op);
 }
 
+/* Two steps ahead: the next one was fetched while the one before this was told. */
+static void prefetch_behind(const struct shard_waiter *waiter)
+{
+    if (waiter->next == NULL)
+        return;
+    struct shard_op *next = op_of(waiter->next);
+    if (next->wait.next != NULL)
+        prefetch(op_of(next->wait.next), sizeof(*next));
+    if (next->soon != NULL)
+        next->soon(next);
+}
+
 void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_bytes)
 {
     struct shard *shard = CONTAINER_OF(log, struct shard, log);
@@ -432,8 +445,10 @@ void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_byte
 
     shard_core_durable(&shard->core, raw_bytes);
     shard_checkpoint_on_durable(shard);
-    while ((waiter = shard->waiters[WAITER_APPENDED]) != NULL && waiter->position < durable)
+    while ((waiter = shard->waiters[WAITER_APPENDED]) != NULL && waiter->position < durable) {
+        prefetch_behind(waiter);
         op_tell(op_leave(waiter));
+    }
     if (shard->is_lite_due)
         shard_lite_sweep(shard);
     shard_turn_later(shard);

@@ -168,12 +168,12 @@ static void count_on_message(struct grpc_call *call, struct bytes message, void 
 static void mark_on_message(struct grpc_call *call, struct bytes message, void *context)
 {
     char text[256];
-    struct bytes mark = grpc_call_metadata(call, "x-mark");
+    struct bytes mark = grpc_call_metadata(call, 0);
 
     (void)service_begin(call, message, context);
     (void)text_format(text, sizeof(text), "%.*s %d %d %d", (int)mark.size_bytes,
         (const char *)mark.base, grpc_call_is_secure(call), grpc_call_is_loopback(call),
-        grpc_call_metadata(call, "x-none").base == NULL);
+        grpc_call_metadata(call, 1).base == NULL);
     cr_assert_gt(grpc_call_connection(call), 0);
     cr_assert_not_null(strchr(grpc_call_peer(call), ':'));
     grpc_call_send(call, bytes_from_text(text));
@@ -183,7 +183,7 @@ static void mark_on_message(struct grpc_call *call, struct bytes message, void *
 static void chat_on_open(struct grpc_call *call, void *context)
 {
     (void)service_begin(call, BYTES_NONE, context);
-    cr_assert_eq(call->deadline_ns == 0, grpc_call_metadata(call, "grpc-timeout").base == NULL);
+    cr_assert_eq(call->deadline_ns == 0, grpc_call_metadata(call, 3).base == NULL);
 }
 
 static void chat_on_message(struct grpc_call *call, struct bytes message, UNUSED void *context)
@@ -289,7 +289,12 @@ static void fixture_tls(struct grpc_fixture *g)
 void grpc_fixture_open(
     struct grpc_fixture *g, struct fixture *fixture, const struct grpc_fixture_options *options)
 {
+    static const struct bytes metadata[] = { { (const uint8_t *)"x-mark", 6 },
+        { (const uint8_t *)"x-none", 6 }, { (const uint8_t *)"x-long", 6 },
+        { (const uint8_t *)"grpc-timeout", 12 } };
     struct grpc_server_options server = { .env = fixture->env,
+        .metadata = metadata,
+        .metadata_count = ARRAY_COUNT(metadata),
         .methods = methods,
         .method_count = ARRAY_COUNT(methods),
         .context = g,

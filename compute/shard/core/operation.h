@@ -85,6 +85,7 @@ struct shard_allowance {
 struct shard_op {
     void (*done)(struct shard_op *op); /* in */
     void *context;                     /* in */
+    void (*soon)(struct shard_op *op); /* in, or NULL: `done` comes next; see base/prefetch.h */
     enum shard_op_kind kind;      /* in: for those who pass it on; the shard does not read it */
     enum status status;           /* out */
     struct quota_refusal refusal; /* out, with THROTTLED */

@@ -4,8 +4,10 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/prefetch.h"
 
 #define CAPACITY_FIRST 64u
+#define DROPS_AHEAD    2u
 
 static_assert((SENT_IDS_MAX & (SENT_IDS_MAX - 1)) == 0, "capacities are powers of two");
 
@@ -95,6 +97,9 @@ static void drop_first(struct sent_ids *ids)
         slot_clear(ids, slot);
     ids->first = ring_index(ids, 1);
     ids->count--;
+    uint64_t later = ids->ring[ring_index(ids, DROPS_AHEAD)].key;
+    prefetch(&ids->slots[tag_of(later) & (ids->slot_count - 1)], sizeof(*ids->slots));
+    prefetch(&ids->ring[ring_index(ids, 3 * DROPS_AHEAD)], sizeof(*ids->ring));
 }
 
 static void grow(struct sent_ids *ids, struct mem *mem)
