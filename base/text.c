@@ -379,6 +379,14 @@ enum status text_base64_url(struct bytes in, char *out, size_t out_bytes)
 
     if (need_bytes > out_bytes)
         return STATUS_TOO_LARGE;
+    for (; in.size_bytes >= 3; in = bytes_after(in, 3)) {
+        uint32_t group = (uint32_t)in.base[0] << 16 | (uint32_t)in.base[1] << 8 | in.base[2];
+
+        *out++ = base64_url_alphabet[group >> 18];
+        *out++ = base64_url_alphabet[group >> 12 & 0x3F];
+        *out++ = base64_url_alphabet[group >> 6 & 0x3F];
+        *out++ = base64_url_alphabet[group & 0x3F];
+    }
     for (size_t i = 0; i < in.size_bytes; i++) {
         bits = (bits << 8 | in.base[i]) & 0xFFFF;
         for (bit_count += 8; bit_count >= 6; bit_count -= 6)
@@ -393,9 +401,20 @@ enum status text_base64_url(struct bytes in, char *out, size_t out_bytes)
 /* 0 to 63; 64 for what is not in the alphabet. */
 static unsigned base64_url_value(uint8_t byte)
 {
-    const char *found = byte == 0 ? NULL : strchr(base64_url_alphabet, byte);
+    static const uint8_t values[256] = {
+        /* clang-format off */
+         0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,
+         0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,
+         0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0,  0, 126,  0,  0,
+        116, 117, 118, 119, 120, 121, 122, 123, 124, 125,  0,  0,  0,  0,  0,  0,
+         0, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78,
+        79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89,  0,  0,  0,  0, 127,
+         0, 90, 91, 92, 93, 94, 95, 96, 97, 98, 99, 100, 101, 102, 103, 104,
+        105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115,  0,  0,  0,  0,  0,
+        /* clang-format on */
+    }; /* each with 64 added */
 
-    return found == NULL ? 64 : (unsigned)(found - base64_url_alphabet);
+    return values[byte] ^ 64u;
 }
 
 enum status text_parse_base64_url(struct bytes in, uint8_t *out, size_t *out_bytes)
@@ -417,6 +436,14 @@ enum status text_parse_base64_url(struct bytes in, uint8_t *out, size_t *out_byt
         unsigned spare_mask = in.size_bytes % 4 == 2 ? 0xF : 0x3;
         if ((base64_url_value(in.base[in.size_bytes - 1]) & spare_mask) != 0)
             return STATUS_INVALID;
+    }
+    for (; in.size_bytes >= 4; in = bytes_after(in, 4)) {
+        uint32_t group = base64_url_value(in.base[0]) << 18 | base64_url_value(in.base[1]) << 12 |
+                         base64_url_value(in.base[2]) << 6 | base64_url_value(in.base[3]);
+
+        *out++ = (uint8_t)(group >> 16);
+        *out++ = (uint8_t)(group >> 8);
+        *out++ = (uint8_t)group;
     }
     for (size_t i = 0; i < in.size_bytes; i++) {
         bits = (bits << 6 | base64_url_value(in.base[i])) & 0x3FFF;

@@ -11,6 +11,7 @@
 #include "compute/arrivals.h"
 #include "compute/session.h"
 #include "compute/shard/shard.h"
+#include "compute/shard/shard_pace.h"
 
 #define COMPUTE_POLL_TURNS 64u
 /* Counts that only have to keep tenants apart are kept by instance id modulo this. */
@@ -40,6 +41,7 @@ struct compute_node {
     struct rpc_peers *storage;
     struct cluster_view *view;
     struct storage_link *link;
+    struct shard_pace pace;
     struct membership *membership;
     struct ownership *ownership;     /* shards owned here */
     struct forwarder *forwarder;     /* to other compute nodes */

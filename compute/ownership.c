@@ -363,6 +363,7 @@ static void ownership_open(struct owned_shard *owned)
         .retention_ms = instance->retention_ms,
         .meta = node->meta,
         .link = node->link,
+        .pace = &node->pace,
         .time = cluster_view_clock,
         .time_context = node->view,
         .drift_ms = cluster_view_drift_ms(node->view),

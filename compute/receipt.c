@@ -18,7 +18,31 @@
 
 static_assert((RECEIPT_BYTES * 4 + 2) / 3 < RECEIPT_TEXT_BYTES, "the text fits");
 
-void receipt_encode(const struct receipt *receipt, const struct meta_receipt_key keys[2], char *out)
+void receipt_signer_deinit(struct receipt_signer *signer)
+{
+    hmac_key_destroy(signer->prepared);
+    *signer = (struct receipt_signer){ .mem = signer->mem };
+}
+
+static void sign(struct receipt_signer *signer, const struct meta_receipt_key *key,
+    struct bytes text, uint8_t *mac)
+{
+    struct bytes secret = bytes_make(key->key, sizeof(key->key));
+
+    if (signer == NULL) {
+        hmac_sha256(secret, text, mac);
+        return;
+    }
+    if (signer->prepared == NULL ||
+        !bytes_equal_evenly(secret, bytes_make(signer->key.key, sizeof(key->key)))) {
+        hmac_key_destroy(signer->prepared);
+        signer->prepared = hmac_key_create(signer->mem, HMAC_SHA256, secret);
+        signer->key = *key;
+    }
+    hmac_sign(signer->prepared, text, mac);
+}
+
+void receipt_encode(struct receipt_signer *signer, const struct receipt *receipt, const struct meta_receipt_key keys[2], char *out)
 {
     uint8_t raw[RECEIPT_BYTES];
     uint8_t mac[HMAC_SHA256];
@@ -39,7 +63,7 @@ void receipt_encode(const struct receipt *receipt, const struct meta_receipt_key
     ASSERT(to.used_bytes == RECEIPT_BODY_BYTES);
     if (receipt->given != 0)
         writer_u64_le(&to, receipt->given);
-    hmac_sha256(bytes_make(keys[0].key, sizeof(keys[0].key)), writer_slice(&to), mac);
+    sign(signer, &keys[0], writer_slice(&to), mac);
     writer_copy(&to, mac, RECEIPT_MAC_BYTES);
     ASSERT(writer_done(&to) == STATUS_OK);
     ASSERT(text_base64_url(writer_slice(&to), out, RECEIPT_TEXT_BYTES) == STATUS_OK);
@@ -64,7 +88,7 @@ static enum status receipt_read(struct bytes raw, struct receipt *out)
     return version == RECEIPT_GIVEN ? reader_u64_le(&in, &out->given) : STATUS_OK;
 }
 
-enum status receipt_decode(struct bytes text, struct instance_id instance,
+enum status receipt_decode(struct receipt_signer *signer, struct bytes text, struct instance_id instance,
     const struct meta_receipt_key keys[2], struct receipt *out)
 {
     uint8_t raw[RECEIPT_BYTES];
@@ -85,7 +109,7 @@ enum status receipt_decode(struct bytes text, struct instance_id instance,
     }
     if (key == NULL)
         return STATUS_DENIED;
-    hmac_sha256(bytes_make(key->key, sizeof(key->key)), bytes_make(raw, body_bytes), mac);
+    sign(signer, key, bytes_make(raw, body_bytes), mac);
     if (!hmac_equal(mac, raw + body_bytes, RECEIPT_MAC_BYTES))
         return STATUS_DENIED;
     TRY(receipt_read(bytes_make(raw, body_bytes), &found));

@@ -22,9 +22,18 @@ struct receipt {
     uint64_t given;              /* as in struct shard_op */
 };
 
-/* `out` has RECEIPT_TEXT_BYTES; NUL-terminated. */
-void receipt_encode(
-    const struct receipt *receipt, const struct meta_receipt_key keys[2], char *out);
+/* The key that was used last, prepared: that is two fifths of a MAC's work. */
+struct receipt_signer {
+    struct mem *mem; /* in; the rest is zero at first */
+
+    /* private */
+    struct hmac_key *prepared;
+    struct meta_receipt_key key;
+};
+void receipt_signer_deinit(struct receipt_signer *signer);
+
+/* `out` has RECEIPT_TEXT_BYTES; NUL-terminated. `signer` may be NULL, here and below. */
+void receipt_encode(struct receipt_signer *signer, const struct receipt *receipt, const struct meta_receipt_key keys[2], char *out);
 /* INVALID: not one of ours; DENIED: a wrong MAC or another instance's. */
-MUST_USE enum status receipt_decode(struct bytes text, struct instance_id instance,
+MUST_USE enum status receipt_decode(struct receipt_signer *signer, struct bytes text, struct instance_id instance,
     const struct meta_receipt_key keys[2], struct receipt *out);

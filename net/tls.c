@@ -1,6 +1,6 @@
 /* One TLS session on a memory BIO of our own: two growing buffers from the node's memory that are
  * freed whenever they run empty, so that an idle session holds neither (OpenSSL's BIO_s_mem keeps
- * its largest size). SSL_MODE_RELEASE_BUFFERS does the same for OpenSSL's record buffers. */
+ * its largest size). SSL_MODE_RELEASE_BUFFERS does the same for a client's record buffers. */
 #include "net/tls.h"
 
 #include <openssl/bio.h>

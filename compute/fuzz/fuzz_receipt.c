@@ -36,12 +36,12 @@ static void decode(struct bytes text)
     const struct instance_id instance = { 1 };
 
     decode_recall(text);
-    if (receipt_decode(text, instance, keys, &receipt) != STATUS_OK)
+    if (receipt_decode(NULL, text, instance, keys, &receipt) != STATUS_OK)
         return;
     ASSERT(receipt.instance.value == 1);
-    receipt_encode(&receipt, keys, again);
+    receipt_encode(NULL, &receipt, keys, again);
     struct receipt same;
-    ASSERT(receipt_decode(bytes_from_text(again), instance, keys, &same) == STATUS_OK);
+    ASSERT(receipt_decode(NULL, bytes_from_text(again), instance, keys, &same) == STATUS_OK);
     ASSERT(same.offset == receipt.offset);
     ASSERT(same.attempt == receipt.attempt);
     ASSERT(same.queue == receipt.queue);

@@ -27,8 +27,7 @@ struct ack_entry {
         struct shard_invisible invisible;
         struct shard_dead dead;
     };
-    enum status status;     /* out */
-    struct refusal refusal; /* unless status is OK */
+    enum status status; /* out */
 };
 
 struct ack_state {
@@ -43,6 +42,25 @@ struct ack_state {
 };
 
 /* ---- one receipt ----------------------------------------------------------------------------- */
+
+/* Clients give up a receipt that ends so. */
+static bool ack_is_invalid(const struct ack_entry *entry)
+{
+    struct refusal refusal;
+
+    if (entry->status == STATUS_OK)
+        return false;
+    grpc_answer_from(entry->status, ANSWER_RECEIPT, &refusal);
+    return refusal.code == CODE_INVALID_RECEIPT_HANDLE;
+}
+
+static void ack_refuse(struct grpc_op *op, enum status status)
+{
+    struct refusal refusal;
+
+    grpc_answer_from(status, ANSWER_RECEIPT, &refusal);
+    grpc_op_refuse(op, &refusal);
+}
 
 /* Whether the last attempt's outcome speaks for an earlier one whose answer was lost. Of an
  * acknowledgement a refusal for good does: one that took effect is said to be done. */
@@ -78,8 +96,7 @@ static void ack_finish(struct grpc_op *op)
         !knows_invalid(op, state) && (session == NULL || session->kind == SESSION_PUSH);
     for (uint32_t i = 0; i < state->entry_count && (session != NULL || is_told_ok); i++) {
         struct ack_entry *entry = &state->entries[i];
-        bool is_invalid =
-            entry->status != STATUS_OK && entry->refusal.code == CODE_INVALID_RECEIPT_HANDLE;
+        bool is_invalid = ack_is_invalid(entry);
 
         settled_count += entry->status == STATUS_OK || is_invalid;
         if (is_invalid && is_told_ok)
@@ -110,14 +127,12 @@ static void ack_settle(struct router_request *route, enum status status)
     if (entry->was_lost && !ack_is_certain(state, status))
         status = STATUS_TIMEOUT;
     entry->status = status;
-    if (status != STATUS_OK)
-        grpc_answer_from(status, ANSWER_RECEIPT, &entry->refusal);
-    else if (state->kind == SHARD_OP_INVISIBLE)
-        metrics->invisible_count++;
+    if (state->kind == SHARD_OP_INVISIBLE)
+        metrics->invisible_count += status == STATUS_OK;
     else if (state->kind == SHARD_OP_DEAD)
-        metrics->dead_count++;
+        metrics->dead_count += status == STATUS_OK;
     else
-        metrics->ack_count++;
+        metrics->ack_count += status == STATUS_OK;
     ack_close_one(entry->op);
 }
 
@@ -189,9 +204,9 @@ static const struct router_steps ack_steps = {
 
 /* ---- the receipts of a request --------------------------------------------------------------- */
 
-static bool ack_decode(const struct view_instance *instance, struct ack_entry *entry)
+static bool ack_decode(struct grpc_op *op, const struct view_instance *instance, struct ack_entry *entry)
 {
-    return instance != NULL && receipt_decode(bytes_from_text(entry->handle), instance->id,
+    return instance != NULL && receipt_decode(&op->gateway->signer, bytes_from_text(entry->handle), instance->id,
                                    instance->receipt_keys, &entry->receipt) == STATUS_OK;
 }
 
@@ -202,7 +217,7 @@ static bool ack_had_topic(struct grpc_op *op, const struct view_instance *instan
     struct ack_state *state = (struct ack_state *)op->state;
 
     for (uint32_t i = 0; i < state->entry_count; i++) {
-        if (ack_decode(instance, &state->entries[i]) &&
+        if (ack_decode(op, instance, &state->entries[i]) &&
             cluster_view_topic_by_id(op->node->view, state->entries[i].receipt.topic) == NULL)
             return true;
     }
@@ -235,10 +250,9 @@ static void ack_on_topic(struct grpc_op *op, const struct view_topic *topic)
         struct ack_entry *entry = &state->entries[i];
         const struct receipt *receipt = &entry->receipt;
 
-        if (!is_allowed || !ack_decode(instance, entry) ||
+        if (!is_allowed || !ack_decode(op, instance, entry) ||
             receipt->topic.value != topic->id.value || receipt->group.value != group->id.value) {
             entry->status = STATUS_EXPIRED;
-            grpc_answer_from(STATUS_EXPIRED, ANSWER_RECEIPT, &entry->refusal);
             continue;
         }
         if (receipt->shard.value != target.id.value) /* those of one receive have one shard */
@@ -314,9 +328,15 @@ static void ack_answer(struct grpc_op *op)
     for (size_t i = 0; i < count; i++) {
         const struct ack_entry *entry = &state->entries[i];
 
-        codes[i] = entry->status == STATUS_OK
-                       ? ok
-                       : grpc_op_status(entry->refusal.code, entry->refusal.text);
+        codes[i] = ok;
+        if (entry->status != STATUS_OK) {
+            struct refusal *refusal = (struct refusal *)grpc_op_alloc(op, sizeof(*refusal));
+
+            if (refusal == NULL)
+                return;
+            grpc_answer_from(entry->status, ANSWER_RECEIPT, refusal);
+            codes[i] = grpc_op_status(refusal->code, refusal->text);
+        }
         if (codes[i].code != codes[0].code)
             answer.status = &mixed;
         entries[i] = (PB(AckMessageResultEntry))PB_INIT(ACK_MESSAGE_RESULT_ENTRY);
@@ -362,13 +382,11 @@ static void invisible_answer(struct grpc_op *op)
     char handle[RECEIPT_TEXT_BYTES];
 
     if (entry->status != STATUS_OK || instance == NULL) {
-        if (entry->status == STATUS_OK)
-            grpc_answer_from(STATUS_UNAVAILABLE, ANSWER_RECEIPT, &entry->refusal);
-        grpc_op_refuse(op, &entry->refusal);
+        ack_refuse(op, entry->status == STATUS_OK ? STATUS_UNAVAILABLE : entry->status);
         return;
     }
     entry->receipt.invisible_until_ms = entry->invisible.invisible_until_ms;
-    receipt_encode(&entry->receipt, instance->receipt_keys, handle);
+    receipt_encode(&op->gateway->signer, &entry->receipt, instance->receipt_keys, handle);
     answer.status = &ok;
     answer.receipt_handle = handle;
     grpc_op_answer(op, &answer.base);
@@ -412,15 +430,14 @@ static void dead_answer(struct grpc_op *op)
     struct ack_entry *entry = &state->entries[0];
     struct cluster_view *view = op->node->view;
     bool is_over =
-        entry->status != STATUS_OK && entry->refusal.code == CODE_INVALID_RECEIPT_HANDLE &&
-        ack_decode(grpc_op_instance(op), entry) &&
+        ack_is_invalid(entry) && ack_decode(op, grpc_op_instance(op), entry) &&
         (entry->op != NULL || cluster_view_group_by_id(view, entry->receipt.group) == NULL ||
             cluster_view_topic_by_id(view, entry->receipt.topic) == NULL);
 
     if (entry->status == STATUS_OK || is_over)
         grpc_op_answer_ok(op);
     else
-        grpc_op_refuse(op, &entry->refusal);
+        ack_refuse(op, entry->status);
 }
 
 static void dead_run(struct grpc_op *op)

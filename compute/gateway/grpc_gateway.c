@@ -83,6 +83,7 @@ struct grpc_gateway *grpc_gateway_create(struct compute_node *node)
 
     gateway->node = node;
     gateway->env = node->env;
+    gateway->signer.mem = node->env->mem;
     gateway->op_count_max = GATEWAY_OPS_MAX;
     gateway->server = grpc_server_create(&options);
     transaction_checks_create(gateway);
@@ -172,6 +173,7 @@ void grpc_gateway_destroy(struct grpc_gateway *gateway)
     ASSERT(gateway->tenants == NULL);
     transaction_checks_destroy(gateway);
     grpc_op_drop_spares(gateway);
+    receipt_signer_deinit(&gateway->signer);
     mem_free(gateway->env->mem, gateway->repeats);
     mem_free(gateway->env->mem, gateway->askers);
     mem_free(gateway->env->mem, gateway);

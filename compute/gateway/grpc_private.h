@@ -13,6 +13,7 @@
 #include "compute/compute_node.h"
 #include "compute/gateway/grpc_answer.h"
 #include "compute/gateway/grpc_gateway.h"
+#include "compute/receipt.h"
 #include "compute/router/router.h"
 #include "net/grpc_server.h"
 
@@ -133,6 +134,7 @@ struct grpc_gateway {
     struct send_repeat *repeats; /* send.c's: what C++ clients sent; NULL: nothing yet */
     struct grpc_asker *askers;   /* grpc_ordered.c's: attempt ids; NULL: none yet */
     struct transaction_checks *checks;
+    struct receipt_signer signer;
     bool is_stopping;
     void (*done)(void *context);
     void *done_context;
@@ -224,6 +226,8 @@ extern const struct grpc_op_rpc grpc_queue_query_rpc, grpc_queue_get_rpc, grpc_q
 extern const struct grpc_op_rpc grpc_queue_pull_rpc, grpc_route_rpc, grpc_route_assignment_rpc;
 extern const struct grpc_op_rpc grpc_session_telemetry_rpc, grpc_session_heartbeat_rpc;
 extern const struct grpc_op_rpc grpc_session_goodbye_rpc;
+
+/* ---- grpc_messages.c ------------------------------------------------------------------------- */
 
 /* A status and then each message as a frame, in one go; those of a pull have the same fields. With
  * `receipt` they are deliveries: it has what their receipts have in common. Nothing was sent with

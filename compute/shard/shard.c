@@ -2,6 +2,7 @@
  *
  *   submit -> op_step -> the core decides: its records are in the open block when submit returns
  *                |-> APPENDED  for that block to be durable -> shard_on_durable -> op_tell
+ *                |     '-> PACED  a receive of old messages, for its turn          -> op_tell
  *                |-> FINISHED  for the next turn: refused, or nothing to write  -> op_tell
  *                |-> LOADING   for a block that is in no memory, or for a turn  -> op_step
  *                '-> PARKED    a pull, for messages                             -> op_step
@@ -21,10 +22,13 @@
 #include "compute/shard/core/core_timer.h"
 #include "compute/shard/core/timer_fold.h"
 #include "compute/shard/core/core_transaction.h"
+#include "compute/shard/shard_pace.h"
 
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
 #define PULLS_MAX       1024u /* that are parked, per shard */
 #define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
+#define PACE_AFTER_SEND_NS 1000000000u
+#define PACE_TURN_NS_MAX   2000000u
 
 bool shard_is_serving(const struct shard *shard)
 {
@@ -127,7 +131,10 @@ static struct shard_op *op_leave(struct shard_waiter *waiter)
 {
     struct shard_op *op = op_of(waiter);
 
-    DL_DELETE(op->shard->waiters[waiter->state], waiter);
+    if (waiter->state == WAITER_PACED)
+        DL_DELETE(op->shard->options.pace->waiters, waiter);
+    else
+        DL_DELETE(op->shard->waiters[waiter->state], waiter);
     if (waiter->state == WAITER_PARKED)
         op->shard->pull_count--;
     waiter->state = WAITER_NOWHERE;
@@ -279,6 +286,8 @@ static void op_submit(struct shard *shard, struct shard_op *op, enum shard_op_ki
 
 void shard_send_submit(struct shard *shard, struct shard_send *op)
 {
+    if (shard->options.pace != NULL)
+        shard->options.pace->until_ns = env_turn_ns(shard->env) + PACE_AFTER_SEND_NS;
     op_submit(shard, &op->head, SHARD_OP_SEND);
 }
 
@@ -345,7 +354,8 @@ void shard_receive_cancel(struct shard_receive *op)
     if (op->head.wait.state == WAITER_LOADING) {
         op_wait(op_leave(&op->head.wait), WAITER_FINISHED, STATUS_CANCELLED);
         core_interest_offer(&shard->core, op->topic, op->group);
-    } else if (op->head.wait.state == WAITER_APPENDED && may_decide(shard)) {
+    } else if ((op->head.wait.state == WAITER_APPENDED || op->head.wait.state == WAITER_PACED) &&
+               may_decide(shard)) {
         core_receive_give_back(&shard->core, op->work);
         shard_turn_later(shard);
     }
@@ -426,6 +436,58 @@ static void op_tell(struct shard_op *op)
         op->done(op);
 }
 
+/* Of shard_pace.h. A timer that is due when it is started runs in the next turn. */
+static void pace_on_turn(struct env_timer *timer)
+{
+    struct shard_pace *pace = CONTAINER_OF(timer, struct shard_pace, timer);
+    struct env *env = op_of(pace->waiters)->shard->env;
+    uint64_t now_ns = env_now_ns(env);
+    uint64_t until_ns = now_ns + u64_min((now_ns - pace->yielded_ns) / 2, PACE_TURN_NS_MAX);
+
+    do {
+        op_tell(op_leave(pace->waiters));
+        now_ns = env_now_ns(env);
+    } while (pace->waiters != NULL && now_ns < until_ns);
+    pace->yielded_ns = now_ns;
+    if (pace->waiters != NULL)
+        env_timer_start(env, timer, now_ns, pace_on_turn);
+}
+
+static bool pace_holds(struct shard_op *op)
+{
+    struct shard_pace *pace = op->shard->options.pace;
+    struct env *env = op->shard->env;
+
+    if (op->wait.kind != SHARD_OP_RECEIVE || pace == NULL || env_turn_ns(env) >= pace->until_ns ||
+        !core_receive_is_behind(((struct shard_receive *)op)->work))
+        return false;
+    if (pace->waiters == NULL) {
+        pace->yielded_ns = env_now_ns(env);
+        env_timer_start(env, &pace->timer, pace->yielded_ns, pace_on_turn);
+    }
+    op->wait.state = WAITER_PACED;
+    DL_APPEND(pace->waiters, &op->wait);
+    pace->paced_count++;
+    return true;
+}
+
+/* They are durable, so they keep their outcome. */
+static void pace_release(struct shard *shard)
+{
+    struct shard_pace *pace = shard->options.pace;
+    struct shard_waiter *waiter, *next;
+
+    if (pace == NULL)
+        return;
+    DL_FOREACH_SAFE(pace->waiters, waiter, next)
+    {
+        if (op_of(waiter)->shard == shard)
+            op_wait(op_leave(waiter), WAITER_FINISHED, waiter->status);
+    }
+    if (pace->waiters == NULL)
+        env_timer_stop(shard->env, &pace->timer);
+}
+
 /* Two steps ahead: the next one was fetched while the one before this was told. */
 static void prefetch_behind(const struct shard_waiter *waiter)
 {
@@ -447,7 +509,9 @@ void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_byte
     shard_checkpoint_on_durable(shard);
     while ((waiter = shard->waiters[WAITER_APPENDED]) != NULL && waiter->position < durable) {
         prefetch_behind(waiter);
-        op_tell(op_leave(waiter));
+        struct shard_op *op = op_leave(waiter);
+        if (!pace_holds(op))
+            op_tell(op);
     }
     if (shard->is_lite_due)
         shard_lite_sweep(shard);
@@ -475,6 +539,7 @@ static void fail_all(struct shard *shard, enum shard_waiter_state state, enum st
 
 void shard_fail_waiting(struct shard *shard)
 {
+    pace_release(shard);
     fail_all(shard, WAITER_APPENDED,
         BUG(shard->env, uncertain_called_failure) ? STATUS_NOT_OWNER : STATUS_DEPOSED);
     fail_all(shard, WAITER_LOADING, STATUS_NOT_OWNER);
@@ -563,13 +628,10 @@ void shard_cache_loaded(struct shard *shard, struct log_reader *reader)
 {
     shard->unreadable_count = 0;
     for (uint32_t i = reader->count; i-- > 0;) {
-        struct block_unpacked *unpacked = &reader->blocks[i];
-        struct raw_block *block;
-        uint8_t *raw = unpacked->raw;
+        struct raw_block *block = reader->blocks[i].block;
 
-        unpacked->raw = NULL;
-        if (raw_block_load(shard->env->mem, reader->position + i, raw, unpacked->header.raw_bytes,
-                unpacked->header.record_count, &block) != STATUS_OK) {
+        reader->blocks[i].block = NULL;
+        if (block == NULL) {
             LOG_EVENT(shard->env, LOG_ERROR, "block.corrupt", "shard=%llu position=%llu",
                 (unsigned long long)shard->options.id.value,
                 (unsigned long long)(reader->position + i));

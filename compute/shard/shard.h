@@ -13,6 +13,7 @@
 #include "net/proto/shard_report.h"
 
 struct standby;
+struct shard_pace;
 struct storage_link; /* the node's one link to storage: one APPEND per storage node and turn */
 struct meta_client;
 
@@ -29,6 +30,7 @@ struct shard_options {
     uint64_t retention_ms;     /* sealed segments older than this are trimmed; 0: never */
     struct meta_client *meta;  /* borrowed */
     struct storage_link *link; /* borrowed */
+    struct shard_pace *pace;   /* borrowed; NULL: every answer leaves at once */
     shard_time_fn time;
     void *time_context;
     const uint64_t *drift_ms;   /* `time` is so far ahead of the leader's; borrowed; NULL: 0 */

@@ -33,6 +33,7 @@ enum status shard_load_want(
     if (load->shard == NULL) {
         load->shard = shard;
         load->reader = (struct log_reader){ .env = shard->env,
+            .is_indexed = true,
             .link = shard->options.link,
             .segments = &shard->segments,
             .inline_bytes = shard->reader.inline_bytes,

@@ -32,6 +32,6 @@ Test(recall, handles)
         cr_assert_neq(recall_decode(bytes_from_text(text), made.instance, keys, &read), STATUS_OK);
         text[i] = letter;
     }
-    receipt_encode(&(struct receipt){ .instance = made.instance }, keys, text);
+    receipt_encode(NULL, &(struct receipt){ .instance = made.instance }, keys, text);
     cr_expect_eq(recall_decode(bytes_from_text(text), made.instance, keys, &read), STATUS_INVALID);
 }

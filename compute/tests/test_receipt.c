@@ -35,7 +35,7 @@ static bool equal(const struct receipt *a, const struct receipt *b)
 static enum status decode(
     const char *text, uint64_t instance, const struct meta_receipt_key *with, struct receipt *out)
 {
-    return receipt_decode(bytes_from_text(text), (struct instance_id){ instance }, with, out);
+    return receipt_decode(NULL, bytes_from_text(text), (struct instance_id){ instance }, with, out);
 }
 
 Test(receipt, round_trip)
@@ -48,7 +48,7 @@ Test(receipt, round_trip)
     for (unsigned i = 0; i < 200; i++) {
         struct receipt receipt = make(&prng);
 
-        receipt_encode(&receipt, keys, text);
+        receipt_encode(NULL, &receipt, keys, text);
         cr_assert_lt(strlen(text), RECEIPT_TEXT_BYTES);
         for (const char *c = text; *c != 0; c++)
             cr_assert(*c > ' ' && *c < 0x7F);
@@ -68,13 +68,13 @@ Test(receipt, two_generations_of_keys)
 
     prng_init(&prng, 2);
     struct receipt receipt = make(&prng);
-    receipt_encode(&receipt, keys, text);
+    receipt_encode(NULL, &receipt, keys, text);
     cr_assert_eq(decode(text, 5, later, &got), STATUS_OK);
     cr_assert_eq(decode(text, 5, latest, &got), STATUS_DENIED);
     cr_assert_eq(decode(text, 5, changed, &got), STATUS_DENIED);
     cr_assert_eq(decode(text, 6, keys, &got), STATUS_DENIED); /* another instance's client */
     receipt.instance.value = 6; /* signed with an equal key, for another instance */
-    receipt_encode(&receipt, keys, text);
+    receipt_encode(NULL, &receipt, keys, text);
     cr_assert_eq(decode(text, 5, keys, &got), STATUS_DENIED);
 }
 
@@ -87,7 +87,7 @@ Test(receipt, every_bit_counts)
 
     prng_init(&prng, 3);
     struct receipt receipt = make(&prng);
-    receipt_encode(&receipt, keys, text);
+    receipt_encode(NULL, &receipt, keys, text);
     size_t raw_bytes = sizeof(raw);
     cr_assert_eq(text_parse_base64_url(bytes_from_text(text), raw, &raw_bytes), STATUS_OK);
     for (size_t bit = 0; bit < raw_bytes * 8; bit++) {
@@ -124,5 +124,5 @@ Test(receipt, no_key_is_our_mistake, .signal = SIGABRT)
     const struct receipt receipt = { .instance = { 1 } };
     char text[RECEIPT_TEXT_BYTES];
 
-    receipt_encode(&receipt, none, text);
+    receipt_encode(NULL, &receipt, none, text);
 }

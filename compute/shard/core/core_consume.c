@@ -735,6 +735,11 @@ enum status core_receive_answer(struct receive_work *work)
     return STATUS_OK;
 }
 
+bool core_receive_is_behind(const struct receive_work *work)
+{
+    return work != NULL && work->taken_count > 0 && work->taken[0].block->is_cold;
+}
+
 /* Its client may have it by another receive with the same attempt id, an earlier or a later one. */
 static bool is_shared(const struct shard_core *core, const struct receive_work *work,
     const struct record_receipt *delivery)

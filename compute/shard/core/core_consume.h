@@ -76,6 +76,8 @@ void core_receive_take(struct shard_core *core, struct receive_work *work,
 void core_receive_unreadable(struct shard_core *core, uint64_t position, enum status status);
 /* Fills op->messages from what was taken; blocks are closed by now. */
 MUST_USE enum status core_receive_answer(struct receive_work *work);
+/* What it took had left the cache, and was loaded from storage. */
+bool core_receive_is_behind(const struct receive_work *work);
 /* Nobody waits for what was taken: visible again in SHARD_CANCEL_MS. */
 void core_receive_give_back(struct shard_core *core, struct receive_work *work);
 

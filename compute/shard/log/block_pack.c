@@ -87,7 +87,10 @@ static enum status unpack_one(struct block_unpack *unpack, struct bytes *rest)
         mem_free(unpack->mem, raw);
         return status;
     }
-    *out = (struct block_unpacked){ header, raw };
+    *out = (struct block_unpacked){ header, unpack->is_indexed ? NULL : raw, NULL };
+    if (unpack->is_indexed && raw_block_load(unpack->mem, header.base + header.index, raw,
+                                  header.raw_bytes, header.record_count, &out->block) != STATUS_OK)
+        out->block = NULL;
     *rest = bytes_after(*rest, block_bytes);
     return STATUS_OK;
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/compress.h"
+#include "compute/shard/core/raw_block.h"
 #include "net/proto/block.h"
 
 struct block_pack_pool {
@@ -33,6 +34,8 @@ void block_pack_run(void *pack);
 struct block_unpacked {
     struct block_header header;
     uint8_t *raw; /* mem_free() it, or take it and leave NULL */
+    /* With `is_indexed` in place of `raw`: a reference. NULL: its records cannot be read. */
+    struct raw_block *block;
 };
 struct block_unpack {
     struct compress *compress; /* in */
@@ -43,6 +46,7 @@ struct block_unpack {
     struct segment_id segment; /* in: they must be of it, from `index` on, with this base */
     uint64_t index;
     uint64_t base;
+    bool is_indexed;            /* in: each becomes a raw_block, while it is in the worker's cache */
     uint32_t count;             /* out */
     struct block_unpacked *out; /* out: BLOCK_UNPACK_MAX of them, made by the caller */
     enum status status; /* out: CORRUPT, VERSION, INVALID: of the block behind the count-th */

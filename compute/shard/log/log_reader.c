@@ -35,8 +35,11 @@ void log_reader_init(struct log_reader *reader)
 /* What the caller of the last read did not take. */
 static void blocks_drop(struct log_reader *reader)
 {
-    for (uint32_t i = 0; i < reader->count; i++)
+    for (uint32_t i = 0; i < reader->count; i++) {
         mem_free(reader->env->mem, reader->blocks[i].raw);
+        if (reader->blocks[i].block != NULL)
+            raw_block_unref(reader->blocks[i].block);
+    }
     reader->count = 0;
 }
 
@@ -120,6 +123,8 @@ static enum status lost(struct log_reader *reader)
         (struct block_unpacked){ .header = { .segment = reader->segment.id,
                                      .index = reader->position - reader->segment.base,
                                      .base = reader->segment.base } };
+    if (reader->is_indexed)
+        reader->blocks[0].block = raw_block_create(reader->env->mem, reader->position, 0);
     reader->count = 1;
     reader->is_lost = true;
     return STATUS_OK;
@@ -228,6 +233,7 @@ static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
         .segment = reader->segment.id,
         .index = reader->position - reader->segment.base,
         .base = reader->segment.base,
+        .is_indexed = reader->is_indexed,
         .out = reader->blocks,
     };
     if (reader->segment.state == META_SEGMENT_SEALED) /* truncation is logical */

@@ -24,6 +24,7 @@ struct log_reader {
     struct storage_link *link;          /* in, once: borrowed */
     const struct segment_map *segments; /* in, once: borrowed */
     uint32_t inline_bytes;              /* in, once: answers above it are unpacked by a worker */
+    bool is_indexed;                    /* in, once: as in struct block_unpack */
     uint64_t position;                  /* in */
     uint32_t bytes_max;                 /* in: of blocks in one answer */
     bool is_one_block;                  /* in: whatever bytes_max says */
