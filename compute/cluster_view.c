@@ -382,6 +382,8 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
         if (view->handlers.on_ready != NULL)
             view->handlers.on_ready(view->handlers.context);
     }
+    if (view->handlers.on_index != NULL)
+        view->handlers.on_index(view->handlers.context);
     confirm_settle(view);
 }
 

@@ -255,6 +255,12 @@ static void compute_on_row(const struct meta_row *row, void *context)
 
     if (revoked_on_row(&node->revoked, row) && node->service != NULL)
         forward_service_screen(node->service);
+    membership_on_row(node->membership, row);
+}
+
+static void compute_on_index(void *context)
+{
+    membership_on_index(((struct compute_node *)context)->membership);
 }
 
 static void compute_on_snapshot(bool is_end, void *context)
@@ -534,6 +540,7 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
         .on_user = compute_on_user,
         .on_queues = compute_on_queues,
         .on_row = compute_on_row,
+        .on_index = compute_on_index,
         .on_snapshot = compute_on_snapshot,
         .on_revoked = compute_on_revoked,
         .on_shard_gone = compute_on_shard_gone,

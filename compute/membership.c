@@ -13,6 +13,8 @@
 #define RENEW_LIMIT_MS 1000
 #define TIME_NS_MAX    30000000u
 #define TIME_TRIES_MAX 10
+#define EAGER_MS       10 /* while a cluster that starts has no time yet */
+#define EAGER_TRIES_MAX 50
 #define TELL_LIMIT_MS  1000
 #define HANDING_MS_MAX 8000 /* several shards, one release after the other */
 #define LEAVE_TICK_MS  50
@@ -36,14 +38,15 @@ struct membership {
     struct meta_client_call call, leave_call;
     struct env_timer timer, leave_timer;
     struct env_req deferred;
-    uint64_t started_ns, left_ns, operations;
+    uint64_t started_ns, left_ns, operations, tps;
     uint64_t renewed_ns; /* when the renewal in flight left */
     bool renew_inflight, is_stopped;
+    bool is_view_new;    /* since the last renewal left: a command may wait to hear it */
     bool has_time;       /* the cluster's: what an owner stamps with */
     bool is_drained;     /* it leaves because an operator said so */
     uint64_t surplus_ns; /* since when it is surplus and owns nothing; 0: it is not */
     uint64_t given_ms;   /* until when simple consumers may acknowledge what they got here */
-    uint32_t late_count;
+    uint32_t late_count, eager_count;
     uint32_t refused_count; /* REGISTER in a row that may succeed later */
     void (*gone)(struct compute_node *node);
 };
@@ -107,17 +110,14 @@ bool membership_is_surplus(const struct membership *membership)
 
 static void on_renewed(struct meta_client_call *call);
 
-static void renew(struct env_timer *timer)
+static void renew_call(struct membership *membership)
 {
-    struct membership *membership = CONTAINER_OF(timer, struct membership, timer);
     struct compute_node *node = membership->node;
-    uint64_t operations = node->metrics.send_message_count + node->metrics.receive_message_count;
 
-    env_timer_after_ms(node->env, &membership->timer, node->config->renew_ms, renew);
-    look_for_drain(membership);
     if (membership->renew_inflight)
         return;
     membership->renew_inflight = true;
+    membership->is_view_new = false;
     membership->renewed_ns = env_now_ns(node->env);
     membership->call = (struct meta_client_call){
         .method = META_RENEW,
@@ -128,13 +128,38 @@ static void renew(struct env_timer *timer)
             .wall_ms = env_wall_ms(node->env),
             .format = FORMAT_READ(node->env),
             .time_ms = cluster_view_told_ms(node->view),
-            .tps = (operations - membership->operations) * 1000u / node->config->renew_ms },
+            .tps = membership->tps },
         .deadline_ns = env_now_ns(node->env) + RENEW_LIMIT_MS * 1000000u,
         .done = on_renewed,
         .context = membership,
     };
-    membership->operations = operations;
     meta_client_call(node->meta, &membership->call);
+}
+
+static void renew(struct env_timer *timer)
+{
+    struct membership *membership = CONTAINER_OF(timer, struct membership, timer);
+    struct compute_node *node = membership->node;
+    uint64_t operations = node->metrics.send_message_count + node->metrics.receive_message_count;
+
+    env_timer_after_ms(node->env, &membership->timer, node->config->renew_ms, renew);
+    membership->tps = (operations - membership->operations) * 1000u / node->config->renew_ms;
+    membership->operations = operations;
+    look_for_drain(membership);
+    renew_call(membership);
+}
+
+void membership_on_index(struct membership *membership)
+{
+    if (membership->is_view_new && membership->sm.now == MEMBER && !membership->is_stopped)
+        renew_call(membership);
+}
+
+void membership_on_row(struct membership *membership, const struct meta_row *row)
+{
+    membership->is_view_new |= row->table == META_TABLE_INSTANCE ||
+                               row->table == META_TABLE_TOPIC || row->table == META_TABLE_GROUP ||
+                               row->table == META_TABLE_USER;
 }
 
 /* Meta does not know this life any more: it was silent for too long. If a later one has registered,
@@ -154,23 +179,13 @@ static void on_forgotten(struct membership *membership)
     membership_register(membership);
 }
 
-static void on_renewed(struct meta_client_call *call)
+static void hear_time(struct membership *membership, uint64_t time_ms)
 {
-    struct membership *membership = (struct membership *)call->context;
     struct compute_node *node = membership->node;
 
-    membership->renew_inflight = false;
-    if (membership->is_stopped || call->status != STATUS_OK)
-        return; /* a silent meta stops nothing here */
-    if (!call->renew_result.is_known) {
-        on_forgotten(membership);
-        return;
-    }
-    if (call->renew_result.time_ms == 0)
-        return;
-    cluster_view_time_set(node->view, call->renew_result.time_ms);
+    cluster_view_time_set(node->view, time_ms);
     if (node->tls_internal != NULL)
-        tls_context_set_time(node->tls_internal, call->renew_result.time_ms);
+        tls_context_set_time(node->tls_internal, time_ms);
     if (membership->has_time)
         return;
     /* An answer that took long is late by as much: perhaps the next one does not. */
@@ -180,6 +195,25 @@ static void on_renewed(struct meta_client_call *call)
     membership->has_time = true;
     if (membership->sm.now == MEMBER || node->is_registered) /* it may leave by now */
         compute_node_registered(node);
+}
+
+static void on_renewed(struct meta_client_call *call)
+{
+    struct membership *membership = (struct membership *)call->context;
+
+    membership->renew_inflight = false;
+    if (membership->is_stopped || call->status != STATUS_OK)
+        return; /* a silent meta stops nothing here */
+    if (!call->renew_result.is_known) {
+        on_forgotten(membership);
+        return;
+    }
+    if (call->renew_result.time_ms != 0)
+        hear_time(membership, call->renew_result.time_ms);
+    else if (!membership->has_time && membership->sm.now == MEMBER &&
+             ++membership->eager_count <= EAGER_TRIES_MAX)
+        env_timer_after_ms(membership->env, &membership->timer, EAGER_MS, renew);
+    membership_on_index(membership);
 }
 
 /* ---- registration ---------------------------------------------------------------------------- */

@@ -28,6 +28,10 @@ void membership_start(struct membership *membership);
 /* `gone` once, from the loop: shards that are still here are the caller's to release. Called again,
  * it comes at once. */
 void membership_leave(struct membership *membership, void (*gone)(struct compute_node *node));
+/* What the view hears. `topic create` and its like are answered when each node's renewal says that
+ * it has their rows: so one leaves at once. */
+void membership_on_row(struct membership *membership, const struct meta_row *row);
+void membership_on_index(struct membership *membership);
 /* The cluster's time is known: an owner stamps with it, so no shard is opened before. */
 bool membership_has_time(const struct membership *membership);
 bool membership_is_leaving(const struct membership *membership);

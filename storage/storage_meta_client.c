@@ -503,6 +503,8 @@ static void client_on_activated(struct meta_client_call *call)
     if (client_failed(client, call))
         return;
     client->is_active = true;
+    /* A new leader waits for the nodes' clocks. */
+    env_timer_after_ms(client->env, &client->renew_timer, 0, client_renew);
     client->options.on_serving(client->options.context);
 }
 

@@ -41,7 +41,7 @@ struct grpc_tenant {
 struct tenant_connection {
     struct grpc_gateway *gateway; /* borrowed */
     struct grpc_tenant *tenant;   /* borrowed; NULL: nobody's yet */
-    bool is_grouped;              /* it is read by turns with its tenant's others */
+    uint64_t read_group;          /* that it is read by turns with; 0: none */
     void (*closed)(void *context);
     void *context;
 };
@@ -126,7 +126,7 @@ static void connection_leave(struct tenant_connection *connection)
     ASSERT(tenant->connection_count > 0);
     tenant->connection_count--;
     connection->tenant = NULL;
-    connection->is_grouped = false;
+    connection->read_group = 0;
     tenant_settle(connection->gateway, tenant);
 }
 
@@ -206,6 +206,20 @@ static bool request_enter(struct grpc_op *op, struct grpc_tenant *tenant)
     return true;
 }
 
+/* Its instance's producers take turns among themselves, and so do its consumers: neither waits
+ * behind the other, and storage's answers behind nobody. */
+static void connection_group(struct grpc_op *op, struct tenant_connection *connection)
+{
+    uint64_t instance = (connection->tenant == NULL ? op->grant.instance : connection->tenant->instance).value;
+    uint64_t group = 2 * instance + (op->rpc == &send_rpc);
+
+    if (group == connection->read_group ||
+        (connection->read_group != 0 && op->rpc != &send_rpc && op->rpc != &receive_rpc))
+        return;
+    connection->read_group = group;
+    grpc_call_read_group(op->call, group);
+}
+
 /* Counts an op that has its grant. False: it was refused. */
 static bool tenant_enter(struct grpc_op *op)
 {
@@ -214,10 +228,7 @@ static bool tenant_enter(struct grpc_op *op)
     struct grpc_tenant *tenant = connection->tenant;
 
     ASSERT(op->tenant == NULL);
-    if (!connection->is_grouped && cluster_view_instance_count(op->node->view) > 1) {
-        grpc_call_read_group(op->call, op->grant.instance.value);
-        connection->is_grouped = true;
-    }
+    connection_group(op, connection);
     if (tenant != NULL && tenant->instance.value == op->grant.instance.value)
         return request_enter(op, tenant);
     if (tenant_is_orphan(op))

@@ -28,7 +28,10 @@
 #define PULLS_MAX       1024u /* that are parked, per shard */
 #define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
 #define PACE_AFTER_SEND_NS 1000000000u
-#define PACE_TURN_NS_MAX   2000000u
+#define PACE_SENDING_NS 5000000u
+#define PACE_PAUSE_MS 1u
+#define PACE_MESSAGES_MAX  1024u /* in a turn */
+#define PACE_ANSWER_COST   3u    /* beside its messages: as so many more */
 
 bool shard_is_serving(const struct shard *shard)
 {
@@ -286,8 +289,12 @@ static void op_submit(struct shard *shard, struct shard_op *op, enum shard_op_ki
 
 void shard_send_submit(struct shard *shard, struct shard_send *op)
 {
-    if (shard->options.pace != NULL)
-        shard->options.pace->until_ns = env_turn_ns(shard->env) + PACE_AFTER_SEND_NS;
+    struct shard_pace *pace = shard->options.pace;
+
+    if (pace != NULL) {
+        pace->sent_ns = env_turn_ns(shard->env);
+        pace->sent_count += op->message_count;
+    }
     op_submit(shard, &op->head, SHARD_OP_SEND);
 }
 
@@ -441,16 +448,18 @@ static void pace_on_turn(struct env_timer *timer)
 {
     struct shard_pace *pace = CONTAINER_OF(timer, struct shard_pace, timer);
     struct env *env = op_of(pace->waiters)->shard->env;
-    uint64_t now_ns = env_now_ns(env);
-    uint64_t until_ns = now_ns + u64_min((now_ns - pace->yielded_ns) / 2, PACE_TURN_NS_MAX);
+    uint64_t due_count = u64_min(RECEIVE_MESSAGES_MAX + 2 * pace->sent_count, PACE_MESSAGES_MAX);
 
-    do {
-        op_tell(op_leave(pace->waiters));
-        now_ns = env_now_ns(env);
-    } while (pace->waiters != NULL && now_ns < until_ns);
-    pace->yielded_ns = now_ns;
+    pace->sent_count = 0;
+    for (uint64_t count = 0; pace->waiters != NULL && count < due_count;) {
+        struct shard_op *op = op_leave(pace->waiters);
+
+        count += PACE_ANSWER_COST + ((struct shard_receive *)op)->work->taken_count;
+        op_tell(op);
+    }
+    bool is_sending = env_now_ns(env) < pace->sent_ns + PACE_SENDING_NS;
     if (pace->waiters != NULL)
-        env_timer_start(env, timer, now_ns, pace_on_turn);
+        env_timer_after_ms(env, timer, is_sending ? PACE_PAUSE_MS : 0, pace_on_turn);
 }
 
 static bool pace_holds(struct shard_op *op)
@@ -458,12 +467,13 @@ static bool pace_holds(struct shard_op *op)
     struct shard_pace *pace = op->shard->options.pace;
     struct env *env = op->shard->env;
 
-    if (op->wait.kind != SHARD_OP_RECEIVE || pace == NULL || env_turn_ns(env) >= pace->until_ns ||
+    if (op->wait.kind != SHARD_OP_RECEIVE || pace == NULL || pace->sent_ns == 0 ||
+        env_turn_ns(env) >= pace->sent_ns + PACE_AFTER_SEND_NS ||
         !core_receive_is_behind(((struct shard_receive *)op)->work))
         return false;
     if (pace->waiters == NULL) {
-        pace->yielded_ns = env_now_ns(env);
-        env_timer_start(env, &pace->timer, pace->yielded_ns, pace_on_turn);
+        pace->sent_count = 0;
+        env_timer_after_ms(env, &pace->timer, 0, pace_on_turn);
     }
     op->wait.state = WAITER_PACED;
     DL_APPEND(pace->waiters, &op->wait);

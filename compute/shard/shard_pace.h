@@ -1,7 +1,8 @@
 /* Consumers that catch up take turns with a node's producers. The answer to a receive is as much work
  * as thirty sends, and one durable block may release a hundred of them: sends would wait for all.
- * So while the node takes sends, answers with messages that were loaded from storage leave one in
- * each turn of the loop; or more, up to a third of the loop's time, where turns are long. */
+ * So while the node takes sends, answers with messages that were loaded from storage leave few at
+ * a time: a full one, and two messages more for each that was sent. While sends keep coming that is
+ * once a millisecond, so that storage and workers find a free core; else in each turn of the loop. */
 #pragma once
 
 #include "base/env.h"
@@ -13,6 +14,6 @@ struct shard_pace {
     /* private, in shard.c */
     struct shard_waiter *waiters; /* durable, oldest first */
     struct env_timer timer;       /* runs while there are some */
-    uint64_t until_ns;            /* a while after the last send */
-    uint64_t yielded_ns;
+    uint64_t sent_ns;             /* the last send; 0: none */
+    uint64_t sent_count;          /* messages, since its last turn */
 };

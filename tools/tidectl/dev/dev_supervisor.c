@@ -16,8 +16,10 @@
 #include "base/text.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_elastic.h"
+#include "tools/tidectl/dev/dev_probe.h"
 #include "tools/tidectl/dev/dev_spawn.h"
 
+#define VOTER_WAIT_MS 150u
 #define RESTART_MS_MIN  100u
 #define RESTART_MS_MAX  5000u
 #define STEADY_MS       10000u /* who lived so long begins with RESTART_MS_MIN again */
@@ -93,6 +95,19 @@ static void save(struct supervisor *supervisor)
 }
 
 /* ---- processes ------------------------------------------------------------------------------- */
+
+/* A node that finds no metadata service asks again a tenth of a second later. One voter alone
+ * serves sooner than that. */
+static void wait_for_only_voter(struct supervisor *supervisor, const struct dev_node *node)
+{
+    uint64_t until_ms = now_ms(supervisor) + VOTER_WAIT_MS;
+    char reason[256];
+
+    if (node->role != META_ROLE_META || dev_role_count(&supervisor->cluster, META_ROLE_META) != 1)
+        return;
+    while (!dev_probe_ready(node->http, VOTER_WAIT_MS, reason) && now_ms(supervisor) < until_ms)
+        (void)poll(NULL, 0, 2);
+}
 
 static void node_start(struct supervisor *supervisor, struct kept *kept)
 {
@@ -563,6 +578,7 @@ int dev_supervisor_run(struct tool *tool, const char *dir, int lock, bool dies_w
         supervisor->kept[i].node->is_held = false;
         if (!dev_node_is_elastic(&supervisor->cluster, supervisor->kept[i].node))
             node_start(supervisor, &supervisor->kept[i]);
+        wait_for_only_voter(supervisor, supervisor->kept[i].node);
     }
     save(supervisor);
     while (!supervisor->is_going_down || !down_step(supervisor)) {
