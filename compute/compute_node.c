@@ -343,6 +343,7 @@ void compute_node_on_scrape(void *context)
 
     node->metrics.timer_count = node->metrics.timer_late_ms = node->metrics.retention_held_s = 0;
     ownership_each_serving(node->ownership, count_timers, &node->metrics);
+    node->metrics.paced_count = node->pace.paced_count;
     node->metrics.shard_count = ownership_count(node->ownership);
     node->metrics.shard_closed_count = ownership_closed_count(node->ownership);
     node->metrics.session_count = session_count(node->sessions);

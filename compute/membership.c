@@ -13,7 +13,7 @@
 #define RENEW_LIMIT_MS 1000
 #define TIME_NS_MAX    30000000u
 #define TIME_TRIES_MAX 10
-#define EAGER_MS       10 /* while a cluster that starts has no time yet */
+#define EAGER_MS        10 /* while a cluster that starts has no time yet */
 #define EAGER_TRIES_MAX 50
 #define TELL_LIMIT_MS  1000
 #define HANDING_MS_MAX 8000 /* several shards, one release after the other */

@@ -42,7 +42,8 @@ static void sign(struct receipt_signer *signer, const struct meta_receipt_key *k
     hmac_sign(signer->prepared, text, mac);
 }
 
-void receipt_encode(struct receipt_signer *signer, const struct receipt *receipt, const struct meta_receipt_key keys[2], char *out)
+void receipt_encode(struct receipt_signer *signer, const struct receipt *receipt,
+    const struct meta_receipt_key keys[2], char *out)
 {
     uint8_t raw[RECEIPT_BYTES];
     uint8_t mac[HMAC_SHA256];
@@ -88,8 +89,8 @@ static enum status receipt_read(struct bytes raw, struct receipt *out)
     return version == RECEIPT_GIVEN ? reader_u64_le(&in, &out->given) : STATUS_OK;
 }
 
-enum status receipt_decode(struct receipt_signer *signer, struct bytes text, struct instance_id instance,
-    const struct meta_receipt_key keys[2], struct receipt *out)
+enum status receipt_decode(struct receipt_signer *signer, struct bytes text,
+    struct instance_id instance, const struct meta_receipt_key keys[2], struct receipt *out)
 {
     uint8_t raw[RECEIPT_BYTES];
     uint8_t mac[HMAC_SHA256];

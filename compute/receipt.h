@@ -33,7 +33,8 @@ struct receipt_signer {
 void receipt_signer_deinit(struct receipt_signer *signer);
 
 /* `out` has RECEIPT_TEXT_BYTES; NUL-terminated. `signer` may be NULL, here and below. */
-void receipt_encode(struct receipt_signer *signer, const struct receipt *receipt, const struct meta_receipt_key keys[2], char *out);
+void receipt_encode(struct receipt_signer *signer, const struct receipt *receipt,
+    const struct meta_receipt_key keys[2], char *out);
 /* INVALID: not one of ours; DENIED: a wrong MAC or another instance's. */
-MUST_USE enum status receipt_decode(struct receipt_signer *signer, struct bytes text, struct instance_id instance,
-    const struct meta_receipt_key keys[2], struct receipt *out);
+MUST_USE enum status receipt_decode(struct receipt_signer *signer, struct bytes text,
+    struct instance_id instance, const struct meta_receipt_key keys[2], struct receipt *out);

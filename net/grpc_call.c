@@ -23,6 +23,7 @@
 #define WAITING_BYTES_MAX   MIB(16) /* that came already, of messages that have to wait */
 #define UNFINISHED_SHARE    4       /* of the budget: a quarter */
 #define CALL_BYTES          12288   /* of all its objects, in all layers */
+#define BEGUN_BYTES         1024    /* the same before a handler has it */
 
 /* What this layer looks at in a request's headers. */
 struct request_headers {
@@ -181,7 +182,7 @@ static size_t unfinished_bytes(const struct grpc_call_state *state)
     if (state->is_finished)
         return 0;
     if (!state->is_dispatched)
-        size_bytes += state->header_bytes + state->message.size_bytes + CALL_BYTES;
+        size_bytes += state->header_bytes + state->message.size_bytes + BEGUN_BYTES;
     return size_bytes;
 }
 
@@ -214,7 +215,7 @@ static void admit_count(struct grpc_call_state *state)
     }
 }
 
-/* It was answered; it is over when the answer has left. May close sessions. */
+/* It was answered; it is over when the answer has left. */
 static void admit_answered(struct grpc_call_state *state)
 {
     struct grpc_session *session = state->call.session;
@@ -224,7 +225,7 @@ static void admit_answered(struct grpc_call_state *state)
     if (session->is_cut || state->answered_bytes > 0)
         return;
     state->answered_bytes = CALL_BYTES + state->header_bytes + state->message.size_bytes;
-    grpc_session_answered(session, state->answered_bytes);
+    session->answered_bytes += state->answered_bytes;
 }
 
 /* The request is whole and goes to its handler. False: handlers hold too much. */
@@ -251,10 +252,8 @@ static void admit_close(struct grpc_call_state *state)
     unfinished_unlink(state);
     server->hold_bytes -= state->hold_bytes;
     state->hold_bytes = 0;
-    if (!session->is_cut) {
+    if (!session->is_cut)
         session->answered_bytes -= state->answered_bytes;
-        server->answered_bytes -= state->answered_bytes;
-    }
     state->answered_bytes = 0;
     admit_release(state);
 }
@@ -632,8 +631,8 @@ static void call_on_body(
 /* ---- begin and end -------------------------------------------------------------------------- */
 
 /* Of two with one name, the first. */
-static void request_note(
-    const struct grpc_server *server, struct request_headers *request, const struct h2_header *header)
+static void request_note(const struct grpc_server *server, struct request_headers *request,
+    const struct h2_header *header)
 {
     for (unsigned i = 0; i < server->options.metadata_count; i++) {
         if (request->metadata[i].base == NULL &&

@@ -61,7 +61,8 @@ struct grpc_session {
     size_t held_bytes;    /* charged to calls */
     size_t waiting_bytes; /* unread, of those that wait */
     size_t backlog_bytes; /* as of the last flush */
-    size_t answered_bytes;
+    size_t answered_bytes;    /* of its calls that are answered and not over */
+    size_t untaken_bytes;     /* the same as of the last flush: what the server counts */
     bool is_cut;              /* its answered calls are not counted any more */
     uint64_t taken_bytes;     /* given to conn so far */
     uint64_t delivered_bytes; /* of these, what had left at the last look */
@@ -107,8 +108,6 @@ void grpc_call_drain(struct grpc_call_state *state);
 
 /* Output was queued: it leaves after the feed that is running, or at the end of the turn. */
 void grpc_session_flush_later(struct grpc_session *session);
-/* A call that holds so much is answered and not over. May close sessions. */
-void grpc_session_answered(struct grpc_session *session, size_t size_bytes);
 /* Counts and logs that `what` goes for the memory of all. */
 void grpc_session_shed(const struct grpc_session *session, const char *what, size_t held_bytes);
 void grpc_session_on_late_reset(struct h2 *h2, int32_t id, void *context);

@@ -79,8 +79,8 @@ static void session_cut(struct grpc_session *session, const char *what, size_t h
     struct grpc_server *server = session->server;
 
     grpc_session_shed(session, what, held_bytes);
-    server->answered_bytes -= session->answered_bytes; /* they go with the connection */
-    session->answered_bytes = 0;
+    server->answered_bytes -= session->untaken_bytes; /* they go with the connection */
+    session->untaken_bytes = session->answered_bytes = 0;
     session->is_cut = true;
     session_close(session, 0);
 }
@@ -100,21 +100,23 @@ static void server_cut_stuck(struct grpc_server *server, uint64_t now_ns)
     }
 }
 
-void grpc_session_answered(struct grpc_session *session, size_t size_bytes)
+/* Only after a flush: one durable block answers thousands of calls, and most leave at once. */
+static void session_count_answered(struct grpc_session *session)
 {
     struct grpc_session *worst = session, *other;
     struct grpc_server *server = session->server;
+    bool has_grown = session->answered_bytes > session->untaken_bytes;
 
-    session->answered_bytes += size_bytes;
-    server->answered_bytes += size_bytes;
-    if (server->answered_bytes <= server->options.bytes_max / ANSWERED_SOFT)
+    server->answered_bytes += session->answered_bytes - session->untaken_bytes;
+    session->untaken_bytes = session->answered_bytes;
+    if (!has_grown || server->answered_bytes <= server->options.bytes_max / ANSWERED_SOFT)
         return;
     server_cut_stuck(server, env_now_ns(session->env));
     if (server->answered_bytes <= server->options.bytes_max / ANSWERED_HARD)
         return;
     DL_FOREACH(server->sessions, other)
     {
-        if (other->answered_bytes > worst->answered_bytes)
+        if (other->untaken_bytes > worst->untaken_bytes)
             worst = other;
     }
     session_cut(worst, "answers that are not taken", server->answered_bytes);
@@ -213,6 +215,7 @@ static void session_flush(struct grpc_session *session)
     }
     size_t backlog_bytes = session_backlog_bytes(session);
     session_count_backlog(session, backlog_bytes);
+    session_count_answered(session);
     if (session->is_closing)
         return;
     if (h2_is_done(session->h2)) {
@@ -346,6 +349,7 @@ static void session_on_close(UNUSED struct conn *conn, UNUSED enum status reason
     grpc_metadata_drop(server->mem, session->metadata);
     session->conn = NULL;
     session_count_backlog(session, 0);
+    session_count_answered(session);
     DL_DELETE(server->sessions, session);
     server->session_count--;
     if (server->is_closing && server->session_count == 0)

@@ -28,7 +28,7 @@ Test(crc32c, published_vectors)
 /* Goal: instruction and table agree at any start, length and split; a flipped bit shows. */
 Test(crc32c, both_ways_agree_and_parts_add_up)
 {
-    uint8_t data[600];
+    uint8_t data[2600]; /* above 768 bytes there are lanes */
     struct prng prng;
 
     prng_init(&prng, 2);

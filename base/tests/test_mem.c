@@ -1,5 +1,6 @@
 /* Counting, limits, alignment, release of all. */
 #include <criterion/criterion.h>
+#include <pthread.h>
 #include <signal.h>
 
 #include "base/mem.h"
@@ -233,3 +234,45 @@ Test(mem, freed_twice_aborts, .signal = SIGABRT)
     mem_free(&mem, block);
 }
 #endif
+
+struct away {
+    struct mem *mem;
+    void *given[500], *taken[500];
+};
+
+static void *away_run(void *argument)
+{
+    struct away *away = (struct away *)argument;
+
+    for (size_t i = 0; i < ARRAY_COUNT(away->given); i++) {
+        away->taken[i] =
+            i % 2 == 0 ? mem_realloc(away->mem, away->given[i], 10) : mem_alloc(away->mem, 10);
+        if (i % 2 != 0)
+            mem_free(away->mem, away->given[i]);
+    }
+    return NULL;
+}
+
+/* A worker frees and moves what the home thread took, while that goes on without a lock. */
+Test(mem, another_thread_takes_and_gives_back)
+{
+    struct mem mem;
+    struct away away = { .mem = &mem };
+    pthread_t thread;
+
+    mem_init(&mem, 0);
+    for (size_t i = 0; i < ARRAY_COUNT(away.given); i++)
+        away.given[i] = memset(mem_alloc(&mem, 24), (int)(i % 251), 24);
+    cr_assert_eq(pthread_create(&thread, NULL, away_run, &away), 0);
+    for (size_t i = 0; i < 20000; i++)
+        mem_free(&mem, mem_alloc(&mem, i % 100 == 0 ? 5000 : 24));
+    cr_assert_eq(pthread_join(thread, NULL), 0);
+    mem_settle(&mem);
+    cr_expect_eq(mem.used_bytes, 10 * ARRAY_COUNT(away.taken));
+    cr_expect_eq(mem.block_count, ARRAY_COUNT(away.taken));
+    for (size_t i = 0; i < ARRAY_COUNT(away.taken); i++) {
+        cr_assert_eq(((uint8_t *)away.taken[i])[9], i % 2 == 0 ? i % 251 : 0);
+        mem_free(&mem, away.taken[i]);
+    }
+    mem_deinit(&mem);
+}

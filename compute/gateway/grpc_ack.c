@@ -204,10 +204,12 @@ static const struct router_steps ack_steps = {
 
 /* ---- the receipts of a request --------------------------------------------------------------- */
 
-static bool ack_decode(struct grpc_op *op, const struct view_instance *instance, struct ack_entry *entry)
+static bool ack_decode(
+    struct grpc_op *op, const struct view_instance *instance, struct ack_entry *entry)
 {
-    return instance != NULL && receipt_decode(&op->gateway->signer, bytes_from_text(entry->handle), instance->id,
-                                   instance->receipt_keys, &entry->receipt) == STATUS_OK;
+    return instance != NULL &&
+           receipt_decode(&op->gateway->signer, bytes_from_text(entry->handle), instance->id,
+               instance->receipt_keys, &entry->receipt) == STATUS_OK;
 }
 
 /* The topic was deleted: whoever still has messages of it repeats each receipt every second until

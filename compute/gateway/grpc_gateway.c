@@ -17,7 +17,10 @@
 #define ADMIN(name, rpc)                                                                           \
     .path = ADMIN_SERVICE name, .on_message = grpc_op_on_message, .data = &(rpc)
 
-#define NAME(text) { (const uint8_t *)(text), sizeof(text) - 1 }
+#define NAME(text)                                                                                 \
+    {                                                                                              \
+        (const uint8_t *)(text), sizeof(text) - 1                                                  \
+    }
 
 static const struct bytes gateway_headers[] = {
     [HEADER_AUTHORIZATION] = NAME("authorization"),

@@ -7,14 +7,14 @@
 #include "compute/gateway/grpc_private.h"
 #include "net/hmac.h"
 
-#define MD5_BYTES             16
-#define FRAME_TIME_MS_MAX     UINT64_C(253402300799999) /* the end of 9999, the last of protobuf */
+#define MD5_BYTES         16
+#define FRAME_TIME_MS_MAX UINT64_C(253402300799999) /* the end of 9999, the last of protobuf */
 
 /* A message as it is delivered: all of it but texts and lists. */
 struct frame {
-    struct arena *arena; /* borrowed */
+    struct arena *arena;           /* borrowed */
     struct receipt_signer *signer; /* borrowed */
-    bool is_short;       /* of memory */
+    bool is_short;                 /* of memory */
     PB(Message) message;
     PB(SystemProperties) system;
     PB(Digest) digest;

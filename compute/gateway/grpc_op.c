@@ -210,7 +210,8 @@ static bool request_enter(struct grpc_op *op, struct grpc_tenant *tenant)
  * behind the other, and storage's answers behind nobody. */
 static void connection_group(struct grpc_op *op, struct tenant_connection *connection)
 {
-    uint64_t instance = (connection->tenant == NULL ? op->grant.instance : connection->tenant->instance).value;
+    uint64_t instance =
+        (connection->tenant == NULL ? op->grant.instance : connection->tenant->instance).value;
     uint64_t group = 2 * instance + (op->rpc == &send_rpc);
 
     if (group == connection->read_group ||

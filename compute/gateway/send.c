@@ -310,13 +310,14 @@ static void send_attempt(struct router_request *route)
 {
     struct send_op *send = CONTAINER_OF(route, struct send_op, route);
 
-    send->attempt = (struct shard_send){
-        .head = { .kind = SHARD_OP_SEND, .done = send_on_outcome, .soon = send_on_soon, .context = send },
+    send->attempt = (struct shard_send){ .head = { .kind = SHARD_OP_SEND,
+                                             .done = send_on_outcome,
+                                             .soon = send_on_soon,
+                                             .context = send },
         .topic = send->topic,
         .queue = send->queue,
         .messages = send->messages,
-        .message_count = send->message_count
-    };
+        .message_count = send->message_count };
     send->is_at_shard = true;
     router_request_submit(route, &send->attempt.head, send->deadline_ns);
 }
@@ -440,7 +441,8 @@ static void send_answer(struct grpc_op *op, const struct send_state *state)
     for (uint32_t i = 0; i < count; i++) {
         entries[i] = (PB(SendResultEntry))PB_INIT(SEND_RESULT_ENTRY);
         entries[i].status = &ok;
-        entries[i].message_id = (char *)(uintptr_t)state->messages[i].message_id.base; /* a C string */
+        entries[i].message_id =
+            (char *)(uintptr_t)state->messages[i].message_id.base; /* a C string */
         entries[i].offset = (int64_t)state->send.offsets[i];
         list[i] = &entries[i];
         if (op->language == CLIENT_CPP)

@@ -27,11 +27,11 @@
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
 #define PULLS_MAX       1024u /* that are parked, per shard */
 #define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
-#define PACE_AFTER_SEND_NS 1000000000u
-#define PACE_SENDING_NS 5000000u
-#define PACE_PAUSE_MS 1u
-#define PACE_MESSAGES_MAX  1024u /* in a turn */
-#define PACE_ANSWER_COST   3u    /* beside its messages: as so many more */
+#define PACE_AFTER_SEND_NS      1000000000u
+#define PACE_SENDING_NS         5000000u
+#define PACE_PAUSE_MS           1u
+#define PACE_MESSAGES_MAX       1024u /* in a turn */
+#define PACE_ANSWER_COST        3u    /* beside its messages: as so many more */
 
 bool shard_is_serving(const struct shard *shard)
 {

@@ -57,7 +57,7 @@ struct shard {
     struct log_replay replay;
 
     /* operations */
-    struct shard_waiter *waiters[WAITER_PACED]; /* by state, oldest first */
+    struct shard_waiter *waiters[WAITER_PACED];   /* by state, oldest first */
     uint32_t pull_count;                          /* that are parked */
     struct log_reader reader;                     /* for who is LOADING, else for `wanted` */
     uint32_t unreadable_count; /* loads in a row that failed */

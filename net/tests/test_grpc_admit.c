@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "base/env_sim/env_sim.h"
+#include "base/list.h"
 #include "net/tests/grpc_fixture.h"
 
 #define H(name, value)                                                                             \
@@ -230,4 +231,73 @@ NET_SCENARIO(grpc_strangers_are_sent_away)
     grpc_fixture_call(&g, &a, "Echo", BYTES_LITERAL("still here"), 3000);
     cr_assert_eq(a.code, GRPC_OK);
     grpc_fixture_close(&g);
+}
+
+/* A client may begin a thousand calls before it sends a message, and one durable block answers them
+ * all in one turn. Neither is a flood. */
+NET_SCENARIO(grpc_many_calls_of_a_client_that_behaves)
+{
+    const struct h2_header never = H(":path", "/t.T/Never");
+    struct h2_stream *streams[CROWD][50];
+    struct grpc_session *session;
+    struct grpc_call_state *state;
+    struct crowd crowd;
+
+    crowd_open(&crowd, fixture);
+    for (unsigned n = 0; n < CROWD * 50; n++)
+        streams[n / 50][n % 50] = raw_ask(&crowd.raw[n / 50], &never, 1, BYTES_NONE, false);
+    while (crowd.g.server->call_count < CROWD * 50 && grpc_server_shed_count(crowd.g.server) == 0)
+        fixture_pause(fixture);
+    cr_assert_eq(grpc_server_shed_count(crowd.g.server), 0);
+    for (unsigned n = 0; n < CROWD * 50; n++) {
+        struct raw *raw = &crowd.raw[n / 50];
+
+        memset(h2_reserve(raw->h2, streams[n / 50][n % 50], 5), 0, 5);
+        h2_commit(raw->h2, streams[n / 50][n % 50], 5);
+        h2_end(raw->h2, streams[n / 50][n % 50], NULL, 0);
+        raw_flush(raw);
+    }
+    while (crowd.g.begun_count < CROWD * 50)
+        fixture_pause(fixture);
+    DL_FOREACH(crowd.g.server->sessions, session)
+    {
+        DL_FOREACH(session->calls, state)
+        grpc_call_finish(&state->call, GRPC_OK, NULL);
+    }
+    while (crowd.g.server->call_count > 0)
+        fixture_pause(fixture);
+    cr_assert_eq(grpc_server_shed_count(crowd.g.server), 0);
+    cr_assert_eq(crowd.g.ends.ok, CROWD * 50);
+    crowd_close(&crowd);
+}
+
+/* Calls share their metadata only where it is the same. */
+NET_SCENARIO(grpc_each_call_keeps_its_metadata)
+{
+    static const char *const marks[] = { "a", "a", "b", "ab", NULL, "a" };
+    struct grpc_call_state *state;
+    struct grpc_session *session;
+    struct crowd crowd;
+    unsigned count = 0;
+
+    crowd_open(&crowd, fixture);
+    for (unsigned i = 0; i < ARRAY_COUNT(marks); i++) {
+        const struct h2_header more[] = { H(":path", "/t.T/Never"),
+            { BYTES_LITERAL("x-mark"), bytes_from_text(marks[i]) } };
+
+        (void)raw_ask(&crowd.raw[0], more, marks[i] == NULL ? 1 : 2, BYTES_NONE, false);
+    }
+    while (crowd.g.server->call_count < ARRAY_COUNT(marks))
+        fixture_pause(fixture);
+    DL_FOREACH(crowd.g.server->sessions, session)
+    {
+        DL_FOREACH(session->calls, state)
+        {
+            cr_assert(bytes_equal_text(grpc_call_metadata(&state->call, 0), marks[count]));
+            cr_assert_eq(state->metadata == session->calls->metadata, count < 2);
+            count++;
+        }
+    }
+    cr_assert_eq(count, ARRAY_COUNT(marks));
+    crowd_close(&crowd);
 }

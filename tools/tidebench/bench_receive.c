@@ -21,11 +21,10 @@ struct received {
     char handles[BATCH_MAX][HANDLE_BYTES];
 };
 
-static void name_make(const struct bench_connection *connection, const char *name, char *out)
+static void name_make(
+    const struct bench_connection *connection, const char *name, uint64_t count, char *out)
 {
-    uint64_t count = connection->load->config->topics;
-
-    if (count == 0)
+    if (connection->load->config->topics == 0)
         (void)text_format(out, NAME_BYTES, "%s", name);
     else
         (void)text_format(
@@ -41,8 +40,8 @@ static struct received *received_of(struct bench_call *call)
         return received;
     call->state = received =
         (struct received *)mem_alloc(load->options.env->mem, sizeof(*received));
-    name_make(call->connection, load->config->topic, received->topic);
-    name_make(call->connection, load->config->group, received->group);
+    name_make(call->connection, load->config->topic, load->config->topics, received->topic);
+    name_make(call->connection, load->config->group, load->config->connections, received->group);
     return received;
 }
 

@@ -466,6 +466,10 @@ enum status core_find(struct shard_core *core, const struct shard_queue *queue, 
         from = cursor->message + 1;
     cursor->position = u64_max(cursor->position, core->state.trim);
     while (cursor->position <= queue->last_position) {
+        if (from == 0) {
+            /* Between two messages of a quiet queue lie many blocks of others. */
+            cursor->position = u64_max(cursor->position, core_find_from(queue, offset).position);
+        }
         cursor->block = shard_core_block(core, cursor->position);
         if (cursor->block == NULL)
             return STATUS_AGAIN;

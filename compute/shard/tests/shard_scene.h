@@ -4,6 +4,7 @@
 
 #include <criterion/criterion.h>
 
+#include "compute/shard/shard_pace.h"
 #include "compute/shard/shard_private.h"
 #include "compute/shard/tests/fake_peers.h"
 #include "compute/shard/tests/sim_clients.h"
@@ -20,6 +21,7 @@ struct scene {
     struct shard *shard;
     struct standby *standby; /* for the next shard */
     struct storage_link *link;
+    struct shard_pace pace;
     struct shard_limits limits;
     uint64_t incarnation;
     uint8_t ack_quorum;
@@ -112,6 +114,7 @@ static inline void start_shard(struct scene *scene)
         .retention_ms = scene->retention_ms,
         .meta = fake_meta(scene->fake, scene->env),
         .link = scene->link,
+        .pace = &scene->pace,
         .time = wall,
         .time_context = scene,
         .drift_ms = &scene->drift_ms,
@@ -139,6 +142,7 @@ static inline void start_node(struct scene *scene)
 {
     scene->env = env_sim_node_start(scene->node);
     scene->incarnation++;
+    scene->pace = (struct shard_pace){ 0 };
     scene->link = storage_link_create(scene->env, fake_storage(scene->fake, scene->env));
     start_shard(scene);
 }

@@ -19,7 +19,7 @@
 #include "tools/tidectl/dev/dev_probe.h"
 #include "tools/tidectl/dev/dev_spawn.h"
 
-#define VOTER_WAIT_MS 150u
+#define VOTER_WAIT_MS   150u
 #define RESTART_MS_MIN  100u
 #define RESTART_MS_MAX  5000u
 #define STEADY_MS       10000u /* who lived so long begins with RESTART_MS_MIN again */

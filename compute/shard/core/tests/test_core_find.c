@@ -39,3 +39,28 @@ Test(core_find, walks_blocks_of_a_queue)
     cr_expect_gt(core_find_offset(&cursor), 0, "what retention left");
     harness_deinit(&harness);
 }
+
+Test(core_find, a_quiet_queue_loads_no_block_of_a_busy_one)
+{
+    static char body[20000];
+    struct shard_limits limits = { 0 };
+    struct harness harness;
+
+    memset(body, 'x', sizeof(body) - 1);
+    harness_init(&harness, &limits);
+    for (uint32_t i = 0; i < 50; i++) {
+        (void)harness_send(&harness, TOPIC, i % 10 == 0, body, NULL);
+        harness_flush(&harness);
+    }
+    harness_take_over(&harness);
+    const struct shard_queue *queue =
+        shard_state_queue(&harness.core.state, (struct topic_id){ TOPIC }, 1);
+    struct message_cursor cursor = core_find_from(queue, 0);
+    for (uint64_t offset = 0; offset < 5; offset++) {
+        while (core_find(&harness.core, queue, offset, &cursor) == STATUS_AGAIN)
+            harness_load(&harness, cursor.position);
+        cr_assert_eq(core_find_offset(&cursor), offset);
+    }
+    cr_expect_eq(harness.load_count, 5);
+    harness_deinit(&harness);
+}

@@ -1,0 +1,101 @@
+/* Goal: answers to a group that catches up leave a few at a time while there are sends, and none is
+ * lost or changed for it. Method: a shard that has started anew, so that its messages are loaded. */
+#include "compute/shard/tests/shard_scene.h"
+
+#define POLLS 12u
+
+static struct scene scene;
+static struct shard_receive polls[POLLS];
+static unsigned told_count;
+
+static void on_told(UNUSED struct shard_op *op)
+{
+    told_count++;
+}
+
+static void begin(void)
+{
+    scene_open(&scene, 1, 1);
+    start_node(&scene);
+    until_serving(&scene);
+    send_many(&scene, POLLS * RECEIVE_MESSAGES_MAX);
+    crash_node(&scene);
+    start_node(&scene);
+    until_serving(&scene);
+    told_count = 0;
+}
+
+static void poll_all(void)
+{
+    for (unsigned i = 0; i < POLLS; i++) {
+        polls[i] = (struct shard_receive){ .group = { 3 },
+            .topic = { 7 },
+            .queue_count = 1,
+            .queue_step = 1,
+            .message_max = RECEIVE_MESSAGES_MAX,
+            .invisible_ms = 60000,
+            .head.done = on_told };
+        shard_receive_submit(scene.shard, &polls[i]);
+    }
+}
+
+/* A send each millisecond until so many answers wait. */
+static void send_until_paced(struct one_send *sends, unsigned count_max)
+{
+    for (unsigned i = 0; scene.pace.paced_count < told_count + 4; i++) {
+        cr_assert_lt(i, count_max, "no answer has waited");
+        send_one(&scene, &sends[i]);
+        run_ms(&scene, 1);
+    }
+}
+
+static void all_are_told(void)
+{
+    run_ms(&scene, 1000);
+    cr_assert_eq(told_count, POLLS);
+    cr_assert_null(scene.pace.waiters);
+}
+
+Test(shard_pace, without_sends_nothing_waits)
+{
+    begin();
+    poll_all();
+    all_are_told();
+    cr_expect_eq(scene.pace.paced_count, 0);
+    scene_close(&scene);
+}
+
+Test(shard_pace, beside_sends_one_full_answer_leaves_in_a_millisecond)
+{
+    static struct one_send sends[1000];
+    unsigned message_count = 0;
+
+    begin();
+    poll_all();
+    send_until_paced(sends, ARRAY_COUNT(sends));
+    unsigned before = told_count;
+    run_ms(&scene, 1);
+    cr_expect(told_count > before && told_count <= before + 2, "%u", told_count - before);
+    all_are_told();
+    for (unsigned i = 0; i < POLLS; i++) {
+        cr_assert_eq(polls[i].head.status, STATUS_OK);
+        message_count += polls[i].message_count;
+    }
+    cr_expect_gt(message_count, RECEIVE_MESSAGES_MAX);
+    scene_close(&scene);
+}
+
+Test(shard_pace, a_shard_that_closes_tells_what_is_durable)
+{
+    static struct one_send sends[1000];
+
+    begin();
+    poll_all();
+    send_until_paced(sends, ARRAY_COUNT(sends));
+    const struct shard_op *last = CONTAINER_OF(scene.pace.waiters->prev, struct shard_op, wait);
+    shard_close(scene.shard, false, on_closed, &scene);
+    cr_assert(env_sim_run_while_not(scene.world, &scene.is_closed, 10 * SECOND_NS));
+    all_are_told();
+    cr_expect_eq(last->status, STATUS_OK);
+    scene_close(&scene);
+}
