@@ -20,6 +20,7 @@ struct arena {
 
 /* In mem_arena.c. Release keeps one chunk, if there is one of up to `kept_bytes`. */
 MUST_USE void *mem_arena_take(struct arena *arena, size_t size_bytes);
+MUST_USE void *mem_arena_take_zeroed(struct arena *arena, size_t size_bytes);
 struct bytes mem_arena_copy(struct arena *arena, struct bytes bytes);
 void mem_arena_release(struct arena *arena, size_t kept_bytes);
 
@@ -50,6 +51,12 @@ static inline void *arena_bump(struct arena *arena, size_t taken_bytes)
     return pointer;
 }
 
+/* What it was given, and what it keeps ready. */
+static inline size_t arena_held_bytes(const struct arena *arena)
+{
+    return arena->used_bytes + arena->left_bytes;
+}
+
 /* So many bytes will be taken soon. */
 static inline void arena_prefetch(const struct arena *arena, size_t size_bytes)
 {
@@ -70,9 +77,7 @@ static inline MUST_USE void *arena_space(struct arena *arena, size_t size_bytes)
 /* The same, zeroed. */
 static inline MUST_USE void *arena_alloc(struct arena *arena, size_t size_bytes)
 {
-    void *pointer = arena_space(arena, size_bytes);
-
-    return pointer == NULL ? NULL : memset(pointer, 0, size_bytes);
+    return mem_arena_take_zeroed(arena, size_bytes);
 }
 
 /* A copy with a NUL behind it (not counted in size_bytes); base is NULL above the limit. */

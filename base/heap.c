@@ -1,54 +1,49 @@
-/* An array as a tree with four children to a node: each entry is before (key, sequence) all its
- * children. The keys stand in the array, so that finding a place reads none of the nodes. */
+/* An array as a binary tree: each node is before (key, sequence) both its children. */
 #include "base/heap.h"
 
 #include "base/assert.h"
 
 #define CAPACITY_FIRST 16
-#define CHILDREN       4
 
-struct heap_entry {
-    uint64_t key, sequence;
-    struct heap_node *node;
-};
-
-static bool is_before(const struct heap_entry *a, const struct heap_entry *b)
+static bool is_before(const struct heap_node *a, const struct heap_node *b)
 {
     return a->key < b->key || (a->key == b->key && a->sequence < b->sequence);
 }
 
-static void place(struct heap *heap, uint32_t index, struct heap_entry entry)
+static void place(struct heap *heap, uint32_t index, struct heap_node *node)
 {
-    heap->entries[index] = entry;
-    entry.node->index_plus_one = index + 1;
+    heap->nodes[index] = node;
+    node->index_plus_one = index + 1;
 }
 
-static void sift_up(struct heap *heap, uint32_t index, struct heap_entry entry)
+static void sift_up(struct heap *heap, uint32_t index, struct heap_node *node)
 {
     while (index > 0) {
-        uint32_t parent = (index - 1) / CHILDREN;
+        uint32_t parent = (index - 1) / 2;
 
-        if (!is_before(&entry, &heap->entries[parent]))
+        if (!is_before(node, heap->nodes[parent]))
             break;
-        place(heap, index, heap->entries[parent]);
+        place(heap, index, heap->nodes[parent]);
         index = parent;
     }
-    place(heap, index, entry);
+    place(heap, index, node);
 }
 
-static void sift_down(struct heap *heap, uint32_t index, struct heap_entry entry)
+static void sift_down(struct heap *heap, uint32_t index, struct heap_node *node)
 {
-    for (uint32_t first; (first = CHILDREN * index + 1) < heap->count;) {
-        uint32_t least = first;
+    for (;;) {
+        uint32_t child = 2 * index + 1;
 
-        for (uint32_t i = first + 1; i < first + CHILDREN && i < heap->count; i++)
-            least = is_before(&heap->entries[i], &heap->entries[least]) ? i : least;
-        if (!is_before(&heap->entries[least], &entry))
+        if (child >= heap->count)
             break;
-        place(heap, index, heap->entries[least]);
-        index = least;
+        if (child + 1 < heap->count && is_before(heap->nodes[child + 1], heap->nodes[child]))
+            child++;
+        if (!is_before(heap->nodes[child], node))
+            break;
+        place(heap, index, heap->nodes[child]);
+        index = child;
     }
-    place(heap, index, entry);
+    place(heap, index, node);
 }
 
 void heap_init(struct heap *heap, struct mem *mem)
@@ -59,8 +54,8 @@ void heap_init(struct heap *heap, struct mem *mem)
 void heap_deinit(struct heap *heap)
 {
     for (uint32_t i = 0; i < heap->count; i++)
-        heap->entries[i].node->index_plus_one = 0;
-    mem_free(heap->mem, heap->entries);
+        heap->nodes[i]->index_plus_one = 0;
+    mem_free(heap->mem, heap->nodes);
     *heap = (struct heap){ .mem = heap->mem };
 }
 
@@ -68,13 +63,14 @@ void heap_insert(struct heap *heap, struct heap_node *node)
 {
     ASSERT(!heap_contains(node));
     if (heap->count == heap->capacity) {
-        ASSERT(heap->capacity < UINT32_MAX / (2 * CHILDREN));
+        ASSERT(heap->capacity < UINT32_MAX / 4);
         heap->capacity = heap->capacity == 0 ? CAPACITY_FIRST : heap->capacity * 2;
-        heap->entries = (struct heap_entry *)mem_realloc(
-            heap->mem, heap->entries, heap->capacity * sizeof(struct heap_entry));
+        heap->nodes = (struct heap_node **)mem_realloc(
+            heap->mem, heap->nodes, heap->capacity * sizeof(struct heap_node *));
     }
+    node->sequence = heap->sequence++;
     heap->count++;
-    sift_up(heap, heap->count - 1, (struct heap_entry){ node->key, heap->sequence++, node });
+    sift_up(heap, heap->count - 1, node);
 }
 
 void heap_remove(struct heap *heap, struct heap_node *node)
@@ -82,14 +78,14 @@ void heap_remove(struct heap *heap, struct heap_node *node)
     ASSERT(heap_contains(node));
     uint32_t index = node->index_plus_one - 1;
     ASSERT(index < heap->count);
-    ASSERT(heap->entries[index].node == node);
+    ASSERT(heap->nodes[index] == node);
 
     heap->count--;
     node->index_plus_one = 0;
     if (index == heap->count)
         return;
-    struct heap_entry last = heap->entries[heap->count]; /* fills the gap, then finds its place */
-    if (index > 0 && is_before(&last, &heap->entries[(index - 1) / CHILDREN]))
+    struct heap_node *last = heap->nodes[heap->count]; /* fills the gap, then finds its place */
+    if (index > 0 && is_before(last, heap->nodes[(index - 1) / 2]))
         sift_up(heap, index, last);
     else
         sift_down(heap, index, last);
@@ -97,5 +93,5 @@ void heap_remove(struct heap *heap, struct heap_node *node)
 
 struct heap_node *heap_first(const struct heap *heap)
 {
-    return heap->count == 0 ? NULL : heap->entries[0].node;
+    return heap->count == 0 ? NULL : heap->nodes[0];
 }

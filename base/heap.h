@@ -1,4 +1,4 @@
-/* A heap of intrusive nodes ordered by (key, sequence): equal keys leave in the order in
+/* A binary heap of intrusive nodes ordered by (key, sequence): equal keys leave in the order in
  * which they came, so timers fire deterministically. The array grows; nodes are the caller's. */
 #pragma once
 
@@ -8,6 +8,7 @@ struct heap_node {
     uint64_t key; /* set before heap_insert() */
 
     /* private */
+    uint64_t sequence;
     uint32_t index_plus_one; /* 0: not in a heap */
 };
 
@@ -16,7 +17,7 @@ struct heap {
 
     /* private */
     struct mem *mem;
-    struct heap_entry *entries;
+    struct heap_node **nodes;
     uint32_t capacity;
     uint64_t sequence;
 };

@@ -54,6 +54,13 @@ void *mem_arena_take(struct arena *arena, size_t size_bytes)
                                             : chunk_add(arena, taken_bytes);
 }
 
+void *mem_arena_take_zeroed(struct arena *arena, size_t size_bytes)
+{
+    void *pointer = arena_space(arena, size_bytes);
+
+    return pointer == NULL ? NULL : memset(pointer, 0, size_bytes);
+}
+
 /* Leaves the first chunk of up to `kept_bytes`, or none. */
 static void chunks_free(struct arena *arena, size_t kept_bytes)
 {

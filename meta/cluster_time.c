@@ -135,12 +135,6 @@ void cluster_clock_look(struct cluster_clock *clock)
             (long long)time->apart_ms);
 }
 
-void cluster_clock_on_renewal(struct cluster_clock *clock)
-{
-    if (clock->is_leading && !clock->time.is_known)
-        cluster_clock_look(clock);
-}
-
 void cluster_clock_start(struct cluster_clock *clock)
 {
     clock->is_leading = true;

@@ -46,8 +46,6 @@ struct cluster_clock {
 
 void cluster_clock_start(struct cluster_clock *clock); /* we lead from now on */
 void cluster_clock_look(struct cluster_clock *clock);  /* at the nodes' clocks, now and then */
-/* No shard opens before the time is known, and this may be the clock that was missing. */
-void cluster_clock_on_renewal(struct cluster_clock *clock);
 /* Never before the last command's stamp; 0: we do not lead and have applied nothing yet. */
 uint64_t cluster_clock_ms(struct cluster_clock *clock);
 bool cluster_clock_is_known(const struct cluster_clock *clock); /* so that nodes may go by it */

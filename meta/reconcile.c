@@ -158,7 +158,8 @@ bool reconcile_renew(struct reconcile *reconcile, const struct meta_renew *renew
     uint32_t before = draining_count(&reconcile->lease);
     bool is_known = lease_renew(&reconcile->lease, renew, env_now_ns(reconcile->env));
 
-    if (draining_count(&reconcile->lease) != before)
+    /* No shard opens before the time is known, and this may be the clock that was missing. */
+    if (draining_count(&reconcile->lease) != before || !reconcile->propose->clock.time.is_known)
         look_soon(reconcile);
     return is_known;
 }

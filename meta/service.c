@@ -59,7 +59,6 @@ static void on_renew(struct rpc_request *request, void *context)
         renew.wall_ms = 0; /* sent before we led: our clock counts once */
     node->renew_count++;
     result.is_known = reconcile_renew(&node->reconcile, &renew);
-    cluster_clock_on_renewal(&node->propose.clock);
     if (cluster_clock_is_known(&node->propose.clock))
         result.time_ms = cluster_clock_ms(&node->propose.clock);
     result.index = watch_index(node->watch); /* one that a watch reaches */

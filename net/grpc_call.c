@@ -23,7 +23,7 @@
 #define WAITING_BYTES_MAX   MIB(16) /* that came already, of messages that have to wait */
 #define UNFINISHED_SHARE    4       /* of the budget: a quarter */
 #define CALL_BYTES          12288   /* of all its objects, in all layers */
-#define BEGUN_BYTES         1024    /* the same before a handler has it */
+#define BEGUN_BYTES         1024    /* the same before a handler has it, less its arena */
 
 /* What this layer looks at in a request's headers. */
 struct request_headers {
@@ -181,9 +181,10 @@ static size_t unfinished_bytes(const struct grpc_call_state *state)
 
     if (state->is_finished)
         return 0;
-    if (!state->is_dispatched)
-        size_bytes += state->header_bytes + state->message.size_bytes + BEGUN_BYTES;
-    return size_bytes;
+    if (state->is_dispatched)
+        return size_bytes;
+    return size_bytes + BEGUN_BYTES + state->header_bytes + arena_held_bytes(&state->arena) +
+           (state->owned != NULL ? state->message.size_bytes : 0);
 }
 
 /* What the call holds has changed. Sheds the oldest unfinished requests when all hold too much: it

@@ -346,7 +346,7 @@ bool h2_is_done(const struct h2 *h2)
 
 static void goaway_last(struct h2 *h2)
 {
-    h2->is_last = true;
+    h2->is_last = h2->is_refusing = true;
     h2_write_goaway(h2, h2->accepted_id, H2_NO_ERROR, "");
 }
 

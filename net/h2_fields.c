@@ -172,7 +172,8 @@ static bool take_pseudo(struct block_reader *reader, struct bytes name, struct b
 {
     static const unsigned allowed[] = { [BLOCK_REQUEST] = METHOD | SCHEME | PATH | AUTHORITY,
         [BLOCK_RESPONSE] = STATUS,
-        [BLOCK_TRAILERS] = 0 };
+        [BLOCK_TRAILERS] = 0,
+        [BLOCK_UNHEARD] = 0 };
     unsigned field = pseudo_field(name) & allowed[reader->kind];
     uint64_t status;
 
@@ -237,7 +238,8 @@ static void field_take(
     struct h2_block *block = reader->block;
 
     reader->list_bytes += name.size_bytes + value.size_bytes + FIELD_COST_BYTES;
-    block->is_too_large = reader->list_bytes > H2_HEADER_LIST_BYTES_MAX;
+    block->is_too_large =
+        reader->list_bytes > H2_HEADER_LIST_BYTES_MAX || reader->kind == BLOCK_UNHEARD;
     if (block->is_too_large && is_known)
         return; /* one byte may stand for 4 KiB: it must cost no more than that byte */
     if (!has_good_characters(h2->fields, field, is_known) ||

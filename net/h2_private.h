@@ -104,11 +104,12 @@ struct h2 {
     uint64_t goaway_at_ns; /* the second one; 0: none is due */
     uint64_t sent_ping, answered_ping;
     const char *reason;
-    bool is_dead;    /* takes nothing more; what is queued may still go out */
-    bool is_drained; /* the last h2_take() had nothing */
-    bool is_broken;  /* nothing goes out either */
-    bool is_going;   /* h2_goaway() */
-    bool is_last;    /* a GOAWAY, of either side, allows no more streams */
+    bool is_dead;     /* takes nothing more; what is queued may still go out */
+    bool is_drained;  /* the last h2_take() had nothing */
+    bool is_broken;   /* nothing goes out either */
+    bool is_going;    /* h2_goaway() */
+    bool is_last;     /* a GOAWAY, of either side, allows no more streams */
+    bool is_refusing; /* ours: a client's own does not forbid it to ask */
     bool is_delivering;
 
     struct h2_event *events;
@@ -173,7 +174,7 @@ void h2_stream_forget_output(struct h2 *h2, struct h2_stream *stream);
 
 /* ---- h2_fields.c ----------------------------------------------------------------------------- */
 
-enum h2_block_kind { BLOCK_REQUEST, BLOCK_RESPONSE, BLOCK_TRAILERS };
+enum h2_block_kind { BLOCK_REQUEST, BLOCK_RESPONSE, BLOCK_TRAILERS, BLOCK_UNHEARD };
 
 /* A header block that was read. Its fields are h2->headers from `index` on. */
 struct h2_block {

@@ -151,7 +151,7 @@ static size_t data_read(struct h2 *h2, struct bytes data)
 static struct h2_stream *stream_accept(struct h2 *h2, uint32_t id)
 {
     h2->last_id = id;
-    if (h2->is_last) { /* our GOAWAY says so */
+    if (h2->is_refusing) {
         h2->reset_id = id;
         return NULL;
     }
@@ -218,7 +218,9 @@ static void block_read(struct h2 *h2, struct h2_frame frame, struct bytes data)
     enum h2_block_kind kind = h2->options.is_client ? BLOCK_RESPONSE : BLOCK_REQUEST;
     struct h2_block block;
 
-    if (stream != NULL && stream->is_headed)
+    if (!stream_is_heard(stream))
+        kind = BLOCK_UNHEARD;
+    else if (stream->is_headed)
         kind = BLOCK_TRAILERS;
     if (!h2_fields_read(h2, data, kind, &block))
         h2_fail(h2, H2_COMPRESSION_ERROR, "a header block that is no HPACK");
@@ -277,6 +279,9 @@ static void on_reset(struct h2 *h2, uint32_t id, uint32_t error)
 {
     struct h2_stream *stream = h2_stream_find(h2, id);
 
+    /* gRPC's C core resets a call that is cancelled before its HEADERS have left. */
+    if (!h2->options.is_client && h2->last_id != 0 && id > h2->last_id && id % 2 == 1)
+        return;
     if (is_idle(h2, id)) {
         h2_fail(h2, H2_PROTOCOL_ERROR, "RST_STREAM without a stream");
     } else if (stream != NULL) {

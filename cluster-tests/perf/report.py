@@ -48,10 +48,9 @@ table("Beside the peers", [(who, *s) for s in shapes for who in [peers[0], "befo
 table("Receive with acknowledgement, up to 32 at once (latency: of both calls)", sorted(key for key in loads if key[0].startswith("receive")))
 table("Shards", sorted(key for key in loads if key[0].startswith("S=")))
 table("Queues", sorted((key for key in loads if key[0].startswith("queues=")), key=lambda key: int(key[0][7:])))
-table("Connections", sorted(key for key in loads if key[0] == "connections"))
+table("Connections", sorted(key for key in loads if key[0].startswith("connections")))
 table("Open loop", sorted((key for key in loads if key[0].startswith("open=")), key=lambda key: int(key[0][5:])))
 table("Batches", sorted(key for key in loads if key[0].startswith("batch=")))
-
 
 
 def beside_before(row, ours, theirs):
@@ -83,17 +82,26 @@ if any(key[0] == "before" for key in loads):
             if then in loads:
                 beside_before(f"{'receive ' if key[0] == 'receive' else ''}{key[1]} x {key[2]}", loads[key], loads[then])
 
-print("\nRatios of medians, ours to the peer's\n\n| peer | shape | messages/s | p50 | server CPU per message |\n|---|---|---|---|---|")
-for who in peers[1:]:
-    for s in shapes:
-        if (who, *s) not in loads:
-            continue
-        ours, theirs = loads[("tidemq", *s)], loads[(who, *s)]
 
-        def ratio(field):
-            return median([r.get(field, 0) for r in ours]) / max(median([r.get(field, 0) for r in theirs]), 1e-9)
 
-        print(f"| {who} | {s[0]} x {s[1]} | {ratio('perSecond'):.2f} | {ratio('p50Us'):.2f} | {ratio('cpuUsPerMessage'):.2f} |")
+def compare(ours, theirs):
+    """Round by round, since the machine changes between them."""
+    if ours not in loads or theirs not in loads:
+        return
+    pairs = [(now, then) for now in loads[ours] for then in loads[theirs] if now["round"] == then["round"]]
+    cells = [spread([now.get(field, 0) / max(then.get(field, 0), 1e-9) for now, then in pairs], 2)
+             for field in ("perSecond", "p50Us", "cpuUsPerMessage")]
+    print("| {} {} x {} | {} {} x {} | ".format(*ours, *theirs) + " | ".join(cells) + " |")
+
+
+print("\nRatios in each round: their median and range\n\n| of | to | messages/s | p50 | server CPU per message |\n|---|---|---|---|---|")
+for s in shapes:
+    for who in peers[1:]:
+        compare(("tidemq", *s), (who, *s))
+    compare(("apache", *s), ("tidemq-one", *s))
+compare(("queues=10000", 8, 128), ("queues=1", 8, 128))
+for who in ("connections", "connections-10000/s"):
+    compare((who, 1000, 1), (who, 10, 100))
 
 print("\n| CPU us per message | compute | storage, all | meta, all |\n|---|---|---|---|")
 for key, runs in loads.items():

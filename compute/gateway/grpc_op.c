@@ -206,13 +206,12 @@ static bool request_enter(struct grpc_op *op, struct grpc_tenant *tenant)
     return true;
 }
 
-/* Its instance's producers take turns among themselves, and so do its consumers: neither waits
- * behind the other, and storage's answers behind nobody. */
+/* By its last send or receive. */
 static void connection_group(struct grpc_op *op, struct tenant_connection *connection)
 {
-    uint64_t instance =
-        (connection->tenant == NULL ? op->grant.instance : connection->tenant->instance).value;
-    uint64_t group = 2 * instance + (op->rpc == &send_rpc);
+    uint64_t group = compute_read_group(
+        connection->tenant == NULL ? op->grant.instance : connection->tenant->instance,
+        op->rpc == &send_rpc);
 
     if (group == connection->read_group ||
         (connection->read_group != 0 && op->rpc != &send_rpc && op->rpc != &receive_rpc))

@@ -298,7 +298,7 @@ static bool peer_enter(struct remoting_peer *peer, struct remoting_op *op)
     peer->instance = op->grant.instance;
     tenant->peer_count++;
     if (cluster_view_instance_count(op->node->view) > 1)
-        conn_read_group(peer->conn, peer->instance.value);
+        conn_read_group(peer->conn, compute_read_group(peer->instance, false));
     return true;
 }
 

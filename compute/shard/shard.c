@@ -134,10 +134,12 @@ static struct shard_op *op_leave(struct shard_waiter *waiter)
 {
     struct shard_op *op = op_of(waiter);
 
-    if (waiter->state == WAITER_PACED)
+    if (waiter->state == WAITER_PACED) {
         DL_DELETE(op->shard->options.pace->waiters, waiter);
-    else
+        op->shard->options.pace->waiting_count--;
+    } else {
         DL_DELETE(op->shard->waiters[waiter->state], waiter);
+    }
     if (waiter->state == WAITER_PARKED)
         op->shard->pull_count--;
     waiter->state = WAITER_NOWHERE;
@@ -478,6 +480,8 @@ static bool pace_holds(struct shard_op *op)
     op->wait.state = WAITER_PACED;
     DL_APPEND(pace->waiters, &op->wait);
     pace->paced_count++;
+    if (++pace->waiting_count > SHARD_PACE_WAITERS_MAX)
+        op_tell(op_leave(pace->waiters));
     return true;
 }
 

@@ -7,6 +7,9 @@
 
 #include "base/env.h"
 
+/* Beyond it the oldest leaves at once: none waits for more than about a tenth of a second. */
+#define SHARD_PACE_WAITERS_MAX 100u
+
 /* One for all shards of a node; zero at first. */
 struct shard_pace {
     uint64_t paced_count; /* out */
@@ -14,6 +17,7 @@ struct shard_pace {
     /* private, in shard.c */
     struct shard_waiter *waiters; /* durable, oldest first */
     struct env_timer timer;       /* runs while there are some */
-    uint64_t sent_ns;             /* the last send; 0: none */
-    uint64_t sent_count;          /* messages, since its last turn */
+    uint32_t waiting_count;
+    uint64_t sent_ns;    /* the last send; 0: none */
+    uint64_t sent_count; /* messages, since its last turn */
 };

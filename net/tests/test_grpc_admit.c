@@ -301,3 +301,20 @@ NET_SCENARIO(grpc_each_call_keeps_its_metadata)
     cr_assert_eq(count, ARRAY_COUNT(marks));
     crowd_close(&crowd);
 }
+
+/* A message of one byte is kept in a chunk of some thousand. */
+NET_SCENARIO(grpc_small_open_ends_count_for_what_they_hold)
+{
+    static const uint8_t whole[] = { 0, 0, 0, 0, 1, 'x' };
+    struct crowd crowd;
+
+    crowd_open(&crowd, fixture);
+    for (unsigned n = 0; n < CROWD * 50; n++)
+        (void)raw_ask(&crowd.raw[n / 50], NULL, 0, bytes_make(whole, sizeof(whole)), false);
+    while (crowd.g.server->call_count < CROWD * 50 && grpc_server_shed_count(crowd.g.server) == 0)
+        fixture_pause(fixture);
+    for (unsigned k = 0; k < 1000 && grpc_server_shed_count(crowd.g.server) == 0; k++)
+        fixture_pause(fixture);
+    cr_assert_gt(grpc_server_shed_count(crowd.g.server), 0);
+    crowd_close(&crowd);
+}

@@ -4,7 +4,7 @@
 
 #include "base/prng.h"
 #include "base/text.h"
-#include "net/h2_frame.h"
+#include "net/h2_private.h"
 #include "net/tests/h2_fixture.h"
 
 #define REQUEST     "\x83\x86\x04\x02/x" /* POST, http, "/x" */
@@ -124,5 +124,19 @@ Test(h2_fields, blocks_that_are_nearly_alike_arrive_as_they_left)
         cr_assert_str_eq(heard, said, "round %u", round);
     }
     h2_destroy(client);
+    end();
+}
+
+/* One byte may stand for thousands, and no answer would slow their sender down. */
+Test(h2_fields, a_block_for_a_stream_that_was_reset_is_not_copied)
+{
+    begin();
+    cr_assert_str_eq(ask(1, BLOCK(REQUEST "\x40\x01X\x01y\x40\x01x\x01y")), "-");
+    h2_buffer_free(server->mem, &server->header_bytes);
+    script.used_bytes = 0;
+    h2_script_frame(&script, H2_HEADERS, WHOLE, 1, BLOCK("\xbe\xbe\x40\x01z\x01y"));
+    cr_assert_eq(h2_feed(server, bytes_make(script.bytes, script.used_bytes)), STATUS_OK);
+    cr_assert_null(server->header_bytes.base);
+    cr_assert_str_eq(ask(3, BLOCK(REQUEST "\xbe")), "z=y;", "the table has followed");
     end();
 }

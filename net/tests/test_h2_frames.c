@@ -250,3 +250,16 @@ Test(h2_frames, a_long_block_leaves_in_frames)
     cr_assert_arr_eq(out.base + out.size_bytes - second.size_bytes, value, second.size_bytes);
     end();
 }
+
+/* gRPC's C core does the first, and nghttp2 the second. */
+Test(h2_frames, an_early_reset_and_a_request_behind_the_own_goaway_are_no_errors)
+{
+    begin(false);
+    h2_script_frame(&script, H2_HEADERS, 5, 1, BLOCK(REQUEST));
+    h2_script_frame(&script, H2_RST_STREAM, 0, 3, BLOCK("\0\0\0\x08"));
+    h2_script_frame(&script, H2_GOAWAY, 0, 0, BLOCK("\0\0\0\0\0\0\0\0"));
+    h2_script_frame(&script, H2_HEADERS, 5, 5, BLOCK(REQUEST));
+    feed(SIZE_MAX / 2);
+    cr_assert_eq(seen.count, 2);
+    end();
+}

@@ -2,11 +2,12 @@
  * lost or changed for it. Method: a shard that has started anew, so that its messages are loaded. */
 #include "compute/shard/tests/shard_scene.h"
 
-#define POLLS 12u
+#define POLLS     12u
+#define POLLS_MAX (3 * SHARD_PACE_WAITERS_MAX)
 
 static struct scene scene;
-static struct shard_receive polls[POLLS];
-static unsigned told_count;
+static struct shard_receive polls[POLLS_MAX];
+static unsigned poll_count, told_count;
 
 static void on_told(UNUSED struct shard_op *op)
 {
@@ -25,14 +26,15 @@ static void begin(void)
     told_count = 0;
 }
 
-static void poll_all(void)
+static void poll_all(unsigned count, uint32_t message_max)
 {
-    for (unsigned i = 0; i < POLLS; i++) {
+    poll_count = count;
+    for (unsigned i = 0; i < count; i++) {
         polls[i] = (struct shard_receive){ .group = { 3 },
             .topic = { 7 },
             .queue_count = 1,
             .queue_step = 1,
-            .message_max = RECEIVE_MESSAGES_MAX,
+            .message_max = message_max,
             .invisible_ms = 60000,
             .head.done = on_told };
         shard_receive_submit(scene.shard, &polls[i]);
@@ -52,14 +54,14 @@ static void send_until_paced(struct one_send *sends, unsigned count_max)
 static void all_are_told(void)
 {
     run_ms(&scene, 1000);
-    cr_assert_eq(told_count, POLLS);
+    cr_assert_eq(told_count, poll_count);
     cr_assert_null(scene.pace.waiters);
 }
 
 Test(shard_pace, without_sends_nothing_waits)
 {
     begin();
-    poll_all();
+    poll_all(POLLS, RECEIVE_MESSAGES_MAX);
     all_are_told();
     cr_expect_eq(scene.pace.paced_count, 0);
     scene_close(&scene);
@@ -71,7 +73,7 @@ Test(shard_pace, beside_sends_one_full_answer_leaves_in_a_millisecond)
     unsigned message_count = 0;
 
     begin();
-    poll_all();
+    poll_all(POLLS, RECEIVE_MESSAGES_MAX);
     send_until_paced(sends, ARRAY_COUNT(sends));
     unsigned before = told_count;
     run_ms(&scene, 1);
@@ -90,12 +92,28 @@ Test(shard_pace, a_shard_that_closes_tells_what_is_durable)
     static struct one_send sends[1000];
 
     begin();
-    poll_all();
+    poll_all(POLLS, RECEIVE_MESSAGES_MAX);
     send_until_paced(sends, ARRAY_COUNT(sends));
     const struct shard_op *last = CONTAINER_OF(scene.pace.waiters->prev, struct shard_op, wait);
     shard_close(scene.shard, false, on_closed, &scene);
     cr_assert(env_sim_run_while_not(scene.world, &scene.is_closed, 10 * SECOND_NS));
     all_are_told();
     cr_expect_eq(last->status, STATUS_OK);
+    scene_close(&scene);
+}
+
+Test(shard_pace, so_many_wait_and_no_more)
+{
+    static struct one_send sends[1000];
+
+    begin();
+    poll_all(POLLS_MAX, 1);
+    for (unsigned i = 0; i < ARRAY_COUNT(sends) && told_count < POLLS_MAX; i++) {
+        send_one(&scene, &sends[i]);
+        run_ms(&scene, 1);
+        cr_assert_leq(scene.pace.paced_count, told_count + SHARD_PACE_WAITERS_MAX);
+    }
+    cr_expect_gt(scene.pace.paced_count, SHARD_PACE_WAITERS_MAX);
+    all_are_told();
     scene_close(&scene);
 }

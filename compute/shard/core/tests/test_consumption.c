@@ -175,3 +175,20 @@ Test(consumption, clients_are_counted_and_a_reset_forgets_all)
     consumption_deinit(&group);
     mem_deinit(&mem);
 }
+
+Test(consumption, what_was_out_before_a_set_back_is_due_before_what_follows)
+{
+    struct consumption group;
+    struct unacked *due[2];
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    consumption_init(&group, &mem, (struct group_id){ 1 });
+    cr_assert_eq(consumption_add(&group, 0, 1, 100000), STATUS_OK);
+    consumption_set_back(&group, 90000);
+    cr_assert_eq(consumption_add(&group, 1, 1, 20000), STATUS_OK);
+    cr_assert_eq(consumption_due(&group, 15000, due, 2), 1);
+    cr_expect_eq(due[0]->offset, 0);
+    consumption_deinit(&group);
+    mem_deinit(&mem);
+}
