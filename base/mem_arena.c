@@ -1,6 +1,7 @@
-/* Arenas (arena.h): chunks, the newest first; allocation bumps a position in the newest. What is too
- * big for a normal chunk gets one of its own behind the newest, which stays in use. The position is
- * in the struct arena, so that a chunk which has left the cache is only ever written to. */
+/* Arenas (arena.h): chunks, the newest first; allocation bumps a position in the newest. What is
+ * too big for a normal chunk gets one of its own behind the newest, which stays in use. The
+ * position is in the struct arena, so that a chunk which has left the cache is only ever written
+ * to. */
 #include "base/arena.h"
 
 #define CHUNK_BYTES_MIN 4096

@@ -1,5 +1,5 @@
-/* With a thousand requests in flight, each has left the cache when its turn comes again. A miss takes
- * as long as a thousand instructions, but many can be under way at once. */
+/* With a thousand requests in flight, each has left the cache when its turn comes again. A miss
+ * takes as long as a thousand instructions, but many can be under way at once. */
 #pragma once
 
 #include <stddef.h>

@@ -4,15 +4,10 @@
  * Invariant: a row is in its id map and (topics, groups, users) in its name map, or in neither. */
 #define uthash_malloc(size)    mem_alloc(view->env->mem, size)
 #define uthash_free(ptr, size) mem_free(view->env->mem, ptr)
-/* Each request looks up several rows, and uthash's own function takes 250 instructions for a
- * key. */
-#define HASH_FUNCTION(key, size_bytes, out)                                                        \
-    ((out) = (unsigned)checksum_xxh3(bytes_make(key, size_bytes)))
 
 #include "compute/cluster_view.h"
 
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "base/hash.h"
 #include "base/list.h"
 #include "base/text.h"

@@ -255,8 +255,13 @@ void grpc_timeout_format(uint64_t timeout_ns, char *out)
         unit++;
         value = (timeout_ns - 1) / timeout_units[unit].ns + 1;
     }
-    (void)text_format(
-        out, GRPC_TIMEOUT_BYTES, "%llu%c", (unsigned long long)value, timeout_units[unit].letter);
+    size_t digit_count = 1;
+    for (uint64_t rest = value; rest > 9; rest /= 10)
+        digit_count++;
+    out[digit_count] = timeout_units[unit].letter;
+    out[digit_count + 1] = 0;
+    for (; digit_count > 0; value /= 10)
+        out[--digit_count] = (char)('0' + value % 10);
 }
 
 size_t grpc_percent_encode(struct bytes text, char *out)

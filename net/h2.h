@@ -1,6 +1,6 @@
-/* One HTTP/2 session without sockets: bytes in, bytes out, and events to handlers. Server and client
- * side. Limits stand in front of it: header list 16 KiB, CONTINUATION flood, reset budget (received and caused), queued
- * control frames, PING and SETTINGS buckets. */
+/* One HTTP/2 session without sockets: bytes in, bytes out, and events to handlers. Server and
+ * client side. Limits stand in front of it: header list 16 KiB, CONTINUATION flood, reset budget
+ * (received and caused), queued control frames, PING and SETTINGS buckets. */
 #pragma once
 
 #include "base/env.h"

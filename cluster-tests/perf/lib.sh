@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the scripts of this folder share. They set `title`, and source ../e2e/lib.sh through this file.
+# What the scripts of this folder share. They set `title`, and source cluster-tests/e2e/lib.sh through this file.
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # shellcheck source=cluster-tests/e2e/lib.sh
 . "$root/cluster-tests/e2e/lib.sh"

@@ -100,7 +100,7 @@ for s in shapes:
         compare(("tidemq", *s), (who, *s))
     compare(("apache", *s), ("tidemq-one", *s))
 compare(("queues=10000", 8, 128), ("queues=1", 8, 128))
-for who in ("connections", "connections-10000/s"):
+for who in ("connections", "connections-open"):
     compare((who, 1000, 1), (who, 10, 100))
 
 print("\n| CPU us per message | compute | storage, all | meta, all |\n|---|---|---|---|")

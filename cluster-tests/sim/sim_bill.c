@@ -344,7 +344,7 @@ uint64_t sim_bill_hours(const struct sim_bill *bill)
 }
 
 const char *sim_bill_deleted(struct sim_bill *bill, struct instance_id instance,
-    const struct history *history, uint64_t billed_until_us)
+    const struct history *history, uint64_t billed_until_us, uint64_t deleted_us)
 {
     struct sim_world *world = bill->op->world;
     const struct ledger_head *head = &bill->account.head;
@@ -356,6 +356,13 @@ const char *sim_bill_deleted(struct sim_bill *bill, struct instance_id instance,
         before.count--;
     uint64_t sent_min = bounds_of(bill, &before).sent_min;
     uint64_t sent_max = bounds_of(bill, history).sent_max;
+    /* The deletion ends what waits with 40100, also a send that its shard has stored. */
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_event *event = &history->events[i];
+
+        if (event->kind == HISTORY_SEND && event->code == 40100 && event->invoked_us < deleted_us)
+            sent_max += world->options.body_bytes / bill->unit_bytes + 1;
+    }
     while (ledger_account_decode(row_get(bill, LEDGER_ACCOUNT, instance.value), &bill->account) !=
                STATUS_OK ||
            head->is_gone == 0 || head->unsettled_seq < head->open_seq) {

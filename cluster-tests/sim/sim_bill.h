@@ -25,8 +25,8 @@ void sim_bill_delivery(struct sim_bill *bill, const struct record_consume *deliv
 /* After a check that passed: the hours that were counted anew. 0: there was no dump. */
 uint64_t sim_bill_hours(const struct sim_bill *bill);
 /* Waits until the deleted instance's last hour is closed. Sends that were acknowledged by
- * `billed_until_us` have to be billed, and none that failed. NULL, or what is wrong. */
+ * `billed_until_us` have to be billed, and none that was refused. NULL, or what is wrong. */
 const char *sim_bill_deleted(struct sim_bill *bill, struct instance_id instance,
-    const struct history *history, uint64_t billed_until_us);
+    const struct history *history, uint64_t billed_until_us, uint64_t deleted_us);
 /* Clients have stopped. Waits until all is settled; NULL, or what is wrong. */
 const char *sim_bill_check(struct sim_bill *bill, const struct history *history);

@@ -217,7 +217,7 @@ static const char *misbilled(struct sim_neighbour *neighbour)
     struct sim_bill *bill = sim_bill_create(neighbour->op);
     bool is_counted = neighbour->deleted_us - neighbour->asked_us < COUNTED_MS * 1000;
     const char *wrong = sim_bill_deleted(bill, neighbour->instance, &neighbour->clients->history,
-        is_counted ? neighbour->asked_us : 0);
+        is_counted ? neighbour->asked_us : 0, neighbour->deleted_us);
 
     sim_world_say(
         neighbour->op->world, "its last hour %s", is_counted ? "is judged" : "may be short");

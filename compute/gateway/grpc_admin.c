@@ -334,7 +334,7 @@ static void query_answer(struct grpc_op *op, struct query *query)
     for (uint32_t i = 0; i < query->search.message_count; i++) {
         if (!query_wants(request, query, &query->search.messages[i]))
             continue;
-        PB(Message) *message = receive_make_message(op, &op->arena, &query->search.messages[i]);
+        PB(Message) *message = grpc_messages_make(op, &op->arena, &query->search.messages[i]);
         if (message == NULL) {
             grpc_admin_fail(op, STATUS_TOO_LARGE);
             return;

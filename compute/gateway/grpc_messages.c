@@ -191,13 +191,13 @@ static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
     return frame->is_short ? NULL : &frame->message;
 }
 
-PB(Message) * receive_make_message(
+PB(Message) * grpc_messages_make(
                   struct grpc_op *op, struct arena *arena, const struct record_message *message)
 {
     return frame_make(op, arena, message, NULL, NULL, 0);
 }
 
-enum status receive_send_messages(struct grpc_op *op, PB(Status) * first, PB(Resource) * topic,
+enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first, PB(Resource) * topic,
     const struct record_message *messages, uint32_t count, const struct receipt *receipt)
 {
     const struct view_instance *instance = grpc_op_instance(op);
@@ -224,7 +224,7 @@ enum status receive_send_messages(struct grpc_op *op, PB(Status) * first, PB(Res
     return STATUS_OK;
 }
 
-void receive_send_time(struct grpc_op *op)
+void grpc_messages_send_time(struct grpc_op *op)
 {
     PB(ReceiveMessageResponse) frame = PB_INIT(RECEIVE_MESSAGE_RESPONSE);
     Google__Protobuf__Timestamp now = frame_time(cluster_view_time_ms(op->node->view));

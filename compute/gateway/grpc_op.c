@@ -494,7 +494,7 @@ void grpc_op_refuse(struct grpc_op *op, const struct refusal *refusal)
     answer.receipt_handle = receipt_asked_about(op);
     (void)op_send(op, &answer.base);
     if (op->rpc == &receive_rpc)
-        receive_send_time(op);
+        grpc_messages_send_time(op);
     if (op->call->method->kind != GRPC_BIDI || is_orderly_end(refusal->code))
         grpc_op_finish(op, GRPC_OK, NULL);
     else

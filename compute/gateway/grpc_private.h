@@ -232,14 +232,14 @@ extern const struct grpc_op_rpc grpc_session_goodbye_rpc;
 /* A status and then each message as a frame, in one go; those of a pull have the same fields. With
  * `receipt` they are deliveries: it has what their receipts have in common. Nothing was sent with
  * TOO_LARGE (for the op's arena) and OVERLOAD (of the connection). */
-MUST_USE enum status receive_send_messages(struct grpc_op *op, PB(Status) * first,
+MUST_USE enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first,
     PB(Resource) * topic, const struct record_message *messages, uint32_t count,
     const struct receipt *receipt);
 /* A message without a receipt, and without its topic; in `arena`. NULL: there is no memory. */
-PB(Message) * receive_make_message(
+PB(Message) * grpc_messages_make(
                   struct grpc_op *op, struct arena *arena, const struct record_message *message);
 /* The last frame of each answer to a receive, also of a refusal: when it was sent. */
-void receive_send_time(struct grpc_op *op);
+void grpc_messages_send_time(struct grpc_op *op);
 /* The client ended, or so it seems: its parked polls are answered empty. One that lives after all
  * asks again; of one that does not they would take messages that nobody handles. */
 void receive_end_polls(struct session *session);

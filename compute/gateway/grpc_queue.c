@@ -348,7 +348,7 @@ static bool pull_send_frames(struct queue_state *state, PB(Status) status)
     PB(PullMessageResponse) last = PB_INIT(PULL_MESSAGE_RESPONSE);
     const struct ProtobufCMessage *frame = &last.base;
 
-    if (receive_send_messages(op, &status, state->named->topic, pull->messages, count, NULL) !=
+    if (grpc_messages_send(op, &status, state->named->topic, pull->messages, count, NULL) !=
         STATUS_OK)
         return false;
     if (count > 0)

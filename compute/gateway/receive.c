@@ -800,7 +800,7 @@ static void receive_answer(struct grpc_op *op, struct receive_op *poll)
     ASSERT(count >= 1);
     if (poll->client != 0)
         op->given = grpc_given_create(op, poll);
-    enum status status = receive_send_messages(
+    enum status status = grpc_messages_send(
         op, &ok, state->request->message_queue->topic, poll->messages, count, &receipt);
     if (status == STATUS_TOO_LARGE) /* what was taken comes back after its invisible time */
         grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "out of memory for this answer");
@@ -813,7 +813,7 @@ static void receive_answer(struct grpc_op *op, struct receive_op *poll)
         grpc_given_sent(op);
     else
         membership_gave(op->node->membership, poll->invisible_ms);
-    receive_send_time(op);
+    grpc_messages_send_time(op);
     grpc_op_finish(op, GRPC_OK, NULL);
 }
 

@@ -311,7 +311,7 @@ static enum status check_send(struct grpc_op *op, struct arena *arena,
 
     TRY(record_message_decode(check->message, arena, &message));
     message.delivery_time_ms = 0; /* it said when the first check is due */
-    recover.message = receive_make_message(op, arena, &message);
+    recover.message = grpc_messages_make(op, arena, &message);
     if (recover.message == NULL)
         return STATUS_TOO_LARGE;
     resource.name = (char *)(uintptr_t)topic->name;

@@ -177,7 +177,7 @@ static void load_next(struct shard *shard)
 static enum status receive_decide(struct shard *shard, struct shard_receive *op)
 {
     if (op->work == NULL) {
-        op->work = (struct receive_work *)mem_alloc(shard->env->mem, sizeof(*op->work));
+        op->work = (struct receive_work *)mem_realloc(shard->env->mem, NULL, sizeof(*op->work));
         core_receive_init(op->work, op, shard->env->mem);
     }
     enum status status = core_receive(&shard->core, op->work);

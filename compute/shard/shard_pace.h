@@ -1,8 +1,9 @@
-/* Consumers that catch up take turns with a node's producers. The answer to a receive is as much work
- * as thirty sends, and one durable block may release a hundred of them: sends would wait for all.
- * So while the node takes sends, answers with messages that were loaded from storage leave few at
- * a time: a full one, and two messages more for each that was sent. While sends keep coming that is
- * once a millisecond, so that storage and workers find a free core; else in each turn of the loop. */
+/* Consumers that catch up take turns with a node's producers. The answer to a receive is as much
+ * work as thirty sends, and one durable block may release a hundred of them: sends would wait
+ * for all. So while the node takes sends, answers with messages that were loaded from storage
+ * leave few at a time: a full one, and two messages more for each that was sent. While sends
+ * keep coming that is once a millisecond, so that storage and workers find a free core; else in
+ * each turn of the loop. */
 #pragma once
 
 #include "base/env.h"

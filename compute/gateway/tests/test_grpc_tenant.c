@@ -102,18 +102,19 @@ Test(grpc_tenant, a_connection_is_read_in_the_time_of_its_instance)
     watch_groups();
     cr_assert_eq(heartbeat(&other), 20000);
     cr_assert_eq(heartbeat(&other), 20000);
-    cr_assert(grouped_count == 1 && last_group == 2);
+    cr_assert(
+        grouped_count == 1 && last_group == compute_read_group((struct instance_id){ 2 }, false));
     compute_fixture_close(&r);
 }
 
-Test(grpc_tenant, an_instance_that_is_alone_has_no_group)
+Test(grpc_tenant, an_instance_that_is_alone_is_not_read_with_storage)
 {
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
     delete_other();
     watch_groups();
     cr_assert_eq(heartbeat(NULL), 20000);
-    cr_assert_eq(grouped_count, 0);
+    cr_assert_eq(grouped_count, 1);
     compute_fixture_close(&r);
 }
 

@@ -1,5 +1,5 @@
 /* Goal: answers to a group that catches up leave a few at a time while there are sends, and none is
- * lost or changed for it. Method: a shard that has started anew, so that its messages are loaded. */
+ * lost or changed for it. Method: a shard whose messages have all left its cache. */
 #include "compute/shard/tests/shard_scene.h"
 
 #define POLLS     12u
@@ -20,9 +20,9 @@ static void begin(void)
     start_node(&scene);
     until_serving(&scene);
     send_many(&scene, POLLS * RECEIVE_MESSAGES_MAX);
-    crash_node(&scene);
-    start_node(&scene);
-    until_serving(&scene);
+    run_ms(&scene, 2000);
+    shard_cache(scene.shard, 0);
+    shard_cache(scene.shard, SHARD_CACHE_BYTES_DEFAULT);
     told_count = 0;
 }
 
