@@ -374,9 +374,10 @@ void grpc_client_close(struct grpc_client *client)
 static void call_on_timer(struct env_timer *timer)
 {
     struct grpc_client_call *call = CONTAINER_OF(timer, struct grpc_client_call, timer);
+    struct grpc_client *client = call->client; /* who is told may close it, which ends the call */
 
     call_fail(call, GRPC_DEADLINE_EXCEEDED, "no answer within the deadline");
-    client_flush_later(call->client);
+    client_flush_later(client);
 }
 
 static unsigned request_headers(const struct grpc_client *client,

@@ -778,6 +778,30 @@ bool grpc_op_may_read(struct grpc_op *op, const struct view_topic *topic)
 
 static void op_find_group(struct grpc_op *op);
 
+static void refuse_uncreated(struct grpc_op *op)
+{
+    grpc_op_refuse_with(op, CODE_INTERNAL_SERVER_ERROR,
+        "the metadata service does not answer, so group \"%.*s\" cannot be created: try again",
+        (int)op->name.size_bytes, (const char *)op->name.base);
+}
+
+/* One creation has ended. The group of the next may be there by now, or its client gone. */
+static void creators_go_on(struct grpc_gateway *gateway)
+{
+    gateway->creating_count--;
+    while (gateway->creators != NULL && gateway->creating_count < GATEWAY_CREATIONS_MAX) {
+        struct grpc_op *op = gateway->creators;
+
+        DL_DELETE2(gateway->creators, op, creator_prev, creator_next);
+        if (!grpc_op_resume(op))
+            continue;
+        if (env_turn_ns(gateway->env) < op->until_ns)
+            op_find_group(op);
+        else
+            refuse_uncreated(op);
+    }
+}
+
 /* The group is there now (or somebody else's was first): the view only has to see it. */
 static void op_on_group_created(struct meta_client_call *call)
 {
@@ -786,6 +810,7 @@ static void op_on_group_created(struct meta_client_call *call)
     char text[META_TEXT_BYTES_MAX + 1];
 
     (void)text_copy(text, sizeof(text), call->answer.text);
+    creators_go_on(op->gateway);
     if (!grpc_op_resume(op))
         return;
     if (status == STATUS_OK || status == STATUS_EXISTS || status == STATUS_CONFLICT) {
@@ -798,17 +823,21 @@ static void op_on_group_created(struct meta_client_call *call)
             (int)op->name.size_bytes, (const char *)op->name.base,
             text[0] != 0 ? text : status_text(status));
     } else {
-        grpc_op_refuse_with(op, CODE_INTERNAL_SERVER_ERROR,
-            "the metadata service does not answer, so group \"%.*s\" cannot be created: try again",
-            (int)op->name.size_bytes, (const char *)op->name.base);
+        refuse_uncreated(op);
     }
 }
 
 static void op_create_group(struct grpc_op *op)
 {
+    if (op->gateway->creating_count == GATEWAY_CREATIONS_MAX) {
+        grpc_op_hold(op);
+        DL_APPEND2(op->gateway->creators, op, creator_prev, creator_next);
+        return;
+    }
     op->create = (struct meta_client_call *)grpc_op_alloc(op, sizeof(*op->create));
     if (op->create == NULL)
         return;
+    op->gateway->creating_count++;
     op->create->method = META_COMMAND;
     op->create->command = (struct meta_command){ .type = META_GROUP_CREATE,
         .row = { .table = META_TABLE_GROUP,

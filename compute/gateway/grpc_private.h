@@ -18,6 +18,9 @@
 #include "net/grpc_server.h"
 
 #define GATEWAY_OPS_MAX        65536 /* requests at once, over all connections */
+/* Groups that are created at once. The node's renewals wait behind them: behind thousands it would
+ * be taken for lost. */
+#define GATEWAY_CREATIONS_MAX  64
 #define GATEWAY_MARGIN_SEND_MS 200   /* an answer leaves this long before the client gives up */
 #define GATEWAY_MARGIN_POLL_MS 500
 
@@ -118,6 +121,7 @@ struct grpc_op {
     grpc_op_topic_next on_topic;
     grpc_op_group_next on_group;
     struct meta_client_call *create;
+    struct grpc_op *creator_prev, *creator_next;
     struct grpc_op *prev, *next;
 };
 
@@ -127,6 +131,8 @@ struct grpc_gateway {
     struct grpc_server *server; /* NULL: closed */
     struct grpc_op *ops;        /* all that live */
     struct grpc_op *spare;
+    struct grpc_op *creators; /* wait until their groups may be created */
+    uint32_t creating_count;
     uint32_t op_count, op_count_max, spare_count;
     struct grpc_tenant *tenants; /* grpc_op.c's, by instance */
     uint64_t tenant_refused_count;

@@ -254,6 +254,8 @@ static void port_on_stream(struct listener *listener, struct env_stream *stream,
     DL_APPEND(port->conns, entry);
     port->conn_count++;
     entry->conn = conn_create(&options);
+    /* Until it says whose it is. Other nodes must not wait behind thousands that have just come. */
+    conn_read_group(entry->conn, compute_read_group((struct instance_id){ 0 }, false));
     if (port->node->is_stopping)
         port_drop(entry, 0);
     else

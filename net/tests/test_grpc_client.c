@@ -129,3 +129,24 @@ NET_SCENARIO(client_streams_have_a_limit)
     cr_assert_eq(ended, 1024);
     grpc_fixture_close(&g);
 }
+
+static void close_on_end(
+    UNUSED struct grpc_client_call *call, int code, UNUSED struct bytes text, void *context)
+{
+    cr_assert_eq(code, GRPC_DEADLINE_EXCEEDED);
+    grpc_client_close(((struct grpc_fixture *)context)->client);
+}
+
+/* The close ends the call at once; the sanitizer sees whether it is touched afterwards. */
+NET_SCENARIO(grpc_client_is_closed_by_who_hears_of_a_deadline)
+{
+    struct grpc_fixture g;
+
+    grpc_fixture_open(&g, fixture, &(struct grpc_fixture_options){ 0 });
+    cr_assert_not_null(grpc_client_start(g.client,
+        &(struct grpc_client_request){
+            .path = "/t.T/Never", .timeout_ms = 20, .on_end = close_on_end, .context = &g }));
+    while (!g.is_client_closed)
+        fixture_pause(fixture);
+    grpc_fixture_close(&g);
+}

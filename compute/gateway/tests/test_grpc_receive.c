@@ -3,6 +3,8 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "base/text.h"
+#include "compute/gateway/grpc_private.h"
 #include "compute/tests/compute_fixture.h"
 
 static struct compute_fixture r;
@@ -527,6 +529,29 @@ Test(grpc_receive, groups_on_first_use, .init = open_fixture)
     r.config.auto_create_group = false;
     cr_assert_eq(receive(make_receive(&r, "one", "fresh4", 16), &count), 40403);
     cr_assert_not_null(strstr(asked_message(&asked, 0), "tidectl group create fresh4"));
+    compute_fixture_close(&r);
+}
+
+/* The node's renewals would wait behind them all. */
+Test(grpc_receive, many_groups_are_created_some_at_a_time, .init = open_fixture)
+{
+    static struct asked many[GATEWAY_CREATIONS_MAX + 20];
+    char name[32];
+
+    fake_meta.is_silent = true;
+    for (unsigned i = 0; i < ARRAY_COUNT(many); i++) {
+        (void)text_format(name, sizeof(name), "fresh-%u", i);
+        ask_start(
+            &r, &many[i], "ReceiveMessage", &make_receive(&r, "one", name, 16)->base, NULL, 6000);
+    }
+    compute_fixture_run_ms(&r, 500);
+    cr_assert_eq(r.node->gateway->creating_count, GATEWAY_CREATIONS_MAX);
+    fake_meta.is_silent = false;
+    for (unsigned i = 0; i < ARRAY_COUNT(many); i++) {
+        ask_wait(&many[i]);
+        cr_assert_eq(asked_code(&many[i], 0), 40401, "%s", asked_message(&many[i], 0));
+    }
+    cr_assert_eq(r.node->gateway->creating_count, 0);
     compute_fixture_close(&r);
 }
 

@@ -99,11 +99,16 @@ Test(grpc_tenant, a_connection_is_read_in_the_time_of_its_instance)
 {
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
+    compute_fixture_run_ms(&r, 100);
+    compute_fixture_disconnect(&r);
     watch_groups();
+    compute_fixture_connect(&r, NULL);
+    compute_fixture_run_ms(&r, 100);
+    cr_assert(grouped_count == 1 && last_group == 0, "nobody's, and not that of other nodes");
     cr_assert_eq(heartbeat(&other), 20000);
     cr_assert_eq(heartbeat(&other), 20000);
     cr_assert(
-        grouped_count == 1 && last_group == compute_read_group((struct instance_id){ 2 }, false));
+        grouped_count == 2 && last_group == compute_read_group((struct instance_id){ 2 }, false));
     compute_fixture_close(&r);
 }
 
