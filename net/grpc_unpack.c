@@ -177,13 +177,15 @@ static uint8_t *value_copy(struct walk *walk, struct bytes value)
 /* Of anything but a message. False: it is not plain. */
 static bool member_fill(struct walk *walk, void *member, ProtobufCType type, struct wire_field from)
 {
+    if (from.wire != (type == PROTOBUF_C_TYPE_STRING || type == PROTOBUF_C_TYPE_BYTES
+                             ? WIRE_LENGTH
+                             : WIRE_VARINT))
+        return false;
     if (type == PROTOBUF_C_TYPE_STRING)
         *(char **)member = (char *)value_copy(walk, from.value);
-    else if (type == PROTOBUF_C_TYPE_BYTES && from.wire == WIRE_LENGTH)
+    else if (type == PROTOBUF_C_TYPE_BYTES)
         *(ProtobufCBinaryData *)member = (ProtobufCBinaryData){ from.value.size_bytes,
             from.value.size_bytes == 0 ? NULL : value_copy(walk, from.value) };
-    else if (from.wire != WIRE_VARINT)
-        return false;
     else if (type == PROTOBUF_C_TYPE_INT64 || type == PROTOBUF_C_TYPE_UINT64)
         *(uint64_t *)member = from.number;
     else if (type == PROTOBUF_C_TYPE_INT32 || type == PROTOBUF_C_TYPE_UINT32 ||

@@ -97,6 +97,13 @@ static struct bytes taken(uint8_t type, uint32_t id)
     return found;
 }
 
+static uint32_t reset_error(uint32_t id)
+{
+    struct bytes payload = taken(H2_RST_STREAM, id);
+
+    return payload.base == NULL ? UINT32_MAX : h2_get_u32(payload.base);
+}
+
 Test(h2_frames, padding_and_continuations_in_pieces_of_any_size)
 {
     for (size_t piece_bytes = 1; piece_bytes < 40; piece_bytes++) {
@@ -126,7 +133,7 @@ Test(h2_frames, a_bad_field_is_bad_from_the_table_too)
     h2_script_frame(&script, H2_HEADERS, 5, 5, BLOCK(REQUEST));
     feed(SIZE_MAX / 2);
     cr_assert(seen.count == 1 && h2_stream_id(seen.streams[0]) == 5);
-    cr_assert_eq(h2_get_u32(taken(H2_RST_STREAM, 3).base), H2_PROTOCOL_ERROR);
+    cr_assert_eq(reset_error(3), H2_PROTOCOL_ERROR);
     end();
 }
 
@@ -181,7 +188,7 @@ Test(h2_frames, what_crossed_our_reset_is_no_error)
     h2_script_request(&script, 1, false);
     feed(SIZE_MAX / 2);
     h2_respond(h2, seen.streams[0], &ok, 1, true);
-    cr_assert_eq(h2_get_u32(taken(H2_RST_STREAM, 1).base), H2_NO_ERROR);
+    cr_assert_eq(reset_error(1), H2_NO_ERROR);
     h2_script_frame(&script, H2_DATA, 0, 1, BLOCK("late"));
     h2_script_frame(&script, H2_HEADERS, 5, 1, BLOCK("\x40\x01x\x01y"));
     h2_script_frame(&script, H2_HEADERS, 5, 3, BLOCK(REQUEST "\xbe"));
