@@ -149,6 +149,7 @@ struct env_ops {
     void (*stream_read_start)(struct env_stream *stream, env_read_cb on_read, void *context);
     void (*stream_read_stop)(struct env_stream *stream);
     void (*stream_group)(struct env_stream *stream, uint64_t group); /* NULL: work takes no time */
+    bool (*stream_has_unread)(struct env_stream *stream);            /* likewise */
     void (*stream_write)(struct env_stream *stream, struct env_req *req, const struct bytes *slices,
         unsigned slice_count);
     void (*stream_close)(struct env_stream *stream, struct env_req *req);
@@ -392,6 +393,12 @@ static inline void env_stream_group(struct env *env, struct env_stream *stream, 
 {
     if (env->ops->stream_group != NULL)
         env->ops->stream_group(stream, group);
+}
+
+/* Bytes have come that this process has not got round to. */
+static inline bool env_stream_has_unread(struct env *env, struct env_stream *stream)
+{
+    return env->ops->stream_has_unread != NULL && env->ops->stream_has_unread(stream);
 }
 
 /* The bytes (not the slice array) are borrowed until cb. OK: handed to the kernel, no more is

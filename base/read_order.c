@@ -3,64 +3,99 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/list.h"
 
-#define READS_A_TURN_MAX 8     /* of one stream, in pieces of the read buffer */
-#define NS_A_WAITER      1000u /* passing over costs a part of it: a longer turn is worth it */
+#define READS_A_TURN_MAX 8 /* of one stream, in pieces of the read buffer */
+/* Who waits behind hundreds gains nothing by short turns, and each turn has its cost. */
+#define NS_A_WAITER    1000u
+#define WAITERS_NS_MAX 1000000u
 
 void read_order_turn(struct read_order *order)
 {
     order->turn++;
     order->reading = NULL;
-    order->waited_count = order->waiting_count;
-    order->waiting_count = 0;
 }
 
-static bool has_read_enough(const struct read_order_group *group)
+static void charge(struct read_order *order, struct read_order_group *next, uint64_t now_ns)
 {
-    return group->spent_ns > group->spent_ns_max;
+    if (order->reading != NULL)
+        order->reading->spent_ns += now_ns - order->asked_ns;
+    order->reading = next;
+    order->asked_ns = now_ns;
 }
 
-/* Whom this turn reads: who was read longest ago, and of the others the more the more time was
- * left, or a thousand streams that came one by one would be read one by one for ever. */
-static void group_begin(const struct read_order *order, struct read_order_group *group)
+static bool has_time(const struct read_order *order, struct read_order_group *group)
 {
-    uint64_t idle_count = order->turn - group->turn - 1;
-    uint64_t wait_count = idle_count == 0 ? group->wait_count : 0;
+    if (group->turn != order->turn || group->spent_ns_max == 0) {
+        uint64_t more_ns = u64_min((uint64_t)group->waiting_count * NS_A_WAITER, WAITERS_NS_MAX);
 
-    if (group->wait_count == 0 || has_read_enough(group))
-        group->wait_slack /= 2;
-    else
-        group->wait_slack = 2 * group->wait_slack + 1;
-    group->wait_slack >>= u64_min(idle_count, 63);
-    group->wait_oldest = wait_count == 0 ? UINT64_MAX : group->wait_now + group->wait_slack;
-    group->spent_ns_max =
-        READ_ORDER_NS_MAX / u32_max(order->waited_count, 1) + wait_count * NS_A_WAITER;
-    group->turn = order->turn;
-    group->spent_ns = group->wait_count = 0;
-    group->wait_now = UINT64_MAX;
+        group->turn = order->turn;
+        group->spent_ns = 0;
+        group->spent_ns_max = (READ_ORDER_NS_MAX + more_ns) / u32_max(order->queued_count, 1);
+    }
+    return group->spent_ns <= group->spent_ns_max;
+}
+
+static void begin_reading(const struct read_order *order, struct read_order_stream *stream)
+{
+    stream->turn = order->turn;
+    stream->count = 1;
 }
 
 bool read_order_waits(struct read_order *order, struct read_order_stream *stream, uint64_t now_ns)
 {
     ASSERT(stream->group < READ_ORDER_GROUPS);
+    ASSERT(stream->waits_in == NULL);
     struct read_order_group *group = &order->groups[stream->group];
 
-    if (order->reading != NULL)
-        order->reading->spent_ns += now_ns - order->asked_ns;
-    order->reading = group;
-    order->asked_ns = now_ns;
-    if (group->turn != order->turn || group->spent_ns_max == 0)
-        group_begin(order, group);
+    charge(order, group, now_ns);
+    bool is_in_time = has_time(order, group);
     /* What it sends is whole sooner than if all took turns; not at the cost of other groups. */
     if (stream->turn == order->turn && ++stream->count <= READS_A_TURN_MAX &&
-        (stream->group == 0 || !has_read_enough(group)))
+        (stream->group == 0 || is_in_time))
         return false;
-    if (!has_read_enough(group) && stream->turn <= group->wait_oldest) {
-        stream->turn = order->turn;
-        stream->count = 1;
+    if (is_in_time && group->queue == NULL) {
+        begin_reading(order, stream);
         return false;
     }
-    group->wait_now = u64_min(group->wait_now, stream->turn);
-    order->waiting_count += group->wait_count++ == 0;
+    if (group->waiting_count++ == 0) {
+        DL_APPEND(order->queued, group);
+        order->queued_count++;
+    }
+    DL_APPEND(group->queue, stream);
+    stream->waits_in = group;
+    order->reading = NULL; /* or a crowd that arrives would use up the time of those that wait */
     return true;
+}
+
+void read_order_leave(struct read_order *order, struct read_order_stream *stream)
+{
+    struct read_order_group *group = stream->waits_in;
+
+    if (group == NULL)
+        return;
+    stream->waits_in = NULL;
+    DL_DELETE(group->queue, stream);
+    if (--group->waiting_count == 0) {
+        DL_DELETE(order->queued, group);
+        order->queued_count--;
+    }
+}
+
+struct read_order_stream *read_order_next(struct read_order *order, uint64_t now_ns)
+{
+    struct read_order_group *group;
+
+    charge(order, NULL, now_ns);
+    DL_FOREACH(order->queued, group)
+    {
+        if (!has_time(order, group))
+            continue;
+        struct read_order_stream *stream = group->queue;
+        read_order_leave(order, stream);
+        begin_reading(order, stream);
+        order->reading = group;
+        return stream;
+    }
+    return NULL;
 }

@@ -226,6 +226,7 @@ static void turn_on_prepare(uv_prepare_t *prepare)
 {
     struct env_uv *uv = CONTAINER_OF(prepare, struct env_uv, prepare);
 
+    env_uv_tcp_read_waiting(uv);
     read_order_turn(&uv->order);
     mem_settle(&uv->mem);
     timers_run(uv);
@@ -234,7 +235,7 @@ static void turn_on_prepare(uv_prepare_t *prepare)
         env_uv_file_prompt(uv);
         deferred_run(uv);
     }
-    if (uv->deferred != NULL || uv->prompt != NULL)
+    if (uv->deferred != NULL || uv->prompt != NULL || read_order_has_waiting(&uv->order))
         uv_idle_start(&uv->idle, idle_on_turn);
     else
         uv_idle_stop(&uv->idle);

@@ -1,11 +1,10 @@
 /* What the files of the production backend share. Included in this folder alone: the only header of
  * ours that shows libuv.
  *
- * One turn of the loop: libuv's I/O and thread callbacks, closed handles, then (uv_prepare) the
- * timers that are due and the deferred requests, then writes of PROMPT files, then libuv waits.
- * Timers live in our heap; one uv_timer only bounds the wait. While requests stay deferred an idle
- * handle keeps it from waiting. Streams are read for a part of a turn, oldest first
- * (read_order.h).
+ * One turn of the loop: libuv's I/O and thread callbacks, closed handles, then (uv_prepare)
+ * streams that have waited (read_order.h), the timers that are due and the deferred requests, then
+ * writes of PROMPT files, then libuv waits. Timers live in our heap; one uv_timer only bounds the
+ * wait. While requests stay deferred or streams wait, an idle handle keeps it from waiting.
  *
  * A request's `impl` begins with a struct env_uv_op, so that the deferred queue can settle a
  * request of any kind. Life of a request: env_uv_begin() at submit, env_uv_complete() from the
@@ -110,6 +109,7 @@ void env_uv_file_prompt(struct env_uv *uv); /* does the writes of uv->prompt */
 void env_uv_file_close_left(struct env_uv *uv);
 
 void env_uv_tcp_ops(struct env_ops *ops);
+void env_uv_tcp_read_waiting(struct env_uv *uv); /* those whose turn it is: read_order.h */
 void env_uv_tcp_close_left(struct env_uv *uv);
 
 void env_uv_work_ops(struct env_ops *ops);

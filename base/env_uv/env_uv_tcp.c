@@ -17,6 +17,7 @@
 #include <netdb.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -52,7 +53,8 @@ struct env_stream {
     uint32_t write_count;     /* not yet completed */
     enum status write_status; /* of the first write that failed: later ones fail alike */
     struct read_order_stream order;
-    bool is_reading;
+    bool is_reading; /* its owner wants it */
+    bool is_polled;  /* libuv reads it: not while it waits for its turn */
     bool is_ended; /* a read callback said so: no other may follow */
     bool is_closing;
     bool is_closed;
@@ -187,6 +189,8 @@ static void stream_shut(struct env_stream *stream)
 {
     ASSERT(!stream->is_closing);
     stream->is_closing = true;
+    stream->is_reading = false;
+    read_order_leave(&stream->uv->order, &stream->order);
     DL_DELETE(stream->uv->streams, stream);
     stream->uv->stream_count--;
     uv_close((uv_handle_t *)&stream->tcp, stream_on_closed);
@@ -201,31 +205,45 @@ static void op_stream_close(struct env_stream *stream, struct env_req *req)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
+static void poll_end(struct env_stream *stream)
+{
+    if (stream->is_polled)
+        uv_read_stop((uv_stream_t *)&stream->tcp);
+    stream->is_polled = false;
+}
+
 static void op_stream_read_stop(struct env_stream *stream)
 {
-    if (stream->is_reading)
-        uv_read_stop((uv_stream_t *)&stream->tcp);
+    poll_end(stream);
+    read_order_leave(&stream->uv->order, &stream->order);
     stream->is_reading = false;
+}
+
+static bool read_waits(struct env_stream *stream)
+{
+    struct env_uv *uv = stream->uv;
+
+    uv->env.turn_ns = env_uv_now_ns(&uv->env);
+    return read_order_waits(&uv->order, &stream->order, uv->env.turn_ns);
 }
 
 static void read_on_alloc(uv_handle_t *handle, UNUSED size_t suggested_bytes, uv_buf_t *buffer)
 {
     struct env_stream *stream = CONTAINER_OF(handle, struct env_stream, tcp);
 
-    stream->uv->env.turn_ns = env_uv_now_ns(&stream->uv->env);
-    if (read_order_waits(&stream->uv->order, &stream->order, stream->uv->env.turn_ns)) {
-        *buffer = uv_buf_init(NULL, 0); /* libuv leaves it, and epoll tells of it again */
-        return;
-    }
-    *buffer = uv_buf_init((char *)stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES);
+    *buffer = read_waits(stream)
+                  ? uv_buf_init(NULL, 0)
+                  : uv_buf_init((char *)stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES);
 }
 
 static void read_on_data(uv_stream_t *handle, ssize_t code, const uv_buf_t *buffer)
 {
     struct env_stream *stream = CONTAINER_OF(handle, struct env_stream, tcp);
 
+    if (code == UV_ENOBUFS && buffer->base == NULL)
+        poll_end(stream); /* it waits: epoll would list it again in each turn */
     if (code == 0 || code == UV_ENOBUFS)
-        return; /* libuv: nothing there after all; or it waits */
+        return; /* 0: nothing there after all */
     if (code > 0) {
         struct bytes data = bytes_make(buffer->base, (size_t)code);
         stream->on_read(stream, STATUS_OK, data, stream->context);
@@ -237,6 +255,55 @@ static void read_on_data(uv_stream_t *handle, ssize_t code, const uv_buf_t *buff
     stream->on_read(stream, status, BYTES_NONE, stream->context);
 }
 
+static void poll_begin(struct env_stream *stream)
+{
+    int code = uv_read_start((uv_stream_t *)&stream->tcp, read_on_alloc, read_on_data);
+
+    ASSERT(code == 0); /* it is connected and not closing */
+    stream->is_polled = true;
+}
+
+/* One read, told as libuv tells it. True: there may be more. */
+static bool read_once(struct env_stream *stream)
+{
+    uv_buf_t buffer = uv_buf_init((char *)stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES);
+    uv_os_fd_t descriptor = -1;
+
+    (void)uv_fileno((uv_handle_t *)&stream->tcp, &descriptor);
+    ssize_t got = read(descriptor, buffer.base, buffer.len);
+    if (got >= 0)
+        read_on_data((uv_stream_t *)&stream->tcp, got == 0 ? UV_EOF : got, &buffer);
+    else if (errno != EAGAIN && errno != EINTR)
+        read_on_data((uv_stream_t *)&stream->tcp, uv_translate_sys_error(errno), &buffer);
+    return got == ENV_UV_READ_BUFFER_BYTES;
+}
+
+/* A read callback may stop the stream, start it again or close it. Its memory lasts for the turn.
+ */
+static void read_waited(struct env_stream *stream)
+{
+    bool has_more;
+
+    do {
+        has_more = read_once(stream);
+        if (!stream->is_reading || stream->is_polled)
+            return;
+    } while (has_more && !read_waits(stream));
+    if (!has_more)
+        poll_begin(stream);
+}
+
+void env_uv_tcp_read_waiting(struct env_uv *uv)
+{
+    while (read_order_has_waiting(&uv->order)) {
+        uv->env.turn_ns = env_uv_now_ns(&uv->env);
+        struct read_order_stream *next = read_order_next(&uv->order, uv->env.turn_ns);
+        if (next == NULL)
+            return;
+        read_waited(CONTAINER_OF(next, struct env_stream, order));
+    }
+}
+
 static void op_stream_read_start(struct env_stream *stream, env_read_cb on_read, void *context)
 {
     ASSERT(!stream->is_closing);
@@ -245,9 +312,17 @@ static void op_stream_read_start(struct env_stream *stream, env_read_cb on_read,
     stream->context = context;
     if (stream->is_ended || stream->is_reading)
         return;
-    int code = uv_read_start((uv_stream_t *)&stream->tcp, read_on_alloc, read_on_data);
-    ASSERT(code == 0); /* it is connected and not closing */
     stream->is_reading = true;
+    poll_begin(stream);
+}
+
+static bool op_stream_has_unread(struct env_stream *stream)
+{
+    uv_os_fd_t descriptor = -1;
+    int unread_bytes = 0;
+
+    (void)uv_fileno((uv_handle_t *)&stream->tcp, &descriptor);
+    return ioctl(descriptor, FIONREAD, &unread_bytes) == 0 && unread_bytes > 0;
 }
 
 static void op_stream_group(struct env_stream *stream, uint64_t group)
@@ -986,6 +1061,7 @@ void env_uv_tcp_ops(struct env_ops *ops)
     ops->stream_read_start = op_stream_read_start;
     ops->stream_read_stop = op_stream_read_stop;
     ops->stream_group = op_stream_group;
+    ops->stream_has_unread = op_stream_has_unread;
     ops->stream_write = op_stream_write;
     ops->stream_close = op_stream_close;
 }

@@ -16,6 +16,7 @@ static struct crowd {
     unsigned slow_count; /* of the next reads: each takes longer than a turn reads */
     bool has_wanted;
     struct env_req *deferred; /* what the next read defers */
+    void (*on_deferred)(struct env_req *req); /* NULL: on_deferred() */
     unsigned read_before;     /* it ran */
     struct env_stream *last;  /* that joined */
     unsigned last_place;      /* reads before its latest */
@@ -39,7 +40,7 @@ static void crowd_on_read(
     cr_assert_eq(status, STATUS_OK);
     cr_assert_eq(data.size_bytes, 1);
     if (crowd.deferred != NULL)
-        env_defer(env, crowd.deferred, on_deferred);
+        env_defer(env, crowd.deferred, crowd.on_deferred != NULL ? crowd.on_deferred : on_deferred);
     crowd.deferred = NULL;
     if (crowd.slow_count > 0) {
         crowd.slow_count--;
@@ -124,6 +125,84 @@ Test(env_uv_crowd, another_group_does_not_queue_behind_the_crowd)
     crowd_speaks();
     crowd_wait(crowd.count);
     cr_assert_leq(crowd.last_place, 2);
+}
+
+static struct waiter {
+    struct env_stream *stream;
+    size_t got_bytes;
+    enum status status;
+    bool is_ended;
+} waiters[5];
+
+static void waiter_on_read(
+    UNUSED struct env_stream *stream, enum status status, struct bytes data, void *context)
+{
+    struct waiter *waiter = (struct waiter *)context;
+
+    cr_assert_not(waiter->is_ended);
+    for (size_t i = 0; i < data.size_bytes; i++, waiter->got_bytes++) {
+        if (data.base[i] != waiter->got_bytes % 251)
+            cr_assert_fail("byte %zu", waiter->got_bytes);
+    }
+    waiter->status = status;
+    waiter->is_ended = status != STATUS_OK;
+    fixture_wake(&crowd.fixture);
+}
+
+static void stop_and_close(UNUSED struct env_req *req)
+{
+    struct env *env = crowd.fixture.env;
+    struct op *op = fixture_op(&crowd.fixture);
+
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++)
+        cr_assert_eq(waiters[i].got_bytes + waiters[i].is_ended, 0, "%zu does not wait", i);
+    cr_assert(env_stream_has_unread(env, waiters[3].stream));
+    env_stream_read_stop(env, waiters[3].stream);
+    SUBMIT(op, env_stream_close(env, waiters[4].stream, &op->req, fixture_on_op));
+}
+
+/* Five streams wait behind a slow one: with more than one read takes, with their end, with a
+ * reset, and two that their owner stops and closes meanwhile. */
+Test(env_uv_crowd, who_waits_misses_nothing)
+{
+    static uint8_t text[ENV_UV_READ_BUFFER_BYTES + 1000];
+    struct env *env = crowd.fixture.env;
+    struct env_req meanwhile = { .status = STATUS_OK };
+    const struct linger reset = { 1, 0 };
+
+    for (size_t i = 0; i < sizeof(text); i++)
+        text[i] = (uint8_t)(i % 251);
+    crowd_join();
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++) {
+        crowd_join();
+        env_stream_read_start(env, waiters[i].stream = crowd.last, waiter_on_read, &waiters[i]);
+    }
+    fixture_pause(&crowd.fixture);
+    crowd.slow_count = 1;
+    crowd.deferred = &meanwhile;
+    crowd.on_deferred = stop_and_close;
+    cr_assert_eq(write(crowd.peers[0], "x", 1), 1);
+    cr_assert_eq(write(crowd.peers[1], text, sizeof(text)), (ssize_t)sizeof(text));
+    cr_assert_eq(shutdown(crowd.peers[1], SHUT_WR), 0);
+    cr_assert_eq(shutdown(crowd.peers[2], SHUT_WR), 0);
+    cr_assert_eq(setsockopt(crowd.peers[3], SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
+    close(crowd.peers[3]);
+    crowd.peers[3] = -1;
+    cr_assert_eq(write(crowd.peers[4], text, 10), 10);
+    cr_assert_eq(write(crowd.peers[5], text, 10), 10);
+    for (size_t i = 0; i < 3; i++)
+        fixture_run(&crowd.fixture, &waiters[i].is_ended);
+    fixture_pause(&crowd.fixture);
+    cr_expect_eq(waiters[0].got_bytes, sizeof(text));
+    cr_expect_eq(waiters[0].status, STATUS_END);
+    cr_expect_eq(waiters[1].status, STATUS_END);
+    cr_expect_eq(waiters[2].status, STATUS_DISCONNECTED);
+    cr_expect_eq(waiters[3].got_bytes + waiters[4].got_bytes, 0);
+    env_stream_read_start(env, waiters[3].stream, waiter_on_read, &waiters[3]);
+    cr_assert_eq(shutdown(crowd.peers[4], SHUT_WR), 0);
+    fixture_run(&crowd.fixture, &waiters[3].is_ended);
+    cr_expect_eq(waiters[3].got_bytes, 10);
+    cr_expect_not(env_stream_has_unread(env, waiters[3].stream));
 }
 
 static uint64_t turn_now(void)

@@ -12,20 +12,35 @@ static struct read_order order;
 static struct read_order_stream streams[STREAM_COUNT];
 static uint64_t read_ns[STREAM_COUNT], gap_ns[STREAM_COUNT], spent_ns[STREAM_COUNT];
 
-/* As libuv: a stream is read until it is passed over. */
+static uint64_t now_ns;
+
+static void read_once(size_t i)
+{
+    if (now_ns - read_ns[i] > gap_ns[i])
+        gap_ns[i] = now_ns - read_ns[i];
+    spent_ns[i] += READ_NS;
+    read_ns[i] = now_ns += READ_NS;
+}
+
+static void read_until_it_waits(size_t i)
+{
+    while (!read_order_waits(&order, &streams[i], now_ns))
+        read_once(i);
+}
+
+/* As the loop does it. */
 static void run(void)
 {
-    uint64_t now_ns = 0;
+    struct read_order_stream *next;
 
+    read_order_turn(&order);
+    for (unsigned i = 0; i < STREAM_COUNT; i++)
+        read_until_it_waits(i);
     for (unsigned turn = 0; turn < TURN_COUNT; turn++) {
         read_order_turn(&order);
-        for (unsigned i = 0; i < STREAM_COUNT; i++) {
-            while (!read_order_waits(&order, &streams[i], now_ns)) {
-                if (now_ns - read_ns[i] > gap_ns[i])
-                    gap_ns[i] = now_ns - read_ns[i];
-                spent_ns[i] += READ_NS;
-                read_ns[i] = now_ns += READ_NS;
-            }
+        while ((next = read_order_next(&order, now_ns)) != NULL) {
+            read_once((size_t)(next - streams));
+            read_until_it_waits((size_t)(next - streams));
         }
     }
 }
@@ -55,4 +70,23 @@ Test(read_order, in_a_group_of_its_own_it_has_half_of_the_loop)
     run();
     cr_expect_leq(gap_ns[STREAM_COUNT - 1], READ_ORDER_NS_MAX + READ_NS);
     cr_expect_leq(spent_by_crowd(), 2 * spent_ns[STREAM_COUNT - 1]);
+}
+
+Test(read_order, who_leaves_or_changes_its_group_keeps_the_queue_whole)
+{
+    read_order_turn(&order);
+    read_until_it_waits(0);
+    for (unsigned i = 1; i < 4; i++)
+        cr_assert(read_order_waits(&order, &streams[i], now_ns));
+    streams[2].group = 7;
+    read_order_leave(&order, &streams[2]);
+    read_order_leave(&order, &streams[2]);
+    read_order_leave(&order, &streams[0]);
+    cr_expect_null(read_order_next(&order, now_ns), "the turn's time is used up");
+    read_order_turn(&order);
+    cr_expect(read_order_waits(&order, &streams[0], now_ns), "others were there first");
+    cr_expect_eq(read_order_next(&order, now_ns), &streams[1]);
+    cr_expect_eq(read_order_next(&order, now_ns), &streams[3]);
+    cr_expect_eq(read_order_next(&order, now_ns), &streams[0]);
+    cr_expect_not(read_order_has_waiting(&order));
 }
