@@ -17,6 +17,8 @@
 #define CONN_WRITE_LIMIT_BYTES (4u << 20)
 #define CONN_CUT_OFF_FACTOR    4 /* x write_limit_bytes: the caller does not listen */
 #define CONN_HANDSHAKE_MS      5000
+#define CONN_NEW_MS            30000
+#define CONN_ROUND_MS          1000
 #define CONN_REFUSE_LINGER_MS  1000 /* for the alert that says why */
 #define CONN_RECORD_BYTES      16384
 #define CONN_WIRE_BYTES_MAX    (512u << 10)
@@ -60,7 +62,8 @@ struct conn {
     struct chunk_queue wire;
     size_t writing_bytes; /* first part of wire that is in flight; 0: no write in flight */
     size_t write_limit_bytes;
-    uint64_t handshake_ms;
+    uint64_t handshake_ms, created_ms;
+    uint64_t answered_until_ms; /* the peer may take so long with our last part of the handshake */
     bool was_above;   /* on_drain is due */
     bool is_paused;   /* by the session */
     bool is_reading;  /* the stream was told to read */
@@ -205,9 +208,25 @@ static void conn_end(struct conn *conn, enum status reason)
     env_stream_close(conn->env, conn->stream, &conn->close_req, conn_on_closed);
 }
 
+bool conn_puts_off(struct conn *conn, struct env_timer *timer)
+{
+    uint64_t now_ms = env_now_ms(conn->env);
+
+    if (conn->sm.now >= DRAINING || now_ms >= conn->created_ms + CONN_NEW_MS)
+        return false;
+    bool has_answered = conn->sm.now == HANDSHAKING && now_ms < conn->answered_until_ms;
+    if (!has_answered && !env_stream_has_unread(conn->env, conn->stream))
+        return false;
+    env_timer_after_ms(conn->env, timer, CONN_ROUND_MS, timer->cb);
+    return true;
+}
+
 static void conn_on_timer(struct env_timer *timer)
 {
-    conn_end(CONTAINER_OF(timer, struct conn, timer), STATUS_TIMEOUT);
+    struct conn *conn = CONTAINER_OF(timer, struct conn, timer);
+
+    if (!conn_puts_off(conn, timer))
+        conn_end(conn, STATUS_TIMEOUT);
 }
 
 /* Flush what is there, then close. Bytes that still come are read and dropped, so that closing does
@@ -384,6 +403,8 @@ static bool conn_step_handshake(struct conn *conn)
         conn_refuse(conn);
         return false;
     }
+    if (tls_cipher_pending(conn->tls) > 0)
+        conn->answered_until_ms = env_now_ms(conn->env) + CONN_ROUND_MS;
     if (!conn_take_cipher(conn))
         return false;
     conn_turn_wanted(conn);
@@ -532,6 +553,7 @@ struct conn *conn_create(const struct conn_options *options)
     conn->write_limit_bytes =
         options->write_limit_bytes != 0 ? options->write_limit_bytes : CONN_WRITE_LIMIT_BYTES;
     conn->handshake_ms = options->handshake_ms != 0 ? options->handshake_ms : CONN_HANDSHAKE_MS;
+    conn->created_ms = env_now_ms(conn->env);
     env_stream_peer(conn->env, conn->stream, &conn->peer_address);
     sm_init(&conn->sm, conn_states, ARRAY_COUNT(conn_states),
         options->tls != NULL ? HANDSHAKING : OPEN);

@@ -72,6 +72,10 @@ void conn_flush(struct conn *conn);
 void conn_read_pause(struct conn *conn);
 void conn_read_resume(struct conn *conn);
 void conn_read_group(struct conn *conn, uint64_t group); /* see env_stream_group() */
+/* For a timer that ends a new connection whose peer is too slow. True: this process is the slow
+ * one, so `timer` was started again. The peer's bytes wait here, or its hello was answered only a
+ * moment ago. Only in the connection's first 30 s. */
+bool conn_puts_off(struct conn *conn, struct env_timer *timer);
 /* Flush (at most `linger_ms`), then close. 0: close at once, dropping what is buffered. */
 void conn_close(struct conn *conn, uint64_t linger_ms);
 bool conn_is_open(const struct conn *conn); /* neither closing nor handshaking */

@@ -117,7 +117,10 @@ static void port_drop(struct port_conn *entry, uint64_t linger_ms)
 
 static void port_on_timer(struct env_timer *timer)
 {
-    port_drop(CONTAINER_OF(timer, struct port_conn, timer), 0);
+    struct port_conn *entry = CONTAINER_OF(timer, struct port_conn, timer);
+
+    if (!conn_puts_off(entry->conn, timer))
+        port_drop(entry, 0);
 }
 
 /* ---- first bytes ----------------------------------------------------------------------------- */

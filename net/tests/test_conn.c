@@ -3,6 +3,7 @@
  * Method: both ends of real connections behind both backends, raw streams for what no conn would
  * send.  */
 #include <criterion/criterion.h>
+#include <unistd.h>
 
 #include "net/sniff.h"
 #include "net/tests/net_fixture.h"
@@ -293,6 +294,37 @@ NET_SCENARIO(handshake_garbage)
         net_pair_close(&pair);
     }
     tls_pair_close(&tls);
+}
+
+static void stall(UNUSED struct env_req *req)
+{
+    (void)usleep(150000);
+}
+
+/* The server is so late that its answer to the hello and its time limit fall into one turn. */
+Test(net_uv, a_handshake_outlasts_our_own_delay)
+{
+    static struct fixture fixture;
+    struct net_identity plain = { .cluster = 1 };
+    struct tls_pair tls;
+    struct net_pair pair;
+    struct env_req late = { .status = STATUS_OK };
+
+    fixture_open_uv(&fixture);
+    tls_pair_open(&tls, &fixture, &plain, &plain);
+    net_pair_init(&pair, &fixture);
+    pair.server_options.tls = tls.server;
+    pair.server_options.handshake_ms = 100;
+    pair.client_options.tls = tls.client;
+    net_pair_open(&pair);
+    cr_assert_not(pair.server.is_secured);
+    env_defer(fixture.env, &late, stall);
+    net_end_write(&pair.client, "x", 1);
+    net_end_expect(&pair.server, 1);
+    cr_assert(pair.server.is_secured);
+    net_pair_close(&pair);
+    tls_pair_close(&tls);
+    fixture_close_uv(&fixture);
 }
 
 /* ---- output limits --------------------------------------------------------------------------- */
