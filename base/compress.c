@@ -23,7 +23,7 @@ struct compress {
 
 static void *zstd_alloc(void *opaque, size_t size_bytes)
 {
-    return mem_alloc((struct mem *)opaque, size_bytes);
+    return mem_realloc((struct mem *)opaque, NULL, size_bytes);
 }
 
 static void zstd_free(void *opaque, void *pointer)

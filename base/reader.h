@@ -56,21 +56,27 @@ READER_NUMBER(u64_be, uint64_t, __builtin_bswap64)
 /* LEB128, at most 10 bytes, no overlong forms beyond that. */
 static inline MUST_USE enum status reader_varint(struct reader *in, uint64_t *out)
 {
-    uint64_t value = 0;
+    const uint8_t *at = in->rest.base;
+    size_t left_bytes = in->rest.size_bytes, count = 1;
 
-    for (unsigned shift = 0; shift < 70; shift += 7) {
-        uint8_t byte;
+    if (left_bytes == 0)
+        return STATUS_INVALID;
+    uint64_t value = at[0];
+    if (value >= 0x80) {
+        size_t count_max = u64_min(left_bytes, 10);
 
-        TRY(reader_u8(in, &byte));
-        if (shift == 63 && byte > 1)
+        do {
+            if (count == count_max)
+                return STATUS_INVALID;
+            /* The 1 takes back the top bit of the byte before. */
+            value += ((uint64_t)at[count] - 1) << 7 * count;
+        } while (at[count++] >= 0x80);
+        if (count == 10 && at[9] > 1)
             return STATUS_INVALID;
-        value |= (uint64_t)(byte & 0x7F) << shift;
-        if ((byte & 0x80) == 0) {
-            *out = value;
-            return STATUS_OK;
-        }
     }
-    return STATUS_INVALID;
+    in->rest = (struct bytes){ at + count, left_bytes - count };
+    *out = value;
+    return STATUS_OK;
 }
 
 /* A varint length, refused above `limit_bytes`, then that many bytes. */

@@ -114,24 +114,41 @@ size_t text_utf8_size(struct bytes text)
     return size_bytes;
 }
 
-/* Eight bytes at a time: nearly all text is. */
-static bool is_ascii(struct bytes text)
+/* A top bit is set if one of the eight bytes is below a space or above a tilde. */
+static uint64_t unprintable_bits(uint64_t word)
 {
-    uint64_t all = 0, word;
-    size_t at = 0;
+    const uint64_t ones = UINT64_C(0x0101010101010101);
 
-    for (; at + sizeof(word) <= text.size_bytes; at += sizeof(word)) {
-        memcpy(&word, text.base + at, sizeof(word));
-        all |= word;
+    return ((word - ' ' * ones) | (word + ones) | word) & 0x80 * ones;
+}
+
+/* Eight bytes at a time. The last ones overlap those before. */
+bool text_is_printable_ascii(struct bytes text)
+{
+    uint64_t bits = 0, word;
+    uint32_t halves[2];
+
+    if (text.size_bytes >= sizeof(word)) {
+        for (size_t at = 0; at + sizeof(word) < text.size_bytes; at += sizeof(word)) {
+            memcpy(&word, text.base + at, sizeof(word));
+            bits |= unprintable_bits(word);
+        }
+        memcpy(&word, text.base + text.size_bytes - sizeof(word), sizeof(word));
+        return (bits | unprintable_bits(word)) == 0;
     }
-    for (; at < text.size_bytes; at++)
-        all |= text.base[at];
-    return (all & UINT64_C(0x8080808080808080)) == 0;
+    if (text.size_bytes >= sizeof(halves[0])) {
+        memcpy(&halves[0], text.base, sizeof(halves[0]));
+        memcpy(&halves[1], text.base + text.size_bytes - sizeof(halves[1]), sizeof(halves[1]));
+        return unprintable_bits((uint64_t)halves[0] << 32 | halves[1]) == 0;
+    }
+    for (size_t at = 0; at < text.size_bytes; at++)
+        bits |= text.base[at] < ' ' || text.base[at] > '~';
+    return bits == 0;
 }
 
 bool text_is_utf8(struct bytes text)
 {
-    if (is_ascii(text))
+    if (text_is_printable_ascii(text))
         return true;
     while (text.size_bytes > 0) {
         size_t size_bytes = text_utf8_size(text);
@@ -425,10 +442,12 @@ enum status text_parse_base64_url(struct bytes in, uint8_t *out, size_t *out_byt
 
     if (in.size_bytes % 4 == 1)
         return STATUS_INVALID;
-    for (size_t i = 0; i < in.size_bytes; i++) {
-        if (base64_url_value(in.base[i]) > 63)
-            return STATUS_INVALID;
-    }
+    unsigned all_bits = 0;
+#pragma GCC unroll 4
+    for (size_t i = 0; i < in.size_bytes; i++)
+        all_bits |= base64_url_value(in.base[i]);
+    if (all_bits > 63)
+        return STATUS_INVALID;
     if (need_bytes > *out_bytes)
         return STATUS_TOO_LARGE;
     /* The bits behind the last byte are zero, so that each value has one text. */

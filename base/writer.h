@@ -78,11 +78,17 @@ static inline void writer_patch_u32_le(struct writer *out, size_t at, uint32_t v
 
 static inline void writer_varint(struct writer *out, uint64_t value)
 {
-    while (value >= 0x80) {
-        writer_u8(out, (uint8_t)(value | 0x80));
-        value >>= 7;
+    if (value < 0x80) {
+        writer_u8(out, (uint8_t)value);
+        return;
     }
-    writer_u8(out, (uint8_t)value);
+    size_t size_bytes = (64 + 6 - (size_t)__builtin_clzll(value)) / 7;
+    uint8_t *at = (uint8_t *)writer_reserve(out, size_bytes);
+    if (at == NULL)
+        return;
+    for (; value >= 0x80; value >>= 7)
+        *at++ = (uint8_t)(value | 0x80);
+    *at = (uint8_t)value;
 }
 
 /* A varint length, then the bytes: reader_blob() reads it. */

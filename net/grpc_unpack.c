@@ -65,7 +65,7 @@ static bool cut_bytes(struct bytes *in, uint64_t size_bytes, struct bytes *out)
     if (size_bytes > in->size_bytes)
         return false;
     *out = bytes_make(in->base, (size_t)size_bytes);
-    *in = bytes_after(*in, (size_t)size_bytes);
+    *in = bytes_make(in->base + size_bytes, in->size_bytes - (size_t)size_bytes);
     return true;
 }
 
@@ -76,13 +76,13 @@ static bool cut_field(struct bytes *in, struct wire_field *out)
     if (!cut_varint(in, &tag) || tag >> 3 == 0 || tag >> 3 > FIELD_NUMBER_MAX)
         return false;
     *out = (struct wire_field){ .id = tag >> 3, .wire = (unsigned)tag & 7 };
+    if (out->wire == WIRE_LENGTH) /* most are */
+        return cut_varint(in, &tag) && cut_bytes(in, tag, &out->value);
     switch (out->wire) {
     case WIRE_VARINT:
         return cut_varint(in, &out->number);
     case WIRE_FIXED64:
         return cut_bytes(in, 8, &out->value);
-    case WIRE_LENGTH:
-        return cut_varint(in, &tag) && cut_bytes(in, tag, &out->value);
     case WIRE_FIXED32:
         return cut_bytes(in, 4, &out->value);
     default: /* groups */
@@ -90,26 +90,18 @@ static bool cut_field(struct bytes *in, struct wire_field *out)
     }
 }
 
-/* Fields come in the order of their numbers nearly always: *hint is where the last one was. */
+/* Nearly all messages number their fields from 1 on, without a gap. */
 static const ProtobufCFieldDescriptor *field_find(
-    const ProtobufCMessageDescriptor *descriptor, uint64_t number, unsigned *hint)
+    const ProtobufCMessageDescriptor *descriptor, uint64_t number)
 {
-    for (unsigned i = *hint; i < descriptor->n_fields && i < *hint + 2; i++) {
-        if (descriptor->fields[i].id == number) {
-            *hint = i;
-            return &descriptor->fields[i];
-        }
-    }
-    const ProtobufCFieldDescriptor *field =
-        protobuf_c_message_descriptor_get_field(descriptor, (unsigned)number);
-    if (field != NULL)
-        *hint = (unsigned)(field - descriptor->fields);
-    return field;
+    if (number <= descriptor->n_fields && descriptor->fields[number - 1].id == number)
+        return &descriptor->fields[number - 1];
+    return protobuf_c_message_descriptor_get_field(descriptor, (unsigned)number);
 }
 
 /* ---- the structures -------------------------------------------------------------------------- */
 
-static void *walk_alloc(void *context, size_t size_bytes)
+static inline void *walk_alloc(void *context, size_t size_bytes)
 {
     struct walk *walk = (struct walk *)context;
     void *pointer = arena_space(walk->arena, size_bytes);
@@ -163,7 +155,7 @@ static void *member_of(
 }
 
 /* With a NUL behind it. NULL: no memory. */
-static uint8_t *value_copy(struct walk *walk, struct bytes value)
+static inline uint8_t *value_copy(struct walk *walk, struct bytes value)
 {
     uint8_t *copy = (uint8_t *)walk_alloc(walk, value.size_bytes + 1);
 
@@ -202,7 +194,8 @@ static bool member_fill(struct walk *walk, void *member, ProtobufCType type, str
 
 static bool is_good_string(struct bytes value)
 {
-    return text_is_utf8(value) && memchr(value.base, 0, value.size_bytes) == NULL;
+    return text_is_printable_ascii(value) ||
+           (text_is_utf8(value) && memchr(value.base, 0, value.size_bytes) == NULL);
 }
 
 /* A time in seconds makes a varint of 5 bytes, and a negative number one of 10. */
@@ -220,7 +213,6 @@ static enum status walk_message(struct walk *walk, const ProtobufCMessageDescrip
     struct bytes in, unsigned depth, ProtobufCMessage **out)
 {
     ProtobufCMessage *message = NULL;
-    unsigned hint = 0;
 
     if (depth > GRPC_DEPTH_MAX)
         return STATUS_INVALID;
@@ -238,7 +230,7 @@ static enum status walk_message(struct walk *walk, const ProtobufCMessageDescrip
         if (!cut_field(&in, &from))
             return STATUS_INVALID;
         size_t size_bytes = (size_t)(in.base - head);
-        const ProtobufCFieldDescriptor *field = field_find(descriptor, from.id, &hint);
+        const ProtobufCFieldDescriptor *field = field_find(descriptor, from.id);
         if (field == NULL) {
             walk->is_plain = false;
             walk->unknown_bytes += size_bytes;

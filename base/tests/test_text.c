@@ -335,3 +335,21 @@ Test(text, blanks_of_every_editor)
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++)
         cr_expect(bytes_equal_text(text_trim(bytes_from_text(rows[i][0])), rows[i][1]), "%zu", i);
 }
+
+Test(text, printable_ascii_looks_at_every_byte)
+{
+    uint8_t text[26];
+
+    cr_assert(text_is_printable_ascii(BYTES_NONE));
+    for (size_t size_bytes = 1; size_bytes <= sizeof(text); size_bytes++) {
+        for (size_t at = 0; at < size_bytes; at++) {
+            for (unsigned byte = 0; byte < 256; byte++) {
+                memset(text, at % 2 == 0 ? ' ' : '~', sizeof(text));
+                text[at] = (uint8_t)byte;
+                if (text_is_printable_ascii(bytes_make(text, size_bytes)) !=
+                    (byte >= ' ' && byte <= '~'))
+                    cr_assert_fail("%u at %zu of %zu", byte, at, size_bytes);
+            }
+        }
+    }
+}

@@ -298,17 +298,9 @@ bool grpc_check_settings(const PB(Settings) * settings, struct arena *arena, str
 /* C0, DEL and C1: what Java's isISOControl says of a character. */
 static bool has_control(const char *text)
 {
-    const uint64_t ones = 0x0101010101010101u;
-    const uint8_t *c = (const uint8_t *)text;
-
-    for (size_t left_bytes = strlen(text); left_bytes >= 8; left_bytes -= 8, c += 8) {
-        uint64_t word;
-
-        memcpy(&word, c, sizeof(word));
-        if ((((word - 0x20 * ones) | (word + ones) | word) & 0x80 * ones) != 0)
-            break; /* one of the eight is no printable ASCII */
-    }
-    for (; *c != 0; c++) {
+    if (text_is_printable_ascii(bytes_from_text(text)))
+        return false;
+    for (const uint8_t *c = (const uint8_t *)text; *c != 0; c++) {
         if (*c < 0x20 || *c == 0x7F || (c[0] == 0xC2 && c[1] >= 0x80 && c[1] <= 0x9F))
             return true;
     }
