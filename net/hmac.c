@@ -128,6 +128,21 @@ void hmac_md5(struct bytes data, uint8_t out[16])
     MD5_Final(out, &state);
 }
 
+void hmac_md5_block(uint32_t state[4], const uint8_t *block)
+{
+    MD5_CTX words;
+
+    words.A = state[0];
+    words.B = state[1];
+    words.C = state[2];
+    words.D = state[3];
+    MD5_Transform(&words, block);
+    state[0] = words.A;
+    state[1] = words.B;
+    state[2] = words.C;
+    state[3] = words.D;
+}
+
 void hmac_sha1(struct bytes data, uint8_t out[20])
 {
     SHA_CTX state;

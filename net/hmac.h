@@ -18,4 +18,6 @@ void hmac_sha256(struct bytes secret, struct bytes text, uint8_t out[32]);
 /* Constant time. */
 bool hmac_equal(const uint8_t *a, const uint8_t *b, size_t size_bytes);
 void hmac_md5(struct bytes data, uint8_t out[16]);
+/* MD5's step over one block of 64 bytes, for who does the padding itself. */
+void hmac_md5_block(uint32_t state[4], const uint8_t *block);
 void hmac_sha1(struct bytes data, uint8_t out[20]);

@@ -5,9 +5,8 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "compute/gateway/grpc_private.h"
-#include "net/hmac.h"
+#include "net/md5_many.h"
 
-#define MD5_BYTES         16
 #define FRAME_TIME_MS_MAX UINT64_C(253402300799999) /* the end of 9999, the last of protobuf */
 
 /* A message as it is delivered: all of it but texts and lists. */
@@ -21,7 +20,7 @@ struct frame {
     PB(DeadLetterQueue) dead;
     Google__Protobuf__Timestamp born, stored, due;
     Google__Protobuf__Duration invisible;
-    char checksum[2 * MD5_BYTES + 1];
+    char checksum[2 * MD5_MANY_BYTES + 1];
     char receipt[RECEIPT_TEXT_BYTES];
 };
 
@@ -76,12 +75,9 @@ static void frame_fill_lists(struct frame *frame, const struct record_message *f
 }
 
 /* Digest over the bytes as they are on the wire; MD5 in upper case is what every client checks. */
-static void frame_fill_digest(struct frame *frame, const struct record_message *from)
+static void frame_fill_digest(struct frame *frame, const struct md5_many_digest *md5)
 {
-    uint8_t md5[MD5_BYTES];
-
-    hmac_md5(from->body, md5);
-    text_hex(md5, sizeof(md5), true, frame->checksum);
+    text_hex(md5->bytes, sizeof(md5->bytes), true, frame->checksum);
     frame->digest = (PB(Digest))PB_INIT(DIGEST);
     frame->digest.type = PB_ENUM(DIGEST_TYPE__MD5);
     frame->digest.checksum = frame->checksum;
@@ -168,8 +164,9 @@ static void frame_fill_delivery(struct frame *frame, const struct record_message
 
 /* NULL: there is no memory. */
 static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
-                         const struct record_message *from, const struct receipt *receipt,
-                         const struct view_instance *instance, uint64_t now_ms)
+                         const struct record_message *from, const struct md5_many_digest *md5,
+                         const struct receipt *receipt, const struct view_instance *instance,
+                         uint64_t now_ms)
 {
     struct frame *frame = (struct frame *)arena_alloc(arena, sizeof(*frame));
 
@@ -183,7 +180,7 @@ static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
     frame->message.system_properties = &frame->system;
     frame->message.body.data = (uint8_t *)(uintptr_t)from->body.base;
     frame->message.body.len = from->body.size_bytes;
-    frame_fill_digest(frame, from);
+    frame_fill_digest(frame, md5);
     frame_fill_system(frame, from);
     if (receipt != NULL && instance != NULL) /* deleted meanwhile: the call has its refusal */
         frame_fill_delivery(frame, from, *receipt, instance, now_ms);
@@ -194,7 +191,10 @@ static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
 PB(Message) * grpc_messages_make(
                   struct grpc_op *op, struct arena *arena, const struct record_message *message)
 {
-    return frame_make(op, arena, message, NULL, NULL, 0);
+    struct md5_many_digest md5;
+
+    md5_many(&message->body, 1, &md5);
+    return frame_make(op, arena, message, &md5, NULL, NULL, 0);
 }
 
 enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first, PB(Resource) * topic,
@@ -204,15 +204,22 @@ enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first, PB(Resour
     uint64_t now_ms = cluster_view_time_ms(op->node->view);
     PB(ReceiveMessageResponse) frames[1 + RECEIVE_MESSAGES_MAX];
     const struct ProtobufCMessage *list[ARRAY_COUNT(frames)] = { &frames[0].base };
+    struct bytes bodies[RECEIVE_MESSAGES_MAX];
+    struct md5_many_digest md5s[RECEIVE_MESSAGES_MAX];
 
     ASSERT(count <= RECEIVE_MESSAGES_MAX);
+    for (uint32_t i = 0; i < count; i++)
+        bodies[i] = messages[i].body;
+    if (count > 0)
+        md5_many(bodies, count, md5s);
     frames[0] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
     frames[0].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_STATUS);
     frames[0].status = first;
     for (uint32_t i = 1; i <= count; i++) {
         frames[i] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
         frames[i].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE);
-        frames[i].message = frame_make(op, &op->arena, &messages[i - 1], receipt, instance, now_ms);
+        frames[i].message =
+            frame_make(op, &op->arena, &messages[i - 1], &md5s[i - 1], receipt, instance, now_ms);
         if (frames[i].message == NULL)
             return STATUS_TOO_LARGE;
         frames[i].message->topic = topic;
