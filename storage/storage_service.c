@@ -228,7 +228,7 @@ static void service_on_read(struct segment_store_read *op)
 
     if (op->status == STATUS_OK) {
         size_t size_bytes = op->result.blocks.size_bytes + STORAGE_RESULT_BYTES;
-        buffer = (uint8_t *)mem_alloc(mem, size_bytes);
+        buffer = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
         struct writer out = writer_make(buffer, size_bytes);
         storage_read_result_encode(&out, &op->result);
         ASSERT(!out.failed);

@@ -229,31 +229,28 @@ enum status record_message_decode(
     struct bytes body, struct arena *arena, struct record_message *out)
 {
     struct reader in = { body };
-    struct record_message message = { 0 };
     const struct bytes *pairs;
     uint8_t flags;
 
-    TRY(read_head(&in, &message, &flags));
-    message.lists = in.rest;
-    TRY(read_count(&in, RECORD_KEYS_MAX, &message.key_count));
-    TRY(read_slices(&in, message.key_count, arena, &message.keys));
-    TRY(read_count(&in, RECORD_PROPERTIES_MAX, &message.property_count));
-    TRY(read_slices(&in, 2 * message.property_count, arena, &pairs));
-    message.properties = (const struct record_property *)(const void *)pairs;
-    TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.born_host));
-    if (message.has_trace_context)
-        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.trace_context));
-    if (message.has_message_group)
-        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.message_group));
-    if (message.has_origin_topic)
-        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &message.origin_topic));
+    *out = (struct record_message){ 0 };
+    TRY(read_head(&in, out, &flags));
+    out->lists = in.rest;
+    TRY(read_count(&in, RECORD_KEYS_MAX, &out->key_count));
+    TRY(read_slices(&in, out->key_count, arena, &out->keys));
+    TRY(read_count(&in, RECORD_PROPERTIES_MAX, &out->property_count));
+    TRY(read_slices(&in, 2 * out->property_count, arena, &pairs));
+    out->properties = (const struct record_property *)(const void *)pairs;
+    TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &out->born_host));
+    if (out->has_trace_context)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &out->trace_context));
+    if (out->has_message_group)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &out->message_group));
+    if (out->has_origin_topic)
+        TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &out->origin_topic));
     if (flags >= FLAG_DELIVERY)
-        TRY(read_typed(&in, flags, &message));
-    TRY(reader_blob(&in, RECORD_BODY_BYTES_MAX, &message.body));
-    if (reader_left(&in) != 0)
-        return STATUS_INVALID;
-    *out = message;
-    return STATUS_OK;
+        TRY(read_typed(&in, flags, out));
+    TRY(reader_blob(&in, RECORD_BODY_BYTES_MAX, &out->body));
+    return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
 }
 
 enum status record_message_peek(struct bytes body, struct record_message *out)
@@ -448,6 +445,14 @@ static const struct codec reset_codec = { .fields = { FIELD(time_ms), FIELD(offs
                                               FIELD(offset.offset) },
     .read = reset_read };
 
+static void entries_write(struct writer *out, const struct record_consume *consume)
+{
+    for (uint32_t i = 0; i < consume->count; i++) {
+        writer_varint(out, consume->entries[i].offset);
+        writer_varint(out, consume->entries[i].attempt);
+    }
+}
+
 static uint8_t consume_write(struct writer *out, const struct record *record)
 {
     const struct record_consume *consume = &record->consume;
@@ -472,10 +477,7 @@ static uint8_t consume_write(struct writer *out, const struct record *record)
     if (has_receive)
         writer_u64_le(out, consume->receive);
     writer_varint(out, consume->count);
-    for (uint32_t i = 0; i < consume->count; i++) {
-        writer_varint(out, consume->entries[i].offset);
-        writer_varint(out, consume->entries[i].attempt);
-    }
+    entries_write(out, consume);
     return has_units ? 4 : has_receive ? 3 : has_client ? 2 : 1;
 }
 
@@ -820,6 +822,28 @@ void record_encode(struct writer *out, const struct record *record)
     header_write(out, at, record->type, version);
 }
 
+static_assert(RECORD_ENTRIES_MAX < 0x80, "a count of entries is one byte");
+
+bool record_join_ack(struct writer *out, const struct record *ack)
+{
+    uint8_t fields[4 * VARINT_BYTES_MAX];
+    struct writer wanted = writer_make(fields, sizeof(fields));
+
+    ASSERT(ack->type == RECORD_ACK);
+    if (out->base[sizeof(uint32_t)] != RECORD_ACK)
+        return false;
+    fields_write(&wanted, consume_codec.fields, ack);
+    size_t count_at = RECORD_HEADER_BYTES + wanted.used_bytes;
+    if (count_at >= out->used_bytes ||
+        memcmp(out->base + RECORD_HEADER_BYTES, fields, wanted.used_bytes) != 0 ||
+        out->base[count_at] + ack->consume.count > RECORD_ENTRIES_MAX)
+        return false;
+    out->base[count_at] += (uint8_t)ack->consume.count;
+    entries_write(out, &ack->consume);
+    header_write(out, 0, RECORD_ACK, RECORD_VERSION);
+    return true;
+}
+
 void record_message_encode(struct writer *out, const struct record_message *message)
 {
     size_t at = out->used_bytes;
@@ -859,5 +883,9 @@ enum status record_message_body(const struct record_frame *frame, struct bytes *
 {
     struct record record;
 
+    if (frame->type == RECORD_MESSAGE) { /* nothing stands before it */
+        *out = frame->body;
+        return STATUS_OK;
+    }
     return types[frame->type].has_message ? head_read(frame, &record, out) : STATUS_INVALID;
 }

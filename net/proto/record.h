@@ -423,6 +423,9 @@ bool record_has_message(enum record_type type);
 size_t record_bytes(const struct record *record); /* upper bound, header in */
 /* With its header, in the oldest version that can say it. */
 void record_encode(struct writer *out, const struct record *record);
+/* `out` holds one record. If that is an ACK which differs from `ack` only in its entries, and has
+ * space for those of `ack`, it gets them too: true. Else nothing is written. */
+bool record_join_ack(struct writer *out, const struct record *ack);
 /* Sets what the type has, a message as record_message_peek() does. After a failure *out is junk. */
 MUST_USE enum status record_decode(const struct record_frame *frame, struct record *out);
 MUST_USE enum status record_rules_decode(struct reader *in, struct record_rules *out);
@@ -436,7 +439,8 @@ void record_message_encode(struct writer *out, const struct record_message *mess
 size_t record_message_check(const struct record_message *message);
 /* Where the record's message is, for the next two. INVALID also if its type has none. */
 MUST_USE enum status record_message_body(const struct record_frame *frame, struct bytes *out);
-/* Zero-copy; arrays by `arena` (OVERLOAD if it is used up), none without one. */
+/* Zero-copy; arrays by `arena` (OVERLOAD if it is used up), none without one. After a failure
+ * *out is junk. */
 MUST_USE enum status record_message_decode(
     struct bytes body, struct arena *arena, struct record_message *out);
 /* Without keys and properties: no array, no arena. Checks the whole body's shape. */

@@ -31,7 +31,10 @@ static uint32_t slot_index(const struct consumption *consumption, uint64_t offse
 {
     const struct unacked_slot *slots = consumption->slots + consumption->first;
     uint32_t low = 0, high = consumption->count;
+    uint64_t step = high == 0 ? 0 : offset - slots[0].offset;
 
+    if (step < high && slots[step].offset == offset) /* without a filter they have no gaps */
+        return (uint32_t)step;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
 

@@ -64,7 +64,7 @@ struct consumption {
      * `read_position` on. */
     uint64_t read_offset, read_position;
     /* A message that a receive passed over because its block was in no memory: the next receive
-     * loads it first. */
+     * loads it first, unless another queue is about to need the same blocks. */
     bool is_cold;
     uint64_t cold_offset, cold_position;
     /* When it last gave something of each kind, in the owner's count of such: the queue behind the

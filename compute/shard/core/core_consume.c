@@ -13,6 +13,8 @@
 
 #define BURY_MAX              32u        /* dead letters in one call */
 #define DEAD_ARENA_BYTES_MAX  (1u << 20) /* keys' and properties' slices */
+#define FOLLOW_BLOCKS_MAX     1024u
+#define FOLLOW_LOOKS_MAX      16u /* for one receive: each may go through all queues */
 #define RECEIVE_BYTES_DEFAULT BODY_BYTES_MAX
 
 /* ---- acknowledgements and invisible times ---------------------------------------------------- */
@@ -38,11 +40,11 @@ static enum status delivery_check(
     return is_over ? STATUS_EXPIRED : STATUS_OK;
 }
 
-/* An ACK or an INVISIBLE; returns the position of its block. */
-static uint64_t delivery_write(struct shard_core *core, enum record_type type,
-    const struct record_receipt *delivery, uint64_t visible_at_ms)
+/* Returns the position of its block. */
+static uint64_t invisible_write(
+    struct shard_core *core, const struct record_receipt *delivery, uint64_t visible_at_ms)
 {
-    struct record record = { .type = type,
+    struct record record = { .type = RECORD_INVISIBLE,
         .consume = { .group = delivery->group,
             .topic = delivery->topic,
             .queue = delivery->queue,
@@ -59,7 +61,7 @@ enum status core_ack(struct shard_core *core, struct shard_ack *op)
         op->attempt };
 
     TRY(delivery_check(core, &delivery, STATUS_OK));
-    op->head.wait.position = delivery_write(core, RECORD_ACK, &delivery, 0);
+    op->head.wait.position = shard_core_write_ack(core, &delivery);
     core->ack_count++;
     if (core->interest_count > 0)
         core_interest_on_ack(core, op->topic, op->group, op->queue);
@@ -73,8 +75,7 @@ enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *
 
     TRY(delivery_check(core, &delivery, STATUS_EXPIRED));
     op->invisible_until_ms = core->now_ms + op->invisible_ms;
-    op->head.wait.position =
-        delivery_write(core, RECORD_INVISIBLE, &delivery, op->invisible_until_ms);
+    op->head.wait.position = invisible_write(core, &delivery, op->invisible_until_ms);
     if (op->is_suspend && op->queue >= LITE_QUEUE_FIRST) {
         core_lite_suspend(core, &delivery);
         op->head.wait.position = shard_core_position(core);
@@ -109,7 +110,7 @@ static enum status dead_write(struct shard_core *core, const struct record_recei
     (void)shard_core_write(core, record);
     if (BUG(core, dead_in_two_records)) {
         shard_core_close(core);
-        (void)delivery_write(core, RECORD_ACK, delivery, 0);
+        (void)shard_core_write_ack(core, delivery);
     }
     core->dead_count++;
     struct consumption *group =
@@ -129,7 +130,7 @@ static enum status dead_move(struct shard_core *core, const struct record_receip
     struct arena arena;
 
     if (core->is_full) {
-        (void)delivery_write(core, RECORD_INVISIBLE, delivery, core->now_ms + CORE_DEAD_LATER_MS);
+        (void)invisible_write(core, delivery, core->now_ms + CORE_DEAD_LATER_MS);
         return STATUS_FULL;
     }
     struct raw_block *block = raw_block_ref(cursor->block); /* its bytes stay where they are */
@@ -230,7 +231,7 @@ void core_plan_miss(struct shard_core *core, struct receive_work *work,
         work->failure = status;
         return;
     }
-    if (group != NULL && !group->is_cold) {
+    if (group != NULL && (!group->is_cold || position < group->cold_position)) {
         group->is_cold = true;
         group->cold_offset = offset;
         group->cold_position = position;
@@ -620,10 +621,34 @@ static enum status start_each(struct shard_core *core, struct receive_work *work
     return STATUS_OK;
 }
 
-/* The next queue that an earlier receive of the group passed over: this one begins there. */
+/* Another queue of the group has messages to give, in memory and not far before `position`. */
+static bool has_follower(
+    struct shard_core *core, const struct receive_work *work, uint32_t count, uint64_t position)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct shard_queue *queue = queue_at(core, work->op->topic, i);
+        const struct consumption *group = group_in(core, work, queue);
+
+        if (group == NULL || group->next >= queue->next_offset ||
+            group->unacked_count >= shard_core_unacked_max(core))
+            continue;
+        uint64_t own = core_plan_fresh(queue, group).position;
+        const struct raw_block *block = own < position && position - own <= FOLLOW_BLOCKS_MAX
+                                            ? shard_core_block(core, own)
+                                            : NULL;
+        if (block != NULL && block->is_cold)
+            return true;
+    }
+    return false;
+}
+
+/* The next queue that an earlier receive of the group passed over: this one begins there. Not while
+ * another follows it through the same blocks: it would run away from that one, and each block would
+ * be loaded for both. */
 static void choose_cold(struct shard_core *core, struct receive_work *work, uint32_t count)
 {
     uint32_t first = first_queue(core, work, count, CONSUMPTION_FRESH);
+    uint32_t looks_left = FOLLOW_LOOKS_MAX;
 
     for (uint32_t i = 0; i < count && !work->is_cold; i++) {
         const struct shard_queue *queue = queue_at(core, work->op->topic, (first + i) % count);
@@ -631,6 +656,10 @@ static void choose_cold(struct shard_core *core, struct receive_work *work, uint
 
         if (group == NULL || !group->is_cold)
             continue;
+        if (looks_left > 0 && has_follower(core, work, count, group->cold_position)) {
+            looks_left--;
+            continue;
+        }
         group->is_cold = false; /* said again, if it is so */
         work->is_cold = true;
         note_walk(work, queue, group->cold_offset, group->cold_position);
@@ -768,6 +797,6 @@ void core_receive_give_back(struct shard_core *core, struct receive_work *work)
             continue;
         if (!core_group_was_reset(core, delivery.group, delivery.topic, delivery.queue,
                 work->op->head.wait.position + 1))
-            (void)delivery_write(core, RECORD_INVISIBLE, &delivery, visible_at_ms);
+            (void)invisible_write(core, &delivery, visible_at_ms);
     }
 }

@@ -82,6 +82,9 @@ enum status log_index_add(struct log_index *index, struct mem *mem, const struct
     uint32_t count = search_named(record, places);
 
     for (uint32_t i = 0; i < count; i++) {
+        /* The places of one record are in one queue. */
+        if (i > 0 && places[i].offset >> SPAN_BITS == places[i - 1].offset >> SPAN_BITS)
+            continue;
         uint32_t term = log_index_place_term(places[i]);
         uint32_t *recent = &index->recent[term % LOG_INDEX_RECENT];
 

@@ -4,10 +4,12 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "base/prefetch.h"
 
 #define CAPACITY_FIRST         (8u << 10)
 #define MESSAGE_CAPACITY_FIRST 16
 #define SLOTS_FIRST            64
+#define MESSAGE_HEAD_BYTES     160 /* about what stands before a body */
 
 struct raw_block *raw_block_create(struct mem *mem, uint64_t position, uint32_t expected_bytes)
 {
@@ -90,7 +92,7 @@ enum status raw_block_load(struct mem *mem, uint64_t position, uint8_t *raw, uin
     return STATUS_OK;
 }
 
-struct bytes raw_block_add(struct raw_block *block, const struct record *record, size_t size_bytes)
+static void reserve(struct raw_block *block, size_t size_bytes)
 {
     size_t need = block->raw_bytes + size_bytes;
 
@@ -101,6 +103,12 @@ struct bytes raw_block_add(struct raw_block *block, const struct record *record,
         block->raw = (uint8_t *)mem_realloc(block->mem, block->raw, capacity);
         block->capacity_bytes = (uint32_t)capacity;
     }
+}
+
+struct bytes raw_block_add(struct raw_block *block, const struct record *record, size_t size_bytes)
+{
+    reserve(block, size_bytes);
+    block->last_at = block->raw_bytes;
     struct writer out = writer_make(block->raw + block->raw_bytes, size_bytes);
     record_encode(&out, record);
     ASSERT(!out.failed);
@@ -112,6 +120,21 @@ struct bytes raw_block_add(struct raw_block *block, const struct record *record,
         block->first_time_ms = record->time_ms;
     block->last_time_ms = u64_max(block->last_time_ms, record->time_ms);
     return writer_slice(&out);
+}
+
+size_t raw_block_add_ack(struct raw_block *block, const struct record *ack)
+{
+    size_t last_bytes = block->raw_bytes - block->last_at;
+
+    reserve(block, RECORD_SMALL_BYTES_MAX);
+    struct writer last =
+        writer_make(block->raw + block->last_at, last_bytes + RECORD_SMALL_BYTES_MAX);
+    (void)writer_reserve(&last, last_bytes);
+    if (last_bytes == 0 || !record_join_ack(&last, ack))
+        return raw_block_add(block, ack, RECORD_SMALL_BYTES_MAX).size_bytes;
+    ASSERT(!last.failed);
+    block->raw_bytes = block->last_at + (uint32_t)last.used_bytes;
+    return last.used_bytes - last_bytes;
 }
 
 void raw_block_seal(struct raw_block *block)
@@ -147,6 +170,12 @@ struct bytes raw_block_body(const struct raw_block *block, uint32_t message)
     status = record_message_body(&frame, &body);
     ASSERT(status == STATUS_OK);
     return body;
+}
+
+void raw_block_prefetch(const struct raw_block *block, uint32_t message)
+{
+    if (message < block->message_count)
+        prefetch(block->raw + block->messages[message].at, MESSAGE_HEAD_BYTES);
 }
 
 uint64_t raw_block_memory_bytes(const struct raw_block *block)

@@ -28,6 +28,7 @@ struct raw_block {
     uint32_t refs;
     uint32_t capacity_bytes, expected_bytes;
     uint32_t message_capacity;
+    uint32_t last_at; /* of the record that was added last */
     bool is_cached, is_cold;
     struct raw_block *prev, *next; /* of the cache */
     struct raw_block *next_closed; /* of shard_core: closed, not yet taken by the log */
@@ -44,6 +45,9 @@ void raw_block_unref(struct raw_block *block);
 
 /* One more record, of at most `size_bytes`; its time counts for the block. Returns its bytes. */
 struct bytes raw_block_add(struct raw_block *block, const struct record *record, size_t size_bytes);
+/* The same for an ACK, which becomes a part of the last record if record_join_ack() allows it.
+ * Returns by how many bytes the block has grown. */
+size_t raw_block_add_ack(struct raw_block *block, const struct record *ack);
 /* No record follows: gives spare memory back. */
 void raw_block_seal(struct raw_block *block);
 
@@ -51,6 +55,8 @@ void raw_block_seal(struct raw_block *block);
 int64_t raw_block_find(const struct raw_block *block, uint32_t from, struct topic_id topic,
     uint32_t queue, uint64_t offset);
 struct bytes raw_block_body(const struct raw_block *block, uint32_t message);
+/* Its head is about to be read. Nothing happens if the block has no such message. */
+void raw_block_prefetch(const struct raw_block *block, uint32_t message);
 uint64_t raw_block_memory_bytes(const struct raw_block *block);
 
 /* Recent blocks by log position, bounded by bytes. Blocks that the owner appended and blocks that

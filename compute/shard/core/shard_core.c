@@ -13,6 +13,7 @@
 #define AGE_PARTS     8u      /* of a retention: a quiet shard says so often how far it came */
 #define AGE_FIRST_MS  600000u /* ... and a new owner sooner: it may not live for so long */
 #define AGE_DOUBLINGS 16u     /* of that */
+#define AHEAD_MESSAGES 4u      /* who finds a message is likely to want those behind it */
 #define RESERVE_SHARE 4       /* small records may go above pending_bytes_max by this part of it */
 
 static_assert(
@@ -357,6 +358,26 @@ void shard_core_write_sent(
     core->pending_bytes += raw.size_bytes;
 }
 
+uint64_t shard_core_write_ack(struct shard_core *core, const struct record_receipt *delivery)
+{
+    struct record ack; /* not zeroed: most of it is entries */
+
+    prepare(core, RECORD_SMALL_BYTES_MAX, false);
+    ack.type = RECORD_ACK;
+    ack.time_ms = core->now_ms;
+    ack.consume.group = delivery->group;
+    ack.consume.topic = delivery->topic;
+    ack.consume.queue = delivery->queue;
+    ack.consume.count = 1;
+    ack.consume.entries[0] = (struct record_entry){ delivery->offset, delivery->attempt };
+    size_t size_bytes = raw_block_add_ack(core->open, &ack);
+    enum status status = shard_state_fold_ack(&core->state, &ack, size_bytes, core->open->position);
+
+    ASSERT(status == STATUS_OK);
+    core->pending_bytes += size_bytes;
+    return core->open->position;
+}
+
 uint64_t shard_core_barrier(struct shard_core *core)
 {
     struct record record = { .type = RECORD_BARRIER };
@@ -408,7 +429,8 @@ void shard_core_close(struct shard_core *core)
     core->open = NULL;
     core->open_bytes_max = 0;
     core->next_position++;
-    core->usual_bytes = block->raw_bytes + block->raw_bytes / 8;
+    core->usual_bytes = u32_max(
+        block->raw_bytes + block->raw_bytes / 8, core->usual_bytes - core->usual_bytes / 16);
     raw_block_seal(block);
     raw_cache_add(&core->cache, block, false);
     if (core->closed_last != NULL)
@@ -475,6 +497,8 @@ enum status core_find(struct shard_core *core, const struct shard_queue *queue, 
             return STATUS_AGAIN;
         int64_t found = raw_block_find(cursor->block, from, queue->topic, queue->queue, offset);
         if (found >= 0) {
+            raw_block_prefetch(cursor->block, (uint32_t)found + AHEAD_MESSAGES);
+            raw_block_prefetch(cursor->block, (uint32_t)found + AHEAD_MESSAGES + 1);
             cursor->message = (uint32_t)found;
             return STATUS_OK;
         }

@@ -87,7 +87,7 @@ struct shard_core {
     struct raw_block *open;                 /* NULL: none */
     struct raw_block *closed, *closed_last; /* a reference each, by next_closed */
     uint64_t next_position;                 /* of the next block to open */
-    uint32_t usual_bytes;                   /* of a block: the last one's, and a little */
+    uint32_t usual_bytes;                   /* of the larger recent blocks, and a little */
     uint64_t open_bytes_max; /* where the open block ends, if it is above the target */
     uint64_t pending_bytes;  /* raw, not durable yet */
 
@@ -158,6 +158,8 @@ uint64_t shard_core_write(struct shard_core *core, struct record *record);
 /* The same for the MESSAGE of a send, which has its time, a size and a sent_ids_key() already. */
 void shard_core_write_sent(
     struct shard_core *core, const struct record *record, size_t size_bytes, uint64_t key);
+/* The same for the ACK of one delivery. Those of one queue in one millisecond share a record. */
+uint64_t shard_core_write_ack(struct shard_core *core, const struct record_receipt *delivery);
 /* What records may be written. */
 static inline uint32_t shard_core_format(const struct shard_core *core)
 {

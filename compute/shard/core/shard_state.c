@@ -7,6 +7,8 @@
 #include "compute/shard/core/checkpoint.h"
 #include "compute/shard/core/timer_fold.h"
 
+#define HINTS_A_QUEUE  2u
+#define HINT_FACTOR    UINT64_C(0x9E3779B97F4A7C15)
 #define CAPACITY_FIRST 4
 
 struct state_key shard_state_key(struct topic_id topic, uint32_t queue, struct group_id group)
@@ -65,6 +67,7 @@ void shard_state_deinit(struct shard_state *state)
     for (uint32_t i = 0; i < state->queue_count; i++)
         queue_destroy(state, state->queues[i]);
     mem_free(state->mem, state->queues);
+    mem_free(state->mem, state->hints);
     lite_state_deinit(state);
     sent_ids_deinit(&state->ids, state->mem);
     meter_deinit(&state->meter, state->mem);
@@ -91,14 +94,28 @@ uint32_t shard_state_queue_index(
     return low;
 }
 
+static bool is_queue_at(
+    const struct shard_state *state, uint32_t index, struct topic_id topic, uint32_t queue)
+{
+    return index < state->queue_count && state->queues[index]->topic.value == topic.value &&
+           state->queues[index]->queue == queue;
+}
+
+/* A search among thousands of queues misses the processor's cache at each step. */
 struct shard_queue *shard_state_queue(
     const struct shard_state *state, struct topic_id topic, uint32_t queue)
 {
-    uint32_t i = shard_state_queue_index(state, topic, queue);
-
-    if (i == state->queue_count || state->queues[i]->topic.value != topic.value ||
-        state->queues[i]->queue != queue)
+    if (state->queue_count == 0)
         return NULL;
+    uint64_t mixed = (topic.value * HINT_FACTOR + queue) * HINT_FACTOR;
+    uint32_t *hint = &state->hints[(mixed >> 32) * HINTS_A_QUEUE * state->queue_capacity >> 32];
+
+    if (is_queue_at(state, *hint, topic, queue))
+        return state->queues[*hint];
+    uint32_t i = shard_state_queue_index(state, topic, queue);
+    if (!is_queue_at(state, i, topic, queue))
+        return NULL;
+    *hint = i;
     return state->queues[i];
 }
 
@@ -161,8 +178,14 @@ struct shard_queue *shard_state_queue_make(
     found = (struct shard_queue *)mem_alloc(state->mem, sizeof(*found));
     found->topic = topic;
     found->queue = queue;
+    bool grows = state->queue_count == state->queue_capacity;
     state->queues = (struct shard_queue **)insert_at(
         state->mem, state->queues, &state->queue_count, &state->queue_capacity, i);
+    if (grows) {
+        mem_free(state->mem, state->hints);
+        state->hints = (uint32_t *)mem_alloc(
+            state->mem, (size_t)HINTS_A_QUEUE * state->queue_capacity * sizeof(state->hints[0]));
+    }
     state->queues[i] = found;
     return found;
 }
@@ -916,6 +939,17 @@ static const fold_fn folds[] = {
 #undef RECORD
 };
 
+static enum status fold_record(
+    struct shard_state *state, const struct record *record, size_t size_bytes, uint64_t position)
+{
+    state->time_ms = u64_max(state->time_ms, record->time_ms);
+    TRY(folds[record->type](state, record, position));
+    if (state->index.last != 0)
+        TRY(log_index_add(&state->index, state->mem, record));
+    state->raw_bytes += size_bytes;
+    return STATUS_OK;
+}
+
 static enum status fold_records(
     struct shard_state *state, struct reader in, uint32_t record_count, uint64_t position)
 {
@@ -926,11 +960,7 @@ static enum status fold_records(
     for (; reader_left(&in) > 0; count++) {
         TRY(record_next(&in, &frame));
         TRY(record_decode(&frame, &record));
-        state->time_ms = u64_max(state->time_ms, record.time_ms);
-        TRY(folds[record.type](state, &record, position));
-        if (state->index.last != 0)
-            TRY(log_index_add(&state->index, state->mem, &record));
-        state->raw_bytes += frame.size_bytes;
+        TRY(fold_record(state, &record, frame.size_bytes, position));
     }
     return count == record_count ? STATUS_OK : STATUS_CORRUPT;
 }
@@ -941,6 +971,12 @@ enum status shard_state_fold(
     enum status status = fold_records(state, (struct reader){ raw }, record_count, position);
 
     return status == STATUS_INVALID ? STATUS_CORRUPT : status;
+}
+
+enum status shard_state_fold_ack(
+    struct shard_state *state, const struct record *ack, size_t size_bytes, uint64_t position)
+{
+    return fold_record(state, ack, size_bytes, position);
 }
 
 enum status shard_state_fold_sent(struct shard_state *state, const struct record_message *message,

@@ -78,6 +78,7 @@ struct shard_state {
     uint64_t delivery_count;
     uint64_t reset_mark; /* no group has a higher one */
     uint32_t queue_count;
+    uint32_t *hints; /* by a hash: where in `queues` one was found last. Not of the log */
     struct shard_queue **queues; /* owned, by (topic, queue) */
     struct sent_ids ids;
     struct meter meter;
@@ -125,6 +126,9 @@ MUST_USE enum status shard_state_fold(
  * sent_ids_key(): it is neither read nor hashed again. */
 MUST_USE enum status shard_state_fold_sent(struct shard_state *state,
     const struct record_message *message, uint64_t key, size_t size_bytes, uint64_t position);
+/* And for an ACK, by which the log has grown `size_bytes`. */
+MUST_USE enum status shard_state_fold_ack(
+    struct shard_state *state, const struct record *ack, size_t size_bytes, uint64_t position);
 
 struct shard_queue *shard_state_queue(
     const struct shard_state *state, struct topic_id topic, uint32_t queue);

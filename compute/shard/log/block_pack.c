@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 
-#define COMPRESS_BYTES_MIN 128 /* below it nothing is gained */
+#define COMPRESS_BYTES_MIN 512 /* below it zstd's tables cost microseconds, for a few bytes */
 
 void block_pack_pool_deinit(struct block_pack_pool *pool)
 {

@@ -591,3 +591,113 @@ Test(core_receive, a_topic_that_goes_meanwhile)
         harness_deinit(&harness);
     }
 }
+
+/* Two queues whose messages lie side by side in the log. Loads take a while, in which other
+ * receives come. If those all waited for the queue that is ahead, it would run away from the other,
+ * and each block would be loaded for both. */
+Test(core_receive, queues_of_a_backlog_are_read_together)
+{
+    struct shard_limits limits = { .cache_bytes_max = 256u << 10 };
+    struct harness harness;
+    static struct receive_work works[8];
+    struct shard_receive ops[8];
+    bool is_waiting[8] = { false };
+    uint32_t taken_count = 0, load_count = 0;
+
+    harness_init(&harness, &limits);
+    for (uint32_t i = 0; i < 4000; i++)
+        send_large(&harness, i % 2);
+    harness_take_over(&harness);
+    while (taken_count < 3000) {
+        uint64_t wanted = SHARD_NO_POSITION;
+
+        for (uint32_t i = 0; i < ARRAY_COUNT(ops); i++) {
+            if (!is_waiting[i]) {
+                ops[i] = ask(1, 3);
+                core_receive_init(&works[i], &ops[i], &harness.mem);
+            }
+            is_waiting[i] = core_receive(&harness.core, &works[i]) == STATUS_AGAIN;
+            wanted = u64_min(wanted, ops[i].head.wait.load_position);
+            taken_count += works[i].taken_count;
+            if (!is_waiting[i])
+                core_receive_deinit(&works[i]);
+        }
+        for (uint32_t i = 0; i < 16 && wanted != SHARD_NO_POSITION; i++, load_count++)
+            harness_load(&harness, wanted + 15 - i);
+    }
+    cr_expect_leq(load_count, taken_count + taken_count / 10);
+    for (uint32_t i = 0; i < ARRAY_COUNT(ops); i++)
+        core_receive_deinit(&works[i]);
+    harness_deinit(&harness);
+}
+
+Test(core_receive, acknowledgements_of_one_queue_and_millisecond_share_a_record)
+{
+    struct shard_limits limits = { 0 };
+    struct harness harness;
+    struct shard_receive op = ask(1, 32);
+    uint64_t first;
+
+    harness_init(&harness, &limits);
+    for (uint32_t i = 0; i < 200; i++)
+        (void)harness_send(&harness, TOPIC, i % 2, "m", NULL);
+    while (receive(&harness, &op, &first) > 0)
+        continue;
+    harness_flush(&harness);
+    const struct {
+        uint32_t queue, from, count, later_ms, record_count;
+    } rows[] = { { 0, 0, RECORD_ENTRIES_MAX, 0, 1 }, { 0, RECORD_ENTRIES_MAX, 2, 0, 2 },
+        { 0, 0, 1, 0, 2 }, { 1, 0, 5, 0, 3 }, { 1, 5, 5, 1, 4 }, { 0, 70, 1, 0, 5 } };
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        shard_core_time(&harness.core, harness.now_ms += rows[i].later_ms);
+        for (uint32_t k = 0; k < rows[i].count; k++) {
+            struct shard_ack ack = { .group = { 1 },
+                .topic = { TOPIC },
+                .queue = rows[i].queue,
+                .offset = rows[i].from + k,
+                .attempt = 1 };
+
+            cr_assert_eq(core_ack(&harness.core, &ack), STATUS_OK);
+        }
+        cr_assert_eq(harness.core.open->record_count, rows[i].record_count, "row %zu", i);
+        cr_assert_eq(harness.core.pending_bytes, harness.core.open->raw_bytes);
+    }
+    harness_flush(&harness);
+    cr_expect_eq(harness_replay(&harness, 0, false), shard_state_hash(&harness.core.state));
+    harness_take_over(&harness);
+    harness.now_ms += 2000;
+    uint32_t again_count = 0;
+    for (uint32_t count; (count = receive(&harness, &op, &first)) > 0;)
+        again_count += count;
+    cr_expect_eq(again_count, 200 - RECORD_ENTRIES_MAX - 2 - 10 - 1);
+    harness_deinit(&harness);
+}
+
+/* The quiet queue waits at the end of what is in memory, for the busy one to get there. */
+Test(core_receive, a_retry_does_not_wait_for_a_queue_that_follows)
+{
+    struct shard_limits limits = { .cache_bytes_max = 1u << 20 };
+    struct harness harness;
+    struct shard_receive op = ask(1, 1);
+    uint32_t by[2] = { 0 };
+    uint64_t first;
+
+    harness_init(&harness, &limits);
+    (void)harness_send(&harness, TOPIC, 0, "not acknowledged", NULL);
+    cr_assert_eq(receive(&harness, &op, &first), 1);
+    for (uint32_t i = 0; i < 2000; i++) {
+        send_large(&harness, i == 100 ? 0 : 1);
+        if (i == 0)
+            first = harness.block_count - 1;
+    }
+    for (uint32_t i = 0; i < 50; i++)
+        harness_load(&harness, first + i);
+    for (uint32_t i = 0; i < 4; i++)
+        cr_assert_eq(receive_and_ack(&harness, &op, by), 1);
+    cr_assert_eq(by[0], 0);
+    harness.now_ms += 1000;
+    for (uint32_t i = 0; i < 2; i++)
+        cr_assert_eq(receive_and_ack(&harness, &op, by), 1);
+    cr_expect_eq(by[0], 1, "%u, and %u of the other", by[0], by[1]);
+    harness_deinit(&harness);
+}
