@@ -23,14 +23,11 @@
 #include "base/text.h"
 #include "compute/gateway/grpc_private.h"
 #include "compute/metering.h"
-#include "net/meta_client.h"
 #include "net/grpc.h"
-#include "net/proto/group_defaults.h"
 
 #define OP_SPARES_MAX      1024 /* each with up to ARENA_KEPT_BYTES */
 #define OP_USUAL_BYTES     3584 /* of the arena, by a send of 1 KB */
 #define OP_ARENA_BYTES_MAX (4u * GRPC_REQUEST_BYTES_MAX)
-#define OP_CREATE_LIMIT_MS 2000
 
 struct grpc_tenant {
     struct instance_id instance;
@@ -609,13 +606,24 @@ static void op_on_confirm(struct cluster_view_confirm *confirm)
     next(op);
 }
 
-static void op_confirm(struct grpc_op *op, grpc_op_next next)
+static void op_await_view(struct grpc_op *op, grpc_op_next next)
 {
-    op->is_confirmed = true;
     op->on_confirmed = next;
     op->confirm = (struct cluster_view_confirm){ .done = op_on_confirm, .context = op };
     grpc_op_hold(op);
+}
+
+void grpc_op_confirm(struct grpc_op *op, grpc_op_next next)
+{
+    op->is_confirmed = true;
+    op_await_view(op, next);
     cluster_view_confirm_submit(op->node->view, &op->confirm);
+}
+
+void grpc_op_reach(struct grpc_op *op, uint64_t index, grpc_op_next next)
+{
+    op_await_view(op, next);
+    cluster_view_confirm_reach(op->node->view, &op->confirm, index);
 }
 
 static enum client_language op_language(struct grpc_op *op)
@@ -666,7 +674,7 @@ static void op_authenticate(struct grpc_op *op)
             return;
         }
         if (grpc_call_keep(op->call, &op->message))
-            op_confirm(op, op_authenticate);
+            grpc_op_confirm(op, op_authenticate);
         else
             grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the request");
         return;
@@ -714,7 +722,7 @@ void grpc_op_on_open(struct grpc_call *call, void *context)
     grpc_op_on_message(call, BYTES_NONE, context);
 }
 
-/* ---- topics and groups ----------------------------------------------------------------------- */
+/* ---- topics ---------------------------------------------------------------------------------- */
 
 static const char *instance_name(struct grpc_op *op)
 {
@@ -724,7 +732,7 @@ static const char *instance_name(struct grpc_op *op)
     return instance == NULL ? "?" : instance->name;
 }
 
-static void refuse_missing(struct grpc_op *op, enum client_code code, const char *what)
+void grpc_op_refuse_missing(struct grpc_op *op, enum client_code code, const char *what)
 {
     const char *instance = instance_name(op), *name = (const char *)op->name.base;
     int name_bytes = (int)op->name.size_bytes;
@@ -747,7 +755,7 @@ static void op_find_topic(struct grpc_op *op)
         op->is_confirmed = false;
         op->on_topic(op, topic);
     } else if (!op->is_confirmed) {
-        op_confirm(op, op_find_topic);
+        grpc_op_confirm(op, op_find_topic);
     } else if (op->rpc->takes_no_topic) {
         op->on_topic(op, NULL);
     } else {
@@ -757,7 +765,7 @@ static void op_find_topic(struct grpc_op *op)
 
 void grpc_op_refuse_topic(struct grpc_op *op)
 {
-    refuse_missing(op, CODE_TOPIC_NOT_FOUND, "topic");
+    grpc_op_refuse_missing(op, CODE_TOPIC_NOT_FOUND, "topic");
 }
 
 void grpc_op_topic(struct grpc_op *op, struct bytes name, grpc_op_topic_next next)
@@ -774,105 +782,4 @@ bool grpc_op_may_read(struct grpc_op *op, const struct view_topic *topic)
     grpc_op_refuse_with(
         op, CODE_FORBIDDEN, "no readable queue: topic \"%s\" may not be read", topic->name);
     return false;
-}
-
-static void op_find_group(struct grpc_op *op);
-
-static void refuse_uncreated(struct grpc_op *op)
-{
-    grpc_op_refuse_with(op, CODE_INTERNAL_SERVER_ERROR,
-        "the metadata service does not answer, so group \"%.*s\" cannot be created: try again",
-        (int)op->name.size_bytes, (const char *)op->name.base);
-}
-
-/* One creation has ended. The group of the next may be there by now, or its client gone. */
-static void creators_go_on(struct grpc_gateway *gateway)
-{
-    gateway->creating_count--;
-    while (gateway->creators != NULL && gateway->creating_count < GATEWAY_CREATIONS_MAX) {
-        struct grpc_op *op = gateway->creators;
-
-        DL_DELETE2(gateway->creators, op, creator_prev, creator_next);
-        if (!grpc_op_resume(op))
-            continue;
-        if (env_turn_ns(gateway->env) < op->until_ns)
-            op_find_group(op);
-        else
-            refuse_uncreated(op);
-    }
-}
-
-/* The group is there now (or somebody else's was first): the view only has to see it. */
-static void op_on_group_created(struct meta_client_call *call)
-{
-    struct grpc_op *op = (struct grpc_op *)call->context;
-    enum status status = call->status;
-    char text[META_TEXT_BYTES_MAX + 1];
-
-    (void)text_copy(text, sizeof(text), call->answer.text);
-    creators_go_on(op->gateway);
-    if (!grpc_op_resume(op))
-        return;
-    if (status == STATUS_OK || status == STATUS_EXISTS || status == STATUS_CONFLICT) {
-        op->on_confirmed = op_find_group;
-        op->confirm = (struct cluster_view_confirm){ .done = op_on_confirm, .context = op };
-        grpc_op_hold(op);
-        cluster_view_confirm_reach(op->node->view, &op->confirm, call->answer.index);
-    } else if (status_class(status) == STATUS_CLASS_FINAL) {
-        grpc_op_refuse_with(op, CODE_ILLEGAL_CONSUMER_GROUP, "group \"%.*s\" cannot be created: %s",
-            (int)op->name.size_bytes, (const char *)op->name.base,
-            text[0] != 0 ? text : status_text(status));
-    } else {
-        refuse_uncreated(op);
-    }
-}
-
-static void op_create_group(struct grpc_op *op)
-{
-    if (op->gateway->creating_count == GATEWAY_CREATIONS_MAX) {
-        grpc_op_hold(op);
-        DL_APPEND2(op->gateway->creators, op, creator_prev, creator_next);
-        return;
-    }
-    op->create = (struct meta_client_call *)grpc_op_alloc(op, sizeof(*op->create));
-    if (op->create == NULL)
-        return;
-    op->gateway->creating_count++;
-    op->create->method = META_COMMAND;
-    op->create->command = (struct meta_command){ .type = META_GROUP_CREATE,
-        .row = { .table = META_TABLE_GROUP,
-            .group = { .instance = op->grant.instance,
-                .name = op->name,
-                .max_attempts = GROUP_ATTEMPTS_DEFAULT,
-                .retry = META_RETRY_LADDER } } };
-    op->create->deadline_ns = env_now_ns(op->gateway->env) + OP_CREATE_LIMIT_MS * 1000000u;
-    op->create->done = op_on_group_created;
-    op->create->context = op;
-    grpc_op_hold(op);
-    meta_client_call(op->node->meta, op->create);
-}
-
-static void op_find_group(struct grpc_op *op)
-{
-    const struct view_group *group =
-        cluster_view_group(op->node->view, op->grant.instance, op->name);
-
-    if (group != NULL) {
-        op->is_confirmed = false;
-        op->on_group(op, group);
-    } else if (op->node->config->auto_create_group && op->create == NULL && !op->rpc->is_admin) {
-        op_create_group(op); /* which leaves an equal one alone: no question before it */
-    } else if (!op->is_confirmed && op->create == NULL) {
-        op_confirm(op, op_find_group);
-    } else {
-        refuse_missing(op, CODE_CONSUMER_GROUP_NOT_FOUND, "group");
-    }
-}
-
-void grpc_op_group(struct grpc_op *op, struct bytes name, grpc_op_group_next next)
-{
-    op->name = name;
-    op->on_group = next;
-    op->create = NULL;
-    op_find_group(op);
 }

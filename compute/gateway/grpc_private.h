@@ -165,6 +165,11 @@ void grpc_op_hold(struct grpc_op *op);
 MUST_USE bool grpc_op_resume(struct grpc_op *op);
 /* In `cancel` only: something was taken back, its callback will not come. */
 void grpc_op_unhold(struct grpc_op *op);
+/* `next` runs when the view has all that the leader has now; or all up to `index`. */
+void grpc_op_confirm(struct grpc_op *op, grpc_op_next next);
+void grpc_op_reach(struct grpc_op *op, uint64_t index, grpc_op_next next);
+/* `what`, "topic" or "group", with the name that was looked up last. */
+void grpc_op_refuse_missing(struct grpc_op *op, enum client_code code, const char *what);
 /* Looks up; what is not there is confirmed at the leader, then refused (a group is made, if the
  * node may). `next` runs only with a row, but see `takes_no_topic`. */
 void grpc_op_topic(struct grpc_op *op, struct bytes name, grpc_op_topic_next next);

@@ -22,16 +22,10 @@
 #include "compute/shard/core/core_timer.h"
 #include "compute/shard/core/timer_fold.h"
 #include "compute/shard/core/core_transaction.h"
-#include "compute/shard/shard_pace.h"
 
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
 #define PULLS_MAX       1024u /* that are parked, per shard */
 #define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
-#define PACE_AFTER_SEND_NS      1000000000u
-#define PACE_SENDING_NS         5000000u
-#define PACE_PAUSE_MS           1u
-#define PACE_MESSAGES_MAX       1024u /* in a turn */
-#define PACE_ANSWER_COST        3u    /* beside its messages: as so many more */
 
 bool shard_is_serving(const struct shard *shard)
 {
@@ -118,7 +112,7 @@ static struct shard_op *op_of(struct shard_waiter *waiter)
     return CONTAINER_OF(waiter, struct shard_op, wait);
 }
 
-static void op_wait(struct shard_op *op, enum shard_waiter_state state, enum status status)
+void shard_op_wait(struct shard_op *op, enum shard_waiter_state state, enum status status)
 {
     ASSERT(op->wait.state == WAITER_NOWHERE);
     op->wait.state = (uint8_t)state;
@@ -130,16 +124,14 @@ static void op_wait(struct shard_op *op, enum shard_waiter_state state, enum sta
         shard_turn_later(op->shard);
 }
 
-static struct shard_op *op_leave(struct shard_waiter *waiter)
+struct shard_op *shard_op_leave(struct shard_waiter *waiter)
 {
     struct shard_op *op = op_of(waiter);
 
-    if (waiter->state == WAITER_PACED) {
-        DL_DELETE(op->shard->options.pace->waiters, waiter);
-        op->shard->options.pace->waiting_count--;
-    } else {
+    if (waiter->state == WAITER_PACED)
+        shard_pace_leave(op->shard->options.pace, waiter);
+    else
         DL_DELETE(op->shard->waiters[waiter->state], waiter);
-    }
     if (waiter->state == WAITER_PARKED)
         op->shard->pull_count--;
     waiter->state = WAITER_NOWHERE;
@@ -267,18 +259,18 @@ static void op_step(struct shard_op *op)
     if (BUG(shard->env, head_released_on_info_ack) && op->wait.kind == SHARD_OP_ACK)
         is_early = true;
     if (status == STATUS_OK) {
-        op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
+        shard_op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
     } else if (status == STATUS_AGAIN) {
-        op_wait(op, WAITER_LOADING, status);
+        shard_op_wait(op, WAITER_LOADING, status);
         if (op->wait.load_position != SHARD_NO_POSITION)
             load_next(shard);
     } else {
         enum shard_waiter_state state = refusal_waits(op, status);
 
         if (state == WAITER_PARKED && shard->pull_count >= PULLS_MAX)
-            op_wait(op, WAITER_FINISHED, STATUS_OVERLOAD);
+            shard_op_wait(op, WAITER_FINISHED, STATUS_OVERLOAD);
         else
-            op_wait(op, state, status);
+            shard_op_wait(op, state, status);
     }
 }
 
@@ -291,12 +283,7 @@ static void op_submit(struct shard *shard, struct shard_op *op, enum shard_op_ki
 
 void shard_send_submit(struct shard *shard, struct shard_send *op)
 {
-    struct shard_pace *pace = shard->options.pace;
-
-    if (pace != NULL) {
-        pace->sent_ns = env_turn_ns(shard->env);
-        pace->sent_count += op->message_count;
-    }
+    shard_pace_sent(shard, op->message_count);
     op_submit(shard, &op->head, SHARD_OP_SEND);
 }
 
@@ -361,7 +348,7 @@ void shard_receive_cancel(struct shard_receive *op)
         return;
     op->work->is_cancelled = true;
     if (op->head.wait.state == WAITER_LOADING) {
-        op_wait(op_leave(&op->head.wait), WAITER_FINISHED, STATUS_CANCELLED);
+        shard_op_wait(shard_op_leave(&op->head.wait), WAITER_FINISHED, STATUS_CANCELLED);
         core_interest_offer(&shard->core, op->topic, op->group);
     } else if ((op->head.wait.state == WAITER_APPENDED || op->head.wait.state == WAITER_PACED) &&
                may_decide(shard)) {
@@ -376,7 +363,7 @@ void shard_pull_cancel(struct shard_pull *op)
         return;
     op->is_cancelled = true;
     if (op->head.wait.state == WAITER_PARKED) /* else its answer is on the way */
-        op_wait(op_leave(&op->head.wait), WAITER_FINISHED, STATUS_NOT_FOUND);
+        shard_op_wait(shard_op_leave(&op->head.wait), WAITER_FINISHED, STATUS_NOT_FOUND);
 }
 
 /* ---- answering ------------------------------------------------------------------------------- */
@@ -431,8 +418,7 @@ static void ask_tell(struct shard_ask *op)
     mem_free(mem, work);
 }
 
-/* The last touch of the operation. */
-static void op_tell(struct shard_op *op)
+void shard_op_tell(struct shard_op *op)
 {
     op->status = op->wait.status;
     if (op->wait.kind == SHARD_OP_RECEIVE)
@@ -443,63 +429,6 @@ static void op_tell(struct shard_op *op)
         ask_tell((struct shard_ask *)op);
     else
         op->done(op);
-}
-
-/* Of shard_pace.h. A timer that is due when it is started runs in the next turn. */
-static void pace_on_turn(struct env_timer *timer)
-{
-    struct shard_pace *pace = CONTAINER_OF(timer, struct shard_pace, timer);
-    struct env *env = op_of(pace->waiters)->shard->env;
-    uint64_t due_count = u64_min(RECEIVE_MESSAGES_MAX + 2 * pace->sent_count, PACE_MESSAGES_MAX);
-
-    pace->sent_count = 0;
-    for (uint64_t count = 0; pace->waiters != NULL && count < due_count;) {
-        struct shard_op *op = op_leave(pace->waiters);
-
-        count += PACE_ANSWER_COST + ((struct shard_receive *)op)->work->taken_count;
-        op_tell(op);
-    }
-    bool is_sending = env_now_ns(env) < pace->sent_ns + PACE_SENDING_NS;
-    if (pace->waiters != NULL)
-        env_timer_after_ms(env, timer, is_sending ? PACE_PAUSE_MS : 0, pace_on_turn);
-}
-
-static bool pace_holds(struct shard_op *op)
-{
-    struct shard_pace *pace = op->shard->options.pace;
-    struct env *env = op->shard->env;
-
-    if (op->wait.kind != SHARD_OP_RECEIVE || pace == NULL || pace->sent_ns == 0 ||
-        env_turn_ns(env) >= pace->sent_ns + PACE_AFTER_SEND_NS ||
-        !core_receive_is_behind(((struct shard_receive *)op)->work))
-        return false;
-    if (pace->waiters == NULL) {
-        pace->sent_count = 0;
-        env_timer_after_ms(env, &pace->timer, 0, pace_on_turn);
-    }
-    op->wait.state = WAITER_PACED;
-    DL_APPEND(pace->waiters, &op->wait);
-    pace->paced_count++;
-    if (++pace->waiting_count > SHARD_PACE_WAITERS_MAX)
-        op_tell(op_leave(pace->waiters));
-    return true;
-}
-
-/* They are durable, so they keep their outcome. */
-static void pace_release(struct shard *shard)
-{
-    struct shard_pace *pace = shard->options.pace;
-    struct shard_waiter *waiter, *next;
-
-    if (pace == NULL)
-        return;
-    DL_FOREACH_SAFE(pace->waiters, waiter, next)
-    {
-        if (op_of(waiter)->shard == shard)
-            op_wait(op_leave(waiter), WAITER_FINISHED, waiter->status);
-    }
-    if (pace->waiters == NULL)
-        env_timer_stop(shard->env, &pace->timer);
 }
 
 /* Two steps ahead: the next one was fetched while the one before this was told. */
@@ -523,9 +452,9 @@ void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_byte
     shard_checkpoint_on_durable(shard);
     while ((waiter = shard->waiters[WAITER_APPENDED]) != NULL && waiter->position < durable) {
         prefetch_behind(waiter);
-        struct shard_op *op = op_leave(waiter);
-        if (!pace_holds(op))
-            op_tell(op);
+        struct shard_op *op = shard_op_leave(waiter);
+        if (op->wait.kind != SHARD_OP_RECEIVE || !shard_pace_holds(op))
+            shard_op_tell(op);
     }
     if (shard->is_lite_due)
         shard_lite_sweep(shard);
@@ -541,19 +470,19 @@ static void tell_finished(struct shard *shard)
 
     while (!is_last && (waiter = shard->waiters[WAITER_FINISHED]) != NULL) {
         is_last = waiter == last;
-        op_tell(op_leave(waiter));
+        shard_op_tell(shard_op_leave(waiter));
     }
 }
 
 static void fail_all(struct shard *shard, enum shard_waiter_state state, enum status status)
 {
     while (shard->waiters[state] != NULL)
-        op_wait(op_leave(shard->waiters[state]), WAITER_FINISHED, status);
+        shard_op_wait(shard_op_leave(shard->waiters[state]), WAITER_FINISHED, status);
 }
 
 void shard_fail_waiting(struct shard *shard)
 {
-    pace_release(shard);
+    shard_pace_release(shard);
     fail_all(shard, WAITER_APPENDED,
         BUG(shard->env, uncertain_called_failure) ? STATUS_NOT_OWNER : STATUS_DEPOSED);
     fail_all(shard, WAITER_LOADING, STATUS_NOT_OWNER);
@@ -667,7 +596,7 @@ static void step_loading(struct shard *shard, uint64_t position, uint64_t count)
     {
         if (waiter->load_position - position >= count)
             continue;
-        (void)op_leave(waiter);
+        (void)shard_op_leave(waiter);
         DL_APPEND(ready, waiter);
     }
     while ((waiter = ready) != NULL) {
@@ -703,7 +632,7 @@ static void step_waiting(struct shard *shard)
     DL_FOREACH_SAFE(shard->waiters[WAITER_PARKED], waiter, next)
     {
         if (core_read_pull_is_due(&shard->core, ((struct shard_pull *)op_of(waiter))->work))
-            op_step(op_leave(waiter));
+            op_step(shard_op_leave(waiter));
     }
 }
 

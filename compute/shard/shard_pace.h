@@ -8,14 +8,14 @@
 
 #include "base/env.h"
 
-/* Beyond it the oldest leaves at once: none waits for more than about a tenth of a second. */
+/* Beyond it the oldest leaves at once. */
 #define SHARD_PACE_WAITERS_MAX 100u
 
 /* One for all shards of a node; zero at first. */
 struct shard_pace {
     uint64_t paced_count; /* out */
 
-    /* private, in shard.c */
+    /* private */
     struct shard_waiter *waiters; /* durable, oldest first */
     struct env_timer timer;       /* runs while there are some */
     uint32_t waiting_count;

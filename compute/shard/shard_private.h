@@ -146,6 +146,9 @@ struct shard {
 void shard_turn_later(struct shard *shard);
 uint64_t shard_time_ms(struct shard *shard);
 void shard_look_at_time(struct shard *shard); /* the core knows it afterwards */
+void shard_op_wait(struct shard_op *op, enum shard_waiter_state state, enum status status);
+struct shard_op *shard_op_leave(struct shard_waiter *waiter); /* wherever it waits */
+void shard_op_tell(struct shard_op *op);                      /* the last touch of it */
 /* Everything that waits ends: UNCERTAIN where a record was written, NOT_OWNER otherwise. */
 void shard_fail_waiting(struct shard *shard);
 /* All blocks before `durable` are: who waits for them is answered. */
@@ -177,6 +180,14 @@ void shard_loss_unreadable(struct shard *shard, uint64_t position, enum status s
 void shard_loss_given_up(struct shard *shard);
 /* In a turn: reports delayed and half messages that it has ended because their blocks are gone. */
 void shard_loss_turn(struct shard *shard);
+
+/* shard_pace.c */
+void shard_pace_sent(struct shard *shard, uint32_t message_count);
+/* A receive that is durable. True: it is told later. */
+bool shard_pace_holds(struct shard_op *op);
+void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter);
+/* Those of this shard are told in its next turn. They are durable, so they keep their outcome. */
+void shard_pace_release(struct shard *shard);
 
 /* shard_roll.c */
 /* There is a new open segment. */
