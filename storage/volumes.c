@@ -8,8 +8,13 @@
 
 #define VOLUME_FILES_MAX       256u
 #define VOLUME_FILES_MIN       4u
-#define VOLUME_FILL_STEP_BYTES KIB(256)
 #define GIVEN_MAX              4u /* for the reserve, in vain */
+#define VOLUME_FILL_STEP_BYTES KIB(256)
+/* So much may pile up where the file system knows no direct writes. */
+#define VOLUME_FILL_SYNC_BYTES MIB(8)
+
+/* Not every step is synced: a growing file would write its inode each time. */
+#define VOLUME_FILL_FLAGS (ENV_FILE_WRITE | ENV_FILE_DIRECT | ENV_FILE_CREATE | ENV_FILE_EXCLUSIVE)
 
 /* The tables' own memory is the node's too: a node that loses its power takes it along. */
 #undef uthash_malloc
@@ -499,8 +504,7 @@ static void prepare(struct volumes *volumes, struct volume *volume, bool is_smal
     }
     volumes_path(volumes, volume->number, volumes->is_new ? "new" : "vol", path);
     env_file_open(volumes->env, &volumes->req, path,
-        VOLUME_FILE_FLAGS | (volumes->is_new ? ENV_FILE_CREATE | ENV_FILE_EXCLUSIVE : 0),
-        &volume->file, volumes_on_io);
+        volumes->is_new ? VOLUME_FILL_FLAGS : VOLUME_FILE_FLAGS, &volume->file, volumes_on_io);
 }
 
 void volumes_prepare(
@@ -615,7 +619,7 @@ static void volumes_give_up(struct volumes *volumes)
         env_file_close(volumes->env, &volumes->req, file, volumes_on_io);
         return;
     }
-    if (volumes->is_new && volumes->step == VOLUME_CLOSING) {
+    if (volumes->is_new && volumes->step != VOLUME_OPENING) {
         volumes->step = VOLUME_UNLINKING;
         volumes_path(volumes, volume->number, "new", path);
         env_path_unlink(volumes->env, &volumes->req, path, volumes_on_io);
@@ -624,10 +628,32 @@ static void volumes_give_up(struct volumes *volumes)
     volumes_settle(volumes);
 }
 
+static void volumes_synced(struct volumes *volumes)
+{
+    if (!volumes->is_new) {
+        volumes_settle(volumes);
+        return;
+    }
+    volumes->step = VOLUME_FILLED;
+    env_file_close(
+        volumes->env, &volumes->req, volumes_file_take(volumes->preparing), volumes_on_io);
+}
+
+static void volumes_reopen(struct volumes *volumes)
+{
+    char path[ENV_PATH_BYTES_MAX];
+
+    volumes->step = VOLUME_REOPENING;
+    volumes_path(volumes, volumes->preparing->number, "new", path);
+    env_file_open(volumes->env, &volumes->req, path, VOLUME_FILE_FLAGS, &volumes->preparing->file,
+        volumes_on_io);
+}
+
 static void volumes_rename(struct volumes *volumes)
 {
     char from[ENV_PATH_BYTES_MAX], to[ENV_PATH_BYTES_MAX];
 
+    volumes_file_adopt(volumes->preparing);
     volumes->step = VOLUME_RENAMING;
     volumes_path(volumes, volumes->preparing->number, "new", from);
     volumes_path(volumes, volumes->preparing->number, "vol", to);
@@ -641,6 +667,24 @@ static void volumes_opened(struct volumes *volumes)
         volumes_fill(volumes);
     else
         volumes_write_head(volumes);
+}
+
+static void volumes_step_filled(struct volumes *volumes)
+{
+    uint64_t now_ns = env_now_ns(volumes->env);
+
+    if (volumes->position == volumes->preparing->bytes) {
+        volumes_write_head(volumes);
+    } else if (volumes->step == VOLUME_FILLING && volumes->position % VOLUME_FILL_SYNC_BYTES == 0) {
+        volumes->step = VOLUME_FLUSHING;
+        env_file_sync(volumes->env, &volumes->req, volumes->preparing->file, volumes_on_io);
+    } else if (volumes->is_urgent) {
+        volumes_fill(volumes);
+    } else {
+        volumes->step = VOLUME_PAUSING;
+        env_timer_start(volumes->env, &volumes->timer, now_ns + (now_ns - volumes->step_at_ns),
+            volumes_on_timer);
+    }
 }
 
 static void volumes_step(struct volumes *volumes)
@@ -674,26 +718,21 @@ static void volumes_step(struct volumes *volumes)
         volumes_fill(volumes);
         return;
     case VOLUME_FILLING:
-        if (volumes->position == volumes->preparing->bytes) {
-            volumes_write_head(volumes);
-        } else if (volumes->is_urgent) {
-            volumes_fill(volumes);
-        } else {
-            uint64_t now_ns = env_now_ns(env);
-            volumes->step = VOLUME_PAUSING;
-            env_timer_start(
-                env, &volumes->timer, now_ns + (now_ns - volumes->step_at_ns), volumes_on_timer);
-        }
+    case VOLUME_FLUSHING:
+        volumes_step_filled(volumes);
         return;
     case VOLUME_HEAD:
         volumes->step = VOLUME_SYNCING;
         env_file_sync(env, &volumes->req, volumes->preparing->file, volumes_on_io);
         return;
     case VOLUME_SYNCING:
-        if (volumes->is_new)
-            volumes_rename(volumes);
-        else
-            volumes_settle(volumes);
+        volumes_synced(volumes);
+        return;
+    case VOLUME_FILLED:
+        volumes_reopen(volumes);
+        return;
+    case VOLUME_REOPENING:
+        volumes_rename(volumes);
         return;
     case VOLUME_RENAMING:
         volumes->step = VOLUME_DIR;

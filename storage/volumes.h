@@ -19,9 +19,12 @@ enum volume_step {
     VOLUME_IDLE,
     VOLUME_OPENING,
     VOLUME_FILLING,
+    VOLUME_FLUSHING, /* the zeroes so far */
     VOLUME_PAUSING,
     VOLUME_HEAD,
     VOLUME_SYNCING,
+    VOLUME_FILLED,    /* a new one: the handle that filled it is closed */
+    VOLUME_REOPENING, /* and one is opened whose writes are durable */
     VOLUME_RENAMING,
     VOLUME_DIR,
     VOLUME_CLOSING,

@@ -39,11 +39,11 @@ Test(segment_store_move, a_quiet_shard_keeps_no_volume)
 
     open_fixture(&fixture, 1);
     cr_assert(segment_store_fixture_boot(&fixture));
-    for (unsigned boot = 0; boot < 3; boot++) {
+    for (unsigned boot = 0; boot < 8; boot++) { /* 120 volumes are written */
         write_both(&fixture, &busy, &quiet, 15);
         segment_store_fixture_pass(&fixture, 100);
         cr_assert_gt(fixture.store->journal.stats.moved_bytes, 0);
-        cr_assert_leq(fixture.store->volumes.count, 10 + VOLUMES_KEPT_BACK, "%u volumes",
+        cr_assert_leq(fixture.store->volumes.count, 16 + VOLUMES_KEPT_BACK, "%u volumes",
             fixture.store->volumes.count);
         segment_store_fixture_read_all(&fixture, &quiet, 0, quiet.first);
         segment_store_fixture_read_all(&fixture, &busy, busy.first - 5, busy.first);
