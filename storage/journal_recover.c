@@ -1,9 +1,13 @@
 /* LIST -> UNLINK* -> (OPEN -> SIZE -> HEAD)* -> DIR_SYNC
- *      -> FIND* -> APPLY* -> (FOOTER | FILL)* -> SYNC -> DONE
+ *      -> FIND* -> APPLY* -> PEEK* -> (FOOTER | FILL)* -> SYNC -> DONE
  *
  * FIND goes down from the highest generation to the first volume whose TABLE is whole (the base);
  * APPLY follows the log from there; the other volumes are only asked where their blocks lie. Heads
- * and footers come in batches (journal_ahead.h); the steps for them are for those that did not. */
+ * and footers come in batches (journal_ahead.h); the steps for them are for those that did not.
+ * PEEK asks of a volume without a readable head whether the log went on in it unseen.
+ *
+ * A volume that is all that tells of a loss counts as FULL. As a free one it could get a new head
+ * before the marks are durable, and after a power cut nothing would seem to be missing. */
 #include "storage/journal_recover.h"
 
 #include <stdarg.h>
@@ -191,7 +195,7 @@ static bool recover_take_head(struct journal_recover *op, struct bytes page)
             volume->number, op->volumes->dir);
         return false;
     }
-    volume->has_head = true;
+    volume->has_head = volume->is_head_read = true;
     volumes_identify(volume, head.volume, head.generation);
     op->head_count++;
     return true;
@@ -308,8 +312,8 @@ static bool recover_is_loaded(struct journal_recover *op)
  * other, and of a head and a footer others say the same. False: that is no answer to it. */
 static bool recover_go_round(struct journal_recover *op)
 {
-    bool is_whole =
-        op->step == RECOVER_FIND || op->step == RECOVER_APPLY || op->step == RECOVER_FILL;
+    bool is_whole = op->step == RECOVER_FIND || op->step == RECOVER_APPLY ||
+                    op->step == RECOVER_PEEK || op->step == RECOVER_FILL;
 
     if (op->req.status != STATUS_IO || op->unreadable == RECOVER_UNREADABLE_MAX)
         return false;
@@ -450,6 +454,32 @@ static void recover_found(struct journal_recover *op)
     }
 }
 
+static void recover_peek_from(struct journal_recover *op, struct volume *from)
+{
+    while (from != NULL && from->is_head_read)
+        from = from->next;
+    if (from != NULL)
+        recover_load(op, from, RECOVER_PEEK);
+    else
+        recover_fill_from(op, op->volumes->set.list);
+}
+
+/* A boot may go on in a volume that no footer names, or only by an earlier life. Without its head
+ * nothing in it can be proven. But what is left of earlier lives is older than the log's end. */
+static void recover_peeked(struct journal_recover *op)
+{
+    struct journal_commit first;
+
+    journal_format_commit_peek(bytes_after(recover_bytes(op), JOURNAL_PAGE_BYTES), &first);
+    if (first.seq > op->tail.last_seq && first.generation > op->base->generation) {
+        LOG_EVENT(op->env, LOG_WARN, "volume.lost", "volume=%u", op->volume->number);
+        op->is_tail_lost = true;
+        volume_set_state(op->volume, VOLUME_FULL);
+        op->volume->is_applied = true;
+    }
+    recover_peek_from(op, op->volume->next);
+}
+
 /* The tail so far: a volume that is applied has a valid commit, or perhaps a torn one. */
 static void recover_applied(struct journal_recover *op)
 {
@@ -479,6 +509,8 @@ static void recover_applied(struct journal_recover *op)
             .block_count = scan->block_count,
         };
         volume_set_state(volume, VOLUME_FULL);
+    } else if (seq_before > 0 && (scan->is_torn || scan->is_end_lost)) {
+        volume_set_state(volume, VOLUME_FULL);
     }
     if (scan->has_footer) {
         struct volume *named = volumes_by_number(op->volumes, scan->footer.next_number);
@@ -498,7 +530,7 @@ static void recover_applied(struct journal_recover *op)
         segment_table_fold(op->table); /* a tail lies in one volume */
         recover_load(op, next, RECOVER_APPLY);
     } else {
-        recover_fill_from(op, op->volumes->set.list);
+        recover_peek_from(op, op->volumes->set.list);
     }
 }
 
@@ -631,6 +663,10 @@ static void recover_step(struct journal_recover *op)
     case RECOVER_APPLY:
         if (recover_is_loaded(op))
             recover_applied(op);
+        return;
+    case RECOVER_PEEK:
+        if (recover_is_loaded(op))
+            recover_peeked(op);
         return;
     case RECOVER_FOOTER:
         if (recover_take_footer(op, bytes_make(op->buffer, op->req.result)))

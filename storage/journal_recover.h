@@ -16,6 +16,7 @@ enum journal_recover_step {
     RECOVER_DIR_SYNC,
     RECOVER_FIND,
     RECOVER_APPLY,
+    RECOVER_PEEK,
     RECOVER_FOOTER,
     RECOVER_FILL,
     RECOVER_SYNC,
@@ -30,7 +31,7 @@ struct journal_recover {
     enum status status;       /* out: OK, CORRUPT, DENIED (another disk's), VERSION, IO ... */
     char error[256];          /* out: for a person, beside a status != OK */
     struct journal_tail tail; /* out */
-    bool is_tail_lost;        /* out: the volume that the log went on in is not there */
+    bool is_tail_lost; /* out: the volume that the log went on in is not there, or unreadable */
     bool is_torn;             /* out: a tail was there that is not valid and not proven */
     uint32_t unreadable;      /* out: pages that the disk did not give */
     struct journal_scan scan; /* out: counters */

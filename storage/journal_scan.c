@@ -219,8 +219,10 @@ static struct segment *find_or_add(struct journal_scan *scan, struct segment_id 
 {
     struct segment *segment = segment_table_find(scan->table, id);
 
-    if (segment == NULL)
+    if (segment == NULL) {
         segment = segment_table_add(scan->table, id, base, 0, NULL);
+        segment->is_cut = scan->has_lost_entries; /* a mark may have been all there was of it */
+    }
     segment->is_recorded = true;
     return segment;
 }
@@ -441,7 +443,7 @@ bool journal_scan_is_dirty(struct bytes bytes, uint64_t position)
 /* Every open segment may have lost something, until a later entry says that it had no more. */
 static void suspect_all(struct journal_scan *scan)
 {
-    scan->table->is_unverified = true;
+    scan->table->is_unverified = scan->has_lost_entries = true;
     for (struct segment *segment = scan->table->segments; segment != NULL;
          segment = (struct segment *)segment->hh.next) {
         segment->is_unsure = segment->sealed_length > segment->stored;

@@ -23,6 +23,7 @@ struct journal_scan {
     struct journal_footer footer;
     uint64_t end_position;           /* behind the last valid commit of the volume read last */
     uint32_t run_count, block_count; /* in the volume read last */
+    bool has_lost_entries;           /* somewhere before: nobody knows what they said */
     bool is_torn;                    /* a commit of this life, not whole, lies at its end */
     bool is_end_lost;                /* ... or one that cannot be read: never cut */
     bool is_later; /* a commit, or an entry, is of a later version: nothing counts */

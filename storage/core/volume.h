@@ -45,6 +45,7 @@ struct volume {
     uint32_t pin_count;  /* readers: volume_pin(), volume_unpin() */
     uint64_t stuck_at; /* segment_store_move.c: something in it could not be moved then; 0: never */
     bool has_head;     /* recovery: the head was read */
+    bool is_head_read; /* recovery: from the volume itself, not from who names it */
     bool is_applied;   /* recovery: all that it says counts, not only where blocks lie */
     bool is_dirty;     /* pieces of a torn commit may lie where the next one goes */
     bool is_kept_back; /* FREE, and for a full disk */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/base.h"
 #include "storage/tests/cut_run.h"
 
 #define CUTS_PER_SEED 50
@@ -64,6 +65,25 @@ Test(power_cut, rot_is_reported)
     cr_assert_gt(sum.gaps, 0, "no damaged commit with a valid one behind it was seen");
     cr_assert_gt(sum.rots_reported, 0, "no read found rot");
     cr_assert_gt(sum.unreadable, 0);
+}
+
+/* Seeds in which the newest volume was damaged around a power cut: its first commit, and the start
+ * that found that was cut; its head, while no footer named it; the commit with the mark of a cut;
+ * its head, while a footer named an earlier life of it. */
+Test(power_cut, damage_to_the_newest_volume_is_reported)
+{
+    static const struct cut_options rows[] = {
+        { .seed = 1000011, .cuts = CUTS_PER_SEED, .rot_in_thousand = 500 },
+        { .seed = 3000602, .cuts = CUTS_PER_SEED, .rot_in_thousand = 300 },
+        { .seed = 1002282, .cuts = CUTS_PER_SEED, .rot_in_thousand = 500 },
+        { .seed = 1001138, .cuts = CUTS_PER_SEED, .rot_in_thousand = 500 },
+    };
+    struct cut_result result;
+
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        cut_run(&rows[i], &result);
+        cr_expect_str_empty(result.failure, "%s", result.failure);
+    }
 }
 
 Test(power_cut, equal_seeds_run_alike)
