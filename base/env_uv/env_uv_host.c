@@ -2,6 +2,7 @@
 #include "base/env_uv/env_uv_host.h"
 
 #include <limits.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,20 +37,26 @@ void env_uv_host_notify(const char *lines)
     (void)close(descriptor);
 }
 
-/* NO_LIMIT_BYTES for "max", and for whatever else is no number. */
+/* NO_LIMIT_BYTES for "max", and for whatever else is no number. Two numbers are so many
+ * microseconds of so many: that is read as cores. */
 static uint64_t limit_read(const char *path)
 {
-    char line[32];
-    uint64_t limit_bytes = 0;
+    char line[48];
+    uint64_t limit_bytes = 0, period = 1;
     FILE *file = fopen(path, "re");
 
     if (file == NULL)
         return NO_LIMIT_BYTES;
     bool is_number =
         fgets(line, sizeof(line), file) != NULL &&
-        text_parse_u64(bytes_make(line, strcspn(line, "\n")), &limit_bytes) == STATUS_OK;
+        text_parse_u64(bytes_make(line, strcspn(line, " \n")), &limit_bytes) == STATUS_OK;
     (void)fclose(file);
-    return is_number && limit_bytes != 0 ? limit_bytes : NO_LIMIT_BYTES;
+    const char *second = is_number ? strchr(line, ' ') : NULL;
+    if (second != NULL)
+        is_number =
+            text_parse_u64(bytes_make(second + 1, strcspn(second + 1, "\n")), &period) == STATUS_OK;
+    return is_number && limit_bytes != 0 && period != 0 ? (limit_bytes - 1) / period + 1
+                                                        : NO_LIMIT_BYTES;
 }
 
 /* Up to the root of the mount: in a container that is the container's own group, whatever name
@@ -70,7 +77,8 @@ static uint64_t limit_of_group(const char *root, const char *mount, char *group,
     }
 }
 
-uint64_t env_uv_host_memory_limit(const char *root)
+/* `file` of version 2; `memory_file` (may be NULL) of version 1. */
+static uint64_t limit_of_process(const char *root, const char *file_name, const char *memory_file)
 {
     char line[PATH_MAX];
     uint64_t lowest_bytes = NO_LIMIT_BYTES;
@@ -78,18 +86,33 @@ uint64_t env_uv_host_memory_limit(const char *root)
     (void)text_format(line, sizeof(line), "%s/proc/self/cgroup", root);
     FILE *file = fopen(line, "re");
     if (file == NULL)
-        return 0;
+        return NO_LIMIT_BYTES;
     for (int i = 0; i < GROUP_LINES_MAX && fgets(line, sizeof(line), file) != NULL; i++) {
         char *rest = strchr(line, ':'); /* "0::/group", or "4:memory:/group" */
 
         line[strcspn(line, "\n")] = 0;
         if (rest != NULL && strncmp(rest, "::", 2) == 0)
+            lowest_bytes =
+                u64_min(lowest_bytes, limit_of_group(root, "/sys/fs/cgroup", rest + 2, file_name));
+        else if (rest != NULL && memory_file != NULL && strncmp(rest, ":memory:", 8) == 0)
             lowest_bytes = u64_min(
-                lowest_bytes, limit_of_group(root, "/sys/fs/cgroup", rest + 2, "memory.max"));
-        else if (rest != NULL && strncmp(rest, ":memory:", 8) == 0)
-            lowest_bytes = u64_min(lowest_bytes,
-                limit_of_group(root, "/sys/fs/cgroup/memory", rest + 8, "memory.limit_in_bytes"));
+                lowest_bytes, limit_of_group(root, "/sys/fs/cgroup/memory", rest + 8, memory_file));
     }
     (void)fclose(file);
+    return lowest_bytes;
+}
+
+uint64_t env_uv_host_memory_limit(const char *root)
+{
+    uint64_t lowest_bytes = limit_of_process(root, "memory.max", "memory.limit_in_bytes");
+
     return lowest_bytes < NO_LIMIT_BYTES ? lowest_bytes : 0;
+}
+
+uint64_t env_uv_host_core_count(const char *root)
+{
+    cpu_set_t set;
+    uint64_t count = sched_getaffinity(0, sizeof(set), &set) == 0 ? (uint64_t)CPU_COUNT(&set) : 1;
+
+    return u64_min(count, limit_of_process(root, "cpu.max", NULL));
 }

@@ -52,6 +52,14 @@ Test(program_host, the_lowest_limit_on_the_way_up_counts)
     put(root, "sys/fs/cgroup/slice/unit/memory.max", "-5 bytes");
     cr_expect_eq(env_uv_host_memory_limit(root), 3000);
 
+    uint64_t core_count = env_uv_host_core_count(root);
+    put(root, "sys/fs/cgroup/slice/unit/cpu.max", "max 100000\n");
+    cr_expect_eq(env_uv_host_core_count(root), core_count);
+    put(root, "sys/fs/cgroup/slice/cpu.max", "150000 100000\n");
+    cr_expect_eq(env_uv_host_core_count(root), u64_min(core_count, 2));
+    put(root, "sys/fs/cgroup/slice/cpu.max", "50000 100000\n");
+    cr_expect_eq(env_uv_host_core_count(root), 1);
+
     /* Version 1 in a container: /proc has the host's name of the group, the mount begins at it. */
     put(root, "proc/self/cgroup", "no colon\n5:cpu,cpuacct:/slice\n4:memory:/pod/1\n");
     put(root, "sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");

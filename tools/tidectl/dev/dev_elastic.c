@@ -2,12 +2,12 @@
 #include "tools/tidectl/dev/dev_elastic.h"
 
 #include <inttypes.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "base/env_uv/env_uv_host.h"
 #include "base/text.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_count.h"
@@ -18,15 +18,9 @@
 #define ORDER_MS     5000u
 #define PAUSE_MS_MIN 250u /* between two attempts to bring a node that is named all the time */
 #define PAUSE_MS_MAX 30000u
+#define CORES_A_NODE 2u /* the loop of a compute node, and its workers */
 
 /* ---- flags ----------------------------------------------------------------------------------- */
-
-static uint64_t core_count(void)
-{
-    cpu_set_t set;
-
-    return sched_getaffinity(0, sizeof(set), &set) == 0 ? (uint64_t)CPU_COUNT(&set) : 1;
-}
 
 int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
 {
@@ -48,7 +42,7 @@ int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
     out->min_compute = count.roles[META_ROLE_COMPUTE];
     if (!tool_args_has(args, "compute"))
         out->min_compute = u64_max(out->min_compute, last.min_compute);
-    uint64_t usual = last.max_compute != 0 ? last.max_compute : core_count();
+    uint64_t usual = last.max_compute != 0 ? last.max_compute : env_uv_host_core_count("");
     out->max_compute =
         tool_args_number(args, "max-compute", u64_min(u64_max(usual, out->min_compute), most));
     out->node_tps = tool_args_number(args, "node-tps", last.node_tps);
@@ -81,6 +75,18 @@ int dev_elastic_compare(const struct tool_args *args, const struct dev_elastic *
                 numbers[i].flag);
     }
     return code;
+}
+
+/* More nodes are not started unasked: clients would have to reach more ports. */
+void dev_elastic_advise(const struct dev_cluster *cluster)
+{
+    uint64_t used = (uint64_t)CORES_A_NODE * dev_role_count(cluster, META_ROLE_COMPUTE);
+    uint64_t cores = env_uv_host_core_count("");
+
+    if (cluster->elastic.max_compute == 0 && 2 * used <= cores)
+        tool_say("cores                   %" PRIu64 " of %" PRIu64
+                 " can serve clients; with --elastic the others do when the traffic needs them",
+            used, cores);
 }
 
 /* ---- the provisioner ------------------------------------------------------------------------- */

@@ -10,6 +10,8 @@
 int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster);
 /* CONFLICT with a sentence for each flag that differs from what runs. */
 int dev_elastic_compare(const struct tool_args *args, const struct dev_elastic *running);
+/* A line, if the cluster's compute nodes cannot use half of this machine's cores. */
+void dev_elastic_advise(const struct dev_cluster *cluster);
 /* The provisioner's process id, or -1. */
 int dev_elastic_spawn(const struct tool *tool, const struct dev_cluster *cluster);
 /* The hidden `dev provision`. */

@@ -617,6 +617,7 @@ static int bring_up(struct up *up)
     tool_say("ready                   %5" PRIu64 " ms", ms_since(up, up->begun_ns));
     tool_say("console                 http://%s/", up->cluster.nodes[0].http);
     say_open(&up->cluster);
+    dev_elastic_advise(&up->cluster);
     printf("%s\n", up->cluster.dir);
     (void)fflush(stdout);
     return up->is_detached ? TOOL_DONE : stay(up);
