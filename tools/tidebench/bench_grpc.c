@@ -53,8 +53,12 @@ static bool call_start(struct grpc_client *grpc, struct bench_call *call,
 {
     struct bench_load *load = call->connection->load;
     uint8_t random[16];
-    char request_id[2 * sizeof(random) + 1];
+    char request_id[2 * sizeof(random) + 1], client_id[32] = "bench@1@0@load";
 
+    /* Each has a group of its own then. As one client they would share its limit of polls. */
+    if (load->config->topics != 0 && load->options.kind == BENCH_RECEIVE)
+        (void)text_format(
+            client_id, sizeof(client_id), "bench@1@%u@load", (unsigned)call->connection->number);
     sign(load);
     for (size_t i = 0; i < sizeof(random); i += 8) {
         uint64_t drawn = env_random(load->options.env);
@@ -66,7 +70,7 @@ static bool call_start(struct grpc_client *grpc, struct bench_call *call,
         { BYTES_LITERAL("x-mq-language"), BYTES_LITERAL("C") },
         { BYTES_LITERAL("x-mq-protocol"), BYTES_LITERAL("v2") },
         { BYTES_LITERAL("x-mq-client-version"), BYTES_LITERAL("5.0.0") },
-        { BYTES_LITERAL("x-mq-client-id"), BYTES_LITERAL("bench@1@0@load") },
+        { BYTES_LITERAL("x-mq-client-id"), bytes_from_text(client_id) },
         { BYTES_LITERAL("x-mq-request-id"), bytes_from_text(request_id) },
         { BYTES_LITERAL("x-mq-date-time"), bytes_from_text(load->date) },
         { BYTES_LITERAL("authorization"), bytes_from_text(load->authorization) },
