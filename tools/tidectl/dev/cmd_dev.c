@@ -65,7 +65,7 @@ static int end_left(struct tool *tool, struct dev_cluster *cluster)
 {
     int lock, pid;
 
-    if (!dev_supervisor_lock(cluster->dir, &lock, &pid))
+    if (!dev_spawn_lock(tool, cluster->dir, &lock, &pid))
         return tool_fail(TOOL_CONFLICT, cluster->dir, "try again in a moment",
             "process %d has the directory and takes no orders yet", pid);
     tool_say("it does not run");

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "tools/tidectl/dev/dev_count.h"
 #include "tools/tidectl/dev/dev_settings.h"
+#include "tools/tidectl/dev/dev_supervisor.h"
 
 #define WORDS_MAX   40
 #define WORD_BYTES         DEV_PATH_BYTES
@@ -20,6 +21,7 @@
 #define LEFT_GIVE_UP_NS    (12ull * 1000 * 1000 * 1000)
 #define LEFT_POLL_NS       (10u * 1000 * 1000)
 #define CMDLINE_BYTES      8192
+#define PROCESS_EXITING    0x4u /* PF_EXITING, among the flags of /proc/PID/stat */
 
 struct command_line {
     char words[WORDS_MAX][WORD_BYTES];
@@ -193,14 +195,45 @@ static bool is_node(const struct dev_cluster *cluster, const struct dev_node *no
     return strstr(words, wanted) != NULL;
 }
 
+/* A process of ours that has lost its command line, but keeps its ports and locks until its last
+ * thread has left the kernel. With a sync under way that takes as long as the disk does. */
+static bool is_ending(int pid)
+{
+    char path[64], state = 0;
+    unsigned flags = 0, threads = 0;
+
+    (void)text_format(path, sizeof(path), "/proc/%d/stat", pid);
+    FILE *file = pid > 0 ? fopen(path, "re") : NULL;
+    if (file == NULL)
+        return false;
+    int count = fscanf(file,
+        "%*d (tide%*[^)]) %c %*s %*s %*s %*s %*s %u %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %u",
+        &state, &flags, &threads);
+    (void)fclose(file);
+    return count == 3 && (flags & PROCESS_EXITING) != 0 && (state != 'Z' || threads > 1);
+}
+
+bool dev_spawn_lock(struct tool *tool, const char *dir, int *lock, int *pid)
+{
+    uint64_t deadline_ns = env_now_ns(tool->env) + LEFT_GIVE_UP_NS;
+
+    if (dev_supervisor_lock(dir, lock, pid))
+        return true;
+    while (is_ending(*pid) && env_now_ns(tool->env) < deadline_ns)
+        (void)tool_wait(tool, env_now_ns(tool->env) + LEFT_POLL_NS);
+    return dev_supervisor_lock(dir, lock, pid);
+}
+
 /* How many are left; each of them gets the signal (0: none). */
 static unsigned left_signal(const struct dev_cluster *cluster, int signal)
 {
     unsigned count = 0;
 
     for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (!is_node(cluster, &cluster->nodes[i]))
+        if (!is_node(cluster, &cluster->nodes[i])) {
+            count += is_ending(cluster->nodes[i].pid);
             continue;
+        }
         count++;
         (void)kill(cluster->nodes[i].pid, signal);
         if (signal == SIGTERM)

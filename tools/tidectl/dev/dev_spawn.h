@@ -8,7 +8,9 @@
 int dev_spawn(struct tool *tool, const struct dev_cluster *cluster, const struct dev_node *node);
 /* Where the role's program lies, and whether it is there. */
 bool dev_spawn_program(const struct tool *tool, enum meta_role role, char *out, size_t out_bytes);
+/* dev_supervisor_lock, but it waits for a holder that was killed and has not ended yet. */
+bool dev_spawn_lock(struct tool *tool, const char *dir, int *lock, int *pid);
 /* Only whoever holds the directory's lock. Asks what is left to stop, waits, kills after 10 s. A
  * process counts as left when its pid stands in cluster.json and its command line names the node's
- * directory. An enum tool_exit. */
+ * directory, or it is one of ours that is ending. An enum tool_exit. */
 int dev_spawn_end_left(struct tool *tool, struct dev_cluster *cluster);

@@ -89,7 +89,7 @@ static int make_parents(const char *dir)
 /* Who has it already: its process in *pid, and the code is TOOL_DONE. */
 static int take_lock(struct up *up, const char *dir, int *pid)
 {
-    if (dev_supervisor_lock(dir, &up->lock, pid) || *pid > 0)
+    if (dev_spawn_lock(up->tool, dir, &up->lock, pid) || *pid > 0)
         return TOOL_DONE;
     return tool_fail(TOOL_DENIED, dir, "--dir names another place", "tidemq.lock: %s",
         errno == ELOOP ? "it is a link" : strerror(errno));
