@@ -27,7 +27,8 @@ static void creators_go_on(struct grpc_gateway *gateway)
         DL_DELETE2(gateway->creators, op, creator_prev, creator_next);
         if (!grpc_op_resume(op))
             continue;
-        if (env_turn_ns(gateway->env) < op->until_ns)
+        /* Without a deadline: Telemetry of the clients for Node and Rust. */
+        if (op->call->deadline_ns == 0 || env_turn_ns(gateway->env) < op->until_ns)
             op_find_group(op);
         else
             refuse_uncreated(op);

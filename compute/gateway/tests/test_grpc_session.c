@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "compute/gateway/grpc_private.h"
 #include "compute/tests/compute_fixture.h"
 #include "net/grpc.h"
 
@@ -368,6 +369,31 @@ static int start_with(
     say(stream, command);
     compute_fixture_run_ms(&r, 4000);
     return asked_code(stream, 0);
+}
+
+/* The clients for Node and Rust give their Telemetry no deadline. */
+Test(grpc_session, settings_without_a_deadline_wait_for_their_group, .init = open_fixture)
+{
+    static struct asked many[GATEWAY_CREATIONS_MAX + 2];
+
+    fake_meta.is_silent = true;
+    for (unsigned i = 0; i < ARRAY_COUNT(many); i++) {
+        char id[16];
+        const struct caller caller = { .client_id = id };
+
+        (void)snprintf(id, sizeof(id), "client-%u", i);
+        ask_stream(&r, &many[i], "Telemetry", &caller);
+        say(&many[i], make_settings(false, NULL, "late"));
+    }
+    compute_fixture_run_ms(&r, 500);
+    cr_assert_not_null(r.node->gateway->creators);
+    fake_meta.is_silent = false;
+    compute_fixture_run_ms(&r, 1000);
+    for (unsigned i = 0; i < ARRAY_COUNT(many); i++) {
+        cr_assert_eq(asked_code(&many[i], 0), 20000, "%u: %s", i, asked_message(&many[i], 0));
+        cr_assert_not(many[i].is_done);
+    }
+    compute_fixture_close(&r);
 }
 
 static V2(TelemetryCommand) * make_sql_settings(void)
