@@ -394,6 +394,10 @@ static bool journal_roll_full(struct journal *journal)
     }
     if (journal->has_begun)
         return false; /* it waits: journal_retry_space() */
+    if (volumes_collect_oldest(journal->volumes, journal->current)) {
+        journal->is_emergency_tried = false;
+        return true;
+    }
     journal_refuse_appends(journal);
     items_finish(journal, &journal->items, STATUS_FULL); /* a boot that cannot even begin */
     journal->needs_table = false;
@@ -533,6 +537,7 @@ void journal_start(struct journal *journal, const struct journal_tail *tail)
         journal_switch(journal);
     } else {
         volume_set_state(journal->current, VOLUME_CURRENT);
+        journal->needs_table = tail->position == JOURNAL_PAGE_BYTES;
         journal_space_find_reserve(journal);
     }
     journal_kick(journal);

@@ -6,7 +6,7 @@
  * and footers come in batches (journal_ahead.h); the steps for them are for those that did not.
  * PEEK asks of a volume without a readable head whether the log went on in it unseen.
  *
- * A volume that is all that tells of a loss counts as FULL. As a free one it could get a new head
+ * A volume that is all that tells of a loss is the tail, or FULL. As a free one it could get a new head
  * before the marks are durable, and after a power cut nothing would seem to be missing. */
 #include "storage/journal_recover.h"
 
@@ -387,6 +387,20 @@ static struct volume *next_used(const struct journal_recover *op, const struct v
     return next;
 }
 
+/* The lowest valid seq in the volumes that the log has yet to be followed through; 0: none. */
+static uint64_t later_seq(const struct journal_recover *op)
+{
+    const struct volume *volume;
+    uint64_t seq = UINT64_MAX;
+
+    DL_FOREACH(op->volumes->set.list, volume)
+    {
+        if (!volume->is_applied && volume->later_seq > op->scan.last_seq)
+            seq = u64_min(seq, volume->later_seq);
+    }
+    return seq == UINT64_MAX ? 0 : seq;
+}
+
 /* ---- find, apply, fill ----------------------------------------------------------------------- */
 
 static void recover_apply_from(struct journal_recover *op, struct volume *base)
@@ -448,7 +462,7 @@ static void recover_found(struct journal_recover *op)
         op->has_base_table = true;
         recover_apply_from(op, op->volume);
     } else {
-        op->later_seq = seq;
+        op->volume->later_seq = seq;
         op->last_used = op->volume;
         recover_next_find(op);
     }
@@ -468,16 +482,32 @@ static void recover_peek_from(struct journal_recover *op, struct volume *from)
  * nothing in it can be proven. But what is left of earlier lives is older than the log's end. */
 static void recover_peeked(struct journal_recover *op)
 {
-    struct journal_commit first;
+    struct bytes bytes = recover_bytes(op);
+    bool is_unknown = op->volume->generation == 0 && /* nobody names it */
+                      journal_format_has_lost(bytes, op->volume->seed);
 
-    journal_format_commit_peek(bytes_after(recover_bytes(op), JOURNAL_PAGE_BYTES), &first);
-    if (first.seq > op->tail.last_seq && first.generation > op->base->generation) {
+    if (is_unknown || journal_scan_seems_later(bytes, op->tail.last_seq, op->base->generation)) {
         LOG_EVENT(op->env, LOG_WARN, "volume.lost", "volume=%u", op->volume->number);
         op->is_tail_lost = true;
         volume_set_state(op->volume, VOLUME_FULL);
-        op->volume->is_applied = true;
     }
     recover_peek_from(op, op->volume->next);
+}
+
+/* The log went on in a volume, and no commit in it is valid. A torn one is overwritten like any
+ * torn tail: a plain power cut must not take a further volume, which a full disk may not have. */
+static void recover_no_commit(struct journal_recover *op)
+{
+    const struct journal_scan *scan = &op->scan;
+    struct volume *volume = op->volume;
+
+    if (!scan->is_torn && !scan->is_end_lost && volume->live_count == 0)
+        return;
+    volume_set_state(volume, VOLUME_FULL);
+    if (scan->is_torn && volume->is_head_read && volume->generation > op->tail.volume->generation)
+        op->tail = (struct journal_tail){
+            .volume = volume, .position = JOURNAL_PAGE_BYTES, .last_seq = scan->last_seq
+        };
 }
 
 /* The tail so far: a volume that is applied has a valid commit, or perhaps a torn one. */
@@ -488,8 +518,7 @@ static void recover_applied(struct journal_recover *op)
     uint64_t seq_before = op->tail.last_seq;
 
     volume->is_applied = true;
-    journal_scan_apply(scan, volume, recover_bytes(op),
-        volume->generation < UINT64_MAX && op->later_seq > scan->last_seq ? op->later_seq : 0);
+    journal_scan_apply(scan, volume, recover_bytes(op), later_seq(op));
     if (scan->is_later) {
         recover_refuse(op, STATUS_VERSION,
             "the journal in %s goes on in a later version: start that version here",
@@ -509,8 +538,8 @@ static void recover_applied(struct journal_recover *op)
             .block_count = scan->block_count,
         };
         volume_set_state(volume, VOLUME_FULL);
-    } else if (seq_before > 0 && (scan->is_torn || scan->is_end_lost)) {
-        volume_set_state(volume, VOLUME_FULL);
+    } else if (seq_before > 0) {
+        recover_no_commit(op);
     }
     if (scan->has_footer) {
         struct volume *named = volumes_by_number(op->volumes, scan->footer.next_number);
@@ -526,7 +555,7 @@ static void recover_applied(struct journal_recover *op)
     }
     volumes_sort(op->volumes); /* the table and the footer may have named some */
     struct volume *next = next_used(op, volume);
-    if (next != NULL && (scan->has_footer || op->later_seq > scan->last_seq)) {
+    if (next != NULL && (scan->has_footer || later_seq(op) != 0)) {
         segment_table_fold(op->table); /* a tail lies in one volume */
         recover_load(op, next, RECOVER_APPLY);
     } else {

@@ -46,7 +46,6 @@ struct journal_recover {
     struct volume *base;   /* begins with the newest TABLE */
     bool has_base_table;
     struct volume *last_used; /* the newest with a valid commit */
-    uint64_t later_seq;
     uint8_t *buffer;
     uint64_t buffer_bytes, read_bytes;
     uint64_t step_bytes; /* of the next read: smaller around what cannot be read */

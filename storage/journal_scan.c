@@ -58,6 +58,18 @@ uint64_t journal_scan_any_seq(const struct volume *volume, struct bytes bytes)
     return seq;
 }
 
+bool journal_scan_seems_later(struct bytes bytes, uint64_t seq, uint64_t generation)
+{
+    struct journal_commit commit;
+
+    for (uint64_t at = JOURNAL_PAGE_BYTES; at < bytes.size_bytes; at += JOURNAL_PAGE_BYTES) {
+        if (journal_format_commit_guess(bytes_after(bytes, at), at, &commit) && commit.seq > seq &&
+            commit.generation > generation)
+            return true;
+    }
+    return false;
+}
+
 /* ---- what can still be read of damaged bytes ----------------------------------------------------
  * An entry's crc is seeded with the life of the volume: it proves itself wherever it stands. A
  * block's checksum is no secret, and what a client sends may look like a block: one behind damage
@@ -334,6 +346,8 @@ static void apply_mark(struct journal_scan *scan, const struct journal_entry *en
         segment_cut(segment, entry->length, segment_chain(segment, entry->length));
         segment->corrupt_at = SEGMENT_NOT_CORRUPT;
     }
+    if (segment->corrupt_at != SEGMENT_NOT_CORRUPT) /* who wrote the mark did not miss these */
+        segment->health = STORAGE_CORRUPT;
 }
 
 static MUST_USE enum status apply_skip(
@@ -569,7 +583,7 @@ void journal_scan_apply(
             continue;
         if (position >= bytes.size_bytes || scan->is_later)
             break;
-        uint64_t next = 0, seq;
+        uint64_t next = 0, seq = 0;
         if (!BUG(scan->volumes->env, rot_is_torn))
             next = find_commit(volume, bytes, position + JOURNAL_PAGE_BYTES, scan->last_seq, &seq);
         if (next == 0 && later_seq > scan->last_seq + 1 && !BUG(scan->volumes->env, rot_is_torn))
@@ -579,6 +593,8 @@ void journal_scan_apply(
             break;
         }
         apply_gap(scan, volume, bytes, position, next);
+        if (seq > scan->last_seq + 2) /* a volume before this one may have been used again */
+            suspect_all(scan);
         position = next;
     }
     scan->end_position = position;

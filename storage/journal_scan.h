@@ -34,6 +34,8 @@ struct journal_scan {
 bool journal_scan_has_table(const struct volume *volume, struct bytes bytes);
 /* The seq of its first valid commit; 0: it has none. */
 uint64_t journal_scan_any_seq(const struct volume *volume, struct bytes bytes);
+/* Something in it looks like a commit behind `seq`, of a life after `generation`. */
+bool journal_scan_seems_later(struct bytes bytes, uint64_t seq, uint64_t generation);
 /* Something other than zeroes lies from `position` on, as far as one commit reaches. */
 bool journal_scan_is_dirty(struct bytes bytes, uint64_t position);
 /* `later_seq`: the lowest valid seq in volumes behind this one, 0 if there is none. */

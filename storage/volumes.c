@@ -225,6 +225,30 @@ void volumes_collect(struct volumes *volumes)
     }
 }
 
+bool volumes_collect_oldest(struct volumes *volumes, const struct volume *current)
+{
+    struct volume *volume, *oldest = NULL;
+    uint64_t before = 0; /* the generation of the one before `current` */
+
+    DL_FOREACH(volumes->set.list, volume)
+    {
+        if (volume->state == VOLUME_FULL && volume->generation < current->generation)
+            before = u64_max(before, volume->generation);
+    }
+    DL_FOREACH2(volumes->set.empties, volume, group_next)
+    {
+        /* One without a head may be all that tells of a loss. */
+        if (volume->is_head_read && volume->generation < before &&
+            (oldest == NULL || volume->generation < oldest->generation))
+            oldest = volume;
+    }
+    if (oldest == NULL)
+        return false;
+    volume_set_state(oldest, VOLUME_FREE);
+    volume_keep_back(oldest);
+    return true;
+}
+
 static int by_generation(const struct volume *a, const struct volume *b)
 {
     if (a->generation != b->generation)

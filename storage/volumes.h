@@ -110,6 +110,9 @@ uint64_t volumes_more_space(const struct volumes *volumes);
 /* FULL ones that hold nothing become FREE; not the newest of them: should the current one's TABLE
  * be damaged, its own says what was known. */
 void volumes_collect(struct volumes *volumes);
+/* For a boot that has nowhere to go on: the oldest FULL one that holds nothing is kept back. Only
+ * one that could have been collected while `current` was written. False: there is none. */
+bool volumes_collect_oldest(struct volumes *volumes, const struct volume *current);
 /* What is no append has somewhere to go on a full disk. */
 static inline bool volumes_has_reserve(const struct volumes *volumes)
 {

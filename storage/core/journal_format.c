@@ -167,6 +167,15 @@ void journal_format_commit_peek(struct bytes in, struct journal_commit *out)
     ASSERT(status == STATUS_OK);
 }
 
+bool journal_format_commit_guess(struct bytes in, uint64_t position, struct journal_commit *out)
+{
+    uint32_t magic;
+
+    journal_format_commit_peek(in, out);
+    return reader_u32_le(&(struct reader){ in }, &magic) == STATUS_OK && magic == COMMIT_MAGIC &&
+           out->position == position;
+}
+
 /* ---- entries --------------------------------------------------------------------------------- */
 
 size_t journal_format_big_begin(struct writer *out, enum journal_entry_type type)

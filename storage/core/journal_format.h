@@ -113,6 +113,8 @@ MUST_USE enum status journal_format_commit_decode(struct bytes in, uint32_t seed
 
 /* What a damaged header says, unproven. `in` has at least a page. */
 void journal_format_commit_peek(struct bytes in, struct journal_commit *out);
+/* The same where no seed is known. False: it does not look like a commit at `position`. */
+bool journal_format_commit_guess(struct bytes in, uint64_t position, struct journal_commit *out);
 
 enum journal_entry_type {
     JOURNAL_APPEND = 1,

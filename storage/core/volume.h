@@ -44,8 +44,9 @@ struct volume {
     uint64_t live_bytes; /* of them, about */
     uint32_t pin_count;  /* readers: volume_pin(), volume_unpin() */
     uint64_t stuck_at; /* segment_store_move.c: something in it could not be moved then; 0: never */
-    bool has_head;     /* recovery: the head was read */
-    bool is_head_read; /* recovery: from the volume itself, not from who names it */
+    uint64_t later_seq; /* recovery: of its first valid commit, if that is behind a damaged TABLE */
+    bool has_head;      /* recovery: its life is known, from its head or the footer before it */
+    bool is_head_read;  /* recovery: its own head is whole */
     bool is_applied;   /* recovery: all that it says counts, not only where blocks lie */
     bool is_dirty;     /* pieces of a torn commit may lie where the next one goes */
     bool is_kept_back; /* FREE, and for a full disk */

@@ -191,10 +191,15 @@ bool segment_store_fixture_recover(struct segment_store_fixture *fixture)
     return fixture->status == STATUS_OK;
 }
 
-bool segment_store_fixture_start(struct segment_store_fixture *fixture)
+void segment_store_fixture_start_begin(struct segment_store_fixture *fixture)
 {
     fixture->is_done = false;
     segment_store_start(fixture->store, fixture_on_store, fixture);
+}
+
+bool segment_store_fixture_start(struct segment_store_fixture *fixture)
+{
+    segment_store_fixture_start_begin(fixture);
     cr_assert(segment_store_fixture_wait(fixture, &fixture->is_done));
     return fixture->status == STATUS_OK;
 }
