@@ -208,6 +208,15 @@ static int compare(const struct tool_args *args, const struct dev_cluster *clust
     return code;
 }
 
+static bool has_further_nodes(const struct dev_cluster *cluster)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < cluster->node_count; i++)
+        count += cluster->nodes[i].role == META_ROLE_COMPUTE;
+    return count > 1;
+}
+
 /* What is open beyond the default, a line each. */
 static void say_open(const struct dev_cluster *cluster)
 {
@@ -220,6 +229,10 @@ static void say_open(const struct dev_cluster *cluster)
     if (cluster->elastic.max_compute > 1 && !dev_cluster_is_local(cluster))
         tool_say(
             "further nodes           100 ports above the one before: clients have to reach them");
+    if (cluster->elastic.max_compute == 0 && !dev_cluster_is_local(cluster) &&
+        has_further_nodes(cluster))
+        tool_say("further nodes           on loopback: other machines need --elastic, or an "
+                 "instance with --route access-point");
     if (cluster->allow_clear)
         tool_say("allow-clear             credentials may cross the network in clear text");
     if (cluster->is_insecure)
