@@ -6,8 +6,8 @@
  * and footers come in batches (journal_ahead.h); the steps for them are for those that did not.
  * PEEK asks of a volume without a readable head whether the log went on in it unseen.
  *
- * A volume that is all that tells of a loss is the tail, or FULL. As a free one it could get a new head
- * before the marks are durable, and after a power cut nothing would seem to be missing. */
+ * A volume that is all that tells of a loss is the tail, or FULL. As a free one it could get a new
+ * head before the marks are durable, and after a power cut nothing would seem to be missing. */
 #include "storage/journal_recover.h"
 
 #include <stdarg.h>

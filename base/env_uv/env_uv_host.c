@@ -14,7 +14,7 @@
 #include "base/text.h"
 
 #define GROUP_LINES_MAX 64
-#define NO_LIMIT_BYTES  (1ull << 60) /* version 1 writes "none" as a number near 2^63 */
+#define NO_LIMIT        (1ull << 60) /* version 1 writes "none" as a number near 2^63 */
 
 void env_uv_host_notify(const char *lines)
 {
@@ -37,42 +37,40 @@ void env_uv_host_notify(const char *lines)
     (void)close(descriptor);
 }
 
-/* NO_LIMIT_BYTES for "max", and for whatever else is no number. Two numbers are so many
+/* NO_LIMIT for "max", and for whatever else is no number. Two numbers are so many
  * microseconds of so many: that is read as cores. */
 static uint64_t limit_read(const char *path)
 {
     char line[48];
-    uint64_t limit_bytes = 0, period = 1;
+    uint64_t limit = 0, period = 1;
     FILE *file = fopen(path, "re");
 
     if (file == NULL)
-        return NO_LIMIT_BYTES;
-    bool is_number =
-        fgets(line, sizeof(line), file) != NULL &&
-        text_parse_u64(bytes_make(line, strcspn(line, " \n")), &limit_bytes) == STATUS_OK;
+        return NO_LIMIT;
+    bool is_number = fgets(line, sizeof(line), file) != NULL &&
+                     text_parse_u64(bytes_make(line, strcspn(line, " \n")), &limit) == STATUS_OK;
     (void)fclose(file);
     const char *second = is_number ? strchr(line, ' ') : NULL;
     if (second != NULL)
         is_number =
             text_parse_u64(bytes_make(second + 1, strcspn(second + 1, "\n")), &period) == STATUS_OK;
-    return is_number && limit_bytes != 0 && period != 0 ? (limit_bytes - 1) / period + 1
-                                                        : NO_LIMIT_BYTES;
+    return is_number && limit != 0 && period != 0 ? (limit - 1) / period + 1 : NO_LIMIT;
 }
 
 /* Up to the root of the mount: in a container that is the container's own group, whatever name
  * /proc gives it. `group` is cut short on the way. */
 static uint64_t limit_of_group(const char *root, const char *mount, char *group, const char *file)
 {
-    uint64_t lowest_bytes = NO_LIMIT_BYTES;
+    uint64_t lowest = NO_LIMIT;
 
     for (;;) {
         char path[PATH_MAX];
         char *slash = strrchr(group, '/');
 
         (void)text_format(path, sizeof(path), "%s%s%s/%s", root, mount, group, file);
-        lowest_bytes = u64_min(lowest_bytes, limit_read(path));
+        lowest = u64_min(lowest, limit_read(path));
         if (slash == NULL)
-            return lowest_bytes;
+            return lowest;
         *slash = 0;
     }
 }
@@ -81,32 +79,31 @@ static uint64_t limit_of_group(const char *root, const char *mount, char *group,
 static uint64_t limit_of_process(const char *root, const char *file_name, const char *memory_file)
 {
     char line[PATH_MAX];
-    uint64_t lowest_bytes = NO_LIMIT_BYTES;
+    uint64_t lowest = NO_LIMIT;
 
     (void)text_format(line, sizeof(line), "%s/proc/self/cgroup", root);
     FILE *file = fopen(line, "re");
     if (file == NULL)
-        return NO_LIMIT_BYTES;
+        return NO_LIMIT;
     for (int i = 0; i < GROUP_LINES_MAX && fgets(line, sizeof(line), file) != NULL; i++) {
         char *rest = strchr(line, ':'); /* "0::/group", or "4:memory:/group" */
 
         line[strcspn(line, "\n")] = 0;
         if (rest != NULL && strncmp(rest, "::", 2) == 0)
-            lowest_bytes =
-                u64_min(lowest_bytes, limit_of_group(root, "/sys/fs/cgroup", rest + 2, file_name));
+            lowest = u64_min(lowest, limit_of_group(root, "/sys/fs/cgroup", rest + 2, file_name));
         else if (rest != NULL && memory_file != NULL && strncmp(rest, ":memory:", 8) == 0)
-            lowest_bytes = u64_min(
-                lowest_bytes, limit_of_group(root, "/sys/fs/cgroup/memory", rest + 8, memory_file));
+            lowest = u64_min(
+                lowest, limit_of_group(root, "/sys/fs/cgroup/memory", rest + 8, memory_file));
     }
     (void)fclose(file);
-    return lowest_bytes;
+    return lowest;
 }
 
 uint64_t env_uv_host_memory_limit(const char *root)
 {
-    uint64_t lowest_bytes = limit_of_process(root, "memory.max", "memory.limit_in_bytes");
+    uint64_t lowest = limit_of_process(root, "memory.max", "memory.limit_in_bytes");
 
-    return lowest_bytes < NO_LIMIT_BYTES ? lowest_bytes : 0;
+    return lowest < NO_LIMIT ? lowest : 0;
 }
 
 uint64_t env_uv_host_core_count(const char *root)

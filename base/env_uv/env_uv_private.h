@@ -112,6 +112,11 @@ void env_uv_tcp_ops(struct env_ops *ops);
 void env_uv_tcp_read_waiting(struct env_uv *uv); /* those whose turn it is: read_order.h */
 void env_uv_tcp_close_left(struct env_uv *uv);
 
+/* env_uv_port.c. A descriptor that tells others who listens there; -1: somebody else does that. */
+int env_uv_port_name_take(uint16_t port, const char *host);
+/* A pid, 0 if unknown. `text` is `wanted` as a literal. */
+uint32_t env_uv_port_holder(const struct sockaddr *wanted, const struct env_address *text);
+
 void env_uv_work_ops(struct env_ops *ops);
 void env_uv_work_init(struct env_uv *uv);
 void env_uv_work_close_left(struct env_uv *uv);

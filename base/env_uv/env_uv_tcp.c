@@ -1,4 +1,4 @@
-/* TCP: streams, listeners, and who holds a port.
+/* TCP: streams and listeners.
  *
  * A write is tried at once; what the kernel does not take waits in the stream's queue, of which
  * only the head is libuv's: after an error libuv would leave the writes behind a failed one
@@ -10,15 +10,11 @@
 #include "base/env_uv/env_uv_private.h"
 
 #include <arpa/inet.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
 #include <sys/ioctl.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/text.h"
@@ -29,11 +25,6 @@
 #define KEEPALIVE_COUNT      3
 #define CONNECT_SYN_RETRIES  2    /* unanswered for 7 s: UNAVAILABLE; nobody waits minutes */
 #define CONNECT_STAGGER_NS   300000000u /* RFC 8305: until the next address is tried, too */
-#define NAME_BACKLOG         1024       /* questions a holder answers without ever accepting */
-#define TCP_STATE_LISTEN     0x0A
-#define LINK_BYTES           64
-#define PROC_HOST_BYTES      33
-#define PROC_PATH_BYTES      300
 #define REFUSAL_LOG_NS       1000000000u
 
 union socket_address {
@@ -645,150 +636,6 @@ static void op_connect(struct env *env, struct env_req *req, const struct env_ad
         connect_next(op);
 }
 
-/* ---- who holds a port ------------------------------------------------------------------------ */
-
-/* The kernel alone decides who may listen. To say who is in the way, a listener also listens on the
- * abstract sockets "tidemq-port-N-HOST" and "tidemq-port-N", if they are free: they go with the
- * process, and who connects to one learns its pid (SO_PEERCRED). /proc would tell that of a node to
- * root alone, since nodes shut debuggers out. For other programs we look there. */
-static socklen_t name_address(uint16_t port, const char *host, struct sockaddr_un *out)
-{
-    memset(out, 0, sizeof(*out));
-    out->sun_family = AF_UNIX;
-    (void)text_format(out->sun_path + 1, sizeof(out->sun_path) - 1, "tidemq-port-%u%s%s",
-        (unsigned)port, host[0] == 0 ? "" : "-", host);
-    return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + strlen(out->sun_path + 1));
-}
-
-/* A descriptor, or -1. */
-static int name_take(uint16_t port, const char *host)
-{
-    struct sockaddr_un address;
-    socklen_t size_bytes = name_address(port, host, &address);
-    int descriptor = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-
-    if (descriptor < 0 || (bind(descriptor, (struct sockaddr *)&address, size_bytes) == 0 &&
-                              listen(descriptor, NAME_BACKLOG) == 0))
-        return descriptor;
-    close(descriptor);
-    return -1;
-}
-
-static uint32_t holder_by_name(uint16_t port, const char *host)
-{
-    struct sockaddr_un address;
-    struct ucred peer = { 0, 0, 0 };
-    socklen_t peer_bytes = sizeof(peer);
-    int descriptor = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-
-    if (descriptor < 0)
-        return 0;
-    socklen_t size_bytes = name_address(port, host, &address);
-    if (connect(descriptor, (struct sockaddr *)&address, size_bytes) != 0 ||
-        getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &peer, &peer_bytes) != 0)
-        peer.pid = 0;
-    close(descriptor);
-    return (uint32_t)peer.pid;
-}
-
-static bool is_wildcard(const char *hex)
-{
-    return hex[strspn(hex, "0")] == 0;
-}
-
-/* The inode of a socket that listens on the port and is in the way of `host`, which is written as
- * the table does it; 0 if there is none. */
-static uint64_t inode_of_port(const char *table, const char *host, uint16_t port)
-{
-    FILE *file = fopen(table, "re");
-    char line[512];
-    uint64_t found = 0;
-
-    if (file == NULL)
-        return 0;
-    while (found == 0 && fgets(line, sizeof(line), file) != NULL) {
-        char local[PROC_HOST_BYTES];
-        unsigned local_port = 0;
-        unsigned state = 0;
-        uint64_t inode = 0;
-        /* sl local:port remote:port state tx:rx tr:when retransmits uid timeout inode */
-        int fields = sscanf(line,
-            "%*d: %32[0-9A-F]:%x %*[0-9A-Fa-f]:%*x %x %*x:%*x %*x:%*x "
-            "%*x %*u %*u %" SCNu64,
-            local, &local_port, &state, &inode);
-        if (fields == 4 && local_port == port && state == TCP_STATE_LISTEN &&
-            (is_wildcard(local) || is_wildcard(host) || strcmp(local, host) == 0))
-            found = inode;
-    }
-    fclose(file);
-    return found;
-}
-
-static bool process_has_inode(uint32_t pid, uint64_t inode)
-{
-    char path[PROC_PATH_BYTES];
-    char wanted[LINK_BYTES];
-    char link[LINK_BYTES];
-    bool is_found = false;
-
-    (void)text_format(path, sizeof(path), "/proc/%" PRIu32 "/fd", pid);
-    (void)text_format(wanted, sizeof(wanted), "socket:[%" PRIu64 "]", inode);
-    DIR *folder = opendir(path);
-    if (folder == NULL)
-        return false;
-    struct dirent *entry;
-    while (!is_found && (entry = readdir(folder)) != NULL) {
-        ssize_t size_bytes = readlinkat(dirfd(folder), entry->d_name, link, sizeof(link) - 1);
-        if (size_bytes <= 0)
-            continue;
-        link[size_bytes] = '\0';
-        is_found = strcmp(link, wanted) == 0;
-    }
-    closedir(folder);
-    return is_found;
-}
-
-static uint32_t holder_by_proc(const char *host, uint16_t port)
-{
-    uint32_t holder = 0;
-    uint64_t inode = inode_of_port("/proc/net/tcp", host, port);
-
-    if (inode == 0)
-        inode = inode_of_port("/proc/net/tcp6", host, port);
-    DIR *folder = inode == 0 ? NULL : opendir("/proc");
-    if (folder == NULL)
-        return 0;
-    struct dirent *entry;
-    while (holder == 0 && (entry = readdir(folder)) != NULL) {
-        uint64_t pid = 0;
-        if (text_parse_u64(bytes_from_text(entry->d_name), &pid) == STATUS_OK &&
-            process_has_inode((uint32_t)pid, inode))
-            holder = (uint32_t)pid;
-    }
-    closedir(folder);
-    return holder;
-}
-
-/* A pid, 0 if unknown. */
-static uint32_t port_holder(const union socket_address *wanted)
-{
-    bool is_v4 = wanted->any.sa_family == AF_INET;
-    uint32_t words[4] = { wanted->v4.sin_addr.s_addr };
-    char hex[PROC_HOST_BYTES];
-    struct env_address text;
-    uint32_t holder = 0;
-
-    if (!is_v4)
-        memcpy(words, &wanted->v6.sin6_addr, sizeof(words));
-    for (size_t i = 0; i < (is_v4 ? 1 : ARRAY_COUNT(words)); i++)
-        (void)text_format(hex + 8 * i, sizeof(hex) - 8 * i, "%08" PRIX32, words[i]);
-    address_text(wanted, &text);
-    const char *const hosts[] = { is_wildcard(hex) ? "" : text.host, "0.0.0.0", "::" };
-    for (size_t i = 0; i < ARRAY_COUNT(hosts) && holder == 0; i++)
-        holder = holder_by_name(text.port, hosts[i]);
-    return holder != 0 ? holder : holder_by_proc(hex, text.port);
-}
-
 /* ---- listeners ------------------------------------------------------------------------------- */
 
 /* We accept ourselves, on readiness: a bounded number of connections a turn, and when
@@ -803,7 +650,7 @@ struct env_listener {
     bool is_closing;
     env_accept_cb on_accept;
     void *context;
-    int names[2]; /* see name_take() */
+    int names[2]; /* see env_uv_port_name_take() */
     struct env_timer pause;
     struct env_req *close_req;
     struct env_listener *prev, *next;
@@ -969,6 +816,14 @@ static struct env_address descriptor_address(int descriptor)
     return text;
 }
 
+static uint32_t holder_of(const union socket_address *wanted)
+{
+    struct env_address text;
+
+    address_text(wanted, &text);
+    return env_uv_port_holder(&wanted->any, &text);
+}
+
 static enum status op_listen(struct env *env, const struct env_listen_options *options,
     struct env_listener **out, uint32_t *holder_pid)
 {
@@ -983,7 +838,7 @@ static enum status op_listen(struct env *env, const struct env_listen_options *o
         status = listen_status(errno);
     if (status != STATUS_OK) {
         if (status == STATUS_IN_USE && listen_address(&options->address, &wanted) == STATUS_OK)
-            *holder_pid = port_holder(&wanted);
+            *holder_pid = holder_of(&wanted);
         if (descriptor >= 0)
             close(descriptor);
         return status;
@@ -992,8 +847,8 @@ static enum status op_listen(struct env *env, const struct env_listen_options *o
     listener->uv = uv;
     listener->descriptor = descriptor;
     struct env_address bound = descriptor_address(descriptor);
-    listener->names[0] = name_take(bound.port, bound.host);
-    listener->names[1] = name_take(bound.port, "");
+    listener->names[0] = env_uv_port_name_take(bound.port, bound.host);
+    listener->names[1] = env_uv_port_name_take(bound.port, "");
     listener->on_accept = options->on_accept;
     listener->context = options->context;
     int code = uv_poll_init(&uv->loop, &listener->handle, descriptor); /* sets O_NONBLOCK */

@@ -107,11 +107,6 @@ static bool may_decide(struct shard *shard)
 
 /* ---- waiting --------------------------------------------------------------------------------- */
 
-static struct shard_op *op_of(struct shard_waiter *waiter)
-{
-    return CONTAINER_OF(waiter, struct shard_op, wait);
-}
-
 void shard_op_wait(struct shard_op *op, enum shard_waiter_state state, enum status status)
 {
     ASSERT(op->wait.state == WAITER_NOWHERE);
@@ -126,7 +121,7 @@ void shard_op_wait(struct shard_op *op, enum shard_waiter_state state, enum stat
 
 struct shard_op *shard_op_leave(struct shard_waiter *waiter)
 {
-    struct shard_op *op = op_of(waiter);
+    struct shard_op *op = shard_op_of(waiter);
 
     if (waiter->state == WAITER_PACED)
         shard_pace_leave(op->shard->options.pace, waiter);
@@ -436,9 +431,9 @@ static void prefetch_behind(const struct shard_waiter *waiter)
 {
     if (waiter->next == NULL)
         return;
-    struct shard_op *next = op_of(waiter->next);
+    struct shard_op *next = shard_op_of(waiter->next);
     if (next->wait.next != NULL)
-        prefetch(op_of(next->wait.next), sizeof(*next));
+        prefetch(shard_op_of(next->wait.next), sizeof(*next));
     if (next->soon != NULL)
         next->soon(next);
 }
@@ -601,7 +596,7 @@ static void step_loading(struct shard *shard, uint64_t position, uint64_t count)
     }
     while ((waiter = ready) != NULL) {
         DL_DELETE(ready, waiter);
-        op_step(op_of(waiter));
+        op_step(shard_op_of(waiter));
     }
 }
 
@@ -631,7 +626,7 @@ static void step_waiting(struct shard *shard)
     step_loading(shard, SHARD_NO_POSITION, 1);
     DL_FOREACH_SAFE(shard->waiters[WAITER_PARKED], waiter, next)
     {
-        if (core_read_pull_is_due(&shard->core, ((struct shard_pull *)op_of(waiter))->work))
+        if (core_read_pull_is_due(&shard->core, ((struct shard_pull *)shard_op_of(waiter))->work))
             op_step(shard_op_leave(waiter));
     }
 }

@@ -10,11 +10,6 @@
 #define PACE_MESSAGES_MAX  1024u /* in a turn */
 #define PACE_ANSWER_COST   3u    /* beside its messages: as so many more */
 
-static struct shard_op *op_of(struct shard_waiter *waiter)
-{
-    return CONTAINER_OF(waiter, struct shard_op, wait);
-}
-
 void shard_pace_sent(struct shard *shard, uint32_t message_count)
 {
     struct shard_pace *pace = shard->options.pace;
@@ -35,7 +30,7 @@ void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter)
 static void pace_on_turn(struct env_timer *timer)
 {
     struct shard_pace *pace = CONTAINER_OF(timer, struct shard_pace, timer);
-    struct env *env = op_of(pace->waiters)->shard->env;
+    struct env *env = shard_op_of(pace->waiters)->shard->env;
     uint64_t due_count = u64_min(RECEIVE_MESSAGES_MAX + 2 * pace->sent_count, PACE_MESSAGES_MAX);
 
     pace->sent_count = 0;
@@ -80,7 +75,7 @@ void shard_pace_release(struct shard *shard)
         return;
     DL_FOREACH_SAFE(pace->waiters, waiter, next)
     {
-        if (op_of(waiter)->shard == shard)
+        if (shard_op_of(waiter)->shard == shard)
             shard_op_wait(shard_op_leave(waiter), WAITER_FINISHED, waiter->status);
     }
     if (pace->waiters == NULL)

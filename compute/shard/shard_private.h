@@ -142,6 +142,11 @@ struct shard {
     void *closed_context;
 };
 
+static inline struct shard_op *shard_op_of(struct shard_waiter *waiter)
+{
+    return CONTAINER_OF(waiter, struct shard_op, wait);
+}
+
 /* shard.c */
 void shard_turn_later(struct shard *shard);
 uint64_t shard_time_ms(struct shard *shard);
