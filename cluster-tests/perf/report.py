@@ -31,8 +31,8 @@ def table(title, keys):
     if not keys:
         return
     print(f"\n{title}\n")
-    print("| who | connections x in flight | messages/s | p50 ms | p99 ms | server CPU us per message | messages a commit | failed |")
-    print("|---|---|---|---|---|---|---|---|")
+    print("| who | connections x in flight | messages/s | p50 ms | p99 ms | server CPU us per message | messages a commit | failed | stolen % |")
+    print("|---|---|---|---|---|---|---|---|---|")
     for key in keys:
         runs = loads[key]
         commits = [r["all"] / r["commits"] for r in runs if r.get("commits")]
@@ -40,7 +40,7 @@ def table(title, keys):
         print(f"| {key[0]} | {key[1]} x {key[2]} | {spread([r['perSecond'] for r in runs])} | "
               f"{spread([r.get('p50Us', 0) / 1000 for r in runs], 2)} | {spread([r.get('p99Us', 0) / 1000 for r in runs], 1)} | "
               f"{spread([r['cpuUsPerMessage'] for r in runs], 1)} | {f'{median(commits):,.0f}' if own and commits else ''} | "
-              f"{sum(r['failed'] for r in runs)} |")
+              f"{sum(r['failed'] for r in runs)} | {spread([r.get('stolenPercent', 0) for r in runs])} |")
 
 
 shapes = sorted({key[1:] for key in loads if key[0] == "tidemq"})
@@ -100,8 +100,9 @@ for s in shapes:
         compare(("tidemq", *s), (who, *s))
     compare(("apache", *s), ("tidemq-one", *s))
 compare(("queues=10000", 8, 128), ("queues=1", 8, 128))
-for who in ("connections", "connections-open"):
+for who in ("connections", "connections-open", "connections-nats"):
     compare((who, 1000, 1), (who, 10, 100))
+compare(("connections", 1000, 1), ("connections-nats", 1000, 1))
 
 print("\n| CPU us per message | compute | storage, all | meta, all |\n|---|---|---|---|")
 for key, runs in loads.items():
