@@ -457,6 +457,7 @@ static void recover_found(struct journal_recover *op)
     if (seq == 0) {
         volume_set_state(op->volume, VOLUME_SPARE); /* unless a footer or a table names it */
         op->volume->is_dirty = journal_scan_is_dirty(recover_bytes(op), JOURNAL_PAGE_BYTES);
+        op->volume->is_suspect = journal_scan_begins_with_garbage(recover_bytes(op));
         recover_next_find(op);
     } else if (journal_scan_has_table(op->volume, recover_bytes(op))) {
         op->has_base_table = true;
@@ -478,20 +479,37 @@ static void recover_peek_from(struct journal_recover *op, struct volume *from)
         recover_fill_from(op, op->volumes->set.list);
 }
 
+static void recover_lose(struct journal_recover *op, struct volume *volume)
+{
+    LOG_EVENT(op->env, LOG_WARN, "volume.lost", "volume=%u", volume->number);
+    op->is_tail_lost = true;
+    volume_set_state(volume, VOLUME_FULL);
+}
+
 /* A boot may go on in a volume that no footer names, or only by an earlier life. Without its head
  * nothing in it can be proven. But what is left of earlier lives is older than the log's end. */
 static void recover_peeked(struct journal_recover *op)
 {
     struct bytes bytes = recover_bytes(op);
-    bool is_unknown = op->volume->generation == 0 && /* nobody names it */
-                      journal_format_has_lost(bytes, op->volume->seed);
 
-    if (is_unknown || journal_scan_seems_later(bytes, op->tail.last_seq, op->base->generation)) {
-        LOG_EVENT(op->env, LOG_WARN, "volume.lost", "volume=%u", op->volume->number);
-        op->is_tail_lost = true;
-        volume_set_state(op->volume, VOLUME_FULL);
-    }
+    if (journal_scan_seems_later(bytes, op->tail.last_seq, op->base->generation))
+        recover_lose(op, op->volume);
+    else
+        op->volume->is_suspect = journal_scan_begins_with_garbage(bytes);
     recover_peek_from(op, op->volume->next);
+}
+
+/* All places are known. One that still holds blocks was not used again; the log may have gone on in
+ * any other. */
+static void recover_judge_suspects(struct journal_recover *op)
+{
+    struct volume *volume;
+
+    DL_FOREACH(op->volumes->set.list, volume)
+    {
+        if (volume->is_suspect && volume->live_count == 0)
+            recover_lose(op, volume);
+    }
 }
 
 /* The log went on in a volume, and no commit in it is valid. A torn one is overwritten like any
@@ -629,6 +647,7 @@ static void recover_fill_from(struct journal_recover *op, struct volume *from)
             continue;
         return;
     }
+    recover_judge_suspects(op);
     if (journal_scan_finish(&op->scan) || op->scan.is_end_lost)
         op->tail.must_switch = true; /* what lies behind the tail is evidence */
     op->step = RECOVER_SYNC;

@@ -447,6 +447,15 @@ static bool is_zero(struct bytes bytes)
            (bytes.base[0] == 0 && memcmp(bytes.base, bytes.base + 1, bytes.size_bytes - 1) == 0);
 }
 
+bool journal_scan_begins_with_garbage(struct bytes bytes)
+{
+    struct bytes page = bytes_make(bytes.base + JOURNAL_PAGE_BYTES, JOURNAL_PAGE_BYTES);
+    struct journal_commit commit;
+
+    return !is_zero(bytes_make(page.base, JOURNAL_COMMIT_HEADER_BYTES)) &&
+           !journal_format_commit_guess(page, JOURNAL_PAGE_BYTES, &commit);
+}
+
 bool journal_scan_is_dirty(struct bytes bytes, uint64_t position)
 {
     uint64_t size_bytes = u64_min(bytes.size_bytes - position, JOURNAL_WIPE_BYTES);

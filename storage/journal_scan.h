@@ -36,6 +36,9 @@ bool journal_scan_has_table(const struct volume *volume, struct bytes bytes);
 uint64_t journal_scan_any_seq(const struct volume *volume, struct bytes bytes);
 /* Something in it looks like a commit behind `seq`, of a life after `generation`. */
 bool journal_scan_seems_later(struct bytes bytes, uint64_t seq, uint64_t generation);
+/* Where its first commit would begin lies neither one, of any life, nor zeroes. No power cut does
+ * that. */
+bool journal_scan_begins_with_garbage(struct bytes bytes);
 /* Something other than zeroes lies from `position` on, as far as one commit reaches. */
 bool journal_scan_is_dirty(struct bytes bytes, uint64_t position);
 /* `later_seq`: the lowest valid seq in volumes behind this one, 0 if there is none. */

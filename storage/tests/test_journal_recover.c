@@ -74,6 +74,13 @@ static void rot_first_header(struct story *story)
     rot(story, PAGE, 4);
 }
 
+static void make_garbage(struct story *story, uint64_t position, uint64_t size_bytes)
+{
+    cr_assert_eq(env_sim_disk_rot(story->fixture.node, story->path, position, size_bytes,
+                     (uint32_t)size_bytes * 4),
+        STATUS_OK);
+}
+
 static void make_unreadable(struct story *story, uint64_t position, uint64_t size_bytes)
 {
     cr_assert_eq(
@@ -208,7 +215,7 @@ Test(journal_recover, two_bad_pages_of_an_old_volume_cost_no_more)
         if (kind == 0)
             make_unreadable(&story, 0, 2 * PAGE);
         else
-            cr_assert_eq(env_sim_disk_rot(story.fixture.node, old, 0, 2 * PAGE, 9000), STATUS_OK);
+            make_garbage(&story, 0, 2 * PAGE);
         for (unsigned i = 0; i < 2; i++) {
             boot(&story);
             cr_expect_not(story.fixture.store->table.is_unverified);
@@ -310,6 +317,54 @@ Test(journal_recover, a_newest_volume_that_nobody_names_is_found_by_any_commit)
     segment_store_fixture_free(&story.fixture);
 }
 
+/* The footer before it names the volume, or a TABLE names an earlier life of it. With its head, and
+ * without. */
+Test(journal_recover, a_newest_volume_of_which_nothing_is_left_is_a_loss)
+{
+    for (unsigned kind = 0; kind < 8; kind++) {
+        struct story story;
+        bool is_unnamed = kind / 2 % 2 == 1;
+        uint64_t from = kind / 4 * PAGE;
+
+        begin(&story, 7);
+        for (unsigned i = 0; is_unnamed && i < 5; i++)
+            go_on(&story, fence);
+        go_on(&story, is_unnamed ? fence : append_one);
+        if (is_unnamed) {
+            append(&story, 3);
+            cut(&story);
+            rot_first_header(&story);
+            boot(&story);
+            cr_assert_not(story.fixture.store->table.is_unverified);
+            append(&story, 1);
+        }
+        uint64_t size_bytes = journal_of(&story)->position;
+        cut(&story);
+        if (kind % 2 == 0)
+            make_unreadable(&story, from, size_bytes - from);
+        else
+            make_garbage(&story, from, size_bytes - from);
+        boot(&story);
+        cr_expect(story.fixture.store->table.is_unverified, "kind %u", kind);
+        segment_store_fixture_free(&story.fixture);
+    }
+}
+
+Test(journal_recover, the_head_of_an_unused_volume_is_no_loss)
+{
+    struct story story;
+
+    begin(&story, 8);
+    append(&story, 3);
+    const struct volumes *volumes = journal_of(&story)->volumes;
+    volumes_path(volumes, volumes->set.kept_back->number, "vol", story.path);
+    segment_store_fixture_power_cut(&story.fixture);
+    make_unreadable(&story, 0, PAGE);
+    boot(&story);
+    cr_expect_not(story.fixture.store->table.is_unverified);
+    segment_store_fixture_free(&story.fixture);
+}
+
 /* None of this damage hits a block, however much of it there is. */
 Test(journal_recover, damaged_tables_in_any_order_cost_no_block)
 {
@@ -365,12 +420,15 @@ static void cut_and_damage(struct story *story, struct prng *prng)
         }
     }
     uint64_t page = prng_below(prng, prng_chance(prng, 600) ? 2 : end / PAGE);
-    uint64_t size_bytes = u64_min(prng_between(prng, 1, 2) * PAGE, victim->bytes - page * PAGE);
+    uint64_t pages = prng_between(prng, 1, prng_chance(prng, 800) ? 2 : 16);
+    uint64_t size_bytes = u64_min(pages * PAGE, victim->bytes - page * PAGE);
 
     volumes_path(journal->volumes, victim->number, "vol", story->path);
     segment_store_fixture_power_cut(&story->fixture);
     if (prng_chance(prng, 400))
         make_unreadable(story, page * PAGE, size_bytes);
+    else if (page < 2 && prng_chance(prng, 500))
+        make_garbage(story, page * PAGE, size_bytes);
     else
         rot(story, page * PAGE, prng_chance(prng, 500) ? 200 : size_bytes);
 }
