@@ -68,6 +68,7 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
     if (shard_core_is_overloaded(core, size_bytes, true))
         return STATUS_OVERLOAD;
 
+    queue_table_prefetch(&core->state.table, op->topic, op->queue);
     shard_core_batch(core, size_bytes);
     op->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
     uint32_t appended_count = 0;

@@ -73,16 +73,14 @@ static void reserve_one(struct queue_index *index, struct mem *mem)
 void queue_index_add(struct queue_index *index, struct mem *mem,
     const struct queue_index_entry *entry, uint64_t raw_bytes)
 {
-    if (index->count > 0) {
-        const struct queue_index_entry *last = live(index) + index->count - 1;
-
-        ASSERT(entry->offset > last->offset);
-        ASSERT(entry->position >= last->position);
-    }
+    ASSERT_IF(index->count > 0, entry->offset > index->last_offset);
+    ASSERT_IF(index->count > 0, entry->position >= index->last_position);
     if (!queue_index_wants(index, entry, raw_bytes))
         return;
     reserve_one(index, mem);
     live(index)[index->count++] = *entry;
+    index->last_offset = entry->offset;
+    index->last_position = entry->position;
     index->last_raw_bytes = raw_bytes;
 }
 
@@ -141,6 +139,8 @@ void queue_index_trim(struct queue_index *index, uint64_t position)
     }
     if (index->count > 0 && live(index)->position < position)
         live(index)->position = position;
+    if (index->count == 1)
+        index->last_position = live(index)->position;
 }
 
 size_t queue_index_bytes(const struct queue_index *index)
@@ -209,6 +209,8 @@ enum status queue_index_decode(struct reader *in, struct mem *mem, struct queue_
         }
         index.entries[index.count] = entry;
     }
+    index.last_offset = entry.offset;
+    index.last_position = entry.position;
     *out = index;
     return STATUS_OK;
 }

@@ -35,6 +35,7 @@ struct queue_index {
     uint64_t last_raw_bytes; /* of the log when the last entry was made */
 
     /* private */
+    uint64_t last_offset, last_position; /* the last entry's: that is seldom in the cache */
     struct queue_index_entry *entries;
     uint32_t first; /* entries before it were trimmed */
     uint32_t capacity;
@@ -47,9 +48,8 @@ static inline bool queue_index_wants(
 {
     if (index->count == 0)
         return true;
-    const struct queue_index_entry *last = &index->entries[index->first + index->count - 1];
-    return entry->position != last->position &&
-           (entry->offset - last->offset >= QUEUE_INDEX_OFFSETS << index->shift ||
+    return entry->position != index->last_position &&
+           (entry->offset - index->last_offset >= QUEUE_INDEX_OFFSETS << index->shift ||
                raw_bytes - index->last_raw_bytes >= QUEUE_INDEX_RAW_BYTES << index->shift);
 }
 /* If it is wanted. Offsets and positions never fall. */

@@ -7,8 +7,6 @@
 #include "compute/shard/core/checkpoint.h"
 #include "compute/shard/core/timer_fold.h"
 
-#define HINTS_A_QUEUE  2u
-#define HINT_FACTOR    UINT64_C(0x9E3779B97F4A7C15)
 #define CAPACITY_FIRST 4
 
 struct state_key shard_state_key(struct topic_id topic, uint32_t queue, struct group_id group)
@@ -58,16 +56,18 @@ static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
     half_set_destroy(queue->halves, state->mem);
     lite_state_drop_queue(state, queue);
     queue_index_deinit(&queue->index, state->mem);
+    if (state->table.count > 0) /* not when all go */
+        queue_table_remove(&state->table, queue);
     mem_free(state->mem, queue);
 }
 
 void shard_state_deinit(struct shard_state *state)
 {
     lite_state_drop_names(state, (struct topic_id){ 0 });
+    queue_table_deinit(&state->table, state->mem);
     for (uint32_t i = 0; i < state->queue_count; i++)
         queue_destroy(state, state->queues[i]);
     mem_free(state->mem, state->queues);
-    mem_free(state->mem, state->hints);
     lite_state_deinit(state);
     sent_ids_deinit(&state->ids, state->mem);
     meter_deinit(&state->meter, state->mem);
@@ -94,29 +94,10 @@ uint32_t shard_state_queue_index(
     return low;
 }
 
-static bool is_queue_at(
-    const struct shard_state *state, uint32_t index, struct topic_id topic, uint32_t queue)
-{
-    return index < state->queue_count && state->queues[index]->topic.value == topic.value &&
-           state->queues[index]->queue == queue;
-}
-
-/* A search among thousands of queues misses the processor's cache at each step. */
 struct shard_queue *shard_state_queue(
     const struct shard_state *state, struct topic_id topic, uint32_t queue)
 {
-    if (state->queue_count == 0)
-        return NULL;
-    uint64_t mixed = (topic.value * HINT_FACTOR + queue) * HINT_FACTOR;
-    uint32_t *hint = &state->hints[(mixed >> 32) * HINTS_A_QUEUE * state->queue_capacity >> 32];
-
-    if (is_queue_at(state, *hint, topic, queue))
-        return state->queues[*hint];
-    uint32_t i = shard_state_queue_index(state, topic, queue);
-    if (!is_queue_at(state, i, topic, queue))
-        return NULL;
-    *hint = i;
-    return state->queues[i];
+    return queue_table_find(&state->table, topic, queue);
 }
 
 static uint32_t group_index(const struct shard_queue *queue, struct group_id group)
@@ -178,14 +159,9 @@ struct shard_queue *shard_state_queue_make(
     found = (struct shard_queue *)mem_alloc(state->mem, sizeof(*found));
     found->topic = topic;
     found->queue = queue;
-    bool grows = state->queue_count == state->queue_capacity;
     state->queues = (struct shard_queue **)insert_at(
         state->mem, state->queues, &state->queue_count, &state->queue_capacity, i);
-    if (grows) {
-        mem_free(state->mem, state->hints);
-        state->hints = (uint32_t *)mem_alloc(
-            state->mem, (size_t)HINTS_A_QUEUE * state->queue_capacity * sizeof(state->hints[0]));
-    }
+    queue_table_add(&state->table, state->mem, found);
     state->queues[i] = found;
     return found;
 }

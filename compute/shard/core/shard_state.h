@@ -16,6 +16,7 @@
 #include "compute/shard/core/log_index.h"
 #include "compute/shard/core/meter.h"
 #include "compute/shard/core/queue_index.h"
+#include "compute/shard/core/queue_table.h"
 #include "compute/shard/core/sent_ids.h"
 #include "net/proto/record.h"
 
@@ -78,8 +79,8 @@ struct shard_state {
     uint64_t delivery_count;
     uint64_t reset_mark; /* no group has a higher one */
     uint32_t queue_count;
-    uint32_t *hints; /* by a hash: where in `queues` one was found last. Not of the log */
     struct shard_queue **queues; /* owned, by (topic, queue) */
+    struct queue_table table;    /* the same */
     struct sent_ids ids;
     struct meter meter;
     struct shard_state_timers timers;
