@@ -5,7 +5,7 @@ import statistics
 import sys
 
 rows = [json.loads(line) for line in open(sys.argv[1], encoding="utf-8") if line.strip()]
-peers = ["tidemq", "tidemq-one", "nats", "nats-sync", "apache"]
+peers = ["tidemq", "tidemq-one", "tidemq-single", "nats", "nats-sync", "apache"]
 
 
 def median(values):
@@ -99,6 +99,7 @@ for s in shapes:
     for who in peers[1:]:
         compare(("tidemq", *s), (who, *s))
     compare(("apache", *s), ("tidemq-one", *s))
+    compare(("apache", *s), ("tidemq-single", *s))
 compare(("queues=10000", 8, 128), ("queues=1", 8, 128))
 for who in ("connections", "connections-open", "connections-nats"):
     compare((who, 1000, 1), (who, 10, 100))
