@@ -153,6 +153,7 @@ static void load_next(struct shard *shard)
     if (first == NULL && !shard->has_wanted)
         return;
     shard->reader.position = first != NULL ? first->load_position : shard->wanted;
+    shard->reader.bytes_max = shard_pace_load_bytes(shard);
     shard->reader.is_one_block = first != NULL && first->is_one_block;
     shard->has_wanted &= first != NULL;
     shard->reader.is_quiet = !shard_is_told(shard->unreadable_count);

@@ -370,11 +370,11 @@ struct shard *shard_create(const struct shard_options *options)
         .link = options->link,
         .segments = &shard->segments,
         .inline_bytes = limits.compress_inline_bytes,
-        .bytes_max = (uint32_t)u64_min(LOAD_BYTES_MAX, limits.cache_bytes_max / LOAD_SHARE),
         .attempt_max = 20u * options->replica_count, /* 1 s */
         .is_indexed = true,
         .done = shard_on_loaded,
         .context = shard };
+    shard->load_bytes_max = (uint32_t)u64_min(LOAD_BYTES_MAX, limits.cache_bytes_max / LOAD_SHARE);
     log_reader_init(&shard->reader);
     shard->started_ns = env_now_ns(shard->env);
     shard_command(

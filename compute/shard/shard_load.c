@@ -48,7 +48,7 @@ enum status shard_load_want(
         return failure;
     shard_load_release(load);
     load->reader.position = position;
-    load->reader.bytes_max = is_ahead ? shard->reader.bytes_max : 1;
+    load->reader.bytes_max = is_ahead ? shard->load_bytes_max : 1;
     load->reader.is_quiet = !shard_is_told(shard->unreadable_count);
     log_reader_read(&load->reader);
     return STATUS_AGAIN;

@@ -8,6 +8,7 @@
 #define PACE_SENDING_NS    5000000u
 #define PACE_PAUSE_MS      1u
 #define PACE_MESSAGES_MAX  1024u /* in a turn */
+#define PACE_LOAD_BYTES    KIB(32) /* packed */
 #define PACE_ANSWER_COST   3u    /* beside its messages: as so many more */
 
 void shard_pace_sent(struct shard *shard, uint32_t message_count)
@@ -18,6 +19,18 @@ void shard_pace_sent(struct shard *shard, uint32_t message_count)
         return;
     pace->sent_ns = env_turn_ns(shard->env);
     pace->sent_count += message_count;
+}
+
+uint32_t shard_pace_load_bytes(struct shard *shard)
+{
+    const struct shard_pace *pace = shard->options.pace;
+    uint64_t grown_bytes = shard->log.payload_bytes - shard->load_log_bytes;
+
+    shard->load_log_bytes = shard->log.payload_bytes;
+    if (pace == NULL || pace->sent_ns == 0 ||
+        env_turn_ns(shard->env) >= pace->sent_ns + PACE_SENDING_NS)
+        return shard->load_bytes_max;
+    return (uint32_t)u64_min(shard->load_bytes_max, PACE_LOAD_BYTES + 2 * grown_bytes);
 }
 
 void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter)

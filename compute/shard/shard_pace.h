@@ -3,7 +3,10 @@
  * for all. So while the node takes sends, answers with messages that were loaded from storage
  * leave few at a time: a full one, and two messages more for each that was sent. While sends
  * keep coming that is once a millisecond, so that storage and workers find a free core; else in
- * each turn of the loop. */
+ * each turn of the loop.
+ *
+ * Loads are small then, too: to unpack a full one takes a core for milliseconds. A load has twice
+ * what the log grew since the last one on top, so a group can still outrun the producers. */
 #pragma once
 
 #include "base/env.h"

@@ -60,6 +60,8 @@ struct shard {
     struct shard_waiter *waiters[WAITER_PACED];   /* by state, oldest first */
     uint32_t pull_count;                          /* that are parked */
     struct log_reader reader;                     /* for who is LOADING, else for `wanted` */
+    uint32_t load_bytes_max;                      /* packed */
+    uint64_t load_log_bytes;                      /* the log's `payload_bytes` at the last load */
     uint32_t unreadable_count; /* loads in a row that failed */
     bool has_wanted;           /* a block that a receive passed over */
     uint64_t wanted;
@@ -190,6 +192,8 @@ void shard_loss_turn(struct shard *shard);
 void shard_pace_sent(struct shard *shard, uint32_t message_count);
 /* A receive that is durable. True: it is told later. */
 bool shard_pace_holds(struct shard_op *op);
+/* How much the load that begins now may bring, packed. */
+uint32_t shard_pace_load_bytes(struct shard *shard);
 void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter);
 /* Those of this shard are told in its next turn. They are durable, so they keep their outcome. */
 void shard_pace_release(struct shard *shard);

@@ -117,3 +117,37 @@ Test(shard_pace, so_many_wait_and_no_more)
     all_are_told();
     scene_close(&scene);
 }
+
+/* The size of a load that begins just after a send. */
+static uint32_t load_beside_sends(void)
+{
+    shard_pace_sent(scene.shard, 1);
+    return shard_pace_load_bytes(scene.shard);
+}
+
+Test(shard_pace, loads_are_small_beside_sends_and_grow_faster_than_the_log)
+{
+    static uint8_t body[KIB(48)];
+    struct one_send one = { .message = { .message_id = BYTES_LITERAL("large"),
+                                .body = bytes_make(body, sizeof(body)) } };
+    struct prng prng;
+
+    begin();
+    uint32_t full_bytes = shard_pace_load_bytes(scene.shard);
+    uint32_t small_bytes = load_beside_sends();
+    cr_expect_lt(small_bytes, full_bytes / 4);
+
+    prng_init(&prng, 1);
+    prng_fill(&prng, body, sizeof(body)); /* so that it does not shrink */
+    one.op = (struct shard_send){
+        .topic = { 7 }, .messages = &one.message, .message_count = 1, .head.done = on_one
+    };
+    shard_send_submit(scene.shard, &one.op);
+    cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
+    cr_expect_geq(load_beside_sends(), small_bytes + 2 * sizeof(body));
+    cr_expect_eq(load_beside_sends(), small_bytes);
+
+    run_ms(&scene, 10);
+    cr_expect_eq(shard_pace_load_bytes(scene.shard), full_bytes, "the sends have ended");
+    scene_close(&scene);
+}
