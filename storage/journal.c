@@ -223,6 +223,15 @@ void journal_keep_back(struct journal *journal, uint64_t free_bytes)
     volumes_prepare_kept(volumes, journal_on_kept, journal);
 }
 
+void journal_renew_suspect(struct journal *journal)
+{
+    struct volumes *volumes = journal->volumes;
+
+    if (!journal->is_closing && !journal->is_failed && !journal->is_emergency &&
+        !volumes_is_preparing(volumes) && volumes->status == STATUS_OK)
+        volumes_prepare_suspect(volumes, journal_on_prepared, journal);
+}
+
 static void journal_switch(struct journal *journal)
 {
     struct volume *spare = volumes_spare(journal->volumes);

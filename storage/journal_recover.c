@@ -430,7 +430,10 @@ static void recover_fresh(struct journal_recover *op)
         return;
     }
     DL_FOREACH(op->volumes->set.list, volume)
-    volume_set_state(volume, volume->has_head ? VOLUME_SPARE : VOLUME_FREE);
+    {
+        volume_set_state(volume, volume->has_head ? VOLUME_SPARE : VOLUME_FREE);
+        op->table->is_unverified |= volume->is_suspect;
+    }
     op->table->is_unverified |= op->unreadable > 0;
     recover_finish(op, STATUS_OK);
 }
@@ -482,7 +485,7 @@ static void recover_peek_from(struct journal_recover *op, struct volume *from)
 static void recover_lose(struct journal_recover *op, struct volume *volume)
 {
     LOG_EVENT(op->env, LOG_WARN, "volume.lost", "volume=%u", volume->number);
-    op->is_tail_lost = true;
+    op->is_tail_lost = volume->is_suspect = true;
     volume_set_state(volume, VOLUME_FULL);
 }
 

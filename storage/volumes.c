@@ -217,7 +217,7 @@ void volumes_collect(struct volumes *volumes)
 
     DL_FOREACH_SAFE2(volumes->set.empties, volume, next, group_next)
     {
-        if (volume == volumes->set.newest_full)
+        if (volume == volumes->set.newest_full && !volume->is_suspect) /* that has no TABLE */
             continue;
         volume_set_state(volume, VOLUME_FREE);
         if (volume_is_of_reserve(volume) || (is_low && volumes->set.kept_back_count == 0))
@@ -544,13 +544,33 @@ void volumes_prepare(
         volume = NULL;
     }
     volumes->is_to_keep = false;
+    volumes->is_to_use = true;
     prepare(volumes, volume, is_small, is_urgent, done, context);
 }
 
 void volumes_prepare_kept(struct volumes *volumes, volumes_cb done, void *context)
 {
     volumes->is_to_keep = true;
+    volumes->is_to_use = false;
     prepare(volumes, NULL, true, false, done, context);
+}
+
+static struct volume *suspect_of(struct volume *group)
+{
+    while (group != NULL && !group->is_suspect)
+        group = group->group_next;
+    return group;
+}
+
+void volumes_prepare_suspect(struct volumes *volumes, volumes_cb done, void *context)
+{
+    struct volume *volume = suspect_of(volumes->set.kept_back);
+
+    if (volume == NULL && (volume = suspect_of(volumes->set.frees)) == NULL)
+        return;
+    volumes->is_to_keep = volume->is_kept_back;
+    volumes->is_to_use = false;
+    prepare(volumes, volume, true, false, done, context);
 }
 
 void volumes_hurry(struct volumes *volumes)
@@ -584,6 +604,8 @@ static void volumes_fill(struct volumes *volumes)
         volumes->space_bytes -= u64_min(size_bytes, volumes->space_bytes);
 }
 
+/* With zeroes for the page behind it: damage of an earlier life there would seem to be a first
+ * commit that is destroyed. */
 static void volumes_write_head(struct volumes *volumes)
 {
     struct volume *volume = volumes->preparing;
@@ -599,8 +621,8 @@ static void volumes_write_head(struct volumes *volumes)
 
     volumes->step = VOLUME_HEAD;
     journal_format_head_encode(&head, volumes->buffer);
-    env_file_write(volumes->env, &volumes->req, volume->file, volumes->buffer, JOURNAL_PAGE_BYTES,
-        0, volumes_on_io);
+    env_file_write(volumes->env, &volumes->req, volume->file, volumes->buffer,
+        2 * JOURNAL_PAGE_BYTES, 0, volumes_on_io);
 }
 
 static void volumes_settle(struct volumes *volumes)
@@ -613,7 +635,8 @@ static void volumes_settle(struct volumes *volumes)
     volumes->buffer = NULL;
     if (volumes->status == STATUS_OK) {
         volume->has_head = true;
-        volume_set_state(volume, volumes->is_to_keep ? VOLUME_FREE : VOLUME_SPARE);
+        volume->is_suspect = false;
+        volume_set_state(volume, volumes->is_to_use ? VOLUME_SPARE : VOLUME_FREE);
         if (volumes->is_to_keep) {
             keep_back(volume);
             volumes->given_count = 0;

@@ -68,6 +68,7 @@ struct volumes {
     struct volume *preparing;
     bool is_new;
     bool is_to_keep; /* it is to be kept back */
+    bool is_to_use;  /* it is to be a spare */
     bool is_urgent;
     bool is_cancelled;
     uint64_t step_at_ns;
@@ -158,6 +159,8 @@ void volumes_prepare(
     struct volumes *volumes, bool is_small, bool is_urgent, volumes_cb done, void *context);
 /* The same for a new one of the first size that is kept back. Without space nothing has failed. */
 void volumes_prepare_kept(struct volumes *volumes, volumes_cb done, void *context);
+/* The same for a FREE one that is suspect, if there is one. It stays FREE. */
+void volumes_prepare_suspect(struct volumes *volumes, volumes_cb done, void *context);
 static inline bool volumes_is_preparing(const struct volumes *volumes)
 {
     return volumes->step != VOLUME_IDLE;

@@ -47,7 +47,7 @@ struct volume {
     uint64_t later_seq; /* recovery: of its first valid commit, if that is behind a damaged TABLE */
     bool has_head;      /* recovery: its life is known, from its head or the footer before it */
     bool is_head_read;  /* recovery: its own head is whole */
-    bool is_suspect;    /* recovery: its beginning is gone, and the log may have gone on in it */
+    bool is_suspect;    /* its beginning is gone: a boot asks whether the log went on in it */
     bool is_applied;   /* recovery: all that it says counts, not only where blocks lie */
     bool is_dirty;     /* pieces of a torn commit may lie where the next one goes */
     bool is_kept_back; /* FREE, and for a full disk */

@@ -365,6 +365,74 @@ Test(journal_recover, the_head_of_an_unused_volume_is_no_loss)
     segment_store_fixture_free(&story.fixture);
 }
 
+/* Else each boot would ask again whether the log went on in it. */
+Test(journal_recover, old_damage_is_no_loss_when_its_volume_is_empty_or_used_again)
+{
+    for (unsigned kind = 0; kind < 4; kind++) {
+        struct story story;
+        char old[ENV_PATH_BYTES_MAX];
+        uint64_t from = kind / 2 * PAGE;
+
+        begin(&story, 9);
+        go_on(&story, append_one);
+        volumes_path(journal_of(&story)->volumes, journal_of(&story)->current->number, "vol", old);
+        for (unsigned i = 0; i < 3; i++)
+            go_on(&story, append_one);
+        cut(&story);
+        memcpy(story.path, old, sizeof(old));
+        if (kind % 2 == 0)
+            make_unreadable(&story, from, 2 * PAGE - from);
+        else
+            make_garbage(&story, from, 2 * PAGE - from);
+        boot(&story);
+        for (unsigned i = 0; i < 100; i++) {
+            append(&story, 2);
+            segment_store_trim(story.fixture.store, story.what.segment.shard, story.what.first - 1);
+            segment_store_fixture_pass(&story.fixture, 200);
+            cut(&story);
+            boot(&story);
+            cr_assert_not(story.fixture.store->table.is_unverified, "kind %u, boot %u", kind, i);
+        }
+        segment_store_fixture_free(&story.fixture);
+    }
+}
+
+Test(journal_recover, a_lost_volume_is_told_once)
+{
+    for (unsigned kind = 0; kind < 2; kind++) {
+        struct story story;
+
+        begin(&story, 10);
+        append(&story, 3);
+        const struct volumes *volumes = journal_of(&story)->volumes;
+        volumes_path(volumes, volumes->set.kept_back->number, "vol", story.path);
+        segment_store_fixture_power_cut(&story.fixture);
+        make_garbage(&story, kind * PAGE, 2 * PAGE);
+        for (unsigned i = 0; i < 2; i++) {
+            boot(&story);
+            cr_assert_eq(story.fixture.store->recover.is_tail_lost, i == 0, "kind %u", kind);
+            cr_assert(story.fixture.store->table.is_unverified, "meta has not settled it");
+            segment_store_fixture_pass(&story.fixture, 200);
+            cut(&story);
+        }
+        segment_store_fixture_free(&story.fixture);
+    }
+}
+
+Test(journal_recover, a_first_volume_of_which_only_the_head_is_left_is_a_loss)
+{
+    struct story story;
+
+    begin(&story, 11);
+    append(&story, 3);
+    uint64_t size_bytes = journal_of(&story)->position;
+    cut(&story);
+    make_garbage(&story, PAGE, size_bytes - PAGE);
+    boot(&story);
+    cr_expect(story.fixture.store->table.is_unverified);
+    segment_store_fixture_free(&story.fixture);
+}
+
 /* None of this damage hits a block, however much of it there is. */
 Test(journal_recover, damaged_tables_in_any_order_cost_no_block)
 {
