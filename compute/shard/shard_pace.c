@@ -21,6 +21,24 @@ void shard_pace_sent(struct shard *shard, uint32_t message_count)
     pace->sent_count += message_count;
 }
 
+/* At least as many as there are: a group counts again if others stand between its receives. */
+static uint64_t reader_count(const struct shard *shard)
+{
+    const struct shard_receive *last = NULL;
+    struct shard_waiter *waiter;
+    uint64_t count = 0;
+
+    DL_FOREACH(shard->waiters[WAITER_LOADING], waiter)
+    {
+        const struct shard_receive *receive =
+            waiter->kind == SHARD_OP_RECEIVE ? (struct shard_receive *)shard_op_of(waiter) : NULL;
+
+        count += receive == NULL || last == NULL || receive->group.value != last->group.value;
+        last = receive;
+    }
+    return u64_max(count, 1);
+}
+
 uint32_t shard_pace_load_bytes(struct shard *shard)
 {
     const struct shard_pace *pace = shard->options.pace;
@@ -30,7 +48,8 @@ uint32_t shard_pace_load_bytes(struct shard *shard)
     if (pace == NULL || pace->sent_ns == 0 ||
         env_turn_ns(shard->env) >= pace->sent_ns + PACE_SENDING_NS)
         return shard->load_bytes_max;
-    return (uint32_t)u64_min(shard->load_bytes_max, PACE_LOAD_BYTES + 2 * grown_bytes);
+    return (uint32_t)u64_min(
+        shard->load_bytes_max, PACE_LOAD_BYTES + 2 * grown_bytes * reader_count(shard));
 }
 
 void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter)

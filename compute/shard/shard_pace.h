@@ -6,7 +6,8 @@
  * each turn of the loop.
  *
  * Loads are small then, too: to unpack a full one takes a core for milliseconds. A load has twice
- * what the log grew since the last one on top, so a group can still outrun the producers. */
+ * what the log grew since the last one on top, for each group that waits. So all of them can still
+ * outrun the producers. */
 #pragma once
 
 #include "base/env.h"

@@ -1,5 +1,6 @@
 /* Goal: answers to a group that catches up leave a few at a time while there are sends, and none is
  * lost or changed for it. Method: a shard whose messages have all left its cache. */
+#include "compute/shard/shard_private.h"
 #include "compute/shard/tests/shard_scene.h"
 
 #define POLLS     12u
@@ -26,11 +27,11 @@ static void begin(void)
     told_count = 0;
 }
 
-static void poll_all(unsigned count, uint32_t message_max)
+static void poll_groups(unsigned count, uint32_t message_max, unsigned group_count)
 {
     poll_count = count;
     for (unsigned i = 0; i < count; i++) {
-        polls[i] = (struct shard_receive){ .group = { 3 },
+        polls[i] = (struct shard_receive){ .group = { 3 + i * group_count / count },
             .topic = { 7 },
             .queue_count = 1,
             .queue_step = 1,
@@ -39,6 +40,11 @@ static void poll_all(unsigned count, uint32_t message_max)
             .head.done = on_told };
         shard_receive_submit(scene.shard, &polls[i]);
     }
+}
+
+static void poll_all(unsigned count, uint32_t message_max)
+{
+    poll_groups(count, message_max, 1);
 }
 
 /* A send each millisecond until so many answers wait. */
@@ -125,29 +131,51 @@ static uint32_t load_beside_sends(void)
     return shard_pace_load_bytes(scene.shard);
 }
 
-Test(shard_pace, loads_are_small_beside_sends_and_grow_faster_than_the_log)
+#define GROWN_BYTES KIB(24)
+
+static void grow_log(void)
 {
-    static uint8_t body[KIB(48)];
+    static uint8_t body[GROWN_BYTES];
     struct one_send one = { .message = { .message_id = BYTES_LITERAL("large"),
                                 .body = bytes_make(body, sizeof(body)) } };
     struct prng prng;
 
-    begin();
-    uint32_t full_bytes = shard_pace_load_bytes(scene.shard);
-    uint32_t small_bytes = load_beside_sends();
-    cr_expect_lt(small_bytes, full_bytes / 4);
-
-    prng_init(&prng, 1);
+    prng_init(&prng, env_sim_now_ns(scene.world));
     prng_fill(&prng, body, sizeof(body)); /* so that it does not shrink */
     one.op = (struct shard_send){
         .topic = { 7 }, .messages = &one.message, .message_count = 1, .head.done = on_one
     };
     shard_send_submit(scene.shard, &one.op);
     cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
-    cr_expect_geq(load_beside_sends(), small_bytes + 2 * sizeof(body));
-    cr_expect_eq(load_beside_sends(), small_bytes);
+}
 
+Test(shard_pace, loads_are_small_beside_sends_and_grow_faster_than_the_log)
+{
+    begin();
+    uint32_t full_bytes = shard_pace_load_bytes(scene.shard);
+    uint32_t small_bytes = load_beside_sends();
+    cr_expect_lt(small_bytes, full_bytes / 4);
+    grow_log();
+    cr_expect_geq(load_beside_sends(), small_bytes + 2 * GROWN_BYTES);
+    cr_expect_eq(load_beside_sends(), small_bytes);
     run_ms(&scene, 10);
     cr_expect_eq(shard_pace_load_bytes(scene.shard), full_bytes, "the sends have ended");
     scene_close(&scene);
+}
+
+Test(shard_pace, loads_grow_for_each_group_that_waits)
+{
+    for (unsigned group_count = 1; group_count <= 3; group_count++) {
+        begin();
+        (void)load_beside_sends(); /* growth counts from here */
+        uint32_t small_bytes = load_beside_sends();
+        grow_log();
+        uint64_t before_bytes = scene.shard->load_log_bytes;
+        poll_groups(6, RECEIVE_MESSAGES_MAX, group_count);
+        scene.shard->load_log_bytes = before_bytes; /* the first poll has begun a load */
+        uint32_t more_bytes = load_beside_sends() - small_bytes;
+        cr_expect_eq(more_bytes / (2 * GROWN_BYTES), group_count);
+        all_are_told();
+        scene_close(&scene);
+    }
 }
