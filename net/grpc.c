@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "base/writer.h"
 
-#define EXACT_BYTES_MAX  (64 * 1024) /* up to it a message's buffer is made in one step */
+#define EXACT_BYTES_MAX  KIB(8)      /* up to it a message's buffer is made in one step */
 #define GZIP_WINDOW_BITS (15 + 16)   /* gzip only */
 #define TIMEOUT_DIGITS   8
 #define TIMEOUT_NS_MAX   (UINT64_MAX / 4)
@@ -90,10 +90,7 @@ static enum status reader_keep(struct grpc_reader *reader, struct bytes *input)
     size_t needed = reader->used_bytes + take;
 
     if (needed > reader->capacity) {
-        size_t capacity = reader->declared_bytes;
-        if (capacity > EXACT_BYTES_MAX)
-            capacity =
-                u64_min(capacity, u64_max(EXACT_BYTES_MAX, u64_max(needed, 2 * reader->capacity)));
+        size_t capacity = u64_min(reader->declared_bytes, u64_max(EXACT_BYTES_MAX, 2 * needed));
         uint8_t *buffer = (uint8_t *)mem_try_alloc(reader->mem, capacity);
         if (buffer == NULL)
             return STATUS_OVERLOAD;

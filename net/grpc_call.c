@@ -1,15 +1,5 @@
-/* One call of the gRPC server: request headers, messages in, messages and trailers out, and the
- * memory that it may hold meanwhile.
- *
- * Of a connection: a message is charged by its declared length while it comes. One that does not
- * fit waits, unread beyond its stream's window, until others are done.
- *
- * Of all connections: what counts is what is really here.
- *  - Requests that are not whole yet (headers and the part of the message that came): they stand in
- *    one list, oldest first, and above a quarter of the budget the oldest are refused. Who sends at
- *    a normal pace is never old; a small request is whole with the bytes that began it.
- *  - Requests that handlers have: above the budget the next one is refused.
- *  - Answers that are not taken cost their connection, not the call: see grpc_server.c. */
+/* One call of the gRPC server: request headers, messages in, messages and trailers out. What it may
+ * hold meanwhile is decided by grpc_admit.c. */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
@@ -19,19 +9,13 @@
 #define DEADLINE_NS_DEFAULT (30 * NS_PER_S)
 #define DEADLINE_NS_MAX     (300 * NS_PER_S)
 #define REFUSAL_TEXT_BYTES  512
-#define SPARE_CALLS_MAX     1024    /* each with up to ARENA_KEPT_BYTES */
-#define WAITING_BYTES_MAX   MIB(16) /* that came already, of messages that have to wait */
-#define UNFINISHED_SHARE    4       /* of the budget: a quarter */
-#define CALL_BYTES          12288   /* of all its objects, in all layers */
-#define BEGUN_BYTES         1024    /* the same before a handler has it, less its arena */
+#define SPARE_CALLS_MAX     1024 /* each with up to ARENA_KEPT_BYTES */
 
 /* What this layer looks at in a request's headers. */
 struct request_headers {
     struct bytes method, path, content_type, te, timeout, encoding;
     struct bytes metadata[GRPC_METADATA_MAX];
 };
-
-static void state_fail(struct grpc_call_state *state, enum grpc_code code, const char *text);
 
 static struct grpc_call_state *state_of(const struct grpc_call *call)
 {
@@ -76,8 +60,7 @@ static void state_release(struct grpc_server *server, struct grpc_call_state *st
     server->spare_count++;
 }
 
-/* Its headers and message are not wanted any more. */
-static void state_empty(struct grpc_server *server, struct grpc_call_state *state)
+void grpc_call_empty(struct grpc_server *server, struct grpc_call_state *state)
 {
     mem_free(server->mem, state->owned);
     state->owned = NULL;
@@ -85,178 +68,6 @@ static void state_empty(struct grpc_server *server, struct grpc_call_state *stat
     grpc_metadata_drop(server->mem, state->metadata);
     state->metadata = NULL;
     arena_deinit(&state->arena);
-}
-
-/* ---- what a connection may hold -------------------------------------------------------------- */
-
-static void session_unlink_waiting(struct grpc_session *session, struct grpc_call_state *state)
-{
-    if (!state->is_waiting)
-        return;
-    state->is_waiting = false;
-    session->waiting_bytes -= state->unread_bytes;
-    DL_DELETE2(session->waiting, state, waiting_prev, waiting_next);
-}
-
-static bool session_fits(const struct grpc_session *session, size_t size_bytes)
-{
-    return session->held_bytes == 0 ||
-           session->held_bytes + size_bytes <= session->server->options.connection_bytes_max;
-}
-
-static void admit_charge(struct grpc_call_state *state, size_t size_bytes)
-{
-    state->charged_bytes += size_bytes;
-    state->call.session->held_bytes += size_bytes;
-}
-
-static void session_admit(struct grpc_session *session)
-{
-    while (session->waiting != NULL) {
-        struct grpc_call_state *state = session->waiting;
-
-        if (!session_fits(session, state->reader.declared_bytes))
-            return;
-        session_unlink_waiting(session, state);
-        admit_charge(state, state->reader.declared_bytes);
-        h2_consume(session->h2, state->stream, state->unread_bytes);
-        state->unread_bytes = 0;
-        grpc_session_flush_later(session);
-    }
-}
-
-/* The message was handled. */
-static void admit_release(struct grpc_call_state *state)
-{
-    struct grpc_session *session = state->call.session;
-
-    session_unlink_waiting(session, state);
-    session->held_bytes -= state->charged_bytes;
-    state->charged_bytes = 0;
-    session_admit(session);
-}
-
-/* Bytes that come on (`read_bytes` of them just now) for a message that is not whole: may its
- * connection hold all of it? */
-static void admit_more(struct grpc_call_state *state, size_t read_bytes)
-{
-    struct grpc_session *session = state->call.session;
-    size_t declared_bytes = state->reader.declared_bytes;
-
-    if (!state->is_waiting && state->charged_bytes == 0 && declared_bytes > 0) {
-        if (session->waiting == NULL && session_fits(session, declared_bytes)) {
-            admit_charge(state, declared_bytes);
-        } else {
-            state->is_waiting = true;
-            DL_APPEND2(session->waiting, state, waiting_prev, waiting_next);
-        }
-    }
-    if (!state->is_waiting) {
-        h2_consume(session->h2, state->stream, read_bytes);
-        return;
-    }
-    state->unread_bytes += read_bytes;
-    session->waiting_bytes += read_bytes;
-    if (session->waiting_bytes > WAITING_BYTES_MAX)
-        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "too many bytes wait on this connection");
-}
-
-/* ---- what all connections may hold ----------------------------------------------------------- */
-
-static void unfinished_unlink(struct grpc_call_state *state)
-{
-    struct grpc_server *server = state->call.session->server;
-
-    if (!state->is_unfinished)
-        return;
-    state->is_unfinished = false;
-    server->unfinished_bytes -= state->counted_bytes;
-    state->counted_bytes = 0;
-    DL_DELETE2(server->unfinished, state, unfinished_prev, unfinished_next);
-}
-
-static size_t unfinished_bytes(const struct grpc_call_state *state)
-{
-    size_t size_bytes = state->reader.is_taken ? 0 : state->reader.capacity;
-
-    if (state->is_finished)
-        return 0;
-    if (state->is_dispatched)
-        return size_bytes;
-    return size_bytes + BEGUN_BYTES + state->header_bytes + arena_held_bytes(&state->arena) +
-           (state->owned != NULL ? state->message.size_bytes : 0);
-}
-
-/* What the call holds has changed. Sheds the oldest unfinished requests when all hold too much: it
- * may be this one. */
-static void admit_count(struct grpc_call_state *state)
-{
-    struct grpc_server *server = state->call.session->server;
-    size_t size_bytes = unfinished_bytes(state);
-
-    if (size_bytes == 0) {
-        unfinished_unlink(state);
-        return;
-    }
-    if (!state->is_unfinished) {
-        state->is_unfinished = true;
-        DL_APPEND2(server->unfinished, state, unfinished_prev, unfinished_next);
-    }
-    server->unfinished_bytes += size_bytes - state->counted_bytes;
-    state->counted_bytes = size_bytes;
-    while (server->unfinished_bytes > server->options.bytes_max / UNFINISHED_SHARE) {
-        struct grpc_call_state *oldest = server->unfinished;
-
-        grpc_session_shed(oldest->call.session, "an unfinished request", server->unfinished_bytes);
-        unfinished_unlink(oldest);
-        state_fail(oldest, GRPC_RESOURCE_EXHAUSTED,
-            "this node holds too many unfinished requests: send it again");
-        if (!oldest->is_dispatched)
-            state_empty(server, oldest); /* its answer may wait for a reader */
-    }
-}
-
-/* It was answered; it is over when the answer has left. */
-static void admit_answered(struct grpc_call_state *state)
-{
-    struct grpc_session *session = state->call.session;
-
-    session->server->hold_bytes -= state->hold_bytes;
-    state->hold_bytes = 0;
-    if (session->is_cut || state->answered_bytes > 0)
-        return;
-    state->answered_bytes = CALL_BYTES + state->header_bytes + state->message.size_bytes;
-    session->answered_bytes += state->answered_bytes;
-}
-
-/* The request is whole and goes to its handler. False: handlers hold too much. */
-static bool admit_hold(struct grpc_call_state *state)
-{
-    struct grpc_session *session = state->call.session;
-    struct grpc_server *server = session->server;
-    size_t size_bytes = state->message.size_bytes + state->header_bytes;
-
-    if (server->hold_bytes + size_bytes > server->options.bytes_max) {
-        grpc_session_shed(session, "a request", server->hold_bytes);
-        return false;
-    }
-    state->hold_bytes = size_bytes;
-    server->hold_bytes += size_bytes;
-    return true;
-}
-
-static void admit_close(struct grpc_call_state *state)
-{
-    struct grpc_session *session = state->call.session;
-    struct grpc_server *server = session->server;
-
-    unfinished_unlink(state);
-    server->hold_bytes -= state->hold_bytes;
-    state->hold_bytes = 0;
-    if (!session->is_cut)
-        session->answered_bytes -= state->answered_bytes;
-    state->answered_bytes = 0;
-    admit_release(state);
 }
 
 /* ---- answers --------------------------------------------------------------------------------- */
@@ -316,7 +127,7 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *t
     state->is_finished = true;
     answer_status(state->call.session->h2, state->stream, !state->is_headed, code, text, NULL);
     state->is_headed = true;
-    admit_answered(state);
+    grpc_admit_answered(state);
     grpc_session_flush_later(call->session);
 }
 
@@ -412,8 +223,7 @@ static void state_tell_end(struct grpc_call_state *state, enum status reason)
         state->call.on_end(&state->call, reason);
 }
 
-/* A refusal of ours: the handler, if it knows the call, hears INVALID. */
-static void state_fail(struct grpc_call_state *state, enum grpc_code code, const char *text)
+void grpc_call_fail(struct grpc_call_state *state, enum grpc_code code, const char *text)
 {
     state->end_reason = STATUS_INVALID;
     grpc_call_finish(&state->call, code, text);
@@ -449,11 +259,11 @@ static void state_dispatch(struct grpc_call_state *state)
     const struct grpc_method *method = state->call.method;
 
     if (!state->has_message) {
-        state_fail(state, GRPC_INTERNAL, "the request ended without a message");
+        grpc_call_fail(state, GRPC_INTERNAL, "the request ended without a message");
         return;
     }
-    if (!admit_hold(state)) {
-        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "this node holds too many requests: again");
+    if (!grpc_admit_hold(state)) {
+        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "this node holds too many requests: again");
         return;
     }
     state->is_dispatched = true;
@@ -485,7 +295,7 @@ bool grpc_call_keep(struct grpc_call *call, struct bytes *message)
 static void state_keep(struct grpc_call_state *state, struct bytes message)
 {
     if (state->has_message) {
-        state_fail(state, GRPC_INTERNAL, "more than one message in a call that takes one");
+        grpc_call_fail(state, GRPC_INTERNAL, "more than one message in a call that takes one");
         return;
     }
     state->has_message = true;
@@ -501,7 +311,7 @@ static void state_keep(struct grpc_call_state *state, struct bytes message)
     }
     state->message = arena_copy(&state->arena, message);
     if (state->message.base == NULL)
-        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the message");
+        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the message");
 }
 
 static void state_take_message(struct grpc_call_state *state, struct bytes message)
@@ -521,24 +331,24 @@ static void state_take_compressed(struct grpc_call_state *state, struct bytes me
     size_t inflated_bytes;
 
     if (!state->is_gzip) {
-        state_fail(state, GRPC_INTERNAL, "a compressed message without grpc-encoding");
+        grpc_call_fail(state, GRPC_INTERNAL, "a compressed message without grpc-encoding");
         return;
     }
     enum status status = grpc_gunzip(
         server->mem, message, server->options.message_bytes_max, &inflated, &inflated_bytes);
     if (status == STATUS_TOO_LARGE || status == STATUS_OVERLOAD) {
-        state_fail(state, GRPC_RESOURCE_EXHAUSTED,
+        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED,
             "the message is too large once decompressed (limit 16 MiB, 100 times)");
         return;
     }
     if (status != STATUS_OK) {
-        state_fail(state, GRPC_INTERNAL, "the message is not gzip");
+        grpc_call_fail(state, GRPC_INTERNAL, "the message is not gzip");
         return;
     }
     ASSERT(state->owned == NULL || state->has_message);
     mem_free(server->mem, state->owned);
     state->owned = inflated;
-    admit_charge(state, inflated_bytes);
+    grpc_admit_charge(state, inflated_bytes);
     state_take_message(state, bytes_make(inflated, inflated_bytes));
 }
 
@@ -549,11 +359,11 @@ static void state_refuse_message(struct grpc_call_state *state, enum status stat
     if (status == STATUS_TOO_LARGE) {
         (void)text_format(text, sizeof(text), "a message of %zu bytes is above the limit of %zu",
             state->reader.declared_bytes, state->call.session->server->options.message_bytes_max);
-        state_fail(state, GRPC_RESOURCE_EXHAUSTED, text);
+        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, text);
     } else if (status == STATUS_OVERLOAD) {
-        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the message");
+        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the message");
     } else {
-        state_fail(state, GRPC_INTERNAL, "a message begins with an unknown flag");
+        grpc_call_fail(state, GRPC_INTERNAL, "a message begins with an unknown flag");
     }
 }
 
@@ -566,7 +376,7 @@ static void state_half_close(struct grpc_call_state *state)
         (void)text_format(text, sizeof(text),
             "the request ended inside a message (its prefix says %zu bytes)",
             state->reader.declared_bytes);
-        state_fail(state, GRPC_INTERNAL, text);
+        grpc_call_fail(state, GRPC_INTERNAL, text);
     } else if (method->kind != GRPC_BIDI) {
         state_dispatch(state);
     } else if (method->on_half_close != NULL) {
@@ -583,14 +393,13 @@ static void state_message_done(struct grpc_call_state *state)
         return;
     mem_free(state->call.session->server->mem, state->owned);
     state->owned = NULL;
-    admit_release(state);
+    grpc_admit_release(state);
 }
 
 static void call_on_body(
-    struct h2 *h2, struct h2_stream *stream, struct bytes data, bool is_end, void *context)
+    struct h2 *h2, struct h2_stream *stream, struct bytes data, bool is_end, UNUSED void *context)
 {
     struct grpc_call_state *state = (struct grpc_call_state *)h2_stream_context(stream);
-    struct grpc_session *session = (struct grpc_session *)context;
     size_t read_bytes = data.size_bytes;
 
     if (state == NULL) {
@@ -609,11 +418,7 @@ static void call_on_body(
             break;
         }
         state->is_last = is_end && data.size_bytes == 0;
-        session_unlink_waiting(session, state); /* it is whole, so it is here */
-        if (state->charged_bytes == 0)
-            admit_charge(state, message.size_bytes);
-        h2_consume(h2, stream, state->unread_bytes);
-        state->unread_bytes = 0;
+        grpc_admit_whole(state, message.size_bytes);
         if (is_compressed)
             state_take_compressed(state, message);
         else
@@ -623,10 +428,10 @@ static void call_on_body(
     if (state->is_finished)
         h2_consume(h2, stream, read_bytes);
     else
-        admit_more(state, read_bytes);
+        grpc_admit_more(state, read_bytes);
     if (is_end && !state->is_finished)
         state_half_close(state);
-    admit_count(state);
+    grpc_admit_count(state);
 }
 
 /* ---- begin and end -------------------------------------------------------------------------- */
@@ -747,12 +552,12 @@ static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
     state->metadata = grpc_metadata_take(
         server->mem, &session->metadata, request.metadata, server->options.metadata_count);
     if (state->metadata == NULL) {
-        state_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the headers");
+        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "no memory for the headers");
         return;
     }
     state->header_bytes = state->metadata->size_bytes;
     if (state_set_deadline(state, request.timeout) != STATUS_OK) {
-        state_fail(state, GRPC_INVALID_ARGUMENT, "grpc-timeout: 1 to 8 digits and a unit");
+        grpc_call_fail(state, GRPC_INVALID_ARGUMENT, "grpc-timeout: 1 to 8 digits and a unit");
         return;
     }
     if (method->kind == GRPC_BIDI) {
@@ -763,7 +568,7 @@ static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
     }
     if (is_end && !state->is_finished)
         state_half_close(state);
-    admit_count(state);
+    grpc_admit_count(state);
 }
 
 static void call_on_end(
@@ -785,7 +590,7 @@ static void call_on_end(
     grpc_reader_deinit(&state->reader);
     mem_free(server->mem, state->owned);
     grpc_metadata_drop(server->mem, state->metadata);
-    admit_close(state);
+    grpc_admit_close(state);
     state_release(server, state);
 }
 

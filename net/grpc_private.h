@@ -1,5 +1,5 @@
-/* What the two files of the gRPC server share: grpc_server.c (connections) and grpc_call.c (calls).
- *
+/* What the files of the gRPC server share: grpc_server.c (connections), grpc_call.c (calls) and
+ * grpc_admit.c (their memory). *
  * A call's object lives from its request headers until its stream's end was delivered; the handler
  * is told the end earlier when the deadline passes, and then only the wire is waited for. */
 #pragma once
@@ -10,6 +10,7 @@
 #include "net/h2.h"
 
 #define GRPC_BACKLOG_BYTES MIB(4) /* above it no call of the session is writable */
+#define GRPC_NARROW_NS     1000000000u /* after a message had to wait, windows stay narrow so long */
 
 /* The object behind a struct grpc_call. */
 struct grpc_call_state {
@@ -26,6 +27,7 @@ struct grpc_call_state {
     uint8_t *owned;       /* what `message` may point into, if not into the arena */
     size_t header_bytes;
     size_t charged_bytes;   /* of the session's budget */
+    size_t coming_bytes;    /* of these, while its message is not whole */
     size_t counted_bytes;   /* of the server's: while it is not whole */
     size_t hold_bytes;      /* of the server's: the handler has it */
     size_t answered_bytes;  /* of the server's: it is answered and not over */
@@ -59,7 +61,9 @@ struct grpc_session {
     uint64_t ping;                 /* the newest that was sent */
     uint32_t call_count;
     size_t held_bytes;    /* charged to calls */
+    size_t coming_bytes;  /* of these, for messages that are not whole */
     size_t waiting_bytes; /* unread, of those that wait */
+    uint64_t waited_ns;   /* when the last one began to */
     size_t backlog_bytes; /* as of the last flush */
     size_t answered_bytes;    /* of its calls that are answered and not over */
     size_t untaken_bytes;     /* the same as of the last flush: what the server counts */
@@ -74,6 +78,7 @@ struct grpc_session {
     bool is_flush_due; /* flush_req is in flight */
     bool is_feeding;
     bool is_above; /* GRPC_BACKLOG_BYTES */
+    bool is_narrow; /* h2_narrow() */
     bool is_closing;
     bool is_secure, is_loopback;
     char peer[ENV_HOST_BYTES_MAX + 16];
@@ -105,6 +110,27 @@ struct grpc_server {
 extern const struct h2_handlers grpc_call_handlers;
 /* Tells the handler, if it waits to write and may. */
 void grpc_call_drain(struct grpc_call_state *state);
+/* A refusal of ours: the handler, if it knows the call, hears INVALID. */
+void grpc_call_fail(struct grpc_call_state *state, enum grpc_code code, const char *text);
+/* Its headers and message are not wanted any more. */
+void grpc_call_empty(struct grpc_server *server, struct grpc_call_state *state);
+
+/* Bytes that come on (`read_bytes` of them just now) for a message that is not whole: may its
+ * connection hold all of it? */
+void grpc_admit_more(struct grpc_call_state *state, size_t read_bytes);
+/* The message is whole, so it is here, whether it was admitted or not. */
+void grpc_admit_whole(struct grpc_call_state *state, size_t size_bytes);
+void grpc_admit_charge(struct grpc_call_state *state, size_t size_bytes);
+/* The message was handled. */
+void grpc_admit_release(struct grpc_call_state *state);
+/* What the call holds has changed. Sheds the oldest unfinished requests when all hold too much: it
+ * may be this one. */
+void grpc_admit_count(struct grpc_call_state *state);
+/* The request is whole and goes to its handler. False: handlers hold too much. */
+bool grpc_admit_hold(struct grpc_call_state *state);
+/* It was answered; it is over when the answer has left. */
+void grpc_admit_answered(struct grpc_call_state *state);
+void grpc_admit_close(struct grpc_call_state *state);
 
 /* Output was queued: it leaves after the feed that is running, or at the end of the turn. */
 void grpc_session_flush_later(struct grpc_session *session);

@@ -39,6 +39,7 @@ struct h2_stream *h2_stream_open(struct h2 *h2, uint32_t id)
     struct h2_stream *stream = (struct h2_stream *)mem_alloc(h2->mem, sizeof(*stream));
 
     stream->id = id;
+    stream->opened_ns = env_turn_ns(h2->options.env);
     stream->window_bytes = h2->peer_window_bytes;
     stream->length_bytes = H2_NO_LENGTH;
     h2->slots = (struct h2_slot *)h2_grow(
@@ -346,7 +347,7 @@ bool h2_is_done(const struct h2 *h2)
 
 static void goaway_last(struct h2 *h2)
 {
-    h2->is_last = h2->is_refusing = true;
+    h2->is_last = true;
     h2_write_goaway(h2, h2->accepted_id, H2_NO_ERROR, "");
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/env.h"
 
+#define H2_NARROW_BYTES          4096u
 #define H2_STREAM_QUEUE_BYTES    (1024 * 1024)
 #define H2_HEADER_LIST_BYTES_MAX 16384
 #define H2_NEVER                 UINT64_MAX
@@ -87,6 +88,9 @@ void h2_reset(struct h2 *h2, struct h2_stream *stream); /* RST_STREAM CANCEL */
 void h2_blame(struct h2 *h2);
 size_t h2_queued_bytes(const struct h2_stream *stream);
 void h2_consume(struct h2 *h2, struct h2_stream *stream, size_t size_bytes);
+/* While it is narrow, a stream whose bytes are not consumed may bring H2_NARROW_BYTES, as soon as the
+ * peer knows. The others go on after a round trip. */
+void h2_narrow(struct h2 *h2, bool is_narrow);
 /* Client: opens a stream. NULL: limit reached or session dead. */
 struct h2_stream *h2_request(
     struct h2 *h2, const struct h2_header *headers, unsigned header_count, bool is_end);

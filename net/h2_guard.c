@@ -5,18 +5,21 @@
 #include "net/h2_frame.h"
 
 /* gRPC clients measure the round trip by a PING for each piece of data they get, and open both
- * windows for it: these follow what we send. */
+ * windows for it. Netty resets a call at its deadline, and again for each frame that comes for it.
+ * These follow what we send. */
 static const struct {
-    uint32_t burst, per_second, earned; /* earned: for each frame that we send */
+    uint32_t burst, per_second;
+    uint32_t earned, earned_max; /* for each frame that we send; up to this level */
     const char *reason;
 } limits[H2_GUARD_KINDS] = {
-    [H2_GUARD_RESET] = { 100, 20, 0, "too many streams were reset" },
-    [H2_GUARD_PING] = { 100, 10, 1, "too many PING frames" },
-    [H2_GUARD_SETTINGS] = { 50, 5, 0, "too many SETTINGS frames" },
-    [H2_GUARD_PRIORITY] = { 100, 20, 0, "too many PRIORITY or unknown frames" },
-    [H2_GUARD_WINDOW] = { 1000, 200, 2, "too many WINDOW_UPDATE frames" },
-    [H2_GUARD_EMPTY] = { 100, 20, 0, "too many empty DATA frames" },
-    [H2_GUARD_REFUSED] = { 100, 20, 0, "too many requests without good credentials" },
+    [H2_GUARD_RESET] = { 100, 20, 0, 0, "too many streams were reset" },
+    [H2_GUARD_LATE_RESET] = { 100, 20, 2, 16384, "too many streams were reset" },
+    [H2_GUARD_PING] = { 100, 10, 1, 100, "too many PING frames" },
+    [H2_GUARD_SETTINGS] = { 50, 5, 0, 0, "too many SETTINGS frames" },
+    [H2_GUARD_PRIORITY] = { 100, 20, 0, 0, "too many PRIORITY or unknown frames" },
+    [H2_GUARD_WINDOW] = { 1000, 200, 2, 1000, "too many WINDOW_UPDATE frames" },
+    [H2_GUARD_EMPTY] = { 100, 20, 0, 0, "too many empty DATA frames" },
+    [H2_GUARD_REFUSED] = { 100, 20, 0, 0, "too many requests without good credentials" },
 };
 
 void h2_guard_init(struct h2_guard *guard, bool is_client, uint64_t now_ns)
@@ -36,15 +39,24 @@ static enum status guard_stop(struct h2_guard *guard, const char *reason)
     return STATUS_OVERLOAD;
 }
 
+/* With what was earned since the last charge. */
+static uint64_t guard_earned_level(struct h2_guard *guard, enum h2_guard_kind kind)
+{
+    uint64_t level = guard->buckets[kind].level_milli, most = limits[kind].earned_max;
+    uint64_t count = u64_min(most, guard->sent_count - guard->buckets[kind].sent_count);
+
+    guard->buckets[kind].sent_count = guard->sent_count;
+    return u64_max(level, u64_min(most * 1000, level + count * limits[kind].earned * 1000));
+}
+
 enum status h2_guard_charge(struct h2_guard *guard, enum h2_guard_kind kind, uint64_t now_ns)
 {
     ASSERT(kind < H2_GUARD_KINDS);
-    if (kind == H2_GUARD_RESET && guard->is_client)
+    if ((kind == H2_GUARD_RESET || kind == H2_GUARD_LATE_RESET) && guard->is_client)
         return STATUS_OK; /* a server may refuse what it likes: we asked */
     uint64_t full = (uint64_t)limits[kind].burst * 1000;
     uint64_t passed_us = (now_ns - guard->buckets[kind].at_ns) / 1000;
-    uint64_t level = guard->buckets[kind].level_milli;
-
+    uint64_t level = guard_earned_level(guard, kind);
     uint64_t gained = full; /* after burst / per_second seconds; before that the product is small */
 
     if (passed_us / 1000 < full / limits[kind].per_second)
@@ -57,18 +69,6 @@ enum status h2_guard_charge(struct h2_guard *guard, enum h2_guard_kind kind, uin
         return guard_stop(guard, limits[kind].reason);
     guard->buckets[kind].level_milli = level - 1000;
     return STATUS_OK;
-}
-
-static void guard_earn_one(struct h2_guard *guard, enum h2_guard_kind kind)
-{
-    guard->buckets[kind].level_milli = u64_min((uint64_t)limits[kind].burst * 1000,
-        guard->buckets[kind].level_milli + (uint64_t)limits[kind].earned * 1000);
-}
-
-void h2_guard_earn(struct h2_guard *guard)
-{
-    guard_earn_one(guard, H2_GUARD_PING);
-    guard_earn_one(guard, H2_GUARD_WINDOW);
 }
 
 void h2_guard_earn_reset(struct h2_guard *guard)
@@ -124,7 +124,7 @@ static enum status guard_frame(struct h2_guard *guard, uint64_t now_ns)
     case H2_CONTINUATION:
         return guard_block_continue(guard, flags, size_bytes);
     case H2_RST_STREAM:
-        return h2_guard_charge(guard, H2_GUARD_RESET, now_ns);
+        return STATUS_OK;
     case H2_SETTINGS:
         return h2_guard_charge(guard, H2_GUARD_SETTINGS, now_ns);
     case H2_PING:

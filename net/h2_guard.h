@@ -6,7 +6,8 @@
  *    complete within 5 s; so is the connection's first SETTINGS.
  *  - Resets, PING, SETTINGS, PRIORITY (and frames of unknown type), WINDOW_UPDATE and empty DATA
  *    have a bucket each. What we send earns the peer some of them back: clients probe the round
- *    trip and open windows in answer to our frames. */
+ *    trip and open windows in answer to our frames. The reader charges resets: it knows their
+ *    streams. */
 #pragma once
 
 #include "base/bytes.h"
@@ -16,10 +17,12 @@
 #define H2_GUARD_BLOCK_BYTES_MAX   16384
 #define H2_GUARD_BLOCK_NS_MAX      5000000000u
 #define H2_GUARD_RESETS_MAX        1024
+#define H2_GUARD_YOUNG_NS          1000000000u /* to reset an older stream is free: a deadline */
 #define H2_GUARD_NEVER             UINT64_MAX
 
 enum h2_guard_kind {
-    H2_GUARD_RESET, /* RST_STREAM received, and each that the peer made us send */
+    H2_GUARD_RESET,      /* of a young stream by the peer, and each that the peer made us send */
+    H2_GUARD_LATE_RESET, /* of a stream that is not open */
     H2_GUARD_PING,
     H2_GUARD_SETTINGS,
     H2_GUARD_PRIORITY,
@@ -44,9 +47,11 @@ struct h2_guard {
     uint32_t payload_left_bytes;
     uint32_t block_bytes;
     uint64_t since_ns; /* of the open block, or of the connection until it is settled */
+    uint64_t sent_count; /* frames of ours */
     struct {
         uint64_t level_milli;
         uint64_t at_ns;
+        uint64_t sent_count; /* the guard's, then */
     } buckets[H2_GUARD_KINDS];
 };
 
@@ -58,7 +63,11 @@ MUST_USE enum status h2_guard_step(struct h2_guard *guard, struct bytes data, ui
 MUST_USE enum status h2_guard_charge(
     struct h2_guard *guard, enum h2_guard_kind kind, uint64_t now_ns);
 /* We sent a HEADERS or DATA frame. */
-void h2_guard_earn(struct h2_guard *guard);
+static inline void h2_guard_earn(struct h2_guard *guard)
+{
+    guard->sent_count++;
+}
+
 /* We answered a request to its end: whoever does work may cancel much at once (calls in flight
  * share a deadline, a consumer leaves with its polls), up to H2_GUARD_RESETS_MAX. */
 void h2_guard_earn_reset(struct h2_guard *guard);

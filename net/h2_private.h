@@ -1,5 +1,6 @@
 /* What the files of one HTTP/2 session share. h2.c: its streams and their events; h2_read.c: frames
- * that come; h2_write.c: frames that go; h2_fields.c: header blocks, by nghttp2's HPACK. */
+ * that come; h2_write.c: frames that go; h2_fields.c: header blocks, by nghttp2's HPACK;
+ * h2_window.c: what the peer may send. */
 #pragma once
 
 #include "net/h2.h"
@@ -44,12 +45,14 @@ struct h2_stream {
     bool is_end_sent;     /* END_STREAM was taken */
     bool is_reset;        /* by us */
     bool is_peer_reset;
+    bool is_widened;              /* it got what a narrow window lacks */
     bool is_closed;               /* its END is recorded */
     bool is_above;                /* H2_STREAM_QUEUE_BYTES */
     uint32_t peer_error;          /* of its RST_STREAM */
     uint32_t received_bytes;      /* that no WINDOW_UPDATE has given back */
     uint32_t consumed_bytes;      /* of those */
     int64_t window_bytes;         /* that we may send; SETTINGS can make it negative */
+    uint64_t opened_ns;
     uint64_t length_bytes;        /* of content-length that have not come, or H2_NO_LENGTH */
     struct h2_chunk *head, *tail; /* the body that is queued */
     struct h2_chunk *reserved;    /* between h2_reserve() and h2_commit() */
@@ -108,8 +111,8 @@ struct h2 {
     bool is_drained;  /* the last h2_take() had nothing */
     bool is_broken;   /* nothing goes out either */
     bool is_going;    /* h2_goaway() */
-    bool is_last;     /* a GOAWAY, of either side, allows no more streams */
-    bool is_refusing; /* ours: a client's own does not forbid it to ask */
+    bool is_last;     /* a GOAWAY of the server allows no more streams */
+    bool is_narrow;   /* h2_narrow() */
     bool is_delivering;
 
     struct h2_event *events;

@@ -73,6 +73,8 @@ static void data_begin(struct h2 *h2)
         h2_write_window(h2, 0, reader->received_bytes);
         reader->received_bytes = 0;
     }
+    if (stream != NULL && stream->is_widened)
+        window_bytes *= 2; /* if the others are wide again */
     if (!reader->is_acknowledged)
         window_bytes = u32_max(window_bytes, H2_WINDOW_BYTES);
     if (stream == NULL ? !may_be_late(h2, frame.id) : stream->is_remote_ended)
@@ -151,7 +153,7 @@ static size_t data_read(struct h2 *h2, struct bytes data)
 static struct h2_stream *stream_accept(struct h2 *h2, uint32_t id)
 {
     h2->last_id = id;
-    if (h2->is_refusing) {
+    if (h2->is_last) {
         h2->reset_id = id;
         return NULL;
     }
@@ -279,6 +281,10 @@ static void on_reset(struct h2 *h2, uint32_t id, uint32_t error)
 {
     struct h2_stream *stream = h2_stream_find(h2, id);
 
+    if (stream == NULL)
+        h2_charge(h2, H2_GUARD_LATE_RESET);
+    else if (env_turn_ns(h2->options.env) < stream->opened_ns + H2_GUARD_YOUNG_NS)
+        h2_charge(h2, H2_GUARD_RESET);
     /* gRPC's C core resets a call that is cancelled before its HEADERS have left. */
     if (!h2->options.is_client && h2->last_id != 0 && id > h2->last_id && id % 2 == 1)
         return;
@@ -366,11 +372,13 @@ static void on_ping(struct h2 *h2, struct h2_frame frame, struct bytes payload)
         h2->answered_ping = u64_max(h2->answered_ping, number);
 }
 
+/* A client's forbids it nothing: Java says it first, and then opens the streams that had to wait. */
 static void on_goaway(struct h2 *h2, uint32_t last_id)
 {
+    if (!h2->options.is_client)
+        return;
     h2->is_last = true;
-    while (
-        h2->options.is_client && h2->slot_count > 0 && h2->slots[h2->slot_count - 1].id > last_id)
+    while (h2->slot_count > 0 && h2->slots[h2->slot_count - 1].id > last_id)
         h2_stream_close(h2, h2->slots[h2->slot_count - 1].stream, H2_REFUSED_STREAM);
 }
 
@@ -523,17 +531,4 @@ void h2_read(struct h2 *h2, struct bytes data)
         struct bytes rest = bytes_make(data.base + at, data.size_bytes - at);
         at += reader->frame.type == H2_DATA ? data_read(h2, rest) : payload_read(h2, rest);
     }
-}
-
-void h2_consume(struct h2 *h2, struct h2_stream *stream, size_t size_bytes)
-{
-    if (stream->is_closed || stream->is_remote_ended || stream->is_reset)
-        return;
-    stream->consumed_bytes =
-        (uint32_t)u64_min(stream->consumed_bytes + size_bytes, stream->received_bytes);
-    if (stream->consumed_bytes == 0 || stream->consumed_bytes < h2->options.window_bytes / 2)
-        return;
-    h2_write_window(h2, stream->id, stream->consumed_bytes);
-    stream->received_bytes -= stream->consumed_bytes;
-    stream->consumed_bytes = 0;
 }

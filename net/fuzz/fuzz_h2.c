@@ -45,6 +45,8 @@ static void on_body(
     ASSERT(h2_stream_context(stream) == context);
     if (data.size_bytes % 3 != 0)
         h2_consume(h2, stream, data.size_bytes);
+    if (data.size_bytes > 0 && data.base[0] >= 0xF0)
+        h2_narrow(h2, data.base[0] % 2 == 0);
     h2_fixture_send(h2, stream, data);
     if (is_end || data.size_bytes % 11 == 1)
         h2_end(h2, stream, ok_trailers, 1);

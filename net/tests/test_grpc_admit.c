@@ -90,6 +90,47 @@ NET_SCENARIO(grpc_unfinished_requests_are_shed)
     crowd_close(&crowd);
 }
 
+/* Clients interleave the bodies that they have queued, so all of them are unfinished together. */
+NET_SCENARIO(grpc_a_burst_of_large_messages_takes_turns)
+{
+    static const struct {
+        unsigned count, size_bytes;
+    } bursts[] = { { 8, 3000000 }, { 24, 1000000 }, { 400, 64000 }, { 8, 3000000 } };
+    static uint8_t big[3000000];
+    static struct asked a[400];
+    struct grpc_fixture g;
+    struct asked chat;
+
+    grpc_fixture_open(&g, fixture, &(const struct grpc_fixture_options){ .bytes_max = MIB(80) });
+    grpc_fixture_ask(&g, &chat, "Chat", bytes_make(big, 100000), true, 0);
+    grpc_fixture_call(&g, &a[0], "Mark", BYTES_NONE, 60000);
+    for (unsigned n = 0; n < ARRAY_COUNT(bursts); n++) {
+        for (unsigned i = 0; i < bursts[n].count; i++)
+            grpc_fixture_ask(
+                &g, &a[i], "Mark", bytes_make(big, bursts[n].size_bytes), false, 60000);
+        grpc_client_send(chat.call, bytes_make(big, 100000)); /* an old stream goes on */
+        for (unsigned i = 0; i < bursts[n].count; i++) {
+            fixture_run(fixture, &a[i].is_done);
+            cr_assert_eq(a[i].code, GRPC_OK, "burst %u: %s", n, a[i].text);
+        }
+    }
+    grpc_client_half_close(chat.call);
+    fixture_run(fixture, &chat.is_done);
+    cr_assert_eq(chat.code, GRPC_OK, "%s", chat.text);
+    cr_assert_geq(chat.message_bytes, 100000 * (1 + ARRAY_COUNT(bursts)));
+
+    /* Later a large message need not wait for its window. */
+    cr_assert(g.server->sessions->is_narrow);
+    while (env_now_ns(fixture->env) <= g.server->sessions->waited_ns + GRPC_NARROW_NS)
+        fixture_pause(fixture);
+    for (unsigned i = 0; i < 2; i++) {
+        grpc_fixture_call(&g, &a[0], "Mark", bytes_make(big, sizeof(big)), 60000);
+        cr_assert_eq(a[0].code, GRPC_OK, "%s", a[0].text);
+        cr_assert_not(g.server->sessions->is_narrow);
+    }
+    grpc_fixture_close(&g);
+}
+
 /* Long headers, and messages that are whole but do not end: the same. */
 NET_SCENARIO(grpc_headers_and_open_ends_are_shed)
 {

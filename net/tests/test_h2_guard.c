@@ -50,7 +50,6 @@ struct flood {
 };
 
 static const struct flood floods[] = {
-    { "reset", 3, 0, 4, 100 },
     { "ping", 6, 0, 8, 100 },
     { "settings", 4, 0, 0, 49 }, /* the first one counts */
     { "priority", 2, 0, 5, 100 },
