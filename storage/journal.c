@@ -365,8 +365,10 @@ static void journal_on_written(struct env_req *req)
     if (was_footer)
         journal_switch(journal);
     items_finish(journal, &journal->inflight, STATUS_OK); /* durable before answered */
-    if (!journal->needs_table) /* the current volume's table is durable */
+    if (!journal->needs_table) { /* the current volume's table is durable */
+        journal->current->is_suspect = false;
         volumes_collect(journal->volumes);
+    }
     journal_step(journal);
 }
 

@@ -127,8 +127,8 @@ void journal_submit(struct journal *journal, struct journal_item *item);
 /* Makes what is kept back for a full disk, while there is space, or makes space for it; one at a
  * time. */
 void journal_keep_back(struct journal *journal, uint64_t free_bytes);
-/* Gives an empty volume whose beginning is destroyed a new one, so that no later boot takes it for a
- * loss; one at a time. Only when what the last boot made of it is durable. */
+/* Gives an empty volume whose beginning is destroyed a new one, so that no later boot takes it for
+ * a loss; one at a time. */
 void journal_renew_suspect(struct journal *journal);
 /* Space was looked at: what waits for it tries again. */
 void journal_retry_space(struct journal *journal);

@@ -238,8 +238,7 @@ static void segment_store_on_space(struct env_req *req)
         store->volumes.is_reserve_gone =
             free_bytes < VOLUMES_KEPT_BACK * store->options.first_volume_bytes;
         journal_retry_space(&store->journal);
-        if (store->state == SEGMENT_STORE_SERVING)
-            journal_renew_suspect(&store->journal);
+        journal_renew_suspect(&store->journal);
         journal_keep_back(&store->journal, free_bytes);
         volumes_return_idle(&store->volumes, store->options.volume_idle_ms * 1000000u);
     }
@@ -303,6 +302,7 @@ static void segment_store_on_started(struct journal_item *item)
         (void)text_format(store->error, sizeof(store->error),
             "the journal in %s cannot be written: %s", store->volumes.dir,
             status_text(item->status));
+    store->volumes.is_boot_durable = item->status == STATUS_OK;
     segment_store_report(store, item->status);
 }
 

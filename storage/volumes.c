@@ -217,7 +217,8 @@ void volumes_collect(struct volumes *volumes)
 
     DL_FOREACH_SAFE2(volumes->set.empties, volume, next, group_next)
     {
-        if (volume == volumes->set.newest_full && !volume->is_suspect) /* that has no TABLE */
+        /* A suspect one has no TABLE to fall back on. */
+        if (volume->is_suspect ? !volumes->is_boot_durable : volume == volumes->set.newest_full)
             continue;
         volume_set_state(volume, VOLUME_FREE);
         if (volume_is_of_reserve(volume) || (is_low && volumes->set.kept_back_count == 0))
@@ -238,7 +239,7 @@ bool volumes_collect_oldest(struct volumes *volumes, const struct volume *curren
     DL_FOREACH2(volumes->set.empties, volume, group_next)
     {
         /* One without a head may be all that tells of a loss. */
-        if (volume->is_head_read && volume->generation < before &&
+        if (volume->is_head_read && !volume->is_suspect && volume->generation < before &&
             (oldest == NULL || volume->generation < oldest->generation))
             oldest = volume;
     }
@@ -566,7 +567,9 @@ void volumes_prepare_suspect(struct volumes *volumes, volumes_cb done, void *con
 {
     struct volume *volume = suspect_of(volumes->set.kept_back);
 
-    if (volume == NULL && (volume = suspect_of(volumes->set.frees)) == NULL)
+    if (volume == NULL)
+        volume = suspect_of(volumes->set.frees);
+    if (volume == NULL || !volumes->is_boot_durable)
         return;
     volumes->is_to_keep = volume->is_kept_back;
     volumes->is_to_use = false;

@@ -61,6 +61,7 @@ struct volumes {
     uint64_t space_bytes;  /* what new files may take before the reserve begins */
     bool is_reserve_gone;  /* not even the reserve is there */
     bool is_crowded;       /* as many as there may be: told once */
+    bool is_boot_durable;  /* until then a suspect volume may be all that tells of a loss */
     uint64_t filled_bytes; /* counter */
     uint64_t recycled_count, returned_count;
 

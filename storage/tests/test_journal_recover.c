@@ -419,18 +419,38 @@ Test(journal_recover, a_lost_volume_is_told_once)
     }
 }
 
-Test(journal_recover, a_first_volume_of_which_only_the_head_is_left_is_a_loss)
+/* In the journal's first volume, and in a later one on a full disk. The boot that finds it is cut at
+ * each of its writes. */
+Test(journal_recover, a_volume_of_which_only_the_head_is_left_is_a_loss_through_any_cut)
 {
-    struct story story;
+    for (uint64_t seed = 0; seed < 480; seed++) {
+        struct story story;
 
-    begin(&story, 11);
-    append(&story, 3);
-    uint64_t size_bytes = journal_of(&story)->position;
-    cut(&story);
-    make_garbage(&story, PAGE, size_bytes - PAGE);
-    boot(&story);
-    cr_expect(story.fixture.store->table.is_unverified);
-    segment_store_fixture_free(&story.fixture);
+        begin(&story, seed);
+        append(&story, 3);
+        if (seed % 2 == 1) {
+            go_on(&story, append_one);
+            append(&story, 3);
+            cut(&story);
+            rot_first_header(&story); /* the log goes on in a volume that no footer names */
+            boot(&story);
+            append(&story, 1);
+            env_sim_disk_limit(story.fixture.node, story.fixture.store->volumes.set.bytes);
+        }
+        uint64_t size_bytes = journal_of(&story)->position;
+        cut(&story);
+        make_garbage(&story, PAGE, size_bytes - PAGE);
+        cr_assert(segment_store_fixture_recover(&story.fixture));
+        cr_assert(story.fixture.store->table.is_unverified);
+        env_sim_crash_at_disk_op(story.fixture.node, 1 + seed / 2 % 8);
+        segment_store_fixture_start_begin(&story.fixture);
+        segment_store_fixture_pass(&story.fixture, 1000);
+        if (env_sim_node_is_up(story.fixture.node))
+            segment_store_fixture_power_cut(&story.fixture);
+        boot(&story);
+        cr_assert(story.fixture.store->table.is_unverified, "seed %u", (unsigned)seed);
+        segment_store_fixture_free(&story.fixture);
+    }
 }
 
 /* None of this damage hits a block, however much of it there is. */
