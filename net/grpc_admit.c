@@ -2,7 +2,8 @@
  *
  * Of a connection: a message is charged by its declared length while it comes. Clients interleave
  * the bodies that they have queued, so only a few large ones may come at once. One that does not
- * fit waits, unread beyond its stream's window, until others are done. Windows are narrow meanwhile.
+ * fit waits, unread beyond its stream's window, until others are done.
+ * Windows are narrow meanwhile.
  *
  * Of all connections: what counts is what is really here.
  *  - Requests that are not whole yet (headers and the part of the message that came): they stand in

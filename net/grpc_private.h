@@ -10,7 +10,7 @@
 #include "net/h2.h"
 
 #define GRPC_BACKLOG_BYTES MIB(4) /* above it no call of the session is writable */
-#define GRPC_NARROW_NS     1000000000u /* after a message had to wait, windows stay narrow so long */
+#define GRPC_NARROW_NS     1000000000u /* windows stay narrow so long after a wait */
 
 /* The object behind a struct grpc_call. */
 struct grpc_call_state {

@@ -88,8 +88,8 @@ void h2_reset(struct h2 *h2, struct h2_stream *stream); /* RST_STREAM CANCEL */
 void h2_blame(struct h2 *h2);
 size_t h2_queued_bytes(const struct h2_stream *stream);
 void h2_consume(struct h2 *h2, struct h2_stream *stream, size_t size_bytes);
-/* While it is narrow, a stream whose bytes are not consumed may bring H2_NARROW_BYTES, as soon as the
- * peer knows. The others go on after a round trip. */
+/* While it is narrow, a stream whose bytes are not consumed may bring H2_NARROW_BYTES, as soon as
+ * the peer knows. The others go on after a round trip. */
 void h2_narrow(struct h2 *h2, bool is_narrow);
 /* Client: opens a stream. NULL: limit reached or session dead. */
 struct h2_stream *h2_request(

@@ -372,7 +372,7 @@ static void on_ping(struct h2 *h2, struct h2_frame frame, struct bytes payload)
         h2->answered_ping = u64_max(h2->answered_ping, number);
 }
 
-/* A client's forbids it nothing: Java says it first, and then opens the streams that had to wait. */
+/* A client's forbids it nothing: Java says it first, and then opens the streams that wait. */
 static void on_goaway(struct h2 *h2, uint32_t last_id)
 {
     if (!h2->options.is_client)
