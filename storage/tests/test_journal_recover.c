@@ -419,8 +419,8 @@ Test(journal_recover, a_lost_volume_is_told_once)
     }
 }
 
-/* In the journal's first volume, and in a later one on a full disk. The boot that finds it is cut at
- * each of its writes. */
+/* In the journal's first volume, and in a later one on a full disk. The boot that finds it is cut
+ * at each of its writes. */
 Test(journal_recover, a_volume_of_which_only_the_head_is_left_is_a_loss_through_any_cut)
 {
     for (uint64_t seed = 0; seed < 480; seed++) {
