@@ -31,6 +31,13 @@ enum volume_step {
     VOLUME_UNLINKING,
 };
 
+/* What the one that is prepared becomes. */
+enum volume_purpose {
+    VOLUME_TO_USE,  /* a spare */
+    VOLUME_TO_KEEP, /* FREE, and kept back */
+    VOLUME_TO_FREE,
+};
+
 struct volume_options {
     struct env *env;
     const char *dir; /* copied */
@@ -68,8 +75,7 @@ struct volumes {
     /* the one preparation, private */
     struct volume *preparing;
     bool is_new;
-    bool is_to_keep; /* it is to be kept back */
-    bool is_to_use;  /* it is to be a spare */
+    enum volume_purpose purpose;
     bool is_urgent;
     bool is_cancelled;
     uint64_t step_at_ns;
@@ -97,6 +103,8 @@ void volumes_deinit(struct volumes *volumes);
 /* "<dir>/0000002a.vol"; `out` has ENV_PATH_BYTES_MAX. */
 void volumes_path(const struct volumes *volumes, uint32_t number, const char *suffix, char *out);
 struct volume *volumes_add(struct volumes *volumes, uint32_t number);
+/* Its file is closed, and nobody points at it. */
+void volumes_remove(struct volumes *volumes, struct volume *volume);
 struct volume *volumes_by_number(const struct volumes *volumes, uint32_t number);
 struct volume *volumes_find(const struct volumes *volumes, uint32_t number, uint64_t generation);
 static inline struct volume *volumes_spare(const struct volumes *volumes)
@@ -122,6 +130,8 @@ static inline bool volumes_has_reserve(const struct volumes *volumes)
 }
 /* As many are kept as there should be, and all are small. */
 bool volumes_is_reserve_whole(const struct volumes *volumes);
+/* Into the reserve. A small one takes the place of a larger one there. */
+void volumes_keep(struct volume *volume);
 /* A boot: one more of those that hold nothing is of the reserve, the smallest. False: there is
  * none. */
 bool volumes_keep_another(struct volumes *volumes);
