@@ -14,8 +14,7 @@
 #include "base/list.h"
 #include "net/grpc_private.h"
 
-#define COMING_BYTES_MAX                                                                           \
-    MIB(4) /* declared, of a connection's messages that are admitted and not whole */
+#define COMING_BYTES_MAX  MIB(4) /* declared, of admitted messages that are not whole */
 #define WAITING_BYTES_MAX MIB(16) /* that came already, of messages that have to wait */
 #define UNFINISHED_SHARE  4       /* of the budget: a quarter */
 #define CALL_BYTES        12288   /* of all its objects, in all layers */
@@ -66,9 +65,8 @@ static void session_narrow(struct grpc_session *session, bool is_narrow)
 
     if (is_narrow)
         session->waited_ns = now_ns;
-    else if (!session->is_narrow || now_ns < session->waited_ns + GRPC_NARROW_NS)
+    else if (now_ns < session->waited_ns + GRPC_NARROW_NS)
         return; /* each change is a SETTINGS frame, and peers count those */
-    session->is_narrow = is_narrow;
     h2_narrow(session->h2, is_narrow);
 }
 

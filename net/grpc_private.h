@@ -78,7 +78,6 @@ struct grpc_session {
     bool is_flush_due; /* flush_req is in flight */
     bool is_feeding;
     bool is_above; /* GRPC_BACKLOG_BYTES */
-    bool is_narrow; /* h2_narrow() */
     bool is_closing;
     bool is_secure, is_loopback;
     char peer[ENV_HOST_BYTES_MAX + 16];

@@ -5,6 +5,7 @@
 
 #include "base/env_sim/env_sim.h"
 #include "base/list.h"
+#include "net/h2_private.h"
 #include "net/tests/grpc_fixture.h"
 
 #define H(name, value)                                                                             \
@@ -120,13 +121,13 @@ NET_SCENARIO(grpc_a_burst_of_large_messages_takes_turns)
     cr_assert_geq(chat.message_bytes, 100000 * (1 + ARRAY_COUNT(bursts)));
 
     /* Later a large message need not wait for its window. */
-    cr_assert(g.server->sessions->is_narrow);
+    cr_assert(g.server->sessions->h2->is_narrow);
     while (env_now_ns(fixture->env) <= g.server->sessions->waited_ns + GRPC_NARROW_NS)
         fixture_pause(fixture);
     for (unsigned i = 0; i < 2; i++) {
         grpc_fixture_call(&g, &a[0], "Mark", bytes_make(big, sizeof(big)), 60000);
         cr_assert_eq(a[0].code, GRPC_OK, "%s", a[0].text);
-        cr_assert_not(g.server->sessions->is_narrow);
+        cr_assert_not(g.server->sessions->h2->is_narrow);
     }
     grpc_fixture_close(&g);
 }
