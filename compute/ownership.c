@@ -381,6 +381,7 @@ static void ownership_open(struct owned_shard *owned)
             .transaction_open_max = (uint32_t)node->config->transaction_limit,
             .checkpoint_bytes = node->config->checkpoint_bytes /
                                 (cluster_view_is_elastic(node->view) ? ELASTIC_CHECKPOINTS : 1),
+            .index_entries = node->config->index_entries,
             .timer_near_ms = node->config->timer_near_ms,
             .age_segments_max =
                 u32_max(AGE_SEGMENTS / u32_max(cluster_view_shard_count(node->view), 1), 16) },

@@ -66,6 +66,8 @@ static void draw_late(struct sim_options *options)
     options->sleep_ms = prng_chance(&prng, 250) ? prng_between(&prng, 300, 1500) : 0;
     prng_init(&prng, options->seed ^ 0x5ec2e7u);
     options->secrets = prng_chance(&prng, 150);
+    prng_init(&prng, options->seed ^ 0x9a9e5u);
+    options->index_entries = prng_chance(&prng, 400) ? prng_between(&prng, 2, 8) : 0;
 }
 
 /* A wide range by its powers of two, a narrow one evenly. */

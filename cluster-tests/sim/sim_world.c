@@ -156,6 +156,8 @@ static void configure_compute(struct sim_node *node)
     config->linger_max_ms = 1000;
     config->segment_bytes = node->world->options.segment_kib * 1024;
     config->checkpoint_bytes = node->world->options.checkpoint_kib * 1024;
+    if (node->world->options.index_entries != 0)
+        config->index_entries = node->world->options.index_entries;
     config->cache_bytes = node->world->options.cache_kib * 1024;
     config->trouble_ms = node->world->options.trouble_ms;
 }

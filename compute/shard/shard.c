@@ -152,10 +152,14 @@ static void load_next(struct shard *shard)
     }
     if (first == NULL && !shard->has_wanted)
         return;
-    shard->reader.position = first != NULL ? first->load_position : shard->wanted;
-    shard->reader.bytes_max = shard_pace_load_bytes(shard);
-    shard->reader.is_one_block = first != NULL && first->is_one_block;
-    shard->has_wanted &= first != NULL;
+    shard->load_for = first != NULL ? first->load_position : shard->wanted;
+    shard->reader.position = core_find_next_load(&shard->core, shard->load_for);
+    shard->reader.is_one_block = true;
+    if (shard->reader.position == shard->load_for) {
+        shard->reader.bytes_max = shard_pace_load_bytes(shard);
+        shard->reader.is_one_block = first != NULL && first->is_one_block;
+        shard->has_wanted &= first != NULL;
+    }
     shard->reader.is_quiet = !shard_is_told(shard->unreadable_count);
     log_reader_read(&shard->reader);
 }
@@ -582,15 +586,15 @@ void shard_cache_loaded(struct shard *shard, struct log_reader *reader)
     }
 }
 
-/* Steps those that wait for the blocks [position, position + count). All of them leave the list
- * first: the next load is chosen from it. */
-static void step_loading(struct shard *shard, uint64_t position, uint64_t count)
+/* Steps those that wait for the blocks [position, position + count), or for `other`. All of them
+ * leave the list first: the next load is chosen from it. */
+static void step_loading(struct shard *shard, uint64_t position, uint64_t count, uint64_t other)
 {
     struct shard_waiter *waiter, *next, *ready = NULL;
 
     DL_FOREACH_SAFE(shard->waiters[WAITER_LOADING], waiter, next)
     {
-        if (waiter->load_position - position >= count)
+        if (waiter->load_position - position >= count && waiter->load_position != other)
             continue;
         (void)shard_op_leave(waiter);
         DL_APPEND(ready, waiter);
@@ -609,7 +613,7 @@ void shard_on_loaded(struct log_reader *reader)
         shard_cache_loaded(shard, reader);
     else if (reader->status != STATUS_NOT_FOUND || reader->position >= shard->core.state.trim)
         shard_loss_unreadable(shard, reader->position, reader->status);
-    step_loading(shard, reader->position, u64_max(reader->count, 1));
+    step_loading(shard, reader->position, u64_max(reader->count, 1), shard->load_for);
     load_next(shard);
     shard_turn_later(shard);
 }
@@ -624,7 +628,7 @@ static void step_waiting(struct shard *shard)
         fail_all(shard, WAITER_LOADING, STATUS_NOT_OWNER);
         fail_all(shard, WAITER_PARKED, STATUS_NOT_OWNER);
     }
-    step_loading(shard, SHARD_NO_POSITION, 1);
+    step_loading(shard, SHARD_NO_POSITION, 1, SHARD_NO_POSITION);
     DL_FOREACH_SAFE(shard->waiters[WAITER_PARKED], waiter, next)
     {
         if (core_read_pull_is_due(&shard->core, ((struct shard_pull *)shard_op_of(waiter))->work))

@@ -62,9 +62,11 @@ void shard_checkpoint_on_durable(struct shard *shard)
         shard->held = shard->held_next;
         shard->announced_by = log->next_position;
         shard->is_retention_due = true;
-        LOG_EVENT(shard->env, LOG_INFO, "checkpoint.durable", "shard=%llu begin=%llu end=%llu",
+        LOG_EVENT(shard->env, LOG_INFO, "checkpoint.durable",
+            "shard=%llu begin=%llu end=%llu index_pages=%llu",
             (unsigned long long)shard->options.id.value,
-            (unsigned long long)shard->checkpoint_begin, (unsigned long long)shard->checkpoint_end);
+            (unsigned long long)shard->checkpoint_begin, (unsigned long long)shard->checkpoint_end,
+            (unsigned long long)shard->core.paging.page_count);
     }
     if (log->checkpoint != 0 && log->durable > shard->announced_by)
         shard->trim_limit = log->checkpoint - 1; /* a later owner starts there, not before */

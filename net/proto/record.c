@@ -734,6 +734,21 @@ static const struct codec index_codec = {
 static const struct codec resend_codec = { .fields = { FIELD(move.group), FIELD(move.queue),
                                                FIELD(move.offset) } };
 
+static uint8_t pages_write(struct writer *out, const struct record *record)
+{
+    writer_blob(out, record->pages);
+    return RECORD_VERSION;
+}
+
+static enum status pages_read(struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    return reader_blob(in, RECORD_PAGES_BYTES_MAX, &out->pages);
+}
+
+static const struct codec pages_codec = {
+    .fields = { FIELD(time_ms) }, .write = pages_write, .read = pages_read
+};
+
 /* ---- any record ------------------------------------------------------------------------------ */
 
 static const struct {
@@ -791,6 +806,8 @@ size_t record_bytes(const struct record *record)
         return record_message_bytes(&record->message) + RECORD_MOVE_BYTES_MAX;
     if (record->type == RECORD_INDEX)
         return RECORD_SMALL_BYTES_MAX + record->index.filter.size_bytes;
+    if (record->type == RECORD_PAGES)
+        return RECORD_SMALL_BYTES_MAX + record->pages.size_bytes;
     if (record->type == RECORD_CHECKPOINT)
         return RECORD_SMALL_BYTES_MAX + checkpoint->content.size_bytes +
                checkpoint->ids.size_bytes + checkpoint->meter.size_bytes;

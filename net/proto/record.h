@@ -104,6 +104,8 @@
  *               says what a filter is.
  *   RESEND      group queue offset, then a MESSAGE's body
  *               That dead letter of the group is a message of its topic again, in queue_resent().
+ *   PAGES       time content
+ *               Entries of queues' indexes leave the state, and stand here (index_page.h).
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -135,6 +137,7 @@
 #define RECORD_OWNER_BYTES_MAX   (30 + RECORD_OWNER_NAME_BYTES)
 #define RECORD_FILTER_LINE_BYTES 32u
 #define RECORD_FILTER_BYTES_MAX  (512u << 10)
+#define RECORD_PAGES_BYTES_MAX   (64u << 10)
 
 enum record_type {
 #define RECORD(number, NAME, ...) RECORD_##NAME = (number),
@@ -400,6 +403,7 @@ struct record {
         struct record_timer_end timer_end;
         struct record_step step;
         struct record_lite lite;
+        struct bytes pages;
         uint64_t trim_position;
         uint64_t back_ms; /* TIME */
         uint64_t kept_ms; /* AGE; not later than time_ms */

@@ -4,8 +4,8 @@
  *
  * An object in a part, in varints unless said otherwise:
  *   kind:u8 topic queue, and by the kind:
- *   1, a queue  next_offset min_offset created_ms last_time_ms last_position, and its index:
- *               shift:u8 last_raw_bytes count (offset position time)..., as steps
+ *   1, a queue  next_offset min_offset created_ms last_time_ms last_position, and its index
+ *               (queue_index.h)
  *   2, a group  group next count (offset attempt visible_at)..., offsets as steps
  *   3           as 2; each delivery goes on with client:u64 and, unless that is 0, renew_until
  *   4           as 3; behind renew_until comes receive:u64
@@ -20,13 +20,14 @@
 #include "compute/shard/core/shard_state.h"
 
 #define CHECKPOINT_PART_BYTES (256u << 10) /* an object that is larger has a part of its own */
+#define CHECKPOINT_QUEUE_BYTES_MAX (148 + QUEUE_INDEX_LINKED_BYTES_MAX * QUEUE_INDEX_ENTRIES_MAX)
 
-static_assert(20 + 24 * QUEUE_INDEX_ENTRIES_MAX + 128 < RECORD_PART_BYTES_MAX, "a queue fits");
+static_assert(CHECKPOINT_QUEUE_BYTES_MAX < RECORD_PART_BYTES_MAX, "a queue fits");
 static_assert(40 + (CONSUMPTION_ENTRY_BYTES + ORDER_ENTRY_BYTES) * CONSUMPTION_UNACKED_MAX +
                       ORDER_LANE_BYTES * ORDER_LANES_MAX + 128 <
                   RECORD_PART_BYTES_MAX,
     "a group fits");
-static_assert(20 + 24 * QUEUE_INDEX_ENTRIES_MAX + 128 + HALF_SET_BYTES_MAX < RECORD_PART_BYTES_MAX,
+static_assert(CHECKPOINT_QUEUE_BYTES_MAX + HALF_SET_BYTES_MAX < RECORD_PART_BYTES_MAX,
     "a queue of half messages fits");
 
 /* How far the owner is in writing one. */

@@ -25,6 +25,7 @@ struct search {
     struct shard_core *core; /* borrowed */
     struct ask_work *work;   /* borrowed */
     bool is_begun;
+    bool is_past_begin; /* by time: no index page moves it any more */
     struct search_query query;
     struct search_cursor cursor;
     struct search_effort effort;
@@ -163,6 +164,12 @@ static bool matches(const struct search_query *query, const struct record *recor
 
 /* ---- by time --------------------------------------------------------------------------------- */
 
+static bool has_time(const struct search *search, const struct shard_queue *queue)
+{
+    return is_listed(search->query.topic, queue->topic, queue->queue) && queue->index.count > 0 &&
+           queue->last_time_ms >= search->query.from_ms;
+}
+
 static void time_begin(struct search *search)
 {
     const struct shard_state *state = &search->core->state;
@@ -173,8 +180,7 @@ static void time_begin(struct search *search)
     for (uint32_t i = 0; i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
 
-        if (!is_listed(search->query.topic, queue->topic, queue->queue) ||
-            queue->index.count == 0 || queue->last_time_ms < search->query.from_ms)
+        if (!has_time(search, queue))
             continue;
         const struct queue_index_entry *entry =
             queue_index_find_time(&queue->index, search->query.from_ms);
@@ -190,24 +196,57 @@ static void time_begin(struct search *search)
     cursor->mark_count = count <= SEARCH_PLACES_MAX ? count : 0;
 }
 
+static void leap_to(struct search *search, const struct message_spot *spot)
+{
+    struct search_cursor *cursor = &search->cursor;
+
+    if (spot->position > cursor->position) {
+        cursor->position = spot->position;
+        cursor->number = 0;
+    }
+    core_find_want_page(search->core, cursor->position, spot);
+}
+
+/* Index pages may say that the time begins later than the entries in memory do. */
+static void time_leap_to_begin(struct search *search)
+{
+    const struct shard_state *state = &search->core->state;
+    struct message_spot next = { .position = search->cursor.end, .page = SHARD_NO_POSITION };
+
+    if (search->is_past_begin || shard_core_block(search->core, search->cursor.position) != NULL)
+        return;
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        if (!has_time(search, state->queues[i]))
+            continue;
+        struct message_spot spot =
+            core_find_spot_before(search->core, state->queues[i], search->query.from_ms);
+        if (spot.position < next.position)
+            next = spot;
+    }
+    search->is_past_begin = next.page == SHARD_NO_POSITION || next.end <= search->cursor.position;
+    leap_to(search, &next);
+}
+
 /* To the first block that may have the next message of a queue. */
 static void time_leap(struct search *search)
 {
     struct search_cursor *cursor = &search->cursor;
-    uint64_t next = cursor->end;
+    struct message_spot next = { .position = cursor->end, .page = SHARD_NO_POSITION };
 
     for (uint32_t i = 0; i < cursor->mark_count; i++) {
         const struct search_place *mark = &cursor->marks[i];
         const struct shard_queue *queue =
             shard_state_queue(&search->core->state, mark->topic, mark->queue);
 
-        if (queue != NULL && mark->offset < queue->next_offset)
-            next = u64_min(next, core_find_from(queue, mark->offset).position);
+        if (queue == NULL || mark->offset >= queue->next_offset)
+            continue;
+        struct message_spot spot = core_find_spot(search->core, queue, mark->offset);
+        if (spot.position < next.position)
+            next = spot;
     }
-    if (cursor->mark_count > 0 && next > cursor->position) {
-        cursor->position = next;
-        cursor->number = 0;
-    }
+    if (cursor->mark_count > 0)
+        leap_to(search, &next);
+    time_leap_to_begin(search);
 }
 
 /* A message of a time that was set back since says nothing about those behind it. */

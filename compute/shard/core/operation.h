@@ -30,6 +30,7 @@ struct shard_limits {
     uint32_t trouble_ms_max;    /* roll away from a replica that does not follow; 30 s */
     uint64_t checkpoint_bytes;  /* begin one at max(this, 4 x its size) of log; 8 MiB */
     uint32_t checkpoint_part_bytes; /* 256 KiB */
+    uint64_t index_entries;         /* of all queues; above it: core_page.h; 131,072 */
     uint32_t compress_inline_bytes; /* below: on the loop instead of in a worker; 16 KiB */
     uint64_t timer_near_ms;    /* timers that are due within it are known block by block; 70 min */
     uint32_t age_segments_max; /* a quiet shard with more says its age more rarely; any number */

@@ -8,6 +8,8 @@
  * the entry that it cuts up to its position. All of it is a function of the records and their
  * positions: replay gives the same index.
  *
+ * An entry may link to an index page, which has the entries that once followed it (index_page.h).
+ *
  * A shard has many lite topics, and nearly each of their messages wants an entry. So their index is
  * a short one: when it is full, a new entry takes the place of an old one. The newer half stays
  * whole, and so a subscriber that keeps up never walks far. */
@@ -20,14 +22,29 @@
 #define QUEUE_INDEX_ENTRIES_MAX 32768u
 #define QUEUE_INDEX_SHORT_MAX   128u
 #define QUEUE_INDEX_SHIFT_MAX   20u
+#define QUEUE_INDEX_LEVEL_MAX        15u
 #define QUEUE_INDEX_OFFSETS     16ull /* between entries */
 #define QUEUE_INDEX_RAW_BYTES   KIB(64)
+#define QUEUE_INDEX_LINKED_BYTES_MAX 40u /* of an encoded entry with a link */
 
 struct queue_index_entry {
     uint64_t offset;
     uint64_t position;
     uint64_t time_ms; /* store time of that message */
+    uint64_t link;    /* private; 0: none */
 };
+
+/* Of its page: 1 if the entries there have no links. 0: it has no page. */
+static inline uint32_t queue_index_level(const struct queue_index_entry *entry)
+{
+    return (uint32_t)(entry->link % (QUEUE_INDEX_LEVEL_MAX + 1));
+}
+
+/* The position of the block with its page. */
+static inline uint64_t queue_index_page(const struct queue_index_entry *entry)
+{
+    return entry->link / (QUEUE_INDEX_LEVEL_MAX + 1);
+}
 
 struct queue_index {
     uint32_t count;
@@ -35,6 +52,7 @@ struct queue_index {
     uint64_t last_raw_bytes; /* of the log when the last entry was made */
 
     /* private */
+    bool has_links;                      /* or once had */
     uint64_t last_offset, last_position; /* the last entry's: that is seldom in the cache */
     struct queue_index_entry *entries;
     uint32_t first; /* entries before it were trimmed */
@@ -57,6 +75,10 @@ void queue_index_add(struct queue_index *index, struct mem *mem,
     const struct queue_index_entry *entry, uint64_t raw_bytes);
 /* Before each queue_index_add() of an entry that a short index wants. */
 void queue_index_shorten(struct queue_index *index);
+/* These entries are a page in the block at `position`: the first links to it, and the others go.
+ * After a gap in the log the index may have other ones; it stays right. */
+void queue_index_page_out(struct queue_index *index, struct mem *mem,
+    const struct queue_index_entry *entries, uint32_t count, uint64_t position);
 /* The last entry whose offset is <= `offset`: it is in that block or a later one. NULL: none. */
 const struct queue_index_entry *queue_index_find(const struct queue_index *index, uint64_t offset);
 /* The last entry whose time is < time_ms, NULL: none. */
@@ -70,6 +92,13 @@ void queue_index_set_back(struct queue_index *index, uint64_t time_ms);
 /* Blocks below `position` are gone. */
 void queue_index_trim(struct queue_index *index, uint64_t position);
 
+/* Each as (offset position time [link]): the first three as steps. A link is 0, or the level and 16
+ * times the distance from the entry's block to its page's. */
+void queue_index_entries_encode(
+    struct writer *out, const struct queue_index_entry *entries, uint32_t count, bool has_links);
+MUST_USE enum status queue_index_entries_decode(
+    struct reader *in, struct queue_index_entry *out, uint32_t count, bool has_links);
+/* shift:u8 last_raw_bytes count entries...; 128 is added to shift if they have links. */
 void queue_index_encode(struct writer *out, const struct queue_index *index);
 MUST_USE enum status queue_index_decode(
     struct reader *in, struct mem *mem, struct queue_index *out);

@@ -1,10 +1,10 @@
-/* The tail of the log: its time, records into the open block, each folded at once, blocks out, and
- * finding a message in them again. */
+/* The tail of the log: its time, records into the open block, each folded at once, blocks out. */
 #include "compute/shard/core/shard_core.h"
 
 #include "base/assert.h"
 #include "base/text.h"
 #include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_page.h"
 #include "compute/shard/core/core_renew.h"
 #include "compute/shard/core/core_timer.h"
 
@@ -13,7 +13,6 @@
 #define AGE_PARTS     8u      /* of a retention: a quiet shard says so often how far it came */
 #define AGE_FIRST_MS  600000u /* ... and a new owner sooner: it may not live for so long */
 #define AGE_DOUBLINGS 16u     /* of that */
-#define AHEAD_MESSAGES 4u      /* who finds a message is likely to want those behind it */
 #define RESERVE_SHARE 4       /* small records may go above pending_bytes_max by this part of it */
 
 static_assert(
@@ -43,6 +42,8 @@ struct shard_limits shard_core_limits(const struct shard_limits *limits)
         out.checkpoint_bytes = SHARD_CHECKPOINT_BYTES_DEFAULT;
     if (out.checkpoint_part_bytes == 0)
         out.checkpoint_part_bytes = CHECKPOINT_PART_BYTES;
+    if (out.index_entries == 0)
+        out.index_entries = SHARD_INDEX_ENTRIES_DEFAULT;
     if (out.compress_inline_bytes == 0)
         out.compress_inline_bytes = SHARD_COMPRESS_INLINE_DEFAULT;
     if (out.timer_near_ms == 0)
@@ -463,7 +464,7 @@ void shard_core_durable(struct shard_core *core, uint64_t raw_bytes)
     core_interest_look_again(core); /* their hints were used up */
 }
 
-/* ---- finding blocks and messages ------------------------------------------------------------- */
+/* ---- finding blocks -------------------------------------------------------------------------- */
 
 struct raw_block *shard_core_block(struct shard_core *core, uint64_t position)
 {
@@ -477,75 +478,6 @@ enum status shard_core_unreadable(const struct shard_core *core, uint64_t positi
     return position == core->unreadable_position && core->now_ms < core->unreadable_until_ms
                ? core->unreadable_status
                : STATUS_AGAIN;
-}
-
-enum status core_find(struct shard_core *core, const struct shard_queue *queue, uint64_t offset,
-    struct message_cursor *cursor)
-{
-    uint32_t from = 0;
-
-    if (cursor->block != NULL)
-        from = cursor->message + 1;
-    cursor->position = u64_max(cursor->position, core->state.trim);
-    while (cursor->position <= queue->last_position) {
-        if (from == 0) {
-            /* Between two messages of a quiet queue lie many blocks of others. */
-            cursor->position = u64_max(cursor->position, core_find_from(queue, offset).position);
-        }
-        cursor->block = shard_core_block(core, cursor->position);
-        if (cursor->block == NULL)
-            return STATUS_AGAIN;
-        int64_t found = raw_block_find(cursor->block, from, queue->topic, queue->queue, offset);
-        if (found >= 0) {
-            raw_block_prefetch(cursor->block, (uint32_t)found + AHEAD_MESSAGES);
-            raw_block_prefetch(cursor->block, (uint32_t)found + AHEAD_MESSAGES + 1);
-            cursor->message = (uint32_t)found;
-            return STATUS_OK;
-        }
-        from = 0;
-        cursor->position++;
-    }
-    return STATUS_NOT_FOUND;
-}
-
-struct message_cursor core_find_from(const struct shard_queue *queue, uint64_t offset)
-{
-    const struct queue_index_entry *entry = queue_index_find(&queue->index, offset);
-
-    if (entry == NULL)
-        entry = queue_index_first(&queue->index);
-    return (struct message_cursor){ .position = entry == NULL ? 0 : entry->position };
-}
-
-enum status core_find_time(struct shard_core *core, const struct shard_queue *queue,
-    uint64_t time_ms, struct message_walk *walk, uint32_t *scan_left)
-{
-    const struct queue_index_entry *entry = queue_index_find_time(&queue->index, time_ms);
-
-    if (entry == NULL) { /* all that is left is younger */
-        walk->offset = queue->min_offset;
-        return STATUS_OK;
-    }
-    struct message_cursor cursor = { .position = u64_max(entry->position, walk->position) };
-    walk->offset = u64_max(u64_max(queue->min_offset, entry->offset), walk->offset);
-    while (walk->offset < queue->next_offset) {
-        struct record_message message;
-        enum status status = core_find(core, queue, walk->offset, &cursor);
-
-        walk->position = cursor.position;
-        if (status == STATUS_NOT_FOUND) /* the last ones were lost, and given up */
-            break;
-        if (status == STATUS_AGAIN || *scan_left == 0)
-            return STATUS_AGAIN;
-        (*scan_left)--;
-        TRY(record_message_peek(core_find_body(&cursor), &message));
-        walk->offset = message.offset;
-        if (message.store_time_ms >= time_ms)
-            return STATUS_OK;
-        walk->offset++;
-    }
-    walk->offset = queue->next_offset;
-    return STATUS_OK;
 }
 
 /* ---- checkpoints, trims, what metadata deleted ----------------------------------------------- */
@@ -569,6 +501,8 @@ bool shard_core_checkpoint_step(struct shard_core *core)
     struct record record = { .type = RECORD_CHECKPOINT };
     bool is_begin = !core->checkpoint.is_open;
 
+    if (is_begin && core_page_step(core))
+        return false;
     tell_age(core); /* what follows is counted in it */
     if (is_begin) {
         checkpoint_begin(&core->checkpoint, &core->state, 1 + core->next_position,

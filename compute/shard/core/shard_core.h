@@ -20,6 +20,7 @@
 #define SHARD_SEGMENT_BYTES_DEFAULT    (256u << 20)
 #define SHARD_TROUBLE_MS_DEFAULT       30000u
 #define SHARD_CHECKPOINT_BYTES_DEFAULT (8u << 20)
+#define SHARD_INDEX_ENTRIES_DEFAULT      131072u
 #define SHARD_COMPRESS_INLINE_DEFAULT  (16u << 10)
 #define SHARD_FIRST_CHECK_MS_DEFAULT   6000u
 #define SHARD_CHECK_MS_DEFAULT         30000u
@@ -58,6 +59,23 @@ struct hold_scan {
     uint64_t retry_ms;    /* cluster time before which no round begins */
 };
 
+/* See core_page.h. Not of the log. */
+struct page_pass {
+    uint32_t share; /* of entries, for each queue; 0: no pass goes on */
+    bool is_over;
+    struct topic_id topic; /* the next record begins with this queue */
+    uint32_t queue;
+    uint64_t page_count; /* written, in this pass or the last */
+};
+
+#define SHARD_WANTED_PAGES 64u
+
+/* With the index page in that block, the walk that stopped at `position` may leap. */
+struct wanted_page {
+    bool is_there;
+    uint64_t position, page;
+};
+
 struct shard_core {
     struct mem *mem;
     const char *bug;            /* base/bug.h */
@@ -94,6 +112,9 @@ struct shard_core {
     struct record_owner owner; /* this one; epoch 0: not told */
     bool is_owner_due;         /* no record has named it yet */
 
+    struct wanted_page wanted_pages[SHARD_WANTED_PAGES]; /* by position */
+    uint32_t page_load_count;                            /* in a row */
+    struct page_pass paging;
     struct checkpoint_writer checkpoint;
     uint8_t *part; /* buffer for parts */
     size_t part_bytes;
@@ -210,6 +231,25 @@ struct message_cursor {
     uint64_t position;       /* walk on from here */
 };
 
+/* What is known of a message's place without a load: a walk for it begins here. */
+struct message_spot {
+    uint64_t offset, position;
+    uint64_t page; /* the block whose index page says more; SHARD_NO_POSITION: none */
+    uint64_t end;  /* with a page: it is not behind this block */
+};
+
+struct message_spot core_find_spot(
+    struct shard_core *core, const struct shard_queue *queue, uint64_t offset);
+/* For the first message stored at or after that time. */
+struct message_spot core_find_spot_before(
+    struct shard_core *core, const struct shard_queue *queue, uint64_t time_ms);
+/* A walk from `spot` needs the block at `position`. */
+void core_find_want_page(
+    struct shard_core *core, uint64_t position, const struct message_spot *spot);
+/* What to load for those who wait for the block at `position`: that one, or first one with an index
+ * page. They ask again after it. */
+uint64_t core_find_next_load(struct shard_core *core, uint64_t position);
+
 /* At the block from which the queue's index says to walk. */
 struct message_cursor core_find_from(const struct shard_queue *queue, uint64_t offset);
 /* The first message of the queue whose offset is >= `offset`, from cursor->position on. NOT_FOUND:
@@ -239,7 +279,7 @@ MUST_USE enum status core_find_time(struct shard_core *core, const struct shard_
 
 /* Enough log since the newest complete checkpoint, whoever wrote it: a multiple of its size. */
 bool shard_core_wants_checkpoint(const struct shard_core *core);
-/* Writes the next record of a checkpoint: BEGIN, a part, or END (true). */
+/* Writes the next record of a checkpoint: index pages before it, BEGIN, a part, or END (true). */
 bool shard_core_checkpoint_step(struct shard_core *core);
 /* Metadata has it no longer. Nothing where nothing is known of it. */
 void shard_core_forget(struct shard_core *core, struct topic_id topic, struct group_id group);

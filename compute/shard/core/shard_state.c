@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "compute/shard/core/checkpoint.h"
+#include "compute/shard/core/index_page.h"
 #include "compute/shard/core/timer_fold.h"
 
 #define CAPACITY_FIRST 4
@@ -401,7 +402,9 @@ static enum status add_message(
     if (message->offset != queue->next_offset || message->store_time_ms < queue->last_time_ms ||
         position < queue->last_position || message->offset >= QUEUE_OFFSET_MAX)
         return STATUS_CORRUPT;
-    struct queue_index_entry entry = { message->offset, position, message->store_time_ms };
+    struct queue_index_entry entry = {
+        .offset = message->offset, .position = position, .time_ms = message->store_time_ms
+    };
     if (queue_index_wants(&queue->index, &entry, state->raw_bytes)) {
         if (message->queue >= LITE_QUEUE_FIRST)
             queue_index_shorten(&queue->index);
@@ -803,6 +806,22 @@ static enum status fold_index(
     struct shard_state *state, const struct record *record, uint64_t position)
 {
     return log_index_fold(&state->index, state->mem, record, position, state->raw_bytes);
+}
+
+static enum status fold_pages(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    struct index_page page;
+    uint32_t count;
+
+    TRY(index_page_count(record->pages, &count));
+    for (uint32_t i = 0; i < count; i++) {
+        TRY(index_page_decode(record->pages, i, &page));
+        struct shard_queue *queue = shard_state_queue(state, page.topic, page.queue);
+        if (queue != NULL) /* else it comes with a later part */
+            queue_index_page_out(&queue->index, state->mem, page.entries, page.count, position);
+    }
+    return STATUS_OK;
 }
 
 static enum status fold_nothing(

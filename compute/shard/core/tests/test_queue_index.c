@@ -8,7 +8,7 @@
 static void fill(struct queue_index *index, struct mem *mem, uint64_t count, uint64_t raw_step)
 {
     for (uint64_t i = 0; i < count; i++) {
-        struct queue_index_entry entry = { i, i / 3, 1000 + i };
+        struct queue_index_entry entry = { i, i / 3, 1000 + i, 0 };
 
         queue_index_add(index, mem, &entry, i * raw_step);
     }
