@@ -133,31 +133,41 @@ struct shard_op *shard_op_leave(struct shard_waiter *waiter)
     return op;
 }
 
-/* The next block that somebody waits for: receives go first, and what one passed over goes last. */
+/* Who is between two index pages goes on, or the loads of others would push the first one out. Then
+ * come receives. */
+static struct shard_waiter *first_loading(const struct shard *shard)
+{
+    struct shard_waiter *waiter, *first = NULL;
+
+    DL_FOREACH(shard->waiters[WAITER_LOADING], waiter)
+    {
+        if (waiter->load_position == SHARD_NO_POSITION)
+            continue;
+        if (waiter->page_load_count > 0)
+            return waiter;
+        if (first == NULL || (waiter->kind == SHARD_OP_RECEIVE && first->kind != SHARD_OP_RECEIVE))
+            first = waiter;
+    }
+    return first;
+}
+
+/* The next block that somebody waits for. What a receive passed over goes last. */
 static void load_next(struct shard *shard)
 {
-    const struct shard_waiter *waiter, *first = NULL;
-
-    if (shard->has_wanted && shard_core_block(&shard->core, shard->wanted) != NULL)
+    if (shard->has_wanted && shard_core_block(&shard->core, shard->wanted.load_position) != NULL)
         shard->has_wanted = false;
     if (!log_reader_is_idle(&shard->reader) || shard->is_closing)
         return;
-    DL_FOREACH(shard->waiters[WAITER_LOADING], waiter)
-    {
-        if (waiter->load_position != SHARD_NO_POSITION &&
-            (first == NULL || waiter->kind == SHARD_OP_RECEIVE))
-            first = waiter;
-        if (first != NULL && first->kind == SHARD_OP_RECEIVE)
-            break;
-    }
+    struct shard_waiter *first = first_loading(shard);
     if (first == NULL && !shard->has_wanted)
         return;
-    shard->load_for = first != NULL ? first->load_position : shard->wanted;
-    shard->reader.position = core_find_next_load(&shard->core, shard->load_for);
+    struct shard_waiter *waiter = first != NULL ? first : &shard->wanted;
+    shard->load_for = waiter->load_position;
+    shard->reader.position = core_find_next_load(&shard->core, waiter);
     shard->reader.is_one_block = true;
     if (shard->reader.position == shard->load_for) {
         shard->reader.bytes_max = shard_pace_load_bytes(shard);
-        shard->reader.is_one_block = first != NULL && first->is_one_block;
+        shard->reader.is_one_block = waiter->is_one_block;
         shard->has_wanted &= first != NULL;
     }
     shard->reader.is_quiet = !shard_is_told(shard->unreadable_count);
@@ -174,7 +184,8 @@ static enum status receive_decide(struct shard *shard, struct shard_receive *op)
     }
     enum status status = core_receive(&shard->core, op->work);
     if (status == STATUS_OK && op->head.wait.load_position != SHARD_NO_POSITION) {
-        shard->wanted = op->head.wait.load_position;
+        shard->wanted = (struct shard_waiter){ .load_position = op->head.wait.load_position,
+            .load_page = op->head.wait.load_page };
         shard->has_wanted = true;
         load_next(shard);
     }

@@ -64,7 +64,7 @@ struct shard {
     uint64_t load_log_bytes;                      /* the log's `payload_bytes` at the last load */
     uint32_t unreadable_count; /* loads in a row that failed */
     bool has_wanted;           /* a block that a receive passed over */
-    uint64_t wanted;
+    struct shard_waiter wanted; /* in no list */
     uint64_t load_for; /* the block that is loaded, or for which an index page is */
     struct env_req turn;
     bool is_turning;

@@ -46,7 +46,7 @@ enum status core_ask_load(struct shard_core *core, struct ask_work *work, uint64
 {
     if (shard_core_block(core, position) != NULL)
         return STATUS_AGAIN;
-    work->op->head.wait.load_position = position;
+    core_find_wait(core, &work->op->head.wait, position);
     return shard_core_unreadable(core, position);
 }
 

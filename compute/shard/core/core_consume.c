@@ -170,10 +170,11 @@ enum status core_dead(struct shard_core *core, struct shard_dead *op)
         shard_state_consumption(&core->state, op->group, op->topic, op->queue);
     struct order_lane *lane = consumption_find(group, op->offset)->lane;
     struct message_cursor cursor = core_find_from(group->queue, op->offset);
+    cursor.position = u64_max(cursor.position, op->head.wait.load_position); /* the walk goes on */
     status = lane != NULL ? core_order_find(core, lane, op->offset, &cursor)
                           : core_find(core, group->queue, op->offset, &cursor);
 
-    op->head.wait.load_position = cursor.position;
+    core_find_wait(core, &op->head.wait, cursor.position);
     if (status == STATUS_AGAIN)
         return shard_core_unreadable(core, cursor.position);
     if (status != STATUS_OK || core_find_offset(&cursor) != op->offset)
@@ -238,7 +239,7 @@ void core_plan_miss(struct shard_core *core, struct receive_work *work,
     }
     if (work->op->head.wait.load_position != SHARD_NO_POSITION)
         return;
-    work->op->head.wait.load_position = position;
+    core_find_wait(core, &work->op->head.wait, position);
     note_walk(work, queue, offset, position);
 }
 

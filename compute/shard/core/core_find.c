@@ -42,6 +42,7 @@ static struct message_spot descend(struct shard_core *core, const struct shard_q
         above = level;
     }
     spot.offset = entry.offset;
+    spot.time_ms = entry.time_ms;
     spot.position = u64_max(top->position, u64_min(entry.position, spot.end));
     return spot;
 }
@@ -75,21 +76,26 @@ void core_find_want_page(
     struct shard_core *core, uint64_t position, const struct message_spot *spot)
 {
     if (spot->page != SHARD_NO_POSITION && spot->end > position + NEAR_BLOCKS)
-        core->wanted_pages[position % SHARD_WANTED_PAGES] =
-            (struct wanted_page){ true, position, spot->page };
+        core->wanted_page = (struct wanted_page){ position, 1 + spot->page };
 }
 
-uint64_t core_find_next_load(struct shard_core *core, uint64_t position)
+void core_find_wait(struct shard_core *core, struct shard_waiter *waiter, uint64_t position)
 {
-    struct wanted_page *wanted = &core->wanted_pages[position % SHARD_WANTED_PAGES];
-    bool is_page = wanted->is_there && wanted->position == position &&
-                   wanted->page >= core->state.trim && core->page_load_count < PAGE_LOADS_MAX &&
-                   shard_core_block(core, wanted->page) == NULL &&
-                   shard_core_unreadable(core, wanted->page) == STATUS_AGAIN;
+    waiter->load_position = position;
+    waiter->load_page = core->wanted_page.position == position ? core->wanted_page.page : 0;
+    core->wanted_page.page = 0;
+}
 
-    wanted->is_there &= wanted->position != position;
-    core->page_load_count = is_page ? core->page_load_count + 1 : 0;
-    return is_page ? wanted->page : position;
+uint64_t core_find_next_load(struct shard_core *core, struct shard_waiter *waiter)
+{
+    uint64_t page = waiter->load_page - 1;
+    bool is_page =
+        waiter->load_page > core->state.trim && waiter->page_load_count < PAGE_LOADS_MAX &&
+        shard_core_block(core, page) == NULL && shard_core_unreadable(core, page) == STATUS_AGAIN;
+
+    waiter->load_page = 0;
+    waiter->page_load_count = is_page ? (uint8_t)(waiter->page_load_count + 1) : 0;
+    return is_page ? page : waiter->load_position;
 }
 
 /* ---- walks ----------------------------------------------------------------------------------- */

@@ -74,6 +74,11 @@ static enum status store_time(struct shard_core *core, const struct shard_queue 
         *time_ms = entry[1].time_ms;
     if (*time_ms == entry->time_ms)
         return STATUS_OK;
+    const struct message_spot spot = core_find_spot(core, queue, offset);
+    if (spot.offset == offset) {
+        *time_ms = u64_min(*time_ms, spot.time_ms);
+        return STATUS_OK;
+    }
     struct message_cursor cursor = { .position = u64_max(entry->position, *position) };
     enum status status = core_find(core, queue, offset, &cursor);
     *position = cursor.position;

@@ -15,7 +15,8 @@ static enum status by_time(
     enum status status = core_find_time(core, queue, op->time_ms, &walk, &left);
 
     op->offset = op->walk_offset = walk.offset;
-    op->head.wait.load_position = op->walk_position = walk.position;
+    op->walk_position = walk.position;
+    core_find_wait(core, &op->head.wait, walk.position);
     if (status == STATUS_AGAIN && shard_core_block(core, walk.position) == NULL)
         return shard_core_unreadable(core, walk.position);
     op->head.wait.load_position = SHARD_NO_POSITION;
@@ -127,7 +128,7 @@ static enum status take_from(
         enum status status = core_find(core, queue, work->at, &cursor);
 
         work->walk_position = cursor.position;
-        work->op->head.wait.load_position = cursor.position;
+        core_find_wait(core, &work->op->head.wait, cursor.position);
         if (status == STATUS_AGAIN)
             return shard_core_unreadable(core, cursor.position);
         if (status != STATUS_OK) { /* the last ones were lost, and given up */

@@ -196,6 +196,17 @@ static void time_begin(struct search *search)
     cursor->mark_count = count <= SEARCH_PLACES_MAX ? count : 0;
 }
 
+/* Nothing before that place is wanted of its queue. */
+static void mark_raise(struct search_cursor *cursor, struct search_place place)
+{
+    for (uint32_t i = 0; i < cursor->mark_count; i++) {
+        struct search_place *mark = &cursor->marks[i];
+
+        if (mark->topic.value == place.topic.value && mark->queue == place.queue)
+            mark->offset = u64_max(mark->offset, place.offset);
+    }
+}
+
 static void leap_to(struct search *search, const struct message_spot *spot)
 {
     struct search_cursor *cursor = &search->cursor;
@@ -212,6 +223,7 @@ static void time_leap_to_begin(struct search *search)
 {
     const struct shard_state *state = &search->core->state;
     struct message_spot next = { .position = search->cursor.end, .page = SHARD_NO_POSITION };
+    bool is_known = true;
 
     if (search->is_past_begin || shard_core_block(search->core, search->cursor.position) != NULL)
         return;
@@ -222,8 +234,11 @@ static void time_leap_to_begin(struct search *search)
             core_find_spot_before(search->core, state->queues[i], search->query.from_ms);
         if (spot.position < next.position)
             next = spot;
+        is_known &= spot.page == SHARD_NO_POSITION || spot.end <= search->cursor.position;
+        mark_raise(&search->cursor,
+            (struct search_place){ state->queues[i]->topic, state->queues[i]->queue, spot.offset });
     }
-    search->is_past_begin = next.page == SHARD_NO_POSITION || next.end <= search->cursor.position;
+    search->is_past_begin = is_known;
     leap_to(search, &next);
 }
 
@@ -254,12 +269,8 @@ static void time_pass(struct search *search, const struct record_message *messag
 {
     struct search_cursor *cursor = &search->cursor;
 
-    for (uint32_t i = 0; i < cursor->mark_count; i++) {
-        struct search_place *mark = &cursor->marks[i];
-
-        if (mark->topic.value == message->topic.value && mark->queue == message->queue)
-            mark->offset = u64_max(mark->offset, message->offset + 1);
-    }
+    mark_raise(
+        cursor, (struct search_place){ message->topic, message->queue, message->offset + 1 });
     if (search->query.to_ms != 0 && message->store_time_ms > search->query.to_ms &&
         message->store_time_ms <= search->core->state.time_ms)
         cursor->end = cursor->position + 1;

@@ -49,7 +49,9 @@ struct shard_waiter {
     struct shard_waiter *prev, *next;
     uint64_t position;      /* of the block with its last record */
     uint64_t load_position; /* of the block that it has to read; none: it only needs another turn */
+    uint64_t load_page;     /* 1 + position of an index page that may spare it that; 0: none */
     uint8_t kind, state;
+    uint8_t page_load_count; /* since a block was last loaded for it */
     bool is_one_block; /* those behind load_position are of no use to it */
     enum status status;
 };

@@ -19,13 +19,26 @@ static struct queue_index_entry *live(const struct queue_index *index)
     return index->entries + index->first;
 }
 
+static void move_down(struct queue_index *index)
+{
+    if (index->first == 0)
+        return;
+    memmove(index->entries, live(index), index->count * sizeof(index->entries[0]));
+    index->first = 0;
+}
+
+/* An entry with a link stands for a whole run: those stay, unless they are most. */
 static void thin(struct queue_index *index)
 {
     struct queue_index_entry *entries = live(index);
-    uint32_t kept = 0;
+    uint32_t kept = 0, link_count = 0;
 
-    for (uint32_t i = 0; i < index->count; i += 2)
-        entries[kept++] = entries[i];
+    for (uint32_t i = 0; i < index->count; i++)
+        link_count += entries[i].link != 0;
+    for (uint32_t i = 0, other_count = 0; i < index->count; i++) {
+        if ((entries[i].link != 0 && link_count <= index->count / 4 * 3) || other_count++ % 2 == 0)
+            entries[kept++] = entries[i];
+    }
     index->count = kept;
     if (index->shift < QUEUE_INDEX_SHIFT_MAX)
         index->shift++;
@@ -50,10 +63,7 @@ void queue_index_shorten(struct queue_index *index)
         memmove(live(index) + least, live(index) + least + 1,
             (index->count - least) * sizeof(index->entries[0]));
     }
-    if (index->first == 0)
-        return;
-    memmove(index->entries, live(index), index->count * sizeof(index->entries[0]));
-    index->first = 0; /* what was trimmed does not make the array grow */
+    move_down(index); /* what was trimmed does not make the array grow */
 }
 
 static void reserve_one(struct queue_index *index, struct mem *mem)
@@ -63,8 +73,7 @@ static void reserve_one(struct queue_index *index, struct mem *mem)
     if (index->first + index->count < index->capacity)
         return;
     if (index->first > index->count) { /* mostly trimmed: move down instead of growing */
-        memmove(index->entries, live(index), index->count * sizeof(index->entries[0]));
-        index->first = 0;
+        move_down(index);
         return;
     }
     uint32_t capacity = index->capacity == 0 ? CAPACITY_FIRST : 2 * index->capacity;
@@ -111,17 +120,19 @@ void queue_index_page_out(struct queue_index *index, struct mem *mem,
     for (uint32_t i = 0; i < count; i++)
         level = u32_max(level, queue_index_level(&entries[i]));
     if (found == NULL || found->offset != entries[0].offset || level == QUEUE_INDEX_LEVEL_MAX ||
-        found->position > position || position > UINT64_MAX / LINK_STEP)
+        found->position > position || position > UINT64_MAX / LINK_STEP ||
+        entries[count - 1].offset >= live(index)[index->count - 1].offset)
         return;
     uint32_t first = (uint32_t)(found - live(index)), end = first + 1;
-    while (end + 1 < index->count && live(index)[end].offset <= entries[count - 1].offset)
-        end++; /* never the last one */
+    while (live(index)[end].offset <= entries[count - 1].offset)
+        end++;
     live(index)[first].link = position * LINK_STEP + level + 1;
     index->has_links = true;
     memmove(live(index) + first + 1, live(index) + end, (index->count - end) * sizeof(*found));
     index->count -= end - first - 1;
-    if (index->capacity / SHRINK_FACTOR <= index->first + index->count)
+    if (index->capacity / SHRINK_FACTOR <= index->count)
         return;
+    move_down(index);
     index->capacity /= 2;
     index->entries = (struct queue_index_entry *)mem_realloc(
         mem, index->entries, index->capacity * sizeof(*found));

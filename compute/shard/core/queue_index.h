@@ -76,7 +76,8 @@ void queue_index_add(struct queue_index *index, struct mem *mem,
 /* Before each queue_index_add() of an entry that a short index wants. */
 void queue_index_shorten(struct queue_index *index);
 /* These entries are a page in the block at `position`: the first links to it, and the others go.
- * After a gap in the log the index may have other ones; it stays right. */
+ * After a gap in the log the index may have other ones; it stays right. If it ends before the page
+ * does, nothing happens: those offsets will be given again. */
 void queue_index_page_out(struct queue_index *index, struct mem *mem,
     const struct queue_index_entry *entries, uint32_t count, uint64_t position);
 /* The last entry whose offset is <= `offset`: it is in that block or a later one. NULL: none. */

@@ -68,12 +68,10 @@ struct page_pass {
     uint64_t page_count; /* written, in this pass or the last */
 };
 
-#define SHARD_WANTED_PAGES 64u
-
 /* With the index page in that block, the walk that stopped at `position` may leap. */
 struct wanted_page {
-    bool is_there;
-    uint64_t position, page;
+    uint64_t position;
+    uint64_t page; /* 1 + its position; 0: none */
 };
 
 struct shard_core {
@@ -112,8 +110,7 @@ struct shard_core {
     struct record_owner owner; /* this one; epoch 0: not told */
     bool is_owner_due;         /* no record has named it yet */
 
-    struct wanted_page wanted_pages[SHARD_WANTED_PAGES]; /* by position */
-    uint32_t page_load_count;                            /* in a row */
+    struct wanted_page wanted_page; /* of the last walk that had one */
     struct page_pass paging;
     struct checkpoint_writer checkpoint;
     uint8_t *part; /* buffer for parts */
@@ -234,6 +231,7 @@ struct message_cursor {
 /* What is known of a message's place without a load: a walk for it begins here. */
 struct message_spot {
     uint64_t offset, position;
+    uint64_t time_ms; /* of `offset`, as it was stored; 0: not known */
     uint64_t page; /* the block whose index page says more; SHARD_NO_POSITION: none */
     uint64_t end;  /* with a page: it is not behind this block */
 };
@@ -246,9 +244,10 @@ struct message_spot core_find_spot_before(
 /* A walk from `spot` needs the block at `position`. */
 void core_find_want_page(
     struct shard_core *core, uint64_t position, const struct message_spot *spot);
-/* What to load for those who wait for the block at `position`: that one, or first one with an index
- * page. They ask again after it. */
-uint64_t core_find_next_load(struct shard_core *core, uint64_t position);
+/* Right after a walk: its operation waits for the block at `position`. */
+void core_find_wait(struct shard_core *core, struct shard_waiter *waiter, uint64_t position);
+/* What to load for it: that block, or first one with an index page. It asks again after either. */
+uint64_t core_find_next_load(struct shard_core *core, struct shard_waiter *waiter);
 
 /* At the block from which the queue's index says to walk. */
 struct message_cursor core_find_from(const struct shard_queue *queue, uint64_t offset);

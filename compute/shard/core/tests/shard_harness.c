@@ -83,9 +83,9 @@ void harness_load(struct harness *harness, uint64_t position)
     harness->load_count++;
 }
 
-void harness_load_for(struct harness *harness, uint64_t position)
+void harness_load_for(struct harness *harness, struct shard_waiter *waiter)
 {
-    harness_load(harness, core_find_next_load(&harness->core, position));
+    harness_load(harness, core_find_next_load(&harness->core, waiter));
 }
 
 enum status harness_receive(
@@ -97,7 +97,7 @@ enum status harness_receive(
     shard_core_time(&harness->core, harness->now_ms);
     while ((status = core_receive(&harness->core, work)) == STATUS_AGAIN) {
         if (work->op->head.wait.load_position != SHARD_NO_POSITION)
-            harness_load_for(harness, work->op->head.wait.load_position);
+            harness_load_for(harness, &work->op->head.wait);
     }
     harness_flush(harness);
     if (status == STATUS_OK)
@@ -129,7 +129,7 @@ enum status harness_ask(
     core_ask_init(&work, &op, &harness->mem);
     while ((status = core_ask(&harness->core, &work)) == STATUS_AGAIN) {
         if (op.head.wait.load_position != SHARD_NO_POSITION)
-            harness_load_for(harness, op.head.wait.load_position);
+            harness_load_for(harness, &op.head.wait);
     }
     harness_flush(harness);
     mem_free(&harness->mem, harness->answer);

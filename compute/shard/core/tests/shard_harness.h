@@ -39,8 +39,8 @@ uint64_t harness_send(
     struct harness *harness, uint64_t topic, uint32_t queue, const char *body, const char *tag);
 /* A block of the log into the cache. */
 void harness_load(struct harness *harness, uint64_t position);
-/* That block, or an index page that a walk wants before it. */
-void harness_load_for(struct harness *harness, uint64_t position);
+/* The block that it waits for, or an index page before that. */
+void harness_load_for(struct harness *harness, struct shard_waiter *waiter);
 /* Until it is no longer AGAIN, loading what it asks for. The answer is in op->messages on OK; the
  * caller deinits `work`. Flushes before the answer is read. */
 enum status harness_receive(

@@ -64,13 +64,21 @@ static void take_over(void)
     h.load_count = 0;
 }
 
+static void load(uint64_t position)
+{
+    static struct shard_waiter waiter;
+
+    core_find_wait(&h.core, &waiter, position);
+    harness_load_for(&h, &waiter);
+}
+
 static uint64_t find(uint32_t queue, uint64_t offset)
 {
     struct message_cursor cursor = core_find_from(queue_of(queue), offset);
     enum status status;
 
     while ((status = core_find(&h.core, queue_of(queue), offset, &cursor)) == STATUS_AGAIN)
-        harness_load_for(&h, cursor.position);
+        load(cursor.position);
     cr_assert_eq(status, STATUS_OK);
     return core_find_offset(&cursor);
 }
@@ -81,7 +89,7 @@ static uint64_t find_time(uint32_t queue, uint64_t time_ms)
     uint32_t left = UINT32_MAX;
 
     while (core_find_time(&h.core, queue_of(queue), time_ms, &walk, &left) == STATUS_AGAIN)
-        harness_load_for(&h, walk.position);
+        load(walk.position);
     return walk.offset;
 }
 
@@ -198,7 +206,8 @@ Test(core_page, a_page_that_is_lost_or_not_kept_only_makes_a_walk_longer)
     struct message_cursor cursor = core_find_from(queue_of(9), 100);
     core_receive_unreadable(&h.core, page, STATUS_UNAVAILABLE);
     cr_assert_eq(core_find(&h.core, queue_of(9), 100, &cursor), STATUS_AGAIN);
-    cr_expect_eq(core_find_next_load(&h.core, cursor.position), cursor.position);
+    load(cursor.position);
+    cr_expect_null(shard_core_block(&h.core, page));
     harness_deinit(&h);
 }
 
@@ -232,5 +241,62 @@ Test(core_page, a_search_by_time_reads_no_block_long_before_it)
     cr_expect_eq(found->count, 80);
     cr_expect_eq(found->hits[0].place.offset, 230);
     cr_expect_lt(h.load_count, 60);
+    harness_deinit(&h);
+}
+
+Test(core_page, a_search_by_time_leaps_in_a_quiet_topic)
+{
+    begin(&format, 0);
+    for (uint32_t i = 0; i < 200; i++) {
+        search_send(&h, TOPIC + 1, i % 2, 1000000 + i, 10);
+        send_rounds(5, 1);
+    }
+    take_over();
+    uint64_t from_ms = HARNESS_START_MS + 25 * 5 * QUEUES;
+    const struct found *found = search_with(&h,
+        (struct search_query){
+            .by = SEARCH_BY_TIME, .topic = { TOPIC + 1 }, .from_ms = from_ms, .to_ms = from_ms },
+        NULL);
+    cr_expect_eq(found->count, 1);
+    cr_expect_lt(h.load_count, 10, "%llu", (unsigned long long)h.load_count);
+    harness_deinit(&h);
+}
+
+static enum status receive(struct shard_receive *op, struct receive_work *work)
+{
+    *op = (struct shard_receive){ .group = { 3 },
+        .topic = { TOPIC },
+        .queue_count = 1,
+        .queue_step = 1,
+        .message_max = RECEIVE_MESSAGES_MAX,
+        .invisible_ms = 3600000 };
+    return harness_receive(&h, work, op);
+}
+
+Test(core_page, a_dead_letter_is_found_by_a_walk_that_is_longer_than_the_cache)
+{
+    struct shard_receive op;
+    struct receive_work work;
+
+    begin(&format, 1);
+    for (uint32_t i = 0; i < 10; i++) {
+        send_rounds(1, 1);
+        for (uint32_t count = 0; count < QUEUES; core_receive_deinit(&work)) {
+            cr_assert_eq(receive(&op, &work), STATUS_OK);
+            count += op.message_count;
+        }
+    }
+    send_rounds(100, 1);
+    uint64_t page = queue_index_page(queue_index_first(&queue_of(9)->index));
+    cr_assert_neq(page, 0);
+    h.blocks[page].raw_bytes = h.blocks[page].record_count = 0;
+    empty_cache();
+    struct shard_dead dead = {
+        .group = { 3 }, .topic = { TOPIC }, .queue = 9, .offset = 8, .attempt = 1
+    };
+    enum status status;
+    while ((status = core_dead(&h.core, &dead)) == STATUS_AGAIN && h.load_count < 2000)
+        harness_load_for(&h, &dead.head.wait);
+    cr_expect_eq(status, STATUS_OK);
     harness_deinit(&h);
 }

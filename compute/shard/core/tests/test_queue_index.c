@@ -101,3 +101,52 @@ Test(queue_index, encoded_and_back_or_refused)
     queue_index_deinit(&index, &mem);
     mem_deinit(&mem);
 }
+
+static void add(struct queue_index *index, struct mem *mem, uint64_t from, uint64_t end)
+{
+    for (uint64_t i = from; i < end; i++)
+        queue_index_add(index, mem, &(struct queue_index_entry){ i, i, i, 0 }, i << 20);
+}
+
+/* Entries [at, at + 16) of those that it has. */
+static void page_out(struct queue_index *index, struct mem *mem, uint32_t at)
+{
+    struct queue_index_entry page[16];
+
+    memcpy(page, queue_index_first(index) + at, sizeof(page));
+    queue_index_page_out(index, mem, page, 16, 1000000);
+}
+
+/* Its last messages were lost in a gap, and new ones will have their offsets. */
+Test(queue_index, no_link_to_a_page_that_goes_beyond_the_queue)
+{
+    const struct queue_index_entry page[] = { { 5, 5, 5, 0 }, { 18, 18, 18, 0 } };
+    struct queue_index index = { 0 };
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    add(&index, &mem, 0, 6);
+    queue_index_page_out(&index, &mem, page, 2, 30);
+    cr_expect_eq(queue_index_level(queue_index_last(&index)), 0);
+    queue_index_deinit(&index, &mem);
+    mem_deinit(&mem);
+}
+
+Test(queue_index, thinning_keeps_links_and_pages_give_trimmed_space_back)
+{
+    struct queue_index index = { 0 };
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    add(&index, &mem, 0, 30000);
+    queue_index_trim(&index, 14000);
+    for (uint32_t i = 0; i < 1000; i++)
+        page_out(&index, &mem, i);
+    cr_expect_lt(index.capacity, 9 * index.count);
+    add(&index, &mem, 30000, 30000 + QUEUE_INDEX_ENTRIES_MAX);
+    cr_assert_eq(index.shift, 1);
+    for (uint32_t i = 0; i < 1000; i++)
+        cr_assert_eq(queue_index_level(queue_index_first(&index) + i), 1);
+    queue_index_deinit(&index, &mem);
+    mem_deinit(&mem);
+}
