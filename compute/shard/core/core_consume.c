@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "compute/shard/core/core_group.h"
+#include "compute/shard/core/core_backlog.h"
 #include "compute/shard/core/core_interest.h"
 #include "compute/shard/core/core_lite.h"
 #include "compute/shard/core/core_order.h"
@@ -13,7 +14,6 @@
 
 #define BURY_MAX              32u        /* dead letters in one call */
 #define DEAD_ARENA_BYTES_MAX  (1u << 20) /* keys' and properties' slices */
-#define FOLLOW_BLOCKS_MAX     1024u
 #define FOLLOW_LOOKS_MAX      16u /* for one receive: each may go through all queues */
 #define RECEIVE_BYTES_DEFAULT BODY_BYTES_MAX
 
@@ -270,7 +270,7 @@ static enum status group_start(
     const struct shard_receive *op = work->op;
     uint64_t offset;
 
-    if (shard_state_consumption(&core->state, op->group, op->topic, queue->queue) != NULL)
+    if (shard_state_group(queue, op->group) != NULL)
         return STATUS_OK;
     if (!queue_is_for(queue->queue, op->group))
         return STATUS_OK;
@@ -518,7 +518,11 @@ static enum status take_fresh(struct shard_core *core, struct receive_work *work
         enum status status = core_find(core, queue, plan.delivery.consume.next, &cursor);
 
         if (status == STATUS_AGAIN) {
+            bool is_first = work->op->head.wait.load_position == SHARD_NO_POSITION;
+
             core_plan_miss(core, work, queue, group, plan.delivery.consume.next, cursor.position);
+            work->waits_for_fresh |=
+                is_first && work->op->head.wait.load_position == cursor.position;
             break;
         }
         if (status == STATUS_NOT_FOUND) { /* the last ones were lost, and given up */
@@ -560,12 +564,6 @@ static struct shard_queue *queue_at(
     return core->state.queues[shard_state_queue_index(&core->state, topic, 0) + i];
 }
 
-static struct consumption *group_in(
-    const struct shard_core *core, const struct receive_work *work, const struct shard_queue *queue)
-{
-    return shard_state_consumption(&core->state, work->op->group, work->op->topic, queue->queue);
-}
-
 /* The queue behind the one that gave this group something last. */
 static uint32_t first_queue(const struct shard_core *core, const struct receive_work *work,
     uint32_t count, enum consumption_kind kind)
@@ -574,7 +572,8 @@ static uint32_t first_queue(const struct shard_core *core, const struct receive_
     uint32_t first = 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        const struct consumption *group = group_in(core, work, queue_at(core, work->op->topic, i));
+        const struct consumption *group =
+            shard_state_group(queue_at(core, work->op->topic, i), work->op->group);
 
         if (group != NULL && group->gave_turn[kind] > last_turn) {
             last_turn = group->gave_turn[kind];
@@ -587,7 +586,7 @@ static uint32_t first_queue(const struct shard_core *core, const struct receive_
 void core_receive_take(struct shard_core *core, struct receive_work *work,
     struct shard_queue *queue, enum consumption_kind kind)
 {
-    struct consumption *group = queue == NULL ? NULL : group_in(core, work, queue);
+    struct consumption *group = queue == NULL ? NULL : shard_state_group(queue, work->op->group);
 
     if (group == NULL || !core_plan_may_take(work))
         return; /* it could not start, or was deleted while a block was loaded */
@@ -622,25 +621,10 @@ static enum status start_each(struct shard_core *core, struct receive_work *work
     return STATUS_OK;
 }
 
-/* Another queue of the group has messages to give, in memory and not far before `position`. */
-static bool has_follower(
-    struct shard_core *core, const struct receive_work *work, uint32_t count, uint64_t position)
+static bool is_followed(const struct backlog_hindmost *last, uint64_t position)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        const struct shard_queue *queue = queue_at(core, work->op->topic, i);
-        const struct consumption *group = group_in(core, work, queue);
-
-        if (group == NULL || group->next >= queue->next_offset ||
-            group->unacked_count >= shard_core_unacked_max(core))
-            continue;
-        uint64_t own = core_plan_fresh(queue, group).position;
-        const struct raw_block *block = own < position && position - own <= FOLLOW_BLOCKS_MAX
-                                            ? shard_core_block(core, own)
-                                            : NULL;
-        if (block != NULL && block->is_cold)
-            return true;
-    }
-    return false;
+    return last->is_loaded && last->position < position &&
+           position - last->position <= BACKLOG_NEAR_BLOCKS;
 }
 
 /* The next queue that an earlier receive of the group passed over: this one begins there. Not while
@@ -650,17 +634,20 @@ static void choose_cold(struct shard_core *core, struct receive_work *work, uint
 {
     uint32_t first = first_queue(core, work, count, CONSUMPTION_FRESH);
     uint32_t looks_left = FOLLOW_LOOKS_MAX;
+    struct backlog_hindmost last = { 0 };
 
     for (uint32_t i = 0; i < count && !work->is_cold; i++) {
         const struct shard_queue *queue = queue_at(core, work->op->topic, (first + i) % count);
-        struct consumption *group = group_in(core, work, queue);
+        struct consumption *group = shard_state_group(queue, work->op->group);
 
         if (group == NULL || !group->is_cold)
             continue;
-        if (looks_left > 0 && has_follower(core, work, count, group->cold_position)) {
+        if (!is_followed(&last, group->cold_position) && looks_left > 0) {
             looks_left--;
-            continue;
+            last = core_backlog_hindmost(core, work, group->cold_position);
         }
+        if (is_followed(&last, group->cold_position))
+            continue;
         group->is_cold = false; /* said again, if it is so */
         work->is_cold = true;
         note_walk(work, queue, group->cold_offset, group->cold_position);
@@ -674,7 +661,8 @@ static bool take_cold(struct shard_core *core, struct receive_work *work)
 
     core_receive_take(core, work, queue, CONSUMPTION_DUE);
     core_receive_take(core, work, queue, CONSUMPTION_FRESH);
-    return work->taken_count == 0 && work->op->head.wait.load_position != SHARD_NO_POSITION;
+    return work->taken_count == 0 && work->op->head.wait.load_position != SHARD_NO_POSITION &&
+           !(work->waits_for_fresh && core_backlog_steer(core, work));
 }
 
 /* AGAIN: nothing is taken yet. */
@@ -694,6 +682,8 @@ static enum status take_from_topic(struct shard_core *core, struct receive_work 
         return STATUS_AGAIN;
     take_from_each(core, work, count, CONSUMPTION_DUE);
     take_from_each(core, work, count, CONSUMPTION_FRESH);
+    if (work->waits_for_fresh && count > 1)
+        (void)core_backlog_steer(core, work);
     return STATUS_OK;
 }
 
@@ -713,7 +703,7 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     work->bytes = 0;
     work->rules = shard_core_metering(core);
     work->bury_left = BURY_MAX;
-    work->has_more = work->is_throttled = false;
+    work->has_more = work->is_throttled = work->waits_for_fresh = false;
     work->visible_at_ms = core->now_ms + work->op->invisible_ms;
     work->renew_until_ms = core->now_ms + work->op->renew_ms_max;
     if (work->op->attempt_id != 0) {

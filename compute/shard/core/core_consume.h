@@ -43,6 +43,7 @@ struct receive_work {
     uint64_t visible_at_ms; /* of what it takes, the earliest */
     uint64_t renew_until_ms;
     bool has_more;       /* due deliveries that were not looked at */
+    bool waits_for_fresh; /* the block at its load_position has fresh messages */
     bool is_throttled;   /* the allowance stopped it */
     uint32_t bury_left;  /* dead letters that may still be written in this call */
     uint64_t bytes;      /* taken so far */

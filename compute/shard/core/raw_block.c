@@ -298,11 +298,15 @@ void raw_cache_favour_cold(struct raw_cache *cache)
     cache->favoured_bytes = cache->hot_bytes_max;
 }
 
+uint64_t raw_cache_cold_bytes_max(const struct raw_cache *cache)
+{
+    return cache->favoured_bytes > 0 ? cache->hot_bytes_max : cache->cold_bytes_max;
+}
+
 static void evict_both(struct raw_cache *cache)
 {
-    bool is_swapped = cache->favoured_bytes > 0;
-    uint64_t cold_max = is_swapped ? cache->hot_bytes_max : cache->cold_bytes_max;
-    uint64_t hot_max = is_swapped ? cache->cold_bytes_max : cache->hot_bytes_max;
+    uint64_t cold_max = raw_cache_cold_bytes_max(cache);
+    uint64_t hot_max = cache->hot_bytes_max + cache->cold_bytes_max - cold_max;
 
     evict(cache, cache->cold, &cache->cold_bytes, cold_max);
     evict(cache, cache->hot, &cache->hot_bytes, hot_max);

@@ -80,6 +80,7 @@ void raw_cache_init(struct raw_cache *cache, struct mem *mem, uint64_t bytes_max
 void raw_cache_limit(struct raw_cache *cache, uint64_t bytes_max);
 /* For a while loaded blocks get the larger budget, and appended ones the smaller. */
 void raw_cache_favour_cold(struct raw_cache *cache);
+uint64_t raw_cache_cold_bytes_max(const struct raw_cache *cache);
 void raw_cache_deinit(struct raw_cache *cache);
 /* NULL: not there. Borrowed: raw_block_ref() to keep it. */
 struct raw_block *raw_cache_find(const struct raw_cache *cache, uint64_t position);

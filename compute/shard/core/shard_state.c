@@ -116,7 +116,7 @@ static uint32_t group_index(const struct shard_queue *queue, struct group_id gro
     return low;
 }
 
-static struct consumption *find_group(const struct shard_queue *queue, struct group_id group)
+struct consumption *shard_state_group(const struct shard_queue *queue, struct group_id group)
 {
     uint32_t i = group_index(queue, group);
 
@@ -130,7 +130,7 @@ struct consumption *shard_state_consumption(
 {
     const struct shard_queue *found = shard_state_queue(state, topic, queue);
 
-    return found == NULL ? NULL : find_group(found, group);
+    return found == NULL ? NULL : shard_state_group(found, group);
 }
 
 /* Space for one more pointer at `index` of a sorted array. */
@@ -180,7 +180,7 @@ void shard_state_queue_drop(struct shard_state *state, struct shard_queue *queue
 struct consumption *shard_state_consumption_make(
     struct shard_state *state, struct shard_queue *queue, struct group_id group)
 {
-    struct consumption *found = find_group(queue, group);
+    struct consumption *found = shard_state_group(queue, group);
 
     if (found != NULL)
         return found;
@@ -199,7 +199,7 @@ static void forget_group(
 {
     uint32_t i = group_index(queue, group);
 
-    if (find_group(queue, group) == NULL)
+    if (shard_state_group(queue, group) == NULL)
         return;
     consumption_destroy(state, queue->groups[i]);
     queue->group_count--;

@@ -133,6 +133,7 @@ MUST_USE enum status shard_state_fold_ack(
 
 struct shard_queue *shard_state_queue(
     const struct shard_state *state, struct topic_id topic, uint32_t queue);
+struct consumption *shard_state_group(const struct shard_queue *queue, struct group_id group);
 struct consumption *shard_state_consumption(
     const struct shard_state *state, struct group_id group, struct topic_id topic, uint32_t queue);
 /* The index of the first queue that is not before (topic, queue): to walk a topic's queues. */

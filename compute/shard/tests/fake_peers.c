@@ -498,6 +498,7 @@ static enum status do_read(struct storage_pending *pending)
         used += block->size_bytes;
         result.count++;
     }
+    fake->read_bytes += used;
     result.durable_length = replica->stored;
     result.blocks = bytes_make(blocks, used);
     storage_read_result_encode(&pending->out, &result);

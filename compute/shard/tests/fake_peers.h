@@ -71,6 +71,7 @@ struct fake {
     uint32_t meta_delay_ms;  /* more, for a command to meta */
     enum status next_append; /* not OK: what the next APPEND's parts say, once */
     uint32_t append_rpc_count, append_count, announce_count, read_count, roll_count, trim_count;
+    uint64_t read_bytes;
 };
 
 struct fake *fake_create(uint64_t seed, uint8_t replica_count);
