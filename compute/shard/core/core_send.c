@@ -25,6 +25,8 @@ static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i,
         return false;
     }
     const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
+    if (queue != NULL)
+        queue_index_prefetch(&queue->index);
     record.type = RECORD_MESSAGE;
     message->queue = op->queue;
     message->offset = op->offsets[i] = queue == NULL ? 0 : queue->next_offset;

@@ -70,6 +70,13 @@ static inline bool queue_index_wants(
            (entry->offset - index->last_offset >= QUEUE_INDEX_OFFSETS << index->shift ||
                raw_bytes - index->last_raw_bytes >= QUEUE_INDEX_RAW_BYTES << index->shift);
 }
+/* An entry may be added soon: see base/prefetch.h. */
+static inline void queue_index_prefetch(const struct queue_index *index)
+{
+    uintptr_t at = (uintptr_t)index->entries + (index->first + index->count) * sizeof(*index->entries);
+
+    __builtin_prefetch((const void *)at, 1);
+}
 /* If it is wanted. Offsets and positions never fall. */
 void queue_index_add(struct queue_index *index, struct mem *mem,
     const struct queue_index_entry *entry, uint64_t raw_bytes);
