@@ -608,7 +608,10 @@ static void step_loading(struct shard *shard, uint64_t position, uint64_t count,
         if (waiter->load_position - position >= count && waiter->load_position != other)
             continue;
         (void)shard_op_leave(waiter);
-        DL_APPEND(ready, waiter);
+        if (waiter->page_load_count > 0) /* another one's step would begin another load */
+            DL_PREPEND(ready, waiter);
+        else
+            DL_APPEND(ready, waiter);
     }
     while ((waiter = ready) != NULL) {
         DL_DELETE(ready, waiter);

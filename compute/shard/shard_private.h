@@ -65,7 +65,7 @@ struct shard {
     uint32_t unreadable_count; /* loads in a row that failed */
     bool has_wanted;           /* a block that a receive passed over */
     struct shard_waiter wanted; /* in no list */
-    uint64_t load_for; /* the block that is loaded, or for which an index page is */
+    uint64_t load_for;          /* the block that is loaded, or for which an index page is */
     struct env_req turn;
     bool is_turning;
     uint32_t hint_rounds; /* the open block is kept open for who was told of it */

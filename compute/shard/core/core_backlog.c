@@ -47,8 +47,10 @@ static void load_ahead(struct shard_core *core, struct shard_waiter *waiter, uin
 bool core_backlog_steer(struct shard_core *core, struct receive_work *work)
 {
     struct shard_waiter *waiter = &work->op->head.wait;
-    struct backlog_hindmost last = core_backlog_hindmost(core, work, waiter->load_position);
 
+    if (core->now_ms < core->unreadable_until_ms)
+        return false; /* only one such block is remembered: two would be the hindmost in turns */
+    struct backlog_hindmost last = core_backlog_hindmost(core, work, waiter->load_position);
     if (last.group == NULL)
         return false;
     if (last.is_loaded) {
@@ -63,5 +65,5 @@ bool core_backlog_steer(struct shard_core *core, struct receive_work *work)
     if (status == STATUS_AGAIN && cursor.position < waiter->load_position &&
         shard_core_unreadable(core, cursor.position) == STATUS_AGAIN)
         core_find_wait(core, waiter, cursor.position);
-    return status == STATUS_OK;
+    return status == STATUS_OK || cursor.position > last.position;
 }

@@ -17,5 +17,6 @@ struct backlog_hindmost {
 struct backlog_hindmost core_backlog_hindmost(
     struct shard_core *core, const struct receive_work *work, uint64_t position);
 /* The receive waits for a block with fresh messages: now it is the hindmost queue's. If that one is
- * loaded (true), a receive that has messages waits for none that might push it out. */
+ * loaded, a receive that has messages waits for none that might push it out. True: the queues get
+ * further with what is in memory, and should be looked at first. */
 bool core_backlog_steer(struct shard_core *core, struct receive_work *work);

@@ -73,7 +73,8 @@ static inline bool queue_index_wants(
 /* An entry may be added soon: see base/prefetch.h. */
 static inline void queue_index_prefetch(const struct queue_index *index)
 {
-    uintptr_t at = (uintptr_t)index->entries + (index->first + index->count) * sizeof(*index->entries);
+    uintptr_t at =
+        (uintptr_t)index->entries + (index->first + index->count) * sizeof(*index->entries);
 
     __builtin_prefetch((const void *)at, 1);
 }

@@ -232,8 +232,8 @@ struct message_cursor {
 struct message_spot {
     uint64_t offset, position;
     uint64_t time_ms; /* of `offset`, as it was stored; 0: not known */
-    uint64_t page; /* the block whose index page says more; SHARD_NO_POSITION: none */
-    uint64_t end;  /* with a page: it is not behind this block */
+    uint64_t page;    /* the block whose index page says more; SHARD_NO_POSITION: none */
+    uint64_t end;     /* with a page: it is not behind this block */
 };
 
 struct message_spot core_find_spot(

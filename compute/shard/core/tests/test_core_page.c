@@ -300,3 +300,33 @@ Test(core_page, a_dead_letter_is_found_by_a_walk_that_is_longer_than_the_cache)
     cr_expect_eq(status, STATUS_OK);
     harness_deinit(&h);
 }
+
+/* Only one unreadable block is remembered. */
+Test(core_page, queues_at_unreadable_blocks_hold_no_other_back)
+{
+    struct shard_receive op = { .group = { 3 },
+        .topic = { TOPIC },
+        .queue_count = 1,
+        .queue_step = 1,
+        .message_max = 1,
+        .invisible_ms = 1000 };
+    struct receive_work work;
+    enum status status;
+
+    begin(&format_before, 0);
+    for (uint32_t queue = 3; queue-- > 0;) {
+        search_send(&h, TOPIC, queue, queue, 10);
+        harness_flush(&h);
+    }
+    take_over();
+    core_receive_init(&work, &op, &h.mem);
+    for (uint32_t i = 0; (status = core_receive(&h.core, &work)) == STATUS_AGAIN && i < 10; i++) {
+        if (op.head.wait.load_position == queue_of(0)->last_position)
+            harness_load_for(&h, &op.head.wait);
+        else
+            core_receive_unreadable(&h.core, op.head.wait.load_position, STATUS_UNAVAILABLE);
+    }
+    cr_expect_eq(status, STATUS_OK);
+    core_receive_deinit(&work);
+    harness_deinit(&h);
+}
