@@ -1,5 +1,5 @@
-/* Core. A group's queues lie side by side in the log, and share the blocks of a backlog. If each had
- * its next block loaded they would drift apart, and every block would be loaded for each of them.
+/* Core. A group's queues lie side by side in the log, and share the blocks of a backlog. If each
+ * had its next block loaded they would drift apart, and every block would be loaded for each.
  * So loads go by the hindmost of the queues that are close together. */
 #pragma once
 

@@ -50,8 +50,8 @@ static uint32_t share_of(const struct shard_core *core)
 
 /* How many of `count` entries make a page with the first; 0: none. One more lies behind them.
  *
- * A run is short only if it cannot grow: it would cover too much time, or an entry of a higher level
- * follows. Half of a full one is of its first entry's level, so that there are few levels. */
+ * A run is short only if it cannot grow: it would cover too much time, or an entry of a higher
+ * level follows. Half of a full one is of its first entry's level, so that there are few levels. */
 static uint32_t run_length(
     const struct shard_core *core, const struct queue_index_entry *entries, uint32_t count)
 {

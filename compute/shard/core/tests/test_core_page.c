@@ -1,6 +1,6 @@
 /* Goal: however many messages many queues get, their indexes stay small, and each message is found
- * with as few loads as before. Method: queues in turn, so that each message wants an entry; a log in
- * memory; loads as a shard makes them. */
+ * with as few loads as before. Method: queues in turn, so that each message wants an entry; a log
+ * in memory; loads as a shard makes them. */
 #include "base/prng.h"
 #include "compute/shard/core/core_page.h"
 #include "compute/shard/core/tests/search_harness.h"
