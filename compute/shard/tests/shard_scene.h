@@ -221,21 +221,27 @@ static inline void send_ok(struct scene *scene)
     cr_assert_eq(one.op.head.status, STATUS_OK);
 }
 
-/* Messages of their own: the same one again would keep its place. */
+/* A message of its own: the same one again would keep its place. */
+static inline void send_body(struct scene *scene, uint64_t topic, uint32_t queue, struct bytes body)
+{
+    uint64_t id = env_sim_now_ns(scene->world);
+    struct one_send one = { .message = {
+                                .message_id = bytes_make(&id, sizeof(id)), .body = body } };
+
+    one.op = (struct shard_send){ .topic = { topic },
+        .queue = queue,
+        .messages = &one.message,
+        .message_count = 1,
+        .head.done = on_one };
+    shard_send_submit(scene->shard, &one.op);
+    cr_assert(env_sim_run_while_not(scene->world, &one.is_done, 5 * SECOND_NS));
+    cr_assert_eq(one.op.head.status, STATUS_OK);
+}
+
 static inline void send_many(struct scene *scene, unsigned count)
 {
-    for (unsigned i = 0; i < count; i++) {
-        uint64_t id = env_sim_now_ns(scene->world);
-        struct one_send one = { .message = { .message_id = bytes_make(&id, sizeof(id)),
-                                    .body = BYTES_LITERAL("body") } };
-
-        one.op = (struct shard_send){
-            .topic = { 7 }, .messages = &one.message, .message_count = 1, .head.done = on_one
-        };
-        shard_send_submit(scene->shard, &one.op);
-        cr_assert(env_sim_run_while_not(scene->world, &one.is_done, 5 * SECOND_NS));
-        cr_assert_eq(one.op.head.status, STATUS_OK);
-    }
+    for (unsigned i = 0; i < count; i++)
+        send_body(scene, 7, 0, BYTES_LITERAL("body"));
 }
 
 /* Of queue 0 of the scene's topic. */

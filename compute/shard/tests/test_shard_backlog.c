@@ -17,16 +17,7 @@ static void send_to(uint64_t topic, uint32_t queue)
 
     for (size_t i = 0; i < ARRAY_COUNT(body); i++)
         body[i] = prng_next(&scene.prng);
-    struct one_send one = { .message = { .message_id = bytes_make(body, 16),
-                                .body = bytes_make(body, sizeof(body)) } };
-    one.op = (struct shard_send){ .topic = { topic },
-        .queue = queue,
-        .messages = &one.message,
-        .message_count = 1,
-        .head.done = on_one };
-    shard_send_submit(scene.shard, &one.op);
-    cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
-    cr_assert_eq(one.op.head.status, STATUS_OK);
+    send_body(&scene, topic, queue, bytes_make(body, sizeof(body)));
 }
 
 static void poll(struct shard_receive *op);

@@ -11,18 +11,8 @@ static bool is_told;
 static void send_to(uint32_t queue)
 {
     static uint8_t body[17000];
-    uint64_t id = env_sim_now_ns(scene.world);
-    struct one_send one = { .message = { .message_id = bytes_make(&id, sizeof(id)),
-                                .body = bytes_make(body, sizeof(body)) } };
 
-    one.op = (struct shard_send){ .topic = { 7 },
-        .queue = queue,
-        .messages = &one.message,
-        .message_count = 1,
-        .head.done = on_one };
-    shard_send_submit(scene.shard, &one.op);
-    cr_assert(env_sim_run_while_not(scene.world, &one.is_done, 5 * SECOND_NS));
-    cr_assert_eq(one.op.head.status, STATUS_OK);
+    send_body(&scene, 7, queue, bytes_make(body, sizeof(body)));
 }
 
 /* The oldest entry of the first queue. */
