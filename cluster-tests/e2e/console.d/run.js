@@ -310,6 +310,11 @@ async function checkFaults(browser, shows, [leader, follower, third], voter) {
 }
 
 async function main(browser) {
+  // Usage leaves out the second in which the leader began, and its counters do not. So nothing is throttled in that one.
+  await soon(() => {
+    tidectl('message', 'send', 'demo', 'first');
+    assert.notEqual(told('instance', 'usage', 'default').seconds.length, 0);
+  });
   tidectl('instance', 'update', 'default', '--mode', 'reserved', '--reserved', '10');
   tidectl('topic', 'create', 'tide');
   tidectl('group', 'create', 'reader');
