@@ -400,16 +400,18 @@ static bool is_marked(struct shard *shard)
     return true;
 }
 
-/* A segment that is open for long keeps what retention could take. One that is empty may stay. */
+/* A segment that is open for long keeps what retention could take. One that is empty may stay.
+ * It ends at the look that is nearest to its age: the one it is due at comes a moment too early. */
 static void look_at_age(struct shard *shard)
 {
     uint64_t age_ms = DAY_MS;
+    uint64_t open_ms = (env_now_ns(shard->env) - shard->segment_ns) / 1000000u;
 
     if (shard->options.retention_ms > 0)
         age_ms = u64_max(u64_min(age_ms, shard->options.retention_ms / RETENTION_PARTS),
             shard->options.retention_ms / RETENTION_PARTS_MAX);
     bool is_old = shard->log.tail.sent_count > 0 && !BUG(shard->env, age_forgotten) &&
-                  env_now_ns(shard->env) - shard->segment_ns >= age_ms * 1000000u;
+                  open_ms + shard_retention_period_ms(shard) / 2 >= age_ms;
     if (shard->sm.now != SHARD_SERVING || (!shard->is_aged && !is_old && !is_marked(shard)))
         return;
     shard->is_aged = true;

@@ -207,6 +207,25 @@ Test(shard_roll, one_power_cut_among_many_segments)
     scene_close(&scene);
 }
 
+/* Up to eight minutes of retention a look comes once in a segment's time, and a moment too early:
+ * the segment was opened after the look before. Waiting for the next would double that time. */
+Test(shard_roll, a_segment_lasts_an_eighth_of_a_short_retention)
+{
+    struct scene scene;
+
+    scene_open(&scene, 954, 3);
+    scene.retention_ms = 80000;
+    start_node(&scene);
+    until_serving(&scene);
+    for (unsigned second = 0; second < 160; second++) {
+        send_many(&scene, 1);
+        run_ms(&scene, 1000);
+    }
+    cr_expect(scene.fake->roll_count >= 15 && scene.fake->roll_count <= 17, "%u rolls",
+        scene.fake->roll_count);
+    scene_close(&scene);
+}
+
 /* Retention of months is not kept by the day. */
 Test(shard_roll, a_quiet_shard_that_keeps_for_long)
 {
