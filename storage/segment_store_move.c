@@ -49,8 +49,10 @@ static uint64_t move_live_max(
 
     if (rules->is_reserve_low && volume_is_of_reserve(volume))
         return rules->carried_bytes; /* so that it is empty when its turn comes */
+    /* It stays until the next one is full; on a full disk until it is empty: journal.c. A still
+     * node empties it all the same, so that it needs no further file when the load comes back. */
     if (volume == store->volumes.set.newest_full && !rules->is_full)
-        return 0; /* it stays in any case. On a full disk it goes when it is empty: journal.c */
+        return store->move.is_still ? rules->little_bytes : 0;
     /* One of the reserve takes what is left in some others: volumes_return_for_reserve() makes up
      * for it. */
     if (rules->is_full)

@@ -97,6 +97,38 @@ Test(segment_store_move, a_still_node_keeps_few_volumes)
     }
 }
 
+/* The load comes back. The newest full volume had to stay, but not for its blocks: it is the next
+ * spare. */
+Test(segment_store_move, a_still_node_goes_on_in_the_volumes_that_it_has)
+{
+    struct segment_store_fixture fixture;
+    struct fixture_append busy = {
+        .segment = fixture_segment(1, 1, 1), .count = 1, .block_bytes = 12000, .replica_count = 3
+    };
+    struct fixture_append quiet = {
+        .segment = fixture_segment(2, 1, 1), .count = 1, .replica_count = 3
+    };
+
+    open_fixture(&fixture, 5);
+    fixture.options.volume_idle_ms = 5000;
+    cr_assert(segment_store_fixture_boot(&fixture));
+    write_both(&fixture, &busy, &quiet, 15);
+    segment_store_trim(fixture.store, busy.segment.shard, busy.first);
+    segment_store_fixture_pass(&fixture, 30000);
+    const struct journal *journal = &fixture.store->journal;
+    uint32_t count = fixture.store->volumes.count;
+    uint64_t switched = journal->stats.volumes_switched;
+    while (journal->stats.volumes_switched == switched || journal->position < KIB(64))
+        segment_store_fixture_append_some(&fixture, &busy, 1);
+    segment_store_fixture_pass(&fixture, 1000);
+    cr_assert_not_null(volumes_spare(&fixture.store->volumes));
+    cr_assert_eq(fixture.store->volumes.count, count);
+    segment_store_fixture_power_cut(&fixture);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    segment_store_fixture_read_all(&fixture, &quiet, 0, quiet.first);
+    segment_store_fixture_free(&fixture);
+}
+
 /* The disk is full to the last byte and stays so. All that comes is what metadata says: a trim. It
  * frees space although a quiet shard has a block in every volume, and the node has just begun. */
 Test(segment_store_move, a_trim_empties_a_node_that_stays_full)
