@@ -3,7 +3,8 @@
  * Of a connection: a message is charged by its declared length while it comes. Clients interleave
  * the bodies that they have queued, so only a few large ones may come at once. One that does not
  * fit waits, unread beyond its stream's window, until others are done.
- * Windows are narrow meanwhile.
+ * Windows are narrow meanwhile. Those that hardly move lose their turn, and go on beside the next:
+ * a proxy may have their rest behind the bytes of one that waits, or they are of a slow client.
  *
  * Of all connections: what counts is what is really here.
  *  - Requests that are not whole yet (headers and the part of the message that came): they stand in
@@ -16,6 +17,9 @@
 
 #define COMING_BYTES_MAX  MIB(4) /* declared, of admitted messages that are not whole */
 #define WAITING_BYTES_MAX MIB(16) /* that came already, of messages that have to wait */
+#define TURN_LOOK_MS      30
+#define TURN_BYTES_MIN    KIB(128) /* have to come within so many PINGs, one a look */
+#define TURN_PINGS        2
 #define UNFINISHED_SHARE  4       /* of the budget: a quarter */
 #define CALL_BYTES        12288   /* of all its objects, in all layers */
 #define BEGUN_BYTES       1024    /* the same before a handler has it, less its arena */
@@ -70,6 +74,12 @@ static void session_narrow(struct grpc_session *session, bool is_narrow)
     h2_narrow(session->h2, is_narrow);
 }
 
+static void turn_begin(struct grpc_session *session)
+{
+    session->turn.came_bytes = 0;
+    session->turn.ping_count = 0;
+}
+
 static void session_admit(struct grpc_session *session)
 {
     while (session->waiting != NULL) {
@@ -79,10 +89,61 @@ static void session_admit(struct grpc_session *session)
             return;
         session_unlink_waiting(session, state);
         coming_begin(state);
+        turn_begin(session);
         h2_consume(session->h2, state->stream, state->unread_bytes);
         state->unread_bytes = 0;
         grpc_session_flush_later(session);
     }
+}
+
+/* What is admitted holds up nobody any more. The node's limit for what is really here stays. */
+static void turn_lapse(struct grpc_session *session)
+{
+    struct grpc_call_state *state;
+
+    DL_FOREACH(session->calls, state)
+    state->coming_bytes = 0;
+    session->coming_bytes = 0;
+    session_admit(session);
+}
+
+static void turn_on_look(struct env_timer *timer);
+
+static void turn_look_later(struct grpc_session *session)
+{
+    env_timer_after_ms(session->env, &session->turn.timer, TURN_LOOK_MS, turn_on_look);
+}
+
+/* Time alone says little: the peer may be far away or paused, or this process was. But one that
+ * answers PINGs could have sent, too. */
+static void turn_on_look(struct env_timer *timer)
+{
+    struct grpc_session *session = CONTAINER_OF(timer, struct grpc_session, turn.timer);
+    struct grpc_turn *turn = &session->turn;
+
+    if (session->waiting == NULL || session->is_closing)
+        return;
+    turn_look_later(session);
+    if (turn->came_bytes >= TURN_BYTES_MIN || session->coming_bytes == 0) {
+        turn_begin(session);
+        return;
+    }
+    if (h2_answered_ping(session->h2) < session->ping)
+        return;
+    if (turn->ping_count++ < TURN_PINGS)
+        grpc_session_ping(session);
+    else
+        turn_lapse(session);
+}
+
+static void session_wait(struct grpc_session *session, struct grpc_call_state *state)
+{
+    if (session->waiting == NULL) {
+        turn_begin(session);
+        turn_look_later(session);
+    }
+    state->is_waiting = true;
+    DL_APPEND2(session->waiting, state, waiting_prev, waiting_next);
 }
 
 void grpc_admit_whole(struct grpc_call_state *state, size_t size_bytes)
@@ -113,14 +174,14 @@ void grpc_admit_more(struct grpc_call_state *state, size_t read_bytes)
     size_t declared_bytes = state->reader.declared_bytes;
 
     if (!state->is_waiting && state->charged_bytes == 0 && declared_bytes > 0) {
-        if (session->waiting == NULL && session_fits(session, declared_bytes)) {
+        if (session->waiting == NULL && session_fits(session, declared_bytes))
             coming_begin(state);
-        } else {
-            state->is_waiting = true;
-            DL_APPEND2(session->waiting, state, waiting_prev, waiting_next);
-        }
+        else
+            session_wait(session, state);
         session_narrow(session, state->is_waiting);
     }
+    if (state->coming_bytes > 0)
+        session->turn.came_bytes += read_bytes;
     if (!state->is_waiting) {
         h2_consume(session->h2, state->stream, read_bytes);
         return;

@@ -28,7 +28,7 @@ struct grpc_call_state {
     uint8_t *owned;       /* what `message` may point into, if not into the arena */
     size_t header_bytes;
     size_t charged_bytes;   /* of the session's budget */
-    size_t coming_bytes;    /* of these, while its message is not whole */
+    size_t coming_bytes;    /* of these, while its message is not whole and has its turn */
     size_t counted_bytes;   /* of the server's: while it is not whole */
     size_t hold_bytes;      /* of the server's: the handler has it */
     size_t answered_bytes;  /* of the server's: it is answered and not over */
@@ -45,6 +45,13 @@ struct grpc_call_state {
     bool is_waiting;    /* until the session may hold it */
     bool is_unfinished;
     bool is_drain_wanted;
+};
+
+/* Whether admitted messages move, while others wait for them. */
+struct grpc_turn {
+    struct env_timer timer;
+    size_t came_bytes;
+    uint32_t ping_count;
 };
 
 struct grpc_session {
@@ -75,6 +82,7 @@ struct grpc_session {
     uint64_t idle_since_ns;
     uint64_t armed_at_ns; /* the timer's; UINT64_MAX: not armed */
     struct env_timer timer;
+    struct grpc_turn turn;
     struct env_req flush_req;
     bool is_flush_due; /* flush_req is in flight */
     bool is_feeding;
@@ -135,6 +143,8 @@ void grpc_admit_close(struct grpc_call_state *state);
 
 /* Output was queued: it leaves after the feed that is running, or at the end of the turn. */
 void grpc_session_flush_later(struct grpc_session *session);
+/* One PING at a time: the one before is answered. */
+void grpc_session_ping(struct grpc_session *session);
 /* Counts and logs that `what` goes for the memory of all. */
 void grpc_session_shed(const struct grpc_session *session, const char *what, size_t held_bytes);
 void grpc_session_on_late_reset(struct h2 *h2, int32_t id, void *context);

@@ -240,13 +240,17 @@ static void session_flush(struct grpc_session *session)
 
 /* ---- what arrived --------------------------------------------------------------------------- */
 
-/* One PING at a time: who comes while one is on its way waits for the next. */
-static void session_ping(struct grpc_session *session)
+void grpc_session_ping(struct grpc_session *session)
 {
-    if (session->arrivals == NULL || h2_answered_ping(session->h2) < session->ping)
-        return;
     h2_ping(session->h2, ++session->ping);
     grpc_session_flush_later(session);
+}
+
+/* Who comes while a PING is on its way waits for the next. */
+static void session_ping(struct grpc_session *session)
+{
+    if (session->arrivals != NULL && h2_answered_ping(session->h2) >= session->ping)
+        grpc_session_ping(session);
 }
 
 void grpc_call_await_arrival(struct grpc_call *call, struct grpc_arrival *arrival)
@@ -342,6 +346,7 @@ static void session_on_close(UNUSED struct conn *conn, UNUSED enum status reason
     session->is_feeding = true; /* nothing is flushed for what the calls still say */
     env_timer_stop(session->env, &session->timer);
     h2_destroy(session->h2);
+    env_timer_stop(session->env, &session->turn.timer);
     session_tell_arrivals(session, UINT64_MAX, false);
     ASSERT(session->calls == NULL);
     ASSERT(session->held_bytes == 0);

@@ -360,3 +360,95 @@ NET_SCENARIO(grpc_small_open_ends_count_for_what_they_hold)
     cr_assert_gt(grpc_server_shed_count(crowd.g.server), 0);
     crowd_close(&crowd);
 }
+
+/* HAProxy 2.6 reads a client's frames in their order, and stops at one whose stream is full. So the
+ * rest of an admitted message stands behind the bytes of one that waits. */
+NET_SCENARIO(grpc_a_proxy_that_keeps_the_order_of_frames_gets_through)
+{
+    enum { COUNT = 8, PIECES = 61, PIECE_BYTES = 16384, BUFFER_BYTES = 32768, PAUSES_MAX = 2000 };
+    static uint8_t piece[PIECE_BYTES];
+    const struct h2_header mark = H(":path", "/t.T/Mark");
+    struct h2_stream *streams[COUNT];
+    uint8_t prefix[GRPC_PREFIX_BYTES];
+    struct grpc_fixture g;
+    struct raw raw;
+
+    grpc_fixture_open(&g, fixture, &(const struct grpc_fixture_options){ .bytes_max = MIB(128) });
+    raw_open(&raw, &g);
+    grpc_prefix_write(prefix, PIECES * PIECE_BYTES);
+    for (unsigned i = 0; i < COUNT; i++)
+        streams[i] = raw_ask(&raw, &mark, 1, bytes_make(prefix, sizeof(prefix)), false);
+    for (unsigned n = 0; n < PIECES * COUNT; n++) {
+        struct h2_stream *stream = streams[n % COUNT];
+
+        for (unsigned k = 0; h2_queued_bytes(stream) >= BUFFER_BYTES; k++) {
+            cr_assert_lt(
+                k, PAUSES_MAX, "nothing moves at piece %u of stream %u", n / COUNT, n % COUNT);
+            fixture_pause(fixture);
+        }
+        memcpy(h2_reserve(raw.h2, stream, PIECE_BYTES), piece, PIECE_BYTES);
+        h2_commit(raw.h2, stream, PIECE_BYTES);
+        raw_flush(&raw);
+        if (n % COUNT == 0)
+            fixture_pause(fixture);
+    }
+    for (unsigned i = 0; i < COUNT; i++)
+        h2_end(raw.h2, streams[i], NULL, 0);
+    raw_flush(&raw);
+    while (g.ends.ok < COUNT)
+        fixture_pause(fixture);
+    raw_close(&raw);
+    grpc_fixture_close(&g);
+}
+
+/* A proxy puts many clients on one connection. One of them is slow, and holds next to nothing. */
+NET_SCENARIO(grpc_a_slow_large_message_does_not_hold_up_others)
+{
+    static uint8_t slow[GRPC_PREFIX_BYTES + 1000], other[GRPC_PREFIX_BYTES + 500000];
+    const struct h2_header mark[] = { H(":path", "/t.T/Mark"), H("grpc-timeout", "3S") };
+    struct grpc_fixture g;
+    struct raw raw;
+
+    grpc_fixture_open(&g, fixture, &(const struct grpc_fixture_options){ .bytes_max = MIB(128) });
+    raw_open(&raw, &g);
+    grpc_prefix_write(slow, 4000000);
+    grpc_prefix_write(other, sizeof(other) - GRPC_PREFIX_BYTES);
+    (void)raw_ask(&raw, mark, 1, bytes_make(slow, sizeof(slow)), false);
+    for (unsigned i = 0; i < 2; i++) { /* the first may have had a wide window */
+        raw_call(&raw, mark, 2, bytes_make(other, sizeof(other)), true);
+        cr_assert_str_eq(raw.code, "0", "call %u: %s", i, raw.text);
+    }
+    raw_close(&raw);
+    grpc_fixture_close(&g);
+}
+
+/* A peer that is paused, or far away, answers no PING: its turn does not lapse by time alone. */
+NET_SCENARIO(grpc_a_silent_peer_keeps_its_turn)
+{
+    static uint8_t begun[GRPC_PREFIX_BYTES + 1000];
+    struct grpc_fixture g;
+    struct raw raw;
+
+    grpc_fixture_open(&g, fixture, &(const struct grpc_fixture_options){ .bytes_max = MIB(128) });
+    raw_open(&raw, &g);
+    raw_call(&raw, NULL, 0, bytes_make("\0\0\0\0\1x", 6), true);
+    conn_read_pause(raw.conn);
+    grpc_prefix_write(begun, 3000000);
+    for (unsigned i = 0; i < 3; i++)
+        (void)raw_ask(&raw, NULL, 0, bytes_make(begun, sizeof(begun)), false);
+    struct grpc_session *session = NULL, *other;
+    while (session == NULL) { /* the fixture's client has one, too */
+        fixture_pause(fixture);
+        DL_FOREACH(g.server->sessions, other)
+        session = other->waiting != NULL ? other : session;
+    }
+    while (env_now_ns(fixture->env) < session->waited_ns + 400000000)
+        fixture_pause(fixture);
+    cr_assert_eq(session->held_bytes, 3000000);
+    conn_read_resume(raw.conn);
+    while (session->waiting != NULL)
+        fixture_pause(fixture);
+    cr_assert_eq(session->held_bytes, 3 * 3000000);
+    raw_close(&raw);
+    grpc_fixture_close(&g);
+}
