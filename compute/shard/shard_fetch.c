@@ -3,11 +3,14 @@
 #include "base/list.h"
 #include "compute/shard/shard_private.h"
 
+#define BY_AGE_LOADS 4u /* one in so many is for who has waited longest, whatever it is */
+
 /* Who is between two index pages goes on, or the loads of others would push the first one out. Then
- * come receives. */
+ * come receives, but not always: a backlog would keep all others waiting until its end. */
 static struct shard_waiter *first_loading(const struct shard *shard)
 {
     struct shard_waiter *waiter, *first = NULL;
+    bool is_by_age = shard->load_count % BY_AGE_LOADS == 0;
 
     DL_FOREACH(shard->waiters[WAITER_LOADING], waiter)
     {
@@ -15,7 +18,8 @@ static struct shard_waiter *first_loading(const struct shard *shard)
             continue;
         if (waiter->page_load_count > 0)
             return waiter;
-        if (first == NULL || (waiter->kind == SHARD_OP_RECEIVE && first->kind != SHARD_OP_RECEIVE))
+        if (first == NULL ||
+            (!is_by_age && waiter->kind == SHARD_OP_RECEIVE && first->kind != SHARD_OP_RECEIVE))
             first = waiter;
     }
     return first;
@@ -32,6 +36,7 @@ void shard_fetch_next(struct shard *shard)
     if (first == NULL && !shard->has_wanted)
         return;
     struct shard_waiter *waiter = first != NULL ? first : &shard->wanted;
+    shard->load_count += waiter->page_load_count == 0;
     shard->load_for = waiter->load_position;
     shard->reader.position = core_find_next_load(&shard->core, waiter);
     shard->reader.is_one_block = true;

@@ -62,6 +62,7 @@ struct shard {
     struct log_reader reader;                     /* for who is LOADING, else for `wanted` */
     uint32_t load_bytes_max;                      /* packed */
     uint64_t load_log_bytes;                      /* the log's `payload_bytes` at the last load */
+    uint32_t load_count;       /* index pages and their block count as one; it wraps */
     uint32_t unreadable_count; /* loads in a row that failed */
     bool has_wanted;           /* a block that a receive passed over */
     struct shard_waiter wanted; /* in no list */

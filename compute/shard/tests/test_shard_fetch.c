@@ -1,0 +1,122 @@
+/* Goal: receives come first at a shard's loads, but no other operation waits for a whole backlog.
+ * Method: groups that catch up in one topic, and pulls of single old messages of another. */
+#include "compute/shard/tests/shard_scene.h"
+
+#define SENDS      6000u
+#define BODY_BYTES 16384u
+#define POLLS      4u /* of a group */
+#define PULLS      60u
+
+static struct scene scene;
+static struct shard_receive polls[2 * POLLS];
+static bool is_told;
+
+static void begin(void)
+{
+    static uint8_t body[BODY_BYTES];
+
+    scene_open(&scene, 1, 1);
+    scene.limits = (struct shard_limits){ .segment_bytes_max = MIB(2) };
+    start_node(&scene);
+    until_serving(&scene);
+    for (uint32_t i = 0; i < SENDS; i++) {
+        prng_fill(&scene.prng, body, sizeof(body));
+        send_body(&scene, 7 + i % 2, 0, bytes_make(body, sizeof(body)));
+    }
+    run_ms(&scene, 2000);
+    shard_cache(scene.shard, 0);
+    shard_cache(scene.shard, SHARD_CACHE_BYTES_DEFAULT);
+}
+
+static void poll(struct shard_receive *op, uint64_t group, bool is_filtered);
+
+static void on_received(struct shard_op *head)
+{
+    struct shard_receive *op = (struct shard_receive *)head;
+
+    if (head->status == STATUS_OK)
+        poll(op, op->group.value, false);
+}
+
+static void poll(struct shard_receive *op, uint64_t group, bool is_filtered)
+{
+    static const struct bytes rare = { (const uint8_t *)"rare", 4 };
+
+    *op = (struct shard_receive){ .group = { group },
+        .topic = { 7 },
+        .queue_count = 1,
+        .queue_step = 1,
+        .message_max = RECEIVE_MESSAGES_MAX,
+        .invisible_ms = 3600000,
+        .filter = { .tags = &rare, .tag_count = is_filtered },
+        .head.done = on_received };
+    shard_receive_submit(scene.shard, op);
+}
+
+static void on_pulled(UNUSED struct shard_op *op)
+{
+    is_told = true;
+}
+
+static void pull_is_told_soon(void)
+{
+    struct shard_pull pull = {
+        .topic = { 8 }, .offset = SENDS / 2 - 16, .message_max = 1, .head.done = on_pulled
+    };
+
+    scene.fake->read_count = 0;
+    shard_pull_submit(scene.shard, &pull);
+    cr_assert(env_sim_run_while_not(scene.world, &is_told, 60 * SECOND_NS));
+    cr_expect_eq(pull.head.status, STATUS_OK);
+    cr_expect_lt(scene.fake->read_count, 30, "after %u loads", scene.fake->read_count);
+    scene_close(&scene);
+}
+
+Test(shard_fetch, a_pull_gets_its_load_beside_a_receive_that_filters)
+{
+    begin();
+    poll(&polls[0], 3, true);
+    run_ms(&scene, 5);
+    pull_is_told_soon();
+}
+
+Test(shard_fetch, a_pull_gets_its_load_beside_two_groups_that_catch_up)
+{
+    begin();
+    for (unsigned group = 0; group < 2; group++) {
+        for (unsigned i = 0; i < POLLS; i++)
+            poll(&polls[group * POLLS + i], 3 + group, false);
+        run_ms(&scene, 60);
+    }
+    pull_is_told_soon();
+}
+
+static unsigned pulled_count;
+
+static void on_one_of_many(struct shard_op *op)
+{
+    cr_assert_eq(op->status, STATUS_OK);
+    is_told = ++pulled_count == PULLS;
+}
+
+/* Far apart, so that each needs a load of its own. */
+Test(shard_fetch, a_receive_gets_most_loads_and_many_pulls_the_rest)
+{
+    static struct shard_pull pulls[PULLS];
+
+    begin();
+    poll(&polls[0], 3, true);
+    run_ms(&scene, 5);
+    scene.fake->read_count = 0;
+    for (unsigned i = 0; i < PULLS; i++) {
+        pulls[i] = (struct shard_pull){ .topic = { 8 },
+            .offset = SENDS / 2 - 16 * (i + 1),
+            .message_max = 1,
+            .head.done = on_one_of_many };
+        shard_pull_submit(scene.shard, &pulls[i]);
+    }
+    cr_assert(env_sim_run_while_not(scene.world, &is_told, 60 * SECOND_NS));
+    cr_expect_gt(scene.fake->read_count, 3 * PULLS, "%u loads", scene.fake->read_count);
+    cr_expect_lt(scene.fake->read_count, 5 * PULLS, "%u loads", scene.fake->read_count);
+    scene_close(&scene);
+}
