@@ -111,7 +111,9 @@ static void serve(struct shard *shard)
     shard->log.checkpoint = shard->replay.checkpoint;
     shard_core_time(&shard->core, shard_time_ms(shard));
     shard_core_keep(&shard->core, env_now_ns(shard->env));
-    if (FORMAT_IS_MADE_UP && shard_core_format(&shard->core) == FORMAT_LAST)
+    /* As in a release, a wake without messages writes nothing: it would ask for the next one. */
+    if (FORMAT_IS_MADE_UP && shard_core_format(&shard->core) == FORMAT_LAST &&
+        (shard->core.slept_to_ms == 0 || shard_state_has_messages(&shard->core.state, UINT64_MAX)))
         (void)shard_core_barrier(&shard->core); /* in every log a record of the made-up version */
     shard_roll_opened(shard);
     shard_retention_serve(shard);

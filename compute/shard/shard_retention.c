@@ -404,9 +404,20 @@ void shard_retention_look(struct shard *shard)
         tell_age(shard);
 }
 
+/* What a later owner finds expired at most. An empty segment at the end gives way to its own: if it
+ * counted, a wake would find one too few for a trim, and ask for the next wake. */
+static struct expired all_that_expires(const struct shard *shard)
+{
+    struct expired all = { shard->core.next_position, shard->segments.count };
+
+    if (all.count > 0 && shard->segments.segments[all.count - 1].row.base == all.end)
+        all.count--;
+    return all;
+}
+
 bool shard_retention_is_done(struct shard *shard, uint64_t *oldest_ms)
 {
-    const struct expired all = { shard->core.next_position, shard->segments.count };
+    const struct expired all = all_that_expires(shard);
     struct expired expired = { 0 };
 
     shard_core_time(&shard->core, shard_time_ms(shard));

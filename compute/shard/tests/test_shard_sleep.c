@@ -153,6 +153,55 @@ Test(shard_sleep, messages_age_and_go)
     cr_assert_eq(told->oldest_ms, 0, "nothing is left to wake for");
 }
 
+static void wake_briefly_after(uint64_t ms)
+{
+    wake_after(ms);
+    cr_assert(is_idle_after(AFTER_MS));
+    fall_asleep();
+}
+
+/* Each wake leaves a segment, also one for another shard. With a block in each, as the made-up
+ * version once wrote it, they would ask for wakes for ever. */
+Test(shard_sleep, wakes_for_retention_end_when_no_message_is_left, .timeout = 120)
+{
+    const struct meta_shard_sleep *told = &scene.fake->shard.sleep;
+    const uint64_t pause_ms = RETENTION_MS / 8; /* the shortest that metadata allows */
+
+    scene.format = FORMAT_LAST;
+    send_ok(&scene);
+    cr_assert(is_idle_after(AFTER_MS));
+    fall_asleep();
+    for (unsigned for_others = 9; for_others <= 20; for_others++) {
+        unsigned own = 0;
+
+        for (unsigned i = 0; i < for_others; i++)
+            wake_briefly_after(pause_ms);
+        for (; told->oldest_ms != 0; own++) {
+            uint64_t due_ms = told->oldest_ms + RETENTION_MS + 1000;
+
+            cr_assert_lt(own, 2, "it asks again and again, after %u wakes for others", for_others);
+            wake_briefly_after(u64_max(pause_ms, due_ms - u64_min(due_ms, wall(&scene))));
+        }
+    }
+}
+
+/* Eight are worth a trim. Metadata puts the next owner's segment in the place of an empty one. */
+Test(shard_sleep, seven_segments_and_an_empty_one_ask_for_no_wake)
+{
+    for (unsigned i = 0; i < 7; i++) {
+        (void)shard_core_barrier(&scene.shard->core);
+        shard_turn_later(scene.shard);
+        cr_assert(is_idle_after(AFTER_MS));
+        fall_asleep();
+        wake_after(1000);
+    }
+    cr_assert_eq(scene.shard->segments.count, 8);
+    cr_assert(is_idle_after(AFTER_MS));
+    fall_asleep();
+    cr_assert(scene.fake->shard.sleep.is_sealed);
+    cr_assert_eq(scene.fake->shard.sleep.oldest_ms, 0, "it asks for a wake that trims nothing");
+}
+
 Test(shard_sleep, one_with_many_segments_stays_awake)
 {
     scene.limits.age_segments_max = 4;
