@@ -8,6 +8,7 @@
 
 #define MS       UINT64_C(1000000)
 #define PAUSE_MS 20u
+#define BEHIND_MS_MAX 10000u /* C20: then a voter has what was answered */
 #define CALL_MS  1500u /* some calls are given up, with their outcome unknown */
 
 /* ---- the operator ---------------------------------------------------------------------------- */
@@ -105,8 +106,12 @@ static struct search search_for(struct store *store, enum events_ring ring, stru
     return search;
 }
 
-static void judge_users(struct sim_audit *audit, const char *voter, struct store *store)
+/* False: the voter lacks a user whose creation was answered. That is wrong once `is_due`. */
+static bool judge_users(
+    struct sim_audit *audit, const char *voter, struct store *store, bool is_due)
 {
+    bool has_all = true;
+
     for (uint32_t i = 0; i < audit->count && audit->why[0] == 0; i++) {
         struct bytes name = user_name(i, audit->name);
         struct search found = search_for(store, EVENTS_AUDIT, name);
@@ -114,13 +119,15 @@ static void judge_users(struct sim_audit *audit, const char *voter, struct store
         bool is_there =
             store_find(store, store_scratch(store), META_TABLE_USER, 0, name, &row) == STATUS_OK;
 
+        has_all &= is_there || !audit->is_answered[i];
         if (found.has_secret)
             (void)text_format(audit->why, sizeof(audit->why), "%s: the audit has a secret", voter);
-        else if (found.made_count != is_there || (audit->is_answered[i] && !is_there))
+        else if (found.made_count != is_there || (is_due && !has_all))
             (void)text_format(audit->why, sizeof(audit->why),
                 "%s: user %s is %sthere, and %u times in the audit", voter, audit->name,
                 is_there ? "" : "not ", found.made_count);
     }
+    return has_all;
 }
 
 static void judge_nodes(struct sim_audit *audit, const char *voter, struct store *store)
@@ -141,9 +148,10 @@ static void judge_nodes(struct sim_audit *audit, const char *voter, struct store
     }
 }
 
-const char *sim_audit_judge(struct sim_audit *audit)
+static bool judge_voters(struct sim_audit *audit, bool is_due)
 {
     const struct sim_world *world = audit->op->world;
+    bool has_all = true;
 
     for (uint32_t i = 0; i < world->count && world->options.audit != 0; i++) {
         const struct sim_node *node = &world->nodes[i];
@@ -152,8 +160,20 @@ const char *sim_audit_judge(struct sim_audit *audit)
 
         if (store == NULL)
             continue;
-        judge_users(audit, node->name, store);
+        has_all &= judge_users(audit, node->name, store, is_due);
         judge_nodes(audit, node->name, store);
     }
+    return has_all;
+}
+
+/* An answer needs only a majority, and shards settle without the last voter. One that has just
+ * started waits for the leader to connect again. Rows and records agree while it is behind, too. */
+const char *sim_audit_judge(struct sim_audit *audit)
+{
+    struct sim_world *world = audit->op->world;
+    uint64_t due_ns = env_sim_now_ns(world->sim) + BEHIND_MS_MAX * MS;
+
+    while (!judge_voters(audit, env_sim_now_ns(world->sim) >= due_ns) && audit->why[0] == 0)
+        sim_world_run_until(world, env_sim_now_ns(world->sim) + 100 * MS);
     return audit->why[0] != 0 ? audit->why : NULL;
 }

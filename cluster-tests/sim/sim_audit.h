@@ -1,6 +1,7 @@
 /* Events and audit (--audit=1). Amid the faults an operator makes users, one by one. In the end
  * each voter's records are compared with its rows: a user is there if and only if the audit has
- * its creation, once; and a node is lost if and only if that is the last event of its life. */
+ * its creation, once; and a node is lost if and only if that is the last event of its life.
+ * Within ten seconds each voter has every user whose creation was answered. */
 #pragma once
 
 #include "cluster-tests/sim/sim_operator.h"
