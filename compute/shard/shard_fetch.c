@@ -18,6 +18,8 @@ static struct shard_waiter *first_loading(const struct shard *shard)
             continue;
         if (waiter->page_load_count > 0)
             return waiter;
+        if (shard_pace_defers_load(shard, waiter))
+            continue;
         if (first == NULL ||
             (!is_by_age && waiter->kind == SHARD_OP_RECEIVE && first->kind != SHARD_OP_RECEIVE))
             first = waiter;
@@ -33,7 +35,7 @@ void shard_fetch_next(struct shard *shard)
     if (!log_reader_is_idle(&shard->reader) || shard->is_closing)
         return;
     struct shard_waiter *first = first_loading(shard);
-    if (first == NULL && !shard->has_wanted)
+    if (first == NULL && (!shard->has_wanted || shard_pace_defers_load(shard, NULL)))
         return;
     struct shard_waiter *waiter = first != NULL ? first : &shard->wanted;
     shard->load_count += waiter->page_load_count == 0;

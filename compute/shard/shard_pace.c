@@ -10,6 +10,7 @@
 #define PACE_PAUSE_MS      3u        /* if no block with sends closes meanwhile */
 #define PACE_MESSAGES_MAX  1024u     /* in a turn: by the rate, and of each group */
 #define PACE_LOAD_BYTES    KIB(32) /* packed */
+#define PACE_HELD_SHARE    2u    /* of the cache for loaded blocks: the rest is for the next load */
 #define PACE_ANSWER_COST   3u    /* beside its messages: as so many more */
 #define PACE_CREDIT        1000u /* of a message */
 #define NS_PER_S           1000000000u
@@ -71,11 +72,48 @@ static struct shard_pace_group *group_of(struct shard_pace *pace, struct group_i
     return &pace->groups[group.value % SHARD_PACE_GROUPS];
 }
 
+/* Answers share blocks: each counts once. */
+static void count_held(struct shard_waiter *waiter, bool is_held)
+{
+    struct shard *shard = shard_op_of(waiter)->shard;
+    const struct receive_work *work = receive_of(waiter)->work;
+
+    for (uint32_t i = 0; i < work->taken_count; i++) {
+        struct raw_block *block = work->taken[i].block;
+
+        if (!block->is_cold)
+            continue;
+        if (is_held && block->paced_count++ == 0)
+            shard->paced_bytes += raw_block_memory_bytes(block);
+        if (!is_held && --block->paced_count == 0)
+            shard->paced_bytes -= raw_block_memory_bytes(block);
+    }
+}
+
+static bool holds_much(const struct shard *shard)
+{
+    return shard->paced_bytes > raw_cache_cold_bytes_max(&shard->core.cache) / PACE_HELD_SHARE;
+}
+
+bool shard_pace_defers_load(const struct shard *shard, struct shard_waiter *waiter)
+{
+    if (!holds_much(shard))
+        return false;
+    return waiter == NULL ||
+           (waiter->kind == SHARD_OP_RECEIVE &&
+               group_of(shard->options.pace, receive_of(waiter)->group)->waiting_count > 0);
+}
+
 void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter)
 {
+    struct shard *shard = shard_op_of(waiter)->shard;
+
     DL_DELETE(pace->waiters, waiter);
     pace->waiting_count--;
     group_of(pace, receive_of(waiter)->group)->waiting_count--;
+    count_held(waiter, false);
+    if (shard_is_serving(shard))
+        shard_fetch_next(shard); /* a load may have waited for this */
 }
 
 /* What has been earned since the last turn. What that one left is gone, and its debts stay. */
@@ -175,6 +213,7 @@ bool shard_pace_holds(struct shard_op *op)
     }
     op->wait.state = WAITER_PACED;
     DL_APPEND(pace->waiters, &op->wait);
+    count_held(&op->wait, true);
     pace->paced_count++;
     group_of(pace, ((struct shard_receive *)op)->group)->waiting_count++;
     if (++pace->waiting_count > SHARD_PACE_WAITERS_MAX)

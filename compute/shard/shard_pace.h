@@ -9,7 +9,11 @@
  * the next send would have to wait for. They go with that send's (append_rounds.h).
  *
  * Loads are small then, too: to unpack a full one takes a core for milliseconds. A load has twice
- * what the log grew since the last one on top, for each group that waits. */
+ * what the log grew since the last one on top, for each group that waits.
+ *
+ * An answer that waits holds its blocks in the cache. Were it full of those, a load would be pushed
+ * out before it is read. So while they take half of what a shard keeps of loaded blocks, it loads
+ * nothing for groups that have answers waiting. Each answer that leaves looks at that again. */
 #pragma once
 
 #include "base/env.h"

@@ -126,6 +126,7 @@ struct shard {
     uint32_t refused_count;             /* rolls in a row that meta refused */
 
     /* shard_pace.c */
+    uint64_t paced_bytes; /* of the loaded blocks that answers hold while they wait */
     bool is_hurried; /* the open block has more than records of groups that catch up */
 
     /* shard_sleep.c */
@@ -209,6 +210,8 @@ void shard_pace_closed(struct shard *shard);           /* it has closed */
 bool shard_pace_holds(struct shard_op *op);
 /* How much the load that begins now may bring, packed. */
 uint32_t shard_pace_load_bytes(struct shard *shard);
+/* True: no load begins for it now. NULL: for a block that a receive passed over. */
+bool shard_pace_defers_load(const struct shard *shard, struct shard_waiter *waiter);
 void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter);
 /* Those of this shard are told in its next turn. They are durable, so they keep their outcome. */
 void shard_pace_release(struct shard *shard);

@@ -22,6 +22,7 @@ struct raw_block {
     uint64_t last_time_ms;
     struct raw_message *messages; /* in log order */
     uint32_t message_count;
+    uint32_t paced_count; /* of shard_pace.c: messages of it in answers that wait */
 
     /* private */
     struct mem *mem;
