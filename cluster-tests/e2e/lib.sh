@@ -27,7 +27,7 @@ within() {
     done
 }
 ended() { # node [exit status]: the supervisor saw its last process end, and how
-    grep "node.ended node=$1 " "$dir/supervisor.log" | tail -n 1 | grep -q "${2+ exit=$2 *$}"
+    grep "node.ended node=$1 " "$dir/supervisor.log" | tail -n 1 | grep "${2+ exit=$2 *$}" >/dev/null
 }
 
 

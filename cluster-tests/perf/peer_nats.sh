@@ -6,7 +6,7 @@ nats_port=24222 nats_cluster_port=26222
 nats_pids=""
 
 nats_fetch() {
-    [ -x "$peer_cache/bin/nats-server" ] && "$peer_cache/bin/nats-server" --version | grep -q "${nats_version#v}" && return 0
+    [ -x "$peer_cache/bin/nats-server" ] && "$peer_cache/bin/nats-server" --version | grep "${nats_version#v}" >/dev/null && return 0
     mkdir -p "$peer_cache/bin"
     GOBIN=$peer_cache/bin go install "github.com/nats-io/nats-server/v2@$nats_version"
 }
