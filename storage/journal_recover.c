@@ -1,10 +1,14 @@
 /* LIST -> UNLINK* -> (OPEN -> SIZE -> HEAD)* -> DIR_SYNC
- *      -> FIND* -> APPLY* -> PEEK* -> (FOOTER | FILL)* -> SYNC -> DONE
+ *      -> FIND* -> APPLY* -> PEEK* -> (FOOTER | FILL)* -> REWRITE -> SYNC -> SPARE -> DONE
  *
  * FIND goes down from the highest generation to the first volume whose TABLE is whole (the base);
  * APPLY follows the log from there; the other volumes are only asked where their blocks lie. Heads
  * and footers come in batches (journal_ahead.h); the steps for them are for those that did not.
  * PEEK asks of a volume without a readable head whether the log went on in it unseen.
+ *
+ * What a failed write or sync left may be read from a cache, be on no disk, and be passed over by
+ * every later sync. Two such writes could be built on: the last commit (REWRITE) and the head of
+ * the next volume (SPARE). Both are written over themselves.
  *
  * A volume that is all that tells of a loss is the tail, or FULL. As a free one it could get a new
  * head before the marks are durable, and after a power cut nothing would seem to be missing. */
@@ -69,6 +73,8 @@ static void recover_finish(struct journal_recover *op, enum status status)
     journal_ahead_clear(&op->ahead);
     mem_free(mem, op->buffer);
     op->buffer = NULL;
+    mem_free(mem, op->last_commit);
+    op->last_commit = NULL;
     op->status = status;
     op->step = RECOVER_DONE;
     recover_choose_spare(op);
@@ -88,8 +94,8 @@ static void recover_refuse(struct journal_recover *op, enum status status, const
 
 static void recover_refuse_io(struct journal_recover *op)
 {
-    recover_refuse(op, op->req.status, "the journal in %s cannot be read: %s", op->volumes->dir,
-        status_text(op->req.status));
+    recover_refuse(op, op->req.status, "the journal in %s cannot be %s: %s", op->volumes->dir,
+        op->step >= RECOVER_REWRITE ? "written" : "read", status_text(op->req.status));
 }
 
 /* ---- names ----------------------------------------------------------------------------------- */
@@ -269,6 +275,9 @@ static void recover_use_file(struct journal_recover *op)
     } else if (op->step == RECOVER_FOOTER) {
         env_file_read(op->env, &op->req, volume->file, op->buffer, volume->footer_bytes,
             volume->footer_position, recover_on_io);
+    } else if (op->step == RECOVER_REWRITE) {
+        env_file_write(op->env, &op->req, volume->file, op->last_commit, op->last_commit_bytes,
+            op->last_commit_position, recover_on_io);
     } else if (op->step == RECOVER_SYNC) {
         env_file_sync(op->env, &op->req, volume->file, recover_on_io);
     } else {
@@ -416,6 +425,30 @@ static void recover_apply_from(struct journal_recover *op, struct volume *base)
     recover_applied(op);
 }
 
+/* The last step. Any other volume gets a new head before it is written. */
+static void recover_rewrite_spare(struct journal_recover *op)
+{
+    recover_choose_spare(op);
+    const struct volume *spare = volumes_spare(op->volumes);
+    if (spare == NULL || !spare->is_head_read) {
+        recover_finish(op, STATUS_OK);
+        return;
+    }
+    const struct journal_head head = {
+        .cluster = op->volumes->options.cluster,
+        .node = op->volumes->options.node,
+        .disk = op->volumes->options.disk,
+        .volume = spare->uuid,
+        .number = spare->number,
+        .generation = spare->generation,
+        .bytes = spare->bytes,
+    };
+    journal_format_head_encode(&head, op->buffer);
+    op->step = RECOVER_SPARE;
+    env_file_write(
+        op->env, &op->req, spare->file, op->buffer, JOURNAL_PAGE_BYTES, 0, recover_on_io);
+}
+
 /* Nothing was ever durable: what is there can be used. A volume gets its name after its head, so
  * one without a head held something once. */
 static void recover_fresh(struct journal_recover *op)
@@ -435,7 +468,7 @@ static void recover_fresh(struct journal_recover *op)
         op->table->is_unverified |= volume->is_suspect;
     }
     op->table->is_unverified |= op->unreadable > 0;
-    recover_finish(op, STATUS_OK);
+    recover_rewrite_spare(op);
 }
 
 static void recover_next_find(struct journal_recover *op)
@@ -531,6 +564,18 @@ static void recover_no_commit(struct journal_recover *op)
         };
 }
 
+/* The buffer is used again, and a second read might give other bytes. */
+static void recover_keep_last_commit(struct journal_recover *op)
+{
+    mem_free(op->env->mem, op->last_commit);
+    op->last_commit_bytes = op->scan.last_commit_bytes;
+    op->last_commit =
+        (uint8_t *)mem_alloc_aligned_raw(op->env->mem, op->last_commit_bytes, JOURNAL_PAGE_BYTES);
+    memcpy(op->last_commit, op->buffer + op->scan.last_commit_position, op->last_commit_bytes);
+    op->last_commit_position = op->scan.last_commit_position;
+    op->last_commit_volume = op->volume;
+}
+
 /* The tail so far: a volume that is applied has a valid commit, or perhaps a torn one. */
 static void recover_applied(struct journal_recover *op)
 {
@@ -559,6 +604,7 @@ static void recover_applied(struct journal_recover *op)
             .block_count = scan->block_count,
         };
         volume_set_state(volume, VOLUME_FULL);
+        recover_keep_last_commit(op);
     } else if (seq_before > 0) {
         recover_no_commit(op);
     }
@@ -653,8 +699,36 @@ static void recover_fill_from(struct journal_recover *op, struct volume *from)
     recover_judge_suspects(op);
     if (journal_scan_finish(&op->scan) || op->scan.is_end_lost)
         op->tail.must_switch = true; /* what lies behind the tail is evidence */
+    op->step = RECOVER_REWRITE;
+    op->volume = op->last_commit_volume;
+    recover_use_file(op);
+}
+
+static void recover_sync(struct journal_recover *op)
+{
     op->step = RECOVER_SYNC;
     op->volume = op->tail.volume;
+    recover_use_file(op);
+}
+
+/* False: the step has failed. A file system may need space to overwrite, and a full node has to
+ * start: that is no failure. */
+static bool recover_is_step_ok(const struct journal_recover *op)
+{
+    bool is_write = op->step == RECOVER_REWRITE || op->step == RECOVER_SPARE;
+
+    return op->req.status == STATUS_OK || (is_write && op->req.status == STATUS_FULL);
+}
+
+/* The file that a step wanted is open again, or cannot be. */
+static void recover_reopened(struct journal_recover *op)
+{
+    op->is_opening = false;
+    if (op->req.status != STATUS_OK) {
+        recover_refuse_io(op);
+        return;
+    }
+    volumes_file_adopt(op->volume);
     recover_use_file(op);
 }
 
@@ -672,16 +746,10 @@ static void recover_step(struct journal_recover *op)
     if (recover_spare_file(op))
         return;
     if (op->is_opening) {
-        op->is_opening = false;
-        if (op->req.status != STATUS_OK) {
-            recover_refuse_io(op);
-            return;
-        }
-        volumes_file_adopt(op->volume);
-        recover_use_file(op);
+        recover_reopened(op);
         return;
     }
-    if (op->req.status != STATUS_OK) {
+    if (!recover_is_step_ok(op)) {
         if (!recover_go_round(op))
             recover_refuse_io(op);
         return;
@@ -729,7 +797,13 @@ static void recover_step(struct journal_recover *op)
             recover_fill_from(op, op->volume->next);
         }
         return;
+    case RECOVER_REWRITE:
+        recover_sync(op);
+        return;
     case RECOVER_SYNC:
+        recover_rewrite_spare(op);
+        return;
+    case RECOVER_SPARE:
         recover_finish(op, STATUS_OK);
         return;
     case RECOVER_DONE:

@@ -1,6 +1,6 @@
-/* Reads the journal's directory back into the table. It writes nothing but
+/* Reads the journal's directory back into the table. It changes no byte, and only
  * takes away files that never came to be (NNNNNNNN.new). At its end everything that was read is
- * durable (a commit that reached the disk's cache just before a kill is synced), volumes are open
+ * durable (also a commit that a kill or a failed write left in a cache), volumes are open
  * and have their states, and `tail` says where the journal goes on. */
 #pragma once
 
@@ -19,7 +19,9 @@ enum journal_recover_step {
     RECOVER_PEEK,
     RECOVER_FOOTER,
     RECOVER_FILL,
+    RECOVER_REWRITE,
     RECOVER_SYNC,
+    RECOVER_SPARE,
     RECOVER_DONE,
 };
 
@@ -49,6 +51,9 @@ struct journal_recover {
     uint8_t *buffer;
     uint64_t buffer_bytes, read_bytes;
     uint64_t step_bytes; /* of the next read: smaller around what cannot be read */
+    uint8_t *last_commit; /* a copy of the last valid one */
+    uint64_t last_commit_position, last_commit_bytes;
+    struct volume *last_commit_volume;
     struct journal_ahead ahead;
     struct env_req req;
     struct env_timer timer; /* until a file that is spared is closed */

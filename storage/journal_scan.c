@@ -553,7 +553,9 @@ static bool apply_commit(
         volume->footer_bytes = (uint32_t)journal_format_commit_bytes(commit.body_bytes);
     }
     scan->last_seq = commit.seq;
-    *position += journal_format_commit_bytes(commit.body_bytes);
+    scan->last_commit_position = *position;
+    scan->last_commit_bytes = journal_format_commit_bytes(commit.body_bytes);
+    *position += scan->last_commit_bytes;
     return true;
 }
 

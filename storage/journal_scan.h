@@ -18,6 +18,7 @@ struct journal_scan {
     struct segment_table *table; /* borrowed */
     struct volumes *volumes;     /* borrowed */
     uint64_t last_seq;           /* 0: none yet */
+    uint64_t last_commit_position, last_commit_bytes; /* of the one with that seq */
     bool has_table;              /* the base's was applied */
     bool has_footer;             /* of the volume read last; `footer` is it */
     struct journal_footer footer;

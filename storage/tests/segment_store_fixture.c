@@ -176,7 +176,7 @@ static void fixture_on_failed(void *context)
     ((struct segment_store_fixture *)context)->failed_count++;
 }
 
-bool segment_store_fixture_recover(struct segment_store_fixture *fixture)
+void segment_store_fixture_recover_begin(struct segment_store_fixture *fixture)
 {
     fixture->env =
         env_sim_node_is_up(fixture->node) ? fixture->env : env_sim_node_start(fixture->node);
@@ -187,6 +187,11 @@ bool segment_store_fixture_recover(struct segment_store_fixture *fixture)
     fixture->store = segment_store_create(&fixture->options);
     fixture->is_done = false;
     segment_store_recover(fixture->store, fixture_on_store, fixture);
+}
+
+bool segment_store_fixture_recover(struct segment_store_fixture *fixture)
+{
+    segment_store_fixture_recover_begin(fixture);
     cr_assert(segment_store_fixture_wait(fixture, &fixture->is_done));
     return fixture->status == STATUS_OK;
 }

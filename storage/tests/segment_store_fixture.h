@@ -40,6 +40,7 @@ void segment_store_fixture_open(struct segment_store_fixture *fixture, uint64_t 
 void segment_store_fixture_free(struct segment_store_fixture *fixture);
 /* Recover and start; false: fixture->status says why, fixture->store its sentence. */
 bool segment_store_fixture_recover(struct segment_store_fixture *fixture);
+void segment_store_fixture_recover_begin(struct segment_store_fixture *fixture); /* does not wait */
 bool segment_store_fixture_start(struct segment_store_fixture *fixture);
 void segment_store_fixture_start_begin(struct segment_store_fixture *fixture); /* does not wait */
 bool segment_store_fixture_boot(struct segment_store_fixture *fixture);

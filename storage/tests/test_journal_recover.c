@@ -577,3 +577,146 @@ Test(journal_recover, damage_upon_damage_is_never_silent)
         segment_store_fixture_free(&story.fixture);
     }
 }
+
+/* Appends that are trimmed at once, so that volumes are used again. False: the disk has failed. */
+static bool append_and_trim(struct story *story, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (segment_store_fixture_append(&story->fixture, &story->what).status != STATUS_OK)
+            return false;
+        segment_store_trim(story->fixture.store, story->what.segment.shard, story->what.first++);
+    }
+    return true;
+}
+
+static void kill_node(struct story *story)
+{
+    env_sim_node_kill(story->fixture.node);
+    story->fixture.store = NULL;
+}
+
+/* The n-th write fails, and so does one of the next start, or none. The power stays on. */
+static void fail_and_go_on(uint64_t seed, uint32_t nth, uint32_t nth_of_boot)
+{
+    struct story story;
+    struct segment_store_fixture *fixture = &story.fixture;
+
+    begin(&story, seed);
+    cr_assert(append_and_trim(&story, 80));
+    env_sim_disk_fail(fixture->node, nth);
+    cr_assert_not(append_and_trim(&story, 80));
+    kill_node(&story);
+    env_sim_disk_fail(fixture->node, nth_of_boot);
+    (void)segment_store_fixture_boot(fixture);
+    env_sim_disk_fail(fixture->node, 0);
+    kill_node(&story);
+    boot(&story);
+    const struct volume *first = journal_of(&story)->current;
+    story.other.block_bytes = story.what.block_bytes;
+    do /* a start reads only the newest volume whole */
+        segment_store_fixture_append_some(fixture, &story.other, 1);
+    while (seed % 2 == 0 && journal_of(&story)->current == first);
+    cut(&story);
+    boot(&story);
+    const struct segment *found = segment_table_find(&fixture->store->table, story.other.segment);
+    cr_assert_eq(fixture->store->recover.scan.gap_count, 0, "a gap: seed %lu, failures %u and %u",
+        seed, nth, nth_of_boot);
+    cr_assert(found != NULL && found->durable == story.other.first,
+        "blocks are lost: seed %lu, failures %u and %u", seed, nth, nth_of_boot);
+    segment_store_fixture_read_all(fixture, &story.other, 0, story.other.first);
+    segment_store_fixture_free(fixture);
+}
+
+/* What a failed write leaves may be read and yet be on no disk: a commit, or the head of a volume
+ * that is used again. A start that builds on it has made it durable. */
+Test(journal_recover, a_failed_write_is_not_built_on, .timeout = 300)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        for (uint32_t nth = 1; nth <= 40; nth++) {
+            for (uint32_t nth_of_boot = 0; nth_of_boot <= 2; nth_of_boot++)
+                fail_and_go_on(nth * 100 + seed, nth, nth_of_boot);
+        }
+    }
+}
+
+/* False: the start was over before its n-th operation on the disk. */
+static bool cut_during_a_start(uint64_t seed, uint32_t nth)
+{
+    struct story story;
+    struct segment_store_fixture *fixture = &story.fixture;
+
+    begin(&story, seed);
+    cr_assert(append_and_trim(&story, 40 + (uint32_t)seed));
+    story.other.block_bytes = story.what.block_bytes; /* a commit of many sectors */
+    segment_store_fixture_append_some(fixture, &story.other, 2);
+    cut(&story);
+    env_sim_crash_at_disk_op(fixture->node, nth);
+    segment_store_fixture_recover_begin(fixture);
+    bool is_cut = !segment_store_fixture_wait(fixture, &fixture->is_done);
+    if (is_cut) {
+        cr_assert_not(env_sim_node_is_up(fixture->node));
+        boot(&story);
+        cr_assert_eq(fixture->store->recover.scan.gap_count, 0);
+        segment_store_fixture_read_all(fixture, &story.other, 0, story.other.first);
+        struct storage_fence_result result =
+            segment_store_fixture_fence(fixture, 2, 0, &story.other);
+        cr_assert_eq(result.health, STORAGE_CLEAN, "seed %lu, cut %u", seed, nth);
+        cr_assert_eq(result.durable_length, story.other.first);
+    }
+    segment_store_fixture_free(fixture);
+    return is_cut;
+}
+
+/* A start writes over a commit that was acknowledged. */
+Test(journal_recover, a_power_cut_during_a_start_loses_nothing)
+{
+    for (uint64_t seed = 1; seed <= 40; seed++) {
+        uint32_t nth = 1;
+
+        while (cut_during_a_start(seed, nth))
+            nth++;
+        cr_assert_gt(nth, 4, "the directory, the commit, its sync and the head");
+    }
+}
+
+static struct {
+    struct env_req *asked, later; /* a start writes one thing at a time */
+    uint32_t count;
+} refused;
+
+static void on_write_without_space(UNUSED struct env_req *req)
+{
+    refused.asked->status = STATUS_FULL;
+    refused.asked->cb(refused.asked);
+}
+
+static void write_without_space(struct env *env, struct env_req *req, UNUSED struct env_file *file,
+    UNUSED const void *source, UNUSED size_t size_bytes, UNUSED uint64_t position)
+{
+    refused.asked = req;
+    refused.count++;
+    env_defer(env, &refused.later, on_write_without_space);
+}
+
+/* A file system that copies on write needs space to overwrite. */
+Test(journal_recover, a_start_goes_on_where_overwriting_finds_no_space)
+{
+    struct story story;
+    struct segment_store_fixture *fixture = &story.fixture;
+
+    begin(&story, 1);
+    cr_assert(append_and_trim(&story, 40));
+    segment_store_fixture_append_some(fixture, &story.other, 2);
+    cut(&story);
+    fixture->env = env_sim_node_start(fixture->node);
+    const struct env_ops *real = fixture->env->ops;
+    struct env_ops full = *real;
+    full.file_write = write_without_space;
+    fixture->env->ops = &full;
+    cr_assert(segment_store_fixture_recover(fixture), "%s", fixture->store->error);
+    cr_assert_eq(refused.count, 2);
+    fixture->env->ops = real;
+    cr_assert(segment_store_fixture_start(fixture));
+    segment_store_fixture_read_all(fixture, &story.other, 0, story.other.first);
+    segment_store_fixture_free(fixture);
+}

@@ -129,6 +129,49 @@ Test(segment_store_move, a_still_node_goes_on_in_the_volumes_that_it_has)
     segment_store_fixture_free(&fixture);
 }
 
+/* False: the node came to rest before its n-th operation on the disk. */
+static bool cut_while_still(uint64_t seed, uint32_t nth)
+{
+    struct segment_store_fixture fixture;
+    struct fixture_append busy = {
+        .segment = fixture_segment(1, 1, 1), .count = 1, .block_bytes = 12000, .replica_count = 3
+    };
+    struct fixture_append quiet = {
+        .segment = fixture_segment(2, 1, 1), .count = 1, .replica_count = 3
+    };
+
+    open_fixture(&fixture, seed);
+    fixture.options.volume_idle_ms = 5000;
+    cr_assert(segment_store_fixture_boot(&fixture));
+    write_both(&fixture, &busy, &quiet, 15);
+    segment_store_trim(fixture.store, busy.segment.shard, busy.first);
+    segment_store_fixture_pass(&fixture, 1000);
+    cr_assert_gt(fixture.store->volumes.set.newest_full->live_count, 0);
+    env_sim_crash_at_disk_op(fixture.node, nth);
+    segment_store_fixture_pass(&fixture, 30000);
+    bool is_cut = !env_sim_node_is_up(fixture.node);
+    if (is_cut)
+        cr_assert(segment_store_fixture_boot(&fixture));
+    else
+        cr_assert_eq(fixture.store->volumes.set.newest_full->live_count, 0);
+    env_sim_crash_at_disk_op(fixture.node, 0);
+    segment_store_fixture_read_all(&fixture, &quiet, 0, quiet.first);
+    cr_assert_eq(segment_store_fixture_fence(&fixture, 1, 0, &quiet).health, STORAGE_CLEAN);
+    segment_store_fixture_free(&fixture);
+    return is_cut;
+}
+
+Test(segment_store_move, a_power_cut_while_a_still_node_empties_volumes_loses_nothing)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        uint32_t nth = 1;
+
+        while (cut_while_still(seed, nth))
+            nth++;
+        cr_assert_gt(nth, 1);
+    }
+}
+
 /* The disk is full to the last byte and stays so. All that comes is what metadata says: a trim. It
  * frees space although a quiet shard has a block in every volume, and the node has just begun. */
 Test(segment_store_move, a_trim_empties_a_node_that_stays_full)
