@@ -5,6 +5,7 @@
  * fit waits, unread beyond its stream's window, until others are done.
  * Windows are narrow meanwhile. Those that hardly move lose their turn, and go on beside the next:
  * a proxy may have their rest behind the bytes of one that waits, or they are of a slow client.
+ * It may also be the link that is slow. So while anything moves, only a few go on side by side.
  *
  * Of all connections: what counts is what is really here.
  *  - Requests that are not whole yet (headers and the part of the message that came): they stand in
@@ -20,6 +21,7 @@
 #define TURN_LOOK_MS      30
 #define TURN_BYTES_MIN    KIB(128) /* have to come within so many PINGs, one a look */
 #define TURN_PINGS        2
+#define SLOW_BYTES_MAX    MIB(8) /* declared, of admitted ones: above it a slow turn goes on */
 #define UNFINISHED_SHARE  4       /* of the budget: a quarter */
 #define CALL_BYTES        12288   /* of all its objects, in all layers */
 #define BEGUN_BYTES       1024    /* the same before a handler has it, less its arena */
@@ -78,6 +80,7 @@ static void turn_begin(struct grpc_session *session)
 {
     session->turn.came_bytes = 0;
     session->turn.ping_count = 0;
+    session->turn.has_moved = false;
 }
 
 static void session_admit(struct grpc_session *session)
@@ -107,6 +110,17 @@ static void turn_lapse(struct grpc_session *session)
     session_admit(session);
 }
 
+/* Declared, of admitted messages that are not whole: also of those whose turn has lapsed. */
+static size_t session_admitted_bytes(const struct grpc_session *session)
+{
+    const struct grpc_call_state *state;
+    size_t size_bytes = 0;
+
+    DL_FOREACH(session->calls, state)
+    size_bytes += state->is_unfinished ? state->charged_bytes : 0;
+    return size_bytes;
+}
+
 static void turn_on_look(struct env_timer *timer);
 
 static void turn_look_later(struct grpc_session *session)
@@ -132,6 +146,8 @@ static void turn_on_look(struct env_timer *timer)
         return;
     if (turn->ping_count++ < TURN_PINGS)
         grpc_session_ping(session);
+    else if (turn->has_moved && session_admitted_bytes(session) > SLOW_BYTES_MAX)
+        turn_begin(session);
     else
         turn_lapse(session);
 }
@@ -183,6 +199,7 @@ void grpc_admit_more(struct grpc_call_state *state, size_t read_bytes)
     if (state->coming_bytes > 0)
         session->turn.came_bytes += read_bytes;
     if (!state->is_waiting) {
+        session->turn.has_moved |= state->charged_bytes > 0 && read_bytes > 0;
         h2_consume(session->h2, state->stream, read_bytes);
         return;
     }

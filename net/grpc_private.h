@@ -52,6 +52,7 @@ struct grpc_turn {
     struct env_timer timer;
     size_t came_bytes;
     uint32_t ping_count;
+    bool has_moved; /* any admitted message, also one whose turn has lapsed */
 };
 
 struct grpc_session {

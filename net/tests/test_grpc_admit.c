@@ -422,6 +422,22 @@ NET_SCENARIO(grpc_a_slow_large_message_does_not_hold_up_others)
     grpc_fixture_close(&g);
 }
 
+/* The fixture's client has a session, too. */
+static const struct grpc_session *session_that_waits(
+    const struct grpc_fixture *g, struct fixture *fixture)
+{
+    for (;;) {
+        const struct grpc_session *session;
+
+        fixture_pause(fixture);
+        DL_FOREACH(g->server->sessions, session)
+        {
+            if (session->waiting != NULL)
+                return session;
+        }
+    }
+}
+
 /* A peer that is paused, or far away, answers no PING: its turn does not lapse by time alone. */
 NET_SCENARIO(grpc_a_silent_peer_keeps_its_turn)
 {
@@ -436,12 +452,7 @@ NET_SCENARIO(grpc_a_silent_peer_keeps_its_turn)
     grpc_prefix_write(begun, 3000000);
     for (unsigned i = 0; i < 3; i++)
         (void)raw_ask(&raw, NULL, 0, bytes_make(begun, sizeof(begun)), false);
-    struct grpc_session *session = NULL, *other;
-    while (session == NULL) { /* the fixture's client has one, too */
-        fixture_pause(fixture);
-        DL_FOREACH(g.server->sessions, other)
-        session = other->waiting != NULL ? other : session;
-    }
+    const struct grpc_session *session = session_that_waits(&g, fixture);
     while (env_now_ns(fixture->env) < session->waited_ns + 400000000)
         fixture_pause(fixture);
     cr_assert_eq(session->held_bytes, 3000000);
@@ -449,6 +460,32 @@ NET_SCENARIO(grpc_a_silent_peer_keeps_its_turn)
     while (session->waiting != NULL)
         fixture_pause(fixture);
     cr_assert_eq(session->held_bytes, 3 * 3000000);
+    raw_close(&raw);
+    grpc_fixture_close(&g);
+}
+
+/* On a slow link every turn is slow. If each lapsed, the node would soon refuse the whole burst. */
+NET_SCENARIO(grpc_a_slow_link_keeps_taking_turns)
+{
+    enum { COUNT = 12, DECLARED_BYTES = 3000000, PIECE_BYTES = 100, PAUSES = 75 };
+    struct h2_stream *streams[COUNT];
+    uint8_t prefix[GRPC_PREFIX_BYTES];
+    struct grpc_fixture g;
+    struct raw raw;
+
+    grpc_fixture_open(&g, fixture, &(const struct grpc_fixture_options){ .bytes_max = MIB(128) });
+    raw_open(&raw, &g);
+    grpc_prefix_write(prefix, DECLARED_BYTES);
+    for (unsigned i = 0; i < COUNT; i++)
+        streams[i] = raw_ask(&raw, NULL, 0, bytes_make(prefix, sizeof(prefix)), false);
+    const struct grpc_session *session = session_that_waits(&g, fixture);
+    for (unsigned n = 0; n < PAUSES; n++) {
+        memset(h2_reserve(raw.h2, streams[0], PIECE_BYTES), 0, PIECE_BYTES);
+        h2_commit(raw.h2, streams[0], PIECE_BYTES);
+        raw_flush(&raw);
+        fixture_pause(fixture);
+    }
+    cr_assert_leq(session->held_bytes, MIB(12));
     raw_close(&raw);
     grpc_fixture_close(&g);
 }
