@@ -1,6 +1,9 @@
 /* Goal: receives come first at a shard's loads, but no other operation waits for a whole backlog.
- * Method: groups that catch up in one topic, and pulls of single old messages of another. */
+ * Method: groups that catch up in one topic, and pulls or a search of single old messages of
+ * another. */
 #include "compute/shard/tests/shard_scene.h"
+#include "net/proto/ask.h"
+#include "net/proto/search.h"
 
 #define SENDS      6000u
 #define BODY_BYTES 16384u
@@ -16,6 +19,7 @@ static void begin(void)
     static uint8_t body[BODY_BYTES];
 
     scene_open(&scene, 1, 1);
+    scene.format = FORMAT_INDEX_PAGES;
     scene.limits = (struct shard_limits){ .segment_bytes_max = MIB(2) };
     start_node(&scene);
     until_serving(&scene);
@@ -53,23 +57,28 @@ static void poll(struct shard_receive *op, uint64_t group, bool is_filtered)
     shard_receive_submit(scene.shard, op);
 }
 
-static void on_pulled(UNUSED struct shard_op *op)
+static void on_told(UNUSED struct shard_op *op)
 {
     is_told = true;
+}
+
+static void told_soon(const struct shard_op *op)
+{
+    cr_assert(env_sim_run_while_not(scene.world, &is_told, 60 * SECOND_NS));
+    cr_expect_eq(op->status, STATUS_OK);
+    cr_expect_lt(scene.fake->read_count, 30, "after %u loads", scene.fake->read_count);
+    scene_close(&scene);
 }
 
 static void pull_is_told_soon(void)
 {
     struct shard_pull pull = {
-        .topic = { 8 }, .offset = SENDS / 2 - 16, .message_max = 1, .head.done = on_pulled
+        .topic = { 8 }, .offset = SENDS / 2 - 16, .message_max = 1, .head.done = on_told
     };
 
     scene.fake->read_count = 0;
     shard_pull_submit(scene.shard, &pull);
-    cr_assert(env_sim_run_while_not(scene.world, &is_told, 60 * SECOND_NS));
-    cr_expect_eq(pull.head.status, STATUS_OK);
-    cr_expect_lt(scene.fake->read_count, 30, "after %u loads", scene.fake->read_count);
-    scene_close(&scene);
+    told_soon(&pull.head);
 }
 
 Test(shard_fetch, a_pull_gets_its_load_beside_a_receive_that_filters)
@@ -89,6 +98,24 @@ Test(shard_fetch, a_pull_gets_its_load_beside_two_groups_that_catch_up)
         run_ms(&scene, 60);
     }
     pull_is_told_soon();
+}
+
+Test(shard_fetch, a_search_gets_its_load_beside_a_receive_that_filters)
+{
+    const struct search_query query = { .by = SEARCH_BY_TIME, .topic = { 8 }, .hit_max = 1 };
+    uint8_t request[2048];
+    struct writer out = writer_make(request, sizeof(request));
+
+    begin();
+    poll(&polls[0], 3, true);
+    run_ms(&scene, 200); /* what the search wants has left the cache again */
+    search_query_encode(&out, &query);
+    struct shard_ask ask = {
+        .verb = ASK_SEARCH, .request = writer_slice(&out), .head.done = on_told
+    };
+    scene.fake->read_count = 0;
+    shard_ask_submit(scene.shard, &ask);
+    told_soon(&ask.head);
 }
 
 static unsigned pulled_count;

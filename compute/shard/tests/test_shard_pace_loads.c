@@ -21,7 +21,7 @@ static void on_received(struct shard_op *head)
     if (head->status == STATUS_OK)
         poll(op);
     else
-        ended_count++;
+        ended_count += head->status == STATUS_NOT_FOUND;
 }
 
 static void poll(struct shard_receive *op)
@@ -78,6 +78,7 @@ Test(shard_pace_loads, answers_that_wait_push_no_new_load_out_of_the_cache)
         run_ms(&scene, 1);
         cr_assert_leq(scene.shard->core.cache.cold_bytes, SHARD_CACHE_BYTES_DEFAULT / 4);
     }
+    cr_assert_eq(ended_count, QUEUES);
     cr_assert_eq(received_count, BACKLOG);
     cr_expect_geq(scene.pace.paced_count, BACKLOG / RECEIVE_MESSAGES_MAX);
     cr_expect_eq(scene.shard->paced_bytes, 0);
