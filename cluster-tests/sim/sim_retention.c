@@ -4,7 +4,8 @@
 #include "base/text.h"
 
 #define MS            1000000ull
-#define SEGMENTS_LEFT 12u   /* of a shard, when all has expired */
+#define SEGMENTS_OLD  10u   /* of a shard: eight spare ones, and two that expire about now */
+#define SEGMENTS_NEW  9u    /* begun within a retention: one for each eighth of it */
 #define SEND_MS       3000u /* new messages */
 #define ANSWERED_MS   1000u
 #define READ_MS       6000u /* after a pause age runs twice as fast as time: a retention is 20 s */
@@ -28,25 +29,60 @@ static uint64_t messages_left(struct sim_retention *retention)
     return count;
 }
 
+static bool is_before(struct segment_id a, struct segment_id b)
+{
+    return a.epoch < b.epoch || (a.epoch == b.epoch && a.seq < b.seq);
+}
+
+static struct segment_id newest_segment(const struct sim_operator *op, struct shard_id shard)
+{
+    struct segment_id newest = { .shard = shard };
+
+    for (uint32_t i = 0; i < op->segment_count; i++) {
+        if (op->segments[i].id.shard.value == shard.value && is_before(newest, op->segments[i].id))
+            newest = op->segments[i].id;
+    }
+    return newest;
+}
+
+/* A shard may write without messages, as for lite subscriptions. That is kept for a retention too.
+ * `then`: its newest segment a retention ago. */
+static void judge_segments(struct sim_retention *retention, struct segment_id then)
+{
+    const struct sim_operator *op = retention->op;
+    uint32_t old_count = 0, new_count = 0;
+
+    for (uint32_t i = 0; i < op->segment_count; i++) {
+        if (op->segments[i].id.shard.value != then.shard.value)
+            continue;
+        if (is_before(then, op->segments[i].id))
+            new_count++;
+        else
+            old_count++;
+    }
+    if (old_count > SEGMENTS_OLD || new_count > SEGMENTS_NEW)
+        (void)text_format(retention->why, sizeof(retention->why),
+            "shard %llu has %u old and %u new segments long after the retention",
+            (unsigned long long)then.shard.value, old_count, new_count);
+}
+
 void sim_retention_goes(struct sim_retention *retention)
 {
     const struct sim_operator *op = retention->op;
+    uint64_t retention_ms = retention->world->options.retention_s * 1000;
+    struct segment_id then[ARRAY_COUNT(op->shards)];
 
     retention->why[0] = 0;
     /* A dead letter may be a retention younger than its source. */
     retention->world->is_pause = retention->world->options.sleep_ms != 0;
-    wait_ms(retention, 3 * retention->world->options.retention_s * 1000);
+    wait_ms(retention, 2 * retention_ms);
+    uint32_t shard_count = op->shard_count;
+    for (uint32_t i = 0; i < shard_count; i++)
+        then[i] = newest_segment(op, op->shards[i].id);
+    wait_ms(retention, retention_ms);
     retention->world->is_pause = false;
-    for (uint32_t i = 0; i < op->shard_count; i++) {
-        uint32_t count = 0;
-
-        for (uint32_t k = 0; k < op->segment_count; k++)
-            count += op->segments[k].id.shard.value == op->shards[i].id.value;
-        if (count > SEGMENTS_LEFT)
-            (void)text_format(retention->why, sizeof(retention->why),
-                "shard %llu has %u segments long after the retention",
-                (unsigned long long)op->shards[i].id.value, count);
-    }
+    for (uint32_t i = 0; i < shard_count; i++)
+        judge_segments(retention, then[i]);
     uint64_t left = messages_left(retention);
     if (left > 0 && retention->why[0] == 0)
         (void)text_format(retention->why, sizeof(retention->why),
