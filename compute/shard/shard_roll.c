@@ -5,7 +5,7 @@
 #define PROBE_MS            200u  /* a roll begins only if meta answered in that time */
 #define PROBE_LONG_MS       2000u /* when the segment is much too large */
 #define PROBE_AGAIN_MS      1000u
-#define REFUSED_AGAIN_MS    10000u
+#define REFUSED_AGAIN_MS    10000u /* at the latest */
 #define SEGMENT_FACTOR_MAX  16u /* much too large: 4 GiB with the default */
 #define DAY_MS              86400000u
 #define LEFT_MS             3600000u /* a replica that did not follow stays out for so long */
@@ -35,15 +35,16 @@ static uint32_t late_replicas(const struct shard *shard, uint64_t wait_ns)
 }
 
 /* Metadata has no space, or no leader: the segment goes on. Told rarely: many shards may try for
- * days. */
+ * days. But an election is soon over, and a replica may be missing: the first waits are short. */
 static void roll_refused(struct shard *shard, enum status status)
 {
     uint32_t count = ++shard->refused_count;
+    uint64_t wait_ms = u64_min(REFUSED_AGAIN_MS, PROBE_AGAIN_MS << u64_min(count - 1, 4));
 
     if ((count & (count - 1)) == 0)
         LOG_EVENT(shard->env, LOG_WARN, "segment.not_rolled", "shard=%llu status=%s count=%u",
             (unsigned long long)shard->options.id.value, status_name(status), count);
-    shard->probe_at_ns = env_now_ns(shard->env) + REFUSED_AGAIN_MS * 1000000ull;
+    shard->probe_at_ns = env_now_ns(shard->env) + wait_ms * 1000000u;
     sm_move(&shard->sm, SHARD_SERVING);
     shard_log_hold(&shard->log, false);
     shard_storage_changed(shard);

@@ -370,6 +370,27 @@ Test(shard_roll, a_roll_that_is_refused)
     scene_close(&scene);
 }
 
+/* An election is soon over, and the segment may lack a replica meanwhile. A long refusal is asked
+ * about rarely: each try holds the sends for a moment. */
+Test(shard_roll, a_refused_roll_is_tried_again_soon_and_then_rarely)
+{
+    struct scene scene;
+
+    scene_open(&scene, 816, 3);
+    scene.retention_ms = 16000;
+    start_node(&scene);
+    until_serving(&scene);
+    send_ok(&scene);
+    scene.fake->crowded_until = UINT64_MAX;
+    for (unsigned ms = 0; ms < 20000 && scene.shard->refused_count == 0; ms++)
+        run_ms(&scene, 1);
+    run_ms(&scene, 3000);
+    cr_expect_geq(scene.shard->refused_count, 2);
+    run_ms(&scene, 100000);
+    cr_expect_leq(scene.shard->refused_count, 14);
+    scene_close(&scene);
+}
+
 /* The roll took effect, its answer was lost, and what is asked again is refused: the old segment is
  * sealed, so nothing more may go into it until the answer is known. */
 Test(shard_roll, a_refusal_after_a_lost_answer)
