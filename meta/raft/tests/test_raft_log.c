@@ -78,13 +78,13 @@ static void log_close(struct fixture *fixture)
     fixture->log = NULL;
 }
 
-static void open_world(struct fixture *fixture)
+static void open_world_of(struct fixture *fixture, uint64_t seed)
 {
     struct env_sim_options options;
 
     memset(fixture, 0, sizeof(*fixture));
     sql_process_init();
-    env_sim_options_default(&options, 3);
+    env_sim_options_default(&options, seed);
     fixture->world = env_sim_create(&options);
     fixture->node = env_sim_node_add(fixture->world, "n");
     fixture->env = env_sim_node_start(fixture->node);
@@ -93,6 +93,11 @@ static void open_world(struct fixture *fixture)
     fixture->is_dir = false;
     env_dir_sync(fixture->env, &fixture->req, "/", on_dir);
     wait(fixture, &fixture->is_dir);
+}
+
+static void open_world(struct fixture *fixture)
+{
+    open_world_of(fixture, 3);
 }
 
 static void close_world(struct fixture *fixture)
@@ -315,6 +320,64 @@ Test(raft_log, a_failed_write_is_final)
         close_world(&fixture);
     }
     cr_assert_geq(failed, 3);
+}
+
+static void start_again(struct fixture *fixture, void (*end)(struct env_sim_node *))
+{
+    end(fixture->node);
+    fixture->env = env_sim_node_start(fixture->node);
+}
+
+/* The n-th write or sync fails, and so does one of the next start, or none. The power stays on. */
+static void fail_and_go_on(uint64_t seed, uint32_t nth, uint32_t nth_of_start)
+{
+    struct fixture fixture;
+
+    open_world_of(&fixture, seed);
+    cr_assert_eq(log_open(&fixture, true), STATUS_OK);
+    raft_log_vote(fixture.log, 1, 1);
+    append(&fixture, 1, "one");
+    flush(&fixture);
+    sync_names(&fixture);
+    env_sim_disk_fail(fixture.node, nth);
+    while (!fixture.is_failed) {
+        append(&fixture, 1, "two");
+        fixture.is_written = false;
+        raft_log_flush(fixture.log);
+        while (!fixture.is_failed && !fixture.is_written)
+            cr_assert(env_sim_step(fixture.world));
+    }
+    log_close(&fixture);
+    start_again(&fixture, env_sim_node_kill);
+    env_sim_disk_fail(fixture.node, nth_of_start);
+    (void)log_open(&fixture, false);
+    env_sim_disk_fail(fixture.node, 0);
+    start_again(&fixture, env_sim_node_kill);
+    cr_assert_eq(log_open(&fixture, false), STATUS_OK, "%s", fixture.log->reason);
+    sync_names(&fixture);
+    if (seed % 2 == 0) { /* else it may have acknowledged what it found */
+        append(&fixture, 1, "three");
+        flush(&fixture);
+    }
+    uint64_t last = fixture.log->durable_index;
+    start_again(&fixture, env_sim_node_crash);
+    cr_assert_eq(log_open(&fixture, false), STATUS_OK, "seed %lu, failures %u and %u: %s", seed,
+        nth, nth_of_start, fixture.log->reason);
+    cr_assert_eq(
+        fixture.log->durable_index, last, "seed %lu, failures %u and %u", seed, nth, nth_of_start);
+    close_world(&fixture);
+}
+
+/* What a failed sync leaves may be read and yet be on no disk. A start that builds on it has made
+ * it durable. */
+Test(raft_log, a_failed_write_is_not_built_on)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        for (uint32_t nth = 1; nth <= 12; nth++) {
+            for (uint32_t nth_of_start = 0; nth_of_start <= 8; nth_of_start++)
+                fail_and_go_on(seed, nth, nth_of_start);
+        }
+    }
 }
 
 static void head_slots(struct fixture *fixture, struct raft_head out[2])
