@@ -108,7 +108,7 @@ Test(shard_fetch, a_search_gets_its_load_beside_a_receive_that_filters)
 
     begin();
     poll(&polls[0], 3, true);
-    run_ms(&scene, 200); /* what the search wants has left the cache again */
+    run_ms(&scene, 200); /* it is past the oldest blocks, which the search wants */
     search_query_encode(&out, &query);
     struct shard_ask ask = {
         .verb = ASK_SEARCH, .request = writer_slice(&out), .head.done = on_told
