@@ -434,16 +434,7 @@ static void recover_rewrite_spare(struct journal_recover *op)
         recover_finish(op, STATUS_OK);
         return;
     }
-    const struct journal_head head = {
-        .cluster = op->volumes->options.cluster,
-        .node = op->volumes->options.node,
-        .disk = op->volumes->options.disk,
-        .volume = spare->uuid,
-        .number = spare->number,
-        .generation = spare->generation,
-        .bytes = spare->bytes,
-    };
-    journal_format_head_encode(&head, op->buffer);
+    volumes_encode_head(spare, op->buffer);
     op->step = RECOVER_SPARE;
     env_file_write(
         op->env, &op->req, spare->file, op->buffer, JOURNAL_PAGE_BYTES, 0, recover_on_io);

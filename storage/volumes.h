@@ -182,6 +182,8 @@ void volumes_hurry(struct volumes *volumes);
 void volumes_cancel(struct volumes *volumes);
 /* By generation, as recovery reads them. */
 void volumes_sort(struct volumes *volumes);
+/* The first page of the volume in its present life. */
+void volumes_encode_head(const struct volume *volume, uint8_t *page);
 /* A life of the volume, new or read from the disk. New ones get a later generation. */
 void volumes_identify(struct volume *volume, struct uuid uuid, uint64_t generation);
 

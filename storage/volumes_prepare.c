@@ -154,23 +154,30 @@ static void volumes_fill(struct volumes *volumes)
         volumes->space_bytes -= u64_min(size_bytes, volumes->space_bytes);
 }
 
-/* With zeroes for the page behind it: damage of an earlier life there would seem to be a first
- * commit that is destroyed. */
-static void volumes_write_head(struct volumes *volumes)
+void volumes_encode_head(const struct volume *volume, uint8_t *page)
 {
-    struct volume *volume = volumes->preparing;
-    struct journal_head head = {
-        .cluster = volumes->options.cluster,
-        .node = volumes->options.node,
-        .disk = volumes->options.disk,
+    const struct volume_options *mine = &volumes_of(volume)->options;
+    const struct journal_head head = {
+        .cluster = mine->cluster,
+        .node = mine->node,
+        .disk = mine->disk,
         .volume = volume->uuid,
         .number = volume->number,
         .generation = volume->generation,
         .bytes = volume->bytes,
     };
 
+    journal_format_head_encode(&head, page);
+}
+
+/* With zeroes for the page behind it: damage of an earlier life there would seem to be a first
+ * commit that is destroyed. */
+static void volumes_write_head(struct volumes *volumes)
+{
+    struct volume *volume = volumes->preparing;
+
     volumes->step = VOLUME_HEAD;
-    journal_format_head_encode(&head, volumes->buffer);
+    volumes_encode_head(volume, volumes->buffer);
     env_file_write(volumes->env, &volumes->req, volume->file, volumes->buffer,
         2 * JOURNAL_PAGE_BYTES, 0, volumes_on_io);
 }
