@@ -67,6 +67,7 @@ struct shard *shard_create(const struct shard_options *options)
     fake_shard.alike_count = options->alike_count;
     fake_shard.drift_ms = options->drift_ms;
     fake_shard.lost_count = options->lost_count;
+    fake_shard.pace = options->pace;
     env_timer_after_ms(options->env, &shard->timer, 1, on_begin);
     return shard;
 }

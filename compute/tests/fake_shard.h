@@ -19,6 +19,7 @@ struct fake_shard_script {
     uint32_t alike_count;  /* of the last that was created */
     const uint64_t *drift_ms; /* likewise */
     uint64_t *lost_count;
+    const struct shard_pace *pace;
     uint64_t retention_ms; /* as it was changed last */
     unsigned retain_count;
     uint64_t cache_bytes;                       /* as it was changed last */

@@ -8,6 +8,8 @@
 #include "compute/router/router.h"
 #include "compute/tests/compute_fixture.h"
 
+extern const struct config_table compute_config_table;
+
 static struct compute_fixture r;
 
 static void expect_stop(enum status reason, const char *words)
@@ -49,6 +51,21 @@ Test(compute_node, starts_that_fail)
         expect_stop(
             cases[i].http != NULL && i == 2 ? STATUS_IN_USE : STATUS_INVALID, cases[i].words);
     }
+}
+
+/* What a shard does with the rate is in test_shard_pace.c. */
+Test(compute_node, shards_get_the_catch_up_rate_of_the_command_line)
+{
+    char program[] = "tidemq-compute", flag[] = "--catch-up-rate=123456";
+    char *words[] = { program, flag };
+    struct config_error error;
+
+    compute_fixture_config(&r);
+    cr_assert_eq(config_parse_args(&compute_config_table, &r.config, 2, words, &error), STATUS_OK);
+    compute_fixture_open(&r, 1);
+    cr_assert_not_null(fake_shard.pace);
+    cr_expect_eq(fake_shard.pace->rate, 123456);
+    compute_fixture_close(&r);
 }
 
 Test(compute_node, refused_by_meta)
