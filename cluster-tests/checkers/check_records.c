@@ -51,7 +51,8 @@ static void one_record(struct check *check)
 struct dead_value {
     check_ref dead; /* the first time it was seen there; NULL: it is not there */
     uint32_t places;
-    uint32_t attempt_max;
+    uint32_t attempt_max;   /* that a client got */
+    uint32_t logged_max;    /* that a log has */
     uint64_t last_asked_us; /* invocation of the last delivery in the group */
     bool is_done, is_done_perhaps;
     bool is_given_up;     /* a client asked for it to be dead, and was not refused */
@@ -114,6 +115,16 @@ static void look_given_up(const struct check *check, check_ref got, struct dead_
     }
 }
 
+static uint32_t last_logged(const struct check *check, check_ref group, check_ref stored)
+{
+    struct history_event key = *stored;
+    size_t first, end;
+
+    key.group = group->group;
+    check_range(&check->given, check_compare_delivery, &key, &first, &end);
+    return first == end ? 0 : check->given.at[end - 1]->attempt;
+}
+
 static void look(const struct check *check, check_ref group, check_ref send, struct dead_value *out)
 {
     size_t first, end, from, to;
@@ -131,8 +142,10 @@ static void look(const struct check *check, check_ref group, check_ref send, str
                 (out->dead == NULL || out->dead->completed_us > found->completed_us))
                 out->dead = found;
         }
-        if (found->kind != HISTORY_GOT || found->group != group->group ||
-            found->topic != group->topic)
+        if (found->topic != group->topic)
+            continue;
+        out->logged_max = (uint32_t)u64_max(out->logged_max, last_logged(check, group, found));
+        if (found->kind != HISTORY_GOT || found->group != group->group)
             continue;
         if (found->attempt > out->attempt_max)
             out->attempt_max = found->attempt;
@@ -171,6 +184,11 @@ static void judge_value(struct check *check, check_ref group, check_ref send)
     const char *name = history_name_text(check->history, group->group);
 
     look(check, group, send, &found);
+    /* An attempt counts once it is in the log, whether or not its answer reaches a client. Without
+     * the whole log, any receive of unknown outcome may have had one. */
+    uint32_t attempts = (uint32_t)u64_max(found.attempt_max, found.logged_max);
+    bool may_be_more = (check->given.count == 0 || check->history->is_log_trimmed) &&
+                       check_has_uncertain(check, group->group, UINT64_MAX);
     if (found.attempt_max > group->max)
         check_breach(check, 12, "value %llu came to group %s as attempt %u, %u are allowed",
             U64(send->value), name, found.attempt_max, group->max);
@@ -180,10 +198,9 @@ static void judge_value(struct check *check, check_ref group, check_ref send)
     if (found.places > 0 && found.is_done && !found.is_given_up)
         check_breach(check, 12, "value %llu was done in group %s and is dead there too",
             U64(send->value), name);
-    if (found.places > 0 && found.attempt_max < group->max && !found.is_given_up &&
-        !check_has_uncertain(check, group->group, UINT64_MAX))
+    if (found.places > 0 && attempts < group->max && !found.is_given_up && !may_be_more)
         check_breach(check, 12, "value %llu is dead in group %s after attempt %u of %u",
-            U64(send->value), name, found.attempt_max, group->max);
+            U64(send->value), name, attempts, group->max);
     if ((found.dead != NULL && found.last_asked_us > found.dead->completed_us) ||
         (found.given_up_us != 0 && found.last_asked_us > found.given_up_us))
         check_breach(

@@ -414,6 +414,12 @@ static void dead_too_soon(struct bench *b)
     find(b, HISTORY_GOT, DEAD, 1)->attempt = find(b, HISTORY_GOT, DEAD, 1)->told = 1;
 }
 
+static void dead_too_soon_in_log(struct bench *b) /* an uncertain receive does not explain that */
+{
+    find(b, HISTORY_GOT, DEAD, MAX - 1)->kind = HISTORY_RECEIVE;
+    give_all(b);
+}
+
 static void dead_and_done(struct bench *b)
 {
     uint64_t at_us = find(b, HISTORY_GOT, DEAD, MAX - 1)->completed_us + SECOND;
@@ -480,6 +486,7 @@ static const struct {
     { "18 dedupe twice", two_records, 9 },
     { "19 a retry returns another offset", retry_other_offset, 9 },
     { "27 DLQ too soon", dead_too_soon, 12 },
+    { "27 DLQ too soon in the log", dead_too_soon_in_log, 12 },
     { "28 in the DLQ and done", dead_and_done, 12 },
     { "28 in the DLQ and in the main topic", dead_and_delivered, 12 },
     { "29 DLQ move lost", move_lost, 12 },
@@ -525,6 +532,23 @@ Test(check, a_change_uncertain_may_have_ended_a_delivery)
         cr_expect_eq(report.of_clause[12], is_known);
         finish(&b);
     }
+}
+
+/* A shard's answer was lost between two nodes, and the receive ended well with what another shard
+ * had. No client knows of that attempt. */
+Test(check, the_log_alone_may_know_the_last_attempt)
+{
+    struct bench b;
+    struct check_report report;
+
+    sound(&b);
+    give_all(&b);
+    find(&b, HISTORY_GOT, DEAD, MAX - 1)->kind = HISTORY_RECEIVE;
+    drop(&b, HISTORY_RECEIVE, DEAD);
+    drop(&b, HISTORY_RECEIVE, 0);
+    check_history(&b.history, &report);
+    cr_expect_eq(report.breach_count, 0, "%s", report.breaches[0].text);
+    finish(&b);
 }
 
 Test(check, each_broken_history_is_named)
