@@ -36,7 +36,7 @@ tide_test(console_tests
 
 tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program)
 
-tide_test(meta_sim_tests
+tide_test(meta_sim_tests COST 2
     SOURCES state/tests/fsm_fixture.c tests/meta_cuts.c tests/meta_fixture.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
         replicas/tests/test_replicator.c
         elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_metadata_node.c tests/test_watch.c tests/test_summary.c tests/test_upgrade.c tests/test_events_service.c
@@ -47,7 +47,7 @@ tide_test(authority_tests
 # It puts a disk in memory in place of env_uv_store_*().
 tide_test(renewal_tests
     SOURCES tests/test_certificate_renewal.c tests/meta_fixture.c USES tide_program tide_meta tide_env_sim LABEL sim)
-tide_test(voters_sim_tests
+tide_test(voters_sim_tests COST 2
     SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_voters.c tests/test_voters_bad.c tests/test_voters_change.c tests/voters_fixture.c tests/test_seal_keeper.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests

@@ -3,7 +3,7 @@ tide_library(tide_shard
     SOURCES *.c core/*.c log/*.c log/core/*.c
     USES tide_proto)
 
-tide_test(shard_tests
+tide_test(shard_tests COST 2
     SOURCES core/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
     USES tide_shard)
 # The shard's machinery, with peers in memory in place of the clients.

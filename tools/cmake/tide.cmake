@@ -85,8 +85,9 @@ target_link_options(tide_test_start INTERFACE -Wl,--export-dynamic-symbol=mbedtl
     -Wl,--wrap=log_event)
 
 # tide_test(name SOURCES tests/test_a.c ... [USES lib ...] [LABEL unit]): one Criterion binary.
+# COST: of the long ones the highest starts first, so that no core waits for it at the end.
 function(tide_test name)
-    cmake_parse_arguments(A "" "LABEL;TIMEOUT" "SOURCES;EXCEPT;USES" ${ARGN})
+    cmake_parse_arguments(A "" "LABEL;TIMEOUT;COST" "SOURCES;EXCEPT;USES" ${ARGN})
     tide_expand_sources()
     if(NOT A_LABEL)
         set(A_LABEL unit)
@@ -100,6 +101,9 @@ function(tide_test name)
     add_test(NAME ${name} COMMAND ${name} --jobs $<IF:$<BOOL:${TIDE_SANITIZE}>,1,8>)
     set_tests_properties(${name} PROPERTIES LABELS ${A_LABEL} TIMEOUT ${A_TIMEOUT}
         FAIL_REGULAR_EXPRESSION "Tested: 0 ")
+    if(A_COST)
+        set_tests_properties(${name} PROPERTIES COST ${A_COST})
+    endif()
 endfunction()
 
 # tide_bench(name SOURCES bench/bench_a.c [USES ...]): run with --smoke in CI so that it does not rot.
