@@ -92,8 +92,9 @@ static void lane_on_appended(struct segment_store_append *op)
     if (bench->sample_count < SAMPLES_MAX)
         bench->samples[bench->sample_count++] = now_ns - lane->at_ns;
     lane->next++;
-    if (lane->next % TRIM_BLOCKS == 0)
-        segment_store_trim(bench->store, lane->segment.shard, lane->next - TRIM_BLOCKS / 2);
+    uint64_t kept = bench->is_smoke ? 2 : TRIM_BLOCKS; /* a short run is to trim, too */
+    if (lane->next % kept == 0)
+        segment_store_trim(bench->store, lane->segment.shard, lane->next - kept / 2);
     if (now_ns - bench->start_ns < bench->seconds_ns) {
         lane_send(lane);
         return;
@@ -128,8 +129,11 @@ static void lane_send(struct lane *lane)
 
 static void lane_open(struct bench *bench, struct lane *lane, uint32_t index)
 {
+    /* Each case has shards of its own: nothing can be appended below a trim of the one before. */
+    struct shard_id shard = { bench->case_index * DEPTH_MAX + index + 1 };
+
     *lane = (struct lane){
-        .bench = bench, .segment = { { index + 1 }, bench->epoch, 1 }, .block = lane->block
+        .bench = bench, .segment = { shard, bench->epoch, 1 }, .block = lane->block
     };
     for (uint32_t at = 0; at < bench->payload_bytes; at++)
         lane->block[BLOCK_HEADER_BYTES + at] = (uint8_t)env_random(bench->env);
