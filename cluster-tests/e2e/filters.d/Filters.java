@@ -75,8 +75,12 @@ public final class Filters {
     }
 
     static SimpleConsumer simple(String group, Map<String, FilterExpression> filters) throws ClientException {
+        return simple(group, filters, Duration.ZERO);
+    }
+
+    static SimpleConsumer simple(String group, Map<String, FilterExpression> filters, Duration await) throws ClientException {
         return PROVIDER.newSimpleConsumerBuilder().setClientConfiguration(config).setConsumerGroup(group)
-            .setSubscriptionExpressions(filters).setAwaitDuration(Duration.ZERO).build();
+            .setSubscriptionExpressions(filters).setAwaitDuration(await).build();
     }
 
     // ---- SQL92
@@ -140,7 +144,8 @@ public final class Filters {
         for (int n = 0; n < 60; n++) producer.send(message("priority", n).setPriority(n * 7 % 10).build());
         List<Integer> levels = new ArrayList<>();
         Set<Integer> got = new TreeSet<>();
-        try (SimpleConsumer consumer = simple("priority", Collections.singletonMap("priority", FilterExpression.SUB_ALL))) {
+        // A short poll gives the other node one second. What that has taken by then is given back, and comes again behind lower ones.
+        try (SimpleConsumer consumer = simple("priority", Collections.singletonMap("priority", FilterExpression.SUB_ALL), Duration.ofSeconds(20))) {
             until("all sixty", () -> {
                 for (MessageView view : consumer.receive(4, INVISIBLE)) {
                     same(view.getPriority().orElse(-1), number(view) * 7 % 10);
