@@ -12,6 +12,7 @@ const { Producer, SimpleConsumer } = require('rocketmq-client-nodejs');
 const UNIT_BYTES = 16;
 const THROTTLED = 42900;
 const PATIENCE_MS = 120000; // for what must come, on any machine
+const REPORT_LATE_MS = 15000; // a node's report may still add to a second so long after it
 const IN_FLIGHT_MAX = 500;
 const sleep = ms => new Promise(done => setTimeout(done, Math.max(ms, 0)));
 const secondOf = ms => Math.floor(ms / 1000);
@@ -93,9 +94,13 @@ class Tenant {
   reaches(threshold) { return until(`threshold ${threshold} of ${this.name}`, () => this.capacity(), now => now.current === threshold); }
 
   // Its seconds as the server counted them, once those up to `ms` are complete. They are kept for whoever looks into a failure.
-  async usage(ms) {
+  // The leader shows a second before a late node has reported it, so it waits for what the stopped `loads` have counted.
+  async usage(ms, ...loads) {
+    const units = loads.reduce((all, load) => all + load.passed + load.refused, 0);
+    const isReported = seconds => seconds.reduce((all, one) => all + one.sent + one.throttledSent + one.received, 0) >= units;
     await sleep((secondOf(ms) + 1) * 1000 + 300 - Date.now());
-    const usage = await until('usage', () => ask(`instance usage ${this.name}`), ({ seconds }) => Date.parse(seconds.at(-1)?.at) >= secondOf(ms) * 1000);
+    const usage = await until('usage', () => ask(`instance usage ${this.name}`),
+      ({ seconds }) => Date.parse(seconds.at(-1)?.at) >= secondOf(ms) * 1000 && (isReported(seconds) || Date.now() > ms + REPORT_LATE_MS));
     fs.writeFileSync(`${dir}/${this.name}.usage.json`, JSON.stringify(usage));
     return usage.seconds.map(one => ({ ...one, second: secondOf(Date.parse(one.at)) }));
   }

@@ -28,14 +28,14 @@ async function refusals() {
 async function halfAsMuchAgain() {
   const tenant = await Tenant.create('above', '--mode dedicated --reserved 20000');
   const load = await (await tenant.produce(steadily, 150, 150)).lasts(SECONDS);
-  checkThrottled('1.5 x the quota', await tenant.usage(load.endedMs), load, 15000);
+  checkThrottled('1.5 x the quota', await tenant.usage(load.endedMs, load), load, 15000);
   checkPaced('the Node client is told 42900 and why', load.refused > 0, isRefusal(load.refusal, 'instance', 15000), load.refusal);
   checkEqual('a dedicated instance does not scale out', (await tenant.capacity()).history.map(one => one.to), [30000]);
 }
 
 async function nothingIsLent() {
   const tenant = await Tenant.create('t11', '--mode cumulative --max-tps 50000');
-  const load = await (await tenant.produce(steadily, 25000 / MESSAGES, 1.2 * MESSAGES)).lasts(SECONDS), seconds = await tenant.usage(load.endedMs);
+  const load = await (await tenant.produce(steadily, 25000 / MESSAGES, 1.2 * MESSAGES)).lasts(SECONDS), seconds = await tenant.usage(load.endedMs, load);
   checkThrottled('T11, 30,000 offered', seconds, load, 25000);
   const paced = during(seconds, load).filter(one => isPaced(seconds, load, one));
   const isRest = one => Math.abs(one.overSent - 5000) <= 0.02 * 25000 + Math.max(0.01 * load.tps, load.units) + lateUnits(load, one); // of the quota, and of the pace
@@ -50,7 +50,7 @@ async function ratio(name, flags, sendTps, receiveTps) {
   const consumers = await Promise.all(['one', 'two'].map(group => tenant.consume(group, units)));
   const load = await (await tenant.produce(steadily, units, 1.5 * MESSAGES)).lasts(SECONDS);
   await Promise.all(consumers.map(one => one.stop()));
-  const seconds = await tenant.usage(Date.now());
+  const seconds = await tenant.usage(Date.now(), load, ...consumers);
   checkThrottled(name, seconds, load, sendTps);
   checkSlowed(name, seconds, consumers, load, receiveTps);
 }
@@ -64,7 +64,7 @@ async function fourFifths(name, pace, hasConsumer) {
     await until('each message', () => consumer.passed, units => units >= load.passed);
     await consumer.stop();
   }
-  const seconds = await tenant.usage(Date.now()), most = Math.max(...seconds.map(one => one.sent));
+  const seconds = await tenant.usage(Date.now(), load, ...(consumer ? [consumer] : [])), most = Math.max(...seconds.map(one => one.sent));
   checkEqual(`80 % ${name}: no refusal and no error`, [load.refusal, sum(seconds, 'throttledSent'), load.errors], ['', 0, []]);
   checkEqual(`80 % ${name}: each unit is counted`, sum(seconds, 'sent'), load.passed);
   checkPaced(`80 % ${name}: so much was offered (${most})`, most >= 19000, most >= 19000 && most <= 20000, most);
@@ -78,7 +78,7 @@ async function caps() {
   const consumer = await tenant.consume('slow', 120);
   const load = await (await tenant.produce(steadily, 120, 75)).lasts(SECONDS);
   await consumer.stop();
-  const seconds = await tenant.usage(Date.now());
+  const seconds = await tenant.usage(Date.now(), load, consumer);
   checkThrottled("a topic's cap", seconds, load, 6000);
   checkPaced("a topic's cap: the refusal names it", load.refused > 0, isRefusal(load.refusal, 'topic', 6000), load.refusal);
   checkSlowed("a group's cap", seconds, [consumer], load, 3000);
@@ -95,7 +95,7 @@ async function nodes() {
   const direct = await Tenant.create('direct', flags);
   await until(`a shard on each of ${name}`, () => direct.capacity(), now => now.nodes === count);
   const whole = await (await direct.produce(steadily, 75, 300)).lasts(SECONDS);
-  checkThrottled(name, await direct.usage(whole.endedMs), whole, 15000);
+  checkThrottled(name, await direct.usage(whole.endedMs, whole), whole, 15000);
   if (count === 1) return;
 
   const tenant = await Tenant.create('killed', `${flags} --route access-point`);
