@@ -88,7 +88,8 @@ func take(consumer rmq.SimpleConsumer, view *rmq.MessageView) {
 
 func read(consumer rmq.SimpleConsumer) {
 	for !stopped.Load() || now()-lastNews.Load() < silenceMs {
-		views, err := consumer.Receive(context.Background(), 32, 30*time.Second)
+		// Invisible for less than the retention: a delivery whose answer is lost has to come again before it expires.
+		views, err := consumer.Receive(context.Background(), 32, 10*time.Second)
 		if err != nil && !strings.Contains(err.Error(), "MESSAGE_NOT_FOUND") {
 			time.Sleep(50 * time.Millisecond)
 		}
