@@ -13,6 +13,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
@@ -115,9 +116,9 @@ public final class Load {
         return ConsumeResult.SUCCESS;
     }
 
-    /** Until all has come, or it is too late. */
-    static void awaitAll(long seconds) throws Exception {
-        while (!stopped) Thread.sleep(100);
+    /** Until all has come, or it is too late. A send may be acknowledged after the stop, so the producers end first. */
+    static void awaitAll(CountDownLatch producing, long seconds) throws Exception {
+        producing.await();
         for (long since = System.currentTimeMillis(); !got.containsAll(sent) && System.currentTimeMillis() - since < seconds * 1000;) Thread.sleep(100);
     }
 
@@ -132,17 +133,30 @@ public final class Load {
         Map<String, FilterExpression> all = Map.of(topic, new FilterExpression("*", FilterExpressionType.TAG));
         ExecutorService pool = Executors.newCachedThreadPool();
         AtomicInteger next = new AtomicInteger();
+        int producers = args.length > 7 ? 16 : 4;
+        CountDownLatch producing = new CountDownLatch(producers);
         if (args.length > 7) {
             ahead = 500; // what waits behind others is not late
             provider.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup(args[4]).setSubscriptionExpressions(all)
                 .setMessageListener(Load::take).build();
-            pool.submit(() -> { awaitAll(Long.parseLong(args[7])); return null; });
+            pool.submit(() -> {
+                awaitAll(producing, Long.parseLong(args[7]));
+                return null;
+            });
         } else {
             SimpleConsumer consumer = provider.newSimpleConsumerBuilder().setClientConfiguration(config).setConsumerGroup(args[4])
                 .setAwaitDuration(Duration.ofSeconds(2)).setSubscriptionExpressions(all).build();
             for (int t = 0; t < 8; t++) pool.submit(() -> { consume(consumer); return null; });
         }
-        for (int t = 0; t < (args.length > 7 ? 16 : 4); t++) pool.submit(() -> { produce(provider, producer, topic, next); return null; });
+        for (int t = 0; t < producers; t++)
+            pool.submit(() -> {
+                try {
+                    produce(provider, producer, topic, next);
+                } finally {
+                    producing.countDown();
+                }
+                return null;
+            });
         while (!stopped) {
             stopped = Files.exists(stop);
             Thread.sleep(100);

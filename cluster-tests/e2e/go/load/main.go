@@ -163,9 +163,6 @@ func takePushed(view *rmq.MessageView) rmq.ConsumerResult {
 func awaitAll(seconds string) {
 	wait, err := time.ParseDuration(seconds + "s")
 	check(err)
-	for !stopped.Load() {
-		time.Sleep(100 * time.Millisecond)
-	}
 	for since := time.Now(); !gotAll() && time.Since(since) < wait; {
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -205,12 +202,10 @@ func main() {
 	check(producer.Start())
 	all := map[string]*rmq.FilterExpression{args[4]: rmq.SUB_ALL}
 	var next atomic.Int64
-	var work sync.WaitGroup
+	var work, producing sync.WaitGroup
 	if len(args) > 8 {
 		producers, ahead = 16, 500 // what waits behind others is not late
 		startPush(config, all)
-		work.Add(1)
-		go func() { defer work.Done(); awaitAll(args[8]) }()
 	} else {
 		consumer := startSimple(config, all)
 		for range consumers {
@@ -219,9 +214,17 @@ func main() {
 		}
 	}
 	for range producers {
-		work.Add(1)
-		go func() { defer work.Done(); produce(producer, args[4], &next) }()
+		producing.Add(1)
+		go func() { defer producing.Done(); produce(producer, args[4], &next) }()
 	}
+	work.Add(1)
+	go func() {
+		defer work.Done()
+		producing.Wait() // a send may be acknowledged after the stop
+		if len(args) > 8 {
+			awaitAll(args[8])
+		}
+	}()
 	for !stopped.Load() {
 		_, err := os.Stat(args[7])
 		stopped.Store(err == nil)
