@@ -332,6 +332,8 @@ static void view_on_row(const struct meta_row *from, void *context)
     if (row->table == META_TABLE_SHARD && row->shard.row.id.value != 0 &&
         !uuid_equal(row->shard.row.desired, from->shard.desired))
         row->shard.moved_ns = env_now_ns(view->env);
+    if (row->table == META_TABLE_SHARD && row->shard.row.is_asleep && !from->shard.is_asleep)
+        row->shard.woken_ns = env_now_ns(view->env);
     fill_row(row, from);
     if (!was_storage && is_storage(row))
         LL_APPEND2(view->storages, row, next_storage);

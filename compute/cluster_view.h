@@ -36,6 +36,7 @@ struct view_instance {
 struct view_shard {
     struct meta_shard row;
     uint64_t moved_ns; /* when we saw another node become the desired one; 0: never */
+    uint64_t woken_ns; /* when we saw its sleep end; 0: never */
 };
 struct view_topic {
     struct topic_id id;

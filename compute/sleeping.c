@@ -135,7 +135,11 @@ bool sleeping_is_waking(struct sleeping *sleeping, struct instance_id instance)
     if (row != NULL && row->row.is_asleep)
         sleeping_wake(sleeping, &row->row);
     HASH_FIND(hh, sleeping->wakes, &instance, sizeof(instance), wake);
-    return wake != NULL && !sleeping->is_stopped && !is_open(sleeping->node, instance);
+    /* Another node may have asked for it, or the bill. */
+    bool has_woken = row != NULL && row->woken_ns != 0 &&
+                     env_now_ns(sleeping->node->env) - row->woken_ns <= OPENING_MS * MS;
+    return (wake != NULL || has_woken) && !sleeping->is_stopped &&
+           !is_open(sleeping->node, instance);
 }
 
 /* ---- idle shards ----------------------------------------------------------------------------- */

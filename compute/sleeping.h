@@ -10,5 +10,5 @@ void sleeping_destroy(struct sleeping *sleeping); /* after the client was closed
 
 /* A request needs this shard, which is asleep. The leader is asked until it is not. */
 void sleeping_wake(struct sleeping *sleeping, const struct meta_shard *shard);
-/* Wakes it if it sleeps. True: it does, or this node woke it and some shard has no owner yet. */
+/* Wakes it if it sleeps. True: it does, or it has just woken and some shard has no owner yet. */
 bool sleeping_is_waking(struct sleeping *sleeping, struct instance_id instance);

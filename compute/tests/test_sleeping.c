@@ -86,6 +86,42 @@ Test(sleeping, a_poll_that_does_not_wait_is_held, .init = fall_asleep)
     compute_fixture_close(&r);
 }
 
+/* Another node or the bill has asked for it, and the owners have yet to come. */
+static void wake_elsewhere(void)
+{
+    for (uint32_t k = 0; k < CR_SHARDS; k++)
+        compute_fixture_shard(&r, 11 + k, 0, CR_NODE + 1);
+    compute_fixture_run_ms(&r, 50);
+}
+
+Test(sleeping, a_poll_is_held_whoever_has_woken_the_instance, .init = fall_asleep)
+{
+    struct receive_op op;
+
+    wake_elsewhere();
+    submit_poll(&op);
+    compute_fixture_run_ms(&r, 500);
+    cr_assert(!is_done);
+    for (uint32_t k = 0; k < CR_SHARDS; k++)
+        compute_fixture_shard(&r, 11 + k, CR_NODE, CR_NODE);
+    compute_fixture_run_ms(&r, 100);
+    cr_assert(is_done);
+    cr_assert_eq(fake_meta.wake_count, 0);
+    compute_fixture_close(&r);
+}
+
+Test(sleeping, shards_that_get_no_owner_hold_polls_for_a_while_only, .init = fall_asleep)
+{
+    struct receive_op op;
+
+    wake_elsewhere();
+    compute_fixture_run_ms(&r, 2100);
+    submit_poll(&op);
+    compute_fixture_run_ms(&r, 100);
+    cr_assert(is_done);
+    compute_fixture_close(&r);
+}
+
 static void count_line(void *context, enum log_level level, const char *line, size_t size_bytes)
 {
     (void)size_bytes;

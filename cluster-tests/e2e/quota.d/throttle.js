@@ -35,7 +35,9 @@ async function halfAsMuchAgain() {
 
 async function nothingIsLent() {
   const tenant = await Tenant.create('t11', '--mode cumulative --max-tps 50000');
-  const load = await (await tenant.produce(steadily, 25000 / MESSAGES, 1.2 * MESSAGES)).lasts(SECONDS), seconds = await tenant.usage(load.endedMs, load);
+  const load =
+            await (await tenant.produce(steadily, 25000 / MESSAGES, 1.2 * MESSAGES)).lasts(SECONDS),
+        seconds = await tenant.usage(load.endedMs, load);
   checkThrottled('T11, 30,000 offered', seconds, load, 25000);
   const paced = during(seconds, load).filter(one => isPaced(seconds, load, one));
   const isRest = one => Math.abs(one.overSent - 5000) <= 0.02 * 25000 + Math.max(0.01 * load.tps, load.units) + lateUnits(load, one); // of the quota, and of the pace
@@ -64,7 +66,8 @@ async function fourFifths(name, pace, hasConsumer) {
     await until('each message', () => consumer.passed, units => units >= load.passed);
     await consumer.stop();
   }
-  const seconds = await tenant.usage(Date.now(), load, ...(consumer ? [consumer] : [])), most = Math.max(...seconds.map(one => one.sent));
+  const seconds = await tenant.usage(Date.now(), load, ...(consumer ? [ consumer ] : [])),
+        most = Math.max(...seconds.map(one => one.sent));
   checkEqual(`80 % ${name}: no refusal and no error`, [load.refusal, sum(seconds, 'throttledSent'), load.errors], ['', 0, []]);
   checkEqual(`80 % ${name}: each unit is counted`, sum(seconds, 'sent'), load.passed);
   checkPaced(`80 % ${name}: so much was offered (${most})`, most >= 19000, most >= 19000 && most <= 20000, most);
