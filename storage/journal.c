@@ -361,6 +361,7 @@ static void journal_on_written(struct env_req *req)
         return;
     }
     journal_settle_commit(journal);
+    volumes_note_commit(journal->volumes, journal->current, journal->position);
     journal->is_writing_footer = false;
     if (was_footer)
         journal_switch(journal);
@@ -486,7 +487,7 @@ static void journal_step(struct journal *journal)
             break;
     }
     if (journal->is_started && !journal->is_failed &&
-        journal->position >= journal->current->bytes / 4 &&
+        journal->position >= volumes_prepare_at_bytes(journal->current) &&
         (journal->volumes->status != STATUS_FULL || volumes_free_one(journal->volumes) != NULL))
         journal_prepare(journal, false);
     journal_finish_close(journal);

@@ -79,7 +79,10 @@ struct volumes {
     bool is_urgent;
     bool is_cancelled;
     uint64_t step_at_ns;
+    uint64_t rested_ns;   /* the pause after the last step lasts until then, at least */
+    uint64_t quiet_at_ns; /* the journal, unless another commit comes */
     uint64_t position;
+    uint64_t due_bytes; /* so much should be filled by now, if it is paced */
     uint8_t *buffer;
     enum volume_step step;
     enum status status; /* of the last preparation */
@@ -176,6 +179,14 @@ static inline bool volumes_is_preparing(const struct volumes *volumes)
 {
     return volumes->step != VOLUME_IDLE;
 }
+/* When so much of the current volume is used, the next one is prepared. */
+static inline uint64_t volumes_prepare_at_bytes(const struct volume *current)
+{
+    return current->bytes / 4;
+}
+/* A commit has ended, at `used_bytes` of the current volume. That sets the pace for the next one. */
+void volumes_note_commit(
+    struct volumes *volumes, const struct volume *current, uint64_t used_bytes);
 /* No pauses any more: the current volume is nearly full. */
 void volumes_hurry(struct volumes *volumes);
 /* The preparation ends at its next step, CANCELLED; for closing. */

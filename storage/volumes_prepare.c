@@ -1,9 +1,15 @@
-/* Makes one volume ready at a time: see volumes.h. The pause after each step is as long as the step
- * took, so that zero-filling gets at most half of the disk; an urgent one does not pause. */
+/* Makes one volume ready at a time: see volumes.h. The pause after each step is at least as long as
+ * the step took, so that zero-filling gets at most half of the disk; an urgent one does not pause.
+ *
+ * A commit that finds a step at the disk waits for it. So while commits come, the next volume is
+ * paced: it is filled no faster than needed, and a step begins when a commit has just ended. */
 #include "base/assert.h"
 #include "storage/volumes.h"
 
 #define VOLUME_FILL_STEP_BYTES KIB(256)
+/* A journal without a commit for so long is quiet. It is also the longest pause of a paced volume,
+ * for those of the reserve wait behind it. */
+#define VOLUME_QUIET_NS 20000000u
 /* So much may pile up where the file system knows no direct writes. */
 #define VOLUME_FILL_SYNC_BYTES MIB(8)
 
@@ -49,7 +55,7 @@ static void prepare(struct volumes *volumes, struct volume *volume, bool is_smal
     volumes->context = context;
     volumes->is_urgent = is_urgent;
     volumes->status = STATUS_OK;
-    volumes->position = 0;
+    volumes->position = volumes->due_bytes = 0;
     volumes->is_new = volume == NULL;
     if (volumes->is_new) {
         bool is_first = volumes->count == 0; /* appends begin in it: it may be as large as others */
@@ -129,6 +135,30 @@ void volumes_hurry(struct volumes *volumes)
     if (volumes->step != VOLUME_PAUSING)
         return;
     env_timer_start(volumes->env, &volumes->timer, env_now_ns(volumes->env), volumes_on_timer);
+}
+
+/* The next step may wait for a commit that makes it due. Not where space is low: what is not taken
+ * now may be gone later. */
+static bool is_ahead(const struct volumes *volumes, uint64_t now_ns)
+{
+    return volumes->purpose == VOLUME_TO_USE && now_ns < volumes->quiet_at_ns &&
+           volumes->position >= volumes->due_bytes && !volumes_is_space_low(volumes);
+}
+
+void volumes_note_commit(struct volumes *volumes, const struct volume *current, uint64_t used_bytes)
+{
+    uint64_t now_ns = env_now_ns(volumes->env);
+    uint64_t begin_bytes = volumes_prepare_at_bytes(current);
+
+    volumes->quiet_at_ns = now_ns + VOLUME_QUIET_NS;
+    if (volumes->preparing == NULL || used_bytes <= begin_bytes)
+        return;
+    /* All of it when three quarters are used: the last one is for the head and the syncs. */
+    volumes->due_bytes =
+        volumes->preparing->bytes * (used_bytes - begin_bytes) / (current->bytes / 2);
+    if (volumes->step == VOLUME_PAUSING && !volumes->is_urgent && !is_ahead(volumes, now_ns))
+        env_timer_start(
+            volumes->env, &volumes->timer, u64_max(now_ns, volumes->rested_ns), volumes_on_timer);
 }
 
 void volumes_cancel(struct volumes *volumes)
@@ -273,10 +303,19 @@ static void volumes_opened(struct volumes *volumes)
         volumes_write_head(volumes);
 }
 
-static void volumes_step_filled(struct volumes *volumes)
+static void volumes_pause(struct volumes *volumes)
 {
     uint64_t now_ns = env_now_ns(volumes->env);
+    uint64_t paced_ns = is_ahead(volumes, now_ns) ? now_ns + VOLUME_QUIET_NS : now_ns;
 
+    volumes->step = VOLUME_PAUSING;
+    volumes->rested_ns = now_ns + (now_ns - volumes->step_at_ns);
+    env_timer_start(
+        volumes->env, &volumes->timer, u64_max(volumes->rested_ns, paced_ns), volumes_on_timer);
+}
+
+static void volumes_step_filled(struct volumes *volumes)
+{
     if (volumes->position == volumes->preparing->bytes) {
         volumes_write_head(volumes);
     } else if (volumes->step == VOLUME_FILLING && volumes->position % VOLUME_FILL_SYNC_BYTES == 0) {
@@ -285,9 +324,7 @@ static void volumes_step_filled(struct volumes *volumes)
     } else if (volumes->is_urgent) {
         volumes_fill(volumes);
     } else {
-        volumes->step = VOLUME_PAUSING;
-        env_timer_start(volumes->env, &volumes->timer, now_ns + (now_ns - volumes->step_at_ns),
-            volumes_on_timer);
+        volumes_pause(volumes);
     }
 }
 

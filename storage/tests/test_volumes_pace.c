@@ -1,0 +1,120 @@
+/* Goal: filling the next volume with zeroes keeps out of the way of commits, and is still done
+ * before the volume is needed. Method: loads of one append at a time on the simulated disk, which
+ * takes 20 to 200 µs a write. */
+#include <criterion/criterion.h>
+
+#include "storage/segment_store_private.h"
+#include "storage/tests/segment_store_fixture.h"
+
+#define VOLUME_BYTES MIB(16)
+#define STEP_BYTES   KIB(256)
+
+struct pace {
+    struct segment_store_fixture fixture;
+    struct fixture_append what;
+    uint32_t met_count; /* appends that found a step at the disk */
+};
+
+static void pace_open(struct pace *pace, uint64_t seed, uint64_t first_bytes, uint64_t limit_bytes)
+{
+    *pace = (struct pace){ .what = { .segment = fixture_segment(1, 1, 1), .count = 1 } };
+    segment_store_fixture_open(&pace->fixture, seed);
+    pace->fixture.options.volume_bytes = VOLUME_BYTES;
+    pace->fixture.options.first_volume_bytes = first_bytes;
+    pace->fixture.options.space_interval_ms = 20;
+    env_sim_disk_limit(pace->fixture.node, limit_bytes);
+    cr_assert(segment_store_fixture_boot(&pace->fixture));
+}
+
+static const struct volumes *volumes_in(const struct pace *pace)
+{
+    return &pace->fixture.store->volumes;
+}
+
+/* Each is answered, and the next one comes `pause_us` later. */
+static void append(struct pace *pace, uint32_t block_bytes, uint64_t pause_us)
+{
+    struct env_sim_world *world = pace->fixture.world;
+
+    if (block_bytes != pace->what.block_bytes) {
+        pace->what.segment.shard.value++;
+        pace->what.first = pace->what.lac = 0;
+        pace->what.block_bytes = block_bytes;
+    }
+    pace->met_count += volumes_in(pace)->step == VOLUME_FILLING;
+    segment_store_fixture_append_some(&pace->fixture, &pace->what, 1);
+    env_sim_run_until(world, env_sim_now_ns(world) + pause_us * 1000);
+}
+
+static void append_until(struct pace *pace, uint64_t percent, uint32_t bytes, uint64_t pause_us)
+{
+    const struct journal *journal = &pace->fixture.store->journal;
+    const struct volume *current = journal->current;
+
+    while (journal->position < current->bytes * percent / 100) {
+        append(pace, bytes, pause_us);
+        cr_assert_eq(journal->current, current);
+    }
+}
+
+Test(volumes_pace, steps_follow_commits_and_end_in_time)
+{
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        struct pace pace;
+
+        pace_open(&pace, seed, seed % 2 == 0 ? VOLUME_BYTES : VOLUME_BYTES / 4, 0);
+        append_until(&pace, 30, 12000, 500);
+        pace.met_count = 0; /* the first step did not wait for its turn */
+        append_until(&pace, 50, 12000, 500);
+        cr_assert_geq(volumes_in(&pace)->position, VOLUME_BYTES / 2 - STEP_BYTES);
+        cr_assert_leq(volumes_in(&pace)->position, VOLUME_BYTES / 2 + 2 * STEP_BYTES);
+        append_until(&pace, 70, 12000, 500);
+        cr_assert_leq(pace.met_count, 1, "the sync of the zeroes delays one step");
+        append_until(&pace, 80, 12000, 500);
+        cr_assert_not_null(volumes_spare(volumes_in(&pace)));
+        segment_store_fixture_free(&pace.fixture);
+    }
+}
+
+/* Wherever a slow load turns into a fast one, no append waits for the volume. */
+Test(volumes_pace, a_load_that_rises_finds_its_volume)
+{
+    for (uint64_t percent = 26; percent < 90; percent += 12) {
+        struct pace pace;
+
+        pace_open(&pace, percent, VOLUME_BYTES, 0);
+        append_until(&pace, percent, 12000, 500);
+        while (pace.fixture.store->journal.stats.volumes_switched < 4) {
+            append(&pace, 60000, 0);
+            cr_assert_not(volumes_in(&pace)->is_urgent, "from %u %%", (unsigned)percent);
+        }
+        segment_store_fixture_free(&pace.fixture);
+    }
+}
+
+/* How long a volume takes that was begun under load, while appends come each `pause_ms`. */
+static uint64_t filled_after_ms(uint64_t pause_ms, uint64_t limit_bytes)
+{
+    struct pace pace;
+
+    pace_open(&pace, 1, VOLUME_BYTES, limit_bytes);
+    append_until(&pace, 26, 12000, 500);
+    cr_assert(volumes_is_preparing(volumes_in(&pace)));
+    uint64_t begun_ns = env_sim_now_ns(pace.fixture.world);
+    while (volumes_spare(volumes_in(&pace)) == NULL)
+        append(&pace, 100, pause_ms * 1000);
+    uint64_t took_ms = (env_sim_now_ns(pace.fixture.world) - begun_ns) / 1000000;
+    segment_store_fixture_free(&pace.fixture);
+    return took_ms;
+}
+
+Test(volumes_pace, a_trickle_a_quiet_journal_and_a_disk_that_fills_up)
+{
+    const uint64_t step_count = VOLUME_BYTES / STEP_BYTES;
+    uint64_t trickle_ms = filled_after_ms(10, 0);
+
+    cr_assert_geq(trickle_ms, step_count * 15);
+    cr_assert_leq(trickle_ms, step_count * 21, "a step each 20 ms, at least");
+    cr_assert_leq(filled_after_ms(100, 0), 101, "quiet");
+    cr_assert_leq(filled_after_ms(10, 2 * VOLUME_BYTES + STEP_BYTES), 100, "low on space");
+}
