@@ -468,7 +468,13 @@ static int send_report(struct sending *sending, uint64_t took_ns)
     }
     if (sending->worst == TOOL_DONE)
         return TOOL_DONE;
-    return tool_fail(sending->worst, sending->topic, NULL, "%s", sending->first_failure);
+    /* A refusal says "nothing was stored", of its own message. */
+    char hint[128];
+    (void)text_format(hint, sizeof(hint),
+        "that was the first failure; %" PRIu64 " of the %" PRIu64 " messages were stored",
+        sending->sent, sending->count);
+    return tool_fail(sending->worst, sending->topic, sending->sent > 0 ? hint : NULL, "%s",
+        sending->first_failure);
 }
 
 static int body_make(struct tool *tool, const struct tool_args *args, struct bytes *out)

@@ -23,6 +23,8 @@ async function refusals() {
   console.log(`# ${said}`);
   const sent = await tidectl(`message send ${tenant.name} --client ${tenant.file} --count 20 --size ${bodyBytes}`);
   check('tidectl ends with 7 and says why', sent.code === 7 && isSentence(sent.err, 'instance', 777), sent);
+  const stored = Number(/^sent (\d+),/.exec(sent.out)[1]);
+  check('... and how many were stored all the same', sent.err.includes(`${stored} of the 20 messages were stored`) === stored > 0, sent);
 }
 
 async function halfAsMuchAgain() {
