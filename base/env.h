@@ -152,6 +152,7 @@ struct env_ops {
     bool (*stream_has_unread)(struct env_stream *stream);            /* likewise */
     void (*stream_write)(struct env_stream *stream, struct env_req *req, const struct bytes *slices,
         unsigned slice_count);
+    void (*stream_shutdown)(struct env_stream *stream);
     void (*stream_close)(struct env_stream *stream, struct env_req *req);
 
     void (*work)(struct env *env, struct env_req *req, env_work_fn run, void *argument);
@@ -408,6 +409,13 @@ static inline void env_stream_write(struct env *env, struct env_stream *stream, 
 {
     env_req_begin_(req, cb);
     env->ops->stream_write(stream, req, slices, slice_count);
+}
+
+/* No write is in flight, and none follows: the peer reads END behind the last one. Reading goes on.
+ * That is TCP's half-close. */
+static inline void env_stream_shutdown(struct env *env, struct env_stream *stream)
+{
+    env->ops->stream_shutdown(stream);
 }
 
 /* Writes in flight complete first (CANCELLED unless they were done); then cb, and the handle is

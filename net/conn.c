@@ -68,6 +68,8 @@ struct conn {
     bool is_paused;   /* by the session */
     bool is_reading;  /* the stream was told to read */
     bool is_ended;    /* the stream reported its end: no more reads */
+    bool closes_last;
+    bool is_shut_down; /* our half is closed */
     bool is_turning;  /* turn_req is in flight */
     bool pump_wanted; /* TLS has something to do at the next turn */
     bool tls_failed;  /* nothing may be asked of tls but its last cipher bytes */
@@ -335,6 +337,17 @@ static void conn_on_written(struct env_req *req)
     }
 }
 
+/* DRAINING, and the kernel has all. */
+static void conn_drained(struct conn *conn)
+{
+    if (!conn->closes_last || conn->is_ended) {
+        conn_end(conn, conn->reason);
+    } else if (!conn->is_shut_down) {
+        conn->is_shut_down = true;
+        env_stream_shutdown(conn->env, conn->stream);
+    }
+}
+
 void conn_flush(struct conn *conn)
 {
     struct bytes slices[ENV_WRITE_SLICES_MAX];
@@ -348,7 +361,7 @@ void conn_flush(struct conn *conn)
     }
     if (conn->wire.bytes == 0) {
         if (conn->sm.now == DRAINING)
-            conn_end(conn, conn->reason);
+            conn_drained(conn);
         return;
     }
     for (struct chunk *chunk = conn->wire.head; chunk != NULL && count < ENV_WRITE_SLICES_MAX;
@@ -484,7 +497,7 @@ static void conn_on_read(
         conn->is_ended = true;
         conn->is_reading = false;
         /* A peer that closed its half still reads what we are draining. */
-        if (status == STATUS_END && conn->sm.now == DRAINING)
+        if (status == STATUS_END && conn->sm.now == DRAINING && !conn->is_shut_down)
             return;
         bool is_cut = conn->tls != NULL && conn->sm.now == OPEN; /* without close_notify */
         conn_end(conn, status == STATUS_END && !is_cut ? STATUS_END : STATUS_DISCONNECTED);
@@ -550,6 +563,7 @@ struct conn *conn_create(const struct conn_options *options)
     conn->stream = options->stream;
     conn->handlers = options->handlers;
     conn->context = options->context;
+    conn->closes_last = options->closes_last;
     conn->write_limit_bytes =
         options->write_limit_bytes != 0 ? options->write_limit_bytes : CONN_WRITE_LIMIT_BYTES;
     conn->handshake_ms = options->handshake_ms != 0 ? options->handshake_ms : CONN_HANDSHAKE_MS;
@@ -586,7 +600,8 @@ void conn_close(struct conn *conn, uint64_t linger_ms)
 {
     if (conn->sm.now >= CLOSING)
         return;
-    if (conn->sm.now == OPEN && linger_ms > 0 && (conn->tls != NULL || conn->wire.bytes > 0)) {
+    if (conn->sm.now == OPEN && linger_ms > 0 &&
+        (conn->tls != NULL || conn->wire.bytes > 0 || conn->closes_last)) {
         conn_drain(conn, STATUS_CANCELLED, linger_ms);
         return;
     }

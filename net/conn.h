@@ -48,6 +48,7 @@ struct conn_options {
     struct tls_context *tls;              /* borrowed; NULL: clear */
     bool is_client;                       /* TLS role */
     bool admits_newcomers;                /* server: a peer may come without a certificate */
+    bool closes_last;                     /* see conn_close() */
     const char *server_name;              /* client: SNI; NULL for none */
     const struct conn_handlers *handlers; /* borrowed, static */
     void *context;
@@ -76,7 +77,9 @@ void conn_read_group(struct conn *conn, uint64_t group); /* see env_stream_group
  * one, so `timer` was started again. The peer's bytes wait here, or its hello was answered only a
  * moment ago. Only in the connection's first 30 s. */
 bool conn_puts_off(struct conn *conn, struct env_timer *timer);
-/* Flush (at most `linger_ms`), then close. 0: close at once, dropping what is buffered. */
+/* Flush (at most `linger_ms`), then close. 0: close at once, dropping what is buffered. A closed
+ * socket answers whatever still comes with a reset, and that drops our bytes on their way. With
+ * `closes_last` it only ends its own half after the flush, and lingers until the peer has closed. */
 void conn_close(struct conn *conn, uint64_t linger_ms);
 bool conn_is_open(const struct conn *conn); /* neither closing nor handshaking */
 const struct tls_peer *conn_peer(const struct conn *conn);

@@ -358,6 +358,16 @@ static void stream_refuse(struct env_stream *stream)
     stream_free(stream);
 }
 
+static void op_stream_shutdown(struct env_stream *stream)
+{
+    if (!stream->node->is_up)
+        return;
+    ASSERT(!stream->is_closing);
+    ASSERT(stream->writes == NULL);
+    if (stream->peer != NULL)
+        (void)piece_send(stream->peer, PIECE_END, 0);
+}
+
 static void op_stream_close(struct env_stream *stream, struct env_req *req)
 {
     struct env_sim_node *node = stream->node;
@@ -670,5 +680,6 @@ void env_sim_stream_ops(struct env_ops *ops)
     ops->stream_read_start = op_stream_read_start;
     ops->stream_read_stop = op_stream_read_stop;
     ops->stream_write = op_stream_write;
+    ops->stream_shutdown = op_stream_shutdown;
     ops->stream_close = op_stream_close;
 }

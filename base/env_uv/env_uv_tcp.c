@@ -472,6 +472,17 @@ static void op_stream_write(struct env_stream *stream, struct env_req *req,
         write_pump(stream);
 }
 
+/* It fails on a connection that was reset, and the reader hears of that. */
+static void op_stream_shutdown(struct env_stream *stream)
+{
+    uv_os_fd_t descriptor = -1;
+
+    ASSERT(!stream->is_closing);
+    ASSERT(stream->write_count == 0);
+    (void)uv_fileno((uv_handle_t *)&stream->tcp, &descriptor);
+    (void)shutdown(descriptor, SHUT_WR);
+}
+
 /* ---- connecting ------------------------------------------------------------------------------ */
 
 static void connect_next(struct connect_op *op);
@@ -918,5 +929,6 @@ void env_uv_tcp_ops(struct env_ops *ops)
     ops->stream_group = op_stream_group;
     ops->stream_has_unread = op_stream_has_unread;
     ops->stream_write = op_stream_write;
+    ops->stream_shutdown = op_stream_shutdown;
     ops->stream_close = op_stream_close;
 }

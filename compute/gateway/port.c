@@ -246,6 +246,7 @@ static void port_on_stream(struct listener *listener, struct env_stream *stream,
     struct port_conn *entry = (struct port_conn *)mem_alloc(port->env->mem, sizeof(*entry));
     const struct conn_options options = { .env = port->env,
         .stream = stream,
+        .closes_last = true, /* clients send PING and WINDOW_UPDATE while they read */
         .handlers = &port_handlers,
         .context = entry,
         .write_limit_bytes = PORT_WRITE_BYTES };

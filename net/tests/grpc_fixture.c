@@ -249,6 +249,7 @@ static void port_on_stream(
     struct conn_options options = { .env = g->fixture->env,
         .stream = stream,
         .tls = g->server_tls,
+        .closes_last = true,
         .handlers = &port_handlers,
         .write_limit_bytes = 256 * 1024,
         .context = g };

@@ -7,7 +7,7 @@
 #include "net/listener.h"
 #include "net/tests/h2_fixture.h"
 
-#define LINGER_MS 1000
+#define LINGER_MS 30000 /* h2spec closes first, also on a busy machine */
 
 struct served {
     struct env *env;
@@ -79,7 +79,7 @@ static void on_stream(UNUSED struct listener *listener, struct env_stream *strea
     served->h2 =
         h2_create(&(struct h2_options){ .env = env, .handlers = &session, .stream_limit = 100 });
     (void)conn_create(&(struct conn_options){
-        .env = env, .stream = stream, .handlers = &bytes, .context = served });
+        .env = env, .stream = stream, .closes_last = true, .handlers = &bytes, .context = served });
 }
 
 int main(void)

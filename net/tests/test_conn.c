@@ -419,6 +419,61 @@ NET_SCENARIO(cut_off_at_four_times)
 
 /* A lingering close delivers everything, one without drops, one to a reader that sleeps gives up.
  */
+static void chat(struct net_end *end, UNUSED struct bytes data)
+{
+    conn_write(end->conn, BYTES_LITERAL("ping"));
+}
+
+/* As an HTTP/2 client does: it writes whenever it has read. */
+NET_SCENARIO(last_bytes_reach_a_peer_that_still_writes)
+{
+    static uint8_t data[1 << 20];
+    struct net_identity plain = { .cluster = 1 };
+    struct tls_pair tls;
+
+    tls_pair_open(&tls, fixture, &plain, &plain);
+    net_fill(data, sizeof(data), 6);
+    for (unsigned with_tls = 0; with_tls < 2; with_tls++) {
+        struct net_pair pair;
+
+        net_pair_init(&pair, fixture);
+        pair.server_options.closes_last = true;
+        pair.server_options.tls = with_tls ? tls.server : NULL;
+        pair.client_options.tls = with_tls ? tls.client : NULL;
+        pair.client.on_data = chat;
+        net_pair_open(&pair);
+        if (with_tls)
+            fixture_run(fixture, &pair.server.is_secured);
+        net_end_write(&pair.server, data, sizeof(data));
+        net_end_close(&pair.server, 3600000); /* only the peer's close ends it */
+        fixture_run(fixture, &pair.client.is_closed);
+        cr_assert_eq(pair.client.got_bytes, sizeof(data));
+        cr_assert_eq(pair.client.reason, STATUS_END);
+        fixture_run(fixture, &pair.server.is_closed);
+        cr_assert_eq(pair.server.reason, STATUS_CANCELLED);
+        net_pair_close(&pair);
+    }
+    tls_pair_close(&tls);
+}
+
+NET_SCENARIO(a_peer_that_never_closes_is_waited_for_only_so_long)
+{
+    struct net_pair pair;
+
+    net_pair_init(&pair, fixture);
+    pair.server_options.closes_last = true;
+    net_pair_open(&pair);
+    conn_read_pause(pair.client.conn);
+    uint64_t closed_ms = env_now_ms(fixture->env);
+    net_end_close(&pair.server, 50);
+    fixture_run(fixture, &pair.server.is_closed);
+    cr_assert_geq(env_now_ms(fixture->env), closed_ms + 49);
+    conn_read_resume(pair.client.conn);
+    fixture_run(fixture, &pair.client.is_closed);
+    cr_assert_eq(pair.client.reason, STATUS_END);
+    net_pair_close(&pair);
+}
+
 NET_SCENARIO(linger)
 {
     static uint8_t data[1 << 20];

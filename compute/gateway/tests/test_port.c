@@ -65,7 +65,23 @@ Test(port, http_and_classic, .init = open_fixture)
         got = exchange(classic, sizeof(classic) - 1, i % 2 == 1);
         cr_assert_not_null(strstr(got + 8, "\"opaque\":1234,"), "%u", i);
     }
+    compute_fixture_run_ms(&r, 5); /* the node closes last */
     cr_assert_eq(port_connection_count(r.node->port), 1);
+    compute_fixture_close(&r);
+}
+
+Test(port, a_refusal_reaches_a_client_that_is_still_writing, .init = open_fixture)
+{
+    static const char head[] = "POST / HTTP/1.1\r\nContent-Length: 4\r\n\r\n";
+
+    connect_raw(NULL);
+    conn_read_pause(end.conn);
+    net_end_write(&end, head, sizeof(head) - 1);
+    compute_fixture_run_ms(&r, 10);
+    net_end_write(&end, "body", 4);
+    compute_fixture_run_ms(&r, 10);
+    conn_read_resume(end.conn);
+    cr_assert_eq(strncmp(exchange("", 0, false), "HTTP/1.1 400 ", 13), 0);
     compute_fixture_close(&r);
 }
 
@@ -91,6 +107,7 @@ Test(port, closed_without_a_word, .init = open_fixture)
         cr_assert_lt(compute_fixture_now_ms(&r) - began_ms, 3000, "case %u", i);
         cr_assert_null(strstr(got, "HTTP"), "case %u", i);
     }
+    compute_fixture_run_ms(&r, 5); /* the node closes last */
     cr_assert_eq(port_connection_count(r.node->port), 1);
     compute_fixture_close(&r);
 }
