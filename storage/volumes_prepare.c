@@ -7,8 +7,8 @@
 #include "storage/volumes.h"
 
 #define VOLUME_FILL_STEP_BYTES KIB(256)
-/* A journal without a commit for so long is quiet. It is also the longest pause of a paced volume,
- * for those of the reserve wait behind it. */
+/* A journal without a commit for so long is quiet. It is also the longest pause of a paced volume:
+ * no other one is prepared meanwhile. */
 #define VOLUME_QUIET_NS 20000000u
 /* So much may pile up where the file system knows no direct writes. */
 #define VOLUME_FILL_SYNC_BYTES MIB(8)
@@ -138,11 +138,12 @@ void volumes_hurry(struct volumes *volumes)
 }
 
 /* The next step may wait for a commit that makes it due. Not where space is low: what is not taken
- * now may be gone later. */
+ * now may be gone later. Nor while a volume of the reserve waits for its turn. */
 static bool is_ahead(const struct volumes *volumes, uint64_t now_ns)
 {
     return volumes->purpose == VOLUME_TO_USE && now_ns < volumes->quiet_at_ns &&
-           volumes->position >= volumes->due_bytes && !volumes_is_space_low(volumes);
+           volumes->position >= volumes->due_bytes && !volumes_is_space_low(volumes) &&
+           volumes_is_reserve_whole(volumes);
 }
 
 void volumes_note_commit(struct volumes *volumes, const struct volume *current, uint64_t used_bytes)
@@ -153,9 +154,11 @@ void volumes_note_commit(struct volumes *volumes, const struct volume *current, 
     volumes->quiet_at_ns = now_ns + VOLUME_QUIET_NS;
     if (volumes->preparing == NULL || used_bytes <= begin_bytes)
         return;
-    /* All of it when three quarters are used: the last one is for the head and the syncs. */
-    volumes->due_bytes =
-        volumes->preparing->bytes * (used_bytes - begin_bytes) / (current->bytes / 2);
+    /* All of it when three quarters are used: the last one is for the head and the syncs. Behind a
+     * smaller volume there is no time to spare. */
+    volumes->due_bytes = volumes->preparing->bytes > current->bytes
+                             ? volumes->preparing->bytes
+                             : 2 * (used_bytes - begin_bytes);
     if (volumes->step == VOLUME_PAUSING && !volumes->is_urgent && !is_ahead(volumes, now_ns))
         env_timer_start(
             volumes->env, &volumes->timer, u64_max(now_ns, volumes->rested_ns), volumes_on_timer);

@@ -15,15 +15,26 @@ struct pace {
     uint32_t met_count; /* appends that found a step at the disk */
 };
 
-static void pace_open(struct pace *pace, uint64_t seed, uint64_t first_bytes, uint64_t limit_bytes)
+struct start {
+    uint64_t first_bytes;
+    uint64_t idle_ms;     /* the reserve is made after two seconds */
+    uint64_t spare_bytes; /* of the disk, beside two volumes and the reserve; 0: no limit */
+};
+
+static const struct start usual = { VOLUME_BYTES, 3000, 0 };
+
+static void pace_open(struct pace *pace, uint64_t seed, const struct start *start)
 {
     *pace = (struct pace){ .what = { .segment = fixture_segment(1, 1, 1), .count = 1 } };
     segment_store_fixture_open(&pace->fixture, seed);
     pace->fixture.options.volume_bytes = VOLUME_BYTES;
-    pace->fixture.options.first_volume_bytes = first_bytes;
+    pace->fixture.options.first_volume_bytes = start->first_bytes;
     pace->fixture.options.space_interval_ms = 20;
-    env_sim_disk_limit(pace->fixture.node, limit_bytes);
+    if (start->spare_bytes != 0)
+        env_sim_disk_limit(
+            pace->fixture.node, (2 + VOLUMES_KEPT_BACK) * VOLUME_BYTES + start->spare_bytes);
     cr_assert(segment_store_fixture_boot(&pace->fixture));
+    segment_store_fixture_pass(&pace->fixture, start->idle_ms);
 }
 
 static const struct volumes *volumes_in(const struct pace *pace)
@@ -62,7 +73,7 @@ Test(volumes_pace, steps_follow_commits_and_end_in_time)
     for (uint64_t seed = 1; seed <= 4; seed++) {
         struct pace pace;
 
-        pace_open(&pace, seed, seed % 2 == 0 ? VOLUME_BYTES : VOLUME_BYTES / 4, 0);
+        pace_open(&pace, seed, &usual);
         append_until(&pace, 30, 12000, 500);
         pace.met_count = 0; /* the first step did not wait for its turn */
         append_until(&pace, 50, 12000, 500);
@@ -82,7 +93,7 @@ Test(volumes_pace, a_load_that_rises_finds_its_volume)
     for (uint64_t percent = 26; percent < 90; percent += 12) {
         struct pace pace;
 
-        pace_open(&pace, percent, VOLUME_BYTES, 0);
+        pace_open(&pace, percent, &usual);
         append_until(&pace, percent, 12000, 500);
         while (pace.fixture.store->journal.stats.volumes_switched < 4) {
             append(&pace, 60000, 0);
@@ -93,11 +104,12 @@ Test(volumes_pace, a_load_that_rises_finds_its_volume)
 }
 
 /* How long a volume takes that was begun under load, while appends come each `pause_ms`. */
-static uint64_t filled_after_ms(uint64_t pause_ms, uint64_t limit_bytes)
+static uint64_t filled_after_ms(uint64_t pause_ms, const struct start *start)
 {
     struct pace pace;
 
-    pace_open(&pace, 1, VOLUME_BYTES, limit_bytes);
+    pace_open(&pace, 1, start);
+    cr_assert_eq(volumes_is_reserve_whole(volumes_in(&pace)), start->idle_ms > 0);
     append_until(&pace, 26, 12000, 500);
     cr_assert(volumes_is_preparing(volumes_in(&pace)));
     uint64_t begun_ns = env_sim_now_ns(pace.fixture.world);
@@ -108,13 +120,22 @@ static uint64_t filled_after_ms(uint64_t pause_ms, uint64_t limit_bytes)
     return took_ms;
 }
 
-Test(volumes_pace, a_trickle_a_quiet_journal_and_a_disk_that_fills_up)
+Test(volumes_pace, a_trickle_gets_a_step_each_20_ms)
 {
     const uint64_t step_count = VOLUME_BYTES / STEP_BYTES;
-    uint64_t trickle_ms = filled_after_ms(10, 0);
+    uint64_t took_ms = filled_after_ms(10, &usual);
 
-    cr_assert_geq(trickle_ms, step_count * 15);
-    cr_assert_leq(trickle_ms, step_count * 21, "a step each 20 ms, at least");
-    cr_assert_leq(filled_after_ms(100, 0), 101, "quiet");
-    cr_assert_leq(filled_after_ms(10, 2 * VOLUME_BYTES + STEP_BYTES), 100, "low on space");
+    cr_assert_geq(took_ms, step_count * 15);
+    cr_assert_leq(took_ms, step_count * 21);
+}
+
+Test(volumes_pace, where_nothing_is_paced)
+{
+    const struct start low = { VOLUME_BYTES, 3000, STEP_BYTES }, young = { VOLUME_BYTES, 0, 0 };
+    const struct start small = { VOLUME_BYTES / 4, 3000, 0 };
+
+    cr_assert_leq(filled_after_ms(100, &usual), 101, "the journal is quiet");
+    cr_assert_leq(filled_after_ms(10, &low), 100, "space is low");
+    cr_assert_leq(filled_after_ms(10, &young), 100, "there is no reserve yet");
+    cr_assert_leq(filled_after_ms(10, &small), 100, "the current volume is a small one");
 }
