@@ -27,6 +27,7 @@
 
 static void session_flush(struct grpc_session *session);
 static void session_on_timer(struct env_timer *timer);
+static void session_on_lingering(struct env_timer *timer);
 static void server_on_done(struct env_req *req);
 
 /* ---- slow readers ---------------------------------------------------------------------------- */
@@ -42,6 +43,8 @@ static void session_close(struct grpc_session *session, uint64_t linger_ms)
         return;
     session->is_closing = true;
     env_timer_stop(session->env, &session->timer);
+    if (linger_ms > 0)
+        env_timer_after_ms(session->env, &session->timer, 0, session_on_lingering);
     conn_close(session->conn, linger_ms);
 }
 
@@ -321,6 +324,17 @@ static void session_on_timer(struct env_timer *timer)
         h2_goaway(session->h2);
     }
     session_flush(session);
+}
+
+/* The connection may stay for a second, but no answer leaves any more: its calls end now. */
+static void session_on_lingering(struct env_timer *timer)
+{
+    struct grpc_session *session = CONTAINER_OF(timer, struct grpc_session, timer);
+
+    h2_end_streams(session->h2);
+    session_tell_arrivals(session, UINT64_MAX, false);
+    session_count_backlog(session, session_backlog_bytes(session));
+    session_count_answered(session);
 }
 
 /* ---- from conn ------------------------------------------------------------------------------ */

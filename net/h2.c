@@ -268,7 +268,7 @@ struct h2 *h2_create(const struct h2_options *options)
     return h2;
 }
 
-void h2_destroy(struct h2 *h2)
+void h2_end_streams(struct h2 *h2)
 {
     ASSERT(h2->event_count == 0);
     h2->is_dead = true;
@@ -276,6 +276,11 @@ void h2_destroy(struct h2 *h2)
         stream_end(h2, h2->slots[i].stream, STATUS_DISCONNECTED);
     h2->slot_count = 0;
     events_deliver(h2);
+}
+
+void h2_destroy(struct h2 *h2)
+{
+    h2_end_streams(h2);
     ASSERT(h2->stream_count == 0);
     ASSERT(h2->backlog_bytes == 0);
     h2_fields_destroy(h2->fields);

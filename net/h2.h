@@ -51,7 +51,9 @@ struct h2_options {
 };
 
 struct h2 *h2_create(const struct h2_options *options);
-void h2_destroy(struct h2 *h2); /* ends streams with DISCONNECTED first */
+/* All streams end with DISCONNECTED, and no further one begins. Not from a handler. */
+void h2_end_streams(struct h2 *h2);
+void h2_destroy(struct h2 *h2); /* ends the streams first */
 /* Feed plain bytes. INVALID: the session is dead; send what h2_take() has, then close. */
 MUST_USE enum status h2_feed(struct h2 *h2, struct bytes data);
 /* Bytes to send: a slice borrowed until the next call; empty when there is nothing now. */

@@ -489,6 +489,31 @@ SIM_SCENARIO(close_lets_calls_finish)
     grpc_fixture_close(&g);
 }
 
+/* No answer can reach it: a poll that stayed would take a message for nobody. */
+SIM_SCENARIO(calls_of_a_refused_connection_end_before_it_does)
+{
+    static const char bad_ping[] = "\0\0\0\x06\0\0\0\0\0";
+    struct grpc_fixture g;
+    struct raw raw;
+
+    grpc_fixture_open(&g, fixture, &plain);
+    raw_open(&raw, &g);
+    (void)raw_ask(&raw, &(const struct h2_header)H(":path", "/t.T/Never"), 1,
+        bytes_make("\0\0\0\0\1x", 6), true);
+    wait_for(&g, &g.begun_count, 1);
+    conn_read_pause(raw.conn); /* it does not see the end, so it does not close */
+    conn_write(raw.conn, bytes_make(bad_ping, sizeof(bad_ping) - 1));
+    run_ms(fixture, 10);
+    cr_assert_eq(g.ends.disconnected, 1);
+    cr_assert_eq(g.server->call_count, 0);
+    cr_assert_eq(g.closed_count, 0);
+    run_ms(fixture, 1000);
+    cr_assert_eq(g.closed_count, 1);
+    conn_read_resume(raw.conn);
+    raw_close(&raw);
+    grpc_fixture_close(&g);
+}
+
 SIM_SCENARIO(a_node_that_dies_takes_its_calls)
 {
     struct grpc_fixture g;
