@@ -79,7 +79,7 @@ void conn_read_group(struct conn *conn, uint64_t group); /* see env_stream_group
 bool conn_puts_off(struct conn *conn, struct env_timer *timer);
 /* Flush (at most `linger_ms`), then close. 0: close at once, dropping what is buffered. A closed
  * socket answers whatever still comes with a reset, and that drops our bytes on their way. With
- * `closes_last` it only ends its own half after the flush, and lingers until the peer has closed. */
+ * `closes_last` it only ends its own half after the flush, and lingers until the peer closes. */
 void conn_close(struct conn *conn, uint64_t linger_ms);
 bool conn_is_open(const struct conn *conn); /* neither closing nor handshaking */
 const struct tls_peer *conn_peer(const struct conn *conn);

@@ -184,7 +184,7 @@ static inline uint64_t volumes_prepare_at_bytes(const struct volume *current)
 {
     return current->bytes / 4;
 }
-/* A commit has ended, at `used_bytes` of the current volume. That sets the pace for the next one. */
+/* A commit has ended, at `used_bytes` of the current volume. It sets the pace of the next one. */
 void volumes_note_commit(
     struct volumes *volumes, const struct volume *current, uint64_t used_bytes);
 /* No pauses any more: the current volume is nearly full. */
