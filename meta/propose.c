@@ -183,8 +183,9 @@ void propose_submit(
     op->answer_bytes = 0;
     op->status = prepare(propose, peer, op, &entry);
     if (op->status != STATUS_OK) {
-        /* Only the leader can write the audit, so only it refuses an operator. */
-        if (!uuid_is_zero(op->command.caller) && !raft_node_status(propose->raft).is_leader)
+        /* Only a leader at its duties writes the audit, so only it refuses an operator. */
+        if (!uuid_is_zero(op->command.caller) &&
+            !(raft_node_status(propose->raft).is_leader && propose->clock.is_leading))
             op->status = STATUS_NOT_LEADER;
         env_defer(propose->env, &op->deferred, on_refused);
         return;

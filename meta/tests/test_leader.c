@@ -38,6 +38,52 @@ Test(leader, all_name_the_one_that_does_the_duties)
     voters_fixture_destroy(fixture);
 }
 
+static void on_decided(struct propose_command *op)
+{
+    *(bool *)op->context = true;
+}
+
+static enum status ask_for_no_region(struct voters_fixture *fixture, struct metadata_node *node)
+{
+    bool is_done = false;
+    struct propose_command op = { .done = on_decided,
+        .context = &is_done,
+        .command = { .type = META_CLUSTER_REGION,
+            .caller = meta_fixture_uuid(0x0A),
+            .row = {
+                .table = META_TABLE_CLUSTER, .cluster = { .region = BYTES_LITERAL("moon") } } } };
+
+    propose_submit(&node->propose, NULL, &op);
+    while (!is_done)
+        voters_fixture_step(fixture);
+    return op.status;
+}
+
+/* Goal: no operator is refused by a voter that would not write it into the audit. One that is
+ * elected does so only once it has applied what its predecessors left. */
+Test(leader, refuses_only_with_its_duties)
+{
+    struct voters_fixture *fixture = voters_fixture_create(3);
+    struct metadata_node *elected = NULL;
+
+    for (unsigned i = 0; i < VOTERS; i++)
+        voters_fixture_start(fixture, i);
+    voters_fixture_kill(fixture, agreed_leader(fixture));
+    for (unsigned i = 0; elected == NULL; i = (i + 1) % VOTERS) {
+        struct metadata_node *node = fixture->ones[i].voter;
+
+        if (node != NULL && node->duties.is_leader)
+            elected = node;
+        else if (i == 0)
+            voters_fixture_step(fixture);
+    }
+    cr_assert_not(elected->reconcile.is_leading);
+    cr_assert_eq(ask_for_no_region(fixture, elected), STATUS_NOT_LEADER);
+    cr_assert_eq(fixture->ones[agreed_leader(fixture)].voter, elected);
+    cr_assert_eq(ask_for_no_region(fixture, elected), STATUS_INVALID);
+    voters_fixture_destroy(fixture);
+}
+
 /* ---- a leader stops -------------------------------------------------------------------------- */
 
 #define ELECTION_NS 250000000u
