@@ -2,7 +2,8 @@
  * the step took, so that zero-filling gets at most half of the disk; an urgent one does not pause.
  *
  * A commit that finds a step at the disk waits for it. So while commits come, the next volume is
- * paced: it is filled no faster than needed, and a step begins when a commit has just ended. */
+ * paced: a step begins when a commit has just ended and has made it due, or after VOLUME_QUIET_NS.
+ * The latter sets the pace below some 6 MB/s of commits. */
 #include "base/assert.h"
 #include "storage/volumes.h"
 

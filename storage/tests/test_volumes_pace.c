@@ -103,6 +103,45 @@ Test(volumes_pace, a_load_that_rises_finds_its_volume)
     }
 }
 
+/* The half-filled file is no volume: a later start neither takes it for one nor keeps it. */
+Test(volumes_pace, the_power_goes_during_a_fill)
+{
+    for (uint64_t percent = 27; percent < 75; percent += 9) {
+        struct pace pace;
+
+        pace_open(&pace, percent, &usual);
+        append_until(&pace, percent, 12000, 500);
+        cr_assert(volumes_is_preparing(volumes_in(&pace)));
+        segment_store_fixture_power_cut(&pace.fixture);
+        cr_assert(segment_store_fixture_boot(&pace.fixture));
+        while (pace.fixture.store->journal.stats.volumes_switched < 2)
+            append(&pace, 12000, 500);
+        segment_store_fixture_read_all(&pace.fixture, &pace.what, 0, pace.what.first);
+        segment_store_fixture_free(&pace.fixture);
+    }
+}
+
+/* Somebody else takes the space that the rest of the fill was to get, and gives it back. */
+Test(volumes_pace, the_disk_fills_during_a_fill)
+{
+    struct pace pace;
+
+    pace_open(&pace, 1, &usual);
+    append_until(&pace, 40, 12000, 500);
+    cr_assert(volumes_is_preparing(volumes_in(&pace)));
+    env_sim_disk_limit(pace.fixture.node, VOLUME_BYTES);
+    append_until(&pace, 80, 12000, 500);
+    cr_assert_null(volumes_spare(volumes_in(&pace)));
+    env_sim_disk_limit(pace.fixture.node, 0);
+    segment_store_fixture_pass(&pace.fixture, 3000);
+    uint64_t switched_count = pace.fixture.store->journal.stats.volumes_switched;
+    while (pace.fixture.store->journal.stats.volumes_switched < switched_count + 2)
+        append(&pace, 12000, 500);
+    cr_assert(volumes_is_reserve_whole(volumes_in(&pace)));
+    segment_store_fixture_read_all(&pace.fixture, &pace.what, 0, pace.what.first);
+    segment_store_fixture_free(&pace.fixture);
+}
+
 /* How long a volume takes that was begun under load, while appends come each `pause_ms`. */
 static uint64_t filled_after_ms(uint64_t pause_ms, const struct start *start)
 {
