@@ -95,18 +95,14 @@ class Tenant {
 
   // Its seconds as the server counted them, once those up to `ms` are complete. They are kept for whoever looks into a failure.
   // The leader shows a second before a late node has reported it, so it waits for what the stopped `loads` have counted.
-  async usage(ms, ...loads)
-  {
-      const units = loads.reduce((all, load) => all + load.passed + load.refused, 0);
-      const isReported = seconds =>
-          seconds.reduce((all, one) => all + one.sent + one.throttledSent + one.received, 0) >=
-          units;
-      await sleep((secondOf(ms) + 1) * 1000 + 300 - Date.now());
-      const usage = await until('usage', () => ask(`instance usage ${this.name}`),
-          ({ seconds }) => Date.parse(seconds.at(-1)?.at) >= secondOf(ms) * 1000 &&
-                           (isReported(seconds) || Date.now() > ms + REPORT_LATE_MS));
-      fs.writeFileSync(`${dir}/${this.name}.usage.json`, JSON.stringify(usage));
-      return usage.seconds.map(one => ({...one, second : secondOf(Date.parse(one.at)) }));
+  async usage(ms, ...loads) {
+    const units = loads.reduce((all, load) => all + load.passed + load.refused, 0);
+    const isReported = seconds => seconds.reduce((all, one) => all + one.sent + one.throttledSent + one.received, 0) >= units;
+    await sleep((secondOf(ms) + 1) * 1000 + 300 - Date.now());
+    const usage = await until('usage', () => ask(`instance usage ${this.name}`),
+      ({ seconds }) => Date.parse(seconds.at(-1)?.at) >= secondOf(ms) * 1000 && (isReported(seconds) || Date.now() > ms + REPORT_LATE_MS));
+    fs.writeFileSync(`${dir}/${this.name}.usage.json`, JSON.stringify(usage));
+    return usage.seconds.map(one => ({ ...one, second: secondOf(Date.parse(one.at)) }));
   }
 
   async start(Kind, more) {
