@@ -471,8 +471,8 @@ static int send_report(struct sending *sending, uint64_t took_ns)
     /* A refusal says "nothing was stored", of its own message. */
     char hint[128];
     (void)text_format(hint, sizeof(hint),
-        "that was the first failure; %" PRIu64 " of the %" PRIu64 " messages were stored",
-        sending->sent, sending->count);
+        "that was the first failure; %s%" PRIu64 " of the %" PRIu64 " messages were stored",
+        sending->uncertain > 0 ? "at least " : "", sending->sent, sending->count);
     return tool_fail(sending->worst, sending->topic, sending->sent > 0 ? hint : NULL, "%s",
         sending->first_failure);
 }

@@ -231,6 +231,29 @@ static int bring(struct tool *tool, const struct tool_args *args, const struct d
     return TOOL_DONE;
 }
 
+/* With --no-wait the supervisor tries until the port is free. */
+static int check_ports(const struct tool_args *args, const struct dev_node *node)
+{
+    if (tool_args_has(args, "no-wait"))
+        return TOOL_DONE;
+    return dev_up_check_ports(
+        node, "end that process, or move all ports: `dev down`, then `dev up --port-base 20000`");
+}
+
+/* No process of it has its ports, and none is about to. */
+static bool stays_down(const struct dev_cluster *cluster, const struct dev_node *node)
+{
+    struct json_value *status =
+        dev_supervisor_answer(cluster->dir, "status", KILL_TIMEOUT_MS, NULL);
+    const struct json_value *kept =
+        json_at(json_get(status, "nodes"), (size_t)(node - cluster->nodes));
+    bool is_down =
+        json_get_u64(kept, "pid", 0) == 0 && strcmp(json_get_text(kept, "state", ""), "held") == 0;
+
+    json_release(status);
+    return is_down;
+}
+
 static int start_node(struct tool *tool, const struct tool_args *args)
 {
     struct dev_cluster cluster;
@@ -238,6 +261,8 @@ static int start_node(struct tool *tool, const struct tool_args *args)
     char text[DEV_ORDER_BYTES];
     int code = find_node(tool, args->words[0], &cluster, &node);
 
+    if (code == TOOL_DONE && stays_down(&cluster, node))
+        code = check_ports(args, node);
     if (code != TOOL_DONE)
         return code;
     (void)text_format(text, sizeof(text), "start %s", node->name);
@@ -264,7 +289,10 @@ static int add_node(struct tool *tool, const struct tool_args *args)
         return tool_fail(TOOL_REFUSED, "dev add", NULL,
             "%u metadata nodes, removed ones too, are the limit here", META_CLIENT_ADDRESSES_MAX);
     struct dev_node *node = dev_node_add(tool, &cluster, role);
-    code = dev_certificate_join(tool, &cluster, node, text);
+    dev_cluster_place(&cluster);
+    code = check_ports(args, node);
+    if (code == TOOL_DONE)
+        code = dev_certificate_join(tool, &cluster, node, text);
     return code != TOOL_DONE ? code : bring(tool, args, &cluster, node, text, "added", begun_ns);
 }
 

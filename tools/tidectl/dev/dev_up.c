@@ -108,7 +108,7 @@ static int check_space(const char *dir)
         "too little space: %" PRIu64 " MiB are free, 256 MiB are needed", free_bytes >> 20);
 }
 
-static int check_port(const char *node, const char *address)
+static int check_port(const char *node, const char *address, const char *hint)
 {
     char what[DEV_ADDRESS_BYTES + 64], holder[32] = "";
     int pid;
@@ -118,8 +118,17 @@ static int check_port(const char *node, const char *address)
     (void)text_format(what, sizeof(what), "port of %s", node);
     if (pid > 0)
         (void)text_format(holder, sizeof(holder), " by process %d", pid);
-    return tool_fail(TOOL_CONFLICT, what, "--port-base 20000 moves all ports, e.g. to 20000-20007",
-        "%s is in use%s", address, holder);
+    return tool_fail(TOOL_CONFLICT, what, hint, "%s is in use%s", address, holder);
+}
+
+int dev_up_check_ports(const struct dev_node *node, const char *hint)
+{
+    const char *const addresses[] = { node->listen, node->rpc, node->http, node->raft };
+    int code = TOOL_DONE;
+
+    for (unsigned i = 0; code == TOOL_DONE && i < ARRAY_COUNT(addresses); i++)
+        code = check_port(node->name, addresses[i], hint);
+    return code;
 }
 
 static int check_ports(const struct dev_cluster *cluster)
@@ -127,13 +136,9 @@ static int check_ports(const struct dev_cluster *cluster)
     int code = TOOL_DONE;
 
     for (unsigned i = 0; code == TOOL_DONE && i < cluster->node_count; i++) {
-        const struct dev_node *node = &cluster->nodes[i];
-        const char *const addresses[] = { node->listen, node->rpc, node->http, node->raft };
-
-        if (dev_node_is_elastic(cluster, node))
-            continue;
-        for (unsigned k = 0; code == TOOL_DONE && k < ARRAY_COUNT(addresses); k++)
-            code = check_port(node->name, addresses[k]);
+        if (!dev_node_is_elastic(cluster, &cluster->nodes[i]))
+            code = dev_up_check_ports(
+                &cluster->nodes[i], "--port-base 20000 moves all ports, e.g. to 20000-20007");
     }
     return code;
 }
