@@ -306,8 +306,8 @@ enum status h2_feed(struct h2 *h2, struct bytes data)
             h2_fail(h2, H2_ENHANCE_YOUR_CALM, h2->guard.reason);
             break;
         }
-        h2_read(h2, slice);
-        events_deliver(h2);
+        for (struct bytes rest = slice; rest.size_bytes > 0 && !h2->is_dead; events_deliver(h2))
+            rest = bytes_after(rest, h2_read(h2, rest));
         data = bytes_make(data.base + slice.size_bytes, data.size_bytes - slice.size_bytes);
     }
     return h2->is_dead ? STATUS_INVALID : STATUS_OK;

@@ -159,7 +159,9 @@ void h2_charge(struct h2 *h2, enum h2_guard_kind kind);
 
 /* ---- h2_read.c ------------------------------------------------------------------------------- */
 
-void h2_read(struct h2 *h2, struct bytes data);
+/* The result is what it has read: all, unless the session died or so many fields wait that they
+ * should be delivered first. */
+size_t h2_read(struct h2 *h2, struct bytes data);
 
 /* ---- h2_write.c ------------------------------------------------------------------------------ */
 

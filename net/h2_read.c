@@ -3,6 +3,10 @@
 #include "base/assert.h"
 #include "net/h2_private.h"
 
+/* Clients send the headers of many calls before their bodies, and a byte of them may stand for a
+ * long field. So many fit the buffer that a session keeps, and the CPU's first cache. */
+#define FIELDS_WAITING_BYTES (H2_HEADER_LIST_BYTES_MAX / 2)
+
 #define ACKS_QUEUED_MAX 1000
 #define SETTING_BYTES   6
 #define SETTINGS_MAX    32 /* in one frame */
@@ -518,17 +522,19 @@ static size_t preface_read(struct h2 *h2, struct bytes data)
     return size_bytes;
 }
 
-void h2_read(struct h2 *h2, struct bytes data)
+size_t h2_read(struct h2 *h2, struct bytes data)
 {
     const struct h2_reader *reader = &h2->reader;
     size_t at = reader->preface_bytes < H2_PREFACE_BYTES ? preface_read(h2, data) : 0;
 
-    while (at < data.size_bytes && !h2->is_dead) {
+    while (at < data.size_bytes && !h2->is_dead &&
+           h2->header_bytes.used_bytes < FIELDS_WAITING_BYTES) {
         if (reader->head_bytes < H2_FRAME_HEAD_BYTES)
             at += head_read(h2, bytes_make(data.base + at, data.size_bytes - at));
         if (reader->head_bytes < H2_FRAME_HEAD_BYTES || h2->is_dead)
-            return;
+            break;
         struct bytes rest = bytes_make(data.base + at, data.size_bytes - at);
         at += reader->frame.type == H2_DATA ? data_read(h2, rest) : payload_read(h2, rest);
     }
+    return at;
 }

@@ -15,6 +15,7 @@ static struct h2_fixture fixture;
 static struct h2_script script;
 static struct h2 *server;
 static char heard[4000];
+static unsigned heard_count;
 
 static void describe(const struct h2_header *headers, unsigned count, char *out)
 {
@@ -33,6 +34,7 @@ static void on_headers(struct h2 *h2, struct h2_stream *stream, const struct h2_
     if (h2 != server)
         return;
     describe(headers, count, heard);
+    heard_count++;
     h2_respond(h2, stream, &ok, 1, true);
 }
 
@@ -124,6 +126,26 @@ Test(h2_fields, blocks_that_are_nearly_alike_arrive_as_they_left)
         cr_assert_str_eq(heard, said, "round %u", round);
     }
     h2_destroy(client);
+    end();
+}
+
+/* Else a read of 16 KiB could make 15 MiB of them. */
+Test(h2_fields, the_fields_of_a_read_do_not_all_wait_at_once)
+{
+    char first[1200] = REQUEST "\x40\x01x\x7f\xe9\x06"; /* x, with a value of 1,000 bytes */
+    size_t head_bytes = strlen(first);
+
+    begin();
+    memset(first + head_bytes, 'v', 1000);
+    cr_assert_eq(strlen(ask(1, first, head_bytes + 1000)), 1003);
+    script.used_bytes = 0;
+    for (uint32_t id = 3; id < 1003; id += 2)
+        h2_script_frame(&script, H2_HEADERS, WHOLE, id, BLOCK(REQUEST "\xbe\xbe\xbe"));
+    heard_count = 0;
+    cr_assert_eq(h2_feed(server, bytes_make(script.bytes, script.used_bytes)), STATUS_OK);
+    cr_assert_eq(heard_count, 500);
+    cr_assert_eq(strlen(heard), 3 * 1003);
+    cr_assert_lt(server->mem->peak_bytes, KIB(256));
     end();
 }
 
