@@ -141,7 +141,7 @@ static struct state_key cursor_key(const struct object_cursor *cursor)
 static void cursor_next(struct object_cursor *cursor)
 {
     if (++cursor->group > cursor->state->queues[cursor->queue]->group_count) {
-        cursor->queue++;
+        shard_state_prefetch_behind(cursor->state, ++cursor->queue);
         cursor->group = 0;
     }
 }

@@ -112,8 +112,11 @@ bool core_page_step(struct shard_core *core)
     uint32_t i = shard_state_queue_index(state, pass->topic, pass->queue);
 
     index_page_begin(&writer, buffer, core->limits.checkpoint_part_bytes);
-    while (i < state->queue_count && add_queue(core, &writer, state->queues[i]))
-        i++;
+    for (; i < state->queue_count; i++) {
+        shard_state_prefetch_behind(state, i);
+        if (!add_queue(core, &writer, state->queues[i]))
+            break;
+    }
     pass->is_over = i == state->queue_count;
     if (!pass->is_over) {
         pass->topic = state->queues[i]->topic;

@@ -15,6 +15,8 @@ static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i,
     *message = op->messages[i];
     message->topic = op->topic;
     uint64_t key = sent_ids_key(message);
+    if (i == 0) /* it comes while the id is looked for, which misses the cache too */
+        queue_table_prefetch(&core->state.table, op->topic, op->queue);
     const struct sent_id *before = message->message_id.size_bytes == 0
                                        ? NULL
                                        : sent_ids_find(&core->state.ids, key, op->store_time_ms);
@@ -48,6 +50,7 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
 
     ASSERT(op->message_count >= 1);
     ASSERT(op->message_count <= SEND_MESSAGES_MAX);
+    queue_table_prefetch_slot(&core->state.table, op->topic, op->queue);
     if (core->is_full)
         return STATUS_FULL;
     if (core->restriction == SHARD_NO_GROWTH) {
@@ -70,7 +73,6 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
     if (shard_core_is_overloaded(core, size_bytes, true))
         return STATUS_OVERLOAD;
 
-    queue_table_prefetch(&core->state.table, op->topic, op->queue);
     shard_core_batch(core, size_bytes);
     op->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
     uint32_t appended_count = 0;

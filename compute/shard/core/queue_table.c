@@ -44,6 +44,13 @@ struct shard_queue *queue_table_find(
     return table->count == 0 ? NULL : table->slots[slot_of(table, topic, queue)];
 }
 
+void queue_table_prefetch_slot(
+    const struct queue_table *table, struct topic_id topic, uint32_t queue)
+{
+    if (table->count > CACHED_QUEUES)
+        __builtin_prefetch(&table->slots[home_of(table, topic, queue)]);
+}
+
 void queue_table_prefetch(const struct queue_table *table, struct topic_id topic, uint32_t queue)
 {
     if (table->count > CACHED_QUEUES)

@@ -3,10 +3,12 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/prefetch.h"
 #include "compute/shard/core/checkpoint.h"
 #include "compute/shard/core/timer_fold.h"
 
-#define CAPACITY_FIRST 4
+#define CAPACITY_FIRST       4
+#define PREFETCHED_BYTES_MAX 2048 /* of an index: in a longer one the CPU sees what comes */
 
 int shard_state_key_compare(struct state_key a, struct state_key b)
 {
@@ -63,6 +65,17 @@ void shard_state_deinit(struct shard_state *state)
     heap_deinit(&state->due);
     heap_deinit(&state->timers.due);
     *state = (struct shard_state){ .mem = state->mem };
+}
+
+void shard_state_prefetch_behind(const struct shard_state *state, uint32_t i)
+{
+    if (i + 2 >= state->queue_count)
+        return;
+    const struct queue_index *next = &state->queues[i + 1]->index;
+
+    prefetch(state->queues[i + 2], sizeof(*state->queues[0]));
+    prefetch(queue_index_first(next),
+        u64_min(next->count * sizeof(struct queue_index_entry), PREFETCHED_BYTES_MAX));
 }
 
 uint32_t shard_state_queue_index(

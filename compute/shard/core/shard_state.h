@@ -143,6 +143,8 @@ struct consumption *shard_state_consumption(
 /* The index of the first queue that is not before (topic, queue): to walk a topic's queues. */
 uint32_t shard_state_queue_index(
     const struct shard_state *state, struct topic_id topic, uint32_t queue);
+/* For a walk through all queues and their indexes that is at `i`: see base/prefetch.h. */
+void shard_state_prefetch_behind(const struct shard_state *state, uint32_t i);
 /* For the fold. What is to be made is, if it is not there. */
 struct shard_queue *shard_state_queue_make(
     struct shard_state *state, struct topic_id topic, uint32_t queue);
