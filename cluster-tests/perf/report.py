@@ -20,10 +20,27 @@ def shape(row):
     return row["connections"], row["inflight"]
 
 
-loads = {}
+def joined(turns):
+    """The turns of one round as one run. Its quantiles are the medians of theirs."""
+    if len(turns) == 1:
+        return turns[0]
+    run = {**turns[0], **{field: sum(turn[field] for turn in turns) for field in ("messages", "all", "failed", "seconds", "commits", "commitBytes")}}
+
+    def per_message(values):
+        return sum(value * turn["messages"] for value, turn in zip(values, turns)) / max(run["messages"], 1)
+
+    run["perSecond"] = run["messages"] / run["seconds"]
+    run["cpuUsPerMessage"] = per_message(turn["cpuUsPerMessage"] for turn in turns)
+    run["processes"] = [{"cpuUsPerMessage": per_message(one["cpuUsPerMessage"] for one in process)} for process in zip(*(turn["processes"] for turn in turns))]
+    run.update({field: median([turn.get(field, 0) for turn in turns]) for field in ("p50Us", "p99Us", "stolenPercent")})
+    return run
+
+
+rounds = {}
 for row in rows:
     if "inflight" in row:
-        loads.setdefault((row["who"], *shape(row)), []).append(row)
+        rounds.setdefault((row["who"], *shape(row)), {}).setdefault(row["round"], []).append(row)
+loads = {key: [joined(turns) for turns in by_round.values()] for key, by_round in rounds.items()}
 
 
 def table(title, keys):
