@@ -237,7 +237,7 @@ static int check_ports(const struct tool_args *args, const struct dev_node *node
     if (tool_args_has(args, "no-wait"))
         return TOOL_DONE;
     return dev_up_check_ports(
-        node, "end that process, or move all ports: `dev down`, then `dev up --port-base 20000`");
+        node, "with --no-wait it starts once the port is free; `dev up --port-base` moves all");
 }
 
 /* No process of it has its ports, and none is about to. */
