@@ -103,7 +103,7 @@ Test(volumes_pace, a_load_that_rises_finds_its_volume)
     }
 }
 
-/* The half-filled file is no volume: a later start neither takes it for one nor keeps it. */
+/* The half-filled file is in nobody's way: the journal goes on, and all of it can be read. */
 Test(volumes_pace, the_power_goes_during_a_fill)
 {
     for (uint64_t percent = 27; percent < 75; percent += 9) {

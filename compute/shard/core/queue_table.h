@@ -19,7 +19,7 @@ struct queue_table {
 void queue_table_deinit(struct queue_table *table, struct mem *mem);
 struct shard_queue *queue_table_find(
     const struct queue_table *table, struct topic_id topic, uint32_t queue);
-/* It is looked for soon: see base/prefetch.h. First its slot, and a while later the queue itself. */
+/* It is looked for soon: see base/prefetch.h. First its slot, a while later the queue. */
 void queue_table_prefetch_slot(
     const struct queue_table *table, struct topic_id topic, uint32_t queue);
 void queue_table_prefetch(const struct queue_table *table, struct topic_id topic, uint32_t queue);
