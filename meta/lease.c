@@ -392,8 +392,9 @@ uint32_t lease_time(
     *all_spoke = true;
     for (uint32_t i = 0; i < lease->count; i++) {
         const struct lease_node *node = &lease->nodes[i];
-        bool is_late =
-            node->has_clock && !node->is_fresh && node->clock_base_ms < fastest_ms - LEASE_AGREE_MS;
+        bool is_late = node->has_clock && !node->is_fresh &&
+                       (node->clock_base_ms < fastest_ms - LEASE_AGREE_MS ||
+                           node->clock_base_ms > own_base_ms + LEASE_AGREE_MS);
 
         if (is_serving(node) && !node->is_reported &&
             (!node->has_clock || (node->has_time && is_late)))

@@ -101,7 +101,8 @@ MUST_USE bool lease_clocks_agree(const struct lease *lease, int64_t own_base_ms,
  * clock: the latest within LEASE_LATE_MS of their median, for an answer may have come late to some,
  * and a person may have set it back without others. How many they are; 0 with `all_spoke`: nobody
  * lived through the time since. A node whose clock is behind the fastest one may only have been cut
- * off from us: then its word is as old, and it is asked again. */
+ * off from us: then its word is as old, and it is asked again. So is one whose clock is ahead of
+ * ours: that says nothing of how old its word is. */
 uint32_t lease_time(
     const struct lease *lease, int64_t own_base_ms, int64_t *out_base_ms, bool *all_spoke);
 /* A node whose clock has come to lie further than LEASE_APART_MS from `base_ms`, or back within it,

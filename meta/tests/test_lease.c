@@ -433,7 +433,8 @@ Test(lease, the_time_that_nodes_know)
                 says.wall_ms = 1;
             cr_assert(lease_renew(&lease, &says, now_ns));
         }
-        cr_expect_eq(lease_time(&lease, INT64_MIN, &base_ms, &all_spoke), cases[i].count);
+        cr_expect_eq(lease_time(&lease, 1 - (int64_t)(now_ns / 1000000u), &base_ms, &all_spoke),
+            cases[i].count);
         cr_expect_eq(all_spoke, i > 0);
         if (cases[i].count > 0)
             cr_expect_eq(
@@ -445,7 +446,7 @@ Test(lease, the_time_that_nodes_know)
 
 /* The node was cut off from the new leader for seconds. What it said meanwhile comes now, and is as
  * old: its clock seems to be behind by as much. The next that it says is believed, also where the
- * clock is behind indeed. */
+ * clock is behind indeed. A clock that is far ahead hides how old the word is. */
 Test(lease, the_time_that_waited_in_a_network)
 {
     const uint64_t now_ns = 5000000000u, next_ns = now_ns + LEASE_STALE_NS;
@@ -455,7 +456,8 @@ Test(lease, the_time_that_waited_in_a_network)
         int64_t late_ms, slow_ms;
         uint32_t count;
     } words[] = { { now_ns, 4240, 0, 0 }, { now_ns + 1000000, 3240, 0, 0 }, { next_ns, 0, 0, 1 },
-        { now_ns, 0, 3000, 0 }, { next_ns, 0, 3000, 1 }, { now_ns, 900, 0, 1 } };
+        { now_ns, 0, 3000, 0 }, { next_ns, 0, 3000, 1 }, { now_ns, 900, 0, 1 },
+        { now_ns, 3090, -824469, 0 }, { next_ns, 0, -824469, 1 } };
     struct mem mem;
     struct lease lease;
     int64_t base_ms = 0;
