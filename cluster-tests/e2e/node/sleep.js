@@ -84,10 +84,15 @@ async function main()
         await pause(20);
     console.log('a push consumer gets all');
     const epochs = async () => (await shards()).map(s => `${s.state} ${s.epoch}`).join();
-    const before = await epochs();
+    // The bill may have woken the instance just before the consumer came, and the leader may
+    // still act on what the owners reported then. The consumer wakes it again: count from there.
+    await pause(500);
+    let before;
+    while (/idle|moving/.test(before = await epochs()))
+        await pause(20);
     await pause(1200);
-    if (before === await epochs() && !before.includes('idle'))
-        console.log('and keeps it awake');
+    const after = await epochs();
+    console.log(before === after ? 'and keeps it awake' : `shards were ${before}, then ${after}`);
 }
 
 main().then(() => process.exit(0), error => {
