@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "net/meta_client.h"
 #include "tools/tidectl/dev/dev_certificate.h"
+#include "tools/tidectl/dev/dev_check.h"
 #include "tools/tidectl/dev/dev_cluster.h"
 #include "tools/tidectl/dev/dev_elastic.h"
 #include "tools/tidectl/dev/dev_probe.h"
@@ -236,7 +237,7 @@ static int check_ports(const struct tool_args *args, const struct dev_node *node
 {
     if (tool_args_has(args, "no-wait"))
         return TOOL_DONE;
-    return dev_up_check_ports(
+    return dev_check_node_ports(
         node, "with --no-wait it starts once the port is free; `dev up --port-base` moves all");
 }
 

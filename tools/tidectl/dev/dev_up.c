@@ -9,12 +9,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/text.h"
 #include "tools/tidectl/dev/dev_certificate.h"
+#include "tools/tidectl/dev/dev_check.h"
 #include "tools/tidectl/dev/dev_count.h"
 #include "tools/tidectl/dev/dev_elastic.h"
 #include "tools/tidectl/dev/dev_first.h"
@@ -25,7 +25,6 @@
 
 #define UP_TIMEOUT_MS   30000u
 #define STOP_TIMEOUT_MS 60000u
-#define SPACE_BYTES_MIN (256ull << 20)
 #define POLL_NS         (4u * 1000 * 1000)
 #define JOIN_POLL_MS    20u
 #define HINT            "`tidectl dev down` first, or leave the flag out"
@@ -93,66 +92,6 @@ static int take_lock(struct up *up, const char *dir, int *pid)
         return TOOL_DONE;
     return tool_fail(TOOL_DENIED, dir, "--dir names another place", "tidemq.lock: %s",
         errno == ELOOP ? "it is a link" : strerror(errno));
-}
-
-static int check_space(const char *dir)
-{
-    struct statvfs found;
-
-    if (statvfs(dir, &found) != 0)
-        return TOOL_DONE;
-    uint64_t free_bytes = (uint64_t)found.f_bavail * found.f_frsize;
-    if (free_bytes >= SPACE_BYTES_MIN)
-        return TOOL_DONE;
-    return tool_fail(TOOL_REFUSED, dir, "make space, or name another disk with --dir",
-        "too little space: %" PRIu64 " MiB are free, 256 MiB are needed", free_bytes >> 20);
-}
-
-static int check_port(const char *node, const char *address, const char *hint)
-{
-    char what[DEV_ADDRESS_BYTES + 64], holder[32] = "";
-    int pid;
-
-    if (address[0] == 0 || dev_probe_port_is_free(address, &pid))
-        return TOOL_DONE;
-    (void)text_format(what, sizeof(what), "port of %s", node);
-    if (pid > 0)
-        (void)text_format(holder, sizeof(holder), " by process %d", pid);
-    return tool_fail(TOOL_CONFLICT, what, hint, "%s is in use%s", address, holder);
-}
-
-int dev_up_check_ports(const struct dev_node *node, const char *hint)
-{
-    const char *const addresses[] = { node->listen, node->rpc, node->http, node->raft };
-    int code = TOOL_DONE;
-
-    for (unsigned i = 0; code == TOOL_DONE && i < ARRAY_COUNT(addresses); i++)
-        code = check_port(node->name, addresses[i], hint);
-    return code;
-}
-
-static int check_ports(const struct dev_cluster *cluster)
-{
-    int code = TOOL_DONE;
-
-    for (unsigned i = 0; code == TOOL_DONE && i < cluster->node_count; i++) {
-        if (!dev_node_is_elastic(cluster, &cluster->nodes[i]))
-            code = dev_up_check_ports(
-                &cluster->nodes[i], "--port-base 20000 moves all ports, e.g. to 20000-20007");
-    }
-    return code;
-}
-
-static int check_programs(const struct up *up)
-{
-    char path[DEV_PATH_BYTES];
-
-    for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
-        if (!dev_spawn_program(up->tool, (enum meta_role)role, path, sizeof(path)))
-            return tool_fail(TOOL_FAILED, path, "tidectl expects the roles' programs beside itself",
-                "the program is not there");
-    }
-    return TOOL_DONE;
 }
 
 /* ---- a cluster that runs: it is left alone, and the flags are compared with it --------------- */
@@ -354,7 +293,7 @@ static int prepare(struct up *up)
     if (code == TOOL_DONE)
         code = dev_settings_read(up->tool, up->args, &up->settings);
     if (code == TOOL_DONE)
-        code = check_programs(up);
+        code = dev_check_programs(up->tool);
     if (code == TOOL_DONE)
         code = make_parents(dir);
     if (code == TOOL_DONE)
@@ -380,9 +319,9 @@ static int prepare(struct up *up)
     if (code == TOOL_DONE)
         code = apply_flags(up);
     if (code == TOOL_DONE)
-        code = check_space(dir);
+        code = dev_check_space(dir);
     if (code == TOOL_DONE)
-        code = check_ports(&up->cluster);
+        code = dev_check_ports(&up->cluster);
     if (code == TOOL_DONE)
         code = dev_certificate_make(up->tool, &up->cluster, up->is_new);
     if (code == TOOL_DONE)

@@ -6,9 +6,6 @@
 int dev_up(struct tool *tool, const struct tool_args *args);
 /* Removes a cluster's directory with all in it. An enum tool_exit. */
 int dev_up_wipe(const char *dir);
-/* Of a node that does not run. Who has one of its ports would be asked whether the node is ready.
- * An enum tool_exit. */
-int dev_up_check_ports(const struct dev_node *node, const char *hint);
 /* Waits until nobody says "not ready" at `address`. False: `reason` (256 bytes) is the last word.
  */
 bool dev_up_wait_ready(struct tool *tool, const char *address, uint64_t deadline_ns, char *reason);
