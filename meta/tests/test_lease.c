@@ -486,3 +486,37 @@ Test(lease, the_time_that_waited_in_a_network)
     lease_deinit(&lease);
     mem_deinit(&mem);
 }
+
+/* Then every other clock seems to be ahead. That delays the new leader once, and moves nothing. */
+Test(lease, the_time_where_the_leaders_clock_is_behind)
+{
+    const uint64_t first_ns = 5000000000u;
+    const int64_t true_ms = 10000000;
+    struct mem mem;
+    struct lease lease;
+    int64_t base_ms = 0;
+    bool all_spoke;
+
+    mem_init(&mem, 0);
+    lease_init(&lease, &mem);
+    for (uint32_t round = 0; round < 2; round++) {
+        const uint64_t now_ns = first_ns + (uint64_t)round * LEASE_STALE_NS;
+        const uint64_t now_ms = (uint64_t)true_ms + now_ns / 1000000u;
+
+        for (uint32_t k = 1; k <= 3; k++) {
+            const struct meta_node row = node(k, META_ROLE_STORAGE, META_NODE_ACTIVE);
+            const struct meta_renew says = { .node = { row.uuid, 1 },
+                .state = META_NODE_ACTIVE,
+                .wall_ms = now_ms,
+                .time_ms = now_ms };
+
+            lease_set(&lease, &row, now_ns);
+            cr_assert(lease_renew(&lease, &says, now_ns));
+        }
+        cr_expect_eq(lease_time(&lease, true_ms - 3600000, &base_ms, &all_spoke), 3 * round);
+        cr_expect_eq(all_spoke, round == 1);
+    }
+    cr_expect_eq(base_ms, true_ms);
+    lease_deinit(&lease);
+    mem_deinit(&mem);
+}
