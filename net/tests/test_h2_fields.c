@@ -129,7 +129,7 @@ Test(h2_fields, blocks_that_are_nearly_alike_arrive_as_they_left)
     end();
 }
 
-/* Else a read of 16 KiB could make 15 MiB of them. */
+/* Else HPACK lets one short read make megabytes of them. */
 Test(h2_fields, the_fields_of_a_read_do_not_all_wait_at_once)
 {
     char first[1200] = REQUEST "\x40\x01x\x7f\xe9\x06"; /* x, with a value of 1,000 bytes */
