@@ -7,6 +7,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #define READ_ORDER_NS_MAX 250000u /* of a turn, shared by the groups that have a queue */
@@ -54,4 +55,9 @@ void read_order_leave(struct read_order *order, struct read_order_stream *stream
 static inline bool read_order_has_waiting(const struct read_order *order)
 {
     return order->queued_count > 0;
+}
+
+static inline bool read_order_is_waiting(const struct read_order_stream *stream)
+{
+    return stream->waits_in != NULL;
 }

@@ -217,7 +217,7 @@ static void turn_on_prepare(uv_prepare_t *prepare)
 {
     struct env_uv *uv = CONTAINER_OF(prepare, struct env_uv, prepare);
 
-    env_uv_tcp_read_waiting(uv);
+    env_uv_read_waiting(uv);
     read_order_turn(&uv->order);
     mem_settle(&uv->mem);
     timers_run(uv);
@@ -414,6 +414,7 @@ static void loop_handles_init(struct env_uv *uv)
     uv_timer_init(&uv->loop, &uv->timer);
     uv_prepare_start(&uv->prepare, turn_on_prepare); /* so uv_run() goes on with nothing else */
     env_uv_work_init(uv);
+    env_uv_read_init(uv);
     for (size_t i = 0; i < ENV_UV_SIGNAL_COUNT; i++) {
         int code = uv_signal_init(&uv->loop, &uv->signals[i]);
         ASSERT(code == 0);
@@ -501,6 +502,7 @@ void env_uv_destroy(struct env *env)
     ASSERT(uv->inflight_count == 0);
     ASSERT(uv->deferred == NULL);
     env_uv_tcp_close_left(uv);
+    env_uv_read_deinit(uv);
     while (uv->polls != NULL)
         poll_stop(&uv->env, uv->polls);
     for (size_t i = 0; i < ENV_UV_SIGNAL_COUNT; i++)

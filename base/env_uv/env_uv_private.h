@@ -23,6 +23,7 @@
 #include "base/timers.h"
 
 #define ENV_UV_READ_BUFFER_BYTES  (64 * 1024)
+#define ENV_UV_PROMPT_READS_MAX   8 /* in a row without waiting: the stream is libuv's again */
 #define ENV_UV_DEFER_ROUNDS_MAX   16
 #define ENV_UV_WAIT_MS_MAX        1000 /* libuv's clock stops in suspend, ours does not */
 #define ENV_UV_ACCEPTS_A_TURN_MAX 64
@@ -56,6 +57,8 @@ struct env_uv {
     struct env_sql_thread *sql_threads;
 
     struct read_order order;
+    int edge_descriptor; /* the epoll set of streams that have waited; -1: there is none */
+    uv_poll_t edge_poll;
     uint8_t *read_buffer;   /* one for all streams: a read callback only borrows it */
     int reserve_descriptor; /* given up to refuse a connection when descriptors ran out */
     uint64_t refusal_logged_ns;
@@ -109,8 +112,11 @@ void env_uv_file_prompt(struct env_uv *uv); /* does the writes of uv->prompt */
 void env_uv_file_close_left(struct env_uv *uv);
 
 void env_uv_tcp_ops(struct env_ops *ops);
-void env_uv_tcp_read_waiting(struct env_uv *uv); /* those whose turn it is: read_order.h */
 void env_uv_tcp_close_left(struct env_uv *uv);
+
+void env_uv_read_init(struct env_uv *uv);
+void env_uv_read_waiting(struct env_uv *uv); /* those whose turn it is: read_order.h */
+void env_uv_read_deinit(struct env_uv *uv);  /* when no stream is left */
 
 /* env_uv_port.c. A descriptor that tells others who listens there; -1: somebody else does that. */
 int env_uv_port_name_take(uint16_t port, const char *host);

@@ -1,20 +1,48 @@
-/* Reading TCP streams, in the order of read_order.h. */
+/* Reading TCP streams, in the order of read_order.h.
+ *
+ * libuv polls level-triggered, so it would list a stream that waits again in each turn. To take the
+ * stream out and put it back costs two system calls, as many as its read and its answer. So a
+ * stream that had to wait moves to an edge-triggered epoll set of our own, and stays while it often
+ * waits. The others are libuv's: our set costs a turn one more system call. */
 #include <errno.h>
+#include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/env_uv/env_uv_tcp.h"
 
-static void poll_end(struct env_stream *stream)
+#define EDGES_A_TURN_MAX 1024
+
+static int descriptor_of(struct env_stream *stream)
 {
-    if (stream->is_polled)
-        uv_read_stop((uv_stream_t *)&stream->tcp);
-    stream->is_polled = false;
+    uv_os_fd_t descriptor = -1;
+
+    (void)uv_fileno((uv_handle_t *)&stream->tcp, &descriptor);
+    return descriptor;
 }
 
-static void op_stream_read_stop(struct env_stream *stream)
+static void watch_end(struct env_stream *stream)
 {
-    poll_end(stream);
+    if (stream->watcher == WATCHER_LIBUV)
+        uv_read_stop((uv_stream_t *)&stream->tcp);
+    if (stream->watcher == WATCHER_EDGES)
+        (void)epoll_ctl(stream->uv->edge_descriptor, EPOLL_CTL_DEL, descriptor_of(stream), NULL);
+    stream->watcher = WATCHER_NONE;
+}
+
+/* If the kernel refuses, nobody watches the stream until it was read. */
+static void edges_watch(struct env_stream *stream)
+{
+    struct epoll_event wish = { EPOLLIN | EPOLLPRI | EPOLLRDHUP | EPOLLET, { .ptr = stream } };
+
+    watch_end(stream);
+    if (epoll_ctl(stream->uv->edge_descriptor, EPOLL_CTL_ADD, descriptor_of(stream), &wish) == 0)
+        stream->watcher = WATCHER_EDGES;
+}
+
+void env_uv_read_stop(struct env_stream *stream)
+{
+    watch_end(stream);
     read_order_leave(&stream->uv->order, &stream->order);
     stream->is_reading = false;
 }
@@ -24,10 +52,29 @@ static bool read_waits(struct env_stream *stream)
     struct env_uv *uv = stream->uv;
 
     uv->env.turn_ns = env_uv_now_ns(&uv->env);
-    return read_order_waits(&uv->order, &stream->order, uv->env.turn_ns);
+    if (!read_order_waits(&uv->order, &stream->order, uv->env.turn_ns))
+        return false;
+    stream->prompt_count = 0;
+    return true;
 }
 
-static void read_on_alloc(uv_handle_t *handle, UNUSED size_t suggested_bytes, uv_buf_t *buffer)
+/* `code` is a count of bytes in the read buffer, or libuv's for an end. */
+static void read_tell(struct env_stream *stream, ssize_t code)
+{
+    if (code > 0) {
+        struct bytes data = bytes_make(stream->uv->read_buffer, (size_t)code);
+        stream->on_read(stream, STATUS_OK, data, stream->context);
+        return;
+    }
+    stream->is_ended = true;
+    env_uv_read_stop(stream);
+    enum status status = code == UV_EOF ? STATUS_END : STATUS_DISCONNECTED;
+    stream->on_read(stream, status, BYTES_NONE, stream->context);
+}
+
+/* ---- streams that libuv reads ---------------------------------------------------------------- */
+
+static void libuv_on_alloc(uv_handle_t *handle, UNUSED size_t suggested_bytes, uv_buf_t *buffer)
 {
     struct env_stream *stream = CONTAINER_OF(handle, struct env_stream, tcp);
 
@@ -36,73 +83,84 @@ static void read_on_alloc(uv_handle_t *handle, UNUSED size_t suggested_bytes, uv
                   : uv_buf_init((char *)stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES);
 }
 
-static void read_on_data(uv_stream_t *handle, ssize_t code, const uv_buf_t *buffer)
+static void libuv_on_data(uv_stream_t *handle, ssize_t code, const uv_buf_t *buffer)
 {
     struct env_stream *stream = CONTAINER_OF(handle, struct env_stream, tcp);
 
     if (code == UV_ENOBUFS && buffer->base == NULL)
-        poll_end(stream); /* it waits: epoll would list it again in each turn */
-    if (code == 0 || code == UV_ENOBUFS)
-        return; /* 0: nothing there after all */
-    if (code > 0) {
-        struct bytes data = bytes_make(buffer->base, (size_t)code);
-        stream->on_read(stream, STATUS_OK, data, stream->context);
-        return;
-    }
-    stream->is_ended = true;
-    op_stream_read_stop(stream);
-    enum status status = code == UV_EOF ? STATUS_END : STATUS_DISCONNECTED;
-    stream->on_read(stream, status, BYTES_NONE, stream->context);
+        edges_watch(stream);
+    else if (code != 0 && code != UV_ENOBUFS) /* 0: nothing there after all */
+        read_tell(stream, code);
 }
 
-static void poll_begin(struct env_stream *stream)
+static void libuv_watch(struct env_stream *stream)
 {
-    int code = uv_read_start((uv_stream_t *)&stream->tcp, read_on_alloc, read_on_data);
-
+    watch_end(stream);
+    int code = uv_read_start((uv_stream_t *)&stream->tcp, libuv_on_alloc, libuv_on_data);
     ASSERT(code == 0); /* it is connected and not closing */
-    stream->is_polled = true;
+    stream->watcher = WATCHER_LIBUV;
 }
 
-/* One read, told as libuv tells it. True: there may be more. */
+/* ---- streams that we read -------------------------------------------------------------------- */
+
+/* True: there may be more. A read stops short of an end and of urgent data, and no edge follows. */
 static bool read_once(struct env_stream *stream)
 {
-    uv_buf_t buffer = uv_buf_init((char *)stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES);
-    uv_os_fd_t descriptor = -1;
+    ssize_t got = read(descriptor_of(stream), stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES);
 
-    (void)uv_fileno((uv_handle_t *)&stream->tcp, &descriptor);
-    ssize_t got = read(descriptor, buffer.base, buffer.len);
-    if (got >= 0)
-        read_on_data((uv_stream_t *)&stream->tcp, got == 0 ? UV_EOF : got, &buffer);
-    else if (errno != EAGAIN && errno != EINTR)
-        read_on_data((uv_stream_t *)&stream->tcp, uv_translate_sys_error(errno), &buffer);
-    return got == ENV_UV_READ_BUFFER_BYTES;
+    if (got < 0 && (errno == EAGAIN || errno == EINTR))
+        return errno == EINTR;
+    read_tell(stream, got > 0 ? got : got == 0 ? UV_EOF : uv_translate_sys_error(errno));
+    return got == ENV_UV_READ_BUFFER_BYTES || stream->has_more_than_bytes;
 }
 
-/* A read callback may stop the stream, start it again or close it. Its memory lasts for the turn.
- */
-static void read_waited(struct env_stream *stream)
+/* Until it is empty or waits. A read callback may stop the stream, start it again or close it. Its
+ * memory lasts for the turn. */
+static void read_on(struct env_stream *stream)
 {
     bool has_more;
 
     do {
         has_more = read_once(stream);
-        if (!stream->is_reading || stream->is_polled)
+        if (!stream->is_reading || stream->watcher == WATCHER_LIBUV)
             return;
     } while (has_more && !read_waits(stream));
-    if (!has_more)
-        poll_begin(stream);
+    if (!has_more &&
+        (stream->watcher == WATCHER_NONE || stream->prompt_count >= ENV_UV_PROMPT_READS_MAX))
+        libuv_watch(stream);
 }
 
-void env_uv_tcp_read_waiting(struct env_uv *uv)
+static void edges_on_ready(uv_poll_t *handle, UNUSED int code, UNUSED int events)
+{
+    struct env_uv *uv = CONTAINER_OF(handle, struct env_uv, edge_poll);
+    struct epoll_event edges[EDGES_A_TURN_MAX];
+    int count = epoll_wait(uv->edge_descriptor, edges, EDGES_A_TURN_MAX, 0);
+
+    for (int i = 0; i < count; i++) {
+        struct env_stream *stream = (struct env_stream *)edges[i].data.ptr;
+
+        if (stream->watcher != WATCHER_EDGES) /* a callback before has stopped it */
+            continue;
+        stream->has_more_than_bytes |= edges[i].events != EPOLLIN;
+        if (read_order_is_waiting(&stream->order) || read_waits(stream))
+            continue;
+        stream->prompt_count++;
+        read_on(stream);
+    }
+}
+
+void env_uv_read_waiting(struct env_uv *uv)
 {
     while (read_order_has_waiting(&uv->order)) {
         uv->env.turn_ns = env_uv_now_ns(&uv->env);
         struct read_order_stream *next = read_order_next(&uv->order, uv->env.turn_ns);
         if (next == NULL)
             return;
-        read_waited(CONTAINER_OF(next, struct env_stream, order));
+        read_on(CONTAINER_OF(next, struct env_stream, order));
     }
 }
+
+/* ---- the env's operations -------------------------------------------------------------------- */
 
 static void op_stream_read_start(struct env_stream *stream, env_read_cb on_read, void *context)
 {
@@ -113,16 +171,14 @@ static void op_stream_read_start(struct env_stream *stream, env_read_cb on_read,
     if (stream->is_ended || stream->is_reading)
         return;
     stream->is_reading = true;
-    poll_begin(stream);
+    libuv_watch(stream);
 }
 
 static bool op_stream_has_unread(struct env_stream *stream)
 {
-    uv_os_fd_t descriptor = -1;
     int unread_bytes = 0;
 
-    (void)uv_fileno((uv_handle_t *)&stream->tcp, &descriptor);
-    return ioctl(descriptor, FIONREAD, &unread_bytes) == 0 && unread_bytes > 0;
+    return ioctl(descriptor_of(stream), FIONREAD, &unread_bytes) == 0 && unread_bytes > 0;
 }
 
 static void op_stream_group(struct env_stream *stream, uint64_t group)
@@ -133,7 +189,26 @@ static void op_stream_group(struct env_stream *stream, uint64_t group)
 void env_uv_read_ops(struct env_ops *ops)
 {
     ops->stream_read_start = op_stream_read_start;
-    ops->stream_read_stop = op_stream_read_stop;
+    ops->stream_read_stop = env_uv_read_stop;
     ops->stream_group = op_stream_group;
     ops->stream_has_unread = op_stream_has_unread;
+}
+
+void env_uv_read_init(struct env_uv *uv)
+{
+    uv->edge_descriptor = epoll_create1(EPOLL_CLOEXEC);
+    if (uv->edge_descriptor < 0) /* then it refuses every stream */
+        return;
+    int code = uv_poll_init(&uv->loop, &uv->edge_poll, uv->edge_descriptor);
+    ASSERT(code == 0);
+    code = uv_poll_start(&uv->edge_poll, UV_READABLE, edges_on_ready);
+    ASSERT(code == 0);
+}
+
+void env_uv_read_deinit(struct env_uv *uv)
+{
+    if (uv->edge_descriptor < 0)
+        return;
+    uv_close((uv_handle_t *)&uv->edge_poll, NULL);
+    close(uv->edge_descriptor);
 }

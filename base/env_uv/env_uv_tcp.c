@@ -135,8 +135,7 @@ static void stream_shut(struct env_stream *stream)
 {
     ASSERT(!stream->is_closing);
     stream->is_closing = true;
-    stream->is_reading = false;
-    read_order_leave(&stream->uv->order, &stream->order);
+    env_uv_read_stop(stream);
     DL_DELETE(stream->uv->streams, stream);
     stream->uv->stream_count--;
     uv_close((uv_handle_t *)&stream->tcp, stream_on_closed);

@@ -9,6 +9,9 @@ union socket_address {
     struct sockaddr_in6 v6;
 };
 
+/* Who tells that a stream has something to read: see env_uv_read.c. */
+enum stream_watcher { WATCHER_NONE, WATCHER_LIBUV, WATCHER_EDGES };
+
 struct env_stream {
     uv_tcp_t tcp;
     struct env_uv *uv;
@@ -20,8 +23,10 @@ struct env_stream {
     uint32_t write_count;     /* not yet completed */
     enum status write_status; /* of the first write that failed: later ones fail alike */
     struct read_order_stream order;
-    bool is_reading; /* its owner wants it */
-    bool is_polled;  /* libuv reads it: not while it waits for its turn */
+    enum stream_watcher watcher;
+    uint32_t prompt_count;    /* of edges that were read at once, since it last waited */
+    bool has_more_than_bytes; /* an edge told of an end, an error or urgent data */
+    bool is_reading;          /* its owner wants it */
     bool is_ended; /* a read callback said so: no other may follow */
     bool is_closing;
     bool is_closed;
@@ -43,6 +48,7 @@ void env_uv_stream_free_on_closed(uv_handle_t *handle); /* for uv_close() of one
 struct env_stream *env_uv_stream_adopt(
     struct env_uv *uv, int descriptor, const union socket_address *peer);
 
+void env_uv_read_stop(struct env_stream *stream);
 void env_uv_read_ops(struct env_ops *ops);
 void env_uv_connect_ops(struct env_ops *ops);
 void env_uv_listen_ops(struct env_ops *ops);

@@ -4,7 +4,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/env_uv/env_uv_private.h"
+#include "base/env_uv/env_uv_tcp.h"
 #include "base/tests/env_fixture.h"
 
 #define CROWD_MAX 64u
@@ -129,9 +129,9 @@ Test(env_uv_crowd, another_group_does_not_queue_behind_the_crowd)
 
 static struct waiter {
     struct env_stream *stream;
-    size_t got_bytes;
+    size_t got_bytes, wanted_bytes;
     enum status status;
-    bool is_ended;
+    bool has_wanted, is_ended;
 } waiters[5];
 
 static void waiter_on_read(
@@ -144,6 +144,7 @@ static void waiter_on_read(
         if (data.base[i] != waiter->got_bytes % 251)
             cr_assert_fail("byte %zu", waiter->got_bytes);
     }
+    waiter->has_wanted = waiter->got_bytes >= waiter->wanted_bytes;
     waiter->status = status;
     waiter->is_ended = status != STATUS_OK;
     fixture_wake(&crowd.fixture);
@@ -203,6 +204,123 @@ Test(env_uv_crowd, who_waits_misses_nothing)
     fixture_run(&crowd.fixture, &waiters[3].is_ended);
     cr_expect_eq(waiters[3].got_bytes, 10);
     cr_expect_not(env_stream_has_unread(env, waiters[3].stream));
+}
+
+static enum stream_watcher watcher_of(const struct waiter *waiter)
+{
+    return waiter->stream->watcher;
+}
+
+static void waiter_says(const struct waiter *waiter, size_t from, size_t size_bytes, int flags)
+{
+    static uint8_t text[2 * ENV_UV_READ_BUFFER_BYTES];
+    int peer = crowd.peers[1 + (waiter - waiters)];
+
+    for (size_t i = 0; i < size_bytes; i++)
+        text[i] = (uint8_t)((from + i) % 251);
+    cr_assert_eq(send(peer, text, size_bytes, flags), (ssize_t)size_bytes);
+}
+
+static void waiter_wait(struct waiter *waiter, size_t wanted_bytes)
+{
+    waiter->wanted_bytes = wanted_bytes;
+    waiter->has_wanted = waiter->got_bytes >= wanted_bytes;
+    fixture_run(&crowd.fixture, &waiter->has_wanted);
+}
+
+/* Each says one byte behind a slow stream. */
+static void waiters_have_waited(void)
+{
+    struct env *env = crowd.fixture.env;
+
+    crowd_join();
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++) {
+        crowd_join();
+        env_stream_read_start(env, waiters[i].stream = crowd.last, waiter_on_read, &waiters[i]);
+    }
+    fixture_pause(&crowd.fixture);
+    crowd.slow_count = 1;
+    cr_assert_eq(write(crowd.peers[0], "x", 1), 1);
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++)
+        waiter_says(&waiters[i], 0, 1, 0);
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++)
+        waiter_wait(&waiters[i], 1);
+    fixture_pause(&crowd.fixture);
+}
+
+/* The kernel tells of such a stream once, whatever has come: all of it must be read then. */
+Test(env_uv_crowd, who_has_waited_misses_nothing_later)
+{
+    const struct linger reset = { 1, 0 };
+
+    waiters_have_waited();
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++)
+        cr_assert_eq(watcher_of(&waiters[i]), WATCHER_EDGES);
+    waiter_says(&waiters[0], 1, ENV_UV_READ_BUFFER_BYTES + 1000, 0);
+    waiter_says(&waiters[1], 1, 10, 0);
+    cr_assert_eq(shutdown(crowd.peers[2], SHUT_WR), 0);
+    waiter_says(&waiters[2], 1, 10, 0);
+    cr_assert_eq(setsockopt(crowd.peers[3], SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
+    close(crowd.peers[3]);
+    crowd.peers[3] = -1;
+    waiter_says(&waiters[3], 1, 10, 0);
+    waiter_says(&waiters[3], 0, 1, MSG_OOB);
+    waiter_says(&waiters[3], 11, 10, 0);
+    waiter_wait(&waiters[0], 1 + ENV_UV_READ_BUFFER_BYTES + 1000);
+    waiter_wait(&waiters[3], 21);
+    for (size_t i = 1; i < 3; i++)
+        fixture_run(&crowd.fixture, &waiters[i].is_ended);
+    cr_expect_eq(waiters[1].got_bytes, 11);
+    cr_expect_eq(waiters[1].status, STATUS_END);
+    cr_expect_eq(waiters[2].status, STATUS_DISCONNECTED);
+}
+
+static void stop_and_close_others(
+    struct env_stream *stream, enum status status, struct bytes data, void *context)
+{
+    struct op *op = fixture_op(&crowd.fixture);
+
+    waiter_on_read(stream, status, data, context);
+    env_stream_read_stop(crowd.fixture.env, waiters[1].stream);
+    SUBMIT(op, env_stream_close(crowd.fixture.env, waiters[2].stream, &op->req, fixture_on_op));
+}
+
+Test(env_uv_crowd, who_is_stopped_after_the_kernel_named_it_is_not_read)
+{
+    struct env *env = crowd.fixture.env;
+
+    waiters_have_waited();
+    env_stream_read_start(env, waiters[0].stream, stop_and_close_others, &waiters[0]);
+    for (size_t i = 0; i < 4; i++)
+        waiter_says(&waiters[i], 1, 1, 0);
+    waiter_wait(&waiters[3], 2);
+    fixture_pause(&crowd.fixture);
+    cr_expect_eq(waiters[1].got_bytes, 1);
+    cr_expect_eq(waiters[2].got_bytes, 1);
+    env_stream_read_start(env, waiters[1].stream, waiter_on_read, &waiters[1]);
+    waiter_wait(&waiters[1], 2);
+}
+
+Test(env_uv_crowd, who_waits_no_more_goes_back_to_libuv)
+{
+    waiters_have_waited();
+    for (size_t i = 1; i <= ENV_UV_PROMPT_READS_MAX + 1; i++) {
+        cr_assert_eq(watcher_of(&waiters[0]),
+            i <= ENV_UV_PROMPT_READS_MAX ? WATCHER_EDGES : WATCHER_LIBUV, "read %zu", i);
+        waiter_says(&waiters[0], i, 1, 0);
+        waiter_wait(&waiters[0], i + 1);
+        fixture_pause(&crowd.fixture);
+    }
+}
+
+/* As when the kernel's limit of watches is reached. */
+Test(env_uv_crowd, without_our_epoll_set_libuv_reads_on)
+{
+    env_uv_read_deinit(env_uv_of(crowd.fixture.env));
+    env_uv_of(crowd.fixture.env)->edge_descriptor = -1;
+    waiters_have_waited();
+    waiter_says(&waiters[0], 1, 1, 0);
+    waiter_wait(&waiters[0], 2);
 }
 
 static uint64_t turn_now(void)
