@@ -220,6 +220,7 @@ static void turn_on_prepare(uv_prepare_t *prepare)
     env_uv_read_waiting(uv);
     read_order_turn(&uv->order);
     mem_settle(&uv->mem);
+    env_uv_heap_advise(uv);
     timers_run(uv);
     deferred_run(uv);
     if (uv->prompt != NULL) {
@@ -437,6 +438,7 @@ enum status env_uv_create(const struct env_uv_options *options, struct env **out
     }
     uv->log_descriptor = log_stderr();
     mem_init(&uv->mem, 0);
+    env_uv_heap_init(uv);
     uv->ops = loop_ops;
     env_uv_file_ops(&uv->ops);
     env_uv_tcp_ops(&uv->ops);

@@ -29,6 +29,7 @@
 #define ENV_UV_ACCEPTS_A_TURN_MAX 64
 #define ENV_UV_ACCEPT_PAUSE_MS    100 /* after an accept that no reserve descriptor could cure */
 #define ENV_UV_SIGNAL_COUNT       3
+#define ENV_UV_HUGE_PAGE_BYTES    (2u << 20)
 
 struct env_uv_poll;
 
@@ -36,6 +37,7 @@ struct env_uv {
     struct env env; /* first */
     struct env_ops ops;
     struct mem mem;
+    uintptr_t heap_begin, heap_mark; /* libc's heap: beyond the mark it is advised again */
     struct prng prng;
     uv_loop_t loop;
     int log_descriptor;
@@ -117,6 +119,9 @@ void env_uv_tcp_close_left(struct env_uv *uv);
 void env_uv_read_init(struct env_uv *uv);
 void env_uv_read_waiting(struct env_uv *uv); /* those whose turn it is: read_order.h */
 void env_uv_read_deinit(struct env_uv *uv);  /* when no stream is left */
+
+void env_uv_heap_init(struct env_uv *uv);
+void env_uv_heap_advise(struct env_uv *uv); /* in each turn */
 
 /* env_uv_port.c. A descriptor that tells others who listens there; -1: somebody else does that. */
 int env_uv_port_name_take(uint16_t port, const char *host);

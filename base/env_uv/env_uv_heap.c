@@ -1,0 +1,37 @@
+/* Asks Linux for huge pages behind libc's heap. What a request touches is spread over thousands of
+ * small pages, and in a virtual machine each that the processor has forgotten costs two walks of
+ * page tables.
+ *
+ * Only whole huge pages that the heap has already grown over are named. So an idle node stays
+ * small, and the kernel's own thread gathers them later: the loop does not wait for a free one.
+ *
+ * It asks only when the heap is larger than ever. A heap that shrinks into what was named and grows
+ * again is one mapping more, and a process may have only so many. */
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/env_uv/env_uv_private.h"
+
+#define GROWTH_SHARE 32 /* it asks again when the heap has grown by such a part */
+
+static uintptr_t heap_end(void)
+{
+    return (uintptr_t)sbrk(0); /* no system call */
+}
+
+void env_uv_heap_init(struct env_uv *uv)
+{
+    uv->heap_begin = (uintptr_t)u64_align_up(heap_end(), ENV_UV_HUGE_PAGE_BYTES);
+    uv->heap_mark = uv->heap_begin;
+}
+
+void env_uv_heap_advise(struct env_uv *uv)
+{
+    uintptr_t end = heap_end() & ~(uintptr_t)(ENV_UV_HUGE_PAGE_BYTES - 1);
+
+    if (end <= uv->heap_mark)
+        return;
+    size_t size_bytes = end - uv->heap_begin;
+    (void)madvise((void *)uv->heap_begin, size_bytes, MADV_HUGEPAGE); /* a kernel may have none */
+    uv->heap_mark = end + size_bytes / GROWTH_SHARE;
+}

@@ -1,0 +1,87 @@
+/* Which part of libc's heap the production backend wants on huge pages, as the kernel tells it. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/env_uv/env_uv_private.h"
+#include "base/tests/env_fixture.h"
+
+#define PAGE_BYTES 4096
+
+static struct fixture fixture;
+
+struct mappings {
+    unsigned count;
+    size_t advised_bytes;
+};
+
+static void setup(void)
+{
+    if (access("/sys/kernel/mm/transparent_hugepage", F_OK) != 0)
+        cr_skip_test("this kernel has no transparent huge pages");
+    fixture_open_uv(&fixture);
+}
+
+static void teardown(void)
+{
+    if (fixture.env != NULL)
+        fixture_close_uv(&fixture);
+}
+
+TestSuite(env_uv_heap, .init = setup, .fini = teardown);
+
+static struct mappings heap_mappings(void)
+{
+    struct mappings found = { 0 };
+    FILE *file = fopen("/proc/self/smaps", "r");
+    size_t size_bytes = 0;
+    char line[512], *rest;
+
+    cr_assert_not_null(file);
+    while (fgets(line, sizeof(line), file) != NULL) {
+        size_t begin = strtoul(line, &rest, 16);
+
+        if (strstr(line, "[heap]") != NULL) {
+            size_bytes = strtoul(rest + 1, NULL, 16) - begin;
+            found.count++;
+        } else if (strncmp(line, "VmFlags:", 8) == 0) {
+            found.advised_bytes += strstr(line, " hg") != NULL ? size_bytes : 0;
+            size_bytes = 0;
+        }
+    }
+    cr_assert_eq(fclose(file), 0);
+    return found;
+}
+
+/* As libc does it, which a sanitizer's allocator would not. */
+static void heap_grow(size_t size_bytes)
+{
+    uint8_t *base = (uint8_t *)sbrk((intptr_t)size_bytes);
+
+    cr_assert_neq((intptr_t)base, -1);
+    base[0] = base[size_bytes - 1] = 1;
+}
+
+Test(env_uv_heap, only_a_heap_that_has_grown_gets_huge_pages)
+{
+    fixture_pause(&fixture);
+    cr_assert_eq(heap_mappings().advised_bytes, 0);
+    heap_grow(MIB(16));
+    fixture_pause(&fixture);
+    cr_assert_geq(heap_mappings().advised_bytes, MIB(14));
+    cr_assert_leq(heap_mappings().advised_bytes, MIB(16));
+}
+
+/* Large messages come and go at the heap's end, while what stays grows slowly. */
+Test(env_uv_heap, a_heap_that_grows_and_shrinks_does_not_use_up_the_mappings)
+{
+    struct env_uv *uv = env_uv_of(fixture.env);
+
+    for (unsigned i = 0; i < 1000; i++) {
+        heap_grow(MIB(8));
+        env_uv_heap_advise(uv);
+        cr_assert_neq((intptr_t)sbrk(PAGE_BYTES - (intptr_t)MIB(8)), -1);
+        env_uv_heap_advise(uv);
+    }
+    cr_assert_lt(heap_mappings().count, 16);
+}
