@@ -2,6 +2,6 @@ apiVersion: v2
 name: tidemq
 description: An elastic message queue for RocketMQ 5 clients
 type: application
-version: 0.11.5
-appVersion: 0.11.5
+version: 0.11.6
+appVersion: 0.11.6
 kubeVersion: ">=1.25.0-0"
