@@ -3,10 +3,12 @@
  * page tables.
  *
  * Only whole huge pages that the heap has already grown over are named. So an idle node stays
- * small, and the kernel's own thread gathers them later: the loop does not wait for a free one.
+ * small, and the kernel's own thread gathers them later. The loop waits for a free huge page only
+ * where it first writes to a large buffer that was allocated in an earlier turn.
  *
  * It asks only when the heap is larger than ever. A heap that shrinks into what was named and grows
- * again is one mapping more, and a process may have only so many. */
+ * again is one mapping more, and a process may have only so many. So what grows back after a burst
+ * lies on small pages. */
 #include <sys/mman.h>
 #include <unistd.h>
 

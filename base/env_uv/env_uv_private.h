@@ -24,6 +24,7 @@
 
 #define ENV_UV_READ_BUFFER_BYTES  (64 * 1024)
 #define ENV_UV_PROMPT_READS_MAX   8 /* in a row without waiting: the stream is libuv's again */
+#define ENV_UV_EDGES_AT_ONCE      256
 #define ENV_UV_DEFER_ROUNDS_MAX   16
 #define ENV_UV_WAIT_MS_MAX        1000 /* libuv's clock stops in suspend, ours does not */
 #define ENV_UV_ACCEPTS_A_TURN_MAX 64

@@ -11,7 +11,7 @@
 
 #include "base/env_uv/env_uv_tcp.h"
 
-#define EDGES_A_TURN_MAX 1024
+#define EDGE_ROUNDS_MAX 192 /* of a turn: as many streams as libuv looks at */
 
 static int descriptor_of(struct env_stream *stream)
 {
@@ -103,7 +103,7 @@ static void libuv_watch(struct env_stream *stream)
 
 /* ---- streams that we read -------------------------------------------------------------------- */
 
-/* True: there may be more. A read stops short of an end and of urgent data, and no edge follows. */
+/* True: there may be more. */
 static bool read_once(struct env_stream *stream)
 {
     ssize_t got = read(descriptor_of(stream), stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES);
@@ -111,7 +111,7 @@ static bool read_once(struct env_stream *stream)
     if (got < 0 && (errno == EAGAIN || errno == EINTR))
         return errno == EINTR;
     read_tell(stream, got > 0 ? got : got == 0 ? UV_EOF : uv_translate_sys_error(errno));
-    return got == ENV_UV_READ_BUFFER_BYTES || stream->has_more_than_bytes;
+    return got == ENV_UV_READ_BUFFER_BYTES;
 }
 
 /* Until it is empty or waits. A read callback may stop the stream, start it again or close it. Its
@@ -125,27 +125,38 @@ static void read_on(struct env_stream *stream)
         if (!stream->is_reading || stream->watcher == WATCHER_LIBUV)
             return;
     } while (has_more && !read_waits(stream));
-    if (!has_more &&
-        (stream->watcher == WATCHER_NONE || stream->prompt_count >= ENV_UV_PROMPT_READS_MAX))
+    if (has_more)
+        return;
+    /* A read stops short of an end and of urgent data, and no edge follows. */
+    if (stream->watcher == WATCHER_NONE || stream->has_more_than_bytes ||
+        stream->prompt_count >= ENV_UV_PROMPT_READS_MAX)
         libuv_watch(stream);
 }
 
+static void edge_take(const struct epoll_event *edge)
+{
+    struct env_stream *stream = (struct env_stream *)edge->data.ptr;
+
+    if (stream->watcher != WATCHER_EDGES) /* a callback before has stopped it */
+        return;
+    stream->has_more_than_bytes |= edge->events != EPOLLIN;
+    if (read_order_is_waiting(&stream->order) || read_waits(stream))
+        return;
+    stream->prompt_count++;
+    read_on(stream);
+}
+
+/* All in one turn, or a group would wait for another's crowd after all. */
 static void edges_on_ready(uv_poll_t *handle, UNUSED int code, UNUSED int events)
 {
     struct env_uv *uv = CONTAINER_OF(handle, struct env_uv, edge_poll);
-    struct epoll_event edges[EDGES_A_TURN_MAX];
-    int count = epoll_wait(uv->edge_descriptor, edges, EDGES_A_TURN_MAX, 0);
+    struct epoll_event edges[ENV_UV_EDGES_AT_ONCE];
+    int count = ENV_UV_EDGES_AT_ONCE;
 
-    for (int i = 0; i < count; i++) {
-        struct env_stream *stream = (struct env_stream *)edges[i].data.ptr;
-
-        if (stream->watcher != WATCHER_EDGES) /* a callback before has stopped it */
-            continue;
-        stream->has_more_than_bytes |= edges[i].events != EPOLLIN;
-        if (read_order_is_waiting(&stream->order) || read_waits(stream))
-            continue;
-        stream->prompt_count++;
-        read_on(stream);
+    for (unsigned round = 0; round < EDGE_ROUNDS_MAX && count == ENV_UV_EDGES_AT_ONCE; round++) {
+        count = epoll_wait(uv->edge_descriptor, edges, ENV_UV_EDGES_AT_ONCE, 0);
+        for (int i = 0; i < count; i++)
+            edge_take(&edges[i]);
     }
 }
 

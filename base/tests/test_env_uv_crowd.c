@@ -7,7 +7,7 @@
 #include "base/env_uv/env_uv_tcp.h"
 #include "base/tests/env_fixture.h"
 
-#define CROWD_MAX 64u
+#define CROWD_MAX (ENV_UV_EDGES_AT_ONCE + 8u)
 
 static struct crowd {
     struct fixture fixture;
@@ -20,7 +20,13 @@ static struct crowd {
     unsigned read_before;     /* it ran */
     struct env_stream *last;  /* that joined */
     unsigned last_place;      /* reads before its latest */
+    uint64_t last_turn, slow_turn; /* of its latest; of the latest slow one */
 } crowd;
+
+static uint64_t turn_now(void)
+{
+    return env_uv_of(crowd.fixture.env)->order.turn;
+}
 
 static void on_deferred(struct env_req *req)
 {
@@ -35,8 +41,10 @@ static void crowd_on_read(
     uint64_t begun_ns = env_now_ns(env);
 
     (void)context;
-    if (stream == crowd.last)
+    if (stream == crowd.last) {
         crowd.last_place = crowd.read_count;
+        crowd.last_turn = turn_now();
+    }
     cr_assert_eq(status, STATUS_OK);
     cr_assert_eq(data.size_bytes, 1);
     if (crowd.deferred != NULL)
@@ -44,6 +52,7 @@ static void crowd_on_read(
     crowd.deferred = NULL;
     if (crowd.slow_count > 0) {
         crowd.slow_count--;
+        crowd.slow_turn = turn_now();
         while (env_now_ns(env) - begun_ns < 2 * READ_ORDER_NS_MAX) {
         }
     }
@@ -60,10 +69,18 @@ static void crowd_wait(unsigned wanted)
     fixture_run(&crowd.fixture, &crowd.has_wanted);
 }
 
+/* A busy kernel may deliver a write later. */
+static void await_arrival(struct env_stream *stream)
+{
+    while (!env_stream_has_unread(crowd.fixture.env, stream)) {
+    }
+}
+
 static void crowd_speaks(void)
 {
     for (unsigned i = 0; i < crowd.count; i++)
         cr_assert_eq(write(crowd.peers[i], "x", 1), 1);
+    await_arrival(crowd.last);
 }
 
 static void crowd_join(void)
@@ -98,7 +115,7 @@ static void close_crowd(void)
     close(crowd.listener);
 }
 
-TestSuite(env_uv_crowd, .init = open_crowd, .fini = close_crowd);
+TestSuite(env_uv_crowd, .init = open_crowd, .fini = close_crowd, .timeout = 100);
 
 /* An answer that is ready must not wait until all who ask were heard. */
 Test(env_uv_crowd, what_is_deferred_does_not_wait)
@@ -125,6 +142,22 @@ Test(env_uv_crowd, another_group_does_not_queue_behind_the_crowd)
     crowd_speaks();
     crowd_wait(crowd.count);
     cr_assert_leq(crowd.last_place, 2);
+}
+
+/* More than the kernel names at once. */
+Test(env_uv_crowd, nor_behind_a_crowd_that_has_waited_with_it)
+{
+    while (crowd.count < CROWD_MAX)
+        crowd_join();
+    for (unsigned i = 1; i <= 2; i++) {
+        fixture_pause(&crowd.fixture);
+        crowd.slow_count = 1;
+        crowd_speaks();
+        crowd_wait(i * CROWD_MAX);
+        env_stream_group(crowd.fixture.env, crowd.last, 7);
+    }
+    cr_assert_eq(crowd.last->watcher, WATCHER_EDGES);
+    cr_assert_eq(crowd.last_turn, crowd.slow_turn);
 }
 
 static struct waiter {
@@ -243,6 +276,7 @@ static void waiters_have_waited(void)
     cr_assert_eq(write(crowd.peers[0], "x", 1), 1);
     for (size_t i = 0; i < ARRAY_COUNT(waiters); i++)
         waiter_says(&waiters[i], 0, 1, 0);
+    await_arrival(crowd.last);
     for (size_t i = 0; i < ARRAY_COUNT(waiters); i++)
         waiter_wait(&waiters[i], 1);
     fixture_pause(&crowd.fixture);
@@ -313,7 +347,7 @@ Test(env_uv_crowd, who_waits_no_more_goes_back_to_libuv)
     }
 }
 
-/* As when the kernel's limit of watches is reached. */
+/* As when no descriptor was left for it at the start. */
 Test(env_uv_crowd, without_our_epoll_set_libuv_reads_on)
 {
     env_uv_read_deinit(env_uv_of(crowd.fixture.env));
@@ -321,11 +355,6 @@ Test(env_uv_crowd, without_our_epoll_set_libuv_reads_on)
     waiters_have_waited();
     waiter_says(&waiters[0], 1, 1, 0);
     waiter_wait(&waiters[0], 2);
-}
-
-static uint64_t turn_now(void)
-{
-    return CONTAINER_OF(crowd.fixture.env, struct env_uv, env)->order.turn;
 }
 
 /* Who came one by one is not read one by one for ever after. */
