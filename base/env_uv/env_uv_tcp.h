@@ -1,4 +1,4 @@
-/* What the files that do TCP share: env_uv_tcp.c, _read.c, _connect.c and _listen.c. */
+/* What env_uv_tcp.c shares with the files that read, connect and listen. */
 #pragma once
 
 #include "base/env_uv/env_uv_private.h"

@@ -183,6 +183,20 @@ static void waiter_on_read(
     fixture_wake(&crowd.fixture);
 }
 
+/* Behind a stream whose next read is slow. */
+static void waiters_join(void)
+{
+    struct env *env = crowd.fixture.env;
+
+    crowd_join();
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++) {
+        crowd_join();
+        env_stream_read_start(env, waiters[i].stream = crowd.last, waiter_on_read, &waiters[i]);
+    }
+    fixture_pause(&crowd.fixture);
+    crowd.slow_count = 1;
+}
+
 static void stop_and_close(UNUSED struct env_req *req)
 {
     struct env *env = crowd.fixture.env;
@@ -206,13 +220,7 @@ Test(env_uv_crowd, who_waits_misses_nothing)
 
     for (size_t i = 0; i < sizeof(text); i++)
         text[i] = (uint8_t)(i % 251);
-    crowd_join();
-    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++) {
-        crowd_join();
-        env_stream_read_start(env, waiters[i].stream = crowd.last, waiter_on_read, &waiters[i]);
-    }
-    fixture_pause(&crowd.fixture);
-    crowd.slow_count = 1;
+    waiters_join();
     crowd.deferred = &meanwhile;
     crowd.on_deferred = stop_and_close;
     cr_assert_eq(write(crowd.peers[0], "x", 1), 1);
@@ -264,15 +272,7 @@ static void waiter_wait(struct waiter *waiter, size_t wanted_bytes)
 /* Each says one byte behind a slow stream. */
 static void waiters_have_waited(void)
 {
-    struct env *env = crowd.fixture.env;
-
-    crowd_join();
-    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++) {
-        crowd_join();
-        env_stream_read_start(env, waiters[i].stream = crowd.last, waiter_on_read, &waiters[i]);
-    }
-    fixture_pause(&crowd.fixture);
-    crowd.slow_count = 1;
+    waiters_join();
     cr_assert_eq(write(crowd.peers[0], "x", 1), 1);
     for (size_t i = 0; i < ARRAY_COUNT(waiters); i++)
         waiter_says(&waiters[i], 0, 1, 0);

@@ -17,15 +17,12 @@ struct mappings {
 
 static void setup(void)
 {
-    if (access("/sys/kernel/mm/transparent_hugepage", F_OK) != 0)
-        cr_skip_test("this kernel has no transparent huge pages");
     fixture_open_uv(&fixture);
 }
 
 static void teardown(void)
 {
-    if (fixture.env != NULL)
-        fixture_close_uv(&fixture);
+    fixture_close_uv(&fixture);
 }
 
 TestSuite(env_uv_heap, .init = setup, .fini = teardown);
@@ -64,11 +61,13 @@ static void heap_grow(size_t size_bytes)
 
 Test(env_uv_heap, only_a_heap_that_has_grown_gets_huge_pages)
 {
+    bool kernel_has_them = access("/sys/kernel/mm/transparent_hugepage", F_OK) == 0;
+
     fixture_pause(&fixture);
     cr_assert_eq(heap_mappings().advised_bytes, 0);
     heap_grow(MIB(16));
     fixture_pause(&fixture);
-    cr_assert_geq(heap_mappings().advised_bytes, MIB(14));
+    cr_assert_eq(heap_mappings().advised_bytes >= MIB(14), kernel_has_them);
     cr_assert_leq(heap_mappings().advised_bytes, MIB(16));
 }
 
