@@ -15,6 +15,7 @@
 #include "base/env_sim/env_sim_private.h"
 
 #include "base/assert.h"
+#include "base/text.h"
 
 #define NO_LIMIT UINT64_MAX
 
@@ -603,8 +604,28 @@ void env_sim_disk_init(struct sim_disk *disk, struct mem *mem, uint64_t seed)
     env_sim_disk_inode_ref(disk, disk->root, true);
 }
 
+struct sim_saved {
+    struct sim_saved *prev, *next;
+    char path[ENV_PATH_BYTES_MAX];
+    bool is_dir;
+    struct sim_pages pages; /* shared with the file until the file is written again */
+};
+
+static void saved_clear(struct sim_disk *disk)
+{
+    struct sim_saved *saved, *next;
+
+    DL_FOREACH_SAFE(disk->saved, saved, next)
+    {
+        pages_release(disk, &saved->pages);
+        mem_free(disk->mem, saved);
+    }
+    disk->saved = NULL;
+}
+
 void env_sim_disk_deinit(struct sim_disk *disk)
 {
+    saved_clear(disk);
     env_sim_disk_inode_unref(disk, disk->root, true);
     ASSERT(disk->inodes == NULL);
 }
@@ -704,8 +725,58 @@ void env_sim_disk_wipe(struct env_sim_node *node)
     struct sim_disk *disk = &node->disk;
 
     ASSERT(!node->is_up);
-    env_sim_disk_deinit(disk);
+    env_sim_disk_inode_unref(disk, disk->root, true);
+    ASSERT(disk->inodes == NULL);
     ASSERT(disk->used_bytes == 0);
     disk->root = env_sim_disk_inode_create(disk, true);
     env_sim_disk_inode_ref(disk, disk->root, true);
+}
+
+static void save_directory(struct sim_disk *disk, const char *path)
+{
+    struct env_dir_list list;
+    enum status status = env_sim_names_list(disk, path, disk->mem, &list);
+
+    ASSERT(status == STATUS_OK);
+    for (uint32_t i = 0; i < list.count; i++) {
+        struct sim_saved *saved = (struct sim_saved *)mem_alloc(disk->mem, sizeof(*saved));
+        struct sim_inode *inode;
+        bool fits = text_format(saved->path, sizeof(saved->path), "%s/%s", path, list.names[i]);
+
+        ASSERT(fits);
+        status = env_sim_names_find(disk, saved->path, false, &inode);
+        ASSERT(status == STATUS_OK);
+        saved->is_dir = inode->is_dir;
+        pages_share(disk, &saved->pages, &inode->seen);
+        DL_APPEND(disk->saved, saved);
+        if (inode->is_dir)
+            save_directory(disk, saved->path);
+        mem_free(disk->mem, list.names[i]);
+    }
+    mem_free(disk->mem, list.names);
+}
+
+void env_sim_disk_save(struct env_sim_node *node)
+{
+    saved_clear(&node->disk);
+    save_directory(&node->disk, "");
+}
+
+void env_sim_disk_restore(struct env_sim_node *node)
+{
+    struct sim_disk *disk = &node->disk;
+    const struct sim_saved *saved;
+    struct sim_inode *inode;
+
+    env_sim_disk_wipe(node);
+    DL_FOREACH(disk->saved, saved)
+    {
+        enum status status = env_sim_names_create(disk, saved->path, saved->is_dir, &inode);
+
+        ASSERT(status == STATUS_OK);
+        pages_share(disk, &inode->seen, &saved->pages);
+        pages_share(disk, &inode->durable, &saved->pages);
+        disk->used_bytes += saved->pages.size_bytes;
+    }
+    env_sim_names_cut(disk, SIM_CUT_KEEP); /* this makes all names durable */
 }

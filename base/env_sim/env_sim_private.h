@@ -119,6 +119,7 @@ struct sim_pages {
 
 struct sim_change; /* a write or truncate that is not durable yet */
 struct sim_entry;  /* a name in a directory */
+struct sim_saved;  /* a file or directory in the saved copy of a disk */
 struct sim_dirop;  /* a change of names that is not durable yet */
 
 struct sim_inode {
@@ -146,6 +147,7 @@ struct sim_disk {
     struct prng prng;
     struct sim_inode *root;
     struct sim_inode *inodes;
+    struct sim_saved *saved; /* each directory comes before its files */
     uint64_t used_bytes;
     uint64_t limit_bytes;
     uint64_t sequence; /* of the last change */

@@ -583,3 +583,29 @@ Test(env_sim_disk, a_misaligned_direct_transfer_is_our_mistake, .signal = SIGABR
     cr_assert_eq(sim_write(&sim, file, buffer, sizeof(buffer), 0), STATUS_OK);
     (void)sim_write(&sim, file, buffer, sizeof(buffer), 512);
 }
+
+Test(env_sim_disk, a_saved_disk_comes_back_as_it_was)
+{
+    static uint8_t buffer[4 * SECTOR];
+    struct sim sim;
+
+    sim_open(&sim, 5);
+    struct env_file *file = sim_new_file(&sim, "/f", ENV_FILE_DSYNC);
+    fill(buffer, sizeof(buffer), 1);
+    cr_assert_eq(sim_write(&sim, file, buffer, sizeof(buffer), 0), STATUS_OK);
+    env_sim_disk_save(sim.node);
+    for (int round = 0; round < 2; round++) { /* a copy can be restored more than once */
+        fill(buffer, sizeof(buffer), 2);
+        cr_assert_eq(sim_write(&sim, file, buffer, sizeof(buffer), SECTOR), STATUS_OK);
+        (void)sim_new_file(&sim, "/later", 0);
+        env_sim_node_kill(sim.node);
+        env_sim_disk_restore(sim.node);
+        sim_cycle(&sim);
+        sim_cycle(&sim); /* the restored files survive a power cut */
+        cr_assert_eq(sim_file(&sim, "/later", ENV_FILE_READ, &file), STATUS_NOT_FOUND);
+        cr_assert_eq(sim_file(&sim, "/f", SIM_RW | ENV_FILE_DSYNC, &file), STATUS_OK);
+        cr_assert_eq(sim_read(&sim, file, buffer, sizeof(buffer), SECTOR), 3 * SECTOR);
+        cr_assert_eq(sectors_with(buffer, 3 * SECTOR, 1), 3);
+    }
+    sim_close(&sim);
+}
