@@ -6,7 +6,16 @@ set(TIDE_SANITIZE "" CACHE STRING "address or thread; empty for none")
 option(TIDE_FUZZ "build the libFuzzer targets" OFF)
 option(TIDE_BUGS "planted bugs can be switched on in simulation; never for a release" OFF)
 option(TIDE_NEXT_VERSION "a made-up next version, to test upgrades; never for a release" OFF)
-option(TIDE_WERROR "warnings are errors" ON)
+option(TIDE_QUICK "the short first build of tools/run: no tests, and less optimization outside the data path" OFF)
+# A new compiler's warnings must not stop a user's build. tools/test turns this on, and so do the options that only tests use.
+set(only_for_tests OFF)
+if(TIDE_SANITIZE OR TIDE_FUZZ OR TIDE_BUGS OR TIDE_NEXT_VERSION)
+    set(only_for_tests ON)
+endif()
+option(TIDE_WERROR "warnings are errors" ${only_for_tests})
+if(DEFINED ENV{TIDE_CHART_JS}) # for systems that do not keep Chart.js where Debian does
+    set(TIDE_CHART_JS "$ENV{TIDE_CHART_JS}" CACHE FILEPATH "chart.min.js, for the console" FORCE)
+endif()
 if(TIDE_NEXT_VERSION)
     math(EXPR PROJECT_VERSION_MINOR "${PROJECT_VERSION_MINOR} + 1")
     set(PROJECT_VERSION_PATCH 0)
@@ -18,6 +27,9 @@ endif()
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON)
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g")
+if(TIDE_QUICK) # Line numbers are enough for a back trace.
+    set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1 -pipe")
+endif()
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON) # for tools/lint/analyze, and for editors
 
@@ -31,6 +43,13 @@ foreach(floor base net meta storage compute tools cluster-tests)
         add_subdirectory(${floor})
     endif()
 endforeach()
+
+# These libraries are a third of the code, and no node runs them for each message.
+if(TIDE_QUICK)
+    foreach(library tide_ctl tide_meta tide_console tide_api_json tide_billing)
+        target_compile_options(${library} PRIVATE -Og)
+    endforeach()
+endif()
 
 include(install)
 

@@ -34,6 +34,12 @@ refuses() { # exit-status pattern command...
 }
 is_silent() { local said; said=$("$@" 2>&1) && [ -z "$said" ] && return; echo "$said"; return 1; }
 
+debian_codename() { sed -n 's/^VERSION_CODENAME=//p' /etc/os-release; }
+debian_mirror() { # the one from which this machine gets Debian
+    # shellcheck disable=SC2016
+    apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' "Codename: $(debian_codename)" | sed -n 1p
+}
+
 clean_up() { :; } # a script has its own
 finish() {
     local status=$?

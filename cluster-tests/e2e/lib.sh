@@ -10,6 +10,12 @@ mkdir -p "$downloads/ports" "$cache"
 tidectl() { TIDEMQ_DIR=$dir "$root/build/bin/tidectl" "$@"; }
 client() { sed -nE "s/.*\"$1\": *\"?([^\",}]*)\"?.*/\1/p" "$dir/client.json" | head -n 1; }
 
+# Builds those of the named programs that are missing, because tools/run builds only the servers and tidectl.
+need_programs() {
+    local program
+    for program; do [ -x "$root/build/bin/$program" ] || ninja -C "$root/build" "$program" >&2 || exit 1; done
+}
+
 node_pid() { # name: its pid, from cluster.json
     sed 's/{ *"name"/\n&/g' "$dir/cluster.json" | sed -nE "/\"name\": *\"$1\"/s/.*\"pid\": *([0-9]+).*/\1/p"
 }
@@ -118,20 +124,15 @@ make_rust() { # built in the shared folder, where the client's own crates are bu
         (cd "$downloads/rust" && cargo build) && cp "$downloads"/rust/target/debug/{e2e,load,agent} "$1/"
 }
 
-# No registry has the C++ client. TIDE_CPP_CLIENT names its source, the folder `cpp` of apache/rocketmq-clients, or a tar archive of
-# that folder. It is built in the shared folder, once for each source, with TIDE_CPP_JOBS compilers at a time.
+# No registry has the C++ client. TIDE_CPP_CLIENT names the prefix under which the user has installed it, such as /usr/local.
 cpp_client() { # source folder
-    [ -e "${TIDE_CPP_CLIENT:-}" ] || { echo "TIDE_CPP_CLIENT does not name the C++ client's source: see docs/TESTING.md"; return 1; }
-    (cd "$(dirname "$TIDE_CPP_CLIENT")" && find -L "$(basename "$TIDE_CPP_CLIENT")" -type f -exec sha256sum {} + | sort) >"$cache/cpp-source.txt" &&
-        TIDE_CPP_CLIENT=$(realpath "$TIDE_CPP_CLIENT") make_client cpp make_cpp "$1/agent.cpp" "$cache/cpp-source.txt"
+    local library
+    for library in "${TIDE_CPP_CLIENT:-/nonexistent}"/{lib,lib64,lib/*-linux-gnu}/librocketmq.so; do
+        [ -e "$library" ] && [ -e "$TIDE_CPP_CLIENT/include/rocketmq/Producer.h" ] || continue
+        make_client cpp make_cpp "$1/agent.cpp" "$library"
+        return
+    done
+    echo "TIDE_CPP_CLIENT must name the prefix of an installed C++ client, with include/rocketmq and lib/librocketmq.so: see docs/TESTING.md"
+    return 1
 }
-make_cpp() {
-    download cpp "$3" cpp_unpack && cp "$2" "$have/source/" &&
-        cmake -S "$have/source" -B "$have/build" -G Ninja -DBUILD_EXAMPLES=OFF -DCMAKE_CXX_FLAGS=-g0 &&
-        ninja -C "$have/build" -j "${TIDE_CPP_JOBS:-$(nproc)}" agent && cp "$have/build/agent" "$1/"
-}
-cpp_unpack() { # Only its build file is changed: for Debian 12's Abseil and protobuf, and to make our program.
-    if [ -d "$TIDE_CPP_CLIENT" ]; then cp -rL "$TIDE_CPP_CLIENT" source; else mkdir source && tar -xf "$TIDE_CPP_CLIENT" -C source --strip-components=1; fi &&
-        sed -i -e 's/CMAKE_CXX_STANDARD 11/CMAKE_CXX_STANDARD 17/; s/find_package(protobuf \(.*\) CONFIG/find_package(Protobuf \1/' \
-            -e '$a add_executable(agent agent.cpp)\ntarget_link_libraries(agent PRIVATE rocketmq api)' source/CMakeLists.txt
-}
+make_cpp() { g++ -std=c++17 -pthread -I "$TIDE_CPP_CLIENT/include" -o "$1/agent" "$2" "$3" -Wl,-rpath,"$(realpath "${3%/*}")"; }

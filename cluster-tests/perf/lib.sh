@@ -3,6 +3,7 @@
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # shellcheck source=cluster-tests/e2e/lib.sh
 . "$root/cluster-tests/e2e/lib.sh"
+need_programs tidebench
 passed=0 failed=0 judge=false
 
 give_up() { echo "not ok - ${title:?}: $1"; echo "$passed passed, $((failed + 1)) failed"; exit 1; }

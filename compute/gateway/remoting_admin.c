@@ -132,23 +132,20 @@ static char *stats_print(const struct stats *stats, const struct stats_queue *qu
     const struct view_topic *topic = &stats->topic;
     size_t size_bytes = ((size_t)topic->queue_count + 1) * STATS_BYTES_PER_QUEUE;
     char *text = (char *)mem_alloc(stats->op->node->env->mem, size_bytes + 1);
-    struct writer out = writer_make(text, size_bytes);
-    char entry[STATS_BYTES_PER_QUEUE];
+    bool fits = text_format(text, size_bytes, "{\"offsetTable\":{");
+    size_t used_bytes = strlen(text);
 
-    writer_bytes(&out, BYTES_LITERAL("{\"offsetTable\":{"));
     for (uint32_t i = 0; i < topic->queue_count; i++) {
-        bool fits = text_format(entry, sizeof(entry),
+        fits &= text_format(text + used_bytes, size_bytes - used_bytes,
             "%s{\"brokerName\":\"%.64s-s%u\",\"queueId\":%u,\"topic\":\"%.160s\"}:"
             "{\"lastUpdateTimestamp\":0,\"maxOffset\":%llu,\"minOffset\":%llu}",
             i == 0 ? "" : ",", stats->instance,
             cluster_view_shard_number(topic, stats->shard_count, i), i / stats->shard_count,
             topic->name, (unsigned long long)queues[i].next, (unsigned long long)queues[i].first);
-
-        ASSERT(fits);
-        writer_bytes(&out, bytes_from_text(entry));
+        used_bytes += strlen(text + used_bytes);
     }
-    writer_bytes(&out, BYTES_LITERAL("}}"));
-    ASSERT(!out.failed);
+    fits &= text_format(text + used_bytes, size_bytes - used_bytes, "}}");
+    ASSERT(fits);
     return text;
 }
 

@@ -28,6 +28,9 @@ foreach(role meta storage compute)
         endif()" COMPONENT ${role})
 endforeach()
 
-install(TARGETS tidectl tidedump tidebench tidemq-provisioner COMPONENT tools)
+install(TARGETS tidectl tidedump tidebench COMPONENT tools)
+if(TARGET tidemq-provisioner)
+    install(TARGETS tidemq-provisioner COMPONENT tools)
+endif()
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/tidemq-tools/manual COMPONENT tools
     FILES_MATCHING PATTERN "*.md" PATTERN "*.svg" PATTERN examples EXCLUDE)

@@ -1,7 +1,10 @@
 # How a library, a program, a unit test binary, a benchmark and a fuzz target are declared.
 find_package(PkgConfig REQUIRED)
-foreach(dep libuv libzstd sqlite3 criterion libnghttp2 openssl libprotobuf-c jansson libxxhash
-        libmicrohttpd zlib)
+set(libraries libuv libzstd sqlite3 libnghttp2 openssl libprotobuf-c jansson libxxhash libmicrohttpd zlib)
+if(NOT TIDE_QUICK)
+    list(APPEND libraries criterion)
+endif()
+foreach(dep IN LISTS libraries)
     string(MAKE_C_IDENTIFIER ${dep} id)
     pkg_check_modules(${id} REQUIRED IMPORTED_TARGET ${dep})
 endforeach()
@@ -94,6 +97,10 @@ function(tide_test name)
     endif()
     if(NOT A_TIMEOUT)
         set(A_TIMEOUT 1200) # tells a test that hangs; sanitizers are slow
+    endif()
+    if(TIDE_QUICK) # Callers may still add options to the target, but it is never built.
+        add_library(${name} OBJECT EXCLUDE_FROM_ALL ${A_SOURCES})
+        return()
     endif()
     add_executable(${name} ${A_SOURCES})
     target_link_libraries(${name} PRIVATE tide_flags tide_test_start ${A_USES} PkgConfig::criterion)
