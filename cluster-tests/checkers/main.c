@@ -2,7 +2,9 @@
  * counted and each breach; exit 0 sound, 1 usage or no history, 4 a clause is broken.
  *
  *   --proof N    at least N sends were acknowledged and something came a second time, else it is no
- *                proof: exit 1 */
+ *                proof: exit 1
+ *   --clauses    also prints `broken CN COUNT` for each broken clause, since only the first
+ *                breaches are printed in full */
 #include <stdlib.h>
 
 #include "base/text.h"
@@ -65,7 +67,15 @@ static int print(const struct check_report *report, uint64_t proof)
     return 0;
 }
 
-static int check(struct mem *mem, const struct history *history, uint64_t proof)
+static void print_clauses(const struct check_report *report)
+{
+    for (unsigned clause = 0; clause < ARRAY_COUNT(report->of_clause); clause++) {
+        if (report->of_clause[clause] > 0)
+            printf("broken C%u %llu\n", clause, (unsigned long long)report->of_clause[clause]);
+    }
+}
+
+static int check(struct mem *mem, const struct history *history, uint64_t proof, bool has_clauses)
 {
     if (history->count == 0) {
         (void)fprintf(stderr, "tide-check: no history: not one event\n");
@@ -74,6 +84,8 @@ static int check(struct mem *mem, const struct history *history, uint64_t proof)
     struct check_report *report = (struct check_report *)mem_alloc(mem, sizeof(*report));
     check_history(history, report);
     int code = print(report, proof);
+    if (has_clauses)
+        print_clauses(report);
     mem_free(mem, report);
     return code;
 }
@@ -84,6 +96,7 @@ int main(int argc, char **argv)
     struct history history;
     uint64_t proof = 0;
     int files = 0, code = 1;
+    bool has_clauses = false;
 
     mem_init(&mem, 0);
     history_init(&history, &mem);
@@ -93,13 +106,17 @@ int main(int argc, char **argv)
             i++;
             continue;
         }
+        if (strcmp(argv[i], "--clauses") == 0) {
+            has_clauses = true;
+            continue;
+        }
         add(&history, argv[i]);
         files++;
     }
     if (files == 0)
-        (void)fprintf(stderr, "usage: tide-check [--proof N] HISTORY.JSONL...\n");
+        (void)fprintf(stderr, "usage: tide-check [--proof N] [--clauses] HISTORY.JSONL...\n");
     else
-        code = check(&mem, &history, proof);
+        code = check(&mem, &history, proof, has_clauses);
     history_deinit(&history);
     mem_deinit(&mem);
     return code;

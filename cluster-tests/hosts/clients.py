@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import sys
 from collections import defaultdict
 from pathlib import Path
 
@@ -63,7 +64,8 @@ class Clients:
         for name in LANGUAGES:
             history = self.directory / f"{name}.jsonl"
             events = [json.loads(line) for line in history.read_text().splitlines()]
-            judged = subprocess.run(["node", ROOT / "cluster-tests/chaos/check.js", history], capture_output=True, text=True, check=False)
+            judged = subprocess.run([sys.executable, ROOT / "cluster-tests/e2e/judge_load.py", history], capture_output=True, text=True,
+                                    check=False)
             # Go's Ack hides a good answer: its history says "unknown" then.
             errors = [e for e in events if e.get("text", "unknown") != "unknown"]
             verdicts += [(judged.returncode == 0, f"{name}: nothing is lost: {judged.stdout.strip()}"),

@@ -1,4 +1,4 @@
-"""Load by the official Python client with a history of what it asked and heard, for ../../chaos/check.js.
+"""Load by the official Python client with a history of what it asked and heard, for cluster-tests/e2e/judge_load.py.
 usage: load.py CLIENT.JSON TOPIC GROUP HISTORY.JSONL STOPFILE"""
 import base64
 import itertools

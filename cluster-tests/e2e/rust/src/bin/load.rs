@@ -1,4 +1,4 @@
-// Load by the official Rust client with a history of what it asked and heard, for ../../../../chaos/check.js.
+// Load by the official Rust client with a history of what it asked and heard, for cluster-tests/e2e/judge_load.py.
 // usage: load ENDPOINT ACCESS_KEY SECRET_KEY TOPIC GROUP HISTORY.JSONL STOPFILE
 use std::collections::{HashMap, HashSet};
 use std::io::Write;

@@ -1,0 +1,140 @@
+"""Tests the judges: each must object when the record of a real, passed trial is spoiled in one known way."""
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import judge
+import report
+from loads import Official
+from trial import Trial, check_history, check_metadata
+from verdicts import GENERATOR, SHARD_LANE, Health, Says, Send, longest_gap, unreported_stalls
+
+Events = list[dict[str, Any]]
+HOUR_US = 3_600_000_000
+
+
+def read(path: Path) -> Events:
+    return [json.loads(line) for line in path.read_text().splitlines()]
+
+
+def write(t: Trial, events: Events) -> Path:
+    path = t.folder / "spoiled.jsonl"
+    path.write_text("".join(json.dumps(event) + "\n" for event in events))
+    return path
+
+
+def first(events: Events, **fields: object) -> dict[str, Any]:
+    return next(event for event in events if fields.items() <= event.items())
+
+
+def drop(events: Events, **fields: object) -> None:
+    events[:] = [event for event in events if not fields.items() <= event.items()]
+
+
+def sent(events: Events) -> int:
+    return first(events, f="send", o="ok")["value"]
+
+
+def redeliver(events: Events, attempts: int, later_us: int) -> None:
+    ack = first(events, f="ack", o="ok", attempt=1)
+    got = first(events, f="got", **{key: ack[key] for key in ("group", "queue", "offset", "attempt")})
+    events.append(got | {"attempt": 1 + attempts, "told": 1 + attempts, "t0": got["t0"] + later_us, "t1": got["t1"] + later_us})
+
+
+def forget_acknowledgement(events: Events) -> None:
+    got = first(events, f="got", group="fifo-audit")
+    for event in events:
+        if event["f"] == "ack" and all(event[key] == got[key] for key in ("group", "queue", "offset")):
+            event["t0"] = event["t1"] = got["t1"] + HOUR_US
+
+
+def roll_back(events: Events) -> None:
+    value = first(events, f="got")["value"]
+    for event in events:
+        if event["f"] == "half_commit" and event["value"] == value:
+            event["f"] = "half_rollback"
+
+
+# The clause that must object, the topic whose events are spoiled, and how.
+SPOILS: list[tuple[str, str, str, Callable[[Events], object]]] = [
+    ("C1", "normal", "a lost message", lambda events: drop(events, f="got", value=sent(events))),
+    ("C2", "normal", "a phantom message", lambda events: drop(events, f="send", value=sent(events))),
+    ("C2", "lite", "changed bytes", lambda events: first(events, f="send", o="ok").update(hash="0" * 16)),
+    ("C3", "priority", "a loss after consumption", lambda events: drop(events, f="got", group="priority-audit", value=sent(events))),
+    ("C4", "normal", "a delivery after its acknowledgement", lambda events: redeliver(events, 1, HOUR_US)),
+    ("C5", "normal", "the same attempt twice", lambda events: redeliver(events, 0, 0)),
+    ("C6", "priority", "a delivery within the invisible time", lambda events: redeliver(events, 1, 1)),
+    ("C7", "normal", "a reordered queue", lambda events: first(events, f="send", o="ok").update(t0=1 << 60, t1=1 << 60)),
+    ("C7", "fifo", "a reordered message group", forget_acknowledgement),
+    ("C8", "normal", "a changed offset", lambda events: first(events, f="send", o="ok").update(offset=1 << 40)),
+    ("C9", "fifo", "a duplicate", lambda events: events.append(first(events, f="got") | {"offset": 1 << 40})),
+    ("C10", "transaction", "a delivery after a rollback", roll_back),
+    ("C11", "delay", "an early delivery",
+     lambda events: first(events, f="send", value=first(events, f="got")["value"]).update(due=1 << 60)),
+    ("C11", "delay", "a delivery after a recall", lambda events: events.append({"f": "recall", "value": first(events, f="got")["value"]})),
+    ("C12", "retry", "a dead letter twice",
+     lambda events: events.append(first(events, f="got", group="dead-letters") | {"offset": 1 << 40})),
+    ("C15", "normal", "an answer of an old owner", lambda events: first(events, f="got", group="normal-work").update(epoch=1 << 20)),
+]
+
+
+def histories(t: Trial) -> None:
+    whole = read(t.folder / "generator.jsonl")
+    for clause, topic, what, spoil in SPOILS:
+        events = [dict(event) for event in whole if event["topic"] in (topic, f"%DLQ%{topic}-work")]
+        is_sound = check_history(write(t, events)).returncode == 0
+        spoil(events)
+        t.check(is_sound and f"broken {clause} " in check_history(write(t, events)).stdout, f"{clause} objects to {what}")
+    for client in [load for load in t.loads.values() if isinstance(load, Official)]:
+        for kind in client.topics:
+            clause, events = judge.History(client, kind, "simple").spoiled()
+            t.check(f"broken {clause} " in check_history(write(t, events)).stdout, f"{clause} objects to a spoiled {client.topics[kind]}")
+
+
+def metadata(t: Trial) -> None:
+    events = read(t.folder / "metadata.jsonl")
+    end = max(event["t1"] for event in events)
+
+    def then(*operations: tuple[str, int, str]) -> int:
+        more = [{"topic": "new", "verb": verb, "value": value, "outcome": outcome, "t0": end + 10 * k, "t1": end + 10 * k + 5}
+                for k, (verb, value, outcome) in enumerate([("create", 1, "ok"), *operations])]
+        return check_metadata(write(t, events + more)).returncode
+
+    t.check(then(("update", 2, "unknown"), ("show", 1, "ok"), ("show", 2, "ok")) == 0, "Porcupine accepts an uncertain write that is late")
+    t.check(then(("update", 2, "ok"), ("show", 1, "ok")) == 4, "Porcupine objects to a stale read")
+    t.check(then(("show", 0, "absent")) == 4 and then(("create", 2, "ok")) == 4, "Porcupine objects to a lost topic")
+    events.append(events[0] | {"verb": "show", "outcome": "ok", "value": -1})
+    t.check(then() == 4, "Porcupine objects to a value that was never written")
+
+
+def times_and_health(t: Trial) -> None:
+    times, long_s = t.successes[GENERATOR, SHARD_LANE + "0"], 11 * t.gates
+    start, end = times[0], max(times)
+    stalled = [at if at == start else at + long_s for at in times]
+    t.check(longest_gap(stalled, start, end + long_s) >= long_s, "a stall in the middle of a fault is measured")
+    t.check(longest_gap(times, start, end + long_s) > long_s - 0.001, "a stall that lasts to the end of a fault is measured")
+    during = Health(start + long_s - 1, start + long_s - 0.5, "warning", [])
+    t.check(len(unreported_stalls([during, during._replace(status="critical")], {"shard": stalled}, t.gates)) == 1,
+            "health that is not critical during a stall is noticed")
+    finding = {"id": "storage.lost", "subject": "storage-11", "problem": "", "advice": ""}
+    said = during._replace(findings=[finding])
+    wrong = [Says({"link.cut": []}), Says({"storage.lost": ["storage-1"]}), Says(never=("storage.lost",)), Says(status="critical")]
+    t.check(Says({"storage.lost": ["storage-11"]}).is_met(said) and not any(says.is_met(said) for says in wrong),
+            "a wrong cause, node or severity is noticed")
+
+
+def markup(t: Trial) -> None:
+    text = '"><script>alert()</script>'
+    window = {"start": 1, "end": 3, "title": text, "gaps": {text: 1}, "gaps_after": {}}
+    sample = (1, 2, text, [dict.fromkeys(("id", "subject", "problem", "advice"), text)])
+    result = {"name": text, "about": text, "family": 1, "began": 0, "ended": 9, "verdicts": [(False, text)], "counts": {},
+              "broken": {"C1": 1}, "checked": [], "windows": [window], "health": [sample, sample], "exits": [(text, 1, 1)]}
+    page = report.page(text, text, [result | report.summarize([Send(text, text, 1, 2, text)])], [text])
+    t.check("<script" not in page and "&lt;script&gt;" in page, "the report shows markup as text")
+
+
+def all_judges(t: Trial) -> None:
+    for part in (histories, metadata, times_and_health, markup):
+        part(t)

@@ -1,0 +1,305 @@
+"""One scenario on one cluster: it starts the loads, measures each fault, and has the histories checked at the end."""
+
+import collections
+import contextlib
+import json
+import random
+import re
+import signal
+import subprocess
+import time
+import traceback
+from argparse import Namespace
+from collections.abc import Callable, Iterator
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+import play
+import report
+from cluster import Cluster, Shape
+from faults import Fault
+from lab import Failure, until
+from loads import BUILT, ROOT, Generator, Official, Operators, Servers, background
+from verdicts import ANY_NODE_S, GENERATOR, OFFICIAL_S, SHARD_LANE, Health, Says, Send, longest_gap, unreported_stalls
+
+HOLD_S = 8  # long enough for a failover, and for health to call a stall critical
+HEALTH_S = 20  # for health to name a cause
+SETTLE_S = 60  # for health to be ok after a heal, which may include a repair
+LANES = {GENERATOR: 14, "official": 9}
+
+
+@dataclass
+class Scenario:
+    name: str
+    about: str
+    story: Callable[["Trial"], None]
+    family: int = 0
+    shape: Shape = Shape()
+    needs: tuple[str, ...] = ("isolation",)  # also: old-bin, or a controller of control groups
+    is_short: bool = False  # it is part of --short
+    is_long: bool = False  # it runs only by name
+    is_calm: bool = False  # it injects no fault
+    clients: tuple[str, ...] = ("java", "go", "python")
+    has_push: bool = False
+    spare_computes: int = 0
+    operator_period_s: float = 1.5  # 0: no metadata load
+    starts_old: bool = False  # the cluster begins with the programs of --old-bin, if that is given
+    afterwards: Callable[["Trial"], None] | None = None
+    seed: int | None = None
+
+
+@dataclass
+class Window:
+    """One fault. It lasts from `start` to `end`, and the cluster has recovered from it at `settled`."""
+
+    start: float
+    title: str = ""
+    end: float = 0
+    settled: float = 0
+    gaps: dict[str, float] = field(default_factory=dict)
+    gaps_after: dict[str, float] = field(default_factory=dict)
+
+
+def check_history(path: Path, *flags: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([ROOT / "build/bin/tide-check", "--clauses", *flags, path], capture_output=True, text=True, check=False)
+
+
+def allow_hidden_attempts(path: Path, since: float) -> None:
+    """A node that forwards a receive may lose the owner's answer in a fault, and still tell its client that no message came.
+
+    That uses up an attempt, as a receive of unknown outcome does. So each group gets one such receive at the first fault.
+    """
+    groups = [json.loads(line) for line in re.findall(r'^\{"f": ?"group".*', path.read_text(), re.MULTILINE)]
+    with path.open("a") as history:
+        for group in groups:
+            print(json.dumps({"f": "receive", "o": "info", "t0": int((since - 5) * 1e6), "group": group["group"]}), file=history)
+
+
+def check_metadata(path: Path) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([BUILT / "linearizable", path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+
+
+class Trial:
+    def __init__(self, scenario: Scenario, folder: Path, options: Namespace) -> None:
+        self.scenario, self.folder, self.options, self.gates = scenario, folder, options, options.gates
+        self.seed = scenario.seed if scenario.seed is not None else options.draws
+        self.draw = random.Random(self.seed)
+        programs = options.old_bin if scenario.starts_old and options.old_bin else options.bin
+        self.cluster = Cluster(folder, options.bin, programs, scenario.shape, options.is_isolated, self.gates)
+        self.languages = [name for name in scenario.clients if options.clients is None or name in options.clients]
+        self.clients = (GENERATOR, *self.languages)
+        self.tolerated = r"upgrade\..*" if scenario.starts_old else ""  # findings that may remain after a heal
+        self.began = time.time()
+        self.sends: list[Send] = []
+        self.successes: dict[tuple[str, str], list[float]] = {}
+        self.last_begun: dict[tuple[str, str], float] = {}  # when the latest successful send of each lane began
+        self.samples: list[Health] = []
+        self.windows: list[Window] = []
+        self.verdicts: list[tuple[bool, str]] = []
+        self.loads: dict[str, Generator | Official | Operators] = {}
+        self.counts: collections.Counter[str] = collections.Counter()
+        self.broken: collections.Counter[str] = collections.Counter()
+        self.checked: list[str] = []
+
+    def check(self, is_so: bool, what: str, evidence: object = "") -> bool:
+        text = what + (f": {evidence}" if evidence and not is_so else "")
+        self.verdicts.append((is_so, text))
+        print(f"{'ok' if is_so else 'not ok'} - {self.scenario.name}: {text}", flush=True)
+        return is_so
+
+    def happens(self, is_so: Callable[[], bool], seconds: float) -> bool:
+        try:
+            until("", is_so, seconds * self.gates)
+        except Failure:
+            return False
+        return True
+
+    # ---- observing ----
+
+    def record(self, send: Send) -> None:
+        self.sends.append(send)
+        if not send.error:
+            lane = (send.client, send.lane)
+            self.last_begun[lane] = max(self.last_begun.get(lane, 0), send.t0)
+            self.successes.setdefault(lane, []).append(send.t1)
+
+    def watch_health(self) -> None:
+        while True:
+            t0, done = time.time(), self.cluster.tidectl("cluster", "health")
+            try:
+                said = json.loads(done.stdout)
+            except ValueError:
+                said = {"status": "no answer", "findings": [{"id": "error", "subject": "", "problem": done.stderr, "advice": ""}]}
+            self.samples.append(Health(t0, time.time(), said["status"], said["findings"]))
+            time.sleep(0.8)
+
+    def was_disturbed(self, t0: float, t1: float) -> bool:
+        return any(window.start <= t1 and (window.settled == 0 or t0 <= window.settled) for window in self.windows)
+
+    # ---- judging a fault ----
+
+    def await_sends(self, clients: tuple[str, ...], start: float, since: float, bound_s: float) -> dict[str, float]:
+        """Waits until each lane of `clients` has sent after `since`, or has exceeded its bound. Returns the longest gaps since `start`."""
+        def is_decided(lane: tuple[str, str]) -> bool:
+            limit_s = (bound_s if lane[0] == GENERATOR else OFFICIAL_S) * self.gates
+            return self.last_begun[lane] >= since or time.time() - max(self.successes[lane][-1], start) > limit_s + 0.5
+
+        while not all(is_decided(lane) for lane in self.successes if lane[0] in clients):
+            time.sleep(0.1)
+        end, gaps = time.time(), collections.defaultdict(float)
+        for (client, _), times in self.successes.items():
+            gaps[client] = max(gaps[client], longest_gap(list(times), start, end))
+        return dict(gaps)
+
+    def judge_gaps(self, gaps: dict[str, float], bound_s: float, when: str) -> None:
+        bounds = {client: (bound_s if client == GENERATOR else OFFICIAL_S) * self.gates for client in gaps}
+        self.check(all(gaps[client] <= bounds[client] for client in gaps), f"{when}: sends resume ("
+                   + ", ".join(f"{client} {gaps[client]:.1f} s of {bounds[client]:g}" for client in sorted(gaps)) + ")")
+
+    def expect_health(self, says: Says, when: str) -> None:
+        since = time.time() - 2
+        is_met = self.happens(lambda: self.samples[-1].t1 > since and says.is_met(self.samples[-1]), HEALTH_S)
+        self.check(is_met, f"{when}: health says {says}", f"it says {self.samples[-1]}")
+
+    def is_healthy(self, since: float) -> bool:
+        sample = self.samples[-1] if self.samples else None
+        return sample is not None and sample.t0 > since and sample.status != "no answer" and all(
+            finding["severity"] == "info" or re.fullmatch(self.tolerated, finding["id"]) for finding in sample.findings)
+
+    def await_health(self, when: str) -> None:
+        since = time.time()
+        if not self.happens(lambda: self.is_healthy(since) and all(node.is_ready() for node in self.cluster.nodes), SETTLE_S):
+            unready = [node.name for node in self.cluster.nodes if not node.is_ready()]
+            raise Failure(f"{when}: the cluster did not recover; health says {self.samples[-1]}; not ready: {unready}")
+
+    @contextlib.contextmanager
+    def fault(self, *faults: Fault, serves: bool | tuple[str, ...] = True, seconds: float = HOLD_S, bound_s: float = ANY_NODE_S,
+              health: Says | None = None, changes: tuple[int, int] | None = None,
+              repair: Callable[[], object] | None = None) -> Iterator[Window]:
+        """Injects the faults together, runs the body, holds them for `seconds` at least, and heals them.
+
+        serves: a working set of nodes remains, so sends must resume during the fault; or the clients for which that holds.
+            Sends must always resume after the heal.
+        changes: how many elections and shard moves the fault may cause. repair: an operator's work after the heal.
+        """
+        before = self.cluster.terms() if changes else (0, 0)
+        window = Window(time.time())
+        self.windows.append(window)
+        with contextlib.ExitStack() as self.injected:
+            for fault in faults:
+                self.add(fault)
+            held_until = time.time() + seconds
+            yield window
+            time.sleep(max(0, held_until - time.time()))
+            if health:
+                self.expect_health(health, window.title)
+            served = self.clients if serves is True else serves or ()
+            window.gaps = self.await_sends(served, window.start, time.time() - 1, bound_s)
+            if served:
+                self.judge_gaps({client: window.gaps[client] for client in served}, bound_s, window.title)
+            if changes:
+                self.judge_changes(before, changes, window.title)
+            window.end = time.time()
+        healed = time.time()
+        self.await_sends(self.clients, healed, healed + 1, ANY_NODE_S)
+        try:
+            if repair:
+                repair()
+            self.await_health(f"after {window.title}")
+        finally:
+            window.gaps_after = self.await_sends(self.clients, healed, time.time() - 1, ANY_NODE_S)
+            self.judge_gaps(window.gaps_after, ANY_NODE_S, f"after {window.title}")
+            window.settled = time.time()
+
+    def add(self, fault: Fault) -> None:
+        """Adds a fault to those that are in effect. All are healed together."""
+        window, title = self.windows[-1], self.injected.enter_context(fault)
+        window.title += f" and {title}" if window.title else title
+
+    def suffer(self, *faults: Fault, **expectations: object) -> Window:
+        with self.fault(*faults, **expectations) as window:
+            return window
+
+    def judge_changes(self, before: tuple[int, int], allowed: tuple[int, int], when: str) -> None:
+        elections, moves = (now - then for now, then in zip(self.cluster.terms(), before, strict=True))
+        what = f"{when}: {elections} elections of {allowed[0]} allowed, {moves} shard moves of {allowed[1]} allowed"
+        if self.gates == 1:
+            self.check(elections <= allowed[0] and moves <= allowed[1], what)
+        else:  # a shared machine can stall any process for long enough to cause a failover
+            print(f"# {self.scenario.name}: {what}; only judged with TIDE_GATES=1", flush=True)
+
+    # ---- the whole trial ----
+
+    def begin(self) -> None:
+        self.cluster.create()
+        background(self.watch_health)
+        self.await_health("at the start")
+        computes = self.scenario.shape.compute + self.scenario.spare_computes
+        self.loads[GENERATOR] = Generator(self.cluster, computes, self.options.pace, self.record)
+        servers = Servers(self.cluster, self.was_disturbed)
+        starts = [lambda name=name: Official(name, servers, self.scenario.has_push, self.record) for name in self.languages]
+        self.loads |= zip(self.languages, play.together(*starts) if starts else [], strict=True)
+        if self.scenario.operator_period_s:
+            self.loads["metadata"] = Operators(self.cluster, self.seed, self.scenario.operator_period_s)
+        lanes = LANES[GENERATOR] + LANES["official"] * len(self.languages)
+        until("every lane has sent a message", lambda: len(self.successes) == lanes, 60 * self.gates)
+        time.sleep(2)
+
+    def judge_load(self, name: str) -> None:
+        paths = self.loads[name].finish()
+        self.counts["operations"] += sum(path.read_bytes().count(b"\n") for path in paths)
+        if name == "metadata":
+            done = check_metadata(paths[0])
+            self.broken["metadata"] += done.returncode != 0
+            self.check(done.returncode == 0, "metadata operations are linearizable", done.stdout.strip())
+        else:
+            for path in paths if self.windows and not self.scenario.is_calm else []:
+                allow_hidden_attempts(path, self.windows[0].start)
+            results = [check_history(path, *["--proof", "100"] * (name == GENERATOR)) for path in paths]
+            said = "".join(done.stdout + done.stderr for done in results)
+            for clause, count in re.findall(r"^broken (C\d+) (\d+)", said, re.MULTILINE):
+                self.broken[clause] += int(count)
+            stored = sum(map(int, re.findall(r"^sends=\d+ ok=(\d+)", said, re.MULTILINE)))
+            self.counts["acknowledged"] += stored
+            complaints = [line for line in said.splitlines() if not line.startswith("sends=")]
+            self.check(all(done.returncode == 0 for done in results), f"{name}: nothing is lost, phantom, early or out of order",
+                       "; ".join(sorted(complaints, key=lambda line: not line.startswith("broken"))[:8]))
+        self.checked.append(name)
+
+    def finish(self) -> None:
+        ended = time.time()
+        shards = {lane: [*times, ended] for (_, lane), times in self.successes.items() if lane.startswith(SHARD_LANE)}
+        stalls = unreported_stalls([sample for sample in self.samples if sample.t1 < ended], shards, self.gates)
+        self.check(not stalls, "health is critical whenever a shard takes no writes",
+                   stalls and f"{stalls[0][0]} stalled at {stalls[0][1].t0 - self.began:.0f} s, and health said {stalls[0][1]}")
+        play.together(*(lambda name=name: self.guarded(lambda: self.judge_load(name)) for name in self.loads))
+        crashes = [f"{node} by {signal.Signals(-ending.code).name}" for node in self.cluster.nodes + self.cluster.retired
+                   for ending in node.exits if ending.code < 0 and -ending.code not in (signal.SIGKILL, signal.SIGTERM)]
+        self.check(not crashes, "no node crashed", dict(collections.Counter(crashes)))
+        if self.scenario.afterwards:
+            self.scenario.afterwards(self)
+
+    def guarded(self, step: Callable[[], None]) -> bool:
+        try:
+            step()
+            return True
+        except (Failure, play.Stuck) as failure:
+            return self.check(False, str(failure))
+        except Exception:
+            return self.check(False, "the test itself failed", traceback.format_exc())
+
+    def run(self) -> None:
+        if self.guarded(self.begin):
+            self.guarded(lambda: self.scenario.story(self))
+            self.guarded(self.finish)
+        if self.options.keep:
+            self.cluster.keep_data()
+        (self.folder / "health.jsonl").write_text("".join(json.dumps(sample._asdict()) + "\n" for sample in self.samples))
+        (self.folder / "sends.jsonl").write_text("".join(json.dumps(send) + "\n" for send in self.sends))
+        result = {
+            "name": self.scenario.name, "about": self.scenario.about, "family": self.scenario.family, "seed": self.seed,
+            "began": self.began, "ended": time.time(), "verdicts": self.verdicts, "counts": self.counts, "broken": self.broken,
+            "checked": self.checked, "windows": [asdict(window) for window in self.windows], "health": list(self.samples),
+            "exits": [(node.name, ending.at, ending.code) for node in self.cluster.nodes + self.cluster.retired for ending in node.exits],
+        } | report.summarize(list(self.sends))
+        (self.folder / "result.json").write_text(json.dumps(result))
