@@ -241,9 +241,9 @@ def device_loses_writes(node: Node) -> Iterator[str]:
 
 
 @contextmanager
-def disk_full(*nodes: Node) -> Iterator[str]:
+def disk_full(*nodes: Node, spare_bytes: int = 0) -> Iterator[str]:
     for node in nodes:
-        node.disk.fill()
+        node.disk.fill(spare_bytes)
     yield f"the disk of {names(nodes)} is full"
     for node in nodes:
         (node.disk.path / "filler").unlink()

@@ -78,7 +78,7 @@ class Disk:
         finally:
             run("fsfreeze", "--unfreeze", self.path)
 
-    def fill(self) -> None:
+    def fill(self, spare_bytes: int) -> None:
         with (self.path / "filler").open("ab") as filler:
             size, step = 0, 1 << 30
             while step >= 4096:
@@ -87,6 +87,7 @@ class Disk:
                     size += step
                 except OSError:
                     step //= 2
+            filler.truncate(size - spare_bytes)
 
     def snapshot(self) -> None:
         with self.frozen():

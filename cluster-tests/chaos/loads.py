@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import random
 import subprocess
 import threading
@@ -19,6 +20,7 @@ from verdicts import GENERATOR, Send
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILT = ROOT / "build/clients/chaos"
+NICENESS = 5  # of the clients, so that on a small machine they do not starve the nodes
 Recorder = Callable[[Send], None]
 
 
@@ -95,6 +97,11 @@ class Official(play.Play):
         self.start_consumers()
         self.is_flowing = True
         self.flows = [self.background(self.stream, *arguments) for arguments in self.streams()]
+
+    def spawn(self) -> Agent:
+        agent = super().spawn()
+        os.setpriority(os.PRIO_PROCESS, agent.process.pid, os.nice(0) + NICENESS)
+        return agent
 
     def stream(self, kind: str, message_group: str) -> None:
         for number in itertools.takewhile(lambda _: self.is_flowing, itertools.count()):

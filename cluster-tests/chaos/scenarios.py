@@ -153,9 +153,13 @@ def isolated_compute(t: Trial) -> None:
 
 @scenario(5, is_short=True)
 def leader_without_compute(t: Trial) -> None:
-    """The leader is cut from both compute nodes. It must hand over to a voter that reaches them."""
+    """The leader is cut from both compute nodes, and later one of them dies. The leader must hand over."""
     c = t.cluster
-    t.suffer(f.cut([c.leader()], c.of("compute")), changes=FEW_CHANGES)
+    leader, owner = c.leader(), c.owner()
+    with t.fault(f.cut([leader], c.of("compute")), changes=FEW_CHANGES):
+        time.sleep(8)
+        t.add(f.kill(owner))  # served shards may survive the cut for a while, but a failover needs a leader
+        time.sleep(4)
 
 
 @scenario(5)
@@ -229,14 +233,13 @@ def disk_full(t: Trial) -> None:
 def leader_disk_full(t: Trial) -> None:
     """The leader's disk is full, and then the owner dies. The leader must hand over so that the shards can move."""
     c = t.cluster
-    owner = c.owner()
-    with t.fault(f.disk_full(leader := c.leader()), seconds=0, health=Says({"meta.disk_full": [leader]})):
-        # Commands use up the space that the Raft log has already allocated.
-        for number in range(400):
-            if c.tidectl("group", "create", f"ballast-{number}", "--timeout", "2s").returncode != 0 or c.leader() is not leader:
-                break
+    leader, owner = c.leader(), c.owner()
+    # The little space that is left keeps the leader running. Its writes would fail otherwise, and it would stop by itself.
+    with t.fault(f.disk_full(leader, spare_bytes=4 << 20), seconds=0, health=Says({"meta.disk_full": [leader]})):
+        time.sleep(2)
         t.add(f.kill(owner))
-        time.sleep(8)
+        time.sleep(6)
+    t.suffer(f.disk_full(c.leader()), f.kill(c.owner()))
 
 
 @scenario(10)
