@@ -18,18 +18,15 @@ static const char *const wiped_names[] = { "raft.db", "raft.db-wal", "raft.db-jo
     "state.db", "state.db-wal", "state.db-journal", "install.db", "install.db-wal",
     "install.db-journal", "snapshot.db", "snapshot.db-wal", "snapshot.db-journal" };
 
-/* What a status of the disk means for who reads it. */
 static void fail_on_disk(struct metadata_node *node, enum status status, const char *what)
 {
-    const char *directory = node->config->data;
+    metadata_node_fail(
+        node, status, "%s: %s failed: %s", node->config->data, what, refusal_of_file(status));
+}
 
-    if (status == STATUS_DENIED)
-        metadata_node_fail(node, status,
-            "%s: cannot be written (read-only, or somebody else's), while %s", directory, what);
-    else if (status == STATUS_FULL)
-        metadata_node_fail(node, status, "%s: the disk is full, while %s", directory, what);
-    else
-        metadata_node_fail(node, status, "%s: %s, while %s", directory, status_text(status), what);
+static bool may_begin(const struct metadata_node *node)
+{
+    return node->config->bootstrap || node->config->join[0] != 0;
 }
 
 /* Something that the opening waited for has come. */
@@ -95,7 +92,9 @@ static bool is_ours(
         return true;
     text_hex(told.bytes, sizeof(told.bytes), false, ours);
     text_hex(found.bytes, sizeof(found.bytes), false, theirs);
-    metadata_node_fail(node, STATUS_CONFLICT, "%s: this directory belongs to %s %s, not to %s",
+    metadata_node_fail(node, STATUS_CONFLICT,
+        "%s: this directory belongs to %s %s, not to %s: node.id and the certificate node.pem "
+        "disagree. Check --data and --tls, and put this node's own files back." REFUSAL_VOTER,
         node->config->data, what, theirs, ours);
     return false;
 }
@@ -108,8 +107,9 @@ static bool identity_is_ours(struct metadata_node *node)
         return is_ours(node, "cluster", id->cluster, node->options.cluster) &&
                is_ours(node, "node", id->node, node->options.node);
     metadata_node_fail(node, STATUS_CONFLICT,
-        "%s: this directory belongs to a %s node, not to a metadata node", node->config->data,
-        id->role == META_ROLE_STORAGE ? "storage" : "compute");
+        "%s: this directory belongs to a %s node, not to a metadata node, says node.id. Check "
+        "--data, and put this node's own files back." REFUSAL_VOTER,
+        node->config->data, id->role == META_ROLE_STORAGE ? "storage" : "compute");
     return false;
 }
 
@@ -120,14 +120,14 @@ static void identity_fail(struct metadata_node *node, enum status status)
     if (status == STATUS_NOT_FOUND)
         metadata_node_fail(node, status,
             "%s: no metadata node is here; make the first one of a cluster with --bootstrap, or "
-            "another with --join",
+            "another with --join. If a voter ran here before, node.id and its data are missing: "
+            "do not use --bootstrap, and check that the disk is mounted." REFUSAL_VOTER,
             directory);
     else if (status == STATUS_VERSION)
         metadata_node_fail(node, status,
             "%s: node.id is of a later version of TideMQ: start that version here", directory);
     else if (status == STATUS_CORRUPT)
-        metadata_node_fail(
-            node, status, "%s: node.id is damaged: restore it from a backup", directory);
+        metadata_node_fail(node, status, "%s: node.id is damaged." REFUSAL_VOTER, directory);
     else
         fail_on_disk(node, status, "reading node.id");
 }
@@ -146,8 +146,9 @@ static bool list_is_empty(struct metadata_node *node)
             strcmp(name, "node.conf") != 0) {
             is_empty = false;
             metadata_node_fail(node, STATUS_CONFLICT,
-                "%s: has %s but no node.id: %s needs an empty directory", node->config->data, name,
-                node->config->join[0] != 0 ? "--join" : "--bootstrap");
+                "%s: has %s but no node.id. A new node needs an empty directory. If a voter ran "
+                "here before, its node.id was deleted." REFUSAL_VOTER,
+                node->config->data, name);
         }
     }
     for (uint32_t i = 0; i < node->list.count; i++)
@@ -167,8 +168,8 @@ void metadata_node_open_on_raft(void *context, enum status status, const char *r
         return;
     if (status == STATUS_OK)
         metadata_node_open_step(node, STATUS_OK);
-    else if (status == STATUS_DENIED || status == STATUS_FULL)
-        fail_on_disk(node, status, "opening raft.db");
+    else if (status == STATUS_FULL)
+        fail_on_disk(node, status, "writing raft.db");
     else
         metadata_node_fail(node, status, "%s: %s", node->config->data, reason);
 }
@@ -192,10 +193,11 @@ static void open_start_raft(struct metadata_node *node)
     node->is_alone = has_id && members->count == 1;
     enum status status = raft_node_start(raft, node->id.identity.incarnation, &holder_pid);
     if (status == STATUS_IN_USE && holder_pid != 0)
-        metadata_node_fail(
-            node, status, "--raft: %s is in use by process %u", node->config->raft, holder_pid);
+        metadata_node_fail(node, status, "--raft: %s is in use by process %u. " REFUSAL_PORT_IN_USE,
+            node->config->raft, holder_pid);
     else if (status != STATUS_OK)
-        metadata_node_fail(node, status, "--raft: %s: %s", node->config->raft, status_text(status));
+        metadata_node_fail(
+            node, status, "--raft: %s: %s", node->config->raft, refusal_of_port(status));
     if (node->sm.now != NODE_STARTING_RAFT)
         return;
     voters_start(node);
@@ -203,6 +205,21 @@ static void open_start_raft(struct metadata_node *node)
         service_register(node, raft_node_server(raft));
     if (!has_id || (us != NULL && us->is_standby))
         metadata_node_register_begin(node);
+}
+
+static bool on_cluster_row(void *context, const struct meta_row *row)
+{
+    *(struct uuid *)context = row->cluster.uuid;
+    return true;
+}
+
+/* CONFLICT: state.db is whole, but it is the state of another cluster. */
+static MUST_USE enum status state_check_cluster(struct metadata_node *node)
+{
+    struct uuid cluster = node->id.identity.cluster;
+
+    TRY(store_all(node->store, META_TABLE_CLUSTER, on_cluster_row, &cluster));
+    return uuid_equal(cluster, node->id.identity.cluster) ? STATUS_OK : STATUS_CONFLICT;
 }
 
 static void open_state_and_raft(struct metadata_node *node)
@@ -217,16 +234,22 @@ static void open_state_and_raft(struct metadata_node *node)
     if (status == STATUS_OK && store_format(node->store) > FORMAT_READ(node->env))
         status = STATUS_VERSION;
     if (status == STATUS_OK)
+        status = state_check_cluster(node);
+    if (status == STATUS_OK)
         status = service_revoke_all(node);
     if (status == STATUS_CORRUPT)
         metadata_node_fail(node, status,
-            "%s: state.db is damaged: its rows are not what its hash says." RAFT_LOG_ADVICE,
+            "%s: state.db is damaged, or does not fit state.db-wal." REFUSAL_VOTER,
+            node->config->data);
+    else if (status == STATUS_CONFLICT)
+        metadata_node_fail(node, status,
+            "%s: state.db belongs to another cluster. Put this node's own file back." REFUSAL_VOTER,
             node->config->data);
     else if (status == STATUS_VERSION)
         metadata_node_fail(node, status,
             "%s: state.db is of a later version: start that version here", node->config->data);
     else if (status != STATUS_OK)
-        fail_on_disk(node, status, "opening state.db");
+        fail_on_disk(node, status, "opening state.db or state.db-wal");
     if (status != STATUS_OK)
         return;
     metadata_node_assemble(node);
@@ -264,11 +287,12 @@ static void listen_begin(struct metadata_node *node)
     memcpy(options.cluster_uuid, node->id.identity.cluster.bytes, sizeof(options.cluster_uuid));
     status = rpc_server_open(&options, &node->server, &holder_pid);
     if (status == STATUS_IN_USE && holder_pid != 0)
-        metadata_node_fail(
-            node, status, "--listen: %s is in use by process %u", node->config->listen, holder_pid);
+        metadata_node_fail(node, status,
+            "--listen: %s is in use by process %u. " REFUSAL_PORT_IN_USE, node->config->listen,
+            holder_pid);
     else if (status != STATUS_OK)
         metadata_node_fail(
-            node, status, "--listen: %s: %s", node->config->listen, status_text(status));
+            node, status, "--listen: %s: %s", node->config->listen, refusal_of_port(status));
     if (status != STATUS_OK) {
         node->server = NULL;
         return;
@@ -306,9 +330,7 @@ static void open_lock(struct metadata_node *node)
 
 static void open_on_identity(struct metadata_node *node, enum status status)
 {
-    bool may_begin = node->config->bootstrap || node->config->join[0] != 0;
-
-    if (status == STATUS_NOT_FOUND && may_begin) {
+    if (status == STATUS_NOT_FOUND) {
         env_dir_list(node->env, enter(node, NODE_LISTING), node->config->data, &node->list, on_req);
         return;
     }
@@ -319,7 +341,8 @@ static void open_on_identity(struct metadata_node *node, enum status status)
     if (!identity_is_ours(node))
         return;
     node->is_fresh = node->id.identity.incarnation == 0;
-    if (node->is_fresh && !may_begin && node->places.count < 2) /* it may have been a newcomer */
+    if (node->is_fresh && !may_begin(node) &&
+        node->places.count < 2) /* it may have been a newcomer */
         identity_fail(node, STATUS_NOT_FOUND);
     else
         open_wipe(node);
@@ -330,8 +353,8 @@ static void open_on_measured(struct metadata_node *node)
 {
     if (node->disk.free_bytes < NODE_DISK_STOP_BYTES) {
         metadata_node_fail(node, STATUS_FULL,
-            "%s: the disk is full: %llu bytes are free, %u are needed", node->config->data,
-            (unsigned long long)node->disk.free_bytes, NODE_DISK_STOP_BYTES);
+            "%s: the disk is full: %llu bytes are free, %u are needed. Free some space",
+            node->config->data, (unsigned long long)node->disk.free_bytes, NODE_DISK_STOP_BYTES);
         return;
     }
     (void)enter(node, NODE_READING_ID);
@@ -377,7 +400,7 @@ static void open_fail(struct metadata_node *node, enum status status)
 {
     static const char *const doing[NODE_STATE_COUNT] = {
         [NODE_MAKING_DIR] = "making the directory",
-        [NODE_LOCKING] = "locking it",
+        [NODE_LOCKING] = "opening the file LOCK",
         [NODE_MEASURING] = "measuring its disk",
         [NODE_LISTING] = "listing it",
         [NODE_WRITING_NEW_ID] = "writing node.id",
@@ -389,8 +412,9 @@ static void open_fail(struct metadata_node *node, enum status status)
     };
 
     if (node->sm.now == NODE_LOCKING && status == STATUS_IN_USE)
-        metadata_node_fail(
-            node, status, "%s: another process is using this directory", node->config->data);
+        metadata_node_fail(node, status,
+            "%s: another process is using this directory. Stop it, or check --data",
+            node->config->data);
     else
         fail_on_disk(node, status, doing[node->sm.now]);
 }
@@ -420,6 +444,10 @@ void metadata_node_open_step(struct metadata_node *node, enum status status)
     } else if (done == NODE_LISTING) {
         if (!list_is_empty(node))
             return;
+        if (!may_begin(node)) {
+            identity_fail(node, STATUS_NOT_FOUND);
+            return;
+        }
         identity_draw(node);
         node->is_fresh = true;
         identity_write(node, NODE_WRITING_NEW_ID);

@@ -43,10 +43,8 @@ enum status node_identity_decode(struct bytes in, struct node_identity *out)
     TRY(reader_u32_le(&reader, &version));
     if (memcmp(mark.base, magic, sizeof(magic)) != 0)
         return STATUS_CORRUPT;
-    if (version != NODE_IDENTITY_VERSION)
-        return STATUS_VERSION;
     if (in.size_bytes != NODE_IDENTITY_BYTES)
-        return STATUS_CORRUPT;
+        return version > NODE_IDENTITY_VERSION ? STATUS_VERSION : STATUS_CORRUPT;
     TRY(reader_u8(&reader, &identity.role));
     TRY(reader_copy(&reader, identity.cluster.bytes, sizeof(struct uuid)));
     TRY(reader_copy(&reader, identity.node.bytes, sizeof(struct uuid)));
@@ -54,7 +52,9 @@ enum status node_identity_decode(struct bytes in, struct node_identity *out)
     TRY(reader_u64_le(&reader, &identity.incarnation));
     TRY(reader_u32_le(&reader, &crc));
     if (crc32c(0, in.base, CRC_AT) != crc)
-        return STATUS_CORRUPT;
+        return STATUS_CORRUPT; /* also a flipped bit in the version */
+    if (version != NODE_IDENTITY_VERSION)
+        return STATUS_VERSION;
     *out = identity;
     return STATUS_OK;
 }

@@ -9,7 +9,9 @@
  *   29 node         16 bytes
  *   45 disk         16 bytes
  *   61 incarnation  u64
- *   69 crc          u32, CRC-32C of the 69 bytes before */
+ *   69 crc          u32, CRC-32C of the 69 bytes before
+ *
+ * A later version of the same size must keep the crc there, or it is taken for damage. */
 #pragma once
 
 #include "base/env.h"

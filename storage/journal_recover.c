@@ -20,9 +20,14 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "net/refusal.h"
 
 #define RECOVER_READ_BYTES     MIB(4)
 #define RECOVER_UNREADABLE_MAX 256u /* pages; a disk with more is not to be served from */
+#define RECOVER_MOVE_AWAY                                                                          \
+    "Put the right file back, or move this one out of the directory. The node then fetches the "   \
+    "missing blocks from other replicas; if there are none, `tidectl cluster health` names the "   \
+    "shards that have lost data"
 
 static void recover_step(struct journal_recover *op);
 static void recover_next_find(struct journal_recover *op);
@@ -92,10 +97,26 @@ static void recover_refuse(struct journal_recover *op, enum status status, const
     recover_finish(op, status);
 }
 
+/* `what` continues a sentence that begins with the path of op->volume. */
+static void recover_refuse_volume(struct journal_recover *op, enum status status, const char *what)
+{
+    char path[ENV_PATH_BYTES_MAX];
+
+    volumes_path(op->volumes, op->volume->number, "vol", path);
+    recover_refuse(op, status, "%s %s", path, what);
+}
+
 static void recover_refuse_io(struct journal_recover *op)
 {
-    recover_refuse(op, op->req.status, "the journal in %s cannot be %s: %s", op->volumes->dir,
-        op->step >= RECOVER_REWRITE ? "written" : "read", status_text(op->req.status));
+    bool is_write = op->step >= RECOVER_REWRITE || op->step == RECOVER_UNLINK;
+    char what[256];
+
+    (void)text_format(what, sizeof(what), "cannot be %s: %s", is_write ? "written" : "read",
+        refusal_of_file(op->req.status));
+    if (op->volume == NULL || op->step == RECOVER_SPARE)
+        recover_refuse(op, op->req.status, "%s %s", op->volumes->dir, what);
+    else
+        recover_refuse_volume(op, op->req.status, what);
 }
 
 /* ---- names ----------------------------------------------------------------------------------- */
@@ -171,9 +192,9 @@ static bool recover_take_size(struct journal_recover *op, uint64_t file_bytes)
     if (op->volume->bytes >= JOURNAL_VOLUME_BYTES_MIN &&
         op->volume->bytes <= JOURNAL_VOLUME_BYTES_MAX)
         return true;
-    recover_refuse(op, STATUS_CORRUPT,
-        "volume %08x of %s has a size of %llu bytes, which no volume has", op->volume->number,
-        op->volumes->dir, (unsigned long long)file_bytes);
+    recover_refuse_volume(op, STATUS_CORRUPT,
+        file_bytes < JOURNAL_VOLUME_BYTES_MIN ? "is truncated. " RECOVER_MOVE_AWAY
+                                              : "is too large to be a volume. " RECOVER_MOVE_AWAY);
     return false;
 }
 
@@ -181,24 +202,31 @@ static bool recover_take_size(struct journal_recover *op, uint64_t file_bytes)
 static bool recover_take_head(struct journal_recover *op, struct bytes page)
 {
     struct volume *volume = op->volume;
-    const struct volume_options *mine = &op->volumes->options;
+    struct volume_options *mine = &op->volumes->options;
     struct journal_head head;
     enum status status = journal_format_head_decode(page, &head);
 
     volume_set_state(volume, VOLUME_FREE);
     if (status == STATUS_VERSION) {
-        recover_refuse(op, status, "volume %08x of %s was written by a newer version",
-            volume->number, op->volumes->dir);
+        recover_refuse_volume(
+            op, status, "was written by a later version of TideMQ: start that version here");
         return false;
     }
     if (status != STATUS_OK || head.number != volume->number || head.bytes != volume->bytes)
         return true; /* perhaps another volume names it */
-    if (!uuid_equal(head.cluster, mine->cluster) || !uuid_equal(head.node, mine->node) ||
-        !uuid_equal(head.disk, mine->disk)) {
-        recover_refuse(op, STATUS_DENIED,
-            "volume %08x of %s belongs to another cluster, node or "
-            "disk: it was copied here",
-            volume->number, op->volumes->dir);
+    if (!uuid_equal(head.cluster, mine->cluster) || !uuid_equal(head.node, mine->node)) {
+        recover_refuse_volume(op, STATUS_DENIED,
+            "belongs to another node than the certificate node.pem. If the whole directory is that "
+            "node's, correct --data or --tls. " RECOVER_MOVE_AWAY);
+        return false;
+    }
+    if (uuid_is_zero(mine->disk))
+        mine->disk = head.disk;
+    if (!uuid_equal(head.disk, mine->disk)) {
+        recover_refuse_volume(op, STATUS_DENIED,
+            "was written by this node in another directory. If the whole journal was put back, "
+            "delete node.id: the node rebuilds it. Otherwise this file is "
+            "wrong. " RECOVER_MOVE_AWAY);
         return false;
     }
     volume->has_head = volume->is_head_read = true;
@@ -447,10 +475,12 @@ static void recover_fresh(struct journal_recover *op)
     struct volume *volume;
 
     if (op->head_count < op->volumes->count) {
-        recover_refuse(op, STATUS_CORRUPT,
-            "a volume of the journal in %s has no readable head and no other names it: this disk "
-            "lost its data; replace the node",
-            op->volumes->dir);
+        op->volume = op->volumes->set.list;
+        while (op->volume->has_head)
+            op->volume = op->volume->next;
+        recover_refuse_volume(op, STATUS_CORRUPT,
+            "is damaged: it is truncated or its first page is unreadable, and no other volume "
+            "describes it. " RECOVER_MOVE_AWAY ". If the disk is failing, replace the node");
         return;
     }
     DL_FOREACH(op->volumes->set.list, volume)
@@ -577,9 +607,8 @@ static void recover_applied(struct journal_recover *op)
     volume->is_applied = true;
     journal_scan_apply(scan, volume, recover_bytes(op), later_seq(op));
     if (scan->is_later) {
-        recover_refuse(op, STATUS_VERSION,
-            "the journal in %s goes on in a later version: start that version here",
-            op->volumes->dir);
+        recover_refuse_volume(op, STATUS_VERSION,
+            "has entries of a later version of TideMQ: start that version here");
         return;
     }
     op->is_torn = scan->is_torn;

@@ -1,11 +1,15 @@
 /* Reads the journal's directory back into the table. It changes no byte, and only
  * takes away files that never came to be (NNNNNNNN.new). At its end everything that was read is
  * durable (also a commit that a kill or a failed write left in a cache), volumes are open
- * and have their states, and `tail` says where the journal goes on. */
+ * and have their states, and `tail` says where the journal goes on.
+ *
+ * If the disk id in the options of `volumes` is zero, it is taken from this node's first volume. */
 #pragma once
 
 #include "storage/journal_ahead.h"
 #include "storage/journal_scan.h"
+
+#define JOURNAL_ERROR_BYTES (ENV_PATH_BYTES_MAX + 512)
 
 enum journal_recover_step {
     RECOVER_LIST,
@@ -31,7 +35,7 @@ struct journal_recover {
     struct segment_table *table;              /* in: empty */
     void (*done)(struct journal_recover *op); /* in: last touch */
     enum status status;       /* out: OK, CORRUPT, DENIED (another disk's), VERSION, IO ... */
-    char error[256];          /* out: for a person, beside a status != OK */
+    char error[JOURNAL_ERROR_BYTES]; /* out: for a person, beside a status != OK */
     struct journal_tail tail; /* out */
     bool is_tail_lost; /* out: the volume that the log went on in is not there, or unreadable */
     bool is_torn;             /* out: a tail was there that is not valid and not proven */

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "net/refusal.h"
 
 #define SEGMENT_STORE_NEARLY_FULL_VOLUMES 2
 
@@ -144,8 +145,9 @@ static void segment_store_on_first_space(struct env_req *req)
         return;
     }
     (void)text_format(store->error, sizeof(store->error),
-        "no space in %s: the first volume takes %llu KiB, %llu KiB are free", store->volumes.dir,
-        (unsigned long long)(wanted >> 10), (unsigned long long)(store->space.free_bytes >> 10));
+        "no space in %s: the first volume takes %llu KiB, %llu KiB are free. Free some space",
+        store->volumes.dir, (unsigned long long)(wanted >> 10),
+        (unsigned long long)(store->space.free_bytes >> 10));
     segment_store_report(store, STATUS_FULL);
 }
 
@@ -175,7 +177,7 @@ static void segment_store_on_dir_synced(struct env_req *req)
 
     if (req->status != STATUS_OK) {
         (void)text_format(store->error, sizeof(store->error), "cannot make %s: %s",
-            store->volumes.dir, status_text(req->status));
+            store->volumes.dir, refusal_of_file(req->status));
         store->state = SEGMENT_STORE_RECOVERED;
         segment_store_report(store, req->status);
         return;
@@ -301,7 +303,7 @@ static void segment_store_on_started(struct journal_item *item)
     if (item->status != STATUS_OK)
         (void)text_format(store->error, sizeof(store->error),
             "the journal in %s cannot be written: %s", store->volumes.dir,
-            status_text(item->status));
+            refusal_of_file(item->status));
     store->volumes.is_boot_durable = item->status == STATUS_OK;
     segment_store_report(store, item->status);
 }
@@ -337,7 +339,8 @@ static void segment_store_on_first(struct volumes *volumes, void *context)
 
     if (volumes->status != STATUS_OK) {
         (void)text_format(store->error, sizeof(store->error),
-            "cannot make the first volume in %s: %s", volumes->dir, status_text(volumes->status));
+            "cannot make the first volume in %s: %s", volumes->dir,
+            refusal_of_file(volumes->status));
         segment_store_report(store, volumes->status);
         return;
     }
@@ -353,9 +356,9 @@ void segment_store_start(struct segment_store *store, segment_store_cb done, voi
         u64_min(store->volumes.options.volume_bytes, store->volumes.options.first_volume_bytes);
     if (segment_table_row_bytes(&store->table) > smallest / 2) {
         (void)text_format(store->error, sizeof(store->error),
-            "%u segments are too many for volumes of %llu bytes: each begins with all of them; "
-            "volume-bytes and first-volume-bytes must be what they were",
-            store->table.segment_count, (unsigned long long)smallest);
+            "%s: %u segments are too many for volumes of %llu bytes, because each volume lists "
+            "them all. Set --volume-bytes and --first-volume-bytes back to their earlier values",
+            store->volumes.dir, store->table.segment_count, (unsigned long long)smallest);
         segment_store_report(store, STATUS_TOO_LARGE);
         return;
     }

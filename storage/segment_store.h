@@ -86,6 +86,9 @@ void segment_store_unverified_expect(
 /* The node cannot prove what it holds (restored disk, failed disk): all it has and all it does not
  * know is LIMBO. Between recover and start. */
 void segment_store_set_unverified(struct segment_store *store);
+/* As that, when synced commits are known to be gone. An open segment that has no other replica
+ * then reports a loss, so that its shard waits for an operator. */
+void segment_store_set_truncated(struct segment_store *store);
 /* Meta has named all of them: what is still unknown was never here. */
 void segment_store_unverified_settle(struct segment_store *store);
 /* It is unverified, and meta has not named them all: who appends or fences has to wait. */
@@ -268,7 +271,7 @@ struct segment_store {
     struct segment_table table;
     struct journal journal;
     struct journal_recover recover;
-    char error[256];                       /* why recover or start failed, for a person */
+    char error[JOURNAL_ERROR_BYTES];       /* why recover or start failed, for a person */
     bool is_nearly_crowded;                /* it holds nearly as many segments as it may */
     struct storage_metrics stats;          /* its own counters; all: segment_store_metrics() */
     uint64_t cut_at_boot, corrupt_at_boot; /* segments */

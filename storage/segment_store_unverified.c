@@ -43,6 +43,18 @@ void segment_store_set_unverified(struct segment_store *store)
     }
 }
 
+/* With other replicas, recovery finds the missing blocks there. With none, it would seal the
+ * segment at what is left, and consumers would never see the messages that were behind that. */
+void segment_store_set_truncated(struct segment_store *store)
+{
+    segment_store_set_unverified(store);
+    for (struct segment *segment = store->table.segments; segment != NULL;
+         segment = (struct segment *)segment->hh.next) {
+        if (segment->replica_count == 1 && segment->sealed_length == SEGMENT_OPEN)
+            segment->suspect_length = u64_max(segment->suspect_length, segment->durable + 1);
+    }
+}
+
 /* Where nothing was lost, what the journal does not know was never here. */
 static void forget_expected(struct segment_store *store)
 {

@@ -10,9 +10,14 @@
 #include "storage/pull_service.h"
 #include "storage/scrub.h"
 #include "net/probe_service.h"
+#include "net/refusal.h"
 #include "net/revoked.h"
 
 #define DISK_FAILED_NAME "disk.failed"
+#define FOREIGN_REMEDY                                                                             \
+    "Check --data and --tls, and put this node's own files back. If the journal beside it is "     \
+    "this "                                                                                        \
+    "node's, delete node.id: the node rebuilds it"
 
 struct storage_node {
     struct env *env;
@@ -32,8 +37,9 @@ struct storage_node {
     struct env_req req, flag_req;
     char path[ENV_PATH_BYTES_MAX];
     char address[ENV_HOST_BYTES_MAX + 16];
-    char reason[384];
+    char reason[JOURNAL_ERROR_BYTES];
     enum status status;
+    enum status identity_status; /* of reading node.id: OK, NOT_FOUND or CORRUPT */
     uint64_t started_ns;
     uint32_t closing_count;
     bool is_new, is_busy, is_stopping, is_closed, has_failed_before, is_flagging;
@@ -133,7 +139,21 @@ static void node_on_serving(void *context)
 
 static void node_on_refused(void *context, enum status status, const char *text)
 {
-    node_refuse((struct storage_node *)context, status, "%s", text);
+    struct storage_node *node = (struct storage_node *)context;
+    const struct storage_config *config = node->config;
+
+    if (strstr(text, "another disk") != NULL)
+        node_refuse(node, status,
+            "%s/node.id is not the one that the cluster knows, so the directory was emptied or its "
+            "disk is not mounted (%s). Put the old directory back. If it is gone, " REFUSAL_STORAGE,
+            config->data, text, config->name);
+    else if (status == STATUS_FENCED)
+        node_refuse(node, status,
+            "%s/node.id: %s. Stop any other process that runs on a copy of this directory, then "
+            "start this node again",
+            config->data, text);
+    else
+        node_refuse(node, status, "%s: %s", config->data, text);
 }
 
 static void on_gauges(struct rpc_request *request, void *context)
@@ -198,12 +218,13 @@ static void node_listen(struct storage_node *node)
     if (status == STATUS_OK)
         status = rpc_server_open(&options, &node->server, &holder_pid);
     if (status == STATUS_IN_USE && holder_pid != 0) {
-        node_refuse(
-            node, status, "--listen: %s is in use by process %u", node->config->listen, holder_pid);
+        node_refuse(node, status, "--listen: %s is in use by process %u. " REFUSAL_PORT_IN_USE,
+            node->config->listen, holder_pid);
         return;
     }
     if (status != STATUS_OK) {
-        node_refuse(node, status, "--listen: %s: %s", node->config->listen, status_text(status));
+        node_refuse(
+            node, status, "--listen: %s: %s", node->config->listen, refusal_of_port(status));
         return;
     }
     node->service =
@@ -239,7 +260,7 @@ static void node_on_started(struct segment_store *store, enum status status, voi
     if (!node_goes_on(node))
         return;
     if (status != STATUS_OK) {
-        node_refuse(node, status, "--data: %s", store->error);
+        node_refuse(node, status, "%s", store->error);
         return;
     }
     LOG_EVENT(node->env, LOG_INFO, "journal.open",
@@ -278,11 +299,16 @@ static void node_on_snapshot(void *context, uint64_t known, uint64_t known_journ
         node_start_store(node);
         return;
     }
-    LOG_EVENT(node->env, LOG_WARN, "disk.restored",
-        "incarnation=%llu known=%llu journal=%llu known_journal=%llu",
-        (unsigned long long)node->identity.identity.incarnation, (unsigned long long)known,
-        (unsigned long long)journal, (unsigned long long)known_journal);
-    segment_store_set_unverified(node->store);
+    /* A node.id that was rebuilt has lost its count of starts, which proves no restore. */
+    if (node->identity_status == STATUS_OK || known_journal > journal)
+        LOG_EVENT(node->env, LOG_WARN, "disk.restored",
+            "incarnation=%llu known=%llu journal=%llu known_journal=%llu",
+            (unsigned long long)node->identity.identity.incarnation, (unsigned long long)known,
+            (unsigned long long)journal, (unsigned long long)known_journal);
+    if (known_journal > journal)
+        segment_store_set_truncated(node->store);
+    else
+        segment_store_set_unverified(node->store);
     if (!is_old) {
         node_start_store(node);
         return;
@@ -291,9 +317,8 @@ static void node_on_snapshot(void *context, uint64_t known, uint64_t known_journ
     node_write_identity(node);
 }
 
-static void node_on_recovered(struct segment_store *store, enum status status, void *context)
+static void node_connect(struct storage_node *node)
 {
-    struct storage_node *node = (struct storage_node *)context;
     struct storage_meta_client_options options = {
         .env = node->env,
         .addresses = node->config->meta,
@@ -303,7 +328,7 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
         .disk = node->identity.identity.disk,
         .name = node->config->name,
         .zone = node->config->zone,
-        .store = store,
+        .store = node->store,
         .renew_ms = node->config->renew_ms,
         .repair_rate = node->config->repair_rate,
         .on_snapshot = node_on_snapshot,
@@ -317,13 +342,46 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
         .meta_context = node->options.meta_context,
     };
 
+    if (storage_meta_client_create(&options, &node->meta) != STATUS_OK)
+        node_refuse(
+            node, STATUS_INVALID, "--meta: %s is not host:port[,host:port]", node->config->meta);
+}
+
+/* node.id is missing or damaged. The certificate names the cluster and the node, and each volume
+ * names the disk. A directory without volumes is a new disk. */
+static void node_make_identity(struct storage_node *node)
+{
+    struct uuid *disk = &node->store->volumes.options.disk;
+    const struct storage_config *config = node->config;
+
+    if (!uuid_is_zero(*disk)) {
+        LOG_EVENT(node->env, LOG_WARN, "node.id_rebuilt", "file=%s/node.id was=%s", config->data,
+            node->identity_status == STATUS_CORRUPT ? "damaged" : "missing");
+    } else if (node->identity_status == STATUS_CORRUPT) {
+        node_refuse(node, STATUS_CORRUPT,
+            "%s/node.id is damaged, and there is no journal to rebuild it from. Check --data. If "
+            "the node's data is gone, " REFUSAL_STORAGE,
+            config->data, config->name);
+        return;
+    } else {
+        env_secret(node->env, disk->bytes, sizeof(disk->bytes));
+    }
+    node->identity.identity.disk = *disk;
+    node_write_identity(node);
+}
+
+static void node_on_recovered(struct segment_store *store, enum status status, void *context)
+{
+    struct storage_node *node = (struct storage_node *)context;
+
     if (!node_goes_on(node))
         return;
     if (status != STATUS_OK)
-        node_refuse(node, status, "--data: %s", store->error);
-    else if (storage_meta_client_create(&options, &node->meta) != STATUS_OK)
-        node_refuse(
-            node, STATUS_INVALID, "--meta: %s is not host:port[,host:port]", node->config->meta);
+        node_refuse(node, status, "%s", store->error);
+    else if (node->identity_status != STATUS_OK)
+        node_make_identity(node);
+    else
+        node_connect(node);
 }
 
 static void node_recover(struct storage_node *node)
@@ -333,7 +391,7 @@ static void node_recover(struct storage_node *node)
         .cluster = node->options.cluster,
         .node = node->options.node,
         .disk = node->identity.identity.disk,
-        .incarnation = node->identity.identity.incarnation,
+        .incarnation = u64_max(node->identity.identity.incarnation, 1),
         .volume_bytes = u64_align_up(node->config->volume_bytes, JOURNAL_PAGE_BYTES),
         .first_volume_bytes = u64_align_up(node->config->first_volume_bytes, JOURNAL_PAGE_BYTES),
         .queue_bytes_limit = node->config->queue_bytes,
@@ -364,13 +422,21 @@ static void node_on_flag_looked(struct env_req *req)
 {
     struct storage_node *node = node_of(req);
 
-    if (req->status == STATUS_OK) {
-        node->has_failed_before = true;
+    node->has_failed_before = req->status == STATUS_OK || req->status == STATUS_DENIED;
+    if (node->has_failed_before)
         LOG_EVENT(node->env, LOG_WARN, "disk.failed_before", "name=%s", node->config->name);
+    if (req->status == STATUS_OK)
         env_file_close(node->env, req, node->flag, node_on_flag_closed_at_boot);
-    } else if (node_goes_on(node)) {
+    else if (node_goes_on(node))
         node_recover(node);
-    }
+}
+
+static void node_look_at_flag(struct storage_node *node)
+{
+    (void)text_format(node->path, sizeof(node->path), "%s/" DISK_FAILED_NAME, node->config->data);
+    node->is_busy = true;
+    env_file_open(
+        node->env, &node->req, node->path, ENV_FILE_READ, &node->flag, node_on_flag_looked);
 }
 
 static void node_on_identity_written(struct node_identity_op *op, enum status status)
@@ -379,19 +445,15 @@ static void node_on_identity_written(struct node_identity_op *op, enum status st
 
     if (!node_goes_on(node))
         return;
-    if (status != STATUS_OK) {
-        node_refuse(node, status, "--data: cannot write %s/node.id: %s", node->config->data,
-            status_text(status));
-        return;
-    }
-    if (node->store != NULL) { /* for the second time: node_on_snapshot() */
+    if (status != STATUS_OK)
+        node_refuse(node, status, "%s/node.id cannot be written: %s", node->config->data,
+            refusal_of_file(status));
+    else if (node->meta != NULL) /* for the second time: node_on_snapshot() */
         node_start_store(node);
-        return;
-    }
-    (void)text_format(node->path, sizeof(node->path), "%s/" DISK_FAILED_NAME, node->config->data);
-    node->is_busy = true;
-    env_file_open(
-        node->env, &node->req, node->path, ENV_FILE_READ, &node->flag, node_on_flag_looked);
+    else if (node->store != NULL) /* node_make_identity() */
+        node_connect(node);
+    else
+        node_look_at_flag(node);
 }
 
 /* With the next incarnation. */
@@ -409,12 +471,16 @@ static bool node_check_identity(struct storage_node *node)
     const char *data = node->config->data;
 
     if (is->role != META_ROLE_STORAGE)
-        node_refuse(node, STATUS_DENIED, "--data: %s belongs to a node of another role", data);
+        node_refuse(node, STATUS_DENIED,
+            "%s/node.id belongs to a node of another role. " FOREIGN_REMEDY, data);
     else if (!uuid_equal(is->cluster, node->options.cluster))
-        node_refuse(node, STATUS_DENIED, "--data: %s belongs to a node of another cluster", data);
+        node_refuse(node, STATUS_DENIED,
+            "%s/node.id belongs to another cluster than the certificate node.pem. " FOREIGN_REMEDY,
+            data);
     else if (!uuid_equal(is->node, node->options.node))
         node_refuse(node, STATUS_DENIED,
-            "--data: %s belongs to another node than the certificate in --tls", data);
+            "%s/node.id belongs to another node than the certificate node.pem. " FOREIGN_REMEDY,
+            data);
     return !node->is_stopping;
 }
 
@@ -425,19 +491,19 @@ static void node_on_identity_read(struct node_identity_op *op, enum status statu
 
     if (!node_goes_on(node))
         return;
-    if (status == STATUS_NOT_FOUND) {
+    if (status == STATUS_NOT_FOUND || status == STATUS_CORRUPT) {
+        node->identity_status = status;
         node->identity.identity = (struct node_identity){
             .role = META_ROLE_STORAGE,
             .cluster = node->options.cluster,
             .node = node->options.node,
         };
-        env_secret(node->env, node->identity.identity.disk.bytes,
-            sizeof(node->identity.identity.disk.bytes));
-        node_write_identity(node);
+        node_look_at_flag(node);
     } else if (status == STATUS_VERSION) {
-        node_refuse(node, status, "--data: %s was written by a newer version of TideMQ", data);
+        node_refuse(node, status,
+            "%s/node.id was written by a later version of TideMQ: start that version here", data);
     } else if (status != STATUS_OK) {
-        node_refuse(node, status, "--data: %s/node.id: %s", data, status_text(status));
+        node_refuse(node, status, "%s/node.id cannot be read: %s", data, refusal_of_file(status));
     } else if (node_check_identity(node)) {
         node_write_identity(node);
     }
@@ -452,13 +518,14 @@ static void node_on_locked(struct env_req *req)
     if (!node_goes_on(node))
         return;
     if (req->status == STATUS_IN_USE) {
-        node_refuse(
-            node, req->status, "--data: %s is in use by another process", node->config->data);
+        node_refuse(node, req->status,
+            "%s is in use by another process. Stop that process, or check --data",
+            node->config->data);
         return;
     }
     if (req->status != STATUS_OK) {
-        node_refuse(node, req->status, "--data: cannot write in %s: %s", node->config->data,
-            status_text(req->status));
+        node_refuse(node, req->status, "%s cannot be written: %s", node->path,
+            refusal_of_file(req->status));
         return;
     }
     node->is_busy = true;
@@ -485,7 +552,7 @@ static void node_on_dir_synced(struct env_req *req)
         return;
     if (req->status != STATUS_OK && node->is_new) {
         node_refuse(node, req->status, "--data: cannot make %s: %s", node->config->data,
-            status_text(req->status));
+            refusal_of_file(req->status));
         return;
     }
     node_lock(node);
@@ -500,7 +567,7 @@ static void node_on_dir_made(struct env_req *req)
         return;
     if (req->status != STATUS_OK && req->status != STATUS_EXISTS) {
         node_refuse(node, req->status, "--data: cannot make %s: %s", node->config->data,
-            status_text(req->status));
+            refusal_of_file(req->status));
         return;
     }
     node->is_new = req->status == STATUS_OK;

@@ -2,7 +2,9 @@
  * Everything goes through the env; the program adds the event loop and the admin pages. It boots:
  *
  *   lock -> node.id, incarnation + 1 -> recover the journal -> what meta knows
- *        -> start the journal -> listen -> register -> activate -> serving */
+ *        -> start the journal -> listen -> register -> activate -> serving
+ *
+ * A node.id that is missing or damaged is written after the journal was read, which names the disk. */
 #pragma once
 
 #include "net/node_identity.h"

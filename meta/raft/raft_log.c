@@ -241,10 +241,11 @@ static void job_load(void *argument)
 
     batch->status = job_load_all(batch);
     if (batch->status != STATUS_OK && batch->reason[0] == 0)
-        (void)text_format(batch->reason, sizeof(batch->reason), "raft.db: %s",
-            batch->status == STATUS_NOT_FOUND || batch->log->sql == NULL
-                ? status_text(batch->status)
-                : sql_error_text(batch->log->sql));
+        (void)text_format(batch->reason, sizeof(batch->reason), "raft.db %s",
+            batch->status == STATUS_VERSION
+                ? "is of a later version: start that version here. If none has run here, the file "
+                  "is damaged"
+                : "is damaged");
 }
 
 static void job_close(void *argument)
@@ -606,6 +607,19 @@ static void open_report(struct raft_log *log, enum status status)
         log->options.on_open(log->options.context, status);
 }
 
+/* False: the status tells of the disk or of permissions, and the file may be intact. */
+static bool is_about_content(enum status status)
+{
+    return status == STATUS_NOT_FOUND || status == STATUS_CORRUPT || status == STATUS_VERSION;
+}
+
+static void open_fail_on_disk(struct raft_log *log, const char *file, enum status status)
+{
+    (void)text_format(
+        log->reason, sizeof(log->reason), "%s cannot be opened: %s", file, refusal_of_file(status));
+    open_report(log, status);
+}
+
 /* Is the database at least where the head has been? */
 static enum status open_compare(struct raft_log *log, const struct raft_log_batch *batch)
 {
@@ -616,8 +630,8 @@ static enum status open_compare(struct raft_log *log, const struct raft_log_batc
         (void)text_format(log->reason, sizeof(log->reason),
             "raft.db is behind its head file: it ends with transaction %llu, the head has seen "
             "%llu."
-            " It was restored from an older copy or lost its tail, and the only voter of a cluster"
-            " must not forget what it has answered." RAFT_LOG_ADVICE,
+            " It was deleted, is an older copy, or has lost the end of raft.db-wal. A voter must"
+            " not forget what it has answered." REFUSAL_VOTER,
             (unsigned long long)state->generation, (unsigned long long)head->generation);
         return STATUS_CORRUPT;
     }
@@ -626,7 +640,7 @@ static enum status open_compare(struct raft_log *log, const struct raft_log_batc
             state->last_index != head->last_index || state->last_chain != head->chain)) {
         (void)text_format(log->reason, sizeof(log->reason),
             "raft.db and its head file disagree about transaction %llu: one of them is from"
-            " another copy." RAFT_LOG_ADVICE,
+            " another copy." REFUSAL_VOTER,
             (unsigned long long)state->generation);
         return STATUS_CORRUPT;
     }
@@ -667,10 +681,20 @@ static void open_on_head(struct raft_head_file *head, enum status status)
         open_report(log, STATUS_OK);
         return;
     }
+    if (status != STATUS_OK && !is_about_content(status)) {
+        open_fail_on_disk(log, "the head file beside raft.db", status);
+        return;
+    }
+    if (status == STATUS_VERSION) {
+        (void)text_format(log->reason, sizeof(log->reason),
+            "the head file beside raft.db is of a later version: start that version here");
+        open_report(log, status);
+        return;
+    }
     if (status != STATUS_OK) {
         (void)text_format(log->reason, sizeof(log->reason),
             "the head file beside raft.db cannot be read (%s): nothing proves that the log is "
-            "whole." RAFT_LOG_ADVICE,
+            "whole." REFUSAL_VOTER,
             status_text(status));
         open_report(log, status);
         return;
@@ -682,7 +706,7 @@ static void open_on_head(struct raft_head_file *head, enum status status)
     if (batch->status == STATUS_OK)
         batch->status = open_compare(log, batch);
     else
-        (void)text_format(log->reason, sizeof(log->reason), "%s." RAFT_LOG_ADVICE, batch->reason);
+        (void)text_format(log->reason, sizeof(log->reason), "%s." REFUSAL_VOTER, batch->reason);
     if (batch->status == STATUS_OK)
         open_adopt(log, batch);
     open_report(log, batch->status);
@@ -694,14 +718,13 @@ static void open_on_load(struct env_req *req)
     struct raft_log_batch *batch = log->batch;
     char path[ENV_PATH_BYTES_MAX];
 
-    if (batch->status != STATUS_OK && batch->status != STATUS_NOT_FOUND &&
-        batch->status != STATUS_CORRUPT && batch->status != STATUS_VERSION) {
-        (void)text_format(log->reason, sizeof(log->reason), "%s", batch->reason);
-        open_report(log, batch->status);
+    if (batch->status != STATUS_OK && !is_about_content(batch->status)) {
+        open_fail_on_disk(log, "raft.db or raft.db-wal", batch->status);
         return;
     }
     if (log->options.create && batch->status == STATUS_OK) { /* somebody was here before */
-        (void)text_format(log->reason, sizeof(log->reason), "raft.db is there already");
+        (void)text_format(log->reason, sizeof(log->reason),
+            "raft.db is there already: a new node needs an empty directory");
         open_report(log, STATUS_EXISTS);
         return;
     }

@@ -12,13 +12,9 @@
 
 #include "meta/raft/raft_head.h"
 #include "meta/raft/raft_record.h"
+#include "net/refusal.h"
 
-#define RAFT_LOG_REASON_BYTES 640
-/* Ends the sentences on a directory that cannot be used. */
-#define RAFT_LOG_ADVICE                                                                            \
-    " If most voters run: `tidectl meta remove` this one, and let a new node join."                \
-    " Else restore the whole directory from a backup, or start over with an empty directory and"   \
-    " --bootstrap (topics, groups and users are lost)"
+#define RAFT_LOG_REASON_BYTES 768
 
 struct raft_log_entry { /* all that is kept on disk is cached */
     uint64_t index;

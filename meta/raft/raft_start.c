@@ -114,7 +114,7 @@ static enum status voters_verify(struct raft_node *node, const char **reason)
     node->options.id = us == NULL ? 0 : us->id;
     *reason =
         "raft.db is of a voter with another disk (it was copied from another directory), or of"
-        " a join that is not finished: --join goes on with that";
+        " a join that is not finished: --join goes on with that." REFUSAL_VOTER;
     return us != NULL || node->options.joins ? STATUS_OK : STATUS_CONFLICT;
 }
 
@@ -140,19 +140,19 @@ static enum status open_verify(struct raft_node *node, const char **reason)
 
     if (applied > raft_log_last(&node->log)) {
         *reason = "state.db is ahead of raft.db: one of them is from another copy of the "
-                  "directory." RAFT_LOG_ADVICE;
+                  "directory." REFUSAL_VOTER;
         return STATUS_CORRUPT;
     }
     if (applied < node->log.state.base_index && node->options.copy_restore != NULL)
         applied = install_go_on(node);
     if (applied < u64_max(node->log.state.base_index, node->log.snapshot.index)) {
         *reason =
-            "state.db is older than the log goes back: it was restored or lost." RAFT_LOG_ADVICE;
+            "state.db is older than the log goes back: it was restored or lost." REFUSAL_VOTER;
         return STATUS_CORRUPT;
     }
     if (is_blank(node))
         return blank_verify(node, reason);
-    *reason = "raft.db names no configuration that can be read";
+    *reason = "raft.db names no configuration that can be read." REFUSAL_VOTER;
     TRY(raft_members_read(node));
     return voters_verify(node, reason);
 }

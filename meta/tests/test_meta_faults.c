@@ -237,10 +237,8 @@ static void damaged_world_run(uint64_t seed, unsigned trials, struct cuts_tally 
         if (meta_fixture_start(&cuts->fixture)) {
             check_nothing_is_missing(cuts, damaged_names[target]);
         } else {
-            cr_assert_not_null(strstr(cuts->fixture.reason,
-                                   "restore the whole directory from a backup, or start over with"
-                                   " an empty directory and --bootstrap"),
-                "%s: %s", damaged_names[target], cuts->fixture.reason);
+            cr_assert_not_null(strstr(cuts->fixture.reason, REFUSAL_VOTER), "%s: %s",
+                damaged_names[target], cuts->fixture.reason);
             tally->damage_refused++;
         }
         meta_fixture_close(&cuts->fixture);

@@ -1,6 +1,7 @@
 /* The whole node in the simulated backend: opening, refusing what is not its own, a start over the
  * same directory, commands that survive, and what a closed or failed node says. */
 #include "meta/tests/meta_fixture.h"
+#include "net/refusal.h"
 #include "meta/metadata_node_private.h"
 
 #include "base/text.h"
@@ -48,6 +49,13 @@ Test(voter, answers_survive_every_kind_of_stop)
     meta_fixture_deinit(&fixture);
 }
 
+/* The refusal says what is wrong, and ends with the remedy for a voter. */
+static void expect_reason(const struct meta_fixture *fixture, const char *words)
+{
+    cr_expect_not_null(strstr(fixture->reason, words), "%s", fixture->reason);
+    cr_expect_not_null(strstr(fixture->reason, REFUSAL_VOTER), "%s", fixture->reason);
+}
+
 /* Goal: each refusal at start has its sentence and touches nothing. */
 Test(voter, refuses_what_is_not_its_own)
 {
@@ -56,16 +64,17 @@ Test(voter, refuses_what_is_not_its_own)
     meta_fixture_init(&fixture, 2);
     fixture.config.bootstrap = false;
     cr_assert(!meta_fixture_start(&fixture));
-    cr_assert_str_eq(fixture.reason, "/meta: no metadata node is here; make the first one of a "
-                                     "cluster with --bootstrap, or another with --join");
+    expect_reason(&fixture, "/meta: no metadata node is here; make the first one of a "
+                            "cluster with --bootstrap, or another with --join");
     meta_fixture_close(&fixture);
 
-    fixture.config.bootstrap = true;
     meta_fixture_file_put(&fixture, "raft.db", "x", 1);
-    cr_assert(!meta_fixture_start(&fixture));
-    cr_assert_str_eq(
-        fixture.reason, "/meta: has raft.db but no node.id: --bootstrap needs an empty directory");
-    meta_fixture_close(&fixture);
+    for (unsigned i = 0; i < 2; i++) {
+        fixture.config.bootstrap = i == 1;
+        cr_assert(!meta_fixture_start(&fixture));
+        expect_reason(&fixture, "/meta: has raft.db but no node.id");
+        meta_fixture_close(&fixture);
+    }
     env_sim_disk_wipe(fixture.node);
 
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
@@ -83,12 +92,11 @@ Test(voter, refuses_what_is_not_its_own)
     struct node_identity storage = {
         .role = META_ROLE_STORAGE, .cluster = fixture.cluster, .incarnation = 1
     };
-    uint8_t bytes[NODE_IDENTITY_BYTES];
+    uint8_t bytes[NODE_IDENTITY_BYTES + 1] = { 0 }; /* a later version is longer */
     node_identity_encode(&storage, bytes);
-    meta_fixture_file_put(&fixture, "node.id", bytes, sizeof(bytes));
+    meta_fixture_file_put(&fixture, "node.id", bytes, NODE_IDENTITY_BYTES);
     cr_assert(!meta_fixture_start(&fixture));
-    cr_assert_str_eq(
-        fixture.reason, "/meta: this directory belongs to a storage node, not to a metadata node");
+    expect_reason(&fixture, "/meta: this directory belongs to a storage node");
     meta_fixture_close(&fixture);
     bytes[8] = 9;
     meta_fixture_file_put(&fixture, "node.id", bytes, sizeof(bytes));
@@ -97,8 +105,32 @@ Test(voter, refuses_what_is_not_its_own)
     meta_fixture_close(&fixture);
     meta_fixture_file_put(&fixture, "node.id", "rubbish", 7);
     cr_assert(!meta_fixture_start(&fixture));
-    cr_assert_not_null(strstr(fixture.reason, "node.id is damaged"));
+    expect_reason(&fixture, "/meta: node.id is damaged");
     meta_fixture_deinit(&fixture);
+}
+
+/* Goal: a state.db that is intact, but comes from another cluster, is not served. */
+Test(voter, refuses_the_state_of_another_cluster)
+{
+    struct meta_fixture fixture;
+    struct mem mem;
+    size_t size_bytes;
+
+    mem_init(&mem, 0);
+    meta_fixture_init(&fixture, 6);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    meta_fixture_close(&fixture);
+    uint8_t *foreign = meta_fixture_file_get(&fixture, &mem, "state.db", &size_bytes);
+    env_sim_disk_wipe(fixture.node);
+    fixture.cluster = meta_fixture_uuid(0xC2);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    meta_fixture_close(&fixture);
+    meta_fixture_file_put(&fixture, "state.db", foreign, size_bytes);
+    cr_assert(!meta_fixture_start(&fixture));
+    expect_reason(&fixture, "/meta: state.db belongs to another cluster");
+    mem_free(&mem, foreign);
+    meta_fixture_deinit(&fixture);
+    mem_deinit(&mem);
 }
 
 static void take_nothing(struct env_listener *listener, struct env_stream *stream, void *context)
@@ -118,7 +150,8 @@ Test(voter, refuses_what_is_taken_or_full)
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
     struct metadata_node *first = fixture.voter;
     cr_assert(!meta_fixture_start(&fixture));
-    cr_assert_str_eq(fixture.reason, "/meta: another process is using this directory");
+    cr_assert_str_eq(
+        fixture.reason, "/meta: another process is using this directory. Stop it, or check --data");
     meta_fixture_close(&fixture);
     cr_assert_null(fixture.voter);
     (void)first; /* its machine is off now */
@@ -169,10 +202,7 @@ Test(voter, a_database_behind_its_head_refuses_to_serve)
     meta_fixture_file_put(&fixture, "raft.db", old, old_bytes);
     cr_assert(!meta_fixture_start(&fixture));
     cr_assert_eq(fixture.status, STATUS_CORRUPT);
-    cr_assert_not_null(
-        strstr(fixture.reason, "raft.db is behind its head file"), "%s", fixture.reason);
-    cr_assert_not_null(strstr(fixture.reason, "restore the whole directory from a backup, or start"
-                                              " over with an empty directory and --bootstrap"));
+    expect_reason(&fixture, "raft.db is behind its head file");
     meta_fixture_close(&fixture);
     meta_fixture_file_put(&fixture, "raft.db", newer, new_bytes);
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);

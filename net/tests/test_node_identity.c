@@ -2,7 +2,9 @@
  * one. */
 #include <criterion/criterion.h>
 
+#include "base/checksum.h"
 #include "base/env_sim/env_sim.h"
+#include "base/writer.h"
 #include "net/node_identity.h"
 
 struct fixture {
@@ -85,10 +87,13 @@ Test(node_identity, bytes)
             size == NODE_IDENTITY_BYTES);
     for (size_t bit = 0; bit < (size_t)NODE_IDENTITY_BYTES * 8; bit++) {
         bytes[bit / 8] ^= (uint8_t)(1u << (bit % 8));
-        cr_assert_neq(node_identity_decode(whole, &back), STATUS_OK, "bit %zu", bit);
+        cr_assert_eq(node_identity_decode(whole, &back), STATUS_CORRUPT, "bit %zu", bit);
         bytes[bit / 8] ^= (uint8_t)(1u << (bit % 8));
     }
     bytes[8] = NODE_IDENTITY_VERSION + 1;
+    cr_assert_eq(node_identity_decode(bytes_make(bytes, sizeof(bytes)), &back), STATUS_VERSION);
+    struct writer crc = writer_make(bytes + NODE_IDENTITY_BYTES - 4, 4);
+    writer_u32_le(&crc, crc32c(0, bytes, NODE_IDENTITY_BYTES - 4));
     cr_assert_eq(node_identity_decode(whole, &back), STATUS_VERSION);
 }
 

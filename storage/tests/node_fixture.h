@@ -36,7 +36,7 @@ struct node_fixture {
     struct storage_node *node;
     bool is_stopped, is_serving;
     enum status stop_status;
-    char stop_reason[400];
+    char stop_reason[1024];
 
     /* The client. */
     struct rpc_peers *client;

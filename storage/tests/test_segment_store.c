@@ -311,13 +311,15 @@ Test(store, refuses_what_is_not_its_own)
     fixture.options.disk.bytes[3]++;
     cr_assert_not(segment_store_fixture_recover(&fixture));
     cr_assert_eq(fixture.status, STATUS_DENIED);
-    cr_assert(strstr(fixture.store->error, "another") != NULL);
+    cr_assert_not_null(
+        strstr(fixture.store->error, "journal/00000001.vol was written by this node in another"));
     segment_store_fixture_close(&fixture);
     fixture.options.disk.bytes[3]--;
     env_sim_node_crash(fixture.node);
     cr_assert_eq(env_sim_disk_rot(fixture.node, "journal/00000001.vol", 0, 96, 1), STATUS_OK);
     cr_assert_not(segment_store_fixture_recover(&fixture));
     cr_assert_eq(fixture.status, STATUS_CORRUPT);
+    cr_assert_not_null(strstr(fixture.store->error, "journal/00000001.vol is damaged"));
     cr_assert(strstr(fixture.store->error, "replace the node") != NULL);
     segment_store_fixture_close(&fixture);
     segment_store_fixture_free(&fixture);

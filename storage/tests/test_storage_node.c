@@ -345,6 +345,78 @@ static void on_written(struct node_identity_op *op, enum status status)
     *(bool *)op->context = true;
 }
 
+static void on_unlinked(struct env_req *req)
+{
+    cr_assert_eq(req->status, STATUS_OK);
+}
+
+/* Goal: a node.id that is damaged or deleted is rebuilt with the disk id of the journal. The count
+ * of starts is lost with it, so the node cannot prove that its directory is current. */
+Test(storage_node, node_id_is_rebuilt_from_the_journal)
+{
+    static struct node_fixture fixture;
+    struct env_req req = { .status = STATUS_OK };
+    uint32_t count;
+
+    for (unsigned is_deleted = 0; is_deleted < 2; is_deleted++) {
+        node_fixture_open(&fixture, 15);
+        cr_assert(node_fixture_start(&fixture));
+        cr_assert_eq(append(&fixture, 0, 1).status, STATUS_OK);
+        struct uuid disk = fixture.known_disk;
+        node_fixture_stop(&fixture);
+        if (is_deleted) {
+            fixture.storage_env = env_sim_node_start(fixture.storage_machine);
+            env_path_unlink(fixture.storage_env, &req, "data/node.id", on_unlinked);
+            node_fixture_run_ms(&fixture, 100);
+        } else {
+            cr_assert_eq(
+                env_sim_disk_rot(fixture.storage_machine, "data/node.id", 8, 4, 1), STATUS_OK);
+        }
+        cr_assert(node_fixture_start(&fixture), "%s", fixture.stop_reason);
+        cr_assert(!uuid_is_zero(disk) && uuid_equal(fixture.known_disk, disk));
+        cr_assert_eq(fixture.known_incarnation, 2);
+        struct storage_fence_result result = fence(&fixture, 2);
+        cr_assert_eq(result.health, STORAGE_LIMBO);
+        cr_assert_eq(result.suspect_length, 1, "no loss is claimed");
+        cr_assert_eq(read_count(&fixture, 0, &count), STATUS_OK);
+        node_fixture_stop(&fixture);
+        cr_assert(node_fixture_start(&fixture), "%s", fixture.stop_reason);
+        node_fixture_free(&fixture);
+    }
+}
+
+/* Goal: a journal that is shorter than the metadata service knows reports a loss for open segments
+ * that have no other replica, also after a restart, until a seal shows where they end. */
+Test(storage_node, a_shortened_only_copy_reports_a_loss)
+{
+    static struct node_fixture fixture;
+    const struct meta_row seal = given(1, META_SEGMENT_SEALED, 1);
+
+    node_fixture_open(&fixture, 16);
+    cr_assert(node_fixture_start(&fixture));
+    cr_assert_eq(append(&fixture, 0, 1).status, STATUS_OK);
+    node_fixture_run_ms(&fixture, 200);
+    node_fixture_kill(&fixture);
+    fixture.known_journal++;
+    fixture.rows[fixture.row_count++] = given(7, META_SEGMENT_OPEN, 0);
+    for (uint64_t epoch = 2; epoch < 4; epoch++) {
+        if (epoch == 3)
+            node_fixture_kill(&fixture);
+        cr_assert(node_fixture_start(&fixture));
+        struct storage_fence_result result = fence(&fixture, epoch);
+        cr_assert_eq(result.durable_length, 1);
+        cr_assert_eq(result.suspect_length, 2);
+        result = fence_segment(&fixture, fixture.rows[0].segment.id, epoch);
+        cr_assert_eq(result.suspect_length, 1, "a segment that the journal has lost entirely");
+    }
+    node_fixture_meta_tell(&fixture, &seal);
+    node_fixture_run_ms(&fixture, 100);
+    struct storage_fence_result sealed = fence(&fixture, 4);
+    cr_assert_eq(sealed.health, STORAGE_CLEAN);
+    cr_assert_eq(sealed.suspect_length, 1);
+    node_fixture_free(&fixture);
+}
+
 Test(storage_node, refuses_with_a_sentence)
 {
     static struct node_fixture fixture;
@@ -375,6 +447,8 @@ Test(storage_node, refuses_with_a_sentence)
         cr_assert_not(node_fixture_start(&fixture));
         cr_assert_eq(fixture.stop_status, STATUS_DENIED);
         cr_assert(strstr(fixture.stop_reason, cases[i].says) != NULL, "%s", fixture.stop_reason);
+        cr_assert_not_null(strstr(fixture.stop_reason, "data/node.id"));
+        cr_assert_not_null(strstr(fixture.stop_reason, "delete node.id"));
     }
     node_fixture_free(&fixture);
 
