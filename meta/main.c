@@ -6,9 +6,11 @@
 #include "meta/elastic/autoscaler.h"
 #include "meta/console/console.h"
 #include "meta/metadata_node.h"
+#include "meta/seal.h"
+#include "meta/state/token.h"
 #include "meta/upgrade.h"
 #include "net/program.h"
-#include "net/tls_key.h"
+#include "net/tls_certificate.h"
 
 #define PASSWORD_FILE_BYTES_MAX 4096
 
@@ -42,12 +44,10 @@ static void public_keep(struct meta_main *self, struct bytes certificate, struct
 static void public_load(struct meta_main *self)
 {
     struct tls_context_options options = { .is_public_port = true };
-    char error[256];
 
+    self->public_tls = program_context(&self->program, options, "public.pem", "public.key");
     self->public_pem = program_load(&self->program, "public.pem", &options.certificate_pem);
     self->public_key = program_load(&self->program, "public.key", &options.key_pem);
-    if (tls_context_create(self->program.env, &options, &self->public_tls, error) != STATUS_OK)
-        program_die(&self->program, "--https: public.pem, public.key: %s", error);
 }
 
 /* At the start and at each SIGHUP. The console's key is a secret also while no port uses it.
@@ -89,6 +89,11 @@ static struct enrol_authority founding_load(struct meta_main *self)
         return founding;
     self->ca_key = program_load(&self->program, "ca.key", &founding.key);
     self->ca_pem = program_load(&self->program, "ca.pem", &founding.certificate);
+    if (tls_certificate_pair_flaw(founding.certificate, founding.key) != TLS_FLAW_NONE)
+        program_die(&self->program,
+            "%s is damaged: it is not the key of ca.pem. If the node has never served, empty %s "
+            "and run `tidectl cluster init` again. Otherwise delete the file",
+            path, self->config.data);
     self->config.bootstrap = true;
     self->config.join[0] = 0; /* all voters may share one file of settings */
     return founding;
@@ -105,6 +110,57 @@ static void on_founded(void *context)
     if (status != STATUS_OK)
         LOG_EVENT(self->program.env, LOG_WARN, "authority.key_left", "path=%s reason=\"%s\"", path,
             status_text(status));
+}
+
+static MUST_USE enum status seal_file_load(const struct meta_config *config, struct seal_file *out)
+{
+    char path[PROGRAM_PATH_BYTES], text[SEAL_FILE_BYTES_MAX + 1];
+
+    if (config->seal_key[0] != 0)
+        (void)text_format(path, sizeof(path), "%s", config->seal_key);
+    else
+        (void)text_format(path, sizeof(path), "%s/" SEAL_FILE_NAME, config->data);
+    TRY(env_uv_store_read(path, text, sizeof(text)));
+    enum status status = seal_file_decode(bytes_from_text(text), out);
+    explicit_bzero(text, sizeof(text));
+    return status;
+}
+
+static MUST_USE enum status ca_unseal(
+    struct env *env, struct store *store, const struct seal_file *keys, struct tls_ca **out)
+{
+    uint8_t bytes[ENROL_PEM_BYTES_MAX];
+    struct writer clear = writer_make(bytes, sizeof(bytes));
+    struct enrol_authority stored;
+
+    TRY(token_authority(store, store_scratch(store), &stored));
+    const struct seal_key *key = seal_file_find(keys, seal_fingerprint(stored.key));
+    if (key == NULL)
+        return STATUS_NOT_FOUND;
+    TRY(seal_unwrap(key, BYTES_LITERAL("authority"), stored.key, &clear)); /* see authority.c */
+    enum status status = tls_ca_load(env, stored.certificate, writer_slice(&clear), out);
+    explicit_bzero(bytes, sizeof(bytes));
+    return status;
+}
+
+/* For a voter whose certificates are damaged. The node cannot open without them, so the state is
+ * read here. */
+static enum status open_ca(struct program *program, struct env *env, struct tls_ca **out)
+{
+    const struct meta_config *config = &CONTAINER_OF(program, struct meta_main, program)->config;
+    char path[PROGRAM_PATH_BYTES];
+    const struct store_options options = { .mem = env->mem, .path = path, .read_only = true };
+    struct seal_file keys;
+    struct store *store;
+
+    (void)text_format(path, sizeof(path), "%s/state.db", config->data);
+    TRY(store_open(&options, &store));
+    enum status status = seal_file_load(config, &keys);
+    if (status == STATUS_OK)
+        status = ca_unseal(env, store, &keys, out);
+    explicit_bzero(&keys, sizeof(keys));
+    store_close(store);
+    return status;
 }
 
 static enum status certify(
@@ -254,8 +310,10 @@ static void cluster_check(const struct program *program, const char *cluster)
     if (text_parse_hex(bytes_from_text(cluster), wanted.bytes, sizeof(wanted.bytes)) != STATUS_OK)
         program_die(program, "--cluster: %s is not 32 hex digits", cluster);
     if (!uuid_equal(wanted, program->cluster))
-        program_die(
-            program, "--cluster: the certificate in --tls is of another cluster than %s", cluster);
+        program_die(program,
+            "--cluster: %s/node.pem is of another cluster than %s. Put this node's own certificate "
+            "back, or correct --cluster",
+            program->tls_directory, cluster);
 }
 
 int main(int argc, char **argv)
@@ -269,18 +327,19 @@ int main(int argc, char **argv)
             .role = TLS_ROLE_META,
             .stop = stop,
             .certify = certify,
+            .open_ca = open_ca,
             .on_hangup = secrets_load }
     };
     struct program *program = &self.program;
     const struct meta_config *config = &self.config;
 
+    sql_process_init();
     program_parse(program, &meta_config_table, &self.config, argc, argv);
     program_zone(program, self.config.zone);
     config_check(program, config);
     enum log_level level = program_log_level(program, config->log_level);
     if (config->tls[0] == 0)
         program_die(program, PROGRAM_NO_TLS);
-    sql_process_init();
     program_open(program, level, config->tls, config->core_dumps);
     program_identify(program, "metadata");
     cluster_check(program, config->cluster);

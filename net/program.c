@@ -7,10 +7,14 @@
 
 #include "base/assert.h"
 #include "net/proto/meta_rpc.h"
+#include "net/refusal.h"
 
 #define DESCRIPTORS_MIN       256
 #define CLOCK_EARLIEST_MS     1577836800000u /* 2020: a clock before it was never set */
 #define ERROR_BYTES           256
+#define TLS_REMEDY                                                                                 \
+    "Put a good copy back, or issue the node a new certificate. In a cluster of `tidectl dev`, "   \
+    "delete the file and run `dev down` and `dev up`"
 
 static bool is_compute(const struct program *program)
 {
@@ -37,13 +41,9 @@ void program_fail(struct program *program, const char *reason)
 
 /* ---- settings -------------------------------------------------------------------------------- */
 
-/* Cut as the refusals of settings are. */
 static NO_RETURN void config_die(const struct program *program, const char *path, const char *what)
 {
-    struct config_error error;
-
-    (void)text_format(error.text, sizeof(error.text), "--config: %s: %s", path, what);
-    program_die(program, "%s", error.text);
+    program_die(program, "--config: %s: %s", path, what);
 }
 
 /* `text` has TEXT_DECODED_BYTES(PROGRAM_CONFIG_BYTES_MAX). */
@@ -53,13 +53,13 @@ static void config_read(const struct program *program, const char *path, char *t
     FILE *file = fopen(path, "re");
 
     if (file == NULL)
-        config_die(program, path, "it cannot be opened");
+        config_die(program, path, "it cannot be opened. Check the path and its permissions");
     size_t size_bytes = fread(raw, 1, sizeof(raw), file);
     bool is_bad = ferror(file) != 0 || size_bytes == sizeof(raw) ||
                   text_decode(bytes_make(raw, size_bytes), text, &size_bytes) != STATUS_OK;
     (void)fclose(file);
     if (is_bad)
-        config_die(program, path, "it is no text of less than 64 KiB");
+        config_die(program, path, "it is no text of less than 64 KiB. Name a file of settings");
 }
 
 /* Returns only if neither --help nor --version is asked for. */
@@ -153,8 +153,12 @@ void program_sources_apply(
         if (table->entries[i].type == CONFIG_TYPE_DURATION)
             memcpy(config + table->entries[i].offset, &never, sizeof(never));
     }
-    if (config_parse_text(table, config, remembered, &error) != STATUS_OK)
-        program_die(settings->program, "node.conf: %s", error.text);
+    if (config_parse_text(table, config, remembered, &error) != STATUS_OK) {
+        char what[sizeof(error.text) + 32];
+
+        (void)text_format(what, sizeof(what), "is damaged: %s", error.text);
+        program_check_refuse_conf(settings->program, settings->data, what);
+    }
     if (config_parse_text(table, config, sources->text, &error) != STATUS_OK ||
         config_parse_args(table, config, sources->argument_count, sources->arguments, &error) !=
             STATUS_OK)
@@ -240,9 +244,10 @@ char *program_load(const struct program *program, const char *name, struct bytes
         env_uv_process_own(program->env, path);
     enum status status = env_uv_load_file(
         program->env, path, is_compute(program) ? KIB(64) : KIB(256), &text, &text_bytes);
+    if (status == STATUS_NOT_FOUND)
+        program_die(program, "%s is missing: check --tls. " TLS_REMEDY, path);
     if (status != STATUS_OK)
-        program_die(
-            program, "%s%s: %s", is_compute(program) ? "" : "--tls: ", path, status_text(status));
+        program_die(program, "%s: %s", path, refusal_of_file(status));
     *out = bytes_make(text, text_bytes);
     return text;
 }
@@ -255,10 +260,18 @@ struct tls_context *program_context(const struct program *program,
     char *ca_pem =
         options.verify_internal ? program_load(program, "ca.pem", &options.ca_pem) : NULL;
     struct tls_context *context = NULL;
-    char error[ERROR_BYTES];
+    char error[ERROR_BYTES], damage[PROGRAM_FLAW_BYTES];
+    enum tls_flaw flaw =
+        options.verify_internal
+            ? tls_certificate_flaw(options.certificate_pem, options.key_pem, options.ca_pem)
+            : tls_certificate_pair_flaw(options.certificate_pem, options.key_pem);
 
+    if (flaw != TLS_FLAW_NONE) {
+        program_check_describe(flaw, program->tls_directory, certificate, key, damage);
+        program_die(program, "%s. " TLS_REMEDY, damage);
+    }
     if (tls_context_create(program->env, &options, &context, error) != STATUS_OK)
-        program_die(program, "--tls: %s", error);
+        program_die(program, "%s/%s: %s " TLS_REMEDY, program->tls_directory, certificate, error);
     mem_free(program->env->mem, certificate_pem);
     mem_free(program->env->mem, key_pem);
     mem_free(program->env->mem, ca_pem);
@@ -270,7 +283,9 @@ void program_identify(struct program *program, const char *noun)
     struct tls_peer self;
 
     if (!tls_context_self(program->tls, &self) || self.role != program->role)
-        program_die(program, "--tls: node.pem is not the certificate of a %s node", noun);
+        program_die(program,
+            "%s/node.pem is not the certificate of a %s node: check --tls. " TLS_REMEDY,
+            program->tls_directory, noun);
     memcpy(program->cluster.bytes, self.cluster_uuid, sizeof(self.cluster_uuid));
     memcpy(program->node.bytes, self.node_uuid, sizeof(self.node_uuid));
 }
@@ -293,11 +308,11 @@ bool program_open_admin(const struct program *program, struct http_admin_options
     if (status == STATUS_OK)
         status = http_admin_open(&options, out, &holder_pid);
     if (status == STATUS_IN_USE && holder_pid != 0)
-        (void)text_format(reason, PROGRAM_REASON_BYTES, "%s: %s is in use by process %u", flag,
-            address, holder_pid);
+        (void)text_format(reason, PROGRAM_REASON_BYTES,
+            "%s: %s is in use by process %u. " REFUSAL_PORT_IN_USE, flag, address, holder_pid);
     else
         (void)text_format(
-            reason, PROGRAM_REASON_BYTES, "%s: %s: %s", flag, address, status_text(status));
+            reason, PROGRAM_REASON_BYTES, "%s: %s: %s", flag, address, refusal_of_port(status));
     return status == STATUS_OK;
 }
 

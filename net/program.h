@@ -9,7 +9,7 @@
 #include "net/tls_files.h"
 
 #define PROGRAM_PATH_BYTES   (ENV_PATH_BYTES_MAX + CONFIG_TEXT_BYTES_MAX)
-#define PROGRAM_REASON_BYTES (CONFIG_TEXT_BYTES_MAX + 64)
+#define PROGRAM_REASON_BYTES (CONFIG_TEXT_BYTES_MAX + 128)
 #define PROGRAM_NO_TLS       "--tls: names no directory with node.pem, node.key and ca.pem; see --help"
 
 struct program {
@@ -29,6 +29,8 @@ struct program {
     /* in, of a voter: answers a META_CERTIFY from its own state. Not OK: *why */
     enum status (*certify)(
         struct program *program, struct bytes request, struct writer *out, const char **why);
+    /* in, of a voter: opens the cluster's CA from the state on disk, before the node runs */
+    enum status (*open_ca)(struct program *program, struct env *env, struct tls_ca **out);
     const char *data;                 /* out, borrowed: where node.conf is; NULL: it has none */
     const char *meta;                 /* private: the setting */
     char hosts[ENROL_TEXT_BYTES_MAX]; /* private: of its public certificate */

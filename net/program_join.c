@@ -3,6 +3,7 @@
  *   --tls DIR              somebody else has made its certificates: nothing happens here
  *   no DIR/tls/node.pem    it enrols with --join and --token
  *   an expired one         the same, with the old certificate as proof of who it is
+ *   damaged files          program_check.c repairs them, or has the node enrol again, or refuses
  *   else                   it has joined: --join and --token are ignored
  *
  * The files are those of node_files.h. A start that was cut off has left keys alone, or files that
@@ -11,58 +12,14 @@
 #include <stdlib.h>
 
 #include "net/address.h"
-#include "net/node_files.h"
-#include "net/program_private.h"
-#include "net/tls_certificate.h"
+#include "net/program_join.h"
 
 #define TOKEN_FILE_BYTES 1024
 #define TOKEN_FILE_LOOK_MS 200
 
-struct join {
-    struct program *program;
-    struct program_settings settings;
-    struct program_sources sources;
-    char data[CONFIG_TEXT_BYTES_MAX];
-    char conf[NODE_FILES_CONF_BYTES];
-    struct node_files files;
-    struct enrol_client client;
-    struct env_timer timer;
-};
-
 /* As they are said at the join: what follows from them is worked out at each start. */
 static const char *const remembered[] = { "advertise", "listen", "raft", "rpc", "rpc-advertise",
     "http", "https", "public-names" };
-
-static char *text_of(const struct join *join, const char *name)
-{
-    return (char *)program_setting(&join->settings, name);
-}
-
-static const char *path_of(const struct join *join, const char *name, char out[PROGRAM_PATH_BYTES])
-{
-    (void)text_format(out, PROGRAM_PATH_BYTES, "%s/%s", join->data, name);
-    return out;
-}
-
-static bool has_file(const struct join *join, const char *name)
-{
-    char path[PROGRAM_PATH_BYTES];
-
-    return env_uv_store_exists(path_of(join, name, path));
-}
-
-static void check_disk(const struct join *join, enum status status, const char *path)
-{
-    if (status != STATUS_OK)
-        program_die(join->program, "%s: %s", path,
-            status == STATUS_IN_USE ? "another process is joining with this directory"
-                                    : status_text(status));
-}
-
-static bool has_token(const struct join *join)
-{
-    return text_of(join, "token")[0] != 0 || text_of(join, "token-file")[0] != 0;
-}
 
 /* ---- the token ------------------------------------------------------------------------------- */
 
@@ -152,6 +109,8 @@ static void ask(struct join *join, struct env *env)
     client->env = env;
     client->local_flag = program_address_settle(join->program, &join->settings);
     client->holding = node_files_holding(&join->files, join->program->hosts);
+    if (!tls_certificate_fits(client->holding.certificate, client->holding.key, client->holding.ca))
+        client->holding.certificate = BYTES_NONE; /* it proves nothing: the key gives the id */
     client->deadline_ns =
         env_now_ns(env) + *(uint64_t *)program_setting(&join->settings, "join-wait") * 1000000u;
     client->done = on_enrolled;
@@ -160,9 +119,8 @@ static void ask(struct join *join, struct env *env)
     env_uv_run(env);
     if (client->status == STATUS_OK)
         return;
-    program_die(join->program, "%s: %s%s",
-        client->holding.certificate.size_bytes > 0 ? "its certificate has expired, and it gets none"
-                                                   : "it cannot join",
+    program_die(join->program, "%s%s: %s%s", join->damage,
+        join->damage[0] != 0 ? ", and the node gets no new certificate" : "it cannot join",
         client->why,
         status_class(client->status) == STATUS_CLASS_FINAL
             ? ""
@@ -176,21 +134,23 @@ static void enrol(struct join *join, struct env *env)
     int lock = -1;
 
     token_take(join);
-    if (has_file(join, "node.id") && !has_file(join, "tls/node.key"))
-        program_die(join->program,
-            "%s: it has the data of a node and not its key: start that node with its --tls DIR, or "
-            "join with an empty directory",
-            join->data);
     remember_said(join);
-    check_disk(join, env_uv_store_directory(join->files.directory), join->files.directory);
-    check_disk(join, env_uv_store_lock(join->files.directory, &lock), join->data);
-    check_disk(join, node_files_prepare(&join->files, env->mem), join->files.failed);
+    program_check_disk(join, env_uv_store_directory(join->files.directory), join->files.directory);
+    enum status status = env_uv_store_lock(join->files.directory, &lock);
+    if (status == STATUS_IN_USE)
+        program_die(join->program,
+            "%s: another process is joining with this directory. Stop it, or use another directory",
+            join->data);
+    program_check_disk(join, status, join->files.directory);
+    program_check_disk(join, node_files_prepare(&join->files, env->mem), join->files.failed);
     ask(join, env);
     remember(join, "name", grant->name);
     remember(join, join->program->role == TLS_ROLE_META ? "join" : "meta", grant->voters);
-    check_disk(join,
+    program_check_sign_conf(join, grant->certificate);
+    program_check_disk(join,
         env_uv_store_replace(path_of(join, "node.conf", path), bytes_from_text(join->conf)), path);
-    check_disk(join, node_files_store(&join->files, grant), join->files.failed);
+    program_check_disk(join, node_files_store(&join->files, grant), join->files.failed);
+    program_check_disk(join, node_files_load(&join->files), join->files.failed);
     env_uv_store_unlock(lock);
     LOG_EVENT(env, LOG_INFO, "enrolment.done", "name=%.*s directory=%s",
         (int)grant->name.size_bytes, (const char *)grant->name.base, join->data);
@@ -198,55 +158,100 @@ static void enrol(struct join *join, struct env *env)
 
 /* ---- what the directory says ----------------------------------------------------------------- */
 
-static void check_owner(const struct join *join, const struct tls_certificate *own)
+/* Damage in node.id is for the role to deal with, when it opens its data. */
+static void identity_load(struct join *join, struct env *env)
 {
-    char ours[TEXT_UUID_BYTES], theirs[TEXT_UUID_BYTES];
-    const char *role = enrol_role_name((uint8_t)own->peer.role);
-    struct enrol_token token;
+    char path[PROGRAM_PATH_BYTES], *bytes = NULL;
+    size_t size_bytes = 0;
 
-    if (own->peer.role != join->program->role)
-        program_die(join->program, "%s: this directory belongs to the role %s", join->data,
-            role == NULL ? "of nobody" : role);
-    if (!has_token(join) || token_read(join, &token) != NULL ||
-        memcmp(token.cluster.bytes, own->peer.cluster_uuid, sizeof(token.cluster.bytes)) == 0)
-        return;
-    text_hex(own->peer.cluster_uuid, sizeof(token.cluster.bytes), false, ours);
-    text_hex(token.cluster.bytes, sizeof(token.cluster.bytes), false, theirs);
-    program_die(join->program,
-        "%s: this directory belongs to cluster %s, and the token is of %s: join that one with an "
-        "empty directory, or leave the token out",
-        join->data, ours, theirs);
+    if (env_uv_load_file(env, path_of(join, "node.id", path), NODE_IDENTITY_BYTES, &bytes,
+            &size_bytes) == STATUS_OK)
+        (void)!node_identity_decode(bytes_make(bytes, size_bytes), &join->identity);
+    mem_free(env->mem, bytes);
 }
 
-/* Returns only if it has a certificate that will do, or a token to get one. */
-static bool needs_enrolment(struct join *join, uint64_t wall_ms)
+/* `file` says that the directory belongs to this role and cluster. */
+static void check_owner(
+    const struct join *join, const char *file, uint8_t role, const uint8_t *cluster)
 {
+    char ours[TEXT_UUID_BYTES], theirs[TEXT_UUID_BYTES];
+    const char *name = enrol_role_name(role);
+    struct enrol_token token;
+
+    if (role != (uint8_t)join->program->role)
+        program_die(join->program,
+            "%s/%s: this directory belongs to the role %s. Check --data: each node needs a "
+            "directory of its own",
+            join->data, file, name == NULL ? "(none)" : name);
+    if (!has_token(join) || token_read(join, &token) != NULL ||
+        memcmp(token.cluster.bytes, cluster, sizeof(token.cluster.bytes)) == 0)
+        return;
+    text_hex(cluster, sizeof(token.cluster.bytes), false, ours);
+    text_hex(token.cluster.bytes, sizeof(token.cluster.bytes), false, theirs);
+    program_die(join->program,
+        "%s/%s: this directory belongs to cluster %s, and the token is of %s: join that one with "
+        "an empty directory, or leave the token out",
+        join->data, file, ours, theirs);
+}
+
+/* The directory has neither node.conf nor node.pem. Returns only if the node can join. */
+static void check_newcomer(const struct join *join, enum tls_flaw flaw)
+{
+    if (has_file(join, "node.id"))
+        program_die(join->program,
+            "%s: it has the data of a node, but no tls/node.pem and no node.conf: start that node "
+            "with its --tls DIR, put those files back, or join with an empty directory",
+            join->data);
+    if (!has_token(join))
+        program_die(join->program,
+            "%s: no node has joined here: give --join HOST and --token TOKEN%s, or --tls DIR. If "
+            "a node ran here before, check that its disk is mounted",
+            join->data,
+            join->program->role == TLS_ROLE_META ? ", make a cluster with `tidectl cluster init`"
+                                                 : "");
+    if (flaw == TLS_FLAW_KEY && has_file(join, "tls/node.key"))
+        program_die(join->program,
+            "%s/tls/node.key is damaged. The node has not joined yet: delete the file", join->data);
+}
+
+/* Returns only if it has certificates that will do, or a token to get them. */
+static bool needs_enrolment(struct join *join, struct env *env)
+{
+    const struct node_files *files = &join->files;
     const char *role = enrol_role_name((uint8_t)join->program->role);
     bool is_meta = join->program->role == TLS_ROLE_META;
-    struct tls_certificate own;
+    struct tls_certificate own = { .ends_ms = 0 };
     char date[TEXT_TIME_BYTES];
+    enum tls_flaw flaw = tls_certificate_flaw(bytes_from_text(files->certificate),
+        bytes_from_text(files->key), bytes_from_text(files->ca));
 
     if (join->conf[0] == 0 && has_file(join, "tls/ca.key"))
         program_die(join->program, "%s: `tidectl cluster init` has not finished here: run it again",
             join->data);
-    if (tls_certificate_read(bytes_from_text(join->files.certificate), &own) != STATUS_OK) {
-        if (has_token(join))
-            return true;
-        program_die(join->program,
-            "%s: no node has joined here: give --join HOST and --token TOKEN%s, or --tls DIR",
-            join->data, is_meta ? ", make a cluster with `tidectl cluster init`" : "");
+    if (join->conf[0] == 0 && !has_file(join, "tls/node.pem")) {
+        check_newcomer(join, flaw);
+        return true;
     }
-    check_owner(join, &own);
+    if (flaw != TLS_FLAW_NONE && join->identity.role != 0)
+        check_owner(join, "node.id", join->identity.role, join->identity.cluster.bytes);
+    if (flaw != TLS_FLAW_NONE && program_check_node(join, env, flaw))
+        return true;
+    (void)!tls_certificate_read(bytes_from_text(files->certificate), &own);
+    check_owner(join, "tls/node.pem", (uint8_t)own.peer.role, own.peer.cluster_uuid);
+    if (files->has_public && program_check_public(join, env))
+        return true;
     /* A voter that has the state issues its own. */
-    if (wall_ms < own.ends_ms ||
+    if (env_wall_ms(env) < own.ends_ms ||
         (is_meta && (has_file(join, "node.id") || has_file(join, "tls/ca.key"))))
         return false;
     text_time(own.ends_ms, date);
+    (void)text_format(join->damage, sizeof(join->damage),
+        "%s/node.pem: its certificate expired on %s", files->directory, date);
     if (!has_token(join))
         program_die(join->program,
-            "%s: its certificate expired on %s. If this host's clock is right, start it with "
-            "--token and one from `tidectl token create --role %s`: it keeps its name and its data",
-            join->data, date, role);
+            "%s. If this host's clock is right, start it with --token and one from `tidectl token "
+            "create --role %s`: it keeps its name and its data",
+            join->damage, role);
     return true;
 }
 
@@ -294,20 +299,21 @@ static void join_directory(struct join *join)
     token_file_wait(join, env);
     enum status status =
         env_uv_store_read(path_of(join, "node.conf", path), join->conf, sizeof(join->conf));
-    check_disk(join, status == STATUS_NOT_FOUND ? STATUS_OK : status, path);
+    program_check_disk(join, status == STATUS_NOT_FOUND ? STATUS_OK : status, path);
     if (!text_format(
             join->files.directory, sizeof(join->files.directory) - 32, "%s/tls", join->data))
-        program_die(program, "--data: the path is too long");
+        program_die(program, "--data: the path is too long. Use a shorter one");
     join->files.has_public = program->role != TLS_ROLE_STORAGE;
-    check_disk(join, node_files_load(&join->files), join->files.failed);
-    if (needs_enrolment(join, env_wall_ms(env))) {
-        program_sources_apply(&join->settings, &join->sources, join->conf);
+    program_check_disk(join, node_files_load(&join->files), join->files.failed);
+    identity_load(join, env);
+    program_sources_apply(&join->settings, &join->sources, join->conf);
+    if (needs_enrolment(join, env))
         enrol(join, env);
-    }
-    node_files_wipe(&join->files);
     env_uv_destroy(env);
     env_uv_process_begin(); /* the loop has given SIGHUP back */
     program_sources_apply(&join->settings, &join->sources, join->conf);
+    program_check_conf(join);
+    node_files_wipe(&join->files);
     (void)program_address_settle(program, &join->settings);
     (void)text_format(text_of(join, "tls"), CONFIG_TEXT_BYTES_MAX, "%s", join->files.directory);
     if (join->conf[0] != 0)
@@ -338,7 +344,7 @@ void program_parse(
     struct program *program, const struct config_table *table, void *config, int argc, char **argv)
 {
     struct join join = { .program = program,
-        .settings = { program, table, config, { false }, env_uv_process_has_ipv6() } };
+        .settings = { program, table, config, { false }, env_uv_process_has_ipv6(), join.data } };
 
     program_sources_read(program, table, argc, argv, &join.sources);
     program_sources_apply(&join.settings, &join.sources, "");

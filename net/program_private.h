@@ -3,11 +3,14 @@
 
 #include "base/text.h"
 #include "net/program.h"
+#include "net/tls_certificate.h"
 
 #define PROGRAM_CONFIG_BYTES_MAX (64u << 10)
 #define PROGRAM_ARGUMENTS_MAX    256
+#define PROGRAM_FLAW_BYTES       (2 * ENV_PATH_BYTES_MAX + 128)
 #define PROGRAM_META_PORT        9701
-#define PROGRAM_NO_LOOP          "the event loop could not be made: too few descriptors or too little memory"
+#define PROGRAM_NO_LOOP                                                                            \
+    "the event loop could not be made: allow the process more descriptors (ulimit -n) or memory"
 
 /* What the operator says, read once: --config may name a pipe. */
 struct program_sources {
@@ -23,6 +26,7 @@ struct program_settings {
     void *config;
     bool is_said[256]; /* by entry: a text or duration that node.conf, a file or a flag gives */
     bool has_ipv6;     /* this host */
+    const char *data;  /* borrowed: the directory of node.conf */
 };
 
 void program_sources_read(const struct program *program, const struct config_table *table, int argc,
@@ -39,6 +43,13 @@ const char *program_address_settle(struct program *program, struct program_setti
 /* For a node that has its certificates from elsewhere: program->hosts, and a port where
  * --advertise has none. */
 void program_address_complete(struct program *program, struct program_settings *settings);
+
+/* Says what is wrong, with the paths. `certificate` and `key` are names of files in `directory`. */
+void program_check_describe(enum tls_flaw flaw, const char *directory, const char *certificate,
+    const char *key, char out[PROGRAM_FLAW_BYTES]);
+/* `what` continues the sentence "DIR/node.conf ...". */
+NO_RETURN void program_check_refuse_conf(
+    const struct program *program, const char *data, const char *what);
 
 void program_renew_start(struct program *program);
 /* `closed` when nothing is in flight any more; perhaps inside this call. */

@@ -316,6 +316,26 @@ void program_on_voters(void *context, const char *addresses)
         env_timer_after_ms(renewal->env, &renewal->timer, 0, on_timer);
 }
 
+/* A renewal neither replaces a damaged key nor notices a wrong signature. Nothing else depends on
+ * this pair, so it is made again. */
+static MUST_USE enum status operator_drop_damaged(struct program_renewal *renewal, struct bytes ca)
+{
+    const struct node_files *files = &renewal->files;
+    char path[PROGRAM_PATH_BYTES];
+    enum tls_flaw flaw =
+        tls_certificate_flaw(bytes_from_text(files->certificate), bytes_from_text(files->key), ca);
+
+    if (flaw == TLS_FLAW_NONE || (flaw == TLS_FLAW_CERTIFICATE && files->certificate[0] == 0))
+        return STATUS_OK;
+    (void)text_format(path, sizeof(path), "%s/node.pem", files->directory);
+    TRY(env_uv_store_replace(path, BYTES_LITERAL("")));
+    (void)text_format(path, sizeof(path), "%s/node.key", files->directory);
+    char *key = tls_key_create(renewal->env->mem);
+    enum status status = env_uv_store_replace(path, bytes_from_text(key));
+    tls_key_free(renewal->env->mem, key);
+    return status;
+}
+
 /* A key of its own, and the CA to check its first certificate by. A failure shows at its turn. */
 static void operator_prepare(struct program_renewal *renewal)
 {
@@ -323,7 +343,8 @@ static void operator_prepare(struct program_renewal *renewal)
     char *text = program_load(renewal->program, "ca.pem", &ca);
 
     files_choose(renewal, true);
-    if (node_files_prepare(&renewal->files, renewal->env->mem) == STATUS_OK)
+    if (node_files_prepare(&renewal->files, renewal->env->mem) == STATUS_OK &&
+        operator_drop_damaged(renewal, ca) == STATUS_OK)
         (void)!node_files_store(&renewal->files, &(struct enrol_grant){ .ca = ca });
     node_files_wipe(&renewal->files);
     mem_free(renewal->env->mem, text);

@@ -216,6 +216,106 @@ uint64_t tls_certificate_due_ms(const struct tls_certificate *certificate)
     return certificate->ends_ms - tls_certificate_life_ms(certificate) / 3;
 }
 
+/* ---- damage ---------------------------------------------------------------------------------- */
+
+/* A key file holds both halves, and OpenSSL compares only the public one with the certificate. A
+ * flipped bit in the private half would show only as failed handshakes. The check is left out for
+ * RSA, which the cluster does not issue and for which it is slow. */
+static bool tls_key_is_whole(EVP_PKEY *key)
+{
+    if (EVP_PKEY_is_a(key, "EC") != 1)
+        return true;
+    EVP_PKEY_CTX *context = EVP_PKEY_CTX_new_from_pkey(NULL, key, NULL);
+    bool is_whole = context != NULL && EVP_PKEY_pairwise_check(context) == 1;
+
+    EVP_PKEY_CTX_free(context);
+    return is_whole;
+}
+
+enum tls_flaw tls_certificate_pair_flaw(struct bytes certificate_pem, struct bytes key_pem)
+{
+    X509 *certificate = tls_pem_certificate(certificate_pem);
+    EVP_PKEY *key = tls_pem_key(key_pem);
+    enum tls_flaw flaw = TLS_FLAW_NONE;
+
+    if (key == NULL || !tls_key_is_whole(key))
+        flaw = TLS_FLAW_KEY;
+    else if (certificate == NULL || X509_get0_pubkey(certificate) == NULL)
+        flaw = TLS_FLAW_CERTIFICATE;
+    else if (X509_check_private_key(certificate, key) != 1)
+        flaw = TLS_FLAW_PAIR;
+    X509_free(certificate);
+    EVP_PKEY_free(key);
+    ERR_clear_error();
+    return flaw;
+}
+
+static STACK_OF(X509) * tls_pem_all(struct bytes pem)
+{
+    STACK_OF(X509) *all = sk_X509_new_null();
+    BIO *bio = tls_pem_open(pem);
+    X509 *certificate;
+
+    ASSERT(all != NULL);
+    while ((certificate = tls_pem_next(bio)) != NULL)
+        ASSERT(sk_X509_push(all, certificate) > 0);
+    BIO_free(bio);
+    return all;
+}
+
+static bool tls_is_named_issuer(const X509 *certificate, const X509 *ca)
+{
+    return X509_NAME_cmp(X509_get_issuer_name(certificate), X509_get_subject_name(ca)) == 0;
+}
+
+/* A handshake does not check the signature of a trusted CA, but a renewal does. */
+static bool tls_cas_are_whole(STACK_OF(X509) * cas)
+{
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        X509 *ca = sk_X509_value(cas, i);
+
+        if (tls_is_named_issuer(ca, ca) && X509_verify(ca, X509_get0_pubkey(ca)) != 1)
+            return false;
+    }
+    return sk_X509_num(cas) > 0;
+}
+
+enum tls_flaw tls_certificate_flaw(
+    struct bytes certificate_pem, struct bytes key_pem, struct bytes ca_pem)
+{
+    enum tls_flaw flaw = tls_certificate_pair_flaw(certificate_pem, key_pem);
+
+    if (flaw != TLS_FLAW_NONE)
+        return flaw;
+    STACK_OF(X509) *chain = tls_pem_all(certificate_pem);
+    STACK_OF(X509) *cas = tls_pem_all(ca_pem);
+    X509_STORE_CTX *store = X509_STORE_CTX_new();
+    ASSERT(store != NULL);
+    ASSERT(X509_STORE_CTX_init(store, NULL, sk_X509_value(chain, 0), chain) == 1);
+    X509_STORE_CTX_set0_trusted_stack(store, cas);
+    X509_STORE_CTX_set_flags(store, X509_V_FLAG_NO_CHECK_TIME);
+    if (!tls_cas_are_whole(cas))
+        flaw = TLS_FLAW_CA;
+    else if (X509_verify_cert(store) != 1)
+        flaw = TLS_FLAW_SIGNATURE;
+    X509_STORE_CTX_free(store);
+    sk_X509_pop_free(chain, X509_free);
+    sk_X509_pop_free(cas, X509_free);
+    ERR_clear_error();
+    return flaw;
+}
+
+bool tls_certificate_names_issuer(struct bytes certificate_pem, struct bytes ca_pem)
+{
+    X509 *certificate = tls_pem_certificate(certificate_pem);
+    X509 *ca = tls_pem_certificate(ca_pem);
+    bool names = certificate != NULL && ca != NULL && tls_is_named_issuer(certificate, ca);
+
+    X509_free(certificate);
+    X509_free(ca);
+    return names;
+}
+
 /* ---- for those who issue --------------------------------------------------------------------- */
 
 bool tls_certificate_is_of(struct bytes certificate_pem, struct bytes ca_pem)

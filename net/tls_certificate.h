@@ -17,6 +17,23 @@ MUST_USE enum status tls_certificate_read(struct bytes pem, struct tls_certifica
 /* May they be used together: the key belongs to the certificate, and the CA signed it? Dates are
  * not looked at. */
 bool tls_certificate_fits(struct bytes certificate_pem, struct bytes key_pem, struct bytes ca_pem);
+
+/* The first thing that makes a node's files unusable. Dates are not looked at. */
+enum tls_flaw {
+    TLS_FLAW_NONE,
+    TLS_FLAW_KEY,         /* the key cannot be read, or its two halves do not match */
+    TLS_FLAW_CERTIFICATE, /* the certificate cannot be read */
+    TLS_FLAW_PAIR,        /* the certificate is for another key */
+    TLS_FLAW_CA,          /* the CA cannot be read, or its own signature is wrong */
+    TLS_FLAW_SIGNATURE,   /* the CA has not signed the certificate */
+};
+enum tls_flaw tls_certificate_pair_flaw(struct bytes certificate_pem, struct bytes key_pem);
+/* The certificate may bring a chain, and `ca_pem` may hold several CAs. */
+enum tls_flaw tls_certificate_flaw(
+    struct bytes certificate_pem, struct bytes key_pem, struct bytes ca_pem);
+/* Does the certificate claim to come from this CA? Its signature is not checked. */
+bool tls_certificate_names_issuer(struct bytes certificate_pem, struct bytes ca_pem);
+
 /* Valid now, with more than a third of its life before it: else it is time for the next one. */
 bool tls_certificate_is_fresh(const struct tls_certificate *certificate, uint64_t wall_ms);
 /* When two thirds of its life are over. Its life began when it was made, not at notBefore. */
