@@ -194,6 +194,21 @@ static void check_owner(
         join->data, file, ours, theirs);
 }
 
+/* This comes before node.conf is parsed, because another role's settings would look like damage. */
+static enum tls_flaw check_files(const struct join *join)
+{
+    struct bytes certificate = bytes_from_text(join->files.certificate);
+    struct tls_certificate own;
+    enum tls_flaw flaw = tls_certificate_flaw(
+        certificate, bytes_from_text(join->files.key), bytes_from_text(join->files.ca));
+
+    if (flaw == TLS_FLAW_NONE && tls_certificate_read(certificate, &own) == STATUS_OK)
+        check_owner(join, "tls/node.pem", (uint8_t)own.peer.role, own.peer.cluster_uuid);
+    else if (join->identity.role != 0)
+        check_owner(join, "node.id", join->identity.role, join->identity.cluster.bytes);
+    return flaw;
+}
+
 /* The directory has neither node.conf nor node.pem. Returns only if the node can join. */
 static void check_newcomer(const struct join *join, enum tls_flaw flaw)
 {
@@ -215,15 +230,13 @@ static void check_newcomer(const struct join *join, enum tls_flaw flaw)
 }
 
 /* Returns only if it has certificates that will do, or a token to get them. */
-static bool needs_enrolment(struct join *join, struct env *env)
+static bool needs_enrolment(struct join *join, struct env *env, enum tls_flaw flaw)
 {
     const struct node_files *files = &join->files;
     const char *role = enrol_role_name((uint8_t)join->program->role);
     bool is_meta = join->program->role == TLS_ROLE_META;
     struct tls_certificate own = { .ends_ms = 0 };
     char date[TEXT_TIME_BYTES];
-    enum tls_flaw flaw = tls_certificate_flaw(bytes_from_text(files->certificate),
-        bytes_from_text(files->key), bytes_from_text(files->ca));
 
     if (join->conf[0] == 0 && has_file(join, "tls/ca.key"))
         program_die(join->program, "%s: `tidectl cluster init` has not finished here: run it again",
@@ -232,12 +245,9 @@ static bool needs_enrolment(struct join *join, struct env *env)
         check_newcomer(join, flaw);
         return true;
     }
-    if (flaw != TLS_FLAW_NONE && join->identity.role != 0)
-        check_owner(join, "node.id", join->identity.role, join->identity.cluster.bytes);
     if (flaw != TLS_FLAW_NONE && program_check_node(join, env, flaw))
         return true;
     (void)!tls_certificate_read(bytes_from_text(files->certificate), &own);
-    check_owner(join, "tls/node.pem", (uint8_t)own.peer.role, own.peer.cluster_uuid);
     if (files->has_public && program_check_public(join, env))
         return true;
     /* A voter that has the state issues its own. */
@@ -306,8 +316,9 @@ static void join_directory(struct join *join)
     join->files.has_public = program->role != TLS_ROLE_STORAGE;
     program_check_disk(join, node_files_load(&join->files), join->files.failed);
     identity_load(join, env);
+    enum tls_flaw flaw = check_files(join);
     program_sources_apply(&join->settings, &join->sources, join->conf);
-    if (needs_enrolment(join, env))
+    if (needs_enrolment(join, env, flaw))
         enrol(join, env);
     env_uv_destroy(env);
     env_uv_process_begin(); /* the loop has given SIGHUP back */
