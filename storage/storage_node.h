@@ -4,7 +4,7 @@
  *   lock -> node.id, incarnation + 1 -> recover the journal -> what meta knows
  *        -> start the journal -> listen -> register -> activate -> serving
  *
- * A node.id that is missing or damaged is written after the journal was read, which names the disk. */
+ * A missing or damaged node.id is written after the journal is read, which names the disk. */
 #pragma once
 
 #include "net/node_identity.h"

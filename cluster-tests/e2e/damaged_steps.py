@@ -54,7 +54,7 @@ JOINED: Table = [
     ("storage-1", "tls/node.key", "deleted emptied truncated flipped* foreign", "copy"),
     ("storage-1", "tls/node.key", "unreadable", "access"),
     ("storage-1", "tls", "deleted foreign", "copy"),
-    ("storage-1", "journal/FIRST", "deleted* truncated flipped older", "serves"),
+    ("storage-1", "journal/FIRST", "deleted truncated flipped older", "serves"),
     ("storage-1", "journal/MIDDLE", "deleted truncated flipped older", "serves"),
     ("storage-1", "journal/LAST", "deleted truncated flipped older*", "serves move"),
     ("storage-1", "journal/SPARE", "deleted truncated flipped", "serves move"),
@@ -92,14 +92,14 @@ JOINED: Table = [
     ("meta-1", "LOCK", "deleted", "serves"),
     ("meta-1", "head", "deleted* emptied", "directory"),
     ("meta-1", "head", "truncated flipped foreign older", "serves directory"),
-    ("meta-1", "raft.db", "deleted emptied truncated* flipped foreign older", "serves directory"),
+    ("meta-1", "raft.db", "deleted emptied truncated flipped foreign older", "serves directory"),
     ("meta-1", "raft.db-wal", "deleted* emptied truncated flipped foreign older", "serves directory"),
     ("meta-1", "state.db", "deleted emptied truncated flipped* foreign older", "serves directory"),
     ("meta-1", "state.db-wal", "deleted emptied truncated flipped foreign older", "serves directory"),
     ("meta-1", "seal.key", "deleted* foreign", "serves"),
-    ("meta-1", "seal.key", "emptied* truncated forged unreadable", "serves move"),
+    ("meta-1", "seal.key", "emptied truncated forged unreadable", "serves move"),
     *[("meta-1", name, "unreadable", "access") for name in ["LOCK", "node.id", "raft.db", "raft.db-wal", "state.db", "state.db-wal"]],
-    ("meta-1", "head", "unreadable*", "access"),
+    ("meta-1", "head", "unreadable", "access"),
     ("meta-2", "node.id", "gutted", "directory"),
     ("meta-2", "node.id", "flipped*", "replace"),
 ]
@@ -360,7 +360,10 @@ def joined_node(cluster: Cluster, role: str, place: int) -> Node:
     port = {"meta": 1, "storage": 3, "compute": 5}[role]
     command = [str(BIN / f"tidemq-{role}"), "--data", str(cluster.home / name), "--advertise", address(place, port), "--http",
                address(place, port + 1)]
-    command += {"meta": [], "storage": ["--volume-bytes", "32MiB"], "compute": ["--rpc", address(place, 7), "--remoting-ports", "none"]}[role]
+    if role == "storage":
+        command += ["--volume-bytes", "32MiB"]
+    if role == "compute":
+        command += ["--rpc", address(place, 7), "--remoting-ports", "none"]
     if name != "meta-1":
         command += ["--join", address(0, 1)]
     return Node(name, cluster.home / name, cluster.home / name / "tls", command)
@@ -597,7 +600,7 @@ def check_repaired(case: Case) -> None:
     if node.role == "meta":
         cluster.ctl("meta", "transfer", node.name)
         cluster.ctl("user", "create", f"user{cluster.groups}")  # only a leader that has seal.key can do this
-    if touches_messages(case) and cluster.copies > 1 and (IS_FULL or case.file == "journal/FIRST"):  # repair waits 10 s
+    if touches_messages(case) and cluster.copies > 1 and IS_FULL:  # repair begins only after 10 s
         wait_for("the node has fetched what it lacked", lambda: len(re.findall(
             r"(?m)^tidemq_storage_(corrupt|short)_segments\S* 0$", node.page("metrics"))) == 2)
         cluster.ctl("storage", "scrub", node.name)
@@ -672,7 +675,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the nodes are ended
     counts = [run_table("joined", make_joined, 3, JOINED), run_table("joined alone", make_joined, 1, JOINED_ALONE),
               run_table("dev alone", make_dev, 1, DEV_ALONE), run_table("dev replicated", make_dev, 3, DEV_REPLICATED)]
-    passed, failed = (sum(column) for column in zip(*counts))
+    passed, failed = (sum(column) for column in zip(*counts, strict=True))
     print(f"{passed} passed, {failed} failed")
     return int(failed > 0 or passed == 0)
 
