@@ -231,7 +231,8 @@ def sync_fails_once(node: Node) -> Iterator[str]:
 @contextmanager
 def device_loses_writes(node: Node) -> Iterator[str]:
     """The device below the file system runs out of space, as a thin volume does. The page cache keeps what was not written."""
-    run("mount", "-o", f"remount,size={shutil.disk_usage(node.disk.backing).used}", node.disk.backing)
+    with node.disk.frozen():
+        run("mount", "-o", f"remount,size={shutil.disk_usage(node.disk.backing).used + 65536}", node.disk.backing)
     yield f"the device of {node} fails writes to new blocks"
     node.kill()
     run("umount", node.disk.path)

@@ -20,7 +20,7 @@ from verdicts import GENERATOR, Send
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILT = ROOT / "build/clients/chaos"
-NICENESS = 5  # of the clients, so that on a small machine they do not starve the nodes
+NICENESS = 2  # of the clients, so that on a small machine they do not starve the nodes
 Recorder = Callable[[Send], None]
 
 

@@ -24,7 +24,7 @@ from verdicts import ANY_NODE_S, GENERATOR, OFFICIAL_S, SHARD_LANE, Health, Says
 
 HOLD_S = 8  # long enough for a failover, and for health to call a stall critical
 HEALTH_S = 20  # for health to name a cause
-SETTLE_S = 60  # for health to be ok after a heal, which may include a repair
+SETTLE_S = 100  # for health to be ok after a heal; a storage node that was full says so for another minute
 LANES = {GENERATOR: 14, "official": 9}
 
 
@@ -42,7 +42,7 @@ class Scenario:
     clients: tuple[str, ...] = ("java", "go", "python")
     has_push: bool = False
     spare_computes: int = 0
-    operator_period_s: float = 1.5  # 0: no metadata load
+    operator_period_s: float = 2  # 0: no metadata load
     starts_old: bool = False  # the cluster begins with the programs of --old-bin, if that is given
     afterwards: Callable[["Trial"], None] | None = None
     seed: int | None = None
@@ -131,7 +131,7 @@ class Trial:
             except ValueError:
                 said = {"status": "no answer", "findings": [{"id": "error", "subject": "", "problem": done.stderr, "advice": ""}]}
             self.samples.append(Health(t0, time.time(), said["status"], said["findings"]))
-            time.sleep(0.8)
+            time.sleep(1.3)
 
     def was_disturbed(self, t0: float, t1: float) -> bool:
         return any(window.start <= t1 and (window.settled == 0 or t0 <= window.settled) for window in self.windows)
