@@ -212,7 +212,7 @@ static bool recover_take_head(struct journal_recover *op, struct bytes page)
             op, status, "was written by a later version of TideMQ: start that version here");
         return false;
     }
-    if (status != STATUS_OK || head.number != volume->number || head.bytes != volume->bytes)
+    if (status != STATUS_OK)
         return true; /* perhaps another volume names it */
     if (!uuid_equal(head.cluster, mine->cluster) || !uuid_equal(head.node, mine->node)) {
         recover_refuse_volume(op, STATUS_DENIED,
@@ -229,6 +229,8 @@ static bool recover_take_head(struct journal_recover *op, struct bytes page)
             "wrong. " RECOVER_MOVE_AWAY);
         return false;
     }
+    if (head.number != volume->number || head.bytes != volume->bytes)
+        return true; /* it was renamed or truncated, and counts as one without a head */
     volume->has_head = volume->is_head_read = true;
     volumes_identify(volume, head.volume, head.generation);
     op->head_count++;

@@ -331,14 +331,15 @@ class Cluster:
         return True
 
     def accept_losses(self) -> None:
-        """Follows the advice of `cluster health`. The messages that are left count as acknowledged from now on."""
+        """Follows the manual: scrub, accept, and repeat. The messages that are left count as acknowledged from now on."""
         def settled() -> bool:
+            is_whole = self.run("storage", "scrub", "--all").returncode == 0
             for shard in self.lost_shards():
                 self.run("shard", "accept-loss", shard, "--yes", "--timeout", "30s")
-            self.groups += 1
-            self.sent = {topic: self.receive(topic, len(ids) + 1) for topic, ids in self.sent.items()}
-            return self.run("cluster", "health").returncode == 0
+            return is_whole and self.run("cluster", "health").returncode == 0
         wait_for("the loss cannot be accepted", settled)
+        self.groups += 1
+        self.sent = {topic: self.receive(topic, len(ids)) if ids else ids for topic, ids in self.sent.items()}
 
     def open(self) -> None:
         for topic in self.sent:
