@@ -215,6 +215,7 @@ static void fill_row(struct view_row *to, const struct meta_row *row)
             .state = row->node.state,
             .surplus = row->node.surplus,
             .is_leaving = meta_node_is_leaving(&row->node),
+            .format = row->node.format,
             .incarnation = row->node.incarnation };
         (void)text_copy(to->node.name, sizeof(to->node.name), row->node.name);
         (void)text_copy(to->node.rpc, sizeof(to->node.rpc), row->node.rpc);
@@ -651,6 +652,25 @@ void cluster_view_shards(struct cluster_view *view,
     {
         visit(&row->shard, context);
     }
+}
+
+bool cluster_view_adopt(
+    struct cluster_view *view, struct shard_id id, uint64_t epoch, struct owner_id owner)
+{
+    struct view_row *row = row_by_id(view, META_TABLE_SHARD, &id, sizeof(id));
+
+    if (row == NULL || epoch < row->shard.row.epoch)
+        return false;
+    if (epoch == row->shard.row.epoch)
+        return true;
+    row->shard.row.epoch = epoch;
+    row->shard.row.owner = owner;
+    row->shard.row.desired = owner.node;
+    row->shard.row.standby = (struct uuid){ 0 };
+    row->shard.row.is_asleep = false;
+    row->shard.moved_ns = env_now_ns(view->env);
+    row_tell(view, row);
+    return true;
 }
 
 /* It could take the place of one of these. */

@@ -19,6 +19,7 @@ struct view_node {
     uint32_t id;
     uint8_t role, state, surplus;
     bool is_leaving; /* storage: drained or removed */
+    uint32_t format; /* the last that it reads; 0: not known */
     uint64_t incarnation;
     char name[64], rpc[ENV_HOST_BYTES_MAX + 8], advertise[ENV_HOST_BYTES_MAX + 8];
     char zone[META_ZONE_BYTES_MAX + 1]; /* empty: one of its own */
@@ -134,6 +135,10 @@ const struct view_shard *cluster_view_shard_by_number(
 /* Each shard row, in the order in which they came. */
 void cluster_view_shards(struct cluster_view *view,
     void (*visit)(const struct view_shard *shard, void *context), void *context);
+/* Another compute node says that it serves the shard in this epoch. A later epoch than the row's
+ * replaces the row's owner, until the watch brings the row again. False: that epoch is over. */
+bool cluster_view_adopt(
+    struct cluster_view *view, struct shard_id id, uint64_t epoch, struct owner_id owner);
 const struct view_node *cluster_view_node(struct cluster_view *view, struct uuid node);
 /* A replica set in which ACTIVE storage nodes take the places of those that bit i of `leave` names,
  * as far as there are some; `spread`: others for other shards. False: there is none. */

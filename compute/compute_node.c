@@ -20,6 +20,7 @@
 #include "compute/membership.h"
 #include "compute/metering.h"
 #include "compute/ownership.h"
+#include "compute/reach.h"
 #include "compute/shard/log/log_sets.h"
 #include "compute/renewal.h"
 #include "compute/router/forward_service.h"
@@ -66,12 +67,19 @@ static void compute_on_forward_stopped(void *context)
     admission_close(node->admission, compute_on_admission_closed, node);
 }
 
+static void compute_on_reach_closed(void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    forward_stop(node->forwarder, compute_on_forward_stopped, node);
+}
+
 static void compute_on_service_closed(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
     node->service = NULL;
-    forward_stop(node->forwarder, compute_on_forward_stopped, node);
+    reach_close(node->reach, compute_on_reach_closed, node);
 }
 
 static void compute_close_clients(void *context)
@@ -114,6 +122,7 @@ void compute_node_stop_for(struct compute_node *node, enum status reason, const 
     if (text != node->stop_text) /* a start that failed has put it there */
         (void)text_format(node->stop_text, sizeof(node->stop_text), "%s", text);
     membership_stop(node->membership);
+    reach_stop(node->reach);
     env_timer_stop(node->env, &node->sweep_timer);
     admission_stop(node->admission);
     renewal_stop(node->renewal);
@@ -155,6 +164,7 @@ void compute_node_destroy(struct compute_node *node)
     topic_metrics_destroy(node->topic_metrics);
     group_start_destroy(node->starts);
     forward_destroy(node->forwarder);
+    reach_destroy(node->reach);
     ownership_destroy(node->ownership);
     log_sets_destroy(node->link->sets);
     storage_link_destroy(node->link);
@@ -196,6 +206,7 @@ static void compute_on_node(const struct view_node *row, void *context)
     struct env_address address;
 
     forward_on_node(node->forwarder, row);
+    reach_on_node(node->reach, row);
     if (row->role == META_ROLE_COMPUTE)
         router_wake_soon(node);
     if (row->role != META_ROLE_STORAGE || node->storage == NULL)
@@ -321,6 +332,8 @@ static const char *compute_not_ready(void *context)
         return "the metadata service has not answered yet";
     if (!node->is_registered)
         return "not registered yet";
+    if (reach_is_isolated(node->reach))
+        return "isolated: it cannot reach the nodes that serve the shards";
     if (ownership_count(node->ownership) > 0 && ownership_serving_count(node->ownership) == 0)
         return "no shard serves yet";
     return NULL;
@@ -530,6 +543,7 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
     node->membership = membership_create(node);
     node->ownership = ownership_create(node);
     node->forwarder = forward_create(node);
+    node->reach = reach_create(node);
     node->admission = admission_create(node);
     node->sessions = session_table_create(node->env, (uint32_t)node->config->client_limit);
     node->gateway = grpc_gateway_create(node);

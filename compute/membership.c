@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "compute/ownership.h"
+#include "compute/reach.h"
 #include "compute/renewal.h"
 #include "net/tls_context.h"
 
@@ -128,7 +129,8 @@ static void renew_call(struct membership *membership)
             .wall_ms = env_wall_ms(node->env),
             .format = FORMAT_READ(node->env),
             .time_ms = cluster_view_told_ms(node->view),
-            .tps = membership->tps },
+            .tps = membership->tps,
+            .links = *reach_links(node->reach) },
         .deadline_ns = env_now_ns(node->env) + RENEW_LIMIT_MS * 1000000u,
         .done = on_renewed,
         .context = membership,
@@ -204,6 +206,7 @@ static void on_renewed(struct meta_client_call *call)
     membership->renew_inflight = false;
     if (membership->is_stopped || call->status != STATUS_OK)
         return; /* a silent meta stops nothing here */
+    reach_on_renewed(membership->node->reach, &call->renew_result);
     if (!call->renew_result.is_known) {
         on_forgotten(membership);
         return;

@@ -18,6 +18,7 @@
 #include "compute/cache_share.h"
 #include "compute/compute_node.h"
 #include "compute/group_metrics.h"
+#include "compute/reach.h"
 #include "compute/router/forward.h"
 #include "compute/router/forward_service.h"
 #include "compute/shard/shard_meter.h"
@@ -48,6 +49,9 @@ struct owned_shard {
     uint64_t serving_ns;  /* since then; 0: it did not serve in this life */
     uint32_t vain_count;  /* lives in a row that were short */
     uint32_t alike_count; /* ... and of them, those that end with `report` */
+    uint64_t looked_lac;  /* at the last look for stalls */
+    uint32_t still_count; /* looks in a row that found no progress */
+    bool is_stalled;
     struct env_timer retry;
     struct shard_report report; /* of the life before, if it did not serve */
     UT_hash_handle hh;
@@ -255,6 +259,8 @@ static void owned_on_serving(struct shard *shard, void *context)
 
     (void)shard;
     owned->serving_ns = env_now_ns(ownership->node->env);
+    owned->still_count = 0;
+    owned->is_stalled = false;
     owned->report = (struct shard_report){ 0 };
     if (ownership->is_announcing || ownership->is_stopping)
         return;
@@ -478,6 +484,8 @@ void ownership_on_shard(struct ownership *ownership, const struct view_shard *ro
     }
     if (owned->shard != NULL && row->row.is_asleep)
         shard_sleep_begin(owned->shard);
+    if (owned->shard != NULL && owned->is_stalled)
+        shard_abandon(owned->shard);
     if (owned->shard != NULL)
         owned_close(owned, true);
     else if (!owned->is_closing)
@@ -526,6 +534,11 @@ bool ownership_report(struct ownership *ownership, struct shard_id id, struct sh
     return true;
 }
 
+static bool owned_is_serving(const struct owned_shard *owned)
+{
+    return owned->shard != NULL && !owned->is_closing && shard_is_serving(owned->shard);
+}
+
 uint32_t ownership_count(const struct ownership *ownership)
 {
     return HASH_COUNT(ownership->shards);
@@ -538,7 +551,7 @@ uint32_t ownership_serving_count(const struct ownership *ownership)
 
     for (owned = ownership->shards; owned != NULL;
          owned = (const struct owned_shard *)owned->hh.next) {
-        if (owned->shard != NULL && !owned->is_closing && shard_is_serving(owned->shard))
+        if (owned_is_serving(owned))
             count++;
     }
     return count;
@@ -565,9 +578,65 @@ void ownership_each_serving(
     struct owned_shard *owned;
 
     for (owned = ownership->shards; owned != NULL; owned = (struct owned_shard *)owned->hh.next) {
-        if (owned->shard != NULL && !owned->is_closing && shard_is_serving(owned->shard))
+        if (owned_is_serving(owned))
             visit(owned->shard, context);
     }
+}
+
+static bool owned_reaches_quorum(
+    const struct owned_shard *owned, const struct meta_segment *segment)
+{
+    struct compute_node *node = owned->ownership->node;
+    const struct view_instance *instance = cluster_view_instance(node->view, owned->instance);
+    uint32_t reached_count = 0;
+
+    if (segment == NULL || instance == NULL)
+        return true;
+    for (uint8_t i = 0; i < segment->replica_count; i++)
+        reached_count += !reach_is_cut(node->reach, segment->replicas[i]);
+    return reached_count >= instance->ack_quorum;
+}
+
+uint32_t ownership_look_for_stalls(struct ownership *ownership, uint32_t tick_count)
+{
+    struct owned_shard *owned, *next;
+    uint32_t count = 0;
+
+    HASH_ITER(hh, ownership->shards, owned, next)
+    {
+        struct shard_figures figures = { 0 };
+        bool serves = owned_is_serving(owned);
+
+        if (serves)
+            shard_figures(owned->shard, &figures);
+        bool is_still = !serves || (figures.pending_bytes > 0 && figures.lac == owned->looked_lac);
+        owned->still_count = is_still ? owned->still_count + 1 : 0;
+        owned->looked_lac = figures.lac;
+        owned->is_stalled =
+            owned->still_count >= tick_count || !owned_reaches_quorum(owned, figures.segment);
+        count += owned->is_desired && owned->is_stalled;
+    }
+    return count;
+}
+
+uint32_t ownership_each_working(struct ownership *ownership,
+    void (*visit)(struct shard_id id, uint64_t epoch, void *context), void *context)
+{
+    struct owned_shard *owned, *next;
+    struct shard_figures figures;
+    uint32_t count = 0;
+
+    HASH_ITER(hh, ownership->shards, owned, next)
+    {
+        if (!owned_is_serving(owned) || owned->is_stalled)
+            continue;
+        count++;
+        if (visit == NULL)
+            continue;
+        shard_figures(owned->shard, &figures);
+        visit((struct shard_id){ owned->id }, figures.epoch, context);
+    }
+    return count;
 }
 
 static void ownership_on_standbys_stopped(void *context)

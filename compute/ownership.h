@@ -29,6 +29,13 @@ uint32_t ownership_serving_count(const struct ownership *ownership);
 uint32_t ownership_closed_count(struct ownership *ownership); /* whose report is not SERVES */
 void ownership_each_serving(
     struct ownership *ownership, void (*visit)(struct shard *shard, void *context), void *context);
+/* For reach.h, at each of its ticks. A shard that is desired here is *stalled* if it has not
+ * served, or has made nothing durable while writes waited, for `tick_count` calls in a row; or if
+ * fewer of its replicas are reachable than its ack quorum. Returns how many are stalled. */
+uint32_t ownership_look_for_stalls(struct ownership *ownership, uint32_t tick_count);
+/* Each shard that serves here and is not stalled. Returns how many; `visit` may be NULL. */
+uint32_t ownership_each_working(struct ownership *ownership,
+    void (*visit)(struct shard_id id, uint64_t epoch, void *context), void *context);
 /* Seals and releases all, then `done`. */
 void ownership_stop(struct ownership *ownership, void (*done)(void *context), void *context);
 void ownership_destroy(struct ownership *ownership);

@@ -85,6 +85,8 @@ void lease_set(struct lease *lease, const struct meta_node *row, uint64_t now_ns
         node->is_draining = false;
         node->format = row->format;
         node->journal = 0; /* a restored one is shorter */
+        node->links = (struct meta_links){ 0 };
+        node->avoided_ns = 0;
     }
     if (node->incarnation != row->incarnation || node->state != row->state) {
         node->renewed_ns = now_ns;
@@ -116,6 +118,7 @@ void lease_restart(struct lease *lease, uint64_t now_ns)
         lease->nodes[i].is_draining = lease->nodes[i].state == META_NODE_DRAINING &&
                                       lease->nodes[i].surplus != META_SURPLUS_FORWARDS;
         lease->nodes[i].drained_ns = now_ns;
+        lease->nodes[i].worse_ns = 0;
         lease->nodes[i].journal_told = 0;  /* it may not have been written */
         lease->nodes[i].has_clock = false; /* of another time */
         lease->nodes[i].has_time = false;
@@ -167,6 +170,16 @@ bool lease_renew(struct lease *lease, const struct meta_renew *renew, uint64_t n
     return true;
 }
 
+void lease_hear(struct lease *lease, const struct meta_renew *renew, uint64_t now_ns)
+{
+    struct lease_node *node = lease_find(lease, renew->node.node);
+
+    if (node == NULL)
+        return;
+    node->heard_ns = now_ns;
+    node->links = renew->links;
+}
+
 uint32_t lease_voter_count(const struct lease *lease)
 {
     uint32_t count = 0;
@@ -189,7 +202,10 @@ void lease_suspect(struct lease *lease, struct uuid uuid, uint64_t now_ns)
 {
     struct lease_node *node = lease_find(lease, uuid);
 
-    if (node != NULL && node->suspected_ns == 0)
+    if (node == NULL)
+        return;
+    node->heard_ns = 0;
+    if (node->suspected_ns == 0)
         node->suspected_ns = now_ns;
 }
 

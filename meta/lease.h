@@ -15,6 +15,14 @@
 #define LEASE_STALE_NS   200000000u   /* what waited for us while we stood still has come by then */
 #define LEASE_JOURNAL_NS 10000000000u /* so often a living journal is written down */
 
+/* How a compute node compares with the others, see fitness.h. */
+enum lease_fitness {
+    LEASE_FIT,
+    LEASE_AVOIDED,  /* it keeps its shards, and gets more only if no other node can take them */
+    LEASE_UNFIT,    /* it loses its shards */
+    LEASE_EXCLUDED, /* it loses its shards and its clients */
+};
+
 struct lease_node {
     struct uuid uuid;
     uint32_t id;
@@ -45,6 +53,11 @@ struct lease_node {
     uint64_t journal_row;  /* and its row */
     uint64_t journal_told; /* what was to be written down last, and when */
     uint64_t journal_ns;
+    uint64_t heard_ns;       /* its last renewal or copy of one, also at a follower; 0: none */
+    struct meta_links links; /* as it told them then */
+    enum lease_fitness fitness;
+    uint64_t worse_ns;   /* since then its links are worse than another node's; 0: they are not */
+    uint64_t avoided_ns; /* it gets no shards until then, although its links are good again */
 };
 
 struct lease {
@@ -69,6 +82,8 @@ void lease_restart(struct lease *lease, uint64_t now_ns);
 void lease_stood_still(struct lease *lease, uint64_t now_ns);
 /* false: not known in this life, or lost or removed; it has to register again. */
 bool lease_renew(struct lease *lease, const struct meta_renew *renew, uint64_t now_ns);
+/* Any voter notes that the node reaches it, whatever the node's state is. */
+void lease_hear(struct lease *lease, const struct meta_renew *renew, uint64_t now_ns);
 /* Its connection went: a dead process, or a moment's trouble. From now on a shorter silence is
  * enough (a false alarm costs an epoch); the next renewal ends it. */
 void lease_suspect(struct lease *lease, struct uuid uuid, uint64_t now_ns);

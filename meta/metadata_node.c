@@ -198,6 +198,8 @@ void metadata_node_assemble(struct metadata_node *node)
             .node_tps = (uint32_t)config->node_tps,
             .rules = scaler_rules(config) } };
     reconcile_init(&node->reconcile, &node->propose, config->silence_ms);
+    node->reconcile.doubts_silence = succession_doubts_silence;
+    node->reconcile.context = node;
     node->scaler = scaler_create(node->env, &node->propose, &node->reconcile, config);
     node->biller = biller_create(node->env, &node->propose, &node->reconcile, config->bill_speed);
     node->sleep = sleep_create(node->env, &node->propose, &node->reconcile, node->biller,
@@ -471,6 +473,8 @@ const char *metadata_node_not_ready(const struct metadata_node *node)
         return "no leader has registered this node yet";
     if (leader_lookup_is_missing(node))
         return "nobody leads: are two of three voters there?";
+    if (node->succession.is_disk_hung != 0)
+        return "its disk hangs";
     if (node->voters.is_outvoted)
         return "its state differs from that of the other voters";
     if (seal_keeper_is_missing(node))

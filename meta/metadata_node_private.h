@@ -10,6 +10,7 @@
 #include "meta/replicas/replicator.h"
 #include "meta/space.h"
 #include "meta/state/store.h"
+#include "meta/succession.h"
 #include "meta/summary.h"
 #include "meta/metadata_node.h"
 #include "meta/voters.h"
@@ -115,6 +116,7 @@ struct metadata_node {
     struct replicator *replicator;
     struct replicator_metrics copies;
     struct voters voters;
+    struct succession succession;
     struct authority authority;
     struct revoked revoked;
     uint32_t operator_note_count; /* commands in flight */

@@ -2,6 +2,7 @@
 #include "meta/reconcile.h"
 
 #include "base/assert.h"
+#include "meta/fitness.h"
 #include "meta/state/placement.h"
 
 #define TICK_MS          100
@@ -40,12 +41,13 @@ static void look_soon(struct reconcile *reconcile)
 }
 
 /* Duties come by the clock; a node that is silent is not left for the next turn. */
-static void look_in_time(struct reconcile *reconcile)
+static void look_in_time(struct reconcile *reconcile, bool is_doubting)
 {
-    uint64_t tick_ns = reconcile->looked_ns + TICK_MS * 1000000u;
+    uint64_t at_ns = reconcile->looked_ns + TICK_MS * 1000000u;
 
-    env_timer_start(reconcile->env, &reconcile->timer,
-        u64_min(tick_ns, lease_silent_at_ns(&reconcile->lease, reconcile->silence_ns)), on_timer);
+    if (!is_doubting)
+        at_ns = u64_min(at_ns, lease_silent_at_ns(&reconcile->lease, reconcile->silence_ns));
+    env_timer_start(reconcile->env, &reconcile->timer, at_ns, on_timer);
 }
 
 static bool start_visit(void *context, const struct meta_row *row)
@@ -78,6 +80,7 @@ void reconcile_stop(struct reconcile *reconcile)
 {
     reconcile->is_leading = reconcile->propose->clock.is_leading = false;
     upgrade_stop(&reconcile->propose->upgrade);
+    reconcile->unfit_count = 0;
     env_timer_stop(reconcile->env, &reconcile->timer);
     loads_clear(&reconcile->loads);
 }
@@ -218,6 +221,29 @@ static void lose_silent(struct reconcile *reconcile)
     }
 }
 
+static void on_fitness(const struct lease_node *node, enum lease_fitness before, void *context)
+{
+    struct reconcile *reconcile = (struct reconcile *)context;
+
+    reconcile->is_dirty = true;
+    if (node->fitness >= LEASE_UNFIT)
+        LOG_EVENT(reconcile->env, LOG_WARN, "node.unfit",
+            "id=%u unreachable_storage=%u unreachable_compute=%u reason=\"%s\"", node->id,
+            node->links.storage_cut_count, node->links.peer_cut_count,
+            node->fitness == LEASE_EXCLUDED ? "it is cut from another compute node"
+                                            : "it is cut from storage nodes that another reaches");
+    else if (before >= LEASE_UNFIT)
+        LOG_EVENT(reconcile->env, LOG_INFO, "node.fit", "id=%u", node->id);
+}
+
+static void rank_compute(struct reconcile *reconcile)
+{
+    fitness_rank(&reconcile->lease, env_now_ns(reconcile->env), on_fitness, reconcile);
+    reconcile->unfit_count = 0;
+    for (uint32_t i = 0; i < reconcile->lease.count; i++)
+        reconcile->unfit_count += reconcile->lease.nodes[i].fitness >= LEASE_UNFIT;
+}
+
 static void raise_format(struct reconcile *reconcile)
 {
     struct meta_command command;
@@ -287,9 +313,10 @@ static void look_at_nodes(struct look *look)
 
     for (uint32_t i = 0; i < lease->count; i++) {
         const struct lease_node *node = &lease->nodes[i];
-        bool is_there = !node->is_reported &&
+        bool is_there = !node->is_reported && node->fitness < LEASE_UNFIT &&
                         (node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING);
         bool stays = is_there && node->state == META_NODE_ACTIVE && !node->is_draining;
+        bool is_avoided = node->is_cordoned || node->fitness == LEASE_AVOIDED;
 
         if (node->role != META_ROLE_COMPUTE || node->state == META_NODE_REMOVED)
             continue;
@@ -297,8 +324,8 @@ static void look_at_nodes(struct look *look)
         look->nodes[look->plan.node_count++] = (struct placement_node){ .uuid = node->uuid,
             .id = node->id,
             .pool = node->dedicated_to.value,
-            .is_live = stays && !node->is_cordoned,
-            .is_cordoned = stays && node->is_cordoned };
+            .is_live = stays && !is_avoided,
+            .is_cordoned = stays && is_avoided };
     }
 }
 
@@ -432,12 +459,16 @@ static void on_timer(struct env_timer *timer)
         lease_stood_still(&reconcile->lease, now_ns);
     reconcile->looked_ns = now_ns;
     cluster_clock_look(&reconcile->propose->clock);
-    lose_silent(reconcile);
+    bool is_doubting = now_ns >= lease_silent_at_ns(&reconcile->lease, reconcile->silence_ns) &&
+                       reconcile->doubts_silence(reconcile->context);
+    if (!is_doubting)
+        lose_silent(reconcile);
+    rank_compute(reconcile);
     turn_draining(reconcile);
     note_journals(reconcile);
     if (reconcile->is_dirty && is_free) /* right behind the loss: one wait for the disks */
         assign_shards(reconcile);
     raise_format(reconcile);
     sweep_deleted(reconcile);
-    look_in_time(reconcile);
+    look_in_time(reconcile, is_doubting);
 }

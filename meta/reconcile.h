@@ -1,6 +1,6 @@
 /* The leader's duties: nodes that are silent are lost, shards whose node is not there get another,
  * and when all shards are where they should be, some move to nodes that have fewer
- * (placement.h). It looks at what is (rows, renewals) and proposes commands; it never waits
+ * (placement.h). A compute node that cannot do its job loses its shards too (fitness.h). It looks at what is (rows, renewals) and proposes commands; it never waits
  * for one to go on. */
 #pragma once
 
@@ -14,6 +14,9 @@ struct reconcile {
     struct lease lease; /* out: liveness, for who wants to know */
     struct loads loads; /* in: as owners report them */
     bool packs; /* in: by them. Only where nodes spread sends: else load stays where clients are */
+    /* in: true while silent nodes are not to be called lost, see succession.h */
+    bool (*doubts_silence)(void *context);
+    void *context;
 
     /* private */
     struct env *env;
@@ -32,6 +35,7 @@ struct reconcile {
     bool is_barrier_out, wants_barrier;
     uint32_t inflight_count;
     uint64_t lost_count;
+    uint64_t unfit_count; /* compute nodes that may own no shard now */
     uint64_t assigned_count;
     uint64_t moved_count; /* of them, to even the load out */
     struct env_timer timer;

@@ -32,6 +32,18 @@ void service_note_denied(struct metadata_node *node, const struct tls_peer *peer
             (unsigned long long)node->denied_count);
 }
 
+/* A follower's lease has only the rows that changed since its start. */
+static void hear(struct metadata_node *node, const struct meta_renew *renew)
+{
+    struct lease *lease = &node->reconcile.lease;
+    struct meta_row row;
+
+    if (lease_find(lease, renew->node.node) == NULL &&
+        store_node(node->store, store_scratch(node->store), renew->node.node, &row) == STATUS_OK)
+        lease_set(lease, &row.node, env_now_ns(node->env));
+    lease_hear(lease, renew, env_now_ns(node->env));
+}
+
 static void on_renew(struct rpc_request *request, void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
@@ -51,14 +63,21 @@ static void on_renew(struct rpc_request *request, void *context)
         rpc_request_answer(request, STATUS_DENIED, BYTES_NONE);
         return;
     }
+    hear(node, &renew);
     if (!raft_node_status(node->raft).is_leader) {
-        service_refuse(node, request, STATUS_NOT_LEADER);
+        if (renew.is_copy) /* its sender does not read who leads, and looking that up is costly */
+            rpc_request_answer(request, STATUS_NOT_LEADER, BYTES_NONE);
+        else
+            service_refuse(node, request, STATUS_NOT_LEADER);
         return;
     }
     if (uuid_equal(renew.node.node, node->id.identity.node))
         renew.wall_ms = 0; /* sent before we led: our clock counts once */
     node->renew_count++;
     result.is_known = reconcile_renew(&node->reconcile, &renew);
+    result.is_excluded =
+        result.is_known &&
+        lease_find(&node->reconcile.lease, renew.node.node)->fitness == LEASE_EXCLUDED;
     if (cluster_clock_is_known(&node->propose.clock))
         result.time_ms = cluster_clock_ms(&node->propose.clock);
     result.index = watch_index(node->watch); /* one that a watch reaches */

@@ -253,6 +253,7 @@ static void on_timer(struct env_timer *timer)
     if (node->sm.now != NODE_SERVING)
         return;
     voters_probe_turn(node);
+    succession_turn(node);
     voters_change_turn(node);
 }
 

@@ -25,7 +25,8 @@ struct voters_state voters_probe_own(const struct metadata_node *node)
     return (struct voters_state){ .applied_index = store_applied_index(node->store),
         .hash = store_hash(node->store),
         .serves = node->sm.now == NODE_SERVING && !node->voters.is_outvoted &&
-                  !seal_keeper_is_missing(node) };
+                  !seal_keeper_is_missing(node),
+        .abilities = succession_abilities(node) };
 }
 
 void voters_probe_on_state(struct metadata_node *node)
@@ -133,7 +134,9 @@ static void judge(struct metadata_node *node)
         LOG_EVENT(node->env, LOG_ERROR, "voter.outvoted", "voters=%u different=%u",
             tally.voter_count, different_count);
     node->voters.outvoted = node->voters.is_outvoted = is_outvoted;
-    watch_suspend(node->watch, is_outvoted);
+    /* A voter whose disk hangs applies nothing, so its watchers would not hear of any change. */
+    watch_suspend(
+        node->watch, is_outvoted || (node->succession.is_disk_hung != 0 && tally.voter_count > 1));
 }
 
 /* ---- asking ---------------------------------------------------------------------------------- */
@@ -147,7 +150,7 @@ static MUST_USE enum status answer_decode(const struct rpc_call *call, struct vo
     if (call->method == VOTERS_PROBE)
         return voters_state_decode(call->answer, out);
     TRY(meta_status_decode(&in, &status));
-    *out = (struct voters_state){ status.applied_index, status.state_hash, true };
+    *out = (struct voters_state){ status.applied_index, status.state_hash, true, 0 };
     return STATUS_OK;
 }
 
@@ -174,6 +177,7 @@ static void ask(struct voters_probe *probe)
 
     /* Those that differ are asked in the same turns, so that they answer for the same index. */
     is_due |= probe->hash == VOTERS_HASH_DIFFERS && now_ns / PROBE_NS != probe->asked_ns / PROBE_NS;
+    is_due |= node->succession.better_ns != 0; /* a hand-over must not rest on an old answer */
 
     if (probe->is_asking || !is_due || client == NULL || !rpc_client_is_up(client))
         return;

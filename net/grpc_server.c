@@ -482,12 +482,15 @@ static void server_on_done(struct env_req *req)
         done(context);
 }
 
-static void server_on_linger(struct env_timer *timer)
+void grpc_server_drop_all(struct grpc_server *server)
 {
-    struct grpc_server *server = CONTAINER_OF(timer, struct grpc_server, linger);
-
     for (struct grpc_session *s = server->sessions; s != NULL; s = s->next)
         session_close(s, 0);
+}
+
+static void server_on_linger(struct env_timer *timer)
+{
+    grpc_server_drop_all(CONTAINER_OF(timer, struct grpc_server, linger));
 }
 
 void grpc_server_close(

@@ -138,6 +138,8 @@ void grpc_server_close(
  * `host` whose context `is_wanted` chooses. Either may be NULL for any. */
 bool grpc_server_drop_idle(struct grpc_server *server, const char *host,
     bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);
+/* Closes every connection at once. The server goes on accepting. */
+void grpc_server_drop_all(struct grpc_server *server);
 uint32_t grpc_server_session_count(const struct grpc_server *server);
 /* Requests shed and readers cut off for the memory of all. */
 uint64_t grpc_server_shed_count(const struct grpc_server *server);

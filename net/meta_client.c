@@ -31,6 +31,9 @@
 #define WATCH_SAID_NS    60000000000u /* the same reason is said once in that time */
 #define PLACES_MAX       (2 * META_CLIENT_ADDRESSES_MAX) /* those that were given, and learned */
 #define SWEEP_MS         100u
+#define COPY_MS          900u /* between two copies of a renewal; below a voter's memory of it */
+#define COPY_EAGER_MS    300u /* the same while the leader does not answer */
+#define COPY_DEADLINE_MS 1000u
 
 /* Where a metadata node is, or is said to be. */
 struct place {
@@ -66,6 +69,7 @@ struct meta_client {
     uint32_t client_count; /* not closed yet */
     uint32_t leader;       /* the place that is asked first */
     bool has_news;         /* the watch has changed places since on_addresses was told */
+    uint64_t copied_ns;    /* when the other voters were sent a renewal last */
     struct env_timer sweep;
     struct meta_client_call *calls;
     struct meta_client_watcher watch;
@@ -454,18 +458,81 @@ static void attempt_on_done(struct rpc_call *rpc)
 
 /* A clock that waits for a connection, or for a leader, is late when it comes: it is read for each
  * attempt, and not told where the attempt has to wait. */
-static void renew_encode(const struct meta_client_call *call, struct writer *out)
+static struct meta_renew renew_now(const struct meta_client_call *call, bool is_up)
 {
     const struct meta_client *meta = call->meta;
     struct meta_renew renew = call->renew;
-    bool is_up = rpc_client_is_up(meta->places[meta->leader].client);
 
     if (renew.wall_ms != 0)
         renew.wall_ms = is_up ? env_wall_ms(meta->env) : 0;
     if (renew.time_ms != 0)
         renew.time_ms =
             is_up ? renew.time_ms + (env_now_ns(meta->env) - call->begun_ns) / 1000000u : 0;
+    return renew;
+}
+
+static void renew_encode(const struct meta_client_call *call, struct writer *out)
+{
+    const struct meta_client *meta = call->meta;
+    struct meta_renew renew = renew_now(call, rpc_client_is_up(meta->places[meta->leader].client));
+
     meta_renew_encode(out, &renew);
+}
+
+static void copy_on_done(struct rpc_call *rpc)
+{
+    mem_free((struct mem *)rpc->context, rpc);
+}
+
+/* False: the call says nothing of this node. A node that cannot register sends no renewals, so its
+ * repeated attempts stand in for them. */
+static bool copy_make(const struct meta_client_call *call, struct meta_renew *out)
+{
+    const struct meta_node *node = &call->command.row.node;
+    bool registers = call->method == META_COMMAND && call->command.type == META_NODE_REGISTER;
+
+    if (call->method == META_RENEW)
+        *out = renew_now(call, true);
+    else if (registers && call->attempt_count > 1)
+        *out = (struct meta_renew){ .node = { node->uuid, node->incarnation },
+            .state = META_NODE_JOINING,
+            .format = node->format };
+    else
+        return false;
+    out->is_copy = true;
+    return true;
+}
+
+/* Every voter learns which nodes reach it, so that a leader that is cut from them can find a better
+ * one (meta/succession.h). A copy also keeps the lease alive while slow answers make this client
+ * ask followers in turn. The answers are of no interest. */
+static void copies_send(const struct meta_client_call *call)
+{
+    struct meta_client *meta = call->meta;
+    uint64_t now_ns = env_now_ns(meta->env);
+    uint64_t pause_ms = call->attempt_count > 1 ? COPY_EAGER_MS : COPY_MS;
+    uint8_t payload[META_COMMAND_BYTES_MAX];
+    struct writer out = writer_make(payload, sizeof(payload));
+    struct meta_renew renew;
+
+    if (now_ns - meta->copied_ns < pause_ms * 1000000u || !copy_make(call, &renew))
+        return;
+    meta->copied_ns = now_ns;
+    meta_renew_encode(&out, &renew);
+    for (uint32_t i = 0; i < PLACES_MAX; i++) {
+        const struct place *place = &meta->places[i];
+
+        if ((i == call->target && call->method == META_RENEW) || !place_is_asked(place) ||
+            uuid_is_zero(place->node) || !rpc_client_is_up(place->client))
+            continue;
+        struct rpc_call *rpc = (struct rpc_call *)mem_alloc(meta->env->mem, sizeof(*rpc));
+        *rpc = (struct rpc_call){ .method = META_RENEW,
+            .payload = writer_slice(&out),
+            .deadline_ns = now_ns + COPY_DEADLINE_MS * UINT64_C(1000000),
+            .done = copy_on_done,
+            .context = meta->env->mem };
+        rpc_client_call(place->client, rpc);
+    }
 }
 
 static void attempt_begin(struct meta_client_call *call)
@@ -494,6 +561,7 @@ static void attempt_begin(struct meta_client_call *call)
     call->rpc.deadline_ns = u64_min(call->deadline_ns, now_ns + attempt_ms * 1000000u);
     call->rpc.done = attempt_on_done;
     rpc_client_call(meta->places[call->target].client, &call->rpc);
+    copies_send(call);
 }
 
 void meta_client_call(struct meta_client *meta, struct meta_client_call *call)

@@ -642,6 +642,11 @@ static void server_on_stream(
     DL_APPEND(server->sessions, session);
 }
 
+static void server_on_echo(struct rpc_request *request, UNUSED void *context)
+{
+    rpc_request_answer(request, STATUS_OK, request->payload);
+}
+
 enum status rpc_server_open(
     const struct rpc_server_options *options, struct rpc_server **out, uint32_t *holder_pid)
 {
@@ -669,6 +674,7 @@ enum status rpc_server_open(
         return status;
     }
     server->is_listening = true;
+    rpc_server_handle(server, RPC_SERVER_ECHO, 1u << TLS_ROLE_COMPUTE, server_on_echo, NULL);
     *out = server;
     return STATUS_OK;
 }

@@ -7,6 +7,9 @@
 
 struct rpc_server;
 
+/* Every server answers this method to compute nodes, with the request's own bytes. */
+#define RPC_SERVER_ECHO 0x00f0
+
 struct rpc_request {
     uint16_t method;
     struct bytes payload; /* borrowed until the request is answered */

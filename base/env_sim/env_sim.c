@@ -419,6 +419,15 @@ static void execute(struct env_sim_node *node, struct sim_event *event)
     }
 }
 
+/* Until when the event has to wait, for a pause or for a disk that hangs. */
+static uint64_t held_until_ns(const struct env_sim_node *node, const struct sim_event *event)
+{
+    bool is_disk =
+        (event->kind >= SIM_FILE_OPEN && event->kind <= SIM_DIR_SYNC) || event->kind == SIM_SQL_RUN;
+
+    return node->is_disk_hung && is_disk ? UINT64_MAX : node->paused_until_ns;
+}
+
 bool env_sim_step(struct env_sim_world *world)
 {
     ASSERT(world->running == NULL);
@@ -431,9 +440,10 @@ bool env_sim_step(struct env_sim_world *world)
     ASSERT(node->is_up);
     ASSERT(event->heap.key >= world->now_ns);
     world->now_ns = event->heap.key;
-    if (node->paused_until_ns > world->now_ns) { /* later, behind those that waited before */
+    uint64_t until_ns = held_until_ns(node, event);
+    if (until_ns > world->now_ns) { /* later, behind those that waited before */
         heap_remove(&world->events, &event->heap);
-        event->heap.key = u64_min(node->paused_until_ns,
+        event->heap.key = u64_min(until_ns,
             /* it may end early; at a time when nothing else comes, or that would be before it */
             ((world->now_ns - 1) / PAUSE_LOOK_NS + 1) * PAUSE_LOOK_NS + 1);
         heap_insert(&world->events, &event->heap);
@@ -489,6 +499,20 @@ void env_sim_cut(struct env_sim_node *from, struct env_sim_node *to, bool is_cut
         env_sim_stream_heal(from, to);
 }
 
+void env_sim_drop_large(struct env_sim_node *from, struct env_sim_node *to, bool drops)
+{
+    bool is_healed = from->world->drops_large[from->index][to->index] && !drops;
+
+    from->world->drops_large[from->index][to->index] = drops;
+    if (is_healed)
+        env_sim_stream_heal(from, to);
+}
+
+void env_sim_jitter(struct env_sim_world *world, uint32_t delay_us_max)
+{
+    world->jitter_us = delay_us_max;
+}
+
 void env_sim_reset(struct env_sim_node *a, struct env_sim_node *b)
 {
     ASSERT(a != b);
@@ -520,6 +544,11 @@ void env_sim_node_pause(struct env_sim_node *node, uint64_t until_ns)
 void env_sim_disk_slow(struct env_sim_node *node, uint32_t factor)
 {
     node->disk_factor = factor;
+}
+
+void env_sim_disk_hang(struct env_sim_node *node, bool hangs)
+{
+    node->is_disk_hung = hangs;
 }
 
 uint64_t env_sim_disk_draw_ns(struct env_sim_node *node)

@@ -93,6 +93,13 @@ void env_sim_disk_save(struct env_sim_node *node);
 void env_sim_disk_restore(struct env_sim_node *node);
 /* Between two nodes, one direction: nothing passes until healed; streams stay half-open. */
 void env_sim_cut(struct env_sim_node *from, struct env_sim_node *to, bool is_cut);
+/* Like a path that drops large packets, in one direction: a write of more than
+ * ENV_SIM_PACKET_BYTES, and all that follows it in its stream, is held until this is switched off.
+ * Connects and smaller writes pass. */
+#define ENV_SIM_PACKET_BYTES 1400u
+void env_sim_drop_large(struct env_sim_node *from, struct env_sim_node *to, bool drops);
+/* Each write on any stream takes up to so much longer; 0: off. */
+void env_sim_jitter(struct env_sim_world *world, uint32_t delay_us_max);
 /* Every stream between the two is reset, at both ends, after a delay each. */
 void env_sim_reset(struct env_sim_node *a, struct env_sim_node *b);
 void env_sim_clock_skew(struct env_sim_node *node, int64_t wall_offset_ms);
@@ -102,6 +109,9 @@ void env_sim_clock_drift(struct env_sim_node *node, int32_t ppm);
 void env_sim_node_pause(struct env_sim_node *node, uint64_t until_ns);
 /* Disk operations take `factor` times as long as drawn; 1: off. */
 void env_sim_disk_slow(struct env_sim_node *node, uint32_t factor);
+/* No file operation and no job of a database thread ends until this is switched off. The node's
+ * loop goes on, and so does SQLite on that loop. */
+void env_sim_disk_hang(struct env_sim_node *node, bool hangs);
 /* Rolling xxh3 over all events (time, kind, node, bytes): equal for equal seeds. */
 uint64_t env_sim_trace_hash(const struct env_sim_world *world);
 uint64_t env_sim_log_errors(const struct env_sim_world *world);

@@ -220,6 +220,7 @@ struct env_sim_node {
     uint64_t clock_world_ns, clock_node_ns; /* one moment on both clocks */
     uint64_t paused_until_ns;
     uint32_t disk_factor; /* 0: as 1 */
+    bool is_disk_hung;
     struct sim_event *events;
     struct sim_disk disk;
     struct env_file *files;
@@ -244,6 +245,8 @@ struct env_sim_world {
     uint32_t doomed_count;
     struct env_sim_node *running; /* whose code is on the stack, or NULL */
     bool is_cut[SIM_NODES_MAX][SIM_NODES_MAX];
+    bool drops_large[SIM_NODES_MAX][SIM_NODES_MAX];
+    uint32_t jitter_us;
 };
 
 static inline struct env_sim_node *sim_node(struct env *env)

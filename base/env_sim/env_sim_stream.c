@@ -27,6 +27,7 @@ struct sim_piece {
     struct sim_piece *prev, *next;
     enum piece_kind kind;
     uint64_t at_ns;
+    bool is_large; /* part of a write that needs a packet above ENV_SIM_PACKET_BYTES */
     size_t size_bytes;
     uint8_t bytes[];
 };
@@ -61,6 +62,8 @@ static struct sim_piece *piece_send(struct env_stream *to, enum piece_kind kind,
     piece->kind = kind;
     piece->size_bytes = size_bytes;
     piece->at_ns = world->now_ns + delay_draw_ns(world);
+    if (world->jitter_us > 0)
+        piece->at_ns += env_sim_draw_ns(&world->net, 0, world->jitter_us);
     to->unread_bytes += size_bytes;
     DL_APPEND(to->wire, piece);
     arrive_start(to);
@@ -81,7 +84,7 @@ static void pieces_clear(struct env_stream *stream, struct sim_piece **list)
 }
 
 /* Sends the bytes in pieces of drawn sizes. */
-static void bytes_send(struct env_stream *to, struct bytes bytes)
+static void bytes_send(struct env_stream *to, struct bytes bytes, bool is_large)
 {
     struct env_sim_world *world = to->node->world;
 
@@ -89,7 +92,9 @@ static void bytes_send(struct env_stream *to, struct bytes bytes)
         size_t part = (size_t)u64_min(bytes.size_bytes, PIECE_BYTES_MAX);
         if (part > 1 && prng_chance(&world->net, world->options.split_in_thousand))
             part = (size_t)prng_between(&world->net, 1, part - 1);
-        memcpy(piece_send(to, PIECE_DATA, part)->bytes, bytes.base, part);
+        struct sim_piece *piece = piece_send(to, PIECE_DATA, part);
+        piece->is_large = is_large;
+        memcpy(piece->bytes, bytes.base, part);
         bytes.base += part;
         bytes.size_bytes -= part;
     }
@@ -171,12 +176,10 @@ static void pump_execute(struct env_stream *stream)
         stream->is_stalled = true;
         return;
     }
-    for (unsigned i = 0; i < sim->stream.slice_count; i++) {
-        struct bytes slice = sim->stream.slices[i];
-        size_bytes += slice.size_bytes;
-        if (stream->peer != NULL)
-            bytes_send(stream->peer, slice);
-    }
+    for (unsigned i = 0; i < sim->stream.slice_count; i++)
+        size_bytes += sim->stream.slices[i].size_bytes;
+    for (unsigned i = 0; i < sim->stream.slice_count && stream->peer != NULL; i++)
+        bytes_send(stream->peer, sim->stream.slices[i], size_bytes > ENV_SIM_PACKET_BYTES);
     if (stream->peer == NULL)
         write_lost(stream, (size_t)size_bytes);
     env_sim_trace(stream->node, SIM_STREAM_PUMP, size_bytes, BYTES_NONE);
@@ -260,7 +263,8 @@ static void arrive_execute(struct env_stream *stream)
     struct sim_piece *piece = stream->wire;
     uint64_t delay_ns = 0;
 
-    if (way_is_cut(stream->peer_node, stream->node)) {
+    if (way_is_cut(stream->peer_node, stream->node) ||
+        (piece->is_large && world->drops_large[stream->peer_node->index][stream->node->index])) {
         stream->is_held = true;
         return;
     }

@@ -188,6 +188,26 @@ Test(env_sim_stream, a_cut_holds_bytes_and_resets_one_way_until_it_is_healed)
     }
 }
 
+Test(env_sim_stream, a_dropped_large_write_holds_all_behind_it)
+{
+    uint8_t sent[ENV_SIM_PACKET_BYTES + 1];
+    struct link link;
+
+    pattern(sent, sizeof(sent));
+    link_open(&link, 1);
+    link_read(&link);
+    env_sim_drop_large(link.sim.node, link.other, true);
+    cr_assert_eq(link_write(&link, sent, ENV_SIM_PACKET_BYTES), STATUS_OK);
+    cr_assert_eq(link_write(&link, sent, sizeof(sent)), STATUS_OK);
+    cr_assert_eq(link_write(&link, sent, 1), STATUS_OK);
+    link_run(&link, SECOND_NS);
+    cr_assert_eq(link.got_bytes, ENV_SIM_PACKET_BYTES);
+    env_sim_drop_large(link.sim.node, link.other, false);
+    link_run(&link, SECOND_NS);
+    cr_assert_eq(link.got_bytes, ENV_SIM_PACKET_BYTES + sizeof(sent) + 1);
+    sim_close(&link.sim);
+}
+
 Test(env_sim_stream, a_dead_peer_is_seen_as_a_reset_after_a_prefix)
 {
     static uint8_t sent[50000];

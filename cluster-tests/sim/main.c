@@ -245,6 +245,9 @@ static void print_result(const struct sim_result *result)
         (unsigned long long)result->bill.hours, (unsigned long long)result->bill.failovers,
         (unsigned long long)result->bill.handovers,
         (unsigned long long)result->bill.leader_changes);
+    if (result->grey_ms > 0)
+        printf("At most %llu ms of a shard unserved under a grey failure\n",
+            (unsigned long long)result->grey_ms);
     sim_quota_print(&result->quota, stdout);
     sim_years_print(&result->years, stdout);
 }
@@ -269,6 +272,7 @@ static void sum_up(struct program *program, const struct sim_result *result)
     program->sum.settled_ms = u64_max(program->sum.settled_ms, result->settled_ms);
     program->sum.time_apart_ms = u64_max(program->sum.time_apart_ms, result->time_apart_ms);
     program->sum.unserved_ms = u64_max(program->sum.unserved_ms, result->unserved_ms);
+    program->sum.grey_ms = u64_max(program->sum.grey_ms, result->grey_ms);
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++)
         program->sum.begun[i] += result->begun[i];
 }

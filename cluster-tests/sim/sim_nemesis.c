@@ -413,6 +413,7 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
         next_us = u64_min(next_us, sim_voters_step(&nemesis->voters, now_us));
         next_us = u64_min(next_us, sim_turnover_step(&nemesis->turnover, now_us));
         next_us = u64_min(next_us, sim_scrub_step(nemesis, now_us));
+        next_us = u64_min(next_us, sim_grey_step(&nemesis->grey, now_us));
         for (uint32_t i = 0; i < nemesis->count; i++) {
             struct sim_op *op = &nemesis->ops[i];
 
@@ -442,13 +443,14 @@ bool sim_nemesis_is_calm(const struct sim_nemesis *nemesis)
             op->fault != SIM_FAULT_POWER)
             return false;
     }
-    return true;
+    return sim_grey_is_calm(&nemesis->grey);
 }
 
 void sim_nemesis_heal(struct sim_nemesis *nemesis)
 {
     struct sim_world *world = nemesis->world;
 
+    sim_grey_heal(&nemesis->grey);
     for (uint32_t i = 0; i < nemesis->count; i++) {
         if (nemesis->ops[i].is_begun && !nemesis->ops[i].is_over &&
             nemesis->ops[i].until_us != UINT64_MAX)

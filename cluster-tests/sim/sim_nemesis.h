@@ -3,6 +3,7 @@
 #pragma once
 
 #include "cluster-tests/sim/sim_drain.h"
+#include "cluster-tests/sim/sim_grey.h"
 #include "cluster-tests/sim/sim_scrub.h"
 #include "cluster-tests/sim/sim_turnover.h"
 #include "cluster-tests/sim/sim_voters.h"
@@ -33,6 +34,7 @@ struct sim_nemesis {
     struct sim_voters voters;
     struct sim_turnover turnover;
     struct sim_scrub scrub;
+    struct sim_grey grey;
 };
 
 void sim_nemesis_draw(struct sim_nemesis *nemesis, struct sim_world *world);

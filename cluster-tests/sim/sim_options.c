@@ -6,6 +6,7 @@
 
 #include "base/prng.h"
 #include "base/text.h"
+#include "cluster-tests/sim/sim_grey.h"
 #include "cluster-tests/sim/sim_years.h"
 
 #define OPERATIONS_MAX 50
@@ -159,6 +160,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
             *field(options, &table[i]) = number;
             if (table[i].at == offsetof(struct sim_options, years) && number != 0)
                 sim_years_draw(options);
+            if (table[i].at == offsetof(struct sim_options, grey) && number != 0)
+                sim_grey_draw(options);
             if (table[i].at == offsetof(struct sim_options, offsets) && number != 0)
                 options->retention_s = 0;
             return STATUS_OK;

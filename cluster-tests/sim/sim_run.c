@@ -25,6 +25,7 @@
 #include "cluster-tests/sim/sim_upgrade.h"
 #include "cluster-tests/sim/sim_watch.h"
 #include "compute/ownership.h"
+#include "compute/reach.h"
 
 #define MS                 1000000ull
 #define SERVE_MS_MAX       10000u /* C20: after the last heal everything works again */
@@ -141,7 +142,8 @@ static struct shards look_at_shards(struct run *run)
     return shards;
 }
 
-/* A compute node that metadata has lost cannot come back without it. */
+/* A compute node that metadata has lost cannot come back without it. One that still takes a link to
+ * another for cut may be about to lose its shards and its clients. */
 static bool are_all_known(const struct run *run)
 {
     const struct sim_world *world = &run->world;
@@ -156,7 +158,8 @@ static bool are_all_known(const struct run *run)
                 a->env == NULL || b->env == NULL
                     ? NULL
                     : cluster_view_node(a->compute->view, b->compute->uuid);
-            if (row == NULL || row->state != META_NODE_ACTIVE)
+            if (row == NULL || row->state != META_NODE_ACTIVE ||
+                reach_is_cut(a->compute->reach, b->uuid) || reach_is_isolated(a->compute->reach))
                 return false;
         }
     }
@@ -507,6 +510,17 @@ static void check_text(struct run *run, const char *wrong)
         fail(run, SIM_WRONG, "%s", wrong);
 }
 
+static void must_outlast_grey(struct run *run)
+{
+    const char *why = sim_grey_end(&run->nemesis.grey);
+
+    if (why != NULL)
+        fail(run, SIM_NO_LIVENESS, "%s", why);
+    if (run->world.options.grey != 0) /* shards have moved back */
+        run->healed_ms = sim_world_now_ms(&run->world);
+    run->result->grey_ms = run->nemesis.grey.unserved_ms;
+}
+
 static void story(struct run *run)
 {
     check_text(run, sim_upgrade_refused(&run->op));
@@ -536,6 +550,7 @@ static void story(struct run *run)
     check_text(run, sim_admin_end(run->admin));
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
+    must_outlast_grey(run);
     check_text(run, sim_drain_end(&run->nemesis.drain));
     check_text(run, sim_elastic_end(&run->elastic, run->clients));
     if (run->world.options.elastic != 0) /* it has started the voters again */
@@ -610,6 +625,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_voters_begin(&run->nemesis.voters, &run->op);
     sim_turnover_begin(&run->nemesis.turnover, &run->op, run->nemesis.atlas);
     sim_scrub_begin(&run->nemesis.scrub, &run->op);
+    sim_grey_begin(&run->nemesis.grey, &run->op, &run->nemesis);
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)
         run->nemesis.ops[i].is_omitted = options->is_omitted[i];

@@ -36,6 +36,7 @@ struct sim_result {
     uint64_t sends_ok, got, again, acks_ok, events, uncertain;
     uint64_t settled_ms;    /* after the heal */
     uint64_t unserved_ms;   /* the longest time of a shard with nothing in the way */
+    uint64_t grey_ms;       /* the same under a grey failure that left a working set */
     uint64_t time_apart_ms; /* cluster time from the true time */
     uint32_t without_meta;  /* 1: sends went on while all voters were dead */
     struct sim_quota_figures quota;

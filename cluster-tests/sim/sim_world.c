@@ -105,7 +105,7 @@ static void configure_meta(struct sim_node *node)
     SET(config->listen, "m%u:9701", node->number);
     SET(config->raft, "m%u:9700", node->number);
     config->bootstrap = true;
-    config->election_ms = 250;
+    config->election_ms = node->world->options.grey != 0 ? 1000 : 250; /* a network's default */
     config->bill_speed = SIM_BILL_SPEED;
     config->voter = node->number;
     if (node->world->options.meta > 1)

@@ -98,6 +98,12 @@ bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host)
     return !gateway->is_stopping && grpc_server_drop_idle(gateway->server, host, NULL, NULL);
 }
 
+void grpc_gateway_drop_all(struct grpc_gateway *gateway)
+{
+    if (!gateway->is_stopping)
+        grpc_server_drop_all(gateway->server);
+}
+
 static void gateway_on_done(struct env_req *req)
 {
     struct grpc_gateway *gateway = CONTAINER_OF(req, struct grpc_gateway, done_req);

@@ -13,6 +13,8 @@ void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct
     void (*closed)(void *context), void *context);
 /* grpc_server_drop_idle(). */
 bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host);
+/* grpc_server_drop_all(). */
+void grpc_gateway_drop_all(struct grpc_gateway *gateway);
 /* Parked polls are answered empty, GOAWAY, calls get `linger_ms`; `done` when no session is left.
  */
 void grpc_gateway_stop(

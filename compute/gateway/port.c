@@ -18,6 +18,7 @@
 #include "compute/gateway/grpc_gateway.h"
 #include "compute/gateway/port_refuse.h"
 #include "compute/gateway/remoting.h"
+#include "compute/reach.h"
 #include "net/conn.h"
 #include "net/listener.h"
 #include "net/sniff.h"
@@ -260,7 +261,7 @@ static void port_on_stream(struct listener *listener, struct env_stream *stream,
     entry->conn = conn_create(&options);
     /* Until it says whose it is. Other nodes must not wait behind thousands that have just come. */
     conn_read_group(entry->conn, compute_read_group((struct instance_id){ 0 }, false));
-    if (port->node->is_stopping)
+    if (port->node->is_stopping || reach_refuses_clients(port->node->reach))
         port_drop(entry, 0);
     else
         env_timer_after_ms(port->env, &entry->timer, PORT_FIRST_MS, port_on_timer);
@@ -377,19 +378,31 @@ static void port_on_remoting_closed(void *context)
     port_step_close(port);
 }
 
-void port_close(struct port *port, void (*done)(void *context), void *context)
+static void port_drop_unhanded(struct port *port)
 {
     struct port_conn *entry;
 
-    ASSERT(!port->is_closing);
-    port->is_closing = true;
-    port->done = done;
-    port->done_context = context;
     DL_FOREACH(port->conns, entry)
     {
         if (entry->sm.now != HANDED)
             port_drop(entry, 0);
     }
+}
+
+void port_drop_clients(struct port *port)
+{
+    port_drop_unhanded(port);
+    remoting_drop_all(port->remoting);
+    grpc_gateway_drop_all(port->node->gateway);
+}
+
+void port_close(struct port *port, void (*done)(void *context), void *context)
+{
+    ASSERT(!port->is_closing);
+    port->is_closing = true;
+    port->done = done;
+    port->done_context = context;
+    port_drop_unhanded(port);
     remoting_close(port->remoting, port_on_remoting_closed, port);
     for (uint32_t i = 0; i < port->further_count; i++)
         listener_close(port->further[i], port_on_further_closed, port);

@@ -173,18 +173,23 @@ bool remoting_drop_idle(struct remoting *remoting, const char *host)
     return drop_idle(remoting, host, (struct instance_id){ 0 });
 }
 
-void remoting_close(struct remoting *remoting, void (*done)(void *context), void *context)
+void remoting_drop_all(struct remoting *remoting)
 {
     struct remoting_peer *peer;
 
-    ASSERT(remoting->done == NULL);
-    remoting->done = done;
-    remoting->done_context = context;
     DL_FOREACH(remoting->peers, peer)
     {
         peer->is_ending = true;
         peer_step(peer);
     }
+}
+
+void remoting_close(struct remoting *remoting, void (*done)(void *context), void *context)
+{
+    ASSERT(remoting->done == NULL);
+    remoting->done = done;
+    remoting->done_context = context;
+    remoting_drop_all(remoting);
     remoting_step_close(remoting);
 }
 

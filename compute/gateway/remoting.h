@@ -24,5 +24,7 @@ void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes 
     void (*closed)(void *context), void *context);
 /* Closes the connection of `host` (NULL: any) that was idle for longest, if it was for a while. */
 bool remoting_drop_idle(struct remoting *remoting, const char *host);
+/* Each connection closes when the requests that it has begun are answered. */
+void remoting_drop_all(struct remoting *remoting);
 /* What runs is answered, and connections close. `done` comes from the loop; `remoting` is gone. */
 void remoting_close(struct remoting *remoting, void (*done)(void *context), void *context);

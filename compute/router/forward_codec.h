@@ -48,6 +48,7 @@ enum forward_method {
     FORWARD_CLIENTS = 0x0309,
     FORWARD_ASK = 0x0328,
     FORWARD_RECALL = 0x0314,
+    FORWARD_PROBE = 0x0338, /* compute/reach.h */
 };
 
 #define FORWARD_CLIENTS_MAX 65535u

@@ -14,6 +14,7 @@
 #include "compute/group_admin.h"
 #include "compute/metering.h"
 #include "compute/ownership.h"
+#include "compute/reach.h"
 #include "net/probe_service.h"
 #include "compute/renewal.h"
 #include "compute/router/router.h"
@@ -292,6 +293,7 @@ enum status forward_service_open(struct compute_node *node, const struct env_add
     group_admin_serve(node, service->server);
     metering_serve(node->metering, service->server);
     committed_serve(node, service->server);
+    reach_serve(node->reach, service->server);
     forward_service_screen(service);
     *out = service;
     return STATUS_OK;

@@ -137,12 +137,24 @@ struct shard_op *shard_op_leave(struct shard_waiter *waiter)
 
 /* ---- deciding -------------------------------------------------------------------------------- */
 
+/* A receive has given up waiting for its delivery to become durable, and that still is not. Further
+ * deliveries would reach no consumer either, but each would use up an attempt of its messages. */
+static bool is_delivering_in_vain(struct shard *shard)
+{
+    return shard->log.durable < shard->given_back_end &&
+           env_now_ns(shard->env) - shard->given_back_ns >=
+               SHARD_CANCEL_MS / 2 * UINT64_C(1000000) &&
+           !shard_core_is_overloaded(&shard->core, RECORD_SMALL_BYTES_MAX, false);
+}
+
 static enum status receive_decide(struct shard *shard, struct shard_receive *op)
 {
     if (op->work == NULL) {
         op->work = (struct receive_work *)mem_realloc(shard->env->mem, NULL, sizeof(*op->work));
         core_receive_init(op->work, op, shard->env->mem);
     }
+    if (is_delivering_in_vain(shard))
+        return STATUS_NOT_FOUND; /* told when the log moves again: refusal_waits() */
     enum status status = core_receive(&shard->core, op->work);
     if (status == STATUS_OK && op->head.wait.load_position != SHARD_NO_POSITION)
         shard_fetch_ahead(shard, &op->head.wait);
@@ -213,6 +225,11 @@ static enum shard_waiter_state refusal_waits(struct shard_op *op, enum status st
     if (kind == SHARD_OP_ACK || kind == SHARD_OP_INVISIBLE || kind == SHARD_OP_DEAD ||
         kind == SHARD_OP_RECALL)
         return receipt_refused(op, status);
+    if (kind == SHARD_OP_RECEIVE && status == STATUS_NOT_FOUND &&
+        is_delivering_in_vain(op->shard)) {
+        op->wait.position = shard_core_barrier(&op->shard->core);
+        return WAITER_APPENDED;
+    }
     if (kind == SHARD_OP_ASK && core_ask_is_proven((struct shard_ask *)op, status))
         return WAITER_APPENDED;
     if ((kind == SHARD_OP_QUERY && status == STATUS_NOT_FOUND) ||
@@ -328,6 +345,10 @@ void shard_receive_cancel(struct shard_receive *op)
         core_interest_offer(&shard->core, op->topic, op->group);
     } else if ((op->head.wait.state == WAITER_APPENDED || op->head.wait.state == WAITER_PACED) &&
                may_decide(shard)) {
+        if (shard->log.durable >= shard->given_back_end) {
+            shard->given_back_end = op->head.wait.position + 1;
+            shard->given_back_ns = env_now_ns(shard->env);
+        }
         core_receive_give_back(&shard->core, op->work);
         shard_turn_later(shard);
     }
@@ -457,8 +478,9 @@ static void fail_all(struct shard *shard, enum shard_waiter_state state, enum st
     struct shard_waiter *waiter;
 
     while ((waiter = shard->waiters[state]) != NULL) {
-        /* A pull that has taken nothing may go to the next owner. */
-        bool is_empty = waiter->kind == SHARD_OP_PULL && waiter->status == STATUS_NOT_FOUND;
+        /* A pull or a receive that has taken nothing may go to the next owner. */
+        bool is_empty = (waiter->kind == SHARD_OP_PULL || waiter->kind == SHARD_OP_RECEIVE) &&
+                        waiter->status == STATUS_NOT_FOUND;
 
         shard_op_wait(
             shard_op_leave(waiter), WAITER_FINISHED, is_empty ? STATUS_NOT_OWNER : status);
@@ -698,5 +720,6 @@ void shard_figures(const struct shard *shard, struct shard_figures *out)
         .payload_bytes = shard->log.payload_bytes,
         .replay_ns = shard->replayed_ns - shard->fenced_ns,
         .acquire_ns = shard->fenced_ns - shard->started_ns,
+        .segment = shard->is_log_on ? &shard->log.segment : NULL,
         .state = sm_name(&shard->sm) };
 }

@@ -70,6 +70,9 @@ struct shard *shard_create(const struct shard_options *options);
 /* Fails what is pending (UNCERTAIN where a record was appended), waits for what is in flight, then
  * `closed`; the shard is gone. `release`: seal at LAC and give the epoch back (SIGTERM). */
 void shard_close(struct shard *shard, bool release, void (*closed)(void *context), void *context);
+/* Before a release of a shard whose writes do not get through: the release does not wait for them.
+ * The segment then stays open, and the next owner recovers it. */
+void shard_abandon(struct shard *shard);
 bool shard_is_serving(const struct shard *shard);
 /* What keeps it from serving, as far as it has come. */
 void shard_loss_report(const struct shard *shard, struct shard_report *out);
@@ -133,6 +136,8 @@ struct shard_figures {
     uint64_t block_count, raw_bytes, payload_bytes;
     uint64_t replay_ns, acquire_ns;
     const char *state;
+    const struct meta_segment
+        *segment; /* the one that it writes; borrowed for this turn, or NULL */
 };
 void shard_figures(const struct shard *shard, struct shard_figures *out);
 /* Adds what is open, and what happened since the last call. */

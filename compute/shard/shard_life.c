@@ -21,7 +21,8 @@ static const struct sm_state shard_states[] = {
         SM_TO(SHARD_SERVING) | SM_TO(SHARD_RELEASING) | SM_TO(SHARD_OVER) },
     [SHARD_SERVING] = { "serving",
         SM_TO(SHARD_ROLLING) | SM_TO(SHARD_SEALING) | SM_TO(SHARD_OVER) },
-    [SHARD_ROLLING] = { "rolling", SM_TO(SHARD_SERVING) | SM_TO(SHARD_OVER) },
+    [SHARD_ROLLING] = { "rolling",
+        SM_TO(SHARD_SERVING) | SM_TO(SHARD_SEALING) | SM_TO(SHARD_OVER) },
     [SHARD_SEALING] = { "sealing", SM_TO(SHARD_RELEASING) | SM_TO(SHARD_OVER) },
     [SHARD_RELEASING] = { "releasing", SM_TO(SHARD_OVER) },
     [SHARD_OVER] = { "over", 0 },
@@ -446,6 +447,12 @@ static void on_sealed(struct log_command *op)
 /* All that was decided is durable and told: seal there. */
 static void seal_step(struct shard *shard)
 {
+    if (shard->is_abandoned && !shard_log_is_settled(&shard->log) &&
+        log_command_is_idle(&shard->command)) {
+        shard->is_asleep = false; /* only a sealed log can sleep */
+        release(shard);
+        return;
+    }
     if (shard->core.open != NULL || shard->log.unsent != NULL ||
         !shard_log_is_settled(&shard->log) || !log_command_is_idle(&shard->command))
         return;
@@ -509,9 +516,10 @@ bool shard_life_close_step(struct shard *shard)
 {
     if (shard->is_release && shard->sm.now < SHARD_SERVING && give_back_step(shard))
         return false;
-    if (shard->sm.now == SHARD_ROLLING && shard->is_release)
+    bool gives_up_roll = shard->is_abandoned && !shard_log_is_settled(&shard->log);
+    if (shard->sm.now == SHARD_ROLLING && shard->is_release && !gives_up_roll)
         return false; /* its answer first; close_timer bounds it */
-    if (shard->sm.now == SHARD_SERVING && shard->is_release) {
+    if ((shard->sm.now == SHARD_SERVING || shard->sm.now == SHARD_ROLLING) && shard->is_release) {
         sm_move(&shard->sm, SHARD_SEALING);
         (void)stop_upkeep(shard);
     }
@@ -525,6 +533,11 @@ bool shard_life_close_step(struct shard *shard)
         return false;
     shard_destroy(shard);
     return true;
+}
+
+void shard_abandon(struct shard *shard)
+{
+    shard->is_abandoned = true;
 }
 
 void shard_close(struct shard *shard, bool release, void (*closed)(void *context), void *context)

@@ -73,6 +73,8 @@ struct shard {
     struct env_timer expiry;
     uint64_t expiry_at_ms;
     bool is_lite_due; /* the sweep goes on when a block is durable */
+    uint64_t given_back_end; /* log position behind the delivery of a receive that was cancelled */
+    uint64_t given_back_ns;  /* when it was */
 
     struct shard_timers timers;
     struct shard_load half_load; /* of half messages that are carried forward */
@@ -105,6 +107,8 @@ struct shard {
     uint64_t segment_ns;    /* when the open one was opened */
     uint64_t segment_ms;    /* the log's time then */
     uint64_t segment_lives; /* of its replicas then */
+    uint64_t asked_lives;   /* of its replicas, when they were last asked how they are */
+    uint64_t rolling_ns;    /* when the roll that is under way began */
     bool is_evicted;        /* one of its nodes leaves, and there is a spare */
     bool is_aged;           /* it is time for the next */
     uint64_t tidied_ns;     /* when it was rolled for its nodes' sake last, and how often */
@@ -118,7 +122,7 @@ struct shard {
     bool is_probing;
     uint64_t probe_at_ns;     /* not before */
     struct env_timer trouble; /* a replica does not follow */
-    bool is_troubled;
+    bool is_troubled, is_urgent;
     struct uuid next_set[REPLICAS_MAX]; /* of the roll that has begun */
     uint8_t next_count;                 /* 0: meta chooses */
     uint64_t left_ns;                   /* when it rolled away from a replica last; 0: never */
@@ -142,7 +146,7 @@ struct shard {
     uint64_t end;               /* log position where the log ended when it was acquired */
     struct shard_report report; /* why it did not open; state 0: nothing to say */
     bool is_log_on, is_replaying, is_fencing, is_reader_on;
-    bool is_closing, is_release;
+    bool is_closing, is_release, is_abandoned;
     bool is_log_idle;
     uint64_t release_until_ns;
     struct env_timer close_timer;

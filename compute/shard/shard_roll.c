@@ -11,6 +11,9 @@
 #define LEFT_MS             3600000u /* a replica that did not follow stays out for so long */
 #define VAIN_DOUBLINGS      7u       /* 64 minutes with the default */
 #define RETENTION_PARTS_MAX 32u      /* of one above 32 days: a segment lasts a day or more */
+#define RENEW_MS            1000u /* between two rolls that let a replica count again; it doubles */
+#define RENEW_DOUBLINGS     12u   /* 68 minutes */
+#define SETTLE_MS           1000u /* such a roll waits so long for the blocks that were sent */
 
 static uint64_t trouble_ns(const struct shard *shard)
 {
@@ -32,6 +35,56 @@ static uint32_t late_replicas(const struct shard *shard, uint64_t wait_ns)
             late |= 1u << i;
     }
     return late;
+}
+
+static uint64_t lives(const struct shard *shard)
+{
+    const struct shard_options *options = &shard->options;
+
+    return options->lives == NULL ? 0 : options->lives(&shard->open_row, options->context);
+}
+
+/* It was given up for this segment alone, and would count in the next: it fell behind the ring, or
+ * cannot verify what it had, or has restarted since its disk failed. */
+static bool is_renewable(const struct shard *shard, uint8_t i)
+{
+    const struct log_replica *replica = &shard->log.replicas[i];
+
+    return replica->is_lost &&
+           (replica->lost != STATUS_IO || shard->segment_lives != lives(shard)) &&
+           rpc_peers_is_up(shard->options.link->peers, replica->node);
+}
+
+/* A new segment on the same nodes would have a replica more, and that cannot wait. Either the
+ * replica has lost data, so that the next fault would leave no fence quorum. Or it was only slow,
+ * and the others are no ack quorum any more. */
+static bool needs_renewal(const struct shard *shard)
+{
+    const struct shard_log *log = &shard->log;
+    uint32_t following_count = 0;
+    bool is_slow = false;
+
+    if (BUG(shard->env, limbo_replica_kept))
+        return false;
+    for (uint8_t i = 0; i < log->tail.replica_count; i++) {
+        following_count += log->replicas[i].trouble_ns == 0;
+        if (!is_renewable(shard, i))
+            continue;
+        if (log->replicas[i].lost != STATUS_OVERLOAD)
+            return true;
+        is_slow = true;
+    }
+    return is_slow && following_count < log->tail.ack_quorum;
+}
+
+/* The first such roll is due at once. A node that fails each new segment must not fill all storage
+ * nodes with segments, so each further one in a row needs a segment that is twice as old. */
+static bool may_renew(const struct shard *shard)
+{
+    uint64_t age_ms = (env_now_ns(shard->env) - shard->segment_ns) / 1000000u;
+
+    return shard->vain_count == 0 ||
+           age_ms >= (uint64_t)RENEW_MS << u64_min(shard->vain_count - 1, RENEW_DOUBLINGS);
 }
 
 /* Metadata has no space, or no leader: the segment goes on. Told rarely: many shards may try for
@@ -85,7 +138,8 @@ static void on_rolled(struct log_command *op)
     LOG_EVENT(shard->env, LOG_INFO, "segment.rolled", "shard=%llu epoch=%llu seq=%u base=%llu",
         (unsigned long long)shard->options.id.value, (unsigned long long)shard->epoch,
         shard->open_row.id.seq, (unsigned long long)shard->open_row.base);
-    bool is_vain = shard->next_count == 0 && late_replicas(shard, trouble_ns(shard)) != 0;
+    bool is_vain = needs_renewal(shard) ||
+                   (shard->next_count == 0 && late_replicas(shard, trouble_ns(shard)) != 0);
     shard->vain_count = is_vain ? shard->vain_count + 1 : 0;
     shard->refused_count = 0;
     if (BUG(shard->env, meter_doubled_at_roll))
@@ -211,13 +265,15 @@ static void choose_set(struct shard *shard)
 }
 
 /* So many replicas have been away for so long that what was sent cannot become durable here, and
- * there is another set. */
+ * there is another set. Or a replica that counts only in the next segment is needed now. */
 static bool is_stuck(struct shard *shard)
 {
     const struct log_tail *tail = &shard->log.tail;
     uint32_t late = late_replicas(shard, trouble_ns(shard));
     uint32_t late_count = 0;
 
+    if (needs_renewal(shard))
+        return env_now_ns(shard->env) - shard->rolling_ns >= SETTLE_MS * UINT64_C(1000000);
     for (uint8_t i = 0; i < tail->replica_count; i++)
         late_count += late >> i & 1;
     if (tail->replica_count - late_count >= tail->ack_quorum || BUG(shard->env, lost_quorum_kept))
@@ -241,11 +297,14 @@ static void look_again(struct shard *shard)
 {
     bool is_troubled = shard->log.is_full || late_replicas(shard, 0) != 0 || shard->is_evicted ||
                        shard->misplaced != 0;
+    bool is_urgent = is_troubled && needs_renewal(shard);
 
-    if (is_troubled && !shard->is_troubled)
-        env_timer_after_ms(shard->env, &shard->trouble, shard->core.limits.trouble_ms_max / 8 + 1,
+    if (is_troubled && (!shard->is_troubled || is_urgent != shard->is_urgent))
+        env_timer_after_ms(shard->env, &shard->trouble,
+            is_urgent ? SETTLE_MS / 4 : shard->core.limits.trouble_ms_max / 8 + 1,
             on_trouble_timer);
     shard->is_troubled = is_troubled;
+    shard->is_urgent = is_urgent;
 }
 
 void shard_roll_submit(struct shard *shard, bool open_next, log_command_cb done)
@@ -286,6 +345,7 @@ static void roll_begin(struct shard *shard)
 {
     choose_set(shard);
     sm_move(&shard->sm, SHARD_ROLLING);
+    shard->rolling_ns = env_now_ns(shard->env);
     shard_log_hold(&shard->log, true);
     roll_step(shard);
 }
@@ -332,11 +392,9 @@ static bool wants_another_set(struct shard *shard)
     bool can_itself = false;
 
     for (uint8_t i = 0; i < log->tail.replica_count; i++)
-        can_itself |= (very_late >> i & 1) != 0 && log->replicas[i].is_lost &&
-                      log->replicas[i].lost != STATUS_IO &&
-                      rpc_peers_is_up(shard->options.link->peers, log->replicas[i].node);
+        can_itself |= (very_late >> i & 1) != 0 && is_renewable(shard, i);
     look_again(shard);
-    return can_itself ||
+    return can_itself || (shard->is_urgent && may_renew(shard)) ||
            (unwanted != 0 && shard->options.replace != NULL &&
                shard->options.replace(&log->segment, unwanted, set, shard->options.context));
 }
@@ -380,13 +438,6 @@ void shard_roll_turn(struct shard *shard)
 }
 
 /* ---- time ---------------------------------------------------------------------------- */
-
-static uint64_t lives(const struct shard *shard)
-{
-    const struct shard_options *options = &shard->options;
-
-    return options->lives == NULL ? 0 : options->lives(&shard->open_row, options->context);
-}
 
 /* A storage node that lost its power may have marked the segment: until that is sealed, no later
  * owner gets past it without all the others. Before format 6 an empty one would stay for ever. */
@@ -440,7 +491,14 @@ void shard_storage_changed(struct shard *shard)
     const struct shard_options *options = &shard->options;
     struct uuid set[REPLICAS_MAX];
 
-    if (!shard_is_serving(shard) || shard_core_format(&shard->core) < META_ZONE_FORMAT)
+    if (!shard_is_serving(shard))
+        return;
+    if (shard->asked_lives != lives(shard)) { /* an idle shard would not notice a restored node */
+        shard->asked_lives = lives(shard);
+        shard_log_doubt(&shard->log);
+        shard_turn_later(shard);
+    }
+    if (shard_core_format(&shard->core) < META_ZONE_FORMAT)
         return;
     look_at_zones(shard);
     if (options->leaving == NULL || BUG(shard->env, drained_node_kept))
@@ -462,7 +520,7 @@ void shard_roll_look(struct shard *shard)
 void shard_roll_opened(struct shard *shard)
 {
     shard->segment_ns = env_now_ns(shard->env);
-    shard->segment_lives = lives(shard);
+    shard->segment_lives = shard->asked_lives = lives(shard);
     shard->segment_ms = shard->core.now_ms;
     shard->is_aged = false;
     shard_storage_changed(shard);

@@ -317,10 +317,10 @@ static void answer_call(struct meta_client *client, struct meta_client_call *cal
         fake_meta.barrier_count++;
         call->barrier_index = now_index;
     } else if (call->method == META_RENEW) {
-        call->renew_result = (struct meta_renew_result){
-            env_wall_ms(client->env) + fake_meta.ahead_ms, now_index,
-            !fake_meta.forgets_node && !uuid_equal(call->renew.node.node, fake_meta.forgotten)
-        };
+        call->renew_result =
+            (struct meta_renew_result){ env_wall_ms(client->env) + fake_meta.ahead_ms, now_index,
+                !fake_meta.forgets_node && !uuid_equal(call->renew.node.node, fake_meta.forgotten),
+                uuid_equal(call->renew.node.node, fake_meta.excluded) };
     } else if (call->method == META_METER && fake_meta.on_meter != NULL) {
         call->result = fake_meta.on_meter(call->payload);
     } else if (call->method == META_WAKE) {

@@ -17,6 +17,7 @@ struct fake_meta_script {
     bool refuses_groups;
     bool forgets_node;        /* renew: is_known false */
     struct uuid forgotten;    /* as well, for this one */
+    struct uuid excluded;     /* renew: is_excluded for this one */
     uint64_t ahead_ms;        /* cluster time, of the clock */
     bool has_later_life;      /* registering an older one is FENCED */
     enum status group_status; /* of META_GROUP_CREATE, beside the row that exists */

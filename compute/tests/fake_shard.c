@@ -617,3 +617,7 @@ void shard_figures(UNUSED const struct shard *shard, struct shard_figures *out)
 {
     *out = (struct shard_figures){ .epoch = FAKE_EPOCH, .lac = 6, .state = "serving" };
 }
+
+void shard_abandon(UNUSED struct shard *shard)
+{
+}

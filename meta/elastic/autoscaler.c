@@ -54,7 +54,7 @@ const char *autoscaler_check(const struct meta_config *config)
 
 static enum pools_state state_of(const struct lease_node *node)
 {
-    if (node->is_cordoned || node->state == META_NODE_REMOVED)
+    if (node->is_cordoned || node->fitness >= LEASE_UNFIT || node->state == META_NODE_REMOVED)
         return POOLS_BARRED;
     if (node->is_reported || node->is_draining) /* one that leaves by itself may start again */
         return POOLS_AWAY;

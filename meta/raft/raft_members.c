@@ -224,16 +224,28 @@ void raft_node_remove(struct raft_node *node, uint64_t id)
 
 /* ---- handing the lead over ------------------------------------------------------------------- */
 
-void raft_node_transfer(struct raft_node *node, uint64_t id)
+static void transfer_begin(struct raft_node *node, uint64_t id, bool is_urgent)
 {
-    ASSERT(raft_node_may_change(node));
     ASSERT(id != node->options.id);
     ASSERT(!raft_voters_find(&node->voters, id)->is_standby);
     LOG_EVENT(node->env, LOG_INFO, "raft.handing_over", "to=%llu", (unsigned long long)id);
     node->transfer.id = id;
     node->transfer.until_ms = env_now_ms(node->env) + node->options.election_ms;
     node->transfer.is_told = false;
+    node->transfer.is_urgent = is_urgent;
     raft_node_turn(node);
+}
+
+void raft_node_transfer(struct raft_node *node, uint64_t id)
+{
+    ASSERT(raft_node_may_change(node));
+    transfer_begin(node, id, false);
+}
+
+void raft_node_abdicate(struct raft_node *node, uint64_t id)
+{
+    if (node->phase == RUNNING && node->is_leader && node->transfer.id == 0)
+        transfer_begin(node, id, true);
 }
 
 /* The core is told only when the other has all: it would ask once, too early, and be ignored. By
@@ -250,7 +262,7 @@ bool raft_members_transfer_step(struct raft_node *node)
         node->transfer.id = 0;
         return false;
     }
-    if (!node->transfer.is_told && node->waiting == NULL &&
+    if (!node->transfer.is_told && (node->waiting == NULL || node->transfer.is_urgent) &&
         raft_node_member(node, node->transfer.id).match_index == raft_log_last(&node->log)) {
         node->transfer.is_told = true;
         raft_node_step(node, &event);

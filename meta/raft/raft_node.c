@@ -741,6 +741,7 @@ struct raft_node_status raft_node_status(struct raft_node *node)
         .batch_count = node->log.written_count,
         .batch_ns = node->log.written_ns,
         .is_snapshotting = node->is_snapshotting,
+        .is_writing = !raft_log_is_idle(&node->log),
         .install_count = node->install_count };
 
     if (node->is_init && node->phase == RUNNING) {

@@ -95,6 +95,7 @@ struct raft_node_status {
     uint64_t batch_count; /* transactions of raft.db */
     uint64_t batch_ns;    /* what they took */
     bool is_snapshotting; /* snapshot_index is not durable yet */
+    bool is_writing;      /* a batch is on its way to disk */
     bool is_leader;
     struct raft_peers_counts peers;
     uint64_t install_count; /* snapshots of others put in place, since the start */
@@ -147,3 +148,7 @@ void raft_node_promote(struct raft_node *node, uint64_t id);
 void raft_node_remove(struct raft_node *node, uint64_t id); /* not us */
 /* To a voter. Proposals are held meanwhile, for two election timeouts at most. */
 void raft_node_transfer(struct raft_node *node, uint64_t id);
+/* The same for a leader that cannot go on: it does not wait for its own disk, so the outcome of
+ * proposals under way is unknown. It may be called at any time, and does nothing if this node does
+ * not lead or hands over already. */
+void raft_node_abdicate(struct raft_node *node, uint64_t id);

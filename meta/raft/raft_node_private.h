@@ -48,6 +48,7 @@ struct raft_node {
         uint64_t id; /* who is to lead; 0: nobody */
         uint64_t until_ms;
         bool is_told; /* the core */
+        bool is_urgent; /* proposals under way are not waited for */
     } transfer;
     struct raft_peers *peers;       /* NULL: alone */
     struct raft_bootstrap *bootstrap; /* while BOOTSTRAPPING */

@@ -343,6 +343,14 @@ static const struct fields_entry renew_fields[] = {
     FIXED_FIELD(meta_renew, time_ms, 8),
     LATER_FIELDS,
     FIXED_FIELD(meta_renew, journal, 8),
+    LATER_FIELDS,
+    FLAG_FIELD(meta_renew, is_copy),
+    FLAG_FIELD(meta_renew, links.is_known),
+    FLAG_FIELD(meta_renew, links.is_stalled),
+    FIXED_FIELD(meta_renew, links.storage_count, 2),
+    FIXED_FIELD(meta_renew, links.storage_cut_count, 2),
+    FIXED_FIELD(meta_renew, links.peer_cut_count, 2),
+    FIXED_FIELD(meta_renew, links.cut_peer_ids, sizeof(uint32_t) * META_LINKS_PEERS_MAX),
 };
 
 void meta_renew_encode(struct writer *out, const struct meta_renew *renew)
@@ -365,6 +373,8 @@ static const struct fields_entry renew_result_fields[] = {
     FIXED_FIELD(meta_renew_result, time_ms, 8),
     FIXED_FIELD(meta_renew_result, index, 8),
     FLAG_FIELD(meta_renew_result, is_known),
+    LATER_FIELDS,
+    FLAG_FIELD(meta_renew_result, is_excluded),
 };
 
 void meta_renew_result_encode(struct writer *out, const struct meta_renew_result *result)

@@ -403,6 +403,19 @@ MUST_USE enum status meta_watch_decode(struct bytes in, struct meta_watch *out);
 
 /* ---- renew, barrier, status ------------------------------------------------------------------ */
 
+#define META_LINKS_PEERS_MAX 8u
+
+/* What a compute node's probes have found (compute/reach.h). The leader compares the nodes by it
+ * (meta/fitness.h). */
+struct meta_links {
+    bool is_known;   /* false: another role, or an earlier version */
+    bool is_stalled; /* a shard that it should serve takes no writes */
+    uint16_t storage_count;
+    uint16_t storage_cut_count;                  /* of them, those that it does not reach */
+    uint16_t peer_cut_count;                     /* compute nodes that it does not reach */
+    uint32_t cut_peer_ids[META_LINKS_PEERS_MAX]; /* the lowest of their ids; 0 fills it up */
+};
+
 struct meta_renew {
     struct owner_id node;
     uint64_t watch_index; /* applied by the node: `create` waits for it */
@@ -414,12 +427,15 @@ struct meta_renew {
     uint32_t format;  /* the last that it reads; 0 (it does not say): the first */
     uint64_t time_ms; /* cluster time, since a leader has told it; 0: none has */
     uint64_t journal; /* storage: the last durable commit of its journal */
+    struct meta_links links;
+    bool is_copy; /* for a voter that is not taken for the leader; the answer is not read */
 };
 
 struct meta_renew_result {
     uint64_t time_ms; /* cluster time; 0: a new leader does not know it yet */
     uint64_t index;   /* leader's applied */
     bool is_known;    /* false: register again */
+    bool is_excluded; /* compute: it is cut from an owner, and has to send its clients away */
 };
 
 struct meta_status_result {

@@ -52,6 +52,8 @@ static const struct fields_entry state_fields[] = {
     FIXED_FIELD(voters_state, applied_index, 8),
     FIXED_FIELD(voters_state, hash, 8),
     FLAG_FIELD(voters_state, serves),
+    LATER_FIELDS,
+    FIXED_FIELD(voters_state, abilities, 1),
 };
 
 _Static_assert(NAME_BYTES_MAX < VOTERS_TEXT_BYTES, "what a node registers can be listed");

@@ -20,7 +20,7 @@ enum voters_method {
 #define VOTERS_LIST_BYTES   (64u + VOTERS_LISTED_MAX * (96u + 4u * VOTERS_TEXT_BYTES))
 #define VOTERS_TEXT_BYTES   320u
 #define VOTERS_JOIN_BYTES   (64u + 3u * VOTERS_TEXT_BYTES)
-#define VOTERS_STATE_BYTES  17u
+#define VOTERS_STATE_BYTES  18u
 #define VOTERS_CHANGE_BYTES 40u
 
 enum voters_role {
@@ -76,9 +76,19 @@ struct voters_change {
     uint64_t index;   /* SNAPSHOT: it is to hold this entry. TRANSFER to any: the term to leave */
 };
 
+/* What a voter could do as the leader, as bits. */
+enum voters_ability {
+    VOTERS_WRITES = 1,            /* its disk is not full and does not hang */
+    VOTERS_HAS_SPACE = 2,         /* enough for new topics and the like, too */
+    VOTERS_HEARS_COMPUTE = 4,     /* at least one compute node */
+    VOTERS_HEARS_FIT_COMPUTE = 8, /* at least one that reaches most storage nodes */
+    VOTERS_HEARS_STORAGE = 16,    /* enough storage nodes to open a segment */
+};
+
 struct voters_state {
     uint64_t applied_index, hash;
     bool serves; /* it could lead: it is open, has the key that seals secrets, is not outvoted */
+    uint8_t abilities; /* enum voters_ability; an earlier version names none */
 };
 
 /* Decoders: INVALID. Slices are borrowed. What a later version puts behind the end is left. */

@@ -230,7 +230,7 @@ static void on_longer(struct rpc_request *request, void *context)
 
     (void)context;
     if (request->method == META_RENEW) {
-        const struct meta_renew_result result = { 12, 13, true };
+        const struct meta_renew_result result = { 12, 13, true, false };
         meta_renew_result_encode(&out, &result);
     } else {
         const struct meta_status_result status = { .term = 3, .leader_rpc = BYTES_LITERAL("m:1") };

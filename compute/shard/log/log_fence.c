@@ -32,6 +32,10 @@ static void fence_stop(struct log_fence *op)
 
 static void finish(struct log_fence *op, enum status status)
 {
+    for (uint8_t i = 0; i < op->segment.replica_count && status == STATUS_OK; i++) {
+        if (op->calls[i].is_inflight)
+            storage_link_note_silent(op->link, op->segment.replicas[i]);
+    }
     fence_stop(op);
     op->is_done = true;
     op->status = status;

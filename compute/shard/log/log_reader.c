@@ -171,6 +171,8 @@ static void failed(struct log_reader *reader, enum status status)
     uint32_t round = ++reader->attempt_count / reader->segment.replica_count;
     bool is_round_over = reader->attempt_count % reader->segment.replica_count == 0;
 
+    if (status == STATUS_TIMEOUT)
+        storage_link_note_silent(reader->link, reader->segment.replicas[reader->replica]);
     reader->is_patient |= round >= ABSENT_ROUNDS;
     if (status == STATUS_CORRUPT || is_absent(reader, status))
         reader->corrupt |= 1u << reader->replica;
@@ -321,6 +323,8 @@ void log_reader_read(struct log_reader *reader)
     reader->is_patient &= segment_equal(reader->segment.id, segment->row.id);
     reader->segment = segment->row;
     (void)follow(reader);
+    if (storage_link_is_silent(reader->link, reader->segment.replicas[reader->replica]))
+        reader->replica = (uint8_t)((reader->replica + 1) % reader->segment.replica_count);
     if (is_corrupt(reader)) /* all of its replicas were removed */
         confirm(reader);
     else

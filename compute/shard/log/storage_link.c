@@ -11,6 +11,7 @@
 #define REQUEST_HEAD_BYTES 16
 #define TIDY_NS            200000000u   /* a roll that no client waits for */
 #define TIDY_AHEAD_NS      60000000000u /* shards ask once a minute */
+#define SILENT_NS          60000000000u
 
 struct link_append {
     struct rpc_call call;
@@ -309,4 +310,15 @@ bool storage_link_may_tidy(struct storage_link *link)
         return false;
     link->tidy_ns = u64_max(link->tidy_ns, now_ns) + TIDY_NS;
     return true;
+}
+
+void storage_link_note_silent(struct storage_link *link, struct uuid node)
+{
+    link->silent_node = node;
+    link->silent_until_ns = env_now_ns(link->env) + SILENT_NS;
+}
+
+bool storage_link_is_silent(const struct storage_link *link, struct uuid node)
+{
+    return uuid_equal(link->silent_node, node) && env_now_ns(link->env) < link->silent_until_ns;
 }

@@ -42,6 +42,8 @@ struct storage_link {
     struct env_timer timer;
     uint64_t timer_at_ns; /* 0: off */
     uint64_t tidy_ns;     /* until then rolls that no client waits for have had their turn */
+    struct uuid silent_node; /* the last that did not answer a fence or a read in time */
+    uint64_t silent_until_ns;
 };
 
 struct storage_link *storage_link_create(struct env *env, struct rpc_peers *peers);
@@ -65,3 +67,8 @@ void storage_link_leave(struct storage_link *link, struct append_member *member)
 /* May a shard roll for a storage node's sake now, although no client waits for it? Five a second
  * may, and a minute's at once: when a node restarts, thousands of shards that are idle would. */
 bool storage_link_may_tidy(struct storage_link *link);
+
+/* A node whose disk hangs keeps its connection, and each read that begins there waits for its
+ * deadline. So for a while readers begin with another replica. One node is remembered. */
+void storage_link_note_silent(struct storage_link *link, struct uuid node);
+bool storage_link_is_silent(const struct storage_link *link, struct uuid node);

@@ -239,6 +239,61 @@ Test(shard, what_storage_says_to_an_append)
     }
 }
 
+struct one_poll {
+    struct shard_receive op;
+    bool is_done;
+    uint32_t attempt; /* of its first message */
+};
+
+static void on_polled(struct shard_op *head)
+{
+    struct one_poll *one = CONTAINER_OF(head, struct one_poll, op.head);
+
+    one->is_done = true;
+    one->attempt = one->op.message_count > 0 ? one->op.messages[0].attempt : 0;
+}
+
+static void poll_once(struct scene *scene, struct one_poll *one)
+{
+    *one = (struct one_poll){ .op = { .group = { 3 },
+                                  .topic = { 7 },
+                                  .queue_count = 1,
+                                  .queue_step = 1,
+                                  .message_max = 1,
+                                  .invisible_ms = 60000,
+                                  .head.done = on_polled } };
+    shard_receive_submit(scene->shard, &one->op);
+}
+
+/* Storage is away for half a minute, and consumers poll and give up again and again. Only the first
+ * of them takes the message, so it is far from being a dead letter afterwards. */
+Test(shard, a_stalled_log_uses_up_one_attempt_at_most)
+{
+    static struct one_poll vain[15];
+    struct one_poll last;
+    struct scene scene;
+
+    scene_open(&scene, 5, 3);
+    start_node(&scene);
+    until_serving(&scene);
+    send_ok(&scene);
+    scene.fake->is_node_down[0] = scene.fake->is_node_down[1] = true;
+    for (size_t i = 0; i < ARRAY_COUNT(vain); i++) {
+        poll_once(&scene, &vain[i]);
+        run_ms(&scene, 900);
+        shard_receive_cancel(&vain[i].op);
+        run_ms(&scene, 1100);
+    }
+    scene.fake->is_node_down[0] = scene.fake->is_node_down[1] = false;
+    run_ms(&scene, 2000);
+    for (size_t i = 0; i < ARRAY_COUNT(vain); i++)
+        cr_expect(vain[i].is_done);
+    poll_once(&scene, &last);
+    cr_assert(env_sim_run_while_not(scene.world, &last.is_done, 5 * SECOND_NS));
+    cr_expect_eq(last.attempt, 2);
+    scene_close(&scene);
+}
+
 Test(shard, full_refuses_sends_and_comes_back_by_itself)
 {
     struct scene scene;

@@ -94,16 +94,78 @@ Test(shard_roll, rolls_to_take_a_replica_in_again)
     uint32_t rolls = scene.fake->roll_count;
     scene.fake->next_append = STATUS_VERSION; /* to one of them */
     send_ok(&scene);
-    run_ms(&scene, 1000);
-    cr_expect_eq(scene.fake->roll_count, rolls);
-    run_ms(&scene, 3000);
-    cr_expect_eq(scene.fake->roll_count, rolls + 1);
+    run_ms(&scene, 500);
+    cr_expect_eq(scene.fake->roll_count, rolls + 1, "long before trouble_ms_max");
     send_ok(&scene);
     run_ms(&scene, 5000);
     const struct fake_segment *open = &scene.fake->segments[scene.fake->segment_count - 1];
     for (unsigned i = 0; i < 3; i++)
         cr_expect_eq(open->replicas[i]->stored, 1);
     cr_expect_eq(scene.fake->roll_count, rolls + 1);
+    scene_close(&scene);
+}
+
+/* One replica does not count in this segment, another node is down, and there is no spare. The send
+ * that finds this out is answered from the next segment. */
+Test(shard_roll, a_replica_counts_again_without_a_spare)
+{
+    struct scene scene;
+
+    scene_open(&scene, 801, 3);
+    start_node(&scene);
+    until_serving(&scene);
+    send_many(&scene, 1);
+    uint32_t rolls = scene.fake->roll_count;
+    run_ms(&scene, 100);
+    scene.fake->is_node_down[2] = true;
+    scene.fake->next_append = STATUS_VERSION;
+    send_ok(&scene);
+    cr_expect_eq(scene.fake->roll_count, rolls + 1);
+    scene_close(&scene);
+}
+
+/* A storage node restarts while the shard is idle: the owner asks, and rolls only if a replica has
+ * lost something. */
+Test(shard_roll, an_idle_shard_finds_a_restored_replica)
+{
+    struct scene scene;
+
+    scene_open(&scene, 802, 3);
+    scene.lives = 3;
+    start_node(&scene);
+    until_serving(&scene);
+    send_ok(&scene);
+    run_ms(&scene, 100);
+    uint32_t rolls = scene.fake->roll_count;
+    for (uint32_t is_restored = 0; is_restored <= 1; is_restored++) {
+        scene.fake->next_append = is_restored != 0 ? STATUS_VERSION : STATUS_OK;
+        scene.lives++;
+        shard_storage_changed(scene.shard);
+        run_ms(&scene, 500);
+        cr_expect_eq(scene.fake->roll_count, rolls + is_restored);
+    }
+    scene_close(&scene);
+}
+
+/* An owner that cannot write gives its epoch back at once, and leaves the segment open. */
+Test(shard_roll, an_abandoned_shard_is_released_without_a_seal)
+{
+    struct scene scene;
+    struct one_send one;
+
+    scene_open(&scene, 803, 3);
+    start_node(&scene);
+    until_serving(&scene);
+    uint32_t rolls = scene.fake->roll_count;
+    scene.fake->is_node_down[1] = scene.fake->is_node_down[2] = true;
+    send_one(&scene, &one);
+    run_ms(&scene, 100);
+    shard_abandon(scene.shard);
+    shard_close(scene.shard, true, on_closed, &scene);
+    cr_assert(env_sim_run_while_not(scene.world, &scene.is_closed, SECOND_NS));
+    cr_expect(uuid_is_zero(scene.fake->shard.owner.node));
+    cr_expect_eq(scene.fake->roll_count, rolls);
+    cr_expect_eq(status_class(one.op.head.status), STATUS_CLASS_UNCERTAIN);
     scene_close(&scene);
 }
 

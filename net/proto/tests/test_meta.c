@@ -336,8 +336,10 @@ Test(meta, small_messages_come_back_and_cuts_are_refused)
         .cpu_in_thousand = 11,
         .format = 2,
         .time_ms = 5,
-        .wall_ms = 16 };
-    struct meta_renew_result result = { 12, 13, true };
+        .wall_ms = 16,
+        .links = { .is_known = true, .peer_cut_count = 2, .cut_peer_ids = { 4, 70000 } } };
+    const size_t links_bytes = 9 + sizeof(renew.links.cut_peer_ids);
+    struct meta_renew_result result = { 12, 13, true, true };
     struct meta_status_result status = { .node_id = 1,
         .leader_id = 2,
         .term = 3,
@@ -370,6 +372,8 @@ Test(meta, small_messages_come_back_and_cuts_are_refused)
     cr_assert_eq(renew.node.incarnation, 7);
     cr_assert_eq(renew.cpu_in_thousand, 11);
     cr_assert(result.is_known);
+    cr_assert(result.is_excluded);
+    cr_assert_eq(renew.links.cut_peer_ids[1], 70000);
     cr_assert_eq(result.index, 13);
     cr_assert_eq(status.state_hash, 6);
     cr_assert(bytes_equal_text(status.leader_rpc, "m:9701"));
@@ -377,10 +381,12 @@ Test(meta, small_messages_come_back_and_cuts_are_refused)
     cr_assert_eq(request.history, 15);
     for (size_t cut = 0; cut < renew_bytes; cut++) {
         in.rest = bytes_make(bytes, cut);
-        if (cut == renew_bytes - 20 || cut == renew_bytes - 16 || cut == renew_bytes - 8) {
+        size_t older = renew_bytes - links_bytes;
+        if (cut == older - 20 || cut == older - 16 || cut == older - 8 || cut == older) {
             cr_assert_eq(meta_renew_decode(&in, &renew), STATUS_OK, "as an earlier version has it");
-            cr_assert_eq(renew.format == 0, cut == renew_bytes - 20);
-            cr_assert_eq(renew.time_ms == 0, cut <= renew_bytes - 16);
+            cr_assert_eq(renew.format == 0, cut == older - 20);
+            cr_assert_eq(renew.time_ms == 0, cut <= older - 16);
+            cr_assert_not(renew.links.is_known);
             cr_assert_eq(renew.journal, 0);
             continue;
         }
@@ -388,7 +394,8 @@ Test(meta, small_messages_come_back_and_cuts_are_refused)
     }
     for (size_t cut = 0; cut < result_bytes; cut++) {
         in.rest = bytes_make(bytes + renew_bytes, cut);
-        cr_assert_neq(meta_renew_result_decode(&in, &result), STATUS_OK);
+        bool is_older = cut == result_bytes - 1; /* it has no is_excluded */
+        cr_assert_eq(meta_renew_result_decode(&in, &result) == STATUS_OK, is_older);
     }
     for (size_t cut = 0; cut < status_bytes; cut++) {
         if (cut == status_bytes - sizeof(status.time_ms) - sizeof(status.apart_ms))
