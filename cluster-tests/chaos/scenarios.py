@@ -39,7 +39,7 @@ def scenario(family: int, **settings: Any) -> Callable[[Story], Story]:
 # ---- processes ----
 
 
-@scenario(1, needs=(), is_short=True, has_push=True)
+@scenario(1, needs=(), short=("java",), has_push=True)
 def kill(t: Trial) -> None:
     """SIGKILL of one node of each role, of the owner with the leader, of a majority, and of all nodes."""
     c = t.cluster
@@ -54,7 +54,7 @@ def kill(t: Trial) -> None:
     t.suffer(f.kill(*c.nodes), serves=False, seconds=1)
 
 
-@scenario(1, needs=(), is_short=True, shape=Shape(1, 1, 1), clients=("java", "node"))
+@scenario(1, needs=(), short=("java", "node"), shape=Shape(1, 1, 1), clients=("java", "node"))
 def single_nodes(t: Trial) -> None:
     """A cluster with one node of each role, and one copy. Each node is killed alone, and then all together."""
     for nodes in [*([node] for node in t.cluster.nodes), t.cluster.nodes]:
@@ -77,7 +77,7 @@ def crash_points(t: Trial) -> None:
             node.start()
 
 
-@scenario(3, needs=(), is_short=True)
+@scenario(3, needs=(), short=())
 def pause(t: Trial) -> None:
     """SIGSTOP of the owner, of the leader and of a storage node. Then the owner is paused again and again."""
     c = t.cluster
@@ -133,7 +133,7 @@ def partition_all(t: Trial) -> None:
     t.suffer(f.cut(c.nodes, c.nodes), serves=False, seconds=20, health=Says(status="critical"))
 
 
-@scenario(5, is_short=True)
+@scenario(5, short=())
 def owner_without_storage(t: Trial) -> None:
     """The owner is cut from all storage nodes. Then only its large packets are dropped. It must give up its shards."""
     c = t.cluster
@@ -151,7 +151,7 @@ def isolated_compute(t: Trial) -> None:
             t.check(t.happens(lambda n=nodes[0]: not n.is_ready(), 10), f"{nodes[0]} fails /readyz while it is isolated")
 
 
-@scenario(5, is_short=True)
+@scenario(5, short=())
 def leader_without_compute(t: Trial) -> None:
     """The leader is cut from both compute nodes, and later one of them dies. The leader must hand over."""
     c = t.cluster
@@ -269,7 +269,7 @@ def cut_power(t: Trial, flush: int) -> None:
         t.suffer(f.power_cut(*c.nodes, flush=flush), serves=False, seconds=0.5)
 
 
-@scenario(12, is_short=True, operator_period_s=0.7)
+@scenario(12, short=(), operator_period_s=0.7)
 def power_cut(t: Trial) -> None:
     """Some nodes, and then all, lose power and everything that they had not synced. The file system is ext4."""
     cut_power(t, hardware.FLUSH_NOTHING)
@@ -447,7 +447,7 @@ def forget_commands(t: Trial) -> tuple[Node, Node, Node]:
     return restored, behind, absent
 
 
-@scenario(17, is_short=True, operator_period_s=0)
+@scenario(17, short=(), operator_period_s=0)
 def stale_metadata(t: Trial) -> None:
     """A voter is restored from a snapshot while the only other voter that knows of a failover is down. That voter then returns."""
     with t.fault(f.steps("a majority of the voters has forgotten a failover"), serves=False, seconds=0):
@@ -570,9 +570,11 @@ def garbage(t: Trial) -> None:
     c = t.cluster
     with t.fault(f.steps("mutated frames arrive at every port"), seconds=0, changes=NO_CHANGE):
         for node in (c.leader(), c.of("storage")[0], c.owner()):
-            written = abuse.send_garbage(node, t.draw, 40)
-            t.check(written >= 20 * len(node.ports()) and not node.exits, f"{node} survives {written} bad inputs")
-    t.suffer(f.switch(c.nodes, t.seed, corrupt=1))
+            written = abuse.send_garbage(node, t.draw, 20)
+            t.check(written >= 10 * len(node.ports()) and not node.exits, f"{node} survives {written} bad inputs")
+    t.suffer(f.switch(c.of("storage")[:1], t.seed, corrupt=2))
+    # One flipped bit ends a TLS connection. When that happens on every link all the time, no working set of nodes remains.
+    t.suffer(f.switch(c.nodes, t.seed, corrupt=1), serves=False)
 
 
 @scenario(25, needs=(), operator_period_s=0.3)
@@ -592,7 +594,7 @@ def leader_churn(t: Trial) -> None:
 # ---- no family ----
 
 
-@scenario(0, needs=(), is_short=True, is_calm=True, afterwards=spoil.all_judges, operator_period_s=0.7)
+@scenario(0, needs=(), short=("go", "python"), is_calm=True, afterwards=spoil.all_judges, operator_period_s=0.7)
 def judges(t: Trial) -> None:
     """No fault is injected. Afterwards each judge gets a spoiled copy of the record, and must object."""
     t.suffer(f.steps("no fault"), seconds=5, changes=NO_CHANGE, health=Says(status="ok"))

@@ -36,7 +36,7 @@ class Scenario:
     family: int = 0
     shape: Shape = Shape()
     needs: tuple[str, ...] = ("isolation",)  # also: old-bin, or a controller of control groups
-    is_short: bool = False  # it is part of --short
+    short: tuple[str, ...] | None = None  # the official clients that it uses as a part of --short; None: it is no part of that
     is_long: bool = False  # it runs only by name
     is_calm: bool = False  # it injects no fault
     clients: tuple[str, ...] = ("java", "go", "python")
