@@ -23,6 +23,7 @@ from pathlib import Path
 DIR, NAMESPACE = Path(sys.argv[1]), sys.argv[2]
 GATEWAY = "10.97.0.1"
 TLS = ssl.create_default_context(cafile=DIR / "ca.crt")
+TLS.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Since Python 3.13 it refuses a CA without key usages, such as that of this test.
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=TLS))
 numbers = itertools.count(2)
 names = {"kubernetes.default.svc": GATEWAY}
