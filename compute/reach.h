@@ -12,9 +12,9 @@
  * seconds
  *  - some link is cut, and no shard works here or at a node that it reaches; or
  *  - another compute node hears a leader, and some shard does not work for this node.
- * So a dead metadata service alone isolates no node. An isolated node is not ready. If other compute
- * nodes may be better off, it also closes its clients' connections and takes no new ones. Clients
- * then try the next of their addresses.
+ * So a dead metadata service alone isolates no node. An isolated node is not ready. If other
+ * compute nodes may be better off, it also closes its clients' connections and takes no new ones.
+ * Clients then try the next of their addresses.
  *
  * Time is counted in ticks, so a pause of this process is not taken for silence of the others.
  *

@@ -198,7 +198,7 @@ void metadata_node_assemble(struct metadata_node *node)
             .node_tps = (uint32_t)config->node_tps,
             .rules = scaler_rules(config) } };
     reconcile_init(&node->reconcile, &node->propose, config->silence_ms);
-    node->reconcile.doubts_silence = succession_doubts_silence;
+    node->reconcile.distrusts_silence = succession_distrusts_silence;
     node->reconcile.context = node;
     node->scaler = scaler_create(node->env, &node->propose, &node->reconcile, config);
     node->biller = biller_create(node->env, &node->propose, &node->reconcile, config->bill_speed);

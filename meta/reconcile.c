@@ -41,11 +41,11 @@ static void look_soon(struct reconcile *reconcile)
 }
 
 /* Duties come by the clock; a node that is silent is not left for the next turn. */
-static void look_in_time(struct reconcile *reconcile, bool is_doubting)
+static void look_in_time(struct reconcile *reconcile, bool is_distrusting)
 {
     uint64_t at_ns = reconcile->looked_ns + TICK_MS * 1000000u;
 
-    if (!is_doubting)
+    if (!is_distrusting)
         at_ns = u64_min(at_ns, lease_silent_at_ns(&reconcile->lease, reconcile->silence_ns));
     env_timer_start(reconcile->env, &reconcile->timer, at_ns, on_timer);
 }
@@ -459,9 +459,9 @@ static void on_timer(struct env_timer *timer)
         lease_stood_still(&reconcile->lease, now_ns);
     reconcile->looked_ns = now_ns;
     cluster_clock_look(&reconcile->propose->clock);
-    bool is_doubting = now_ns >= lease_silent_at_ns(&reconcile->lease, reconcile->silence_ns) &&
-                       reconcile->doubts_silence(reconcile->context);
-    if (!is_doubting)
+    bool is_distrusting = now_ns >= lease_silent_at_ns(&reconcile->lease, reconcile->silence_ns) &&
+                          reconcile->distrusts_silence(reconcile->context);
+    if (!is_distrusting)
         lose_silent(reconcile);
     rank_compute(reconcile);
     turn_draining(reconcile);
@@ -470,5 +470,5 @@ static void on_timer(struct env_timer *timer)
         assign_shards(reconcile);
     raise_format(reconcile);
     sweep_deleted(reconcile);
-    look_in_time(reconcile, is_doubting);
+    look_in_time(reconcile, is_distrusting);
 }

@@ -1,7 +1,7 @@
-/* The leader's duties: nodes that are silent are lost, shards whose node is not there get another,
- * and when all shards are where they should be, some move to nodes that have fewer
- * (placement.h). A compute node that cannot do its job loses its shards too (fitness.h). It looks at what is (rows, renewals) and proposes commands; it never waits
- * for one to go on. */
+/* The leader's duties: nodes that are silent are lost, shards whose node is not there or is unfit
+ * (fitness.h) get another, and when all shards are where they should be, some move to nodes that
+ * have fewer (placement.h). It looks at what is (rows, renewals) and proposes commands; it never
+ * waits for one to go on. */
 #pragma once
 
 #include "meta/elastic/core/loads.h"
@@ -15,7 +15,7 @@ struct reconcile {
     struct loads loads; /* in: as owners report them */
     bool packs; /* in: by them. Only where nodes spread sends: else load stays where clients are */
     /* in: true while silent nodes are not to be called lost, see succession.h */
-    bool (*doubts_silence)(void *context);
+    bool (*distrusts_silence)(void *context);
     void *context;
 
     /* private */

@@ -27,8 +27,8 @@ uint8_t succession_abilities(const struct metadata_node *node)
     return abilities_within(node, FITNESS_HEARD_NS);
 }
 
-/* A leader hears nodes much more often than a follower, and must doubt itself before it finds the
- * first of them silent. */
+/* A leader hears nodes much more often than a follower, and must question its own hearing before it finds
+ * the first of them silent. */
 static uint8_t leader_abilities(const struct metadata_node *node)
 {
     return abilities_within(node, node->reconcile.silence_ns / 2);
@@ -56,7 +56,7 @@ static const struct voters_probe *find_successor(struct metadata_node *node)
     return best;
 }
 
-bool succession_doubts_silence(void *context)
+bool succession_distrusts_silence(void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
     const struct voters_probe *successor = find_successor(node);

@@ -24,4 +24,4 @@ void succession_turn(struct metadata_node *node);
 uint8_t succession_abilities(const struct metadata_node *node);
 /* True: another voter hears nodes that this leader needs and does not hear. Their silence is then
  * probably this leader's own fault, and it must not call them lost. The context is the node. */
-bool succession_doubts_silence(void *context);
+bool succession_distrusts_silence(void *context);

@@ -86,8 +86,8 @@ MUST_USE enum status env_sim_disk_unreadable(
 MUST_USE enum status env_sim_disk_read(
     struct env_sim_node *node, const char *path, struct mem *mem, uint8_t **out, size_t *out_bytes);
 void env_sim_disk_wipe(struct env_sim_node *node); /* of a node that is down */
-/* Keeps a copy of all files as they are read now, like a snapshot of a virtual machine. The node may
- * be running. Each node has one copy, and a later one replaces it. */
+/* Keeps a copy of all files as they are read now, like a snapshot of a virtual machine. The node
+ * may be running. Each node has one copy, and a later one replaces it. */
 void env_sim_disk_save(struct env_sim_node *node);
 /* Replaces the disk of a node that is down with the saved copy, all of it durable. */
 void env_sim_disk_restore(struct env_sim_node *node);

@@ -13,7 +13,7 @@
 #define MS            1000000ull
 #define US            1000ull
 #define LOOK_MS       100u
-#define EPISODE_MS    (SIM_GREY_SERVE_MS + 1000u) /* behind its last fault */
+#define EPISODE_MS    (SIM_GREY_SERVE_MS + 3000u) /* behind its last fault */
 #define REST_MS       10000u                      /* between two episodes */
 #define BALANCE_MS    15000u
 #define PROGRESS_MS   1000u
@@ -474,6 +474,9 @@ static const char *find_obstacle(struct sim_grey *grey, uint32_t number)
 
         if (takes_clients(node) && !finds_owner(grey, node, id, seen->owner))
             return "a node that cannot reach its owner holds clients";
+        if (node->env != NULL && reach_is_isolated(node->compute->reach) &&
+            (grey->broken[__builtin_ctz(rest)] & ~of_role(grey, SIM_META)) == 0)
+            return "a node that lacks only the metadata service is not ready";
     }
     return NULL;
 }

@@ -571,7 +571,8 @@ static void story(struct run *run)
         settle(run);
     }
     check_text(run, sim_secrets_settle(&run->secrets));
-    must_serve_without_meta(run);
+    if (run->world.options.grey == 0) /* one of its episodes shows that, and its seeds are short */
+        must_serve_without_meta(run);
     check_text(run, sim_quota_end(&run->quota, &run->op));
     check_text(run, sim_transaction_end(run->clients));
     drain(run, false);

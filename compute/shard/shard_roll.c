@@ -495,7 +495,7 @@ void shard_storage_changed(struct shard *shard)
         return;
     if (shard->asked_lives != lives(shard)) { /* an idle shard would not notice a restored node */
         shard->asked_lives = lives(shard);
-        shard_log_doubt(&shard->log);
+        shard_log_verify(&shard->log);
         shard_turn_later(shard);
     }
     if (shard_core_format(&shard->core) < META_ZONE_FORMAT)

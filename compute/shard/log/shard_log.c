@@ -244,7 +244,7 @@ static void part_ok(struct shard_log *log, uint8_t i, const struct storage_appen
     }
     log->replicas[i].failure_count = 0;
     log->replicas[i].trouble_ns = 0;
-    log->replicas[i].is_doubted = false;
+    log->replicas[i].is_unverified = false;
     (void)log_tail_step(&log->tail, &ack);
     note_space(log, i, !result->is_nearly_full);
     advance(log, before);
@@ -387,7 +387,7 @@ static bool is_usable(struct shard_log *log, uint8_t i)
     replica->is_broken = false;
     replica->next = log->tail.durable_count[i];
     replica->lac_told = 0;
-    if (log->tail.lac_count > 0 || replica->full_ns != 0 || replica->is_doubted)
+    if (log->tail.lac_count > 0 || replica->full_ns != 0 || replica->is_unverified)
         announce_later(log, ANNOUNCE_MS);
     return true;
 }
@@ -444,7 +444,7 @@ static void announce(struct shard_log *log)
         bool is_idle = !replica->is_broken && replica->inflight_count == 0 &&
                        replica->next == log->tail.sent_count;
 
-        if (replica->is_lost || (!is_news && replica->full_ns == 0 && !replica->is_doubted))
+        if (replica->is_lost || (!is_news && replica->full_ns == 0 && !replica->is_unverified))
             continue;
         if (is_idle)
             part_send(log, i, NULL);
@@ -555,12 +555,12 @@ bool shard_log_is_settled(const struct shard_log *log)
     return log->tail.lac_count == log->tail.sent_count || log->tail.stopped;
 }
 
-void shard_log_doubt(struct shard_log *log)
+void shard_log_verify(struct shard_log *log)
 {
     if (log->is_over)
         return;
     for (uint8_t i = 0; i < log->tail.replica_count; i++)
-        log->replicas[i].is_doubted = true;
+        log->replicas[i].is_unverified = true;
     announce_later(log, ANNOUNCE_MS);
 }
 

@@ -56,7 +56,7 @@ struct log_replica {
     enum status lost;    /* with is_lost: why */
     bool is_broken; /* something failed: wait for what is in flight, then from durable_count on */
     bool is_lost;   /* it cannot follow any more; only a roll helps */
-    bool is_doubted; /* its node may have restarted: it is asked until it answers */
+    bool is_unverified; /* its node may have restarted: it is asked until it answers */
 };
 
 struct shard_log {
@@ -103,7 +103,7 @@ bool shard_log_is_settled(const struct shard_log *log);
 void shard_log_cut(struct shard_log *log);
 /* Asks every replica how it is, although there may be nothing to send. One whose directory was
  * restored is given up by its answer. */
-void shard_log_doubt(struct shard_log *log);
+void shard_log_verify(struct shard_log *log);
 /* Stops counting, cancels nothing: on_idle comes when nothing is in flight. */
 void shard_log_close(struct shard_log *log);
 void shard_log_hold(struct shard_log *log, bool is_held);
