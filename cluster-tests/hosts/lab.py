@@ -6,6 +6,7 @@ The script that uses them runs in namespaces of its own (`main`), so nothing out
 import fcntl
 import hashlib
 import os
+import platform
 import re
 import shlex
 import shutil
@@ -49,7 +50,7 @@ def until(what: str, is_so: Callable[[], bool], seconds: float = PATIENCE_S) -> 
 
 
 def debian_root(packages: Path) -> Path:
-    """A minimal Debian 12 with what the packages say that they need, and no more: the hosts reach no mirror."""
+    """A minimal Debian of this machine's release with what the packages say that they need, and no more: the hosts reach no mirror."""
     needs: set[str] = set()
     for package in packages.glob("*.deb"):
         needs |= {need.split()[0] for need in run("dpkg-deb", "--field", package, "Depends").split(",") if need.strip()}
@@ -61,12 +62,13 @@ def debian_root(packages: Path) -> Path:
         if not root.exists():
             part = root.with_suffix(".part")
             shutil.rmtree(part, ignore_errors=True)
+            release = platform.freedesktop_os_release()["VERSION_CODENAME"]
             mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)",
-                         "Created-By: Packages", "Label: Debian", "Codename: bookworm")
+                         "Created-By: Packages", "Label: Debian", f"Codename: {release}")
             if not mirror:
                 raise Failure("apt knows no Debian mirror: run apt-get update")
             run("unshare", "--mount", "debootstrap", "--variant=minbase", f"--include={include}",
-                "bookworm", part, mirror.split()[0], seconds=1800)
+                release, part, mirror.split()[0], seconds=1800)
             part.rename(root)
     return root
 
