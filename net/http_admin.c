@@ -385,10 +385,11 @@ static void admin_on_accept(
     ASSERT(false && "it is closed in the turn in which it was opened");
 }
 
-/* The env knows who holds a port: it says so when it is refused. Should the port be free by now,
- * we were told IN_USE all the same. */
-static void admin_ask_holder(
-    struct env *env, const struct env_address *address, uint32_t *holder_pid)
+/* Tries the address through the env, which names the cause and the holder of the port.
+ * libmicrohttpd 1.0.1 overwrites errno after a failed bind. If the address works by now, `assumed`
+ * is returned. */
+static enum status admin_diagnose(
+    struct env *env, const struct env_address *address, enum status assumed, uint32_t *holder_pid)
 {
     struct env_listen_options options = {
         .address = *address,
@@ -397,13 +398,13 @@ static void admin_ask_holder(
     };
     struct env_listener *listener;
 
-    if (env_listen(env, &options, &listener, holder_pid) != STATUS_OK)
-        return;
+    TRY(env_listen(env, &options, &listener, holder_pid));
     struct admin_question *question =
         (struct admin_question *)mem_alloc(env->mem, sizeof(*question));
     question->env = env;
     *holder_pid = 0;
     env_listener_close(env, &question->req, listener, admin_on_asked);
+    return assumed;
 }
 
 enum status http_admin_open(
@@ -425,8 +426,8 @@ enum status http_admin_open(
     if (admin_parse(&options->address, &address))
         status = admin_start(admin, &address);
     if (status != STATUS_OK) {
-        if (status == STATUS_IN_USE)
-            admin_ask_holder(env, &options->address, holder_pid);
+        if (status == STATUS_IN_USE || status == STATUS_IO)
+            status = admin_diagnose(env, &options->address, status, holder_pid);
         mem_free(env->mem, admin);
         return status;
     }

@@ -98,7 +98,7 @@ static bool search_visit(void *context, UNUSED uint64_t key, struct bytes row)
 
 static struct search search_for(struct store *store, enum events_ring ring, struct bytes subject)
 {
-    const struct bill_keys keys = { STORE_KIND_EVENTS + ring, 0, UINT64_MAX };
+    const struct bill_keys keys = { STORE_KIND_EVENTS + (uint64_t)ring, 0, UINT64_MAX };
     struct search search = { .subject = subject };
     enum status status = store_item_each(store, &keys, search_visit, &search);
 

@@ -7,7 +7,7 @@
 
 /* A group's kind says the form of its deliveries. */
 enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJECT_TIMERS = 12 };
-#define OBJECT_LAST (OBJECT_GROUP + CONSUMPTION_RECEIVES)
+#define OBJECT_LAST (OBJECT_GROUP + (int)CONSUMPTION_RECEIVES)
 #define OBJECT_RESET 24 /* with a group's reset_mark, before its kind */
 #define OBJECT_HALVES 16 /* a queue, and its transactions */
 
@@ -54,7 +54,7 @@ void checkpoint_object_encode(
     }
     if (queue->halves != NULL)
         queue_kind = OBJECT_HALVES;
-    writer_u8(out, (uint8_t)(consumption == NULL ? queue_kind : OBJECT_GROUP + form));
+    writer_u8(out, (uint8_t)(consumption == NULL ? queue_kind : OBJECT_GROUP + (unsigned)form));
     writer_varint(out, queue->topic.value);
     writer_varint(out, queue->queue);
     if (consumption != NULL) {

@@ -34,7 +34,7 @@ static bool list_visit(UNUSED void *context, uint64_t key, struct bytes row)
 
 static const char *list(enum events_ring ring)
 {
-    const struct bill_keys keys = { STORE_KIND_EVENTS + ring, 0, UINT64_MAX };
+    const struct bill_keys keys = { STORE_KIND_EVENTS + (uint64_t)ring, 0, UINT64_MAX };
 
     listed[0] = 0;
     listed_count = 0;
