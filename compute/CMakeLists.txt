@@ -5,7 +5,7 @@ endif()
 tide_library(tide_compute
     SOURCES *.c core/*.c gateway/*.c router/*.c
     EXCEPT main.c
-    USES tide_bill_link tide_revoked tide_json tide_grpc tide_proto tide_net)
+    USES tide_bill_link tide_witness_link tide_revoked tide_json tide_grpc tide_proto tide_net)
 
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
 tide_test(compute_tests

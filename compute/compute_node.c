@@ -27,6 +27,7 @@
 #include "compute/router/router.h"
 #include "compute/shard/log/storage_link.h"
 #include "compute/sleeping.h"
+#include "net/refusal.h"
 #include "net/http_admin.h"
 #include "net/meta_client.h"
 #include "net/rpc_peers.h"
@@ -57,6 +58,7 @@ static void compute_on_admission_closed(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
+    witness_link_stop(&node->witness);
     meta_client_close(node->meta, compute_on_meta_closed, node);
 }
 
@@ -393,14 +395,16 @@ static void compute_on_start_failed(struct env_req *req)
 static void compute_fail(struct compute_node *node, enum status reason, const char *what,
     const char *address, uint32_t holder_pid)
 {
+    bool is_port = strchr(what, ' ') == NULL && strcmp(what, "--meta") != 0;
+
     node->stop_reason = reason;
     node->is_stopping = true; /* until the deferred stop */
     if (reason == STATUS_IN_USE && holder_pid != 0)
-        (void)text_format(node->stop_text, sizeof(node->stop_text), "%s %s is in use by process %u",
-            what, address, holder_pid);
+        (void)text_format(node->stop_text, sizeof(node->stop_text),
+            "%s %s is in use by process %u. " REFUSAL_PORT_IN_USE, what, address, holder_pid);
     else
         (void)text_format(node->stop_text, sizeof(node->stop_text), "%s %s: %s", what, address,
-            status_text(reason));
+            is_port ? refusal_of_port(reason) : status_text(reason));
     env_defer(node->env, &node->deferred, compute_on_start_failed);
 }
 
@@ -537,6 +541,11 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
         .cluster = node->cluster };
 
     node->meta = meta_client_create(meta);
+    node->witness = (struct witness_link){ .env = node->env,
+        .meta = node->meta,
+        .report = { .node = node->uuid, .role = META_ROLE_COMPUTE },
+        .period_ms = WITNESS_LINK_COMPUTE_MS };
+    witness_link_start(&node->witness);
     node->storage = rpc_peers_create(&storage);
     node->link = storage_link_create(node->env, node->storage);
     node->link->sets = log_sets_create(node->env, node->meta);

@@ -5,6 +5,7 @@
 
 #include "base/env.h"
 #include "net/revoked.h"
+#include "net/witness_link.h"
 #include "compute/access.h"
 #include "compute/cluster_view.h"
 #include "compute/receipt.h"
@@ -45,6 +46,7 @@ struct compute_node {
     struct tls_context *tls_internal; /* node certificate */
     struct tls_context *tls_public;   /* public port's certificate */
     struct meta_client *meta;
+    struct witness_link witness;
     struct rpc_peers *storage;
     struct cluster_view *view;
     struct storage_link *link;

@@ -530,6 +530,7 @@ bool ownership_report(struct ownership *ownership, struct shard_id id, struct sh
     if (out->state == SHARD_REPORT_OPENS && owned->report.loss_count > 0)
         *out = owned->report;
     out->shard = id;
+    out->is_stalled = owned->is_stalled;
     out->state = out->state == 0 ? SHARD_REPORT_OPENS : out->state;
     return true;
 }

@@ -2,6 +2,7 @@
 #include "compute/reach.h"
 
 #include "base/assert.h"
+#include "net/proto/probe.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/compute_node.h"
@@ -357,8 +358,9 @@ static void on_tick(struct env_timer *timer)
     if (is_alone)
         cluster_view_shards(node->view, census_visit, &census);
     look_at_links(reach);
-    reach->report.is_stalled = ownership_look_for_stalls(node->ownership, STALLED_TICKS) > 0 &&
-                               !BUG(node->env, stalled_owner_stays);
+    node->metrics.shard_stalled_count = ownership_look_for_stalls(node->ownership, STALLED_TICKS);
+    reach->report.is_stalled =
+        node->metrics.shard_stalled_count > 0 && !BUG(node->env, stalled_owner_stays);
     node->metrics.storage_cut_count = reach->report.storage_cut_count;
     node->metrics.peer_cut_count = reach->report.peer_cut_count;
     if (is_alone)
@@ -413,6 +415,14 @@ bool reach_is_cut(const struct reach *reach, struct uuid node)
     const struct link *link = reach->cut_count == 0 ? NULL : link_find(reach, node);
 
     return link != NULL && link_is_cut(link);
+}
+
+void reach_put_cuts(const struct reach *reach, struct writer *out)
+{
+    for (const struct link *link = reach->links; link != NULL; link = link->next) {
+        if (link_is_cut(link))
+            probe_node_encode(out, PROBE_LINK_CUT, link->node, 1);
+    }
 }
 
 bool reach_is_isolated(const struct reach *reach)

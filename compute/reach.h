@@ -46,5 +46,7 @@ void reach_on_renewed(struct reach *reach, const struct meta_renew_result *resul
 /* For the next renewal. */
 const struct meta_links *reach_links(const struct reach *reach);
 bool reach_is_cut(const struct reach *reach, struct uuid node);
+/* Appends a PROBE_LINK_CUT gauge for each link that is cut. */
+void reach_put_cuts(const struct reach *reach, struct writer *out);
 bool reach_is_isolated(const struct reach *reach);
 bool reach_refuses_clients(const struct reach *reach);

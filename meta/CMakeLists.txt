@@ -40,6 +40,7 @@ tide_test(meta_sim_tests COST 2
     SOURCES state/tests/fsm_fixture.c tests/meta_cuts.c tests/meta_fixture.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
         replicas/tests/test_replicator.c
         elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_metadata_node.c tests/test_watch.c tests/test_summary.c tests/test_upgrade.c tests/test_events_service.c
+        tests/test_recover.c tests/test_witnesses.c
         ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
 tide_test(authority_tests

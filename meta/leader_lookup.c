@@ -75,7 +75,8 @@ void leader_lookup_look(struct metadata_node *node)
 const char *leader_lookup_why_not(
     void *context, const struct tls_peer *peer, const struct raft_envelope *envelope)
 {
-    struct store *store = ((struct metadata_node *)context)->store;
+    struct metadata_node *node = (struct metadata_node *)context;
+    struct store *store = node->store;
     struct meta_row row;
 
     if (peer->role == TLS_ROLE_NONE ||
@@ -86,7 +87,10 @@ const char *leader_lookup_why_not(
         return "its sender " VOTERS_REMOVED;
     if (!uuid_equal(row.node.disk, envelope->from_disk))
         return "its certificate is another node's than that voter's";
-    if (envelope->incarnation < row.node.incarnation)
+    /* After a recovery this state is void, and the sender may be the restored voter that was kept. */
+    bool is_void =
+        witness_era(node->witnesses.floor.index) > witness_era(store_applied_index(store));
+    if (envelope->incarnation < row.node.incarnation && !is_void)
         return "its start is older than the last one that registered: a restored disk";
     return NULL;
 }

@@ -107,6 +107,11 @@ static enum status copy_restore(void *context, const char *path, uint64_t index)
     if (mark.index != index)
         return STATUS_CORRUPT;
     TRY(store_copy_restore(node->store, path));
+    return metadata_node_on_other_state(node);
+}
+
+enum status metadata_node_on_other_state(struct metadata_node *node)
+{
     watch_restart(node->watch);
     voters_probe_on_state(node);
     return service_revoke_all(node);
@@ -153,6 +158,7 @@ static struct raft_node *raft_create(struct metadata_node *node)
         .tls = node->options.tls,
         .bootstrap = node->is_fresh,
         .applied_index = store_applied_index(node->store),
+        .applied_term = store_applied_term(node->store),
         .waiting_limit = (uint32_t)config->waiting_limit,
         .trailing_entries = config->trailing_entries,
         .on_open = metadata_node_open_on_raft,
@@ -213,9 +219,11 @@ void metadata_node_assemble(struct metadata_node *node)
         .time_ms = cluster_time,
         .leads = leader_lookup_leads,
         .is_alone = leader_lookup_is_alone,
+        .is_trusted = witnesses_trust_state,
         .open = row_open,
         .context = node });
     node->raft = raft_create(node);
+    witnesses_init(node);
     node->propose.raft = node->raft;
     node->propose.keeper = node->keeper = seal_keeper_create(node);
 }
@@ -235,7 +243,9 @@ void metadata_node_checkpoint(struct metadata_node *node, uint64_t entries)
     node->checkpoint_at_ns = env_now_ns(node->env);
     uint64_t durable = store_durable_index(node->store);
     struct raft_node_status raft = raft_node_status(node->raft);
-    if (durable >= raft.snapshot_index + entries && durable <= raft.applied_index)
+    /* A trimmed entry could no longer be compared with a witness's mark. */
+    if (durable >= raft.snapshot_index + entries && durable <= raft.applied_index &&
+        witnesses_trust_state(node))
         raft_node_snapshot(node->raft, durable);
 }
 
@@ -291,6 +301,7 @@ void metadata_node_serve(struct metadata_node *node)
         return;
     sm_move(&node->sm, NODE_SERVING);
     metadata_node_metrics_register(node);
+    witnesses_start(node);
     node->checkpoint_at_ns = env_now_ns(node->env);
     env_timer_after_ms(node->env, &node->timer, HOUSEKEEPING_MS, on_housekeeping);
     LOG_EVENT(node->env, LOG_INFO, "meta.serving", "rpc=%s:%u incarnation=%llu applied=%llu",
@@ -395,6 +406,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
     sm_move(&node->sm, NODE_CLOSING);
     node->closed = closed;
     voters_stop(node);
+    witnesses_stop(node);
     env_timer_stop(node->env, &node->timer);
     if (node->fsm != NULL) { /* it has its parts */
         scaler_stop(node->scaler);
@@ -471,6 +483,8 @@ const char *metadata_node_not_ready(const struct metadata_node *node)
         return "opening";
     if (metadata_node_is_several(node) && node->registration.step != REGISTRATION_RENEW)
         return "no leader has registered this node yet";
+    if (node->witnesses.stale != 0)
+        return "the metadata is stale: see `tidectl cluster health`";
     if (leader_lookup_is_missing(node))
         return "nobody leads: are two of three voters there?";
     if (node->succession.is_disk_hung != 0)

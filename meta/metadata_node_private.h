@@ -7,6 +7,7 @@
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
 #include "meta/events_service.h"
+#include "meta/recover.h"
 #include "meta/replicas/replicator.h"
 #include "meta/space.h"
 #include "meta/state/store.h"
@@ -15,6 +16,7 @@
 #include "meta/metadata_node.h"
 #include "meta/voters.h"
 #include "meta/watch.h"
+#include "meta/witnesses.h"
 #include "net/meta_client.h"
 #include "net/node_identity.h"
 #include "net/revoked.h"
@@ -117,6 +119,8 @@ struct metadata_node {
     struct replicator_metrics copies;
     struct voters voters;
     struct succession succession;
+    struct witnesses witnesses;
+    struct recover recover;
     struct authority authority;
     struct revoked revoked;
     uint32_t operator_note_count; /* commands in flight */
@@ -152,6 +156,8 @@ void metadata_node_serve(struct metadata_node *node); /* opened: house is kept, 
 void metadata_node_close_step(
     struct metadata_node *node); /* something that closing waits for is over */
 void metadata_node_assemble(struct metadata_node *node); /* makes its parts; state.db is open */
+/* The whole state was replaced: watchers begin again, and the ports are screened anew. */
+MUST_USE enum status metadata_node_on_other_state(struct metadata_node *node);
 /* The command that makes the cluster's row. */
 struct meta_command metadata_node_cluster_init(const struct metadata_node *node);
 

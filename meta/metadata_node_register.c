@@ -9,10 +9,22 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/metadata_node_private.h"
+#include "net/refusal.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 100u
 #define RENEW_MS 300u
+
+/* These two refusals mean that the directory is an old copy, or is not this node's. */
+static const char *remedy_of(enum status status, struct bytes reason)
+{
+    static const char other[] = "another disk";
+
+    return status == STATUS_FENCED ||
+                   memmem(reason.base, reason.size_bytes, other, strlen(other)) != NULL
+               ? "." REFUSAL_VOTER
+               : "";
+}
 
 static struct meta_command command_about_us(struct metadata_node *node, enum meta_command_type type)
 {
@@ -58,8 +70,9 @@ static void own_on_done(struct propose_command *op)
         if (op->answer == NULL ||
             meta_answer_decode(bytes_make(op->answer, op->answer_bytes), &answer) != STATUS_OK)
             answer.text = bytes_from_text(status_text(op->status));
-        metadata_node_fail(node, op->status, "%s: the node could not introduce itself: %.*s",
-            node->config->data, (int)answer.text.size_bytes, (const char *)answer.text.base);
+        metadata_node_fail(node, op->status, "%s: the node could not introduce itself: %.*s%s",
+            node->config->data, (int)answer.text.size_bytes, (const char *)answer.text.base,
+            remedy_of(op->status, answer.text));
     } else if (op->command.type == META_CLUSTER_INIT) {
         own_submit(node, command_about_us(node, META_NODE_REGISTER));
     } else if (op->command.type == META_NODE_REGISTER) {
@@ -88,8 +101,9 @@ static void refused(struct metadata_node *node, const struct meta_client_call *c
                                      : status_text(call->status));
     node->is_removed =
         memmem(reason.base, reason.size_bytes, VOTERS_REMOVED, strlen(VOTERS_REMOVED)) != NULL;
-    metadata_node_fail(node, call->status, "%s: the cluster refuses this node: %.*s",
-        node->config->data, (int)reason.size_bytes, (const char *)reason.base);
+    metadata_node_fail(node, call->status, "%s: the cluster refuses this node: %.*s%s",
+        node->config->data, (int)reason.size_bytes, (const char *)reason.base,
+        node->is_removed ? "" : remedy_of(call->status, reason));
 }
 
 /* false: the call has to be made again. */

@@ -77,6 +77,9 @@ static MUST_USE enum status decode(
     TRY(status);
     if (reader_left(&in) != 0)
         return STATUS_INVALID;
+    *why = witnesses_refusal(node, out->type);
+    if (*why != NULL && leader_lookup_leads(node))
+        return STATUS_UNAVAILABLE;
     bool is_full = node->free_bytes < NODE_DISK_STOP_BYTES ||
                    (node->free_bytes < NODE_DISK_LOW_BYTES && command_grows(out->type));
     if (!is_full || !leader_lookup_leads(node)) /* a follower says who leads */

@@ -138,12 +138,32 @@ static void on_status(struct rpc_request *request, void *context)
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
 }
 
+/* The leader also tells what it knows of nodes that the operator's host may not reach. */
+static void put_nodes(struct writer *out, void *context)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+    const struct lease *lease = &node->reconcile.lease;
+
+    witnesses_put_cuts(node, out);
+    for (uint32_t i = 0; node->reconcile.is_leading && i < lease->count; i++) {
+        const struct lease_node *other = &lease->nodes[i];
+
+        if (other->state == META_NODE_LOST || other->state == META_NODE_REMOVED)
+            continue;
+        if (other->is_apart && other->has_clock)
+            probe_node_encode(out, PROBE_WALL_MS, other->uuid,
+                (uint64_t)(other->clock_base_ms + (int64_t)env_now_ms(node->env)));
+        if (other->links.is_stalled)
+            probe_node_encode(out, PROBE_STALLED, other->uuid, 1);
+    }
+}
+
 static void on_gauges(struct rpc_request *request, void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
 
     metadata_node_on_scrape(node);
-    probe_service_answer(node->env, request);
+    probe_service_answer(node->env, request, put_nodes, node);
 }
 
 static void on_watch(struct rpc_request *request, void *context)
@@ -249,6 +269,8 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, VOTERS_JOIN, META, voters_change_on_request, node);
     rpc_server_handle(server, VOTERS_CHANGE, OPERATOR, voters_change_on_request, node);
     rpc_server_handle(server, VOTERS_PROBE, META, voters_probe_on_request, node);
+    rpc_server_handle(server, WITNESS_REPORT, NODES | OPERATOR, witnesses_on_report, node);
+    rpc_server_handle(server, WITNESS_RECOVER, OPERATOR, recover_on_request, node);
     rpc_server_handle(server, BACKUP_META, OPERATOR, service_backup_on_request, node);
     rpc_server_handle(server, META_OPERATORS, OPERATOR, service_operators_on_request, node);
     rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);

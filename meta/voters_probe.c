@@ -135,8 +135,8 @@ static void judge(struct metadata_node *node)
             tally.voter_count, different_count);
     node->voters.outvoted = node->voters.is_outvoted = is_outvoted;
     /* A voter whose disk hangs applies nothing, so its watchers would not hear of any change. */
-    watch_suspend(
-        node->watch, is_outvoted || (node->succession.is_disk_hung != 0 && tally.voter_count > 1));
+    watch_suspend(node->watch, is_outvoted || witnesses_is_stuck(node) ||
+                                   (node->succession.is_disk_hung != 0 && tally.voter_count > 1));
 }
 
 /* ---- asking ---------------------------------------------------------------------------------- */

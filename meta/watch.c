@@ -430,6 +430,8 @@ void watch_begin(struct watch *watch, struct rpc_request *request)
     /* Who has seen more than we have would go back in time; only a leader may say that it must. */
     bool is_behind =
         wanted.from_index > watch->index && !watch->options.leads(watch->options.context);
+    is_behind |= wanted.from_index > 0 && watch->options.is_trusted != NULL &&
+                 !watch->options.is_trusted(watch->options.context);
     if (watch->index == 0 || is_behind ||
         watch->is_suspended) { /* 0: nothing was ever decided here */
         rpc_request_answer(request, STATUS_UNAVAILABLE, BYTES_NONE);

@@ -28,6 +28,8 @@ tide_library(tide_clients SOURCES enrol_client.c node_identity.c meta_client.c r
 # Every role screens its ports with it.
 tide_library(tide_revoked SOURCES revoked.c USES tide_net tide_proto)
 # It calls meta_client, which tests replace.
+tide_library(tide_witness_link SOURCES witness_link.c USES tide_proto tide_net)
+tide_test(witness_link_tests SOURCES tests/test_witness_link.c USES tide_witness_link tide_env_sim)
 tide_library(tide_bill_link SOURCES bill_link.c USES tide_proto)
 tide_test(bill_link_tests SOURCES tests/test_bill_link.c USES tide_bill_link tide_env_sim)
 tide_test(meta_client_tests

@@ -29,7 +29,7 @@
 #define WATCH_DOUBLINGS  6u /* of the back-off, while what comes cannot be read */
 #define WATCH_SILENCE_MS 3000u
 #define WATCH_SAID_NS    60000000000u /* the same reason is said once in that time */
-#define PLACES_MAX       (2 * META_CLIENT_ADDRESSES_MAX) /* those that were given, and learned */
+#define PLACES_MAX       META_CLIENT_PLACES_MAX
 #define SWEEP_MS         100u
 #define COPY_MS          900u /* between two copies of a renewal; below a voter's memory of it */
 #define COPY_EAGER_MS    300u /* the same while the leader does not answer */
@@ -190,6 +190,17 @@ static struct place *place_find(struct meta_client *meta, const struct env_addre
 static bool place_is_asked(const struct place *place)
 {
     return place->client != NULL && !place->is_retired;
+}
+
+struct rpc_client *meta_client_place(const struct meta_client *meta, uint32_t place)
+{
+    return !meta->closing && place_is_asked(&meta->places[place]) ? meta->places[place].client
+                                                                  : NULL;
+}
+
+struct uuid meta_client_place_node(const struct meta_client *meta, uint32_t place)
+{
+    return meta->places[place].node;
 }
 
 /* The next address that is not down: a call to one that is would wait for its next attempt. */

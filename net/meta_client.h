@@ -10,6 +10,7 @@
 #include "net/rpc_client.h"
 
 #define META_CLIENT_ADDRESSES_MAX 8
+#define META_CLIENT_PLACES_MAX    (2 * META_CLIENT_ADDRESSES_MAX) /* given and learned ones */
 #define META_CLIENT_TEXT_BYTES    1024 /* of a list of them; it fits a setting */
 
 struct meta_client;
@@ -36,6 +37,12 @@ void meta_client_close(struct meta_client *meta, void (*closed)(void *context), 
 /* For who knows better and does not watch: these are asked from now on. `count` > 0. */
 void meta_client_set_addresses(
     struct meta_client *meta, const struct env_address *addresses, uint32_t count);
+
+/* The connection to one metadata node, for a call that every voter has to get. NULL: this place is
+ * not in use. `place` is below META_CLIENT_PLACES_MAX, and the result is valid for this turn. */
+struct rpc_client *meta_client_place(const struct meta_client *meta, uint32_t place);
+/* The node whose row has the address of that place; zero if the watch has shown none. */
+struct uuid meta_client_place_node(const struct meta_client *meta, uint32_t place);
 
 struct meta_client_call;
 typedef void (*meta_client_cb)(struct meta_client_call *call);

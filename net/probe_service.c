@@ -3,7 +3,8 @@
 
 #include "base/metrics.h"
 
-void probe_service_answer(struct env *env, struct rpc_request *request)
+void probe_service_answer(struct env *env, struct rpc_request *request,
+    void (*more)(struct writer *out, void *context), void *context)
 {
     uint8_t *bytes = (uint8_t *)mem_alloc(env->mem, PROBE_BYTES_MAX);
     struct writer out = writer_make(bytes, PROBE_BYTES_MAX);
@@ -14,6 +15,8 @@ void probe_service_answer(struct env *env, struct rpc_request *request)
         if (metric->kind == METRIC_GAUGE)
             probe_gauge_encode(&out, metric->name, metric->labels, *metric->value);
     }
+    if (more != NULL)
+        more(&out, context);
     rpc_request_answer(request, writer_done(&out), out.failed ? BYTES_NONE : writer_slice(&out));
     mem_free(env->mem, bytes);
 }

@@ -144,7 +144,7 @@ static void tls_explain_own(struct tls *tls)
         tls_say(tls, "the peer refuses our certificate: it expired on", own.ends_ms, "");
     else
         tls_say(tls, "the peer says that our certificate has expired; it ends on", own.ends_ms,
-            ": is a clock wrong?");
+            TLS_CLOCK_HINT);
 }
 
 /* Both ends of a handshake that fails by a date say the date. */
@@ -159,7 +159,7 @@ static void tls_explain(struct tls *tls, unsigned long code)
     }
     if (verified == X509_V_ERR_CERT_NOT_YET_VALID) {
         tls_say(tls, "the peer's certificate is not valid before", tls->refused.begins_ms,
-            ": is a clock wrong?");
+            TLS_CLOCK_HINT);
         return;
     }
     if (ERR_GET_LIB(code) == ERR_LIB_SSL &&

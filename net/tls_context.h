@@ -35,6 +35,7 @@ uint64_t tls_context_ends_ms(const struct tls_context *context);
 uint64_t tls_context_ca_ends_ms(const struct tls_context *context);
 /* Why the last session failed, for a person; "" if none did. */
 const char *tls_context_refusal(const struct tls_context *context);
+#define TLS_CLOCK_HINT ": is a clock wrong?" /* ends a refusal that only a wrong clock explains */
 /* Who our own certificate says we are: role, cluster, node. False: it has no tidemq:// SAN. */
 bool tls_context_self(const struct tls_context *context, struct tls_peer *out);
 /* Has this CA signed our own certificate? */

@@ -2,7 +2,7 @@
 tide_library(tide_storage
     SOURCES *.c core/*.c
     EXCEPT main.c
-    USES tide_bill_link tide_clients tide_proto tide_net)
+    USES tide_bill_link tide_witness_link tide_clients tide_proto tide_net)
 
 tide_program(tidemq-storage SOURCES main.c USES tide_storage tide_program)
 

@@ -450,6 +450,8 @@ void segment_store_metrics(const struct segment_store *store, struct storage_met
     out->volumes_switched = journal->stats.volumes_switched;
     out->queue_bytes = journal->queue_bytes;
     out->disk_failed = journal->is_failed;
+    if (journal->is_writing)
+        out->write_pending_s = (env_now_ns(store->env) - journal->write_at_ns) / 1000000000u;
     out->disk_full = segment_store_is_full(store);
     out->free_bytes = store->space.free_bytes;
     out->volumes = volumes->count;
@@ -464,6 +466,8 @@ void segment_store_metrics(const struct segment_store *store, struct storage_met
     for (const struct segment *segment = store->table.segments; segment != NULL;
          segment = (const struct segment *)segment->hh.next) {
         out->live_blocks += segment->durable - segment->first;
+        out->limbo_segments += segment->health == STORAGE_LIMBO &&
+                               segment->sealed_length == SEGMENT_OPEN && !segment->is_deleted;
         out->corrupt_segments +=
             segment->health == STORAGE_CORRUPT || (segment->has_bad && !segment_is_whole(segment));
         out->short_segments += segment->sealed_length != SEGMENT_OPEN &&

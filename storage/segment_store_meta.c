@@ -265,10 +265,16 @@ void segment_store_names_shard(
     fence->next_seq = next_seq;
 }
 
-static bool is_before(const struct segment_id *id, const struct fence *fence)
+/* Stale metadata can issue an epoch again. So a lower epoch alone deletes no block above the trim:
+ * the metadata must have gone on to a later number as well. */
+static bool is_before(const struct segment *segment, const struct fence *fence)
 {
-    return id->epoch < fence->named_epoch ||
-           (id->epoch == fence->named_epoch && id->seq + 1 < fence->next_seq);
+    const struct segment_id *id = &segment->id;
+    bool has_blocks = segment->durable > 0 && segment->base + segment->durable > fence->trim;
+
+    if (id->seq + 1 < fence->next_seq)
+        return id->epoch <= fence->named_epoch;
+    return id->epoch < fence->named_epoch && !has_blocks;
 }
 
 void segment_store_names_segment(struct segment_store *store, struct segment_id id)
@@ -292,7 +298,7 @@ void segment_store_names_end(struct segment_store *store)
             continue;
         trim_to(store, segment, fence->trim);
         if (segment->snapshot == store->snapshot || segment->is_deleted ||
-            fence->snapshot != store->snapshot || !is_before(&segment->id, fence))
+            fence->snapshot != store->snapshot || !is_before(segment, fence))
             continue;
         segment_store_delete(store, segment->id);
         count++;

@@ -27,6 +27,7 @@ struct storage_meta_client {
     uint64_t known_incarnation, known_journal;
     uint64_t incarnation;
     struct bill_link bill;
+    struct witness_node witness;
     struct meta_client_call report_call, copied_call, whole_call;
     uint8_t *report; /* in flight */
     uint64_t report_next_ms, copied_next_ms;
@@ -140,6 +141,7 @@ static void client_on_row(const struct meta_row *row, void *context)
         return;
     if (client->options.on_row != NULL)
         client->options.on_row(client->options.context, row);
+    witness_node_on_row(&client->witness, row);
     switch (row->table) {
     case META_TABLE_NODE:
         client_on_node(client, row);
@@ -174,6 +176,21 @@ static void client_on_row(const struct meta_row *row, void *context)
     }
 }
 
+static void client_on_proof(void *context)
+{
+    struct storage_meta_client *client = (struct storage_meta_client *)context;
+    enum witness_node_proof proof = witness_node_proof(&client->witness);
+
+    if (client->has_snapshot || proof == WITNESS_NODE_AWAITED)
+        return;
+    client->has_snapshot = true;
+    env_timer_stop(client->env, &client->complain_timer);
+    if (proof == WITNESS_NODE_UNPROVEN)
+        segment_store_doubt_tails(client->options.store);
+    client->options.on_snapshot(
+        client->options.context, client->known_incarnation, client->known_journal);
+}
+
 static void client_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *context)
 {
     struct storage_meta_client *client = (struct storage_meta_client *)context;
@@ -181,6 +198,7 @@ static void client_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, 
     if (client->is_closing)
         return;
     client_settle(client, index);
+    witness_node_on_index(&client->witness, index);
     if (client->options.tls != NULL && time_ms > 0)
         tls_context_set_time(client->options.tls, time_ms);
     if (is_snapshot)
@@ -188,12 +206,7 @@ static void client_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, 
     segment_store_shards_settle(client->options.store);
     if (client->options.on_index != NULL)
         client->options.on_index(client->options.context);
-    if (!is_snapshot || client->has_snapshot)
-        return;
-    client->has_snapshot = true;
-    env_timer_stop(client->env, &client->complain_timer);
-    client->options.on_snapshot(
-        client->options.context, client->known_incarnation, client->known_journal);
+    client_on_proof(client);
 }
 
 static void client_on_revoked(struct bytes why, void *context)
@@ -559,6 +572,14 @@ void storage_meta_client_register(
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
+static void client_on_witness_open(void *context)
+{
+    struct storage_meta_client *client = (struct storage_meta_client *)context;
+
+    meta_client_watch(client->meta, &client->handlers, false);
+    meta_client_watch_revoked(client->meta, client_on_revoked);
+}
+
 enum status storage_meta_client_create(
     const struct storage_meta_client_options *options, struct storage_meta_client **out)
 {
@@ -592,8 +613,10 @@ enum status storage_meta_client_create(
     client->repair = repair_create(&repair);
     segment_store_move_hold(options->store, true); /* until the cluster's row has come */
     client->meta = meta_client_create(&meta);
-    meta_client_watch(client->meta, &client->handlers, false);
-    meta_client_watch_revoked(client->meta, client_on_revoked);
+    client->witness = (struct witness_node){ .store = options->store,
+        .on_proof = client_on_proof,
+        .link = { .env = client->env, .meta = client->meta, .report.node = options->node } };
+    witness_node_open(&client->witness, options->data, client_on_witness_open, client);
     client->bill = (struct bill_link){ .env = client->env,
         .meta = client->meta,
         .node = options->node,
@@ -616,11 +639,18 @@ static void client_on_closed(void *context)
     closed(closed_context);
 }
 
-static void client_on_repair_closed(void *context)
+static void client_on_witness_closed(void *context)
 {
     struct storage_meta_client *client = (struct storage_meta_client *)context;
 
     meta_client_close(client->meta, client_on_closed, client);
+}
+
+static void client_on_repair_closed(void *context)
+{
+    struct storage_meta_client *client = (struct storage_meta_client *)context;
+
+    witness_node_close(&client->witness, client_on_witness_closed);
 }
 
 void storage_meta_client_close(
@@ -635,6 +665,7 @@ void storage_meta_client_close(
     env_timer_stop(client->env, &client->renew_timer);
     env_timer_stop(client->env, &client->complain_timer);
     bill_link_stop(&client->bill);
+    witness_link_stop(&client->witness.link);
     repair_close(client->repair, client_on_repair_closed, client);
 }
 
@@ -646,4 +677,9 @@ bool storage_meta_client_is_active(const struct storage_meta_client *client)
 struct repair *storage_meta_client_repair(struct storage_meta_client *client)
 {
     return client->repair;
+}
+
+struct witness_node *storage_meta_client_witness(struct storage_meta_client *client)
+{
+    return &client->witness;
 }

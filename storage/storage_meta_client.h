@@ -6,6 +6,7 @@
 #include "net/meta_client.h"
 #include "net/tls_context.h"
 #include "storage/segment_store.h"
+#include "storage/witness_node.h"
 
 struct storage_meta_client;
 
@@ -14,6 +15,7 @@ struct storage_meta_client_options {
     const char *addresses; /* "host:port[,host:port]" */
     struct tls_context *tls;
     struct uuid cluster, node, disk;
+    const char *data; /* the node's directory */
     const char *name; /* borrowed while it lives, like all texts here */
     const char *zone; /* NULL or empty: it tells none */
     struct segment_store *store;
@@ -45,5 +47,6 @@ void storage_meta_client_close(
 void storage_meta_client_register(
     struct storage_meta_client *client, uint64_t incarnation, const char *rpc, const char *http);
 bool storage_meta_client_is_active(const struct storage_meta_client *client);
-/* It lives as long as the client. */
+/* These two live as long as the client. */
 struct repair *storage_meta_client_repair(struct storage_meta_client *client);
+struct witness_node *storage_meta_client_witness(struct storage_meta_client *client);

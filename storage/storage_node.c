@@ -156,12 +156,20 @@ static void node_on_refused(void *context, enum status status, const char *text)
         node_refuse(node, status, "%s: %s", config->data, text);
 }
 
+static void put_cuts(struct writer *out, void *context)
+{
+    const struct storage_node *node = (const struct storage_node *)context;
+
+    if (!node->is_stopping)
+        witness_link_put_cuts(&node->service.witness->link, out);
+}
+
 static void on_gauges(struct rpc_request *request, void *context)
 {
     struct storage_node *node = (struct storage_node *)context;
 
     storage_node_on_scrape(node);
-    probe_service_answer(node->env, request);
+    probe_service_answer(node->env, request, put_cuts, node);
 }
 
 static void node_attach_upkeep(struct storage_node *node)
@@ -227,8 +235,11 @@ static void node_listen(struct storage_node *node)
             node, status, "--listen: %s: %s", node->config->listen, refusal_of_port(status));
         return;
     }
-    node->service =
-        (struct storage_service){ .env = node->env, .store = node->store, .epochs = &node->epochs };
+    node->service = (struct storage_service){ .env = node->env,
+        .store = node->store,
+        .epochs = &node->epochs,
+        .witness = storage_meta_client_witness(node->meta) };
+    witness_node_attach(node->service.witness, node->server);
     if (!BUG(node->env, storage_lets_removed_in))
         revoked_screen(&node->revoked, node->server);
     storage_service_attach(&node->service, node->server);
@@ -326,6 +337,7 @@ static void node_connect(struct storage_node *node)
         .cluster = node->options.cluster,
         .node = node->options.node,
         .disk = node->identity.identity.disk,
+        .data = node->config->data,
         .name = node->config->name,
         .zone = node->config->zone,
         .store = node->store,

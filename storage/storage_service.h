@@ -5,11 +5,13 @@
 #include "net/rpc_server.h"
 #include "storage/epochs.h"
 #include "storage/segment_store.h"
+#include "storage/witness_node.h"
 
 struct storage_service {
     struct env *env;             /* borrowed */
     struct segment_store *store; /* borrowed */
     struct epochs *epochs;       /* borrowed; NULL in tests without metadata: any is believed */
+    struct witness_node *witness; /* borrowed; NULL in the same tests */
     uint64_t requests, refused;
     struct {
         struct uuid uuid;

@@ -689,7 +689,8 @@ enum status env_sim_disk_rot(struct env_sim_node *node, const char *path, uint64
         struct sim_page *page = pages_own(disk, &inode->durable, index, is_shared ? 2 : 1);
 
         page->bytes[at % SIM_PAGE_BYTES] ^= (uint8_t)(1u << (bit % 8));
-        if (is_shared)
+        /* A sync that follows a truncate leaves equal pages that are not shared. */
+        if (is_shared || (inode->changes == NULL && !inode->is_diverged))
             pages_set(disk, &inode->seen, index, page);
     }
     return STATUS_OK;

@@ -414,6 +414,7 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
         next_us = u64_min(next_us, sim_turnover_step(&nemesis->turnover, now_us));
         next_us = u64_min(next_us, sim_scrub_step(nemesis, now_us));
         next_us = u64_min(next_us, sim_grey_step(&nemesis->grey, now_us));
+        next_us = u64_min(next_us, sim_stale_step(nemesis, now_us));
         for (uint32_t i = 0; i < nemesis->count; i++) {
             struct sim_op *op = &nemesis->ops[i];
 

@@ -5,6 +5,7 @@
 #include "cluster-tests/sim/sim_drain.h"
 #include "cluster-tests/sim/sim_grey.h"
 #include "cluster-tests/sim/sim_scrub.h"
+#include "cluster-tests/sim/sim_stale.h"
 #include "cluster-tests/sim/sim_turnover.h"
 #include "cluster-tests/sim/sim_voters.h"
 #include "cluster-tests/sim/sim_world.h"
@@ -35,6 +36,7 @@ struct sim_nemesis {
     struct sim_turnover turnover;
     struct sim_scrub scrub;
     struct sim_grey grey;
+    struct sim_stale stale;
 };
 
 void sim_nemesis_draw(struct sim_nemesis *nemesis, struct sim_world *world);

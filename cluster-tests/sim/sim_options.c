@@ -7,6 +7,7 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "cluster-tests/sim/sim_grey.h"
+#include "cluster-tests/sim/sim_stale.h"
 #include "cluster-tests/sim/sim_years.h"
 
 #define OPERATIONS_MAX 50
@@ -164,6 +165,7 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
                 sim_grey_draw(options);
             if (table[i].at == offsetof(struct sim_options, offsets) && number != 0)
                 options->retention_s = 0;
+            sim_stale_configure(options);
             return STATUS_OK;
         }
     }

@@ -543,6 +543,12 @@ static void story(struct run *run)
     sim_audit_stop(&run->audit);
     check_text(run, sim_sleep_end(&run->sleep));
     sim_nemesis_heal(&run->nemesis);
+    const char *stuck = sim_stale_end(&run->nemesis);
+    if (stuck != NULL) { /* all later steps would only wait for their limits */
+        fail(run, SIM_NO_LIVENESS, "%s", stuck);
+        sim_client_stop(run->clients);
+        return;
+    }
     check_text(run, sim_voters_end(&run->nemesis.voters));
     sim_turnover_heal(&run->nemesis.turnover);
     sim_operator_replace(&run->op);
@@ -627,6 +633,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_turnover_begin(&run->nemesis.turnover, &run->op, run->nemesis.atlas);
     sim_scrub_begin(&run->nemesis.scrub, &run->op);
     sim_grey_begin(&run->nemesis.grey, &run->op, &run->nemesis);
+    sim_stale_begin(&run->nemesis.stale, &run->op);
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)
         run->nemesis.ops[i].is_omitted = options->is_omitted[i];

@@ -180,10 +180,18 @@ static void service_on_clients(struct rpc_request *request, void *context)
     rpc_request_answer(request, status, BYTES_NONE);
 }
 
+static void service_put_cuts(struct writer *out, void *context)
+{
+    const struct compute_node *node = (const struct compute_node *)context;
+
+    witness_link_put_cuts(&node->witness, out);
+    reach_put_cuts(node->reach, out);
+}
+
 static void service_on_gauges(struct rpc_request *request, void *context)
 {
     compute_node_on_scrape(context);
-    probe_service_answer(((struct compute_node *)context)->env, request);
+    probe_service_answer(((struct compute_node *)context)->env, request, service_put_cuts, context);
 }
 
 /* Tells an operator why a shard of this node is not served. */

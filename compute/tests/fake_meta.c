@@ -186,6 +186,16 @@ void meta_client_watch(struct meta_client *client,
     fake_meta_tell();
 }
 
+struct rpc_client *meta_client_place(UNUSED const struct meta_client *client, UNUSED uint32_t place)
+{
+    return NULL;
+}
+
+struct uuid meta_client_place_node(UNUSED const struct meta_client *client, UNUSED uint32_t place)
+{
+    return (struct uuid){ { 0 } };
+}
+
 uint64_t meta_client_watch_index(const struct meta_client *client)
 {
     return client->told_index;

@@ -6,6 +6,7 @@
 #include "meta/raft/raft_node_private.h"
 
 #define AGAIN_MS 10 /* the log is being written */
+#define GUARDED_MS 25u /* it may not campaign; the random part keeps two voters from a tie */
 
 /* ---- the configuration in the log ------------------------------------------------------------ */
 
@@ -306,8 +307,14 @@ uint64_t raft_members_on_timeout(struct raft_node *node)
     uint64_t term = raft_current_term(&node->raft);
     bool takes_back = node->second_voter.term == term;
 
-    if (raft_state(&node->raft) != RAFT_FOLLOWER ||
-        env_now_ms(node->env) < raft_timeout(&node->raft))
+    if (raft_state(&node->raft) == RAFT_LEADER || env_now_ms(node->env) < raft_timeout(&node->raft))
+        return 0;
+    if (!takes_back && !raft_guard_may_campaign(node)) {
+        if (raft_state(&node->raft) == RAFT_FOLLOWER)
+            leader_forget(node);
+        return GUARDED_MS + env_random(node->env) % GUARDED_MS;
+    }
+    if (raft_state(&node->raft) != RAFT_FOLLOWER)
         return 0;
     if (raft_role(&node->raft) != RAFT_VOTER) {
         leader_forget(node);

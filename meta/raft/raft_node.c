@@ -6,6 +6,7 @@
 
 #define SUBMIT_ENTRIES_MAX 128
 #define APPLY_ENTRIES_TURN 128
+#define FORGOT_NS          2000000000u /* such a follower says so to every heartbeat */
 #define CAPACITY_KIB UINT16_MAX
 
 /* ---- libraft's heap -------------------------------------------------------------------------- */
@@ -245,7 +246,7 @@ static enum status apply_entries(
 }
 
 /* One transaction of the state machine, then the answers. */
-static enum status apply_group(struct raft_node *node, uint64_t first, uint64_t last)
+enum status raft_node_apply_group(struct raft_node *node, uint64_t first, uint64_t last)
 {
     struct raft_proposal *ready = NULL;
     enum status status = apply_entries(node, first, last, &ready);
@@ -284,7 +285,7 @@ static void apply_some(struct raft_node *node)
     if (node->is_installing) /* commits may run ahead of the snapshot */
         return;
     if (first <= upto) {
-        enum status status = apply_group(node, first, last);
+        enum status status = raft_node_apply_group(node, first, last);
 
         if (status != STATUS_OK) {
             raft_node_fail(node, status, "state.db could not be written");
@@ -742,6 +743,9 @@ struct raft_node_status raft_node_status(struct raft_node *node)
         .batch_ns = node->log.written_ns,
         .is_snapshotting = node->is_snapshotting,
         .is_writing = !raft_log_is_idle(&node->log),
+        .is_forked = node->forked_term > node->log.snapshot.term,
+        .has_forgetful_follower = node->is_leader && node->forgot_ns != 0 &&
+                                  env_now_ns(node->env) - node->forgot_ns < FORGOT_NS,
         .install_count = node->install_count };
 
     if (node->is_init && node->phase == RUNNING) {

@@ -14,6 +14,7 @@
 #pragma once
 
 #include "meta/raft/raft_peers.h"
+#include "net/proto/witness.h"
 
 struct raft_node;
 struct raft_proposal;
@@ -37,6 +38,7 @@ struct raft_node_options {
     struct tls_context *tls;   /* borrowed; NULL: clear, tests only */
     bool bootstrap;            /* write the first entry: the directory is new */
     uint64_t applied_index;    /* what the state machine holds */
+    uint64_t applied_term;     /* of that entry */
     uint32_t waiting_limit;    /* proposals; above it OVERLOAD */
     uint64_t trailing_entries; /* kept below a snapshot; > 256 */
 
@@ -97,6 +99,8 @@ struct raft_node_status {
     bool is_snapshotting; /* snapshot_index is not durable yet */
     bool is_writing;      /* a batch is on its way to disk */
     bool is_leader;
+    bool is_forked;              /* a leader has contradicted entries that were applied here */
+    bool has_forgetful_follower; /* it leads, and a follower lacks entries that it acknowledged */
     struct raft_peers_counts peers;
     uint64_t install_count; /* snapshots of others put in place, since the start */
 };
@@ -152,3 +156,31 @@ void raft_node_transfer(struct raft_node *node, uint64_t id);
  * proposals under way is unknown. It may be called at any time, and does nothing if this node does
  * not lead or hands over already. */
 void raft_node_abdicate(struct raft_node *node, uint64_t id);
+
+/* ---- stale logs (raft_guard.c) --------------------------------------------------------------- */
+
+struct raft_node_guard {
+    bool is_waiting;           /* take no part at all */
+    bool is_stale;             /* do not campaign */
+    struct witness_mark floor; /* a candidate needs a log that is at least this late */
+};
+
+enum raft_node_match {
+    RAFT_NODE_HAS,
+    RAFT_NODE_LACKS, /* a leader can still send the entry */
+    RAFT_NODE_FORKS, /* this voter has applied another entry in its place */
+};
+
+void raft_node_guard(struct raft_node *node, const struct raft_node_guard *guard);
+/* The mark is all zero if the entry is not in the log. */
+struct witness_mark raft_node_mark(const struct raft_node *node, uint64_t index);
+enum raft_node_match raft_node_match(const struct raft_node *node, struct witness_mark mark);
+
+/* ---- a new era (raft_era.c): call these three in this order, in one turn --------------------- */
+
+/* Applies the whole log, committed or not. AGAIN: the node is busy, and nothing was applied. */
+MUST_USE enum status raft_node_apply_all(struct raft_node *node);
+/* The index and term at which the caller has to commit its state. Both are above `known`. */
+struct witness_mark raft_node_next_era(struct raft_node *node, struct witness_mark known);
+/* The state is durable at `start`. */
+void raft_node_begin_era(struct raft_node *node, struct witness_mark start);

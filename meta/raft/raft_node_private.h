@@ -61,6 +61,9 @@ struct raft_node {
     uint32_t forgot_counts[RAFT_VOTERS_MAX]; /* answers of each voter that forgot something */
     bool is_installing;                      /* a snapshot is being fetched: apply nothing */
     uint64_t install_count;
+    struct raft_node_guard guard;
+    uint64_t forked_term;  /* of the last leader that contradicted applied entries; 0: none */
+    uint64_t forgot_ns;    /* when a follower last lacked acknowledged entries; 0: never */
     bool has_snapshot_row; /* it is durable, the core was not told */
     bool has_turn;         /* the deferred turn is submitted */
     uint64_t applied_index;
@@ -133,6 +136,16 @@ bool raft_members_transfer_step(struct raft_node *node); /* true: proposals are 
 /* 0: the core gets the timeout. Else it does not: look again after so many ms. */
 uint64_t raft_members_on_timeout(struct raft_node *node);
 void raft_members_step_vote(struct raft_node *node, struct raft_event *event);
+
+/* Gives these entries to the state machine in one transaction, and answers their proposals. */
+MUST_USE enum status raft_node_apply_group(struct raft_node *node, uint64_t first, uint64_t last);
+
+/* raft_guard.c */
+bool raft_guard_admits(struct raft_node *node, const struct raft_received *received);
+bool raft_guard_may_campaign(struct raft_node *node);
+
+/* raft_era.c. True: the state has begun an era and the log has not; the log's part is now staged. */
+bool raft_era_finish(struct raft_node *node);
 
 /* raft_receive.c */
 bool raft_receive_on_message(void *context, struct raft_received *received); /* the node */

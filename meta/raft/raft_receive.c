@@ -56,17 +56,6 @@ static bool is_had(const struct raft_node *node, uint64_t index, uint64_t term)
     return index < raft_log_first(&node->log) || (entry != NULL && entry->term == term);
 }
 
-/* Two logs that agree on (index, term) hold the same up to there, or raft's ground is gone. */
-static bool chains_agree(const struct raft_node *node, const struct raft_received *received)
-{
-    uint64_t index = received->message.append_entries.prev_log_index;
-    const struct raft_log_entry *entry = raft_log_at(&node->log, index);
-
-    return entry == NULL || received->prev_chain == 0 ||
-           entry->term != received->message.append_entries.prev_log_term ||
-           entry->chain == received->prev_chain;
-}
-
 static unsigned part_end(const struct raft_received *received)
 {
     unsigned end = received->entry_at + 1;
@@ -146,12 +135,6 @@ static bool feed_append(struct raft_node *node, struct raft_received *received)
     uint64_t prev = append->prev_log_index;
     struct raft_entry *entries = NULL;
 
-    if (!chains_agree(node, received)) {
-        raft_node_fail(node, STATUS_CORRUPT,
-            "this voter's log and the leader's agree on an entry's term and differ in what it "
-            "says");
-        return true;
-    }
     while (received->entry_at < received->entry_count &&
            is_had(node, prev + 1 + received->entry_at, received->entries[received->entry_at].term))
         received->entry_at++;
@@ -200,6 +183,7 @@ static bool has_forgotten(struct raft_node *node, const struct raft_received *re
     const struct raft_voter *voter = raft_voters_find(&node->voters, received->envelope.from_id);
     uint32_t *count = &node->forgot_counts[voter == NULL ? 0 : voter - node->voters.list];
 
+    node->forgot_ns = env_now_ns(node->env);
     (*count)++; /* it answers so to each heartbeat: a line for each doubling */
     if ((*count & (*count - 1)) == 0)
         LOG_EVENT(node->env, LOG_ERROR, "voter.forgot", "voter=%llu has=%llu acknowledged=%llu",
@@ -249,7 +233,7 @@ static bool feed(struct raft_node *node, struct raft_received *received)
     struct raft_event event = { .type = RAFT_RECEIVE, .receive = { &received->message } };
 
     received->message.server_address = "";
-    if (!is_wanted(node, received))
+    if (!raft_guard_admits(node, received) || !is_wanted(node, received))
         return true;
     if (received->message.type == RAFT_APPEND_ENTRIES)
         return feed_append(node, received);

@@ -148,7 +148,7 @@ static void copy_some(struct raft_snapshots *snapshot)
         return;
     }
     node->options.copy_end(node->options.context);
-    if (status == STATUS_OK && (raft_log_at(&node->log, copied.index) == NULL ||
+    if (status == STATUS_OK && (raft_node_mark(node, copied.index).index == 0 ||
                                    copied.index < node->log.snapshot.index || node->is_installing))
         status = STATUS_AGAIN;
     if (status != STATUS_OK) {
@@ -159,7 +159,7 @@ static void copy_some(struct raft_snapshots *snapshot)
     struct bytes members = raft_members_at(node, copied.index, &members_index);
     memcpy(snapshot->configuration, members.base, members.size_bytes);
     snapshot->record = (struct raft_record_snapshot){ .index = copied.index,
-        .term = raft_log_at(&node->log, copied.index)->term,
+        .term = raft_node_mark(node, copied.index).term,
         .configuration_index = members_index,
         .configuration = bytes_make(snapshot->configuration, members.size_bytes) };
     snapshot->ticket = (struct raft_ticket){ .chain = raft_log_chain(&node->log, copied.index),

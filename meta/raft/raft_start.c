@@ -168,6 +168,7 @@ void raft_start_on_open(void *context, enum status status)
 {
     struct raft_node *node = (struct raft_node *)context;
     const char *reason = node->log.reason;
+    bool begins_era = status == STATUS_OK && raft_era_finish(node);
 
     if (status == STATUS_OK && node->options.bootstrap && !is_several(node) && !node->options.joins)
         raft_bootstrap_stage(node, NULL);
@@ -182,7 +183,8 @@ void raft_start_on_open(void *context, enum status status)
     node->phase = PREPARING;
     if (us != NULL && !us->is_standby && raft_voters_voting_count(&node->voters) == 1)
         raft_log_vote(&node->log, node->log.state.term + 1, node->options.id); /* T3 */
-    else if (is_blank(node)) /* the head file proves from now on that there is a log */
+    else if (begins_era ||
+             is_blank(node)) /* the head file proves from now on that there is a log */
         raft_log_vote(&node->log, node->log.state.term, node->log.state.vote);
     else
         open_report(node);

@@ -99,9 +99,9 @@ const char *events_name(uint16_t type)
 const char *events_command_name(uint16_t type)
 {
     static const char *const actions[] = { "meta_promote", "meta_remove", "meta_transfer",
-        "meta_snapshot" };
+        "meta_snapshot", "meta_recover" };
 
-    if (type >= EVENTS_META_PROMOTE && type <= EVENTS_META_SNAPSHOT)
+    if (type >= EVENTS_META_PROMOTE && type <= EVENTS_META_RECOVER)
         return actions[type - EVENTS_META_PROMOTE];
     if (type > ASK_AUDIT_BASE)
         return ask_name((uint16_t)(type - ASK_AUDIT_BASE));

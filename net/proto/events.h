@@ -77,6 +77,7 @@ enum events_action {
     EVENTS_META_REMOVE,
     EVENTS_META_TRANSFER,
     EVENTS_META_SNAPSHOT,
+    EVENTS_META_RECOVER,
 };
 
 /* Slices are borrowed. With a caller or a user it is a record of the audit. */

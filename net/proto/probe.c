@@ -1,6 +1,8 @@
 /* See probe.h. */
 #include "net/proto/probe.h"
 
+#include "base/text.h"
+
 #include "net/proto/fields.h"
 
 #define TEXT_BYTES_MAX 1024
@@ -49,4 +51,22 @@ uint64_t probe_gauge(
             return gauge.value;
     }
     return fallback;
+}
+
+void probe_label(struct uuid node, char out[PROBE_LABEL_BYTES])
+{
+    char id[TEXT_UUID_BYTES];
+
+    text_hex(node.bytes, sizeof(node.bytes), false, id);
+    (void)text_format(out, PROBE_LABEL_BYTES, "node=\"%s\"", id);
+}
+
+void probe_node_encode(struct writer *out, const char *name, struct uuid node, uint64_t value)
+{
+    char label[PROBE_LABEL_BYTES];
+    const size_t gauge_bytes = 2 * PROBE_LABEL_BYTES;
+
+    probe_label(node, label);
+    if (out->used_bytes + gauge_bytes <= PROBE_BYTES_MAX) /* a full answer leaves the rest out */
+        probe_gauge_encode(out, name, label, value);
 }

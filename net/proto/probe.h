@@ -7,11 +7,18 @@
 
 #include "base/reader.h"
 #include "base/writer.h"
+#include "net/proto/ids.h"
 
 #define PROBE_FORMAT 9u /* a node that reads it answers it */
 #define PROBE_GAUGES 0x0151
 
 #define PROBE_BYTES_MAX (64u << 10) /* of an answer */
+
+/* An answer also has these gauges, which /metrics has not. Their label is that of probe_label(). */
+#define PROBE_LINK_CUT    "link_cut"     /* 1: calls to that node have had no answer for seconds */
+#define PROBE_WALL_MS     "node_wall_ms" /* from the leader: the clock of a node, if it is far off */
+#define PROBE_STALLED     "node_stalled" /* from the leader, 1: a shard of that node takes no writes */
+#define PROBE_LABEL_BYTES 48u
 
 struct probe {
     uint64_t wall_ms;
@@ -20,6 +27,9 @@ struct probe {
 
 /* `labels` as in /metrics; may be NULL. */
 void probe_gauge_encode(struct writer *out, const char *name, const char *labels, uint64_t value);
+void probe_label(struct uuid node, char out[PROBE_LABEL_BYTES]);
+/* One of the gauges above, about `node`. */
+void probe_node_encode(struct writer *out, const char *name, struct uuid node, uint64_t value);
 MUST_USE enum status probe_decode(struct bytes in, struct probe *out);
 /* `labels` "": one without any. `fallback` if the node has no such gauge. */
 uint64_t probe_gauge(

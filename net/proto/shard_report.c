@@ -68,6 +68,8 @@ void shard_report_encode(struct writer *out, const struct shard_report *report)
     fields_encode(out, FIELDS(report_fields), report);
     for (uint8_t i = 0; i < report->loss_count; i++)
         loss_encode(out, &report->losses[i]);
+    if (report->is_stalled)
+        writer_u8(out, 1);
 }
 
 enum status shard_report_decode(struct bytes in, struct shard_report *out)
@@ -82,6 +84,7 @@ enum status shard_report_decode(struct bytes in, struct shard_report *out)
         return STATUS_VERSION;
     for (uint8_t i = 0; i < report.loss_count; i++)
         TRY(loss_decode(&rest, &report.losses[i]));
+    report.is_stalled = reader_left(&rest) > 0 && rest.rest.base[0] == 1;
     *out = report;
     return STATUS_OK;
 }

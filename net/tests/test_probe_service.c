@@ -7,7 +7,7 @@
 
 static void on_request(struct rpc_request *request, void *context)
 {
-    probe_service_answer((struct env *)context, request);
+    probe_service_answer((struct env *)context, request, NULL, NULL);
 }
 
 NET_SCENARIO(probe_gauges_come)

@@ -114,7 +114,7 @@ static bool is_expected(void *context, const struct env_sim_node *node, struct b
 {
     static const char *const names[] = { " ERROR seal.ignored ", " ERROR journal.crowded ",
         " ERROR journal.volumes_crowded ", " ERROR disk.failed ", " ERROR commit.corrupt ",
-        " ERROR scrub.lost " };
+        " ERROR scrub.lost ", " ERROR meta.segment_forgotten " };
     bool is_one = false;
 
     (void)context;

@@ -33,6 +33,9 @@ const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *
 int cmd_message_transactions(struct tool *tool, const struct tool_args *args);
 int cmd_message_resolve(struct tool *tool, const struct tool_args *args);
 
+extern const struct tool_flag cmd_meta_recover_flags[];
+int cmd_meta_recover(struct tool *tool, const struct tool_args *args);
+
 int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args);
 
 extern const struct tool_command tool_cmd_login[], tool_cmd_token[];

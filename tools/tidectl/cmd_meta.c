@@ -390,5 +390,8 @@ const struct tool_command tool_cmd_meta[] = {
     { "meta", "snapshot", "[NODE]",
         "Makes the state durable and trims the Raft log, on that node or on all that are well",
         "tidectl meta snapshot", NULL, 0, 1, NULL, snapshot },
+    { "meta", "recover", "",
+        "Recovers stale metadata from the storage nodes, and reports what is gone",
+        "tidectl meta recover --dry-run", cmd_meta_recover_flags, 0, 0, NULL, cmd_meta_recover },
     { 0 },
 };

@@ -9,9 +9,13 @@
 #include "net/proto/probe.h"
 #include "net/tls_context.h"
 #include "tools/tidectl/lost_blocks.h"
+#include "tools/tidectl/tool_voters.h"
 
 #define LEADER_MS       4000u /* an election fits */
 #define NODE_MS         2000u
+#define LOST_MS          500u /* for a node that the leader has given up: it is usually down */
+#define LOST_COMPUTE_MAX 4u   /* of them are asked */
+#define HUNG_SECONDS     2u
 #define META_FULL_BYTES MIB(64) /* below it a voter logs disk.full */
 #define CERTIFICATE     "tidemq_certificate_expires_seconds"
 
@@ -105,6 +109,7 @@ static bool ask_shard(
     if (status != STATUS_OK || shard_report_decode(answer, &report) != STATUS_OK)
         return status == STATUS_NOT_OWNER; /* it has moved on meanwhile */
     shard->state = report.state;
+    shard->is_stalled = report.is_stalled;
     for (uint8_t i = 0; report.loss_count > 0 && i < report.losses[0].replica_count; i++) {
         const struct shard_report_replica *replica = &report.losses[0].replicas[i];
 
@@ -126,6 +131,10 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
     node->is_full = probe_gauge(probe, "tidemq_storage_disk_full", "", 0) != 0 ||
                     probe_gauge(probe, "tidemq_meta_free_bytes", "", UINT64_MAX) < META_FULL_BYTES;
     node->is_failed = probe_gauge(probe, "tidemq_storage_disk_failed", "", 0) != 0;
+    node->is_hung =
+        probe_gauge(probe, "tidemq_meta_disk_hung", "", 0) != 0 ||
+        probe_gauge(probe, "tidemq_storage_write_pending_seconds", "", 0) >= HUNG_SECONDS;
+    node->limbo_segments = probe_gauge(probe, "tidemq_storage_unverified_segments_count", "", 0);
     node->lacks_key = probe_gauge(probe, "tidemq_meta_seal_key_missing", "", 0) != 0;
     node->bad_segments = probe_gauge(probe, "tidemq_storage_corrupt_segments_count", "", 0);
     node->lost_blocks = probe_gauge(probe, "tidemq_storage_scrub_lost_blocks_count", "", 0);
@@ -135,9 +144,40 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
     node->unreadable_pages = probe_gauge(probe, "tidemq_storage_unreadable_pages_count", "", 0);
 }
 
+/* The reason of a failed handshake is kept for the whole tool, and other connections may be failing
+ * in the background. So it is believed only if this node's own connection was refused. */
+static bool is_refused_by_clock(struct tool_meta *meta, const struct meta_node *node)
+{
+    return tool_meta_is_refused(meta, node) &&
+           strstr(tls_context_refusal(meta->tls), TLS_CLOCK_HINT) != NULL;
+}
+
+/* What this node says about the others. */
+static void read_peers(
+    const struct probe *probe, struct health_node *node, struct health_node *nodes, uint32_t count)
+{
+    char label[PROBE_LABEL_BYTES];
+
+    for (struct health_node *peer = nodes; peer < nodes + count; peer++) {
+        probe_label(peer->row.uuid, label);
+        if (probe_gauge(probe, PROBE_LINK_CUT, label, 0) != 0 && node->cut_count < HEALTH_CUTS_MAX)
+            node->cuts[node->cut_count++] = peer->row.uuid;
+        if (node->row.role != META_ROLE_META)
+            continue;
+        peer->is_stalled |= probe_gauge(probe, PROBE_STALLED, label, 0) != 0;
+        uint64_t wall_ms = probe_gauge(probe, PROBE_WALL_MS, label, 0);
+        if (wall_ms == 0 || peer->has_clock)
+            continue;
+        peer->has_clock = true;
+        peer->clock_ahead_ms = node->clock_ahead_ms + (int64_t)(wall_ms - probe->wall_ms);
+        peer->clock_error_ms = node->clock_error_ms;
+    }
+}
+
 /* False: a compute node may have shards that do not serve. One of an earlier version has no gauges
  * to give, and would log the question as an offence. */
-static bool ask_node(struct tool_meta *meta, struct health_node *node, struct health_facts *facts)
+static bool ask_node(struct tool_meta *meta, struct health_node *node, struct health_node *nodes,
+    struct health_facts *facts)
 {
     struct env *env = meta->tool->env;
     uint64_t begun_ms = env_wall_ms(env), begun_ns = env_now_ns(env);
@@ -146,26 +186,37 @@ static bool ask_node(struct tool_meta *meta, struct health_node *node, struct he
 
     if (rollout_format_of(&node->row) < PROBE_FORMAT)
         return false;
-    node->is_silent = tool_meta_call_node(meta, &node->row, PROBE_GAUGES, BYTES_NONE, NODE_MS,
+    uint64_t limit_ms = node->row.state == META_NODE_LOST || !facts->has_leader ? LOST_MS : NODE_MS;
+    node->is_silent = tool_meta_call_node(meta, &node->row, PROBE_GAUGES, BYTES_NONE, limit_ms,
                           &answer) != STATUS_OK ||
                       probe_decode(answer, &probe) != STATUS_OK;
+    node->is_refusing = node->is_silent && is_refused_by_clock(meta, &node->row);
     if (node->is_silent)
         return true;
-    node->has_answered = true;
+    node->has_answered = node->has_clock = true;
     node->clock_error_ms = (env_now_ns(env) - begun_ns) / 2000000u + 1;
     node->clock_ahead_ms = (int64_t)(probe.wall_ms - begun_ms - node->clock_error_ms);
     read_gauges(&probe, node);
+    read_peers(&probe, node, nodes, facts->node_count);
     facts->is_provisioner_late |= probe_gauge(&probe, "tidemq_meta_compute_late", "", 0) != 0;
     facts->is_restoring |= probe_gauge(&probe, "tidemq_meta_restoring", "", 0) != 0;
-    return probe_gauge(&probe, "tidemq_compute_shards_closed_count", "", 0) == 0;
+    return probe_gauge(&probe, "tidemq_compute_shards_closed_count", "", 0) == 0 &&
+           probe_gauge(&probe, "tidemq_compute_shards_stalled_count", "", 0) == 0;
 }
 
 static void ask_nodes(struct tool_meta *meta, struct health_node *nodes,
     struct health_shard *shards, struct health_facts *facts)
 {
+    uint32_t lost_count = 0;
+
     for (struct health_node *node = nodes; node < nodes + facts->node_count; node++) {
-        if (node->row.state == META_NODE_LOST || node->row.state == META_NODE_JOINING ||
-            ask_node(meta, node, facts))
+        /* Compute nodes that come and go leave many rows behind. */
+        bool has_left =
+            node->row.role == META_ROLE_COMPUTE && node->row.state == META_NODE_LOST &&
+            (node->row.mark != META_MARK_NONE || node->row.surplus != META_SURPLUS_NONE ||
+                ++lost_count > LOST_COMPUTE_MAX);
+
+        if (has_left || node->row.state == META_NODE_JOINING || ask_node(meta, node, nodes, facts))
             continue;
         for (uint32_t i = 0; i < facts->shard_count && !node->is_silent; i++) {
             if (uuid_equal(shards[i].row.desired, node->row.uuid))
@@ -249,6 +300,11 @@ static void ask_voters(struct tool_meta *meta, struct health_facts *facts)
         if (answer.status == STATUS_OK && answer.meta.time_ms != 0) /* the leader alone knows it */
             facts->time_apart_ms = answer.meta.apart_ms;
     }
+    struct witness_answer *standings =
+        (struct witness_answer *)mem_alloc(meta->tool->mem, VOTERS_LISTED_MAX * sizeof(*standings));
+    if (!facts->has_leader || facts->rollout.newest_format >= FORMAT_PARTITIONS)
+        tool_voters_standings(meta, list, standings);
+    facts->standings = standings;
     facts->members = list->members;
     facts->member_count = list->count;
 }
@@ -265,6 +321,32 @@ static void ask_authority(struct tool_meta *meta, struct health_facts *facts)
         facts->certificate_life_ms = greeting.life_ms;
 }
 
+/* Any voter's rows tell where the nodes are, and the nodes tell what is wrong with them. */
+static void gather_without_leader(
+    struct tool_meta *meta, bool has_barrier, struct health_facts *out)
+{
+    bool has_voter = false;
+
+    ask_voters(meta, out);
+    for (uint32_t i = 0; i < out->member_count; i++)
+        has_voter |= out->members[i].is_alive;
+    if (!has_voter) {
+        out->refusal = tls_context_refusal(meta->tls);
+        return;
+    }
+    meta->barrier = 0;
+    if (tool_meta_view_any(meta, after_ms(meta, NODE_MS)) != STATUS_OK) {
+        if (has_barrier)
+            out->refusal =
+                "a leader answers, but its rows cannot be read. Is it of a later version?";
+        return;
+    }
+    struct health_node *nodes =
+        (struct health_node *)array_for(meta, META_TABLE_NODE, sizeof(*nodes));
+    copy_rows(meta, nodes, out);
+    ask_nodes(meta, nodes, NULL, out);
+}
+
 void health_gather(struct tool_meta *meta, struct health_facts *out)
 {
     struct tool_answer barrier;
@@ -274,11 +356,7 @@ void health_gather(struct tool_meta *meta, struct health_facts *out)
     out->has_leader = barrier.status == STATUS_OK &&
                       tool_meta_view(meta, tool_deadline_ns(meta->tool)) == STATUS_OK;
     if (!out->has_leader) {
-        ask_voters(meta, out);
-        out->refusal =
-            barrier.status == STATUS_OK
-                ? "a leader answers, but its rows cannot be read. Is it of a later version?"
-                : tls_context_refusal(meta->tls);
+        gather_without_leader(meta, barrier.status == STATUS_OK, out);
         return;
     }
     const struct rollout_facts rollout = { .rows = meta->view.rows, .row_count = meta->view.count };

@@ -346,12 +346,34 @@ struct node_call {
 };
 
 /* One connection to each node, which ends with the run. */
+static void peer_on_state(struct rpc_client *client, bool is_up, enum status reason, void *context)
+{
+    struct tool_meta *meta = (struct tool_meta *)context;
+
+    for (struct tool_peer *peer = meta->peers; peer < meta->peers + meta->peer_count; peer++) {
+        if (peer->client == client)
+            peer->is_refused = !is_up && reason == STATUS_INVALID;
+    }
+}
+
+bool tool_meta_is_refused(const struct tool_meta *meta, const struct meta_node *node)
+{
+    for (const struct tool_peer *peer = meta->peers; peer < meta->peers + meta->peer_count;
+         peer++) {
+        if (uuid_equal(peer->node, node->uuid) && bytes_equal(peer->address, node->rpc))
+            return peer->is_refused;
+    }
+    return false;
+}
+
 static MUST_USE enum status peer_of(
     struct tool_meta *meta, const struct meta_node *node, struct rpc_client **out)
 {
     const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     struct rpc_client_options options = { .env = meta->tool->env,
         .tls = meta->tls,
+        .on_state = peer_on_state,
+        .context = meta,
         .expected_role = node->role == META_ROLE_STORAGE ? TLS_ROLE_STORAGE
                          : node->role == META_ROLE_META  ? TLS_ROLE_META
                                                          : TLS_ROLE_COMPUTE };
@@ -370,7 +392,7 @@ static MUST_USE enum status peer_of(
         memcpy(options.cluster_uuid, cluster->cluster.uuid.bytes, sizeof(options.cluster_uuid));
     *out = rpc_client_create(&options);
     meta->peer_count %= TOOL_META_PEERS_MAX;
-    meta->peers[meta->peer_count++] = (struct tool_peer){ node->uuid, node->rpc, *out };
+    meta->peers[meta->peer_count++] = (struct tool_peer){ node->uuid, node->rpc, *out, false };
     return STATUS_OK;
 }
 
@@ -508,6 +530,11 @@ enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns)
     tool_meta_call(meta, META_BARRIER, BYTES_NONE, deadline_ns, &answer);
     TRY(answer.status);
     meta->barrier = answer.barrier_index;
+    return tool_meta_view_any(meta, deadline_ns);
+}
+
+enum status tool_meta_view_any(struct tool_meta *meta, uint64_t deadline_ns)
+{
     if (!meta->is_watching) {
         meta->is_watching = true;
         meta->handlers =

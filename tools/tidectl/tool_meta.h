@@ -24,6 +24,7 @@ struct tool_peer {
     struct uuid node;
     struct bytes address;
     struct rpc_client *client;
+    bool is_refused;
 };
 
 struct tool_meta {
@@ -81,8 +82,12 @@ void tool_meta_call_id(struct tool_meta *meta, uint16_t method, uint64_t id, uin
  * TIMEOUT: it is not there. */
 MUST_USE enum status tool_meta_call_node(struct tool_meta *meta, const struct meta_node *node,
     uint16_t method, struct bytes payload, uint64_t timeout_ms, struct bytes *answer);
+/* True if the last connection of tool_meta_call_node() to that node failed in its TLS handshake. */
+bool tool_meta_is_refused(const struct tool_meta *meta, const struct meta_node *node);
 /* meta->view is what is at the moment of the call or later. It changes only in calls from here. */
 MUST_USE enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns);
+/* The same from any voter, without a leader: the rows may be stale. */
+MUST_USE enum status tool_meta_view_any(struct tool_meta *meta, uint64_t deadline_ns);
 /* Says why (nothing for OK) and gives the exit code. `what`: "topic orders". */
 int tool_meta_report(enum status status, const char *what, const char *sentence);
 /* A view until the run's deadline, or why there is none. An enum tool_exit. */

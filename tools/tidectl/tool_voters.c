@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 
+#define STANDING_MS 1000u
 #define LEADER_NS 3000000000u /* an election is over by then */
 
 enum status tool_voters_get(struct tool_meta *meta, uint64_t deadline_ns, struct voters_list *out)
@@ -75,4 +76,24 @@ struct tool_voters_count tool_voters_count(const struct voters_list *list)
     uint32_t majority = count.voters / 2 + 1;
     count.spare = count.alive > majority ? count.alive - majority : 0;
     return count;
+}
+
+void tool_voters_standings(
+    struct tool_meta *meta, const struct voters_list *list, struct witness_answer *out)
+{
+    uint8_t bytes[WITNESS_REPORT_BYTES];
+    struct writer question = writer_make(bytes, sizeof(bytes));
+    struct bytes answer;
+
+    witness_report_encode(&question, &(struct witness_report){ .role = 0 });
+    for (uint32_t i = 0; i < list->count; i++) {
+        const struct voters_member *member = &list->members[i];
+        const struct meta_node voter = { .role = META_ROLE_META,
+            .uuid = member->node,
+            .rpc = member->rpc.size_bytes > 0 ? member->rpc : member->raft };
+
+        out[i].has_answered = tool_meta_call_node(meta, &voter, WITNESS_REPORT,
+                                  writer_slice(&question), STANDING_MS, &answer) == STATUS_OK &&
+                              witness_standing_decode(answer, &out[i].told) == STATUS_OK;
+    }
 }

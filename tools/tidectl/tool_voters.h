@@ -3,6 +3,7 @@
 #pragma once
 
 #include "net/proto/voters.h"
+#include "net/proto/witness.h"
 #include "tools/tidectl/tool_meta.h"
 
 /* As the leader sees them; if there is none after some seconds, as any of them does: then
@@ -20,3 +21,7 @@ struct tool_voters_count {
     uint32_t spare;         /* so many more may fail */
 };
 struct tool_voters_count tool_voters_count(const struct voters_list *list);
+
+/* Asks each member whether it lacks commands. `out` has one element for each member. */
+void tool_voters_standings(
+    struct tool_meta *meta, const struct voters_list *list, struct witness_answer *out);

@@ -7,6 +7,7 @@
 #include "net/proto/probe.h"
 #include "net/proto/quota.h"
 #include "net/proto/voters.h"
+#include "net/proto/witness.h"
 
 #define COMMAND_SPACE (2 * META_COMMAND_BYTES_MAX)
 
@@ -159,6 +160,27 @@ static void check_copies(struct bytes in)
         ASSERT(in.size_bytes >= COPIES_HEAD_BYTES + COPIES_NODE_BYTES);
 }
 
+/* The lists that a decoder has accepted lie within the input. */
+static void check_witness(struct bytes in)
+{
+    struct witness_report report;
+    struct witness_standing standing;
+    struct witness_holdings holdings;
+    struct witness_order order;
+    struct witness_outcome outcome;
+
+    ASSERT_IF(
+        witness_report_decode(in, &report) == STATUS_OK, in.size_bytes >= WITNESS_REPORT_BYTES);
+    ASSERT_IF(witness_standing_decode(in, &standing) == STATUS_OK,
+        in.size_bytes >= WITNESS_STANDING_BYTES);
+    ASSERT_IF(witness_holdings_decode(in, &holdings) == STATUS_OK,
+        holdings.copies.size_bytes < in.size_bytes);
+    ASSERT_IF(
+        witness_order_decode(in, &order) == STATUS_OK, order.holdings.size_bytes < in.size_bytes);
+    ASSERT_IF(witness_outcome_decode(in, &outcome) == STATUS_OK,
+        outcome.items.size_bytes < in.size_bytes);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     struct meta_answer answer;
@@ -185,6 +207,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     default:
         check_events(in);
         check_small(in);
+        check_witness(in);
         check_quota(in);
         check_voters(in);
         check_copies(in);

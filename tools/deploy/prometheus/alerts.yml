@@ -47,6 +47,13 @@ groups:
         annotations:
           summary: "An upgrade was begun three days ago, and is not finalized."
           runbook: docs/OPERATIONS.md#upgrading
+      - alert: TideMQMetadataStale
+        expr: max by (cluster) (tidemq_meta_stale) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The voters lack commands that other nodes have seen. Commands and failovers are refused."
+          runbook: docs/OPERATIONS.md#the-metadata-is-stale
       - alert: TideMQStatesDiffer
         expr: max by (cluster) (tidemq_meta_states_differing) > 0
         for: 1m
@@ -158,6 +165,13 @@ groups:
         annotations:
           summary: "Shards without an owner: {{ $value }}. Their clients wait."
           runbook: docs/OPERATIONS.md#shards-and-their-replicas
+      - alert: TideMQShardsStalled
+        expr: sum by (cluster) (tidemq_compute_shards_stalled_count) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Shards take no writes, because too few of their replicas answer."
+          runbook: docs/OPERATIONS.md#a-node-is-cut-from-others
       - alert: TideMQShardsClosed
         expr: sum by (cluster) (tidemq_compute_shards_closed_count) > 0
         for: 2m

@@ -46,6 +46,20 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQUpgradeNotFinalized"})', exp_samples: []}
       - {eval_time: 4380m, expr: 'count(ALERTS{alertname="TideMQUpgradeNotFinalized",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: MetadataStale
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_stale{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQMetadataStale"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQMetadataStale",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: ShardsStalled
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_shards_stalled_count{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQShardsStalled"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQShardsStalled",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: StatesDiffer
     interval: 1m
     input_series:

@@ -34,7 +34,14 @@ const struct health_shard *health_shard_of(const struct health_facts *facts, str
 bool health_is_there(const struct health_node *node)
 {
     return node != NULL &&
-           (node->row.state == META_NODE_ACTIVE || node->row.state == META_NODE_DRAINING);
+           (node->row.state == META_NODE_ACTIVE || node->row.state == META_NODE_DRAINING ||
+               (node->row.role == META_ROLE_STORAGE &&
+                   health_is_unheard(node))); /* owners use it */
+}
+
+bool health_is_unheard(const struct health_node *node)
+{
+    return node->row.state == META_NODE_LOST && node->has_answered;
 }
 
 /* ---- any node -------------------------------------------------------------------------------- */
@@ -71,6 +78,22 @@ static void judge_certificates(struct health_judge *judge, const struct health_n
     }
 }
 
+void health_judge_hung(struct health_judge *judge, const struct health_node *node)
+{
+    if (!node->is_hung)
+        return;
+    struct health_finding *finding = health_add(judge,
+        node->row.role == META_ROLE_META ? HEALTH_META_HUNG : HEALTH_DISK_HUNG, node->row.name);
+    SAY(finding->problem,
+        "The disk of %.*s hangs: a write has not returned for seconds, so the node counts for no "
+        "quorum.",
+        TEXT(node->row.name));
+    SAY(finding->advice, "Look for a frozen file system, a failing device or an unreachable network"
+                         " disk. The node goes on when its disk does.");
+    SAY(finding->command, "dmesg --ctime | tail -n 50");
+    SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
+}
+
 static void judge_node(struct health_judge *judge, const struct health_node *node)
 {
     const struct meta_node *row = &node->row;
@@ -81,7 +104,7 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
         SAY(finding->problem, "It has registered, and does not serve yet.");
         SAY(finding->advice, "Its log says what it waits for.");
         health_say_log(judge, finding, row);
-    } else if (node->is_silent) {
+    } else if (node->is_silent && row->state != META_NODE_LOST) {
         finding = health_add(judge, HEALTH_UNCHECKED, row->name);
         SAY(finding->problem,
             "It does not answer this host at %.*s: its disk, clock, certificates and shards were"
@@ -139,7 +162,7 @@ static bool judge_compute(struct health_judge *judge)
         if (node->row.role != META_ROLE_COMPUTE)
             continue;
         there_count += health_is_there(node);
-        if (!is_missed(facts, node))
+        if (!is_missed(facts, node) || node->has_answered || node->is_refusing)
             continue;
         lost = node;
         finding = health_add(judge, HEALTH_COMPUTE_LOST, node->row.name);
@@ -210,7 +233,25 @@ static void judge_shard(struct health_judge *judge, const struct health_shard *s
         SAY(finding->problem, "%.*s has not opened it: its clients wait.", TEXT(desired->row.name));
         SAY(finding->advice, "Mend what is found of storage first. That node's log says the rest.");
         health_say_log(judge, finding, &desired->row);
+    } else if (shard->is_stalled) {
+        finding = health_add(judge, HEALTH_SHARD_STALLED, name);
+        SAY(finding->problem, "It takes no writes at %.*s: its sends wait or fail.",
+            TEXT(desired->row.name));
+        SAY(finding->advice, "Too few of its replicas answer. Mend the links and disks that the "
+                             "other findings name.");
+        health_say_log(judge, finding, &desired->row);
     }
+}
+
+/* The tool could not ask this owner about its shards, but the leader has heard from it. */
+static void judge_silent_owner(struct health_judge *judge, const struct health_node *node)
+{
+    if (!node->is_stalled || !node->is_silent)
+        return;
+    struct health_finding *finding = health_add(judge, HEALTH_SHARD_STALLED, node->row.name);
+    SAY(finding->problem, "A shard of this compute node takes no writes: its sends wait or fail.");
+    SAY(finding->advice, "Its log names the storage nodes that do not answer.");
+    health_say_log(judge, finding, &node->row);
 }
 
 /* Its owner need not know of them, and it need not have one. */
@@ -271,11 +312,11 @@ static const struct health_node *median_of(const struct health_facts *facts)
         uint32_t count = 0, below_count = 0, above_count = 0;
 
         for (const struct health_node *other = facts->nodes; other < end; other++) {
-            count += other->has_answered;
-            below_count += other->has_answered && other->clock_ahead_ms < node->clock_ahead_ms;
-            above_count += other->has_answered && other->clock_ahead_ms > node->clock_ahead_ms;
+            count += other->has_clock;
+            below_count += other->has_clock && other->clock_ahead_ms < node->clock_ahead_ms;
+            above_count += other->has_clock && other->clock_ahead_ms > node->clock_ahead_ms;
         }
-        if (node->has_answered && below_count <= (count - 1) / 2 && above_count <= count / 2)
+        if (node->has_clock && below_count <= (count - 1) / 2 && above_count <= count / 2)
             return node;
     }
     return NULL;
@@ -299,13 +340,18 @@ static void judge_clocks(struct health_judge *judge)
         const struct health_node *node = &facts->nodes[i];
         uint64_t apart_ms = distance(node->clock_ahead_ms, median->clock_ahead_ms);
 
-        if (!node->has_answered ||
-            apart_ms <= CLOCK_APART_MS + node->clock_error_ms + median->clock_error_ms)
+        if (node->has_clock
+                ? apart_ms <= CLOCK_APART_MS + node->clock_error_ms + median->clock_error_ms
+                : !node->is_refusing)
             continue;
         finding = health_add(judge, HEALTH_CLOCK_APART, node->row.name);
-        SAY(finding->problem, "Its clock is %llu s %s the others'.",
-            (unsigned long long)(apart_ms / 1000),
-            node->clock_ahead_ms < median->clock_ahead_ms ? "behind" : "ahead of");
+        if (node->has_clock)
+            SAY(finding->problem, "Its clock is %llu s %s the others'.",
+                (unsigned long long)(apart_ms / 1000),
+                node->clock_ahead_ms < median->clock_ahead_ms ? "behind" : "ahead of");
+        else
+            SAY(finding->problem, "Its clock is far ahead: it takes valid certificates for expired,"
+                                  " and so refuses new connections.");
         SAY(finding->advice, "Give its host a time server.");
         SAY(finding->command, "timedatectl set-ntp true");
         SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
@@ -340,12 +386,19 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
 
     out->count = out->omitted_count = 0;
     health_judge_voters(&judge);
-    if (!facts->has_leader)
+    health_judge_links(&judge);
+    for (uint32_t i = 0; i < facts->node_count; i++)
+        health_judge_hung(&judge, &facts->nodes[i]);
+    if (!facts->has_leader) { /* the rows may be stale, so only what the nodes say counts */
+        judge_clocks(&judge);
         return;
+    }
     health_judge_storage(&judge);
     bool has_compute = judge_compute(&judge);
-    for (uint32_t i = 0; i < facts->node_count; i++)
+    for (uint32_t i = 0; i < facts->node_count; i++) {
         judge_node(&judge, &facts->nodes[i]);
+        judge_silent_owner(&judge, &facts->nodes[i]);
+    }
     judge_clocks(&judge);
     for (uint32_t i = 0; i < facts->instance_count; i++)
         judge_instance(&judge, &facts->instances[i]);

@@ -4,9 +4,11 @@
 
 #include "net/proto/shard_report.h"
 #include "net/proto/voters.h"
+#include "net/proto/witness.h"
 #include "tools/tidectl/core/rollout.h"
 
 #define HEALTH_FINDINGS_MAX 200u
+#define HEALTH_CUTS_MAX     32u /* of one node */
 #define HEALTH_TEXT_BYTES   640u
 
 /* ---- facts ----------------------------------------------------------------------------------- */
@@ -17,9 +19,16 @@ enum health_certificate { HEALTH_OF_NODE, HEALTH_OF_PUBLIC, HEALTH_OF_CA, HEALTH
 struct health_node {
     struct meta_node row;
     bool is_silent;          /* it was asked, and did not answer */
-    bool has_answered;       /* else all below is zero */
+    bool is_refusing;        /* ... because by its clock the tool's valid certificate has expired */
+    bool has_clock;          /* the node or the leader has told these two: */
     int64_t clock_ahead_ms;  /* of the tool's clock */
     uint64_t clock_error_ms; /* of that figure */
+    bool is_stalled;         /* the leader says that one of its shards takes no writes */
+    bool has_answered;       /* else all below is zero */
+    struct uuid cuts[HEALTH_CUTS_MAX]; /* nodes that do not answer it */
+    uint32_t cut_count;
+    bool is_hung;            /* a write has waited for its disk for seconds */
+    uint64_t limbo_segments; /* open ones for which it does not count */
     bool has_certificate[HEALTH_CERTIFICATES];
     uint64_t seconds_left[HEALTH_CERTIFICATES];
     bool is_full, is_failed, lacks_key;
@@ -34,15 +43,17 @@ struct health_shard {
     const struct meta_instance *instance;
     uint8_t state;       /* enum shard_report_state; 0: its owner was not asked */
     struct uuid awaited; /* WAITS: a replica that is away */
+    bool is_stalled;
     bool has_lost_blocks; /* storage nodes miss them, and no replica gives them */
 };
 
 struct health_facts {
-    bool has_leader;                     /* without one only the members are known */
+    bool has_leader;                     /* that answers the tool. Without one, rows may be stale */
     bool is_dev;                         /* `tidectl dev` starts its nodes */
     const char *refusal;                 /* why TLS to the voters fails; empty: it does not */
     const struct voters_member *members; /* without a leader, is_alive: it answers the tool */
     uint32_t member_count;
+    const struct witness_answer *standings; /* one for each member; NULL: they were not asked */
     struct meta_cluster cluster;
     const struct health_node *nodes;
     uint32_t node_count;

@@ -31,6 +31,15 @@ const struct health_node *health_node_of(const struct health_facts *facts, struc
 const struct health_shard *health_shard_of(const struct health_facts *facts, struct shard_id id);
 bool health_is_there(const struct health_node *node); /* NULL is not */
 
+/* The leader has given it up, but it answers the tool. */
+bool health_is_unheard(const struct health_node *node);
+
+/* True: the metadata service is stale or unverified, which was reported. */
+bool health_judge_stale(struct health_judge *judge);
+/* True: that member has an old or forked directory, which was reported. */
+bool health_judge_restored(struct health_judge *judge, uint32_t member);
+void health_judge_links(struct health_judge *judge);
+void health_judge_hung(struct health_judge *judge, const struct health_node *node);
 void health_judge_voters(struct health_judge *judge);
 void health_judge_storage(struct health_judge *judge);
 void health_judge_zones(struct health_judge *judge);

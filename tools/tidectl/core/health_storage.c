@@ -12,7 +12,8 @@ static bool is_storage(const struct health_node *node)
 /* DRAINING alone does not refuse blocks: such a node is chosen last. */
 static bool takes_blocks(const struct health_node *node)
 {
-    return is_storage(node) && health_is_there(node) && !node->is_full && !node->is_failed;
+    return is_storage(node) && health_is_there(node) && !node->is_full && !node->is_failed &&
+           !node->is_hung;
 }
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
@@ -22,7 +23,9 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
     const struct meta_node *row = &node->row;
     struct health_finding *finding;
 
-    if (row->state == META_NODE_LOST) {
+    if (node->is_hung || node->is_refusing)
+        return; /* the cause has a finding of its own */
+    if (row->state == META_NODE_LOST && !node->has_answered) {
         finding = health_add(judge, HEALTH_STORAGE_LOST, row->name);
         SAY(finding->problem, "The leader hears nothing of this storage node (%.*s).",
             TEXT(row->rpc));
@@ -48,6 +51,20 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
                              " NAME --retention 24h`), or add a storage node.");
         health_say_add(judge, finding, META_ROLE_STORAGE);
     }
+}
+
+static void judge_limbo(struct health_judge *judge, const struct health_node *node)
+{
+    if (node->limbo_segments == 0 || node->is_failed)
+        return;
+    struct health_finding *finding = health_add(judge, HEALTH_STALE_COPY, node->row.name);
+    SAY(finding->problem,
+        "The directory of %.*s is an old copy, or may have lost writes. The node counts for no"
+        " quorum of %llu open segments, so these survive no further loss.",
+        TEXT(node->row.name), (unsigned long long)node->limbo_segments);
+    SAY(finding->advice, "Stop no other storage node now. The owners roll these segments within"
+                         " seconds if a metadata leader answers.");
+    health_say_log(judge, finding, &node->row);
 }
 
 static void judge_blocks(struct health_judge *judge, const struct health_node *node)
@@ -94,15 +111,17 @@ static void judge_number(struct health_judge *judge)
     const struct health_facts *facts = judge->facts;
     char refused[NAMES_BYTES] = "", short_of[NAMES_BYTES] = "";
     uint32_t member_count = 0, taking_count = 0, replicas = 0;
-    const struct health_node *lost = NULL;
+    const struct health_node *lost = NULL, *hung = NULL;
     struct health_finding *finding;
 
     for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
          node++) {
         member_count += is_storage(node) && !meta_node_is_leaving(&node->row);
         taking_count += takes_blocks(node);
-        if (lost == NULL && is_storage(node) && node->row.state == META_NODE_LOST)
+        if (lost == NULL && is_storage(node) && node->row.state == META_NODE_LOST &&
+            !node->has_answered)
             lost = node;
+        hung = node->is_hung && is_storage(node) ? node : hung;
     }
     for (uint32_t i = 0; i < facts->instance_count; i++) {
         const struct meta_instance *instance = &facts->instances[i];
@@ -119,9 +138,14 @@ static void judge_number(struct health_judge *judge)
             "Storage nodes that take blocks: %u. That is no ack quorum, so sends"
             " fail for: %s.",
             taking_count, refused);
-        SAY(finding->advice, "Start the storage nodes that are down, make space, or add nodes.");
+        SAY(finding->advice, "%s",
+            hung != NULL && lost == NULL
+                ? "Mend the disks that hang."
+                : "Start the storage nodes that are down, make space, or add nodes.");
         if (lost != NULL)
             health_say_start(judge, finding, "start", &lost->row);
+        else if (hung != NULL)
+            health_say_log(judge, finding, &hung->row);
         else
             health_say_add(judge, finding, META_ROLE_STORAGE);
     }
@@ -245,6 +269,7 @@ void health_judge_storage(struct health_judge *judge)
         if (!is_storage(&judge->facts->nodes[i]))
             continue;
         judge_node(judge, &judge->facts->nodes[i]);
+        judge_limbo(judge, &judge->facts->nodes[i]);
         judge_blocks(judge, &judge->facts->nodes[i]);
         judge_scrub(judge, &judge->facts->nodes[i]);
     }

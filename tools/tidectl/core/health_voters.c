@@ -45,7 +45,7 @@ static void judge_no_leader(struct health_judge *judge, const struct tally *tall
 
     SAY(finding->problem,
         "No metadata node leads: %u of %u voters answer, and %u are needed.%s%s%s Shards that are"
-        " served go on; commands and failovers wait. Nothing else could be checked.",
+        " served go on; commands and failovers wait. Shards and segments were not checked.",
         tally->alive_count, tally->voter_count, majority, tally->lost != NULL ? " Silent: " : "",
         tally->lost_names, tally->lost != NULL ? "." : "");
     if (facts->refusal[0] != 0) {
@@ -55,10 +55,42 @@ static void judge_no_leader(struct health_judge *judge, const struct tally *tall
         SAY(finding->advice, "Start voters until they are a majority. Never empty a directory.");
         health_say_start(judge, finding, "start", &node);
     } else {
-        SAY(finding->advice, "Enough voters run, but they elect nobody. Do they reach each other's"
-                             " Raft port, and do their disks answer? Their logs say.");
+        SAY(finding->advice,
+            "Enough voters run, but they elect no leader. Mend the links and disks that"
+            " the other findings name. The voters' logs say the rest.");
         health_say_log(judge, finding, &node);
     }
+}
+
+/* False: most voters have no leader either. */
+static bool judge_leader_away(struct health_judge *judge, const struct tally *tally)
+{
+    const struct health_facts *facts = judge->facts;
+    uint32_t led_count = 0;
+
+    for (uint32_t i = 0; facts->standings != NULL && i < facts->member_count; i++)
+        led_count += facts->standings[i].has_answered && facts->standings[i].told.has_leader &&
+                     facts->members[i].role == VOTERS_ROLE_VOTER;
+    if (tally->lost == NULL || led_count == 0 || led_count < tally->voter_count / 2)
+        return false;
+    const struct meta_node node = node_of(tally->lost);
+    struct health_finding *finding = health_add(judge, HEALTH_LEADER_AWAY, tally->lost->name);
+    SAY(finding->problem,
+        "The other voters follow a leader, but it does not answer this host at %.*s."
+        " Commands from here fail, and shards and segments were not checked.",
+        TEXT(node.rpc));
+    SAY(finding->advice, "If no other finding names the cause, check the link from this host."
+                         " A restart of that voter moves the lead to another one.");
+    health_say_log(judge, finding, &node);
+    return true;
+}
+
+/* The leader does not hear a voter that is cut off, or that refuses it for a wrong clock. */
+static bool is_running(const struct health_facts *facts, const struct voters_member *member)
+{
+    const struct health_node *node = health_node_of(facts, member->node);
+
+    return node != NULL && (node->has_answered || node->is_refusing);
 }
 
 static void judge_member(struct health_judge *judge, const struct voters_member *member)
@@ -67,6 +99,9 @@ static void judge_member(struct health_judge *judge, const struct voters_member 
     bool is_voter = member->role == VOTERS_ROLE_VOTER;
     struct health_finding *finding;
 
+    if (health_judge_restored(judge, (uint32_t)(member - judge->facts->members)) ||
+        (is_voter && !member->is_alive && is_running(judge->facts, member)))
+        return;
     if (!member->is_alive && (is_voter || !judge->facts->has_leader)) {
         finding = health_add(judge, HEALTH_VOTER_LOST, member->name);
         SAY(finding->problem, "This metadata node does not answer at %.*s.", TEXT(member->rpc));
@@ -109,8 +144,16 @@ static void judge_number(struct health_judge *judge, const struct tally *tally)
         finding = health_add(judge, HEALTH_NO_TOLERANCE, BYTES_NONE);
         SAY(finding->problem, "%u of %u voters are left: with one more loss nobody leads.",
             tally->alive_count, tally->voter_count);
-        SAY(finding->advice, "Restart no other voter. Start or replace: %s.", tally->lost_names);
-        health_say_start(judge, finding, "start", &node);
+        if (is_running(judge->facts, tally->lost)) {
+            SAY(finding->advice,
+                "Restart no voter. The leader does not hear %s, and another finding says why.",
+                tally->lost_names);
+            health_say_log(judge, finding, &node);
+        } else {
+            SAY(finding->advice, "Restart no other voter. Start or replace: %s.",
+                tally->lost_names);
+            health_say_start(judge, finding, "start", &node);
+        }
     }
     if (tally->voter_count == 1) {
         finding = health_add(judge, HEALTH_SOLE_VOTER, BYTES_NONE);
@@ -134,8 +177,12 @@ void health_judge_voters(struct health_judge *judge)
 {
     const struct tally tally = tally_of(judge->facts);
 
+    if (health_judge_stale(judge)) /* advice to replace a voter would be wrong now */
+        return;
     if (judge->facts->has_leader)
         judge_number(judge, &tally);
+    else if (judge_leader_away(judge, &tally))
+        return;
     else
         judge_no_leader(judge, &tally);
     for (uint32_t i = 0; i < judge->facts->member_count && judge->facts->refusal[0] == 0; i++)

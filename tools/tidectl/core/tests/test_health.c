@@ -10,6 +10,7 @@ enum { M1, M2, M3, S1, S2, S3, C1, C2, S4, NODES_MAX };
  * sealed and an open segment. S4 is a spare that does not count until a fault says so. */
 static struct health_node nodes[NODES_MAX];
 static struct voters_member members[4];
+static struct witness_answer standings[4];
 static struct meta_instance shop;
 static struct health_shard shards[HEALTH_FINDINGS_MAX + 50];
 static struct meta_segment segments[2];
@@ -32,6 +33,7 @@ static void make_well(void)
                                              .name = bytes_from_text(names[i]),
                                              .rpc = bytes_from_text(addresses[i % 3]) },
             .has_answered = true,
+            .has_clock = true,
             .has_certificate = { true, false, true },
             .seconds_left = { 7 * 86400, 0, 1u << 30 } };
     }
@@ -39,8 +41,11 @@ static void make_well(void)
         members[i] = (struct voters_member){ .role = VOTERS_ROLE_VOTER,
             .is_alive = true,
             .is_caught_up = true,
+            .node = i < 3 ? nodes[i].row.uuid : (struct uuid){ { 0 } },
             .name = i < 3 ? nodes[i].row.name : BYTES_LITERAL("m4"),
             .rpc = i < 3 ? nodes[i].row.rpc : BYTES_LITERAL("d:1") };
+    for (unsigned i = 0; i < ARRAY_COUNT(standings); i++)
+        standings[i] = (struct witness_answer){ .has_answered = true };
     shop = (struct meta_instance){ .name = BYTES_LITERAL("shop"), .replicas = 3, .ack_quorum = 2 };
     shards[0] = (struct health_shard){ .row = { .id = { 1 }, .desired = nodes[C1].row.uuid },
         .instance = &shop };
@@ -54,6 +59,7 @@ static void make_well(void)
         .refusal = "",
         .members = members,
         .member_count = 3,
+        .standings = standings,
         .cluster = { .format = 9 },
         .nodes = nodes,
         .node_count = S4,
@@ -66,19 +72,54 @@ static void make_well(void)
         .rollout = { .format = 9, .newest_format = 9 } };
 }
 
-#define LOSE(node) (nodes[node].row.state = META_NODE_LOST, nodes[node].has_answered = false)
+#define LOSE(node)                                                                                 \
+    (nodes[node].row.state = META_NODE_LOST,                                                       \
+        nodes[node].has_answered = nodes[node].has_clock = false)
+#define STOP(voter)     (members[voter].is_alive = standings[voter].has_answered = false, LOSE(voter))
+#define CUT(node, peer) (nodes[node].cuts[nodes[node].cut_count++] = nodes[peer].row.uuid)
+#define LACK(voter)     (standings[voter].told.is_lacking = true)
 #define GONE       ((struct uuid){ { 99 } }) /* a node that was removed */
 
 /* X(name, fault, ids and subjects of all findings but those of zones, the first one's command) */
 #define FAULTS(X)                                                                                  \
     X(well, (void)0, "", "")                                                                       \
-    X(no_majority, (facts.has_leader = members[0].is_alive = members[2].is_alive = false),         \
+    X(no_majority, (facts.has_leader = false, STOP(0), STOP(2)),                                   \
         "meta.no_leader meta.voter_lost:m1 meta.voter_lost:m3", "a$ systemctl start tidemq-meta")  \
+    X(stale, (facts.has_leader = false, LACK(0), LACK(1), STOP(2)), "meta.stale",                  \
+        "c$ systemctl start tidemq-meta")                                                          \
+    X(stale_leader, (LACK(0), standings[0].told.is_leader = true), "meta.stale",                   \
+        "$ tidectl meta recover --dry-run")                                                        \
+    X(followers_lag, (LACK(1), LACK(2)), "", "")                                                   \
+    X(unverified, (facts.member_count = 1, standings[0].told.is_waiting = true),                   \
+        "meta.unverified", "$ systemctl start tidemq-storage")                                     \
+    X(voter_restored, (LACK(1), standings[0].told.is_restored = true), "meta.voter_restored:m2",   \
+        "$ tidectl meta transfer")                                                                 \
+    X(voter_forked, standings[1].told.is_forked = true, "meta.voter_restored:m2",                  \
+        "$ tidectl meta remove m2")                                                                \
+    X(leader_clock,                                                                                \
+        (facts.has_leader = false, STOP(0),                                                        \
+            nodes[M1].is_refusing = standings[1].told.has_leader = true),                          \
+        "meta.leader_unreachable:m1 clock.apart:m1", "a$ journalctl -u tidemq-meta -n 100")        \
+    X(voter_hung, nodes[M2].is_hung = true, "meta.disk_hung:m2", "b$ dmesg --ctime | tail -n 50")  \
+    X(one_link, CUT(C1, S2), "link.cut:c1", "a$ ping -c 3 -M do -s 1472 b")                        \
+    X(link_to_a_dead_node, (LOSE(C2), CUT(C1, C2)), "compute.lost:c2",                             \
+        "b$ systemctl start tidemq-compute")                                                       \
+    X(owner_cut, (CUT(C1, S1), CUT(C1, S2), shards[0].is_stalled = true),                          \
+        "shard.stalled:shop-s0 link.cut:c1", "a$ journalctl -u tidemq-compute -n 100")             \
+    X(storage_unheard, (nodes[S1].row.state = nodes[S2].row.state = META_NODE_LOST),               \
+        "link.cut:s1 link.cut:s2", "a$ ping -c 3 -M do -s 1472 a")                                 \
+    X(one_disk_hangs, (nodes[S1].is_hung = true, nodes[S1].row.state = META_NODE_DRAINING),        \
+        "storage.disk_hung:s1", "a$ dmesg --ctime | tail -n 50")                                   \
+    X(two_disks_hang, nodes[S1].is_hung = nodes[S2].is_hung = true,                                \
+        "storage.no_quorum storage.disk_hung:s1 storage.disk_hung:s2",                             \
+        "b$ journalctl -u tidemq-storage -n 100")                                                  \
+    X(stale_copy, nodes[S1].limbo_segments = 1, "storage.stale_copy:s1",                           \
+        "a$ journalctl -u tidemq-storage -n 100")                                                  \
     X(no_election, facts.has_leader = false, "meta.no_leader",                                     \
         "a$ journalctl -u tidemq-meta -n 100")                                                     \
     X(refused, (facts.has_leader = members[0].is_alive = false, facts.refusal = "expired"),        \
         "meta.no_leader", "$ tidectl cluster status -v")                                           \
-    X(voter_lost, members[1].is_alive = false, "meta.no_tolerance meta.voter_lost:m2",             \
+    X(voter_lost, STOP(1), "meta.no_tolerance meta.voter_lost:m2",                                 \
         "b$ systemctl start tidemq-meta")                                                          \
     X(voter_behind, members[1].is_caught_up = false, "meta.voter_behind:m2",                       \
         "b$ journalctl -u tidemq-meta -n 100")                                                     \

@@ -1,0 +1,467 @@
+/* See salvage.h. */
+#include "meta/state/salvage.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "meta/state/fsm_call.h"
+
+#define SUBJECT_BYTES (NAME_BYTES_MAX + 32)
+#define ITEM_BYTES    (2 * META_TEXT_BYTES_MAX + 16)
+
+void salvage_say(struct salvage *salvage, enum witness_item_kind kind, const char *subject,
+    const char *format, ...)
+{
+    char text[META_TEXT_BYTES_MAX];
+    /* A long list of recovered things must not crowd out the ones that are gone. */
+    size_t limit_bytes = WITNESS_ITEMS_BYTES_MAX / (kind == WITNESS_RECOVERED ? 2 : 1);
+    va_list args;
+
+    if (salvage->items.used_bytes + ITEM_BYTES > limit_bytes) {
+        salvage->outcome.omitted_count++;
+        return;
+    }
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    witness_item_encode(&salvage->items,
+        &(struct witness_item){ (uint8_t)kind, bytes_from_text(subject), bytes_from_text(text) });
+    salvage->outcome.items = writer_slice(&salvage->items);
+}
+
+enum status salvage_put(struct salvage *salvage, const struct meta_row *row)
+{
+    return salvage->index == 0 ? STATUS_OK : store_put(salvage->store, row);
+}
+
+static MUST_USE enum status counter_raise(struct salvage *salvage, const char *name, uint64_t known)
+{
+    uint64_t now;
+
+    TRY(store_count_get(salvage->store, bytes_from_text(name), &now));
+    if (salvage->index == 0)
+        return STATUS_OK;
+    return store_count(
+        salvage->store, bytes_from_text(name), u64_max(known, now) - now + SALVAGE_MARGIN, &now);
+}
+
+/* ---- what the storage nodes have told -------------------------------------------------------- */
+
+static int compare(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static int by_segment(const void *a, const void *b)
+{
+    const struct salvage_copy *x = (const struct salvage_copy *)a;
+    const struct salvage_copy *y = (const struct salvage_copy *)b;
+    int order = compare(x->copy.id.shard.value, y->copy.id.shard.value);
+
+    order = order != 0 ? order : compare(x->copy.id.seq, y->copy.id.seq);
+    order = order != 0 ? order : compare(x->copy.id.epoch, y->copy.id.epoch);
+    return order != 0 ? order : memcmp(x->node.bytes, y->node.bytes, sizeof(x->node.bytes));
+}
+
+static int by_shard(const void *a, const void *b)
+{
+    return compare(((const struct witness_fence *)a)->shard.value,
+        ((const struct witness_fence *)b)->shard.value);
+}
+
+static void node_add(struct salvage *salvage, const struct witness_holdings *node)
+{
+    struct reader copies = { node->copies }, fences = { node->fences };
+    struct witness_copy copy;
+    size_t count = 0;
+
+    while (reader_left(&copies) > 0 && witness_copy_decode(&copies, &copy) == STATUS_OK)
+        count++;
+    salvage->nodes = (struct witness_holdings *)mem_realloc(
+        salvage->mem, salvage->nodes, (salvage->node_count + 1) * sizeof(*node));
+    salvage->nodes[salvage->node_count++] = *node;
+    salvage->copies = (struct salvage_copy *)mem_realloc(salvage->mem, salvage->copies,
+        (salvage->copy_count + count + 1) * sizeof(salvage->copies[0]));
+    salvage->fences = (struct witness_fence *)mem_realloc(salvage->mem, salvage->fences,
+        (salvage->fence_count + node->fences.size_bytes / WITNESS_FENCE_BYTES + 1) *
+            sizeof(salvage->fences[0]));
+    for (copies.rest = node->copies;
+         reader_left(&copies) > 0 && witness_copy_decode(&copies, &copy) == STATUS_OK;)
+        salvage->copies[salvage->copy_count++] = (struct salvage_copy){ copy, node->node };
+    while (reader_left(&fences) > 0 &&
+           witness_fence_decode(&fences, &salvage->fences[salvage->fence_count]) == STATUS_OK)
+        salvage->fence_count++;
+    salvage->latest.index = u64_max(salvage->latest.index, node->mark.index);
+    salvage->latest.term = u64_max(salvage->latest.term, node->mark.term);
+}
+
+static MUST_USE enum status holdings_read(struct salvage *salvage)
+{
+    struct reader in = { salvage->holdings };
+    struct witness_holdings node;
+    struct bytes one;
+
+    while (reader_left(&in) > 0) {
+        TRY(reader_blob(&in, in.rest.size_bytes, &one));
+        TRY(witness_holdings_decode(one, &node));
+        if (node.has_leader) {
+            (void)text_format(salvage->why, sizeof(salvage->why),
+                "a storage node is served by a leader that lacks no command. This voter is only"
+                " cut off or behind, and a recovery would split the cluster");
+            return STATUS_CONFLICT;
+        }
+        if (!salvage_has_answered(salvage, node.node))
+            node_add(salvage, &node);
+    }
+    if (salvage->copy_count > 0)
+        qsort(salvage->copies, salvage->copy_count, sizeof(salvage->copies[0]), by_segment);
+    if (salvage->fence_count > 0)
+        qsort(salvage->fences, salvage->fence_count, sizeof(salvage->fences[0]), by_shard);
+    return STATUS_OK;
+}
+
+bool salvage_has_answered(const struct salvage *salvage, struct uuid node)
+{
+    for (uint32_t i = 0; i < salvage->node_count; i++) {
+        if (uuid_equal(salvage->nodes[i].node, node))
+            return true;
+    }
+    return false;
+}
+
+static void note_absent(struct salvage *salvage, const char *name, const char *remedy)
+{
+    if (salvage->absent_count++ == 0)
+        (void)text_format(salvage->why, sizeof(salvage->why),
+            "%s has not told what it holds. %s, or pass --force to give up what only that node has",
+            name, remedy);
+    salvage_say(salvage, WITNESS_NOTE, name,
+        "This storage node has not told what it holds, so segments that only it has are given up."
+        " %s first if you can.",
+        remedy);
+}
+
+static bool absent_visit(void *context, const struct meta_row *row)
+{
+    struct salvage *salvage = (struct salvage *)context;
+    char name[SUBJECT_BYTES];
+
+    if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED ||
+        salvage_has_answered(salvage, row->node.uuid))
+        return true;
+    (void)text_format(name, sizeof(name), "%.*s", FSM_NAME(row->node.name));
+    note_absent(salvage, name, "Start it");
+    return true;
+}
+
+enum status salvage_note_replica(struct salvage *salvage, struct uuid node)
+{
+    char id[TEXT_UUID_BYTES], name[SUBJECT_BYTES];
+    struct meta_row row;
+    bool is_known = salvage_has_answered(salvage, node) ||
+                    salvage->stranger_count == ARRAY_COUNT(salvage->strangers);
+
+    for (uint32_t i = 0; i < salvage->stranger_count; i++)
+        is_known |= uuid_equal(salvage->strangers[i], node);
+    enum status status =
+        is_known ? STATUS_OK
+                 : store_node(salvage->store, store_scratch(salvage->store), node, &row);
+    if (status != STATUS_NOT_FOUND)
+        return status;
+    salvage->strangers[salvage->stranger_count++] = node;
+    text_hex(node.bytes, sizeof(node.bytes), false, id);
+    (void)text_format(name, sizeof(name), "storage node %s", id);
+    note_absent(
+        salvage, name, "It joined in the forgotten commands: name it with --storage HOST:PORT");
+    return STATUS_OK;
+}
+
+/* ---- shards ---------------------------------------------------------------------------------- */
+
+struct next_row {
+    struct meta_row row;
+    bool is_found;
+};
+
+static bool next_visit(void *context, const struct meta_row *row, UNUSED struct bytes encoded)
+{
+    struct next_row *next = (struct next_row *)context;
+
+    next->row = *row; /* a shard's row has no slices */
+    next->is_found = true;
+    return false;
+}
+
+/* A sleeping shard is known to be sealed and idle, which the forgotten commands may have changed.
+ * So every instance wakes, and falls asleep again by itself. */
+static MUST_USE enum status shard_recover(struct salvage *salvage, struct meta_row *row,
+    const struct salvage_copy *copies, size_t copy_count)
+{
+    struct meta_shard *shard = &row->shard;
+    struct meta_row instance;
+    char name[SUBJECT_BYTES];
+    enum status status = store_get(salvage->store, store_scratch(salvage->store),
+        META_TABLE_INSTANCE, shard->instance.value, 0, &instance);
+
+    if (status == STATUS_NOT_FOUND)
+        return STATUS_OK; /* its instance is being deleted */
+    TRY(status);
+    (void)text_format(
+        name, sizeof(name), "%.*s-s%u", FSM_NAME(instance.instance.name), shard->number);
+    if (instance.instance.is_asleep) {
+        instance.instance.is_asleep = false;
+        TRY(salvage_put(salvage, &instance));
+    }
+    TRY(salvage_shard(salvage, shard, name, copies, copy_count));
+    shard->epoch += SALVAGE_MARGIN;
+    shard->owner = (struct owner_id){ { { 0 } }, 0 };
+    shard->desired = shard->standby = (struct uuid){ { 0 } };
+    shard->is_asleep = false;
+    shard->sleep = (struct meta_shard_sleep){ .kept_ms = shard->sleep.kept_ms };
+    return salvage_put(salvage, row);
+}
+
+static MUST_USE enum status shards_recover(struct salvage *salvage)
+{
+    uint64_t a = 0, b = 0;
+    size_t copy = 0, fence = 0;
+    bool is_done;
+
+    for (;;) {
+        struct next_row next = { .is_found = false };
+        struct meta_shard *shard = &next.row.shard;
+
+        TRY(store_each(salvage->store, META_TABLE_SHARD, &a, &b, next_visit, &next, &is_done));
+        if (!next.is_found)
+            return STATUS_OK;
+        for (;
+             fence < salvage->fence_count && salvage->fences[fence].shard.value <= shard->id.value;
+             fence++) {
+            if (salvage->fences[fence].shard.value != shard->id.value)
+                continue;
+            shard->epoch = u64_max(shard->epoch, salvage->fences[fence].epoch);
+            shard->trim = u64_max(shard->trim, salvage->fences[fence].trim);
+        }
+        while (copy < salvage->copy_count &&
+               salvage->copies[copy].copy.id.shard.value < shard->id.value)
+            copy++;
+        size_t first = copy;
+        while (copy < salvage->copy_count &&
+               salvage->copies[copy].copy.id.shard.value == shard->id.value)
+            copy++;
+        TRY(shard_recover(
+            salvage, &next.row, copy > first ? &salvage->copies[first] : NULL, copy - first));
+    }
+}
+
+/* The shards of a forgotten instance cannot be served: its keys and users are gone. Storage nodes
+ * delete a shard that has no row once `deleted_shard_max` has reached it. */
+static MUST_USE enum status orphans_give_up(struct salvage *salvage)
+{
+    uint64_t known, highest = 0, blocks = 0, last = 0;
+    struct meta_row cluster;
+    char name[SUBJECT_BYTES];
+
+    TRY(store_count_get(salvage->store, BYTES_LITERAL("shard"), &known));
+    for (size_t i = 0; i < salvage->copy_count; i++) {
+        const struct witness_copy *copy = &salvage->copies[i].copy;
+        bool is_last = i + 1 == salvage->copy_count ||
+                       salvage->copies[i + 1].copy.id.shard.value != copy->id.shard.value;
+
+        if (copy->id.shard.value <= known)
+            continue;
+        blocks = u64_max(copy->id.shard.value == last ? blocks : 0, copy->base + copy->length);
+        last = highest = copy->id.shard.value;
+        (void)text_format(name, sizeof(name), "shard %llu", (unsigned long long)last);
+        if (is_last)
+            salvage_say(salvage, WITNESS_GONE, name,
+                "Its instance was created in the forgotten commands. Its log of %llu blocks is "
+                "deleted.",
+                (unsigned long long)blocks);
+        salvage->outcome.missing_count += is_last;
+    }
+    if (salvage->fence_count > 0)
+        highest = u64_max(highest, salvage->fences[salvage->fence_count - 1].shard.value);
+    TRY(counter_raise(salvage, "shard", highest));
+    if (highest <= known)
+        return STATUS_OK;
+    TRY(store_get(
+        salvage->store, store_scratch(salvage->store), META_TABLE_CLUSTER, 1, 0, &cluster));
+    cluster.cluster.deleted_shard_max = highest;
+    return salvage_put(salvage, &cluster);
+}
+
+/* ---- instances, topics, groups and users ----------------------------------------------------- */
+
+static struct bytes name_of(const struct meta_row *row)
+{
+    if (row->table == META_TABLE_INSTANCE)
+        return row->instance.name;
+    if (row->table == META_TABLE_TOPIC)
+        return row->topic.name;
+    return row->table == META_TABLE_GROUP ? row->group.name : row->user.access_key;
+}
+
+/* A topic or group of the same name was deleted in the forgotten commands, and this one replaces it. */
+static MUST_USE enum status row_restore(struct salvage *salvage, const struct meta_row *row)
+{
+    struct fsm_call call = { .store = salvage->store };
+    uint64_t instance = meta_row_instance(row).value, count;
+    struct meta_row before;
+
+    if (salvage->index == 0)
+        return STATUS_OK;
+    enum status status = store_find(
+        salvage->store, store_scratch(salvage->store), row->table, instance, name_of(row), &before);
+    if (status == STATUS_NOT_FOUND) {
+        TRY(fsm_call_count(
+            &call, row->table == META_TABLE_TOPIC ? "topics" : "groups", instance, 1, &count));
+    } else if (status != STATUS_OK) {
+        return status;
+    } else if (witness_row_id(&before) != witness_row_id(row)) {
+        before.deleted = true;
+        TRY(store_put(salvage->store, &before));
+    }
+    return store_put(salvage->store, row);
+}
+
+/* The state has this row already. Only a topic's new queues matter: they may hold messages. */
+static MUST_USE enum status row_compare(
+    struct salvage *salvage, const struct meta_row *row, const char *subject)
+{
+    struct meta_row before;
+
+    if (row->table != META_TABLE_TOPIC)
+        return STATUS_OK;
+    enum status status = store_get(
+        salvage->store, store_scratch(salvage->store), row->table, row->topic.id.value, 0, &before);
+    if (status == STATUS_NOT_FOUND ||
+        (status == STATUS_OK && before.topic.queue_count >= row->topic.queue_count))
+        return STATUS_OK;
+    TRY(status);
+    salvage->outcome.missing_count++;
+    salvage_say(
+        salvage, WITNESS_RECOVERED, subject, "It has %u queues again.", row->topic.queue_count);
+    return salvage_put(salvage, row);
+}
+
+static MUST_USE enum status row_recover(
+    struct salvage *salvage, const struct meta_row *row, uint64_t known)
+{
+    char subject[SUBJECT_BYTES];
+    struct meta_row instance;
+
+    (void)text_format(subject, sizeof(subject), "%s %.*s", meta_row_table_name(row->table),
+        FSM_NAME(name_of(row)));
+    if (witness_row_id(row) <= known)
+        return row_compare(salvage, row, subject);
+    salvage->outcome.missing_count++;
+    enum status status = store_get(salvage->store, store_scratch(salvage->store),
+        META_TABLE_INSTANCE, meta_row_instance(row).value, 0, &instance);
+    if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+        return status;
+    if (row->table == META_TABLE_INSTANCE) {
+        salvage_say(salvage, WITNESS_GONE, subject,
+            "It was created in the forgotten commands. Its messages are gone with it.");
+    } else if (status == STATUS_NOT_FOUND) {
+        salvage_say(salvage, WITNESS_GONE, subject, "Its instance is gone.");
+    } else if (row->table == META_TABLE_USER) {
+        salvage_say(salvage, WITNESS_GONE, subject,
+            "Its secret is gone. Create the user again in the instance %.*s.",
+            FSM_NAME(instance.instance.name));
+    } else {
+        salvage_say(salvage, WITNESS_RECOVERED, subject,
+            "It is back in the instance %.*s, with its %s.", FSM_NAME(instance.instance.name),
+            row->table == META_TABLE_TOPIC ? "messages" : "offsets");
+        return row_restore(salvage, row);
+    }
+    return STATUS_OK;
+}
+
+/* The node with the latest mark has the latest rows. */
+static const struct witness_holdings *best_informed(const struct salvage *salvage)
+{
+    const struct witness_holdings *best = NULL;
+
+    for (uint32_t i = 0; i < salvage->node_count; i++) {
+        if (best == NULL || witness_is_before(best->mark, salvage->nodes[i].mark))
+            best = &salvage->nodes[i];
+    }
+    return best;
+}
+
+static MUST_USE enum status table_recover(struct salvage *salvage, uint32_t table)
+{
+    const struct witness_holdings *best = best_informed(salvage);
+    const char *kind = meta_row_table_name(witness_noted_tables[table]);
+    struct reader rows = { best == NULL ? BYTES_NONE : best->rows };
+    uint64_t known, highest = 0, named_count = 0;
+    struct meta_row row;
+
+    TRY(store_count_get(salvage->store, bytes_from_text(kind), &known));
+    while (reader_left(&rows) > 0) {
+        TRY(meta_row_decode(&rows, &row));
+        if (row.table != witness_noted_tables[table])
+            continue;
+        named_count += witness_row_id(&row) > known;
+        TRY(row_recover(salvage, &row, known));
+    }
+    for (uint32_t i = 0; i < salvage->node_count; i++)
+        highest = u64_max(highest, salvage->nodes[i].highest_ids[table]);
+    if (highest > known + named_count)
+        salvage_say(salvage, WITNESS_GONE, kind,
+            "%llu more were created in the forgotten commands. They were deleted again, or their"
+            " names are no longer known.",
+            (unsigned long long)(highest - known - named_count));
+    return counter_raise(salvage, kind, highest);
+}
+
+/* ---- all of it ------------------------------------------------------------------------------- */
+
+static void say_commands(struct salvage *salvage)
+{
+    char count[64] = "An unknown number of entries";
+
+    if (salvage->latest.index > salvage->last.index &&
+        witness_era(salvage->latest.index) == witness_era(salvage->last.index))
+        (void)text_format(count, sizeof(count), "At least %llu entries",
+            (unsigned long long)(salvage->latest.index - salvage->last.index));
+    salvage_say(salvage, WITNESS_GONE, "commands",
+        "%s of the metadata log are forgotten. Their changes of settings, deletions, rotated"
+        " secrets, revocations, tokens and audit records are undone: repeat them. Compute nodes"
+        " that joined in them have to join again.",
+        count);
+}
+
+enum status salvage_run(struct salvage *salvage, uint64_t index)
+{
+    salvage_deinit(salvage);
+    salvage->index = index;
+    salvage->items =
+        writer_make(mem_alloc(salvage->mem, WITNESS_ITEMS_BYTES_MAX), WITNESS_ITEMS_BYTES_MAX);
+    TRY(holdings_read(salvage));
+    say_commands(salvage);
+    TRY(store_all(salvage->store, META_TABLE_NODE, absent_visit, salvage));
+    for (uint32_t table = 0; table < WITNESS_NOTED_TABLES; table++)
+        TRY(table_recover(salvage, table));
+    TRY(orphans_give_up(salvage));
+    TRY(shards_recover(salvage));
+    return counter_raise(salvage, "node", 0);
+}
+
+void salvage_deinit(struct salvage *salvage)
+{
+    mem_free(salvage->mem, salvage->items.base);
+    mem_free(salvage->mem, salvage->nodes);
+    mem_free(salvage->mem, salvage->copies);
+    mem_free(salvage->mem, salvage->fences);
+    *salvage = (struct salvage){ .mem = salvage->mem,
+        .bug = salvage->bug,
+        .store = salvage->store,
+        .holdings = salvage->holdings,
+        .last = salvage->last,
+        .latest = salvage->latest };
+}

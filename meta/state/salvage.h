@@ -1,0 +1,59 @@
+/* Brings a stale state up to what the storage nodes hold, for `tidectl meta recover`. Segments,
+ * topics and groups that the state has forgotten come back. Everything else that was forgotten is
+ * reported as gone. salvage_shard.c rebuilds the segments; salvage.c does the rest. */
+#pragma once
+
+#include "meta/state/store.h"
+#include "net/proto/witness.h"
+
+/* Epochs and ids rise by this much beyond the highest known ones. The forgotten commands may have
+ * given out a few that no storage node has seen. */
+#define SALVAGE_MARGIN 1000u
+
+struct salvage_copy {
+    struct witness_copy copy;
+    struct uuid node; /* that holds it */
+};
+
+struct salvage { /* zeroed but for the inputs */
+    struct mem *mem;
+    const char *bug;
+    struct store *store;      /* borrowed */
+    struct bytes holdings;    /* of a witness_order that was decoded; borrowed */
+    struct witness_mark last; /* of this voter's log */
+    struct witness_mark
+        latest; /* in: the highest index and term known; out: also of the holdings */
+
+    struct witness_outcome outcome; /* out; the items live until salvage_deinit() */
+    uint32_t absent_count;          /* out: storage nodes that should have answered */
+    char why[META_TEXT_BYTES_MAX];  /* out: the sentence of a CONFLICT, or about those nodes */
+
+    /* private */
+    uint64_t index; /* at which the changes are committed; 0: nothing is written */
+    struct writer items;
+    struct witness_holdings *nodes;
+    uint32_t node_count;
+    struct salvage_copy *copies; /* sorted by shard, then by the segment's number and epoch */
+    size_t copy_count;
+    struct witness_fence *fences; /* sorted by shard */
+    size_t fence_count;
+    struct uuid strangers[8]; /* storage nodes that segments name, and the state does not know */
+    uint32_t stranger_count;
+};
+
+/* With an `index`, the changes are written in the caller's transaction. With 0, they are only
+ * reported. CONFLICT: a storage node has a working leader. Other failures are those of the store. */
+MUST_USE enum status salvage_run(struct salvage *salvage, uint64_t index);
+void salvage_deinit(struct salvage *salvage);
+
+/* ---- between the two files ------------------------------------------------------------------- */
+
+PRINTF_LIKE(4, 5)
+void salvage_say(struct salvage *salvage, enum witness_item_kind kind, const char *subject,
+    const char *format, ...);
+MUST_USE enum status salvage_put(struct salvage *salvage, const struct meta_row *row);
+bool salvage_has_answered(const struct salvage *salvage, struct uuid node);
+MUST_USE enum status salvage_note_replica(struct salvage *salvage, struct uuid node);
+/* Rewrites the shard's segments, and its trim, epoch and next number. `copies` are the shard's. */
+MUST_USE enum status salvage_shard(struct salvage *salvage, struct meta_shard *shard,
+    const char *name, const struct salvage_copy *copies, size_t copy_count);

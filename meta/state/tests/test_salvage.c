@@ -1,0 +1,263 @@
+/* A stale state is brought up to what the storage nodes hold. The state has one shard with a sealed
+ * segment 1 of five blocks and an open segment 2, both of epoch 1, on the first three of four nodes. */
+#include "base/text.h"
+#include "meta/state/salvage.h"
+#include "meta/state/tests/fsm_fixture.h"
+#include "meta/tests/meta_fixture.h"
+
+#define NODES 4u
+#define OPEN  UINT64_MAX
+#define ERA   (UINT64_C(1) << WITNESS_ERA_BITS)
+
+static struct fsm_fixture fixture; /* tests are processes of their own */
+static struct fsm_heard heard;
+static uint8_t copy_bytes[NODES][2048], row_bytes[2048], order_bytes[16384];
+static struct writer copies[NODES], rows;
+static struct witness_holdings told; /* by every node, but for the copies */
+static uint32_t answering = 0xf;
+static char said[8192];
+static uint32_t absent_count;
+
+static void apply(struct meta_command command)
+{
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+}
+
+static struct meta_command of_owner(enum meta_command_type type, struct meta_roll roll)
+{
+    return (struct meta_command){ .type = type,
+        .shard = { 1 },
+        .epoch = 1,
+        .owner = { meta_fixture_uuid(0x30), 1 },
+        .roll = roll };
+}
+
+static void add_storage(uint8_t number)
+{
+    apply(meta_fixture_node(META_NODE_REGISTER, META_ROLE_STORAGE, 0x20 + number, 1));
+    apply(meta_fixture_node(META_NODE_ACTIVATE, META_ROLE_STORAGE, 0x20 + number, 1));
+}
+
+static struct meta_command orders(uint32_t queue_count)
+{
+    struct meta_command command = meta_fixture_topic(1, "orders", queue_count);
+
+    command.row.topic.type = META_TOPIC_NORMAL;
+    command.row.topic.permission = META_PERM_READ_WRITE;
+    return command;
+}
+
+static void begin(void)
+{
+    struct meta_command instance = meta_fixture_instance("shop", 1);
+
+    instance.row.instance.replicas = 3;
+    instance.row.instance.ack_quorum = 2;
+    fsm_fixture_init(&fixture);
+    fsm_fixture_raise(&fixture, FORMAT_PARTITIONS);
+    for (uint8_t i = 0; i < 3; i++)
+        add_storage(i);
+    apply(meta_fixture_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 0x30, 0));
+    apply(instance);
+    apply(orders(2));
+    apply(of_owner(META_SHARD_ACQUIRE, (struct meta_roll){ .epoch = 0 }));
+    apply(of_owner(META_SEGMENT_ROLL,
+        (struct meta_roll){ .segment.shard = { 1 }, .epoch = 1, .open_next = true }));
+    apply(of_owner(META_SEGMENT_ROLL,
+        (struct meta_roll){
+            .segment = { { 1 }, 1, 1 }, .epoch = 1, .length = 5, .open_next = true }));
+    add_storage(3);
+    for (uint32_t i = 0; i < NODES; i++)
+        copies[i] = writer_make(copy_bytes[i], sizeof(copy_bytes[i]));
+    rows = writer_make(row_bytes, sizeof(row_bytes));
+}
+
+static void end(void)
+{
+    fsm_fixture_invariants(&fixture);
+    fsm_fixture_reopen(&fixture);
+    fsm_fixture_deinit(&fixture);
+}
+
+TestSuite(salvage, .init = begin, .fini = end);
+
+/* The nodes in `holders`, a set of bits, have this copy. */
+static void hold(uint32_t holders, struct witness_copy copy)
+{
+    copy.id.shard.value = u64_max(copy.id.shard.value, 1);
+    copy.replica_count = 3;
+    for (uint8_t i = 0; i < 3; i++)
+        copy.replicas[i] =
+            uuid_is_zero(copy.replicas[i]) ? meta_fixture_uuid(0x20 + i) : copy.replicas[i];
+    for (uint32_t i = 0; i < NODES; i++) {
+        if ((holders >> i & 1) != 0)
+            witness_copy_encode(&copies[i], &copy);
+    }
+}
+
+#define COPY(epoch_, seq_, base_, length_, sealed_, ...)                                           \
+    (struct witness_copy)                                                                          \
+    {                                                                                              \
+        .id = { .epoch = epoch_, .seq = seq_ }, .base = base_, .length = length_, .lac = length_,  \
+        .sealed_length = sealed_, __VA_ARGS__                                                      \
+    }
+
+static enum status run(uint64_t index)
+{
+    struct writer order = writer_make(order_bytes, sizeof(order_bytes));
+    struct salvage salvage = { .mem = fixture.env->mem, .store = fixture.store };
+    struct witness_item item;
+    uint8_t bytes[8192];
+
+    for (uint8_t i = 0; i < NODES; i++) {
+        struct writer one = writer_make(bytes, sizeof(bytes));
+
+        told.node = meta_fixture_uuid(0x20 + i);
+        told.copies = writer_slice(&copies[i]);
+        told.rows = writer_slice(&rows);
+        witness_holdings_encode(&one, &told);
+        if ((answering >> i & 1) != 0)
+            writer_blob(&order, writer_slice(&one));
+    }
+    salvage.holdings = writer_slice(&order);
+    cr_assert(index == 0 || store_begin(fixture.store) == STATUS_OK);
+    enum status status = salvage_run(&salvage, index);
+    cr_assert(index == 0 || store_commit(fixture.store, fixture.index = index, 1) == STATUS_OK);
+    said[0] = 0;
+    for (struct reader in = { salvage.outcome.items }; reader_left(&in) > 0;) {
+        size_t used = strlen(said);
+
+        cr_assert_eq(witness_item_decode(&in, &item), STATUS_OK);
+        (void)text_format(said + used, sizeof(said) - used, "%s %.*s: %.*s\n",
+            item.kind == WITNESS_GONE   ? "gone"
+            : item.kind == WITNESS_NOTE ? "note"
+                                        : "recovered",
+            (int)item.subject.size_bytes, item.subject.base, (int)item.text.size_bytes,
+            item.text.base);
+    }
+    absent_count = salvage.absent_count;
+    salvage_deinit(&salvage);
+    return status;
+}
+
+static bool segment_visit(void *context, const struct meta_row *row)
+{
+    const struct meta_segment *segment = &row->segment;
+    char *text = (char *)context;
+    size_t used = strlen(text);
+
+    (void)text_format(text + used, 256 - used, "%u.%llu@%llu%s%llu%s ", segment->id.seq,
+        (unsigned long long)segment->id.epoch, (unsigned long long)segment->base,
+        segment->state == META_SEGMENT_OPEN ? "+open" : "+", (unsigned long long)segment->length,
+        segment->lost_end != 0 ? "lost" : "");
+    return true;
+}
+
+/* Each segment as "number.epoch@base+length". */
+static void expect_segments(const char *wanted)
+{
+    char text[256] = "";
+
+    cr_assert_eq(
+        store_segments(fixture.store, (struct shard_id){ 1 }, segment_visit, text), STATUS_OK);
+    cr_assert_str_eq(text, wanted, "%s", text);
+}
+
+static struct meta_row get(enum meta_table table, uint64_t a, uint64_t b)
+{
+    struct meta_row row;
+
+    cr_assert_eq(
+        store_get(fixture.store, store_scratch(fixture.store), table, a, b, &row), STATUS_OK);
+    return row;
+}
+
+#define EXPECT_SAID(text) cr_assert_not_null(strstr(said, text), "%s", said)
+
+Test(salvage, forgotten_segments_come_back_and_a_dry_run_changes_nothing)
+{
+    uint64_t hash = store_hash(fixture.store);
+
+    hold(7, COPY(1, 1, 0, 5, 5, .first = 0));
+    hold(7, COPY(1, 2, 5, 4, OPEN, .first = 0)); /* its last block was never acknowledged */
+    hold(1, (struct witness_copy){
+                .id = { .epoch = 2, .seq = 3 }, .base = 8, .length = 1, .sealed_length = OPEN });
+    hold(6, COPY(4, 3, 8, 6, OPEN, .first = 0)); /* it took the place of that empty one */
+    cr_assert_eq(run(0), STATUS_OK);
+    EXPECT_SAID("recovered shop-s0: Segments that are back: 1. Its log ends at position 14");
+    cr_assert_eq(store_hash(fixture.store), hash);
+    cr_assert_eq(run(ERA), STATUS_OK);
+    expect_segments("1.1@0+5 2.1@5+3 3.4@8+open0 ");
+    const struct meta_shard shard = get(META_TABLE_SHARD, 1, 0).shard;
+    cr_assert(
+        shard.epoch == 4 + SALVAGE_MARGIN && shard.next_seq == 4 && uuid_is_zero(shard.owner.node));
+    cr_assert_null(strstr(said, "gone shop"), "%s", said);
+}
+
+Test(salvage, a_trim_and_a_moved_copy_are_followed)
+{
+    hold(0xb, COPY(1, 2, 5, 3, 3, .first = 1));
+    hold(7, COPY(2, 3, 8, 1, OPEN, .first = 0));
+    cr_assert_eq(run(ERA), STATUS_OK);
+    expect_segments("2.1@5+3 3.2@8+open0 ");
+    cr_assert_eq(get(META_TABLE_SHARD, 1, 0).shard.trim, 6);
+    const struct meta_segment moved = get(META_TABLE_SEGMENT, 1, 2).segment;
+    cr_assert_geq(meta_segment_place(&moved, meta_fixture_uuid(0x23)), 0);
+    cr_assert_lt(meta_segment_place(&moved, meta_fixture_uuid(0x22)), 0);
+    cr_assert_eq(moved.set_index, ERA);
+}
+
+Test(salvage, blocks_that_no_node_has_are_counted)
+{
+    hold(7, COPY(1, 1, 0, 5, 5, .first = 0));
+    hold(7, COPY(1, 2, 5, 3, 3, .first = 0));
+    hold(7, COPY(3, 5, 20, 2, OPEN, .first = 0));
+    cr_assert_eq(run(ERA), STATUS_OK);
+    expect_segments("1.1@0+5 2.1@5+3 3.1@8+12lost 5.3@20+open0 ");
+    EXPECT_SAID("gone shop-s0: No storage node has the 12 blocks from position 8 on");
+}
+
+Test(salvage, absent_and_unknown_storage_nodes_are_named)
+{
+    answering = 0xe;
+    hold(7, COPY(1, 1, 0, 5, 5, .first = 0));
+    hold(6, COPY(2, 3, 5, 1, OPEN, .replicas = { meta_fixture_uuid(0x29) }));
+    cr_assert_eq(run(0), STATUS_OK);
+    cr_assert_eq(absent_count, 2, "%s", said);
+    EXPECT_SAID("--storage HOST:PORT");
+}
+
+Test(salvage, it_is_refused_while_a_storage_node_has_a_leader)
+{
+    told.has_leader = true;
+    cr_assert_eq(run(0), STATUS_CONFLICT);
+}
+
+Test(salvage, topics_come_back_and_what_needs_a_secret_is_named)
+{
+    struct meta_row topic = orders(6).row, user = meta_fixture_user(1, "alice").row;
+    struct meta_row instance = meta_fixture_instance("late", 1).row;
+    struct witness_copy other = COPY(1, 1, 0, 9, OPEN, .first = 0);
+    uint64_t next;
+
+    topic.topic.id.value = 3; /* `orders` was deleted and made again, and topic 2 is unknown */
+    user.user.id.value = 1;
+    instance.instance.id.value = other.id.shard.value = 2;
+    meta_row_encode(&rows, &topic);
+    meta_row_encode(&rows, &user);
+    meta_row_encode(&rows, &instance);
+    const uint64_t highest_ids[] = { 2, 3, 0, 1 };
+    memcpy(told.highest_ids, highest_ids, sizeof(told.highest_ids));
+    hold(7, other);
+    cr_assert_eq(run(ERA), STATUS_OK);
+    cr_assert_eq(get(META_TABLE_TOPIC, 3, 0).topic.queue_count, 6);
+    EXPECT_SAID("recovered topic orders:");
+    EXPECT_SAID("gone topic: 1 more were created");
+    EXPECT_SAID("gone user alice:");
+    EXPECT_SAID("gone instance late:");
+    EXPECT_SAID(
+        "gone shard 2: Its instance was created in the forgotten commands. Its log of 9 blocks");
+    cr_assert_eq(get(META_TABLE_CLUSTER, 1, 0).cluster.deleted_shard_max, 2);
+    cr_assert_eq(store_count_get(fixture.store, BYTES_LITERAL("topic"), &next), STATUS_OK);
+    cr_assert_eq(next, 3 + SALVAGE_MARGIN);
+}

@@ -1,0 +1,61 @@
+/* What a sole voter makes of its witnesses. The simulation of whole clusters covers elections. */
+#include "meta/tests/witness_fixture.h"
+
+static struct witness_fixture fixture;
+static const struct witness_mark none = { 0 };
+
+static enum status make_instance(void)
+{
+    return witness_fixture_command(&fixture, meta_fixture_instance("shop", 1));
+}
+
+static void restart(void)
+{
+    witness_fixture_pass(&fixture, 15000); /* a checkpoint makes the storage nodes' rows durable */
+    meta_fixture_crash(&fixture.meta);
+    cr_assert(meta_fixture_start(&fixture.meta));
+}
+
+Test(witnesses, after_a_start_no_log_changes_until_half_of_the_storage_nodes_have_reported)
+{
+    witness_fixture_begin(&fixture, 1, 3);
+    restart();
+    cr_assert_eq(make_instance(), STATUS_UNAVAILABLE);
+    witness_fixture_report(&fixture, 0x20, none);
+    witness_fixture_report(&fixture, 0x20, none);
+    cr_assert_eq(make_instance(), STATUS_UNAVAILABLE);
+    cr_assert_eq(witness_fixture_command(
+                     &fixture, meta_fixture_node(META_NODE_REGISTER, META_ROLE_COMPUTE, 0x30, 0)),
+        STATUS_OK);
+    witness_fixture_report(&fixture, 0x21, none);
+    cr_assert(witness_vouches(&fixture.told));
+    cr_assert_eq(make_instance(), STATUS_OK);
+    meta_fixture_deinit(&fixture.meta);
+}
+
+Test(witnesses, one_storage_node_is_enough_after_half_a_minute)
+{
+    witness_fixture_begin(&fixture, 2, 3);
+    restart();
+    witness_fixture_pass(&fixture, 60000);
+    witness_fixture_report(&fixture, 0x20, none);
+    cr_assert(fixture.told.is_waiting);
+    witness_fixture_pass(&fixture, 31000);
+    cr_assert_eq(make_instance(), STATUS_OK);
+    meta_fixture_deinit(&fixture.meta);
+}
+
+/* Each start adds entries under a later term, so the log soon passes the forgotten index. */
+Test(witnesses, a_higher_index_and_term_are_no_all_clear)
+{
+    witness_fixture_begin(&fixture, 3, 1);
+    struct witness_mark seen = witness_fixture_forget(&fixture);
+    restart();
+    witness_fixture_report(&fixture, 0x20, seen);
+    cr_assert(witness_is_before(seen, fixture.told.applied));
+    cr_assert(fixture.told.is_forked);
+    cr_assert_eq(make_instance(), STATUS_UNAVAILABLE);
+    witness_fixture_pass(&fixture, 4000);
+    cr_assert_not_null(strstr(metadata_node_not_ready(fixture.meta.voter), "stale"));
+    meta_fixture_deinit(&fixture.meta);
+}

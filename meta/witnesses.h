@@ -1,0 +1,65 @@
+/* What a voter has heard from the witnesses (net/proto/witness.h), and what follows from that.
+ *
+ * A voter cannot know by itself whether its directory was restored from an old copy. So after each
+ * start it *waits*: it takes no part in Raft until enough other voters or storage nodes have
+ * reported. A voter that lacks a reported entry is *stale* and does not campaign. An ordinary
+ * follower is stale for a moment after each commit, which costs nothing.
+ *
+ * A leader can be stale, too: a sole voter, or one whose witnesses had forgotten as well. Such a
+ * leader accepts no command. A sole voter that waits accepts none that changes a shard's log. */
+#pragma once
+
+#include "meta/raft/raft_node.h"
+
+#define WITNESSES_STORAGE_MAX 1024u
+
+struct metadata_node;
+
+struct witnesses_peer { /* another voter */
+    struct metadata_node *node;
+    uint64_t id;
+    struct rpc_call call;
+    bool is_asking;
+    uint32_t silent_count; /* ticks since its last answer */
+    uint64_t due_ns;
+    uint64_t answered_ns; /* 0: never */
+    struct witness_standing standing;
+};
+
+struct witnesses {
+    struct witness_mark floor; /* the latest mark that was reported */
+    struct witness_mark fork;  /* a reported mark that contradicts what was applied here */
+    uint64_t needed_era;       /* the highest that a storage node has asked for */
+    bool is_verified;          /* this start needs no further witness */
+    struct uuid storages[WITNESSES_STORAGE_MAX]; /* that have reported, until it is verified */
+    uint32_t storage_count;
+    uint64_t first_report_ns;
+    struct witnesses_peer peers[RAFT_VOTERS_MAX];
+    struct witness_standing standing; /* this voter's */
+    uint32_t troubled_count;          /* ticks in a row in which it did not vouch */
+    uint32_t alarm_count;             /* ticks in a row in which the whole service was stale */
+    bool has_stopped_duties;
+    uint64_t started_ns;
+    struct env_timer timer;
+    uint64_t waiting, stale; /* gauges */
+};
+
+/* Before Raft starts. */
+void witnesses_init(struct metadata_node *node);
+void witnesses_start(struct metadata_node *node);
+void witnesses_stop(struct metadata_node *node);
+/* The rpc_handler of WITNESS_REPORT; the context is the metadata node. */
+void witnesses_on_report(struct rpc_request *request, void *context);
+/* This voter has begun a new era. */
+void witnesses_on_era(struct metadata_node *node);
+
+/* NULL if this voter may propose the command; otherwise the sentence of the refusal. */
+const char *witnesses_refusal(const struct metadata_node *node, enum meta_command_type type);
+/* False if a node that has watched before could go back in time by watching here. */
+bool witnesses_trust_state(void *context);
+/* True if this voter has been stale or waiting for seconds, so that an operator may recover it. */
+bool witnesses_is_troubled(const struct metadata_node *node);
+/* True if it has a leader and has not caught up for seconds, so that watchers should go elsewhere. */
+bool witnesses_is_stuck(const struct metadata_node *node);
+/* Appends a PROBE_LINK_CUT gauge for each other voter that has not answered for seconds. */
+void witnesses_put_cuts(struct metadata_node *node, struct writer *out);

@@ -1,0 +1,169 @@
+/* A storage node as a witness: its file outlives power cuts and keeps the latest rows, and it refuses
+ * a fence that overlooks a segment. */
+#include <criterion/criterion.h>
+
+#include "storage/tests/segment_store_fixture.h"
+#include "storage/witness_node.h"
+
+static struct segment_store_fixture fixture;
+static struct witness_file *file;
+static bool is_done;
+
+static void on_done(UNUSED void *context)
+{
+    is_done = true;
+}
+
+static void file_open(void)
+{
+    is_done = false;
+    file = witness_file_open(fixture.env, "/", on_done, NULL);
+    cr_assert(env_sim_run_while_not(fixture.world, &is_done, 1000000000u));
+}
+
+static void power_cycle(void)
+{
+    env_sim_node_crash(fixture.node);
+    fixture.env = env_sim_node_start(fixture.node);
+    file_open();
+}
+
+static void note_topic(uint64_t id, uint32_t queue_count, bool is_snapshot)
+{
+    const struct meta_row row = { .table = META_TABLE_TOPIC,
+        .topic = { .id = { id },
+            .instance = { 1 },
+            .name = BYTES_LITERAL("orders"),
+            .type = META_TOPIC_NORMAL,
+            .permission = META_PERM_READ_WRITE,
+            .queue_count = queue_count } };
+
+    witness_file_note(file, &row, is_snapshot);
+}
+
+/* Returns how many rows the file has. `last` borrows nothing that is used. */
+static uint32_t rows_of(struct witness_holdings *holdings, struct meta_row *last)
+{
+    uint8_t *bytes = witness_file_holdings(file, holdings);
+    struct reader rows = { holdings->rows };
+    uint32_t count = 0;
+
+    for (; reader_left(&rows) > 0; count++)
+        cr_assert_eq(meta_row_decode(&rows, last), STATUS_OK);
+    mem_free(fixture.env->mem, bytes);
+    return count;
+}
+
+static void begin(uint64_t seed)
+{
+    struct env_sim_options options;
+
+    env_sim_options_default(&options, seed);
+    fixture.world = env_sim_create(&options);
+    fixture.node = env_sim_node_add(fixture.world, "s1");
+    fixture.env = env_sim_node_start(fixture.node);
+    file_open();
+}
+
+static void pass(uint64_t ms)
+{
+    env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + ms * 1000000u);
+}
+
+static void end(void)
+{
+    env_sim_node_kill(fixture.node);
+    env_sim_destroy(fixture.world);
+}
+
+Test(witness_file, a_power_cut_leaves_the_old_mark_or_the_new_one)
+{
+    uint32_t old_count = 0, new_count = 0;
+
+    for (uint64_t op = 1; op <= 8; op++) {
+        begin(op);
+        witness_file_set_mark(file, (struct witness_mark){ 10, 1, 1 });
+        pass(1000);
+        env_sim_crash_at_disk_op(fixture.node, op);
+        witness_file_set_mark(file, (struct witness_mark){ 20, 1, 2 });
+        pass(1000);
+        if (env_sim_node_is_up(fixture.node))
+            env_sim_node_crash(fixture.node);
+        fixture.env = env_sim_node_start(fixture.node);
+        file_open();
+        old_count += witness_file_mark(file).index == 10;
+        new_count += witness_file_mark(file).index == 20;
+        end();
+    }
+    cr_assert(old_count > 0 && new_count > 0);
+    cr_assert_eq(old_count + new_count, 8);
+}
+
+Test(witness_file, it_keeps_the_latest_rows_and_a_stale_snapshot_takes_none_back)
+{
+    struct witness_holdings holdings;
+    struct meta_row last;
+
+    begin(1);
+    for (uint64_t id = 1; id <= WITNESS_FILE_ROWS_MAX + 5; id++)
+        note_topic(id, 2, true);
+    note_topic(3, 8, false);
+    note_topic(3, 2, true);
+    pass(1000);
+    power_cycle();
+    cr_assert_eq(rows_of(&holdings, &last), WITNESS_FILE_ROWS_MAX);
+    cr_assert_eq(holdings.highest_ids[1], WITNESS_FILE_ROWS_MAX + 5);
+    cr_assert(last.topic.id.value == 3 && last.topic.queue_count == 8);
+    end();
+}
+
+Test(witness_file, a_corrupt_file_proves_nothing_and_is_written_again)
+{
+    begin(1);
+    witness_file_set_mark(file, (struct witness_mark){ 10, 1, 1 });
+    pass(1000);
+    cr_assert_eq(env_sim_disk_rot(fixture.node, "/witness", 0, 32, 1), STATUS_OK);
+    power_cycle();
+    cr_assert_eq(witness_file_mark(file).index, 0);
+    witness_file_set_mark(file, (struct witness_mark){ 11, 1, 1 });
+    pass(1000);
+    power_cycle();
+    cr_assert_eq(witness_file_mark(file).index, 11);
+    end();
+}
+
+static bool admits(struct witness_node *witness, uint64_t epoch, struct segment_id open)
+{
+    const struct storage_fence_part part = {
+        .shard = open.shard, .epoch = epoch, .has_segment = true, .segment = open
+    };
+
+    return witness_node_admits_fence(witness, &part);
+}
+
+Test(witness_node, a_fence_that_overlooks_a_later_segment_is_refused_and_reported)
+{
+    struct fixture_append first = { .segment = fixture_segment(1, 1, 1), .count = 1 };
+    struct fixture_append second = { .segment = fixture_segment(1, 3, 2), .count = 1, .base = 1 };
+
+    segment_store_fixture_open(&fixture, 1);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    struct witness_node witness = { .store = fixture.store, .link.env = fixture.env };
+    segment_store_fixture_append_some(&fixture, &first, 1);
+    cr_assert(admits(&witness, 2, first.segment));
+    segment_store_fixture_append_some(&fixture, &second, 1);
+    cr_assert(admits(&witness, 3, first.segment), "a late fence of the owner that opened it");
+    cr_assert(admits(&witness, 4, second.segment));
+    cr_assert_eq(witness.link.report.needed_era, 0);
+    cr_assert_not(admits(&witness, 4, first.segment));
+    cr_assert_eq(witness.link.report.needed_era, 1);
+
+    /* Stale metadata has issued a later epoch, and its snapshot does not name the second segment. */
+    segment_store_names_begin(fixture.store);
+    segment_store_names_shard(fixture.store, first.segment.shard, 4, 2);
+    segment_store_names_segment(fixture.store, first.segment);
+    segment_store_names_end(fixture.store);
+    cr_assert_not(segment_table_find(&fixture.store->table, second.segment)->is_deleted);
+    segment_store_fixture_close(&fixture);
+    segment_store_fixture_free(&fixture);
+}

@@ -1,0 +1,344 @@
+/* See witness_file.h. */
+#include "storage/witness_file.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/list.h"
+#include "base/text.h"
+
+#define MAGIC        0x57514D54u /* "TMQW" */
+#define HEADER_BYTES 8u
+#define ROW_BYTES    512u /* a noted row has one name and a few numbers */
+#define FILE_BYTES   (HEADER_BYTES + WITNESS_HOLDINGS_BYTES + WITNESS_FILE_ROWS_MAX * ROW_BYTES)
+#define PAUSE_MS     250u /* between two writes: each one costs two syncs */
+
+struct noted_row {
+    struct noted_row *prev, *next;
+    enum meta_table table;
+    uint64_t id;
+    uint32_t queue_count; /* of a topic */
+    size_t size_bytes;
+    uint8_t bytes[];
+};
+
+enum step {
+    IDLE,
+    PAUSING,
+    OPENING,
+    READING,
+    CLOSING_READ,
+    CREATING,
+    TRUNCATING,
+    WRITING,
+    SYNCING,
+    CLOSING_WRITTEN,
+    RENAMING,
+    NAMING
+};
+
+struct witness_file {
+    struct env *env;
+    char dir[ENV_PATH_BYTES_MAX], path[ENV_PATH_BYTES_MAX], next_path[ENV_PATH_BYTES_MAX];
+    struct witness_mark mark;
+    uint64_t highest_ids[WITNESS_NOTED_TABLES];
+    struct noted_row *rows; /* the oldest change comes first */
+    uint32_t row_count;
+    size_t rows_bytes;
+    enum step step;
+    bool is_dirty, is_failing;
+    enum status status; /* of the write in flight */
+    struct env_file *handle;
+    uint8_t *buffer;
+    size_t buffer_bytes;
+    struct env_req req;
+    struct env_timer timer;
+    void (*on_open)(void *context);
+    void (*closed)(void *context); /* not NULL: it is closing */
+    void *context;
+};
+
+/* ---- rows ------------------------------------------------------------------------------------ */
+
+static void row_drop(struct witness_file *file, struct noted_row *noted)
+{
+    DL_DELETE(file->rows, noted);
+    file->row_count--;
+    file->rows_bytes -= noted->size_bytes;
+    mem_free(file->env->mem, noted);
+}
+
+/* Instances and users cannot be restored without their secrets, so their names are enough. */
+static struct meta_row row_essence(const struct meta_row *row)
+{
+    struct meta_row kept = *row;
+
+    if (row->table == META_TABLE_INSTANCE)
+        kept.instance =
+            (struct meta_instance){ .id = row->instance.id, .name = row->instance.name };
+    else if (row->table == META_TABLE_USER)
+        kept.user = (struct meta_user){
+            .id = row->user.id, .instance = row->user.instance, .access_key = row->user.access_key
+        };
+    return kept;
+}
+
+static void row_add(struct witness_file *file, const struct meta_row *row)
+{
+    const struct meta_row kept = row_essence(row);
+    uint8_t bytes[ROW_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    meta_row_encode(&out, &kept);
+    if (out.failed)
+        return; /* a recovery still counts it, by the highest id */
+    if (file->row_count == WITNESS_FILE_ROWS_MAX)
+        row_drop(file, file->rows);
+    struct noted_row *noted =
+        (struct noted_row *)mem_alloc(file->env->mem, sizeof(*noted) + out.used_bytes);
+    noted->table = row->table;
+    noted->id = witness_row_id(row);
+    noted->queue_count = row->table == META_TABLE_TOPIC ? row->topic.queue_count : 0;
+    noted->size_bytes = out.used_bytes;
+    memcpy(noted->bytes, bytes, out.used_bytes);
+    DL_APPEND(file->rows, noted);
+    file->row_count++;
+    file->rows_bytes += out.used_bytes;
+}
+
+static struct noted_row *row_find(const struct witness_file *file, const struct meta_row *row)
+{
+    uint64_t id = witness_row_id(row);
+
+    for (struct noted_row *noted = file->rows; noted != NULL; noted = noted->next) {
+        if (noted->table == row->table && noted->id == id)
+            return noted;
+    }
+    return NULL;
+}
+
+void witness_file_note(struct witness_file *file, const struct meta_row *row, bool is_snapshot)
+{
+    uint32_t table = 0;
+
+    while (table < WITNESS_NOTED_TABLES && witness_noted_tables[table] != row->table)
+        table++;
+    if (table == WITNESS_NOTED_TABLES)
+        return;
+    bool is_new = witness_row_id(row) > file->highest_ids[table];
+    if (is_snapshot && !is_new && !row->deleted && row->table != META_TABLE_TOPIC)
+        return;
+    struct noted_row *before = is_new ? NULL : row_find(file, row);
+    /* Queues are only added, so a topic with more of them is the later version. */
+    if (is_snapshot && !is_new && !row->deleted &&
+        (before == NULL || row->topic.queue_count <= before->queue_count))
+        return;
+    file->highest_ids[table] = u64_max(file->highest_ids[table], witness_row_id(row));
+    if (before != NULL)
+        row_drop(file, before);
+    if (!row->deleted)
+        row_add(file, row);
+    witness_file_set_mark(file, file->mark);
+}
+
+uint8_t *witness_file_holdings(const struct witness_file *file, struct witness_holdings *out)
+{
+    uint8_t *bytes = (uint8_t *)mem_alloc(file->env->mem, file->rows_bytes + 1);
+    struct writer rows = writer_make(bytes, file->rows_bytes);
+
+    for (const struct noted_row *noted = file->rows; noted != NULL; noted = noted->next)
+        writer_copy(&rows, noted->bytes, noted->size_bytes);
+    out->mark = file->mark;
+    memcpy(out->highest_ids, file->highest_ids, sizeof(out->highest_ids));
+    out->rows = writer_slice(&rows);
+    return bytes;
+}
+
+/* ---- bytes ----------------------------------------------------------------------------------- */
+
+static MUST_USE enum status decode(struct witness_file *file, struct bytes bytes)
+{
+    struct reader in = { bytes };
+    struct witness_holdings holdings;
+    struct meta_row row;
+    uint32_t magic, crc;
+
+    TRY(reader_u32_le(&in, &magic));
+    TRY(reader_u32_le(&in, &crc));
+    if (magic != MAGIC || crc != crc32c(0, in.rest.base, in.rest.size_bytes))
+        return STATUS_CORRUPT;
+    TRY(witness_holdings_decode(in.rest, &holdings));
+    file->mark = holdings.mark;
+    memcpy(file->highest_ids, holdings.highest_ids, sizeof(file->highest_ids));
+    for (in.rest = holdings.rows; reader_left(&in) > 0;) {
+        TRY(meta_row_decode(&in, &row));
+        row_add(file, &row);
+    }
+    return STATUS_OK;
+}
+
+static void encode(struct witness_file *file)
+{
+    struct witness_holdings holdings = { .has_leader = false };
+    uint8_t *rows = witness_file_holdings(file, &holdings);
+    size_t body_bytes = WITNESS_HOLDINGS_BYTES + file->rows_bytes;
+
+    file->buffer = (uint8_t *)mem_alloc(file->env->mem, HEADER_BYTES + body_bytes);
+    struct writer header = writer_make(file->buffer, HEADER_BYTES);
+    struct writer body = writer_make(file->buffer + HEADER_BYTES, body_bytes);
+    witness_holdings_encode(&body, &holdings);
+    ASSERT(!body.failed);
+    writer_u32_le(&header, MAGIC);
+    writer_u32_le(&header, crc32c(0, body.base, body.used_bytes));
+    file->buffer_bytes = HEADER_BYTES + body.used_bytes;
+    mem_free(file->env->mem, rows);
+}
+
+/* ---- reading and writing --------------------------------------------------------------------- */
+
+static void on_io(struct env_req *req);
+
+static struct env_req *enter(struct witness_file *file, enum step step)
+{
+    file->step = step;
+    return &file->req;
+}
+
+static void destroy(struct witness_file *file)
+{
+    void (*closed)(void *context) = file->closed;
+    void *context = file->context;
+
+    env_timer_stop(file->env, &file->timer);
+    while (file->rows != NULL)
+        row_drop(file, file->rows);
+    mem_free(file->env->mem, file);
+    closed(context);
+}
+
+static void on_pause_over(struct env_timer *timer)
+{
+    struct witness_file *file = CONTAINER_OF(timer, struct witness_file, timer);
+
+    file->step = IDLE;
+    if (!file->is_dirty)
+        return;
+    file->is_dirty = false;
+    file->status = STATUS_OK;
+    encode(file);
+    env_file_open(file->env, enter(file, CREATING), file->next_path,
+        ENV_FILE_WRITE | ENV_FILE_CREATE, &file->handle, on_io);
+}
+
+static void transfer_end(struct witness_file *file)
+{
+    bool was_read = file->step <= CLOSING_READ, is_failing = file->status != STATUS_OK;
+
+    mem_free(file->env->mem, file->buffer);
+    file->buffer = NULL;
+    if (file->closed != NULL) {
+        destroy(file);
+        return;
+    }
+    if (is_failing && !file->is_failing)
+        LOG_EVENT(file->env, LOG_WARN, "witness.file_failed", "path=%s access=%s status=%s",
+            file->path, was_read ? "read" : "write", status_name(file->status));
+    file->is_failing = is_failing;
+    file->is_dirty |= is_failing && !was_read;
+    file->step = PAUSING;
+    env_timer_after_ms(file->env, &file->timer, was_read ? 0 : PAUSE_MS, on_pause_over);
+    if (was_read)
+        file->on_open(file->context);
+}
+
+static void read_step(struct witness_file *file, enum status status)
+{
+    if (file->step == OPENING && status == STATUS_OK) {
+        file->buffer = (uint8_t *)mem_alloc(file->env->mem, FILE_BYTES);
+        env_file_read(
+            file->env, enter(file, READING), file->handle, file->buffer, FILE_BYTES, 0, on_io);
+    } else if (file->step == READING) {
+        file->status =
+            status == STATUS_OK ? decode(file, bytes_make(file->buffer, file->req.result)) : status;
+        env_file_close(file->env, enter(file, CLOSING_READ), file->handle, on_io);
+    } else {
+        if (file->step == OPENING && status != STATUS_NOT_FOUND)
+            file->status = status;
+        transfer_end(file);
+    }
+}
+
+static void write_step(struct witness_file *file, enum status status)
+{
+    struct env *env = file->env;
+    bool is_open = (file->step == CREATING && status == STATUS_OK) ||
+                   (file->step > CREATING && file->step < CLOSING_WRITTEN);
+
+    if (file->status == STATUS_OK)
+        file->status = status;
+    if (is_open && (file->status != STATUS_OK || file->step == SYNCING))
+        env_file_close(env, enter(file, CLOSING_WRITTEN), file->handle, on_io);
+    else if (file->status != STATUS_OK || file->step == NAMING)
+        transfer_end(file);
+    else if (file->step == CREATING) /* an interrupted write may have left a longer file */
+        env_file_truncate(env, enter(file, TRUNCATING), file->handle, 0, on_io);
+    else if (file->step == TRUNCATING)
+        env_file_write(
+            env, enter(file, WRITING), file->handle, file->buffer, file->buffer_bytes, 0, on_io);
+    else if (file->step == WRITING)
+        env_file_sync(env, enter(file, SYNCING), file->handle, on_io);
+    else if (file->step == CLOSING_WRITTEN)
+        env_path_rename(env, enter(file, RENAMING), file->next_path, file->path, on_io);
+    else
+        env_dir_sync(env, enter(file, NAMING), file->dir, on_io);
+}
+
+static void on_io(struct env_req *req)
+{
+    struct witness_file *file = CONTAINER_OF(req, struct witness_file, req);
+
+    if (file->step <= CLOSING_READ)
+        read_step(file, req->status);
+    else
+        write_step(file, req->status);
+}
+
+struct witness_file *witness_file_open(
+    struct env *env, const char *dir, void (*on_open)(void *context), void *context)
+{
+    struct witness_file *file = (struct witness_file *)mem_alloc(env->mem, sizeof(*file));
+
+    file->env = env;
+    file->on_open = on_open;
+    file->context = context;
+    (void)text_format(file->dir, sizeof(file->dir), "%s", dir);
+    (void)text_format(file->path, sizeof(file->path), "%s/witness", dir);
+    (void)text_format(file->next_path, sizeof(file->next_path), "%s/witness.next", dir);
+    env_file_open(env, enter(file, OPENING), file->path, ENV_FILE_READ, &file->handle, on_io);
+    return file;
+}
+
+void witness_file_close(struct witness_file *file, void (*closed)(void *context))
+{
+    file->closed = closed;
+    if (file->step == IDLE || file->step == PAUSING) { /* a clean stop writes what is pending */
+        env_timer_stop(file->env, &file->timer);
+        on_pause_over(&file->timer);
+    }
+    if (file->step == IDLE)
+        destroy(file);
+}
+
+struct witness_mark witness_file_mark(const struct witness_file *file)
+{
+    return file->mark;
+}
+
+void witness_file_set_mark(struct witness_file *file, struct witness_mark mark)
+{
+    file->mark = mark;
+    file->is_dirty = true;
+    if (file->step != IDLE)
+        return;
+    file->step = PAUSING;
+    env_timer_after_ms(file->env, &file->timer, 0, on_pause_over);
+}

@@ -1,0 +1,130 @@
+/* The judge's rules for voters that lack commands (docs/REPLICATION.md, "Stale metadata"). */
+#include "tools/tidectl/core/health_private.h"
+
+#define NAMES_BYTES (HEALTH_TEXT_BYTES / 4)
+
+struct census {
+    uint32_t voter_count, stale_count, waiting_count, led_count;
+    bool is_leader_stale, is_forked;
+    char stale[NAMES_BYTES], waiting[NAMES_BYTES], absent[NAMES_BYTES];
+    const struct voters_member *first_absent;
+    uint64_t missing_count; /* of entries, at the voter that lacks the fewest; 0: not known */
+};
+
+static struct census census_of(const struct health_facts *facts)
+{
+    struct census census = { .missing_count = UINT64_MAX };
+
+    for (uint32_t i = 0; facts->standings != NULL && i < facts->member_count; i++) {
+        const struct voters_member *member = &facts->members[i];
+        const struct witness_standing *told = &facts->standings[i].told;
+
+        if (member->role != VOTERS_ROLE_VOTER)
+            continue;
+        census.voter_count++;
+        if (!facts->standings[i].has_answered) {
+            health_list_add(census.absent, sizeof(census.absent), member->name);
+            census.first_absent = census.first_absent == NULL ? member : census.first_absent;
+        } else if (told->is_lacking || told->is_forked) {
+            health_list_add(census.stale, sizeof(census.stale), member->name);
+            census.stale_count++;
+            census.is_leader_stale |= told->is_leader;
+            census.is_forked |= told->is_forked;
+            census.missing_count = u64_min(census.missing_count,
+                told->floor.index - u64_min(told->floor.index, told->last.index));
+        } else if (told->is_waiting) {
+            health_list_add(census.waiting, sizeof(census.waiting), member->name);
+            census.waiting_count++;
+        }
+    }
+    return census;
+}
+
+static void say_stale(struct health_judge *judge, const struct census *census)
+{
+    struct health_finding *finding = health_add(judge, HEALTH_STALE, BYTES_NONE);
+    char count[48] = "";
+
+    if (census->missing_count > 0 && !census->is_forked)
+        SAY(count, " (%llu or more)", (unsigned long long)census->missing_count);
+    SAY(finding->problem,
+        "Other nodes have seen commands%s that these voters lack: %s. A directory was probably"
+        " restored from an old copy. Shards that are served go on; commands and failovers are"
+        " refused, so that no message is lost.",
+        count, census->stale);
+    if (census->first_absent == NULL) {
+        SAY(finding->advice, "%s",
+            census->is_forked ? "The voters have different histories. Choose one and recover:"
+                              : "If you have a later copy of a voter's directory, start that voter"
+                                " with it. Otherwise recover from the storage nodes:");
+        SAY(finding->command, "tidectl meta recover --dry-run");
+        return;
+    }
+    const struct voters_member *absent = census->first_absent;
+    SAY(finding->advice,
+        "Start %s, which may have them, and do not replace or empty it. If it is gone: `tidectl"
+        " meta recover --dry-run`.",
+        census->absent);
+    health_say_start(judge, finding, "start",
+        &(struct meta_node){ .role = META_ROLE_META, .name = absent->name, .rpc = absent->rpc });
+}
+
+static void say_waiting(struct health_judge *judge, const struct census *census)
+{
+    struct health_finding *finding = health_add(judge, HEALTH_UNVERIFIED, BYTES_NONE);
+
+    SAY(finding->problem,
+        "These voters have restarted, and too few other nodes have confirmed that their data is"
+        " current: %s. No shard can be opened until then.",
+        census->waiting);
+    SAY(finding->advice,
+        "Start the storage nodes%s%s. If they are all gone: `tidectl meta recover --force "
+        "--dry-run`.",
+        census->absent[0] != 0 ? ", or " : "", census->absent);
+    SAY(finding->command, "%s",
+        judge->facts->is_dev ? "tidectl dev status" : "systemctl start tidemq-storage");
+}
+
+bool health_judge_stale(struct health_judge *judge)
+{
+    const struct census census = census_of(judge->facts);
+
+    /* While a leader works, a follower lacks the latest commands for a moment all the time. */
+    if (census.is_leader_stale ||
+        (!judge->facts->has_leader && 2 * census.stale_count > census.voter_count)) {
+        say_stale(judge, &census);
+        return true;
+    }
+    if (census.waiting_count == 0 || (judge->facts->has_leader && census.voter_count > 1))
+        return false;
+    say_waiting(judge, &census);
+    return true;
+}
+
+bool health_judge_restored(struct health_judge *judge, uint32_t member)
+{
+    const struct health_facts *facts = judge->facts;
+    bool has_forgotten = false;
+
+    if (facts->standings == NULL || !facts->standings[member].has_answered)
+        return false;
+    const struct witness_standing *told = &facts->standings[member].told;
+    const struct bytes name = facts->members[member].name;
+    for (uint32_t i = 0; i < facts->member_count; i++)
+        has_forgotten |= facts->standings[i].has_answered && facts->standings[i].told.is_restored;
+    if (!told->is_forked && !(has_forgotten && told->is_lacking))
+        return false;
+    struct health_finding *finding = health_add(judge, HEALTH_VOTER_RESTORED, name);
+    if (told->is_forked) {
+        SAY(finding->problem,
+            "It has applied other commands than the leader, so it takes no part.");
+        SAY(finding->advice, "Keep a copy of its directory. Then remove it, and join a new node.");
+        SAY(finding->command, "tidectl meta remove %.*s", TEXT(name));
+    } else {
+        SAY(finding->problem, "It lacks commands that it had acknowledged: its directory is an old"
+                              " copy. This leader does not count it.");
+        SAY(finding->advice, "The next leader sends it the commands again.");
+        SAY(finding->command, "tidectl meta transfer");
+    }
+    return true;
+}
