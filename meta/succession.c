@@ -27,8 +27,8 @@ uint8_t succession_abilities(const struct metadata_node *node)
     return abilities_within(node, FITNESS_HEARD_NS);
 }
 
-/* A leader hears nodes much more often than a follower, and must question its own hearing before it finds
- * the first of them silent. */
+/* A leader hears nodes much more often than a follower, and must question its own hearing before it
+ * finds the first of them silent. */
 static uint8_t leader_abilities(const struct metadata_node *node)
 {
     return abilities_within(node, node->reconcile.silence_ns / 2);
