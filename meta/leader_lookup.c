@@ -87,7 +87,7 @@ const char *leader_lookup_why_not(
         return "its sender " VOTERS_REMOVED;
     if (!uuid_equal(row.node.disk, envelope->from_disk))
         return "its certificate is another node's than that voter's";
-    /* After a recovery this state is void, and the sender may be the restored voter that was kept. */
+    /* After a recovery this state is void, and the sender may be the voter that was kept. */
     bool is_void =
         witness_era(node->witnesses.floor.index) > witness_era(store_applied_index(store));
     if (envelope->incarnation < row.node.incarnation && !is_void)

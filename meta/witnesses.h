@@ -59,7 +59,7 @@ const char *witnesses_refusal(const struct metadata_node *node, enum meta_comman
 bool witnesses_trust_state(void *context);
 /* True if this voter has been stale or waiting for seconds, so that an operator may recover it. */
 bool witnesses_is_troubled(const struct metadata_node *node);
-/* True if it has a leader and has not caught up for seconds, so that watchers should go elsewhere. */
+/* True if it has a leader and has not caught up for seconds: watchers should go elsewhere. */
 bool witnesses_is_stuck(const struct metadata_node *node);
 /* Appends a PROBE_LINK_CUT gauge for each other voter that has not answered for seconds. */
 void witnesses_put_cuts(struct metadata_node *node, struct writer *out);

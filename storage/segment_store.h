@@ -91,7 +91,7 @@ void segment_store_set_unverified(struct segment_store *store);
 void segment_store_set_truncated(struct segment_store *store);
 /* The directory may be an old copy, and the metadata cannot tell. Open segments then count as cut,
  * so that their recovery waits for all replicas. Between recover and start. */
-void segment_store_doubt_tails(struct segment_store *store);
+void segment_store_distrust_tails(struct segment_store *store);
 /* Meta has named all of them: what is still unknown was never here. */
 void segment_store_unverified_settle(struct segment_store *store);
 /* It is unverified, and meta has not named them all: who appends or fences has to wait. */
@@ -295,7 +295,7 @@ struct segment_store {
     bool is_crowded;                    /* no space for a further segment: told once */
     uint64_t snapshot;                  /* of metadata: counts them */
     bool is_naming;                     /* one is being read */
-    bool doubts_tails;                  /* of all segments that were opened before this start */
+    bool distrusts_tails;               /* of all segments that were opened before this start */
     bool is_settled;                    /* meta has named all that was ever given to this node */
     bool is_unlisted;                   /* the table had no space for all that meta named */
     struct segment_store_shard *shards; /* that meta has */

@@ -55,10 +55,10 @@ void segment_store_set_truncated(struct segment_store *store)
     }
 }
 
-void segment_store_doubt_tails(struct segment_store *store)
+void segment_store_distrust_tails(struct segment_store *store)
 {
     ASSERT(store->state == SEGMENT_STORE_RECOVERED);
-    store->doubts_tails = true;
+    store->distrusts_tails = true;
 }
 
 /* Where nothing was lost, what the journal does not know was never here. */
@@ -69,7 +69,7 @@ static void forget_expected(struct segment_store *store)
     for (segment = store->table.segments; segment != NULL; segment = next) {
         /* A torn tail hides the beginning of an open one; a seal would say how much is missing. */
         bool is_cut =
-            (store->recover.is_torn || store->doubts_tails) && segment->suspect_length == 0;
+            (store->recover.is_torn || store->distrusts_tails) && segment->suspect_length == 0;
 
         next = (struct segment *)segment->hh.next;
         if (!segment->is_expected)
@@ -95,7 +95,7 @@ static void mark_all(struct segment_store *store)
 {
     struct segment *segment;
     /* A torn tail is proven for one segment: the others may have lost too. */
-    bool is_cut = store->recover.is_torn || store->doubts_tails;
+    bool is_cut = store->recover.is_torn || store->distrusts_tails;
 
     if (BUG(store->env, cut_not_remembered))
         is_cut = false;

@@ -186,7 +186,7 @@ static void client_on_proof(void *context)
     client->has_snapshot = true;
     env_timer_stop(client->env, &client->complain_timer);
     if (proof == WITNESS_NODE_UNPROVEN)
-        segment_store_doubt_tails(client->options.store);
+        segment_store_distrust_tails(client->options.store);
     client->options.on_snapshot(
         client->options.context, client->known_incarnation, client->known_journal);
 }

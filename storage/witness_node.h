@@ -1,8 +1,8 @@
 /* A storage node's part in detecting stale metadata and recovering from it (net/proto/witness.h).
  *
  *  - It keeps its mark on disk (witness_file.h) and reports it to the voters (net/witness_link.h).
- *  - It starts only on rows that are current, because the rows tell it whether its own directory was
- *    restored. If the metadata is stale, it starts without that proof.
+ *  - It starts only on rows that are current, because the rows tell it whether its own directory
+ *    was restored. If the metadata is stale, it starts without that proof.
  *  - It refuses a fence that calls a segment the last one while it holds a later one. That proves
  *    that the metadata has forgotten a segment, even where no mark shows it.
  *  - It tells `tidectl meta recover` which segments it holds. From then on it begins no further
@@ -37,7 +37,7 @@ struct witness_node {
 /* `on_open` is called when the file is read. The watch must not begin before that. */
 void witness_node_open(
     struct witness_node *witness, const char *dir, void (*on_open)(void *context), void *context);
-/* `closed` gets the context of the open. The struct has to live until the metadata client is closed. */
+/* `closed` gets the context of the open. The struct must outlive the metadata client. */
 void witness_node_close(struct witness_node *witness, void (*closed)(void *context));
 void witness_node_attach(struct witness_node *witness, struct rpc_server *server);
 

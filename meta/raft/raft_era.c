@@ -1,7 +1,7 @@
-/* Beginning a new era: an operator has chosen this voter's state as the cluster's, although it lacks
- * commands. The state is committed at the next multiple of 2^32 under a new term, and the log is
- * replaced by a snapshot of it. This log is then later than every other, so this voter wins the next
- * election and sends its state to all others. Marks of earlier eras count as trimmed.
+/* Beginning a new era: an operator has chosen this voter's state as the cluster's, although it
+ * lacks commands. The state is committed at the next multiple of 2^32 under a new term, and the log
+ * is replaced by a snapshot of it. This log is then later than every other, so this voter wins the
+ * next election and sends its state to all others. Marks of earlier eras count as trimmed.
  *
  * The state is durable before the log. After a crash between the two, the next start finds a state
  * at the first index of an era and finishes the work. */

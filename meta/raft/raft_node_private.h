@@ -144,7 +144,7 @@ MUST_USE enum status raft_node_apply_group(struct raft_node *node, uint64_t firs
 bool raft_guard_admits(struct raft_node *node, const struct raft_received *received);
 bool raft_guard_may_campaign(struct raft_node *node);
 
-/* raft_era.c. True: the state has begun an era and the log has not; the log's part is now staged. */
+/* raft_era.c. True: the state has begun an era and the log has not; the rest is now staged. */
 bool raft_era_finish(struct raft_node *node);
 
 /* raft_receive.c */

@@ -305,7 +305,7 @@ static struct bytes name_of(const struct meta_row *row)
     return row->table == META_TABLE_GROUP ? row->group.name : row->user.access_key;
 }
 
-/* A topic or group of the same name was deleted in the forgotten commands, and this one replaces it. */
+/* This row replaces a topic or group of the same name, which the forgotten commands deleted. */
 static MUST_USE enum status row_restore(struct salvage *salvage, const struct meta_row *row)
 {
     struct fsm_call call = { .store = salvage->store };

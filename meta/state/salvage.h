@@ -42,7 +42,7 @@ struct salvage { /* zeroed but for the inputs */
 };
 
 /* With an `index`, the changes are written in the caller's transaction. With 0, they are only
- * reported. CONFLICT: a storage node has a working leader. Other failures are those of the store. */
+ * reported. CONFLICT: a storage node has a working leader. Other failures come from the store. */
 MUST_USE enum status salvage_run(struct salvage *salvage, uint64_t index);
 void salvage_deinit(struct salvage *salvage);
 

@@ -269,13 +269,13 @@ static void seal(struct rebuild *rebuild, struct piece *piece, const struct piec
     uint64_t length = known_seal(piece);
 
     if (next != NULL) {
-        uint64_t room = next->row.base - u64_min(next->row.base, row->base);
+        uint64_t space = next->row.base - u64_min(next->row.base, row->base);
         bool may_have_gap = next->is_new && next->row.id.seq > row->id.seq + 1;
 
         if (length == NOT_SEALED)
             length =
-                is_nowhere(rebuild, piece) || held_length(piece) > 0 ? held_length(piece) : room;
-        length = may_have_gap ? u64_min(length, room) : room;
+                is_nowhere(rebuild, piece) || held_length(piece) > 0 ? held_length(piece) : space;
+        length = may_have_gap ? u64_min(length, space) : space;
     }
     if (length == NOT_SEALED || (row->state == META_SEGMENT_SEALED && row->length == length))
         return;

@@ -87,7 +87,7 @@ MUST_USE enum status witness_standing_decode(struct bytes in, struct witness_sta
 
 /* ---- WITNESS_HOLDINGS ------------------------------------------------------------------------ */
 
-/* The tables whose recent rows a storage node keeps, so that a recovery can name or restore them. */
+/* The tables whose recent rows a storage node keeps for a recovery to name or restore. */
 #define WITNESS_NOTED_TABLES 4u
 extern const enum meta_table witness_noted_tables[WITNESS_NOTED_TABLES];
 uint64_t witness_row_id(const struct meta_row *row); /* of a row of one of those tables */

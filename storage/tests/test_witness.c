@@ -1,5 +1,5 @@
-/* A storage node as a witness: its file outlives power cuts and keeps the latest rows, and it refuses
- * a fence that overlooks a segment. */
+/* A storage node as a witness: its file outlives power cuts and keeps the latest rows, and it
+ * refuses a fence that overlooks a segment. */
 #include <criterion/criterion.h>
 
 #include "storage/tests/segment_store_fixture.h"
@@ -158,7 +158,7 @@ Test(witness_node, a_fence_that_overlooks_a_later_segment_is_refused_and_reporte
     cr_assert_not(admits(&witness, 4, first.segment));
     cr_assert_eq(witness.link.report.needed_era, 1);
 
-    /* Stale metadata has issued a later epoch, and its snapshot does not name the second segment. */
+    /* Stale metadata has issued a later epoch, and its snapshot lacks the second segment. */
     segment_store_names_begin(fixture.store);
     segment_store_names_shard(fixture.store, first.segment.shard, 4, 2);
     segment_store_names_segment(fixture.store, first.segment);

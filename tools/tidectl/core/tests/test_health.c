@@ -75,7 +75,7 @@ static void make_well(void)
 #define LOSE(node)                                                                                 \
     (nodes[node].row.state = META_NODE_LOST,                                                       \
         nodes[node].has_answered = nodes[node].has_clock = false)
-#define STOP(voter)     (members[voter].is_alive = standings[voter].has_answered = false, LOSE(voter))
+#define STOP(i)         (members[i].is_alive = standings[i].has_answered = false, LOSE(i))
 #define CUT(node, peer) (nodes[node].cuts[nodes[node].cut_count++] = nodes[peer].row.uuid)
 #define LACK(voter)     (standings[voter].told.is_lacking = true)
 #define GONE       ((struct uuid){ { 99 } }) /* a node that was removed */
