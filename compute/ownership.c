@@ -52,6 +52,7 @@ struct owned_shard {
     uint64_t looked_lac;  /* at the last look for stalls */
     uint32_t still_count; /* looks in a row that found no progress */
     bool is_stalled;
+    bool is_full; /* it refuses sends, but another owner would do no better */
     struct env_timer retry;
     struct shard_report report; /* of the life before, if it did not serve */
     UT_hash_handle hh;
@@ -260,7 +261,7 @@ static void owned_on_serving(struct shard *shard, void *context)
     (void)shard;
     owned->serving_ns = env_now_ns(ownership->node->env);
     owned->still_count = 0;
-    owned->is_stalled = false;
+    owned->is_stalled = owned->is_full = false;
     owned->report = (struct shard_report){ 0 };
     if (ownership->is_announcing || ownership->is_stopping)
         return;
@@ -530,7 +531,7 @@ bool ownership_report(struct ownership *ownership, struct shard_id id, struct sh
     if (out->state == SHARD_REPORT_OPENS && owned->report.loss_count > 0)
         *out = owned->report;
     out->shard = id;
-    out->is_stalled = owned->is_stalled;
+    out->is_stalled = owned->is_stalled || owned->is_full;
     out->state = out->state == 0 ? SHARD_REPORT_OPENS : out->state;
     return true;
 }
@@ -615,7 +616,8 @@ uint32_t ownership_look_for_stalls(struct ownership *ownership, uint32_t tick_co
         owned->looked_lac = figures.lac;
         owned->is_stalled =
             owned->still_count >= tick_count || !owned_reaches_quorum(owned, figures.segment);
-        count += owned->is_desired && owned->is_stalled;
+        owned->is_full = figures.is_full;
+        count += owned->is_desired && (owned->is_stalled || owned->is_full);
     }
     return count;
 }

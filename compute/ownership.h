@@ -31,7 +31,7 @@ void ownership_each_serving(
     struct ownership *ownership, void (*visit)(struct shard *shard, void *context), void *context);
 /* For reach.h, at each of its ticks. A shard that is desired here is *stalled* if it has not
  * served, or has made nothing durable while writes waited, for `tick_count` calls in a row; or if
- * fewer of its replicas are reachable than its ack quorum. Returns how many are stalled. */
+ * fewer of its replicas are reachable than its ack quorum. Counts the stalled and full ones. */
 uint32_t ownership_look_for_stalls(struct ownership *ownership, uint32_t tick_count);
 /* Each shard that serves here and is not stalled. Returns how many; `visit` may be NULL. */
 uint32_t ownership_each_working(struct ownership *ownership,

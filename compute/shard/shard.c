@@ -720,6 +720,7 @@ void shard_figures(const struct shard *shard, struct shard_figures *out)
         .payload_bytes = shard->log.payload_bytes,
         .replay_ns = shard->replayed_ns - shard->fenced_ns,
         .acquire_ns = shard->fenced_ns - shard->started_ns,
+        .is_full = shard->is_log_on && shard->log.is_full,
         .segment = shard->is_log_on ? &shard->log.segment : NULL,
         .state = sm_name(&shard->sm) };
 }

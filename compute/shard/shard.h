@@ -136,6 +136,7 @@ struct shard_figures {
     uint64_t block_count, raw_bytes, payload_bytes;
     uint64_t replay_ns, acquire_ns;
     const char *state;
+    bool is_full; /* too few of its replicas have space, so it refuses sends */
     const struct meta_segment
         *segment; /* the one that it writes; borrowed for this turn, or NULL */
 };

@@ -170,7 +170,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Shards take no writes, because too few of their replicas answer."
+          summary: "Shards take no writes, because too few of their replicas answer or have space."
           runbook: docs/OPERATIONS.md#a-node-is-cut-from-others
       - alert: TideMQShardsClosed
         expr: sum by (cluster) (tidemq_compute_shards_closed_count) > 0

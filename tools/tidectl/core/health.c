@@ -237,8 +237,8 @@ static void judge_shard(struct health_judge *judge, const struct health_shard *s
         finding = health_add(judge, HEALTH_SHARD_STALLED, name);
         SAY(finding->problem, "It takes no writes at %.*s: its sends wait or fail.",
             TEXT(desired->row.name));
-        SAY(finding->advice, "Too few of its replicas answer. Mend the links and disks that the "
-                             "other findings name.");
+        SAY(finding->advice, "Too few of its replicas answer or have space. Mend the links and "
+                             "disks that the other findings name.");
         health_say_log(judge, finding, &desired->row);
     }
 }
