@@ -299,6 +299,15 @@ bool grpc_route_is_followed(const struct grpc_op *op)
            !grpc_route_must_last(op);
 }
 
+/* A Go client blocks all its calls while it dials an address, also the one that refreshes routes.
+ * A busy one keeps dialing a dead owner, so it would never learn of the next one. If it has a list
+ * of addresses, its routes name that list, in which it finds a live node by itself. */
+static bool route_is_go_list(const struct grpc_op *op, const PB(Endpoints) * asked)
+{
+    return op->language == CLIENT_GO && asked->scheme == PB_ENUM(ADDRESS_SCHEME__IPv4) &&
+           asked->n_addresses > 1;
+}
+
 /* `asked`: the endpoints of the request, what an access-point route gives back. */
 static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(Endpoints) * asked,
     bool is_assignment, struct route *route)
@@ -320,7 +329,7 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         return false;
     }
     route->shard_count = instance->shard_count;
-    if (is_echo) {
+    if (is_echo || (has_asked && !is_assignment && route_is_go_list(op, asked))) {
         route->common = asked;
     } else if (op->language == CLIENT_CPP && has_asked &&
                (is_received || !route_is_single(op, asked))) {

@@ -414,6 +414,30 @@ static V2(QueryRouteResponse) * route_of(const struct caller *caller, V2(Endpoin
         &asked, 0, &apache__rocketmq__v2__query_route_response__descriptor);
 }
 
+/* Goal: a Go client with several addresses never has to dial a dead owner. */
+Test(grpc_route, go_is_given_its_own_list_of_addresses, .init = open_fixture)
+{
+    const struct caller go = { .language = "GO" }, java = { .language = "JAVA" };
+    V2(Endpoints) one = *make_endpoints(V2_ENUM(ADDRESS_SCHEME__IPv4), "10.0.0.8", 8081), two = one;
+    V2(Address) second = *one.addresses[0], *list[] = { one.addresses[0], &second };
+
+    second.port++;
+    two.addresses = list;
+    two.n_addresses = 2;
+    put_node(20, "10.0.0.2:8081", META_NODE_ACTIVE, 5);
+    for (unsigned k = 0; k < CR_SHARDS; k++)
+        put_shard(k, 20, 5);
+    compute_fixture_run_ms(&r, 50);
+    const V2(Endpoints) *told = route_of(&go, &two)->message_queues[0]->broker->endpoints;
+    cr_assert_eq(told->n_addresses, 2);
+    cr_assert_str_eq(told->addresses[1]->host, "10.0.0.8");
+    told = route_of(&go, &one)->message_queues[0]->broker->endpoints;
+    cr_assert_str_eq(told->addresses[0]->host, "10.0.0.2");
+    told = route_of(&java, &two)->message_queues[0]->broker->endpoints;
+    cr_assert_str_eq(told->addresses[0]->host, "10.0.0.2");
+    compute_fixture_close(&r);
+}
+
 /* Goal: a C++ consumer receives where its route says. Every ten seconds versions from 5.1 on drop
  * the connections that no route names, and the answers to acknowledgements that come there: a
  * simple consumer's ack() never returns, a push consumer reads less and less. */
