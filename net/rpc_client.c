@@ -679,6 +679,11 @@ struct rpc_client *rpc_client_create(const struct rpc_client_options *options)
     return client;
 }
 
+bool rpc_client_is_accepted(const struct rpc_client *client)
+{
+    return client->sm.now == SECURING || client->sm.now == UP;
+}
+
 bool rpc_client_is_up(const struct rpc_client *client)
 {
     return client->sm.now == UP;

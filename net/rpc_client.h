@@ -51,6 +51,8 @@ void rpc_client_call(struct rpc_client *client, struct rpc_call *call);
 /* No callback will come; the peer is told. Only between rpc_client_call() and done. */
 void rpc_client_cancel(struct rpc_client *client, struct rpc_call *call);
 bool rpc_client_is_up(const struct rpc_client *client);
+/* The peer's host has accepted the connection. Its process need not have answered. */
+bool rpc_client_is_accepted(const struct rpc_client *client);
 const struct env_address *rpc_client_address(const struct rpc_client *client);
 /* Ends all calls with CANCELLED (deferred), closes; `closed` fires last and the client is gone. */
 void rpc_client_close(struct rpc_client *client, void (*closed)(void *context), void *context);

@@ -330,11 +330,12 @@ def slow_disk(t: Trial) -> None:
 def hung_disk(t: Trial) -> None:
     """The disk of one storage node hangs, then those of two, then the leader's while the owner dies. Health must say so."""
     c = t.cluster
-    nodes, wrong = c.of("storage"), ("storage.full", "storage.lost")
-    t.suffer(f.disk_hangs(nodes[0]), bound_s=PAUSE_S, health=Says({"storage.disk_hung": nodes[:1]}, never=wrong))
-    t.suffer(f.disk_hangs(*nodes[1:]), serves=False, health=Says({"storage.disk_hung": nodes[1:]}, never=wrong, status="critical"))
+    # A node whose event loop is caught in the write is reported as lost. That finding has to name the disk, too.
+    nodes, hung, wrong = c.of("storage"), "storage.disk_hung|storage.lost", ("storage.full",)
+    t.suffer(f.disk_hangs(nodes[0]), bound_s=PAUSE_S, health=Says({hung: [nodes[0], "hangs"]}, never=wrong))
+    t.suffer(f.disk_hangs(*nodes[1:]), serves=False, health=Says({hung: [*nodes[1:], "hangs"]}, never=wrong, status="critical"))
     owner = c.owner()
-    t.suffer(f.disk_hangs(leader := c.leader()), f.kill(owner), health=Says({"meta.disk_hung": [leader]}))
+    t.suffer(f.disk_hangs(leader := c.leader()), f.kill(owner), health=Says({"meta.disk_hung|meta.voter_lost": [leader, "hangs"]}))
 
 
 def refusal(t: Trial, node: Node) -> str | None:

@@ -191,6 +191,7 @@ static bool ask_node(struct tool_meta *meta, struct health_node *node, struct he
                           &answer) != STATUS_OK ||
                       probe_decode(answer, &probe) != STATUS_OK;
     node->is_refusing = node->is_silent && is_refused_by_clock(meta, &node->row);
+    node->is_blocked = node->is_silent && tool_meta_is_accepted(meta, &node->row);
     if (node->is_silent)
         return true;
     node->has_answered = node->has_clock = true;

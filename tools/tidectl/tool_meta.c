@@ -356,14 +356,28 @@ static void peer_on_state(struct rpc_client *client, bool is_up, enum status rea
     }
 }
 
-bool tool_meta_is_refused(const struct tool_meta *meta, const struct meta_node *node)
+static const struct tool_peer *peer_find(const struct tool_meta *meta, const struct meta_node *node)
 {
     for (const struct tool_peer *peer = meta->peers; peer < meta->peers + meta->peer_count;
          peer++) {
         if (uuid_equal(peer->node, node->uuid) && bytes_equal(peer->address, node->rpc))
-            return peer->is_refused;
+            return peer;
     }
-    return false;
+    return NULL;
+}
+
+bool tool_meta_is_refused(const struct tool_meta *meta, const struct meta_node *node)
+{
+    const struct tool_peer *peer = peer_find(meta, node);
+
+    return peer != NULL && peer->is_refused;
+}
+
+bool tool_meta_is_accepted(const struct tool_meta *meta, const struct meta_node *node)
+{
+    const struct tool_peer *peer = peer_find(meta, node);
+
+    return peer != NULL && rpc_client_is_accepted(peer->client);
 }
 
 static MUST_USE enum status peer_of(

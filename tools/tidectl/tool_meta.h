@@ -84,6 +84,8 @@ MUST_USE enum status tool_meta_call_node(struct tool_meta *meta, const struct me
     uint16_t method, struct bytes payload, uint64_t timeout_ms, struct bytes *answer);
 /* True if the last connection of tool_meta_call_node() to that node failed in its TLS handshake. */
 bool tool_meta_is_refused(const struct tool_meta *meta, const struct meta_node *node);
+/* True if that connection was accepted and is still open, so a process listens there. */
+bool tool_meta_is_accepted(const struct tool_meta *meta, const struct meta_node *node);
 /* meta->view is what is at the moment of the call or later. It changes only in calls from here. */
 MUST_USE enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns);
 /* The same from any voter, without a leader: the rows may be stale. */

@@ -78,6 +78,24 @@ static void judge_certificates(struct health_judge *judge, const struct health_n
     }
 }
 
+/* A node does small writes on its event loop (ADR 0014). If one of those hangs, the node cannot
+ * report that, and from outside it looks like a paused process. */
+void health_say_blocked(struct health_finding *finding, const struct health_node *node)
+{
+    if (node == NULL || !node->is_blocked)
+        return;
+    SAY(finding->problem,
+        "This node accepts connections at %.*s, but answers nothing. Its disk hangs, or its process"
+        " is paused.",
+        TEXT(node->row.rpc));
+    SAY(finding->advice,
+        "Look at the state of its process: D means that it waits for the disk, and T"
+        " that it is paused. The node goes on by itself when that ends.");
+    SAY(finding->command, "ps -C tidemq-%s -o pid,stat,wchan,args",
+        node->row.role == META_ROLE_META ? "meta" : "storage");
+    SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
+}
+
 void health_judge_hung(struct health_judge *judge, const struct health_node *node)
 {
     if (!node->is_hung)

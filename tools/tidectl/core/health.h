@@ -20,6 +20,7 @@ struct health_node {
     struct meta_node row;
     bool is_silent;          /* it was asked, and did not answer */
     bool is_refusing;        /* ... because by its clock the tool's valid certificate has expired */
+    bool is_blocked;         /* ... although its process exists: its port accepts connections */
     bool has_clock;          /* the node or the leader has told these two: */
     int64_t clock_ahead_ms;  /* of the tool's clock */
     uint64_t clock_error_ms; /* of that figure */

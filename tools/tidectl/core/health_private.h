@@ -39,6 +39,8 @@ bool health_judge_stale(struct health_judge *judge);
 /* True: that member has an old or forked directory, which was reported. */
 bool health_judge_restored(struct health_judge *judge, uint32_t member);
 void health_judge_links(struct health_judge *judge);
+/* Rewrites the finding of a lost node whose process exists. `node` may be NULL. */
+void health_say_blocked(struct health_finding *finding, const struct health_node *node);
 void health_judge_hung(struct health_judge *judge, const struct health_node *node);
 void health_judge_voters(struct health_judge *judge);
 void health_judge_storage(struct health_judge *judge);

@@ -34,6 +34,7 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
             " NEW`.",
             TEXT(row->name));
         health_say_start(judge, finding, "start", row);
+        health_say_blocked(finding, node);
     } else if (node->is_failed) {
         finding = health_add(judge, HEALTH_DISK_FAILED, row->name);
         SAY(finding->problem, "A write to its disk failed, and it takes no more.");
@@ -119,9 +120,9 @@ static void judge_number(struct health_judge *judge)
         member_count += is_storage(node) && !meta_node_is_leaving(&node->row);
         taking_count += takes_blocks(node);
         if (lost == NULL && is_storage(node) && node->row.state == META_NODE_LOST &&
-            !node->has_answered)
+            !node->has_answered && !node->is_blocked)
             lost = node;
-        hung = node->is_hung && is_storage(node) ? node : hung;
+        hung = (node->is_hung || node->is_blocked) && is_storage(node) ? node : hung;
     }
     for (uint32_t i = 0; i < facts->instance_count; i++) {
         const struct meta_instance *instance = &facts->instances[i];
@@ -140,7 +141,7 @@ static void judge_number(struct health_judge *judge)
             taking_count, refused);
         SAY(finding->advice, "%s",
             hung != NULL && lost == NULL
-                ? "Mend the disks that hang."
+                ? "Mend the disks that hang, or resume the nodes that are paused."
                 : "Start the storage nodes that are down, make space, or add nodes.");
         if (lost != NULL)
             health_say_start(judge, finding, "start", &lost->row);

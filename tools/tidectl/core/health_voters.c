@@ -111,6 +111,7 @@ static void judge_member(struct health_judge *judge, const struct voters_member 
                 "Start it. If its disk is gone: `tidectl meta remove %.*s`, and join a new node.",
                 TEXT(member->name));
         health_say_start(judge, finding, "start", &node);
+        health_say_blocked(finding, health_node_of(judge->facts, member->node));
     } else if (!judge->facts->has_leader) {
         return;
     } else if (member->is_alive && member->hash == VOTERS_HASH_DIFFERS) {

@@ -113,6 +113,8 @@ static void make_well(void)
     X(two_disks_hang, nodes[S1].is_hung = nodes[S2].is_hung = true,                                \
         "storage.no_quorum storage.disk_hung:s1 storage.disk_hung:s2",                             \
         "b$ journalctl -u tidemq-storage -n 100")                                                  \
+    X(storage_blocked, (LOSE(S1), nodes[S1].is_blocked = true), "storage.lost:s1 segments.short",  \
+        "a$ ps -C tidemq-storage -o pid,stat,wchan,args")                                          \
     X(stale_copy, nodes[S1].limbo_segments = 1, "storage.stale_copy:s1",                           \
         "a$ journalctl -u tidemq-storage -n 100")                                                  \
     X(no_election, facts.has_leader = false, "meta.no_leader",                                     \
