@@ -312,6 +312,7 @@ uint64_t raft_members_on_timeout(struct raft_node *node)
     if (!takes_back && !raft_guard_may_campaign(node)) {
         if (raft_state(&node->raft) == RAFT_FOLLOWER)
             leader_forget(node);
+        raft_peers_introduce(node->peers);
         return GUARDED_MS + env_random(node->env) % GUARDED_MS;
     }
     if (raft_state(&node->raft) != RAFT_FOLLOWER)

@@ -45,6 +45,7 @@ struct raft_peers {
     struct raft_voters members;    /* where the configuration and the settings say they are */
     char own_address[RAFT_VOTERS_ADDRESS_BYTES];
     struct env_timer guest_timer;
+    uint64_t introduce_ns; /* raft_peers_introduce() does nothing before then */
     uint64_t sequence;
     struct raft_peers_counts counts;
     bool is_closing;
@@ -290,7 +291,7 @@ static bool guest_come(struct raft_peers *peers, const struct raft_voter *guest)
     uint32_t count = 0;
 
     if (known != NULL && uuid_equal(known->voter.disk, guest->disk) &&
-        strcmp(known->voter.address, guest->address) == 0)
+        (strcmp(known->voter.address, guest->address) == 0 || !is_astray(known)))
         return true;
     DL_COUNT(peers->list, peer, count);
     if (count >= 3 * RAFT_VOTERS_MAX)
@@ -384,6 +385,18 @@ static void introduce(struct raft_peer *peer)
         .deadline_ns = env_now_ns(peers->env) + (uint64_t)MESSAGE_MS * 1000000u,
         .done = introduction_on_done };
     rpc_client_call(peer->client, &peer->introduction);
+}
+
+void raft_peers_introduce(struct raft_peers *peers)
+{
+    if (env_now_ns(peers->env) < peers->introduce_ns)
+        return;
+    peers->introduce_ns = env_now_ns(peers->env) + ASTRAY_NS / 2;
+    peers->sequence++;
+    for (struct raft_peer *peer = peers->list; peer != NULL; peer = peer->next) {
+        if (peer->client != NULL && rpc_client_is_up(peer->client))
+            introduce(peer);
+    }
 }
 
 static void out_on_done(struct rpc_call *call)

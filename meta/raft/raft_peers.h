@@ -72,6 +72,8 @@ void raft_peers_stage(struct raft_peers *peers, const struct raft_message *messa
     const struct raft_log *log, const struct raft_record_snapshot *snapshot,
     const struct raft_ticket *ticket);
 void raft_peers_release(struct raft_peers *peers);
+/* Tells all peers our address. A voter that sends no message would not be found after a move. */
+void raft_peers_introduce(struct raft_peers *peers);
 struct raft_peers_counts raft_peers_counts(const struct raft_peers *peers);
 /* Everything of it ends; `closed` fires last. */
 void raft_peers_close(struct raft_peers *peers, void (*closed)(void *context));

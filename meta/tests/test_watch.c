@@ -345,6 +345,7 @@ Test(watch, who_comes_to_a_voter_that_hears_of_no_leader)
 
     begin(&fixture, 67);
     struct raft_node *raft = fixture.voter->raft;
+    witnesses_stop(fixture.voter); /* they would read the log of that empty node */
     fixture.voter->raft = alone;
     env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 5000000000u);
     meta_client_watch(fixture.meta, &to, true);
