@@ -111,6 +111,10 @@ Test(cluster, a_full_disk_refuses_messages_and_gives_them, .timeout = 1000)
             sim_cluster_stop(cluster, (enum sim_role)(SIM_STORAGE + round), true);
             sim_cluster_start(cluster, (enum sim_role)(SIM_STORAGE + round));
             cr_assert(sim_cluster_wait_serving(cluster, 30000));
+            /* A call that was in flight at the power cut has to time out first. */
+            acks = clients->acks_ok;
+            for (uint32_t i = 0; i < 300 && clients->acks_ok == acks; i++)
+                sim_cluster_run_ms(cluster, 10);
         }
         env_sim_disk_limit(cluster->machine[SIM_STORAGE], 0);
         uint64_t sends = clients->sends_ok;

@@ -275,6 +275,7 @@ Test(tenants, an_instance_whose_state_fills_a_node_is_stopped_and_its_neighbour_
     cr_expect_gt(others->sends_ok, others_sent);
     cr_expect_str_empty(others->refusal);
 
+    others->only_drain = true;   /* its growing indexes would disturb the measurement below */
     restart_all(SIM_COMPUTE, 1); /* the next owner stops it, too */
     run_ms(20000);
     sent = clients->sends_ok;

@@ -140,6 +140,7 @@ Test(shard_idle, thousands_do_not_roll_at_once)
             most = u32_max(most, now - before);
             before = now;
         }
+        cr_expect_not(scene.is_over, "case %u: %s", i, status_name(scene.reason));
         cr_expect_leq(most, 620, "case %u: %u in a minute", i, most);
         cr_expect_geq(before - first, SHARDS, "case %u: %u", i, before - first);
         scene_close(&scene);
