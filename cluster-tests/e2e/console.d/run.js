@@ -305,7 +305,7 @@ async function checkFaults(browser, shows, [leader, follower, third], voter) {
   });
   await check('--https with a broken certificate is refused', () => {
     fs.writeFileSync(`${dir}/${follower}/tls/public.pem`, 'none');
-    assert.throws(() => execFileSync(voter.spawnfile, voter.spawnargs.slice(1), { stdio: 'pipe', timeout: 20000 }), /--https: .*no PEM certificate/);
+    assert.throws(() => execFileSync(voter.spawnfile, voter.spawnargs.slice(1), { stdio: 'pipe', timeout: 20000 }), /public\.pem is damaged: .*no valid PEM certificate\. Put/);
   });
 }
 
