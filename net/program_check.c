@@ -232,6 +232,7 @@ static struct uuid node_of(struct bytes certificate_pem)
 static char *owner_find(struct join *join, struct uuid *out)
 {
     const size_t digit_count = 2 * sizeof(out->bytes);
+    /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): `conf` is an array */
     char *line = strstr(join->conf, OWNER_LINE);
     const char *digits = line == NULL ? "" : line + strlen(OWNER_LINE);
 

@@ -382,22 +382,21 @@ static MUST_USE enum status row_recover(
 }
 
 /* The node with the latest mark has the latest rows. */
-static const struct witness_holdings *best_informed(const struct salvage *salvage)
+static struct bytes latest_rows(const struct salvage *salvage)
 {
-    const struct witness_holdings *best = NULL;
+    uint32_t best = 0;
 
-    for (uint32_t i = 0; i < salvage->node_count; i++) {
-        if (best == NULL || witness_is_before(best->mark, salvage->nodes[i].mark))
-            best = &salvage->nodes[i];
+    for (uint32_t i = 1; i < salvage->node_count; i++) {
+        if (witness_is_before(salvage->nodes[best].mark, salvage->nodes[i].mark))
+            best = i;
     }
-    return best;
+    return salvage->node_count == 0 ? BYTES_NONE : salvage->nodes[best].rows;
 }
 
 static MUST_USE enum status table_recover(struct salvage *salvage, uint32_t table)
 {
-    const struct witness_holdings *best = best_informed(salvage);
     const char *kind = meta_row_table_name(witness_noted_tables[table]);
-    struct reader rows = { best == NULL ? BYTES_NONE : best->rows };
+    struct reader rows = { latest_rows(salvage) };
     uint64_t known, highest = 0, named_count = 0;
     struct meta_row row;
 

@@ -33,6 +33,7 @@ static struct piece *piece_add(struct rebuild *rebuild)
         rebuild->pieces = (struct piece *)mem_realloc(
             rebuild->salvage->mem, rebuild->pieces, rebuild->capacity * sizeof(struct piece));
     }
+    ASSERT(rebuild->pieces != NULL);
     rebuild->pieces[rebuild->count] = (struct piece){ .is_new = false };
     return &rebuild->pieces[rebuild->count++];
 }
@@ -336,7 +337,7 @@ static MUST_USE enum status rebuild_run(
 
         salvage_say(rebuild->salvage, WITNESS_RECOVERED, rebuild->name,
             "Segments that are back: %u. Its log ends at position %llu or later.",
-            rebuild->new_count, (unsigned long long)(last->row.base + held_length(last)));
+            rebuild->new_count, (unsigned long long)last->row.base + held_length(last));
     }
     return STATUS_OK;
 }

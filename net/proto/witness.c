@@ -8,9 +8,11 @@
 /* No real log gets near this, and sums of such numbers cannot overflow. */
 #define NUMBER_MAX (UINT64_C(1) << 60)
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): `mark` is the name of a member */
 #define MARK_FIELDS(type, mark)                                                                    \
     FIXED_FIELD(type, mark.index, 8), FIXED_FIELD(type, mark.term, 8),                             \
         FIXED_FIELD(type, mark.chain, 4)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 static bool is_plausible(struct witness_mark mark)
 {

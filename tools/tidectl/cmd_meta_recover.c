@@ -197,7 +197,7 @@ static void print_items(const struct recovery *run, FILE *out)
 {
     struct witness_item item;
 
-    for (uint8_t kind = WITNESS_RECOVERED; kind <= WITNESS_NOTE; kind++) {
+    for (int kind = WITNESS_RECOVERED; kind <= WITNESS_NOTE; kind++) {
         struct reader in = { run->outcome.items };
 
         while (reader_left(&in) > 0 && witness_item_decode(&in, &item) == STATUS_OK) {

@@ -219,7 +219,7 @@ static void ask_nodes(struct tool_meta *meta, struct health_node *nodes,
 
         if (has_left || node->row.state == META_NODE_JOINING || ask_node(meta, node, nodes, facts))
             continue;
-        for (uint32_t i = 0; i < facts->shard_count && !node->is_silent; i++) {
+        for (uint32_t i = 0; shards != NULL && i < facts->shard_count && !node->is_silent; i++) {
             if (uuid_equal(shards[i].row.desired, node->row.uuid))
                 node->is_silent = !ask_shard(meta, &node->row, &shards[i]);
         }
