@@ -95,7 +95,8 @@ void witness_node_on_row(struct witness_node *witness, const struct meta_row *ro
 
 void witness_node_on_index(struct witness_node *witness, uint64_t index)
 {
-    if (witness_era(index) > witness->paused_era)
+    witness->rows_era = witness_era(index);
+    if (witness->rows_era > witness->paused_era)
         witness->paused_until_ns = 0;
 }
 
@@ -147,7 +148,9 @@ bool witness_node_admits_fence(struct witness_node *witness, const struct storag
 
     if (forgotten == NULL)
         return true;
-    uint64_t needed_era = witness_era(report->mark.index) + 1;
+    /* The epoch comes from the rows, so only their era is blamed. The mark may already be of the
+     * recovered era, while a former owner still retries its fence. */
+    uint64_t needed_era = witness->rows_era + 1;
     if (report->needed_era != needed_era)
         LOG_EVENT(witness->link.env, LOG_ERROR, "meta.segment_forgotten",
             "shard=%llu open_epoch=%llu open_seq=%u held_epoch=%llu held_seq=%u",

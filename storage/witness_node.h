@@ -25,6 +25,7 @@ struct witness_node {
     /* private */
     uint64_t current_index; /* rows are current from this index on; UINT64_MAX: not known */
     uint64_t start_era;     /* of the mark that this start has found */
+    uint64_t rows_era;      /* of the rows that the watch has shown */
     bool is_alarmed;
     struct witness_file *file;
     uint64_t paused_until_ns; /* 0: new segments are not paused */

@@ -157,6 +157,9 @@ Test(witness_node, a_fence_that_overlooks_a_later_segment_is_refused_and_reporte
     cr_assert_eq(witness.link.report.needed_era, 0);
     cr_assert_not(admits(&witness, 4, first.segment));
     cr_assert_eq(witness.link.report.needed_era, 1);
+    witness.link.report.mark = (struct witness_mark){ UINT64_C(1) << WITNESS_ERA_BITS, 9, 1 };
+    cr_assert_not(admits(&witness, 4, first.segment));
+    cr_assert_eq(witness.link.report.needed_era, 1, "a retry does not condemn the recovery");
 
     /* Stale metadata has issued a later epoch, and its snapshot lacks the second segment. */
     segment_store_names_begin(fixture.store);
