@@ -101,7 +101,8 @@ void fitness_rank(struct lease *lease, uint64_t now_ns,
         if (node->fitness != before)
             on_change(node, before, context);
     }
-    for (struct lease_node *node = lease->nodes; node < lease->nodes + lease->count; node++) {
+    for (uint32_t i = 0; i < lease->count; i++) {
+        struct lease_node *node = &lease->nodes[i];
         enum lease_fitness before = node->fitness;
 
         if (is_ranked(node, now_ns))

@@ -42,7 +42,7 @@ static void check_voters(struct bytes in)
     struct voters_state state;
 
     if (voters_state_decode(in, &state) == STATUS_OK)
-        ASSERT(in.size_bytes >= VOTERS_STATE_BYTES);
+        ASSERT(in.size_bytes >= VOTERS_STATE_BYTES - 1); /* 0.11 sends no abilities */
     if (voters_list_decode(in, &list) == STATUS_OK)
         ASSERT(list.count <= VOTERS_LISTED_MAX);
     if (voters_join_decode(in, &join) == STATUS_OK)
