@@ -374,9 +374,8 @@ static enum status append_one(struct fake *fake, uint8_t node,
         return STATUS_FENCED;
     if (part->epoch == fake->fence_epoch && !owner_equal(part->owner, fake->fence_owner))
         return STATUS_COLLISION;
-    if (replica == NULL) /* a storage node accepts an empty start of any segment */
-        return part->first + part->count == 0 && part->replica_count > 0 ? STATUS_OK
-                                                                         : STATUS_NOT_FOUND;
+    if (replica == NULL)
+        return fake->is_shared && part->count == 0 ? STATUS_OK : STATUS_NOT_FOUND;
     result->durable_length = replica->stored;
     result->health = fake->health;
     if (part->first > replica->stored)

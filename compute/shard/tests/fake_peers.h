@@ -52,6 +52,7 @@ struct fake {
     uint64_t fence_epoch;
     struct owner_id fence_owner;
     uint64_t meta_index, barrier_index;
+    bool is_shared; /* by shards whose segments it does not know: their empty appends succeed */
     bool is_node_down[REPLICAS_MAX];
     bool is_node_removed[REPLICAS_MAX];
     enum fake_lie lies[REPLICAS_MAX];

@@ -80,6 +80,7 @@ static uint32_t rolls_of(struct fake **fakes)
 static void start_many(struct scene *scene, struct fake **fakes)
 {
     scene->env = env_sim_node_start(scene->node);
+    scene->fake->is_shared = true;
     scene->link = storage_link_create(scene->env, fake_storage(scene->fake, scene->env));
     for (unsigned i = 0; i < SHARDS; i++) {
         fakes[i] = fake_create(i, 3);
