@@ -61,6 +61,7 @@ struct admission_send {
     struct shard_send *op;
     struct shard_id shard;
     uint64_t until_ms; /* it may wait */
+    bool is_hurried;   /* its deadline leaves too little time for a share to arrive */
     uint32_t units;
     bool is_offered[2];            /* to the cap, to the instance */
     struct admission_quota *quota; /* where it waits */
@@ -335,6 +336,12 @@ static enum status send_refuse(
 {
     struct quota_second *second = tenant_second(admission, quota->tenant);
 
+    /* The send has spent its time elsewhere, for example in a failover. That is no proof of too
+     * much traffic, so the client must not back off and the threshold must not rise. */
+    if (send->is_hurried && !throttle_is_over(&quota->throttle, admission_now_ms(admission))) {
+        report_soon(admission);
+        return STATUS_UNAVAILABLE;
+    }
     send->op->head.refusal =
         throttle_refusal(&quota->throttle, send->units, admission_now_ms(admission));
     count(&second->throttled_sent, send->units);
@@ -472,6 +479,8 @@ bool admission_send(
         .op = op, .shard = id, .until_ms = send_until_ms(admission, deadline_ns)
     };
     struct admission_quota *blocker = NULL;
+
+    first.is_hurried = first.until_ms < admission_now_ms(admission) + THROTTLE_ALONE_MS;
     enum status status =
         admission->is_stopped ? STATUS_NOT_OWNER : send_judge(admission, &first, &blocker);
 

@@ -24,7 +24,7 @@ void admission_destroy(struct admission *admission); /* after the metadata clien
 void admission_on_instance(struct admission *admission, const struct view_instance *instance);
 
 /* True: the caller gives it to the shard now. False: it is taken care of; it reaches the shard
- * later, or ends THROTTLED, OVERLOAD or NOT_OWNER. */
+ * later, or ends THROTTLED, OVERLOAD, UNAVAILABLE or NOT_OWNER. */
 MUST_USE bool admission_send(
     struct admission *admission, struct shard_id id, struct shard_send *op, uint64_t deadline_ns);
 /* Gives a receive or a pull its allowance. */

@@ -155,6 +155,31 @@ Test(admission, no_wait_outlasts_the_client_s_deadline, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+Test(admission, a_send_without_time_to_wait_is_throttled_only_above_the_quota, .init = open_fixture)
+{
+    const uint64_t timeouts_ms[] = { 80, 200 };
+
+    fake_meta.share_percent = 0;
+    for (unsigned i = 0; i < ARRAY_COUNT(timeouts_ms); i++) {
+        ask_start(&r, &asked, "SendMessage",
+            &make_send(&r, make_message(&r, "one", BODY_4_UNITS))->base, NULL, timeouts_ms[i]);
+        ask_wait(&asked);
+        cr_assert_eq(asked_code(&asked, 0), 50001);
+    }
+    cr_assert_eq(fake_shard.send_count, 0);
+    cr_assert_eq(r.node->metrics.throttled_sent_units, 0);
+
+    fake_meta.share_percent = 100;
+    compute_fixture_run_ms(&r, 1100);
+    for (unsigned i = 0; i < 3; i++)
+        cr_assert_eq(send_to("one"), i < 2 ? 20000 : 42900);
+    ask_start(&r, &asked, "SendMessage",
+        &make_send(&r, make_message(&r, "one", BODY_4_UNITS))->base, NULL, 80);
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 42900);
+    compute_fixture_close(&r);
+}
+
 Test(admission, a_waiting_send_is_not_stored_behind_its_client_s_back, .init = open_fixture)
 {
     start_waiting_send(3000);
