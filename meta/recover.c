@@ -51,7 +51,14 @@ static MUST_USE enum status begin_era(struct metadata_node *node, struct salvage
 static MUST_USE enum status run(
     struct metadata_node *node, const struct witness_order *order, struct salvage *salvage)
 {
+    const struct witness_standing *own = &node->witnesses.standing;
+
     TRY(salvage_run(salvage, 0));
+    if (order->is_dry_run && own->applied.index < own->last.index)
+        salvage_say(salvage, WITNESS_NOTE, "log",
+            "This voter has %llu entries in its log that it has not applied yet. The recovery keeps"
+            " them, so less may be gone than this list shows.",
+            (unsigned long long)(own->last.index - own->applied.index));
     if (order->is_dry_run)
         return STATUS_OK;
     if (salvage->absent_count > 0 && !order->is_forced)

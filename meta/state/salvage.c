@@ -286,7 +286,7 @@ static MUST_USE enum status orphans_give_up(struct salvage *salvage)
     if (salvage->fence_count > 0)
         highest = u64_max(highest, salvage->fences[salvage->fence_count - 1].shard.value);
     TRY(counter_raise(salvage, "shard", highest));
-    if (highest <= known)
+    if (highest <= known || salvage->index == 0)
         return STATUS_OK;
     TRY(store_get(
         salvage->store, store_scratch(salvage->store), META_TABLE_CLUSTER, 1, 0, &cluster));
