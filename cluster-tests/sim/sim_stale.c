@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/sim_nemesis.h"
+#include "compute/ownership.h"
 #include "meta/metadata_node_private.h"
 
 #define MS             UINT64_C(1000000)
@@ -308,13 +309,42 @@ static bool has_topic(const struct sim_stale *stale, const struct metadata_node 
                                     bytes_equal_text(row.topic.name, TOPIC));
 }
 
+/* Without marks, only a shard that opens can reveal the stale metadata. */
+static bool may_be_unnoticed(const struct sim_world *world)
+{
+    uint64_t count = 0;
+
+    for (const struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
+        if (node->role == SIM_COMPUTE && node->env != NULL)
+            count += ownership_serving_count(node->compute->ownership);
+    }
+    return world->options.stale == 3 && count < world->options.shards;
+}
+
+/* The operator stays until the cluster is well. Returns its leader, or NULL if that takes too long.
+ */
+static const struct metadata_node *attend(struct sim_stale *stale, bool may_recover)
+{
+    struct sim_world *world = stale->op->world;
+    uint64_t until_ms = sim_world_now_ms(world) + RECOVER_MS_MAX;
+
+    while (sim_world_now_ms(world) <= until_ms) {
+        const struct metadata_node *leader = sound_leader(world);
+
+        if (leader != NULL && !stale->is_calling && !may_be_unnoticed(world))
+            return leader;
+        struct sim_node *kept = may_recover ? alarmed_voter(world) : NULL;
+        if (kept != NULL)
+            recover(stale, kept);
+    }
+    return NULL;
+}
+
 const char *sim_stale_end(struct sim_nemesis *nemesis)
 {
     struct sim_stale *stale = &nemesis->stale;
     struct sim_world *world = nemesis->world;
-    uint64_t until_ms = sim_world_now_ms(world) + RECOVER_MS_MAX;
     bool recovers_by_itself = world->options.stale == 1 && stale->current != NULL;
-    const struct metadata_node *leader;
 
     if (world->options.stale == 0)
         return NULL;
@@ -322,26 +352,34 @@ const char *sim_stale_end(struct sim_nemesis *nemesis)
         wait_ms(world, prng_below(&stale->prng, NOTICE_MS));
         hold(stale->current, false, false);
     }
-    while ((leader = sound_leader(world)) == NULL || stale->is_calling) {
-        struct sim_node *kept = recovers_by_itself ? NULL : alarmed_voter(world);
-
-        if (sim_world_now_ms(world) > until_ms)
-            return "the metadata service has not recovered from its stale state";
-        if (kept != NULL)
-            recover(stale, kept);
-    }
+    const struct metadata_node *leader = attend(stale, !recovers_by_itself);
     hold(stale->current, false, false);
+    /* If nothing has revealed the stale metadata so far, the log has forked. The voter that returns
+     * now brings the other history. */
+    if (leader != NULL && world->options.stale == 3)
+        leader = attend(stale, true);
+    if (leader == NULL)
+        return "the metadata service has not recovered from its stale state";
     return has_topic(stale, leader) ? NULL : "a topic that was made is gone after the recovery";
 }
 
-bool sim_stale_explains(const struct sim_stale *stale, struct bytes line)
+static bool says_any(struct bytes line, const char *const *events, size_t count)
 {
-    static const char *const events[] = { " ERROR meta.stale ", " ERROR meta.segment_forgotten ",
-        " ERROR voter.forgot " };
-
-    for (size_t i = 0; i < ARRAY_COUNT(events) && stale->has_gone_back; i++) {
+    for (size_t i = 0; i < count; i++) {
         if (memmem(line.base, line.size_bytes, events[i], strlen(events[i])) != NULL)
             return true;
     }
     return false;
+}
+
+bool sim_stale_explains(const struct sim_stale *stale, struct bytes line)
+{
+    static const char *const alarms[] = { " ERROR meta.stale ", " ERROR meta.segment_forgotten ",
+        " ERROR voter.forgot " };
+    static const char *const forks[] = { " ERROR voter.forked ", " ERROR voter.state_differs ",
+        " ERROR voter.outvoted ", " ERROR log.conflict " };
+
+    return stale->has_gone_back &&
+           (says_any(line, alarms, ARRAY_COUNT(alarms)) ||
+               (stale->op->world->options.stale == 3 && says_any(line, forks, ARRAY_COUNT(forks))));
 }
