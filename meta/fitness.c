@@ -66,6 +66,8 @@ static bool is_cut_from_any(
 static enum lease_fitness judge(
     struct lease_node *node, bool is_cut, bool reaches_less, uint64_t now_ns)
 {
+    if (!is_cut || node->cut_ns == 0)
+        node->cut_ns = is_cut ? now_ns : 0;
     if (!is_cut && !reaches_less) {
         node->worse_ns = 0;
         return now_ns < node->avoided_ns ? LEASE_AVOIDED : LEASE_FIT;
@@ -75,7 +77,7 @@ static enum lease_fitness judge(
     if (now_ns - node->worse_ns < FITNESS_LASTING_NS)
         return LEASE_AVOIDED;
     node->avoided_ns = now_ns + FITNESS_AVOIDED_NS;
-    if (is_cut)
+    if (is_cut && now_ns - node->cut_ns >= FITNESS_LASTING_NS)
         return LEASE_EXCLUDED;
     /* Nothing stalls any more at a node that has lost its shards. */
     return node->links.is_stalled || node->fitness == LEASE_UNFIT ? LEASE_UNFIT : LEASE_AVOIDED;
@@ -107,7 +109,7 @@ void fitness_rank(struct lease *lease, uint64_t now_ns,
 
         if (is_ranked(node, now_ns))
             continue;
-        node->worse_ns = 0;
+        node->worse_ns = node->cut_ns = 0;
         node->fitness = LEASE_FIT;
         if (before != LEASE_FIT)
             on_change(node, before, context);

@@ -118,7 +118,7 @@ void lease_restart(struct lease *lease, uint64_t now_ns)
         lease->nodes[i].is_draining = lease->nodes[i].state == META_NODE_DRAINING &&
                                       lease->nodes[i].surplus != META_SURPLUS_FORWARDS;
         lease->nodes[i].drained_ns = now_ns;
-        lease->nodes[i].worse_ns = 0;
+        lease->nodes[i].worse_ns = lease->nodes[i].cut_ns = 0;
         lease->nodes[i].journal_told = 0;  /* it may not have been written */
         lease->nodes[i].has_clock = false; /* of another time */
         lease->nodes[i].has_time = false;

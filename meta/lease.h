@@ -57,6 +57,7 @@ struct lease_node {
     struct meta_links links; /* as it told them then */
     enum lease_fitness fitness;
     uint64_t worse_ns;   /* since then its links are worse than another node's; 0: they are not */
+    uint64_t cut_ns;     /* since then it is cut from a better node; 0: it is not */
     uint64_t avoided_ns; /* it gets no shards until then, although its links are good again */
 };
 

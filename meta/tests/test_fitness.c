@@ -202,3 +202,18 @@ Test(fitness, no_two_voters_hand_the_lead_back_and_forth)
         fitness_is_better_leader(ALL & ~VOTERS_HEARS_STORAGE, ALL & ~VOTERS_HEARS_COMPUTE));
     cr_expect_not(fitness_is_better_leader(0, 0), "an earlier version names no ability");
 }
+
+Test(fitness, an_old_cut_from_storage_does_not_shorten_the_wait_before_an_exclusion)
+{
+    struct scene scene;
+
+    scene_open(&scene);
+    cut_storage(&scene, 2, 1, false);
+    run_ms(&scene, 10000);
+    cut_peer(&scene, 2, 1);
+    run_ms(&scene, 2000);
+    cr_expect_eq(fitness_of(&scene, 2), LEASE_AVOIDED);
+    run_ms(&scene, 2000);
+    cr_expect_eq(fitness_of(&scene, 2), LEASE_EXCLUDED);
+    scene_close(&scene);
+}
