@@ -466,7 +466,9 @@ static void heartbeat_run(struct grpc_op *op)
         grpc_op_refuse_session(op);
         return;
     }
-    session->kind = kind;
+    /* Before 5.1.4, Go's push consumer calls itself a simple consumer in its heartbeats. */
+    if (op->language != CLIENT_GO || session->kind != SESSION_PUSH || kind != SESSION_SIMPLE)
+        session->kind = kind;
     if (session->telemetry == NULL) /* its settings know better */
         session->lite =
             grpc_lite_is_client(request->client_type) ? SESSION_LITE : SESSION_PERHAPS_LITE;

@@ -244,6 +244,22 @@ Test(grpc_session, without_settings, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+Test(grpc_session, a_go_push_consumer_stays_one_whatever_its_heartbeats_say, .init = open_fixture)
+{
+    const struct caller go = { .client_id = "c", .language = "GO" };
+    V2(HeartbeatRequest) request = V2_INIT(HEARTBEAT_REQUEST);
+    struct asked asked;
+
+    cr_assert_eq(heartbeat("c", V2_ENUM(CLIENT_TYPE__PUSH_CONSUMER), "g"), 20000);
+    request.client_type = V2_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER);
+    request.group = make_resource(&r, "g");
+    ask_start(&r, &asked, "Heartbeat", &request.base, &go, 3000);
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    cr_assert_eq(session_of("c")->kind, SESSION_PUSH);
+    compute_fixture_close(&r);
+}
+
 /* It was paused for minutes, and its stream is open all the same: its end still ends the client's
  * polls, or they take messages that nobody reads. */
 Test(grpc_session, silent_with_an_open_stream, .init = open_fixture)
