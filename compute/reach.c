@@ -2,7 +2,6 @@
 #include "compute/reach.h"
 
 #include "base/assert.h"
-#include "net/proto/probe.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/compute_node.h"
@@ -10,6 +9,8 @@
 #include "compute/ownership.h"
 #include "compute/router/forward.h"
 #include "compute/router/forward_codec.h"
+#include "compute/sleeping.h"
+#include "net/proto/probe.h"
 #include "net/rpc_peers.h"
 #include "net/rpc_server.h"
 
@@ -33,7 +34,7 @@ struct link {
     bool is_told;          /* that it is cut was logged */
     bool is_owner;         /* of a shard; known only while this node hears no leader */
     /* A compute node's last answer: */
-    bool hears_leader;
+    bool hears_leader, refuses_clients;
     uint32_t working_count;
     struct link *prev, *next;
 };
@@ -92,13 +93,14 @@ static void on_probe(struct rpc_request *request, void *context)
         return;
     }
     uint32_t count = wants_shards != 0 ? ownership_each_working(node->ownership, NULL, NULL) : 0;
-    size_t size_bytes = 1 + sizeof(count) + count * SHARD_BYTES + reader_left(&in);
+    size_t size_bytes = 2 + sizeof(count) + count * SHARD_BYTES + reader_left(&in);
     uint8_t *bytes = (uint8_t *)mem_alloc(node->env->mem, size_bytes);
     struct writer out = writer_make(bytes, size_bytes);
     writer_u8(&out, hears_leader(reach));
     writer_u32_le(&out, count);
     if (count > 0)
         (void)ownership_each_working(node->ownership, answer_add_shard, &out);
+    writer_u8(&out, reach->refuses_clients);
     ASSERT(!out.failed);
     rpc_request_answer(request, STATUS_OK, bytes_make(bytes, size_bytes));
     mem_free(node->env->mem, bytes);
@@ -114,21 +116,25 @@ static MUST_USE enum status link_read_answer(struct link *link, struct bytes ans
     struct compute_node *node = link->reach->node;
     const struct owner_id owner = { link->node, link->incarnation };
     struct reader in = { answer };
-    uint8_t has_leader;
+    uint8_t has_leader, refuses_clients = 0;
     uint32_t count;
 
     TRY(reader_u8(&in, &has_leader));
     TRY(reader_u32_le(&in, &count));
     link->hears_leader = has_leader != 0;
     link->working_count = 0;
-    for (uint32_t i = 0; i < count && !BUG(node->env, stale_owner_kept); i++) {
+    for (uint32_t i = 0; i < count; i++) {
         struct shard_id id;
         uint64_t epoch;
 
         TRY(reader_u64_le(&in, &id.value));
         TRY(reader_u64_le(&in, &epoch));
-        link->working_count += cluster_view_adopt(node->view, id, epoch, owner);
+        if (!BUG(node->env, stale_owner_kept))
+            link->working_count += cluster_view_adopt(node->view, id, epoch, owner);
     }
+    if (reader_left(&in) > 0) /* version 0.12.0 has only padding here, which is zero */
+        TRY(reader_u8(&in, &refuses_clients));
+    link->refuses_clients = refuses_clients != 0;
     return STATUS_OK;
 }
 
@@ -200,8 +206,10 @@ static struct link *link_follow(struct reach *reach, const struct view_node *row
         link->node = row->uuid;
         DL_APPEND(reach->links, link);
     }
-    if (link->incarnation != row->incarnation)
+    if (link->incarnation != row->incarnation) {
         link->silent_count = row->state == META_NODE_LOST ? SILENT_TICKS : 0;
+        link->refuses_clients = false;
+    }
     link->incarnation = row->incarnation;
     rpc_peers_node(reach->peers, row->uuid, &address);
     return link;
@@ -331,8 +339,10 @@ static void judge_without_leader(struct reach *reach, struct census *census)
         census->working_count += link->working_count;
         has_leader |= link->hears_leader;
     }
-    bool looks_isolated = (reach->cut_count > 0 && census->working_count == 0) ||
-                          (has_leader && census->working_count < census->awake_count);
+    bool lacks_shards = census->working_count < census->awake_count ||
+                        sleeping_awaits_leader(reach->node->sleeping);
+    bool looks_isolated =
+        (reach->cut_count > 0 && census->working_count == 0) || (has_leader && lacks_shards);
     reach->isolated_count = looks_isolated ? reach->isolated_count + 1 : 0;
     set_isolation(reach,
         reach->isolated_count >= ISOLATED_TICKS || (looks_isolated && reach->is_isolated),
@@ -415,6 +425,13 @@ bool reach_is_cut(const struct reach *reach, struct uuid node)
     const struct link *link = reach->cut_count == 0 ? NULL : link_find(reach, node);
 
     return link != NULL && link_is_cut(link);
+}
+
+bool reach_is_refusing(const struct reach *reach, struct uuid node)
+{
+    const struct link *link = link_find(reach, node);
+
+    return link != NULL && link->refuses_clients;
 }
 
 void reach_put_cuts(const struct reach *reach, struct writer *out)

@@ -1,6 +1,6 @@
-/* What this compute node can reach, and what follows from that.
+/* Detects the links of this compute node that are cut, and decides whether the node is isolated.
  *
- * Twice a second it probes every storage node and every other compute node. A probe and its answer
+ * Twice a second the node probes every storage node and every other compute node. A probe and its answer
  * are larger than an Ethernet packet, so they fail where only small packets pass. They have their
  * own connections, so that load does not delay them. A link is *cut* after two seconds without an
  * answer. The renewal takes this to the leader, which compares the nodes (meta/fitness.h).
@@ -11,7 +11,7 @@
  * A node is *isolated* if the leader has excluded it. Without a leader, it is isolated if for three
  * seconds
  *  - some link is cut, and no shard works here or at a node that it reaches; or
- *  - another compute node hears a leader, and some shard does not work for this node.
+ *  - another compute node hears a leader, and this node cannot reach or wake some shard.
  * So a dead metadata service alone isolates no node. An isolated node is not ready. If other
  * compute nodes may be better off, it also closes its clients' connections and takes no new ones.
  * Clients then try the next of their addresses.
@@ -21,7 +21,7 @@
  *   RPC_SERVER_ECHO  to storage: padding
  *   FORWARD_PROBE    wants_shards u8, padding
  *                    answer: hears_leader u8, count u32, of each shard its id u64 and epoch u64,
- *                    as much padding */
+ *                    refuses_clients u8, as much padding */
 #pragma once
 
 #include "compute/cluster_view.h"
@@ -46,6 +46,8 @@ void reach_on_renewed(struct reach *reach, const struct meta_renew_result *resul
 /* For the next renewal. */
 const struct meta_links *reach_links(const struct reach *reach);
 bool reach_is_cut(const struct reach *reach, struct uuid node);
+/* The other node has said that it refuses clients. */
+bool reach_is_refusing(const struct reach *reach, struct uuid node);
 /* Appends a PROBE_LINK_CUT gauge for each link that is cut. */
 void reach_put_cuts(const struct reach *reach, struct writer *out);
 bool reach_is_isolated(const struct reach *reach);

@@ -6,6 +6,7 @@
 #include "base/checksum.h"
 #include "base/mem.h"
 #include "compute/ownership.h"
+#include "compute/reach.h"
 #include "compute/router/forward.h"
 #include "compute/shard/core/core_renew.h"
 
@@ -50,11 +51,15 @@ uint64_t renewal_receiver(
     return client ^ place_number(self);
 }
 
+/* Push consumers acknowledge only at the node where they received. If that node cannot pass the
+ * acknowledgement on, its deliveries must expire so that another node can repeat them. */
 static void add_place(const struct view_node *node, void *context)
 {
     struct renewal *renewal = (struct renewal *)context;
+    const struct reach *reach = renewal->node->reach;
 
-    if (renewal->place_count < PLACES_MAX)
+    if (renewal->place_count < PLACES_MAX && !reach_is_cut(reach, node->uuid) &&
+        !reach_is_refusing(reach, node->uuid))
         renewal->places[renewal->place_count++] = place_number(node);
 }
 

@@ -127,6 +127,19 @@ void sleeping_wake(struct sleeping *sleeping, const struct meta_shard *shard)
     wake_call(wake, shard->id);
 }
 
+bool sleeping_awaits_leader(const struct sleeping *sleeping)
+{
+    for (const struct wake *wake = sleeping->wakes; wake != NULL;
+         wake = (const struct wake *)wake->hh.next) {
+        const struct view_shard *row =
+            cluster_view_shard_by_number(sleeping->node->view, wake->instance, 0);
+
+        if (row != NULL && row->row.is_asleep)
+            return true;
+    }
+    return false;
+}
+
 bool sleeping_is_waking(struct sleeping *sleeping, struct instance_id instance)
 {
     const struct view_shard *row = cluster_view_shard_by_number(sleeping->node->view, instance, 0);

@@ -12,3 +12,5 @@ void sleeping_destroy(struct sleeping *sleeping); /* after the client was closed
 void sleeping_wake(struct sleeping *sleeping, const struct meta_shard *shard);
 /* Wakes it if it sleeps. True: it does, or it has just woken and some shard has no owner yet. */
 bool sleeping_is_waking(struct sleeping *sleeping, struct instance_id instance);
+/* A request has needed an instance that is still asleep. Only the leader can wake it. */
+bool sleeping_awaits_leader(const struct sleeping *sleeping);

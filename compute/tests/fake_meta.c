@@ -372,7 +372,7 @@ static void on_answer(struct env_timer *timer)
         DL_DELETE(due, call);
         if (client->is_closing) {
             call->status = STATUS_CANCELLED;
-        } else if (fake_meta.is_silent) {
+        } else if (fake_meta.is_silent || client->env == fake_meta.unheard) {
             if (now_ns < call->deadline_ns) {
                 DL_APPEND(client->calls, call);
                 continue;

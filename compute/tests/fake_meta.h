@@ -17,6 +17,7 @@ struct fake_meta_script {
     bool refuses_groups;
     bool forgets_node;        /* renew: is_known false */
     struct uuid forgotten;    /* as well, for this one */
+    const struct env *unheard; /* the service is silent for the node on this machine alone */
     struct uuid excluded;     /* renew: is_excluded for this one */
     uint64_t ahead_ms;        /* cluster time, of the clock */
     bool has_later_life;      /* registering an older one is FENCED */

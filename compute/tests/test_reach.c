@@ -5,6 +5,7 @@
 #include "base/env_sim/env_sim.h"
 #include "compute/ownership.h"
 #include "compute/reach.h"
+#include "compute/sleeping.h"
 #include "compute/tests/compute_fixture.h"
 
 #define FIRST_SHARD 11u
@@ -67,10 +68,34 @@ Test(reach, an_excluded_node_closes_connections_until_it_is_taken_back)
     cr_expect(reach_refuses_clients(r.node->reach));
     cr_expect_eq(r.node->metrics.is_isolated, 1);
     cr_expect_not(reach_is_isolated(r.second.node->reach));
+    compute_fixture_run_ms(&r, 600);
+    cr_expect(reach_is_refusing(r.second.node->reach, r.node->uuid));
     fake_meta.excluded = (struct uuid){ 0 };
-    compute_fixture_run_ms(&r, 300);
+    compute_fixture_run_ms(&r, 900);
+    cr_expect_not(reach_is_refusing(r.second.node->reach, r.node->uuid));
     compute_fixture_connect(&r, NULL);
     (void)send_one(&r, "orders", "forwarded");
+    compute_fixture_close(&r);
+}
+
+Test(reach, a_node_that_cannot_wake_an_instance_sends_its_clients_to_one_that_can)
+{
+    const struct shard_id other = { 21 };
+    struct compute_fixture r;
+
+    open_two(&r, CR_NODE);
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_SHARD,
+        .shard = { .id = other, .instance = { 2 }, .is_asleep = true } });
+    compute_fixture_run_ms(&r, 100);
+    fake_meta.unheard = r.node->env;
+    compute_fixture_run_ms(&r, 8000);
+    cr_expect_not(reach_is_isolated(r.node->reach));
+    sleeping_wake(r.node->sleeping, &cluster_view_shard(r.node->view, other)->row);
+    compute_fixture_run_ms(&r, 4000);
+    cr_expect(reach_refuses_clients(r.node->reach));
+    fake_meta.unheard = NULL;
+    compute_fixture_run_ms(&r, 3000);
+    cr_expect_not(reach_is_isolated(r.node->reach));
     compute_fixture_close(&r);
 }
 

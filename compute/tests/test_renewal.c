@@ -53,6 +53,20 @@ Test(renewal, who_lives_is_told_everywhere, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+/* Goal: deliveries expire if the node that has to take their acknowledgements refuses clients. */
+Test(renewal, an_excluded_node_keeps_no_delivery_alive, .init = open_fixture)
+{
+    compute_fixture_shard(&r, 12, CR_NODE, CR_NODE);
+    fake_meta.excluded = r.second.node->uuid;
+    meet("a", SESSION_PUSH)->poll_count = 1;
+    compute_fixture_run_ms(&r, 10500);
+    cr_assert_eq(fake_reads.seen_places, 1);
+    fake_meta.excluded = (struct uuid){ 0 };
+    compute_fixture_run_ms(&r, 10500);
+    cr_assert_eq(fake_reads.seen_places, 2);
+    compute_fixture_close(&r);
+}
+
 /* Goal: however many nodes own shards, each that is there is told. */
 Test(renewal, many_owners, .init = open_fixture)
 {
