@@ -542,6 +542,7 @@ static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
     h2_stream_set_context(stream, state);
     DL_APPEND(session->calls, state);
     session->call_count++;
+    session->idle_ms = session->server->options.idle_ms;
     state->metadata = grpc_metadata_take(
         server->mem, &session->metadata, request.metadata, server->options.metadata_count);
     if (state->metadata == NULL) {

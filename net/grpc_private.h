@@ -81,6 +81,7 @@ struct grpc_session {
     uint64_t delivered_bytes; /* of these, what had left at the last look */
     uint64_t looked_ns;
     uint64_t idle_since_ns;
+    uint64_t idle_ms;     /* it gets a GOAWAY after so long without a call */
     uint64_t armed_at_ns; /* the timer's; UINT64_MAX: not armed */
     struct env_timer timer;
     struct grpc_turn turn;

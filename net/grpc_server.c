@@ -13,6 +13,7 @@
 #define MESSAGE_BYTES_MAX    (16 * 1024 * 1024 + 64 * 1024)
 #define CONNECTION_BYTES_MAX (64 * 1024 * 1024)
 #define BYTES_MAX            (128 * 1024 * 1024)
+#define EARLY_NOTICE_NS      UINT64_C(3000000000)
 #define IDLE_MS              600000
 #define DROP_NS              10000000000u /* without a call for so long, if its place is wanted */
 #define STUCK_NS             30000000000u /* nothing left the process although something waits */
@@ -175,7 +176,7 @@ static uint64_t session_wake_at_ns(const struct grpc_session *session, size_t ba
     uint64_t at_ns = h2_wake_at_ns(session->h2);
 
     if (session->call_count == 0)
-        at_ns = u64_min(at_ns, session->idle_since_ns + session->server->options.idle_ms * 1000000);
+        at_ns = u64_min(at_ns, session->idle_since_ns + session->idle_ms * 1000000);
     if (backlog_bytes > 0)
         at_ns = u64_min(at_ns, session->looked_ns + STUCK_NS);
     return at_ns;
@@ -318,10 +319,15 @@ static void session_on_timer(struct env_timer *timer)
         return;
     }
     h2_tick(session->h2);
-    if (session->call_count == 0 &&
-        now_ns >= session->idle_since_ns + session->server->options.idle_ms * 1000000) {
+    if (session->call_count == 0 && now_ns >= session->idle_since_ns + session->idle_ms * 1000000) {
+        bool is_early = session->idle_ms < session->server->options.idle_ms;
+
         session->idle_since_ns = now_ns;
-        h2_goaway(session->h2);
+        session->idle_ms = session->server->options.idle_ms;
+        if (is_early) /* the next call may be on its way, and clients do not retry a refused one */
+            h2_goaway_within(session->h2, EARLY_NOTICE_NS);
+        else
+            h2_goaway(session->h2);
     }
     session_flush(session);
 }
@@ -396,6 +402,11 @@ void grpc_call_goaway(struct grpc_call *call)
     session_goaway(call->session);
 }
 
+void grpc_call_shorten_idle(struct grpc_call *call, uint64_t idle_ms)
+{
+    call->session->idle_ms = u64_min(call->session->idle_ms, idle_ms);
+}
+
 static void session_name_peer(struct grpc_session *session)
 {
     struct env_address address;
@@ -448,6 +459,7 @@ void grpc_server_accept(struct grpc_server *server, struct conn *conn, struct by
     session->closed = closed;
     session->closed_context = context;
     session->idle_since_ns = env_now_ns(env);
+    session->idle_ms = server->options.idle_ms;
     session->armed_at_ns = NEVER;
     session->h2 = h2_create(&options);
     session_name_peer(session);

@@ -75,6 +75,8 @@ void grpc_call_read_group(struct grpc_call *call, uint64_t group);
 size_t grpc_call_held_bytes(const struct grpc_call *call);
 /* Its connection takes no new calls, and closes when those that it has are over. */
 void grpc_call_goaway(struct grpc_call *call);
+/* Its connection is closed gracefully if no other call begins within `idle_ms` of its end. */
+void grpc_call_shorten_idle(struct grpc_call *call, uint64_t idle_ms);
 /* One message, copied (prefix added). Streams may send many. */
 void grpc_call_send(struct grpc_call *call, struct bytes message);
 /* Protobuf messages, packed in place: all of an answer in one go, or none. *out_bytes: their size

@@ -358,6 +358,11 @@ static void goaway_last(struct h2 *h2)
 
 void h2_goaway(struct h2 *h2)
 {
+    h2_goaway_within(h2, GOAWAY_NOTICE_NS);
+}
+
+void h2_goaway_within(struct h2 *h2, uint64_t notice_ns)
+{
     if (h2->is_going || h2->is_dead)
         return;
     h2->is_going = true;
@@ -366,7 +371,7 @@ void h2_goaway(struct h2 *h2)
         return;
     }
     h2_write_goaway(h2, H2_NUMBER_MAX, H2_NO_ERROR, "");
-    h2->goaway_at_ns = env_turn_ns(h2->options.env) + GOAWAY_NOTICE_NS;
+    h2->goaway_at_ns = env_turn_ns(h2->options.env) + notice_ns;
 }
 
 uint64_t h2_wake_at_ns(const struct h2 *h2)

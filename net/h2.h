@@ -63,6 +63,8 @@ bool h2_is_done(const struct h2 *h2);
 /* Asks the peer to open no more streams; a little later (h2_tick) the last one that counts is
  * named. Streams that are open go on. */
 void h2_goaway(struct h2 *h2);
+/* The same, but streams that the peer opens within `notice_ns` are still accepted. */
+void h2_goaway_within(struct h2 *h2, uint64_t notice_ns);
 /* When h2_tick() is due, or H2_NEVER: the second GOAWAY, a header block without end. */
 uint64_t h2_wake_at_ns(const struct h2 *h2);
 void h2_tick(struct h2 *h2);

@@ -202,6 +202,7 @@ static void recall_run(struct grpc_op *op)
     const PB(RecallMessageRequest) *request = (const PB(RecallMessageRequest) *)op->request;
     struct refusal refusal;
 
+    grpc_route_release_access_point(op);
     if (grpc_check_send_topic(request->topic, &refusal))
         grpc_op_topic(op, bytes_from_text(request->topic->name), recall_on_topic);
     else

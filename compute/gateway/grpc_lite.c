@@ -349,6 +349,7 @@ static void sync_run(struct grpc_op *op)
 
     if (state == NULL)
         return;
+    grpc_route_release_access_point(op);
     if (!sync_check(request, &state->sync, &refusal)) {
         grpc_op_refuse(op, &refusal);
         return;

@@ -262,6 +262,14 @@ bool receive_refuse_later(struct grpc_op *op, const char *text);
 bool grpc_route_must_last(const struct grpc_op *op);
 /* Is its client told the owners of the shards, and known to ask for them again? */
 bool grpc_route_is_followed(const struct grpc_op *op);
+/* For calls that clients make at their access point. Java, Go and Python refresh their routes over
+ * that connection, and keep it even if its node falls silent, as in a power cut. They would never
+ * hear of the next owners. So the connection is closed as soon as it is idle, and the next refresh
+ * finds a node that answers. */
+void grpc_route_release_access_point(struct grpc_op *op);
+/* The address of a node that clients can be sent to: it is active in that incarnation (0: in any),
+ * and neither down nor refusing clients as far as this node can see. NULL: there is no such node. */
+const char *grpc_route_live(struct grpc_op *op, struct uuid uuid, uint64_t incarnation);
 
 void grpc_session_on_message(struct grpc_call *call, struct bytes message, void *context);
 void grpc_session_on_half_close(struct grpc_call *call, void *context);

@@ -28,14 +28,18 @@
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_ordered.h"
 #include "compute/gateway/grpc_private.h"
+#include "compute/gateway/grpc_route_go.h"
 #include "compute/membership.h"
+#include "compute/reach.h"
 #include "compute/router/forward.h"
 
 #define BROKER_NAME_BYTES (NAME_BYTES_MAX + 32)
+#define ACCESS_POINT_IDLE_MS 100u
 
 struct route_endpoint {
     char text[ENV_HOST_BYTES_MAX + 8];
     PB(Endpoints) endpoints;
+    PB(Endpoints) * told; /* `endpoints`, or a list that stands for them */
     PB(Address) address;
     PB(Address) * list[1];
     char host[ENV_HOST_BYTES_MAX];
@@ -74,9 +78,7 @@ static Apache__Rocketmq__V2__AddressScheme route_scheme(const char *host)
                : PB_ENUM(ADDRESS_SCHEME__DOMAIN_NAME);
 }
 
-/* A node that clients can be sent to: active, in the life that `incarnation` names (0: whichever),
- * and there as far as we can see. */
-static const char *route_live(struct grpc_op *op, struct uuid uuid, uint64_t incarnation)
+const char *grpc_route_live(struct grpc_op *op, struct uuid uuid, uint64_t incarnation)
 {
     const struct view_node *row = cluster_view_node(op->node->view, uuid);
 
@@ -90,7 +92,7 @@ static const char *route_live(struct grpc_op *op, struct uuid uuid, uint64_t inc
         return NULL;
     if (!uuid_equal(uuid, op->node->uuid) && forward_is_down(op->node->forwarder, uuid))
         return NULL;
-    return row->advertise;
+    return reach_is_refusing(op->node->reach, uuid) ? NULL : row->advertise;
 }
 
 struct route_turn {
@@ -102,7 +104,7 @@ struct route_turn {
 static void route_turn_visit(const struct view_node *node, void *context)
 {
     struct route_turn *turn = (struct route_turn *)context;
-    const char *address = route_live(turn->op, node->uuid, 0);
+    const char *address = grpc_route_live(turn->op, node->uuid, 0);
 
     if (address != NULL && turn->count++ == turn->wanted)
         turn->address = address;
@@ -126,16 +128,16 @@ static const char *route_address(struct grpc_op *op, const struct view_shard *sh
     const char *address = NULL;
 
     if (shard != NULL)
-        address = route_live(op, shard->row.owner.node, shard->row.owner.incarnation);
+        address = grpc_route_live(op, shard->row.owner.node, shard->row.owner.incarnation);
     if (address == NULL && shard != NULL)
-        address = route_live(op, shard->row.desired, 0);
+        address = grpc_route_live(op, shard->row.desired, 0);
     if (address == NULL && shard != NULL && shard->row.is_asleep)
         address = route_asleep(op, shard->row.number);
     if (address == NULL && (membership_is_leaving(op->node->membership) ||
                                membership_is_surplus(op->node->membership))) {
         const struct view_node *other = cluster_view_live_compute(op->node->view, op->node->uuid);
 
-        address = other == NULL ? NULL : route_live(op, other->uuid, 0);
+        address = other == NULL ? NULL : grpc_route_live(op, other->uuid, 0);
     }
     return address == NULL ? op->node->advertise : address;
 }
@@ -165,6 +167,7 @@ static bool route_endpoint_fill(const struct grpc_op *op, struct route_endpoint 
     to->endpoints.scheme = route_scheme(to->host);
     to->endpoints.n_addresses = 1;
     to->endpoints.addresses = to->list;
+    to->told = &to->endpoints;
     return true;
 }
 
@@ -299,13 +302,11 @@ bool grpc_route_is_followed(const struct grpc_op *op)
            !grpc_route_must_last(op);
 }
 
-/* A Go client blocks all its calls while it dials an address, also the one that refreshes routes.
- * A busy one keeps dialing a dead owner, so it would never learn of the next one. If it has a list
- * of addresses, its routes name that list, in which it finds a live node by itself. */
-static bool route_is_go_list(const struct grpc_op *op, const PB(Endpoints) * asked)
+void grpc_route_release_access_point(struct grpc_op *op)
 {
-    return op->language == CLIENT_GO && asked->scheme == PB_ENUM(ADDRESS_SCHEME__IPv4) &&
-           asked->n_addresses > 1;
+    if (op->call != NULL &&
+        (op->language == CLIENT_JAVA || op->language == CLIENT_GO || op->language == CLIENT_PYTHON))
+        grpc_call_shorten_idle(op->call, ACCESS_POINT_IDLE_MS);
 }
 
 /* `asked`: the endpoints of the request, what an access-point route gives back. */
@@ -329,7 +330,7 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         return false;
     }
     route->shard_count = instance->shard_count;
-    if (is_echo || (has_asked && !is_assignment && route_is_go_list(op, asked))) {
+    if (is_echo) {
         route->common = asked;
     } else if (op->language == CLIENT_CPP && has_asked &&
                (is_received || !route_is_single(op, asked))) {
@@ -342,6 +343,15 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         (struct route_broker *)grpc_op_alloc(op, route->shard_count * sizeof(*route->brokers));
     if (route->brokers == NULL || !route_find_endpoints(op, topic, route))
         return false;
+    for (uint32_t k = 0;
+         k < route->endpoint_count && !is_echo && grpc_route_go_wants_lists(op, asked); k++) {
+        route->endpoints[k].told = grpc_route_go_list(op, asked, &route->endpoints[k].endpoints);
+        if (route->endpoints[k].told == NULL)
+            return false;
+    }
+    if (has_asked &&
+        (asked->n_addresses > 1 || asked->scheme == PB_ENUM(ADDRESS_SCHEME__DOMAIN_NAME)))
+        grpc_route_release_access_point(op);
     if (!is_received && !is_echo && route->common != NULL && route->common->n_addresses == 1 &&
         route->endpoint_count > 1)
         route->common = NULL; /* the others have names: none stands beside an address */
@@ -357,7 +367,7 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         (void)text_format(to->name, sizeof(to->name), "%s-s%u", instance->name, number);
         to->broker = (PB(Broker))PB_INIT(BROKER);
         to->broker.name = to->name;
-        to->broker.endpoints = route->common != NULL ? route->common : &to->endpoint->endpoints;
+        to->broker.endpoints = route->common != NULL ? route->common : to->endpoint->told;
     }
     return true;
 }
@@ -466,7 +476,7 @@ static void assignment_broker(const struct grpc_op *op, const struct route *rout
 
     to->broker = (PB(Broker))PB_INIT(BROKER);
     to->broker.name = to->name;
-    to->broker.endpoints = route->common != NULL ? route->common : &endpoint->endpoints;
+    to->broker.endpoints = route->common != NULL ? route->common : endpoint->told;
     if (op->language == CLIENT_CPP)
         (void)text_format(to->name, sizeof(to->name), "%s-all", instance->name);
     else

@@ -414,27 +414,61 @@ static V2(QueryRouteResponse) * route_of(const struct caller *caller, V2(Endpoin
         &asked, 0, &apache__rocketmq__v2__query_route_response__descriptor);
 }
 
-/* Goal: a Go client with several addresses never has to dial a dead owner. */
-Test(grpc_route, go_is_given_its_own_list_of_addresses, .init = open_fixture)
+static V2(Endpoints) * two_addresses(const char *first, const char *second)
+{
+    V2(Endpoints) *two = make_endpoints(V2_ENUM(ADDRESS_SCHEME__IPv4), first, 8081);
+    V2(Address) **list = (V2(Address) **)arena_alloc(&r.arena, 2 * sizeof(*list));
+
+    list[0] = two->addresses[0];
+    list[1] = make_endpoints(two->scheme, second, 8081)->addresses[0];
+    two->addresses = list;
+    two->n_addresses = 2;
+    return two;
+}
+
+/* Goal: a Go client with several addresses never has to dial a dead owner alone, and opens a new
+ * connection when a node of its list has failed. */
+Test(grpc_route, go_is_given_a_list_for_each_owner, .init = open_fixture)
 {
     const struct caller go = { .language = "GO" }, java = { .language = "JAVA" };
-    V2(Endpoints) one = *make_endpoints(V2_ENUM(ADDRESS_SCHEME__IPv4), "10.0.0.8", 8081), two = one;
-    V2(Address) second = *one.addresses[0], *list[] = { one.addresses[0], &second };
+    V2(Endpoints) *one = make_endpoints(V2_ENUM(ADDRESS_SCHEME__IPv4), "10.0.0.3", 8081);
+    V2(Endpoints) *two = two_addresses("10.0.0.3", "10.0.0.2");
 
-    second.port++;
-    two.addresses = list;
-    two.n_addresses = 2;
     put_node(20, "10.0.0.2:8081", META_NODE_ACTIVE, 5);
+    put_node(21, "10.0.0.3:8081", META_NODE_ACTIVE, 5);
     for (unsigned k = 0; k < CR_SHARDS; k++)
         put_shard(k, 20, 5);
     compute_fixture_run_ms(&r, 50);
-    const V2(Endpoints) *told = route_of(&go, &two)->message_queues[0]->broker->endpoints;
-    cr_assert_eq(told->n_addresses, 2);
-    cr_assert_str_eq(told->addresses[1]->host, "10.0.0.8");
-    told = route_of(&go, &one)->message_queues[0]->broker->endpoints;
-    cr_assert_str_eq(told->addresses[0]->host, "10.0.0.2");
-    told = route_of(&java, &two)->message_queues[0]->broker->endpoints;
-    cr_assert_str_eq(told->addresses[0]->host, "10.0.0.2");
+    const V2(Endpoints) *told = route_of(&go, two)->message_queues[0]->broker->endpoints;
+    cr_assert_eq(told->n_addresses, 9);
+    for (unsigned i = 0; i < 9; i++)
+        cr_assert_str_eq(told->addresses[i]->host, i < 8 ? "10.0.0.2" : "10.0.0.3");
+    put_node(21, "10.0.0.3:8081", META_NODE_LOST, 5);
+    compute_fixture_run_ms(&r, 50);
+    told = route_of(&go, two)->message_queues[0]->broker->endpoints;
+    cr_assert_eq(told->n_addresses, 10);
+    cr_assert_str_eq(
+        told->addresses[9]->host, "10.0.0.3", "it may be back before the next refresh");
+    cr_assert_eq(route_of(&go, one)->message_queues[0]->broker->endpoints->n_addresses, 1);
+    cr_assert_eq(route_of(&java, two)->message_queues[0]->broker->endpoints->n_addresses, 1);
+    compute_fixture_close(&r);
+}
+
+/* Goal: the next refresh of routes does not depend on this node, which may be silent by then. */
+Test(grpc_route, a_connection_that_only_asks_for_routes_is_closed, .init = open_fixture)
+{
+    const struct caller java = { .language = "JAVA" };
+
+    (void)route_of(&java, make_endpoints(V2_ENUM(ADDRESS_SCHEME__IPv4), "10.0.0.3", 8081));
+    compute_fixture_run_ms(&r, 5000);
+    cr_assert_not(r.is_closed, "this client knows no other node");
+    (void)route_of(&java, two_addresses("10.0.0.2", "10.0.0.3"));
+    (void)send_one(&r, "orders", "the connection has another use");
+    compute_fixture_run_ms(&r, 5000);
+    cr_assert_not(r.is_closed);
+    (void)route_of(&java, two_addresses("10.0.0.2", "10.0.0.3"));
+    compute_fixture_run_ms(&r, 5000);
+    cr_assert(r.is_closed);
     compute_fixture_close(&r);
 }
 
