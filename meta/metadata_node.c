@@ -245,7 +245,7 @@ void metadata_node_checkpoint(struct metadata_node *node, uint64_t entries)
     struct raft_node_status raft = raft_node_status(node->raft);
     /* A trimmed entry could no longer be compared with a witness's mark. */
     if (durable >= raft.snapshot_index + entries && durable <= raft.applied_index &&
-        witnesses_trust_state(node))
+        witnesses_trust_state(node, true))
         raft_node_snapshot(node->raft, durable);
 }
 

@@ -96,6 +96,8 @@ void recover_on_request(struct rpc_request *request, void *context)
         .bug = node->env->bug,
         .store = node->store,
         .holdings = order.holdings,
+        .reporters = node->witnesses.storages,
+        .reporter_count = node->witnesses.storage_count,
         .last = own->last,
         .latest = { u64_max(own->floor.index, node->witnesses.fork.index),
             u64_max(order.term, own->floor.term), 0 } };
@@ -111,7 +113,9 @@ void recover_on_request(struct rpc_request *request, void *context)
 
 void recover_look(struct metadata_node *node)
 {
-    if (!node->recover.needs_audit || !node->reconcile.is_leading)
+    /* Until the nodes have told the time, a record would get the time of the old copy. */
+    if (!node->recover.needs_audit || !node->reconcile.is_leading ||
+        !cluster_clock_is_known(&node->propose.clock))
         return;
     node->recover.needs_audit = false;
     events_service_operated(

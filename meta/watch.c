@@ -430,8 +430,11 @@ void watch_begin(struct watch *watch, struct rpc_request *request)
     /* Who has seen more than we have would go back in time; only a leader may say that it must. */
     bool is_behind =
         wanted.from_index > watch->index && !watch->options.leads(watch->options.context);
-    is_behind |= wanted.from_index > 0 && watch->options.is_trusted != NULL &&
-                 !watch->options.is_trusted(watch->options.context);
+    /* A recovery needs storage nodes and operators, so they may begin with a stale state. A compute
+     * node would serve clients from it, with secrets that may have been revoked. */
+    is_behind |= (wanted.from_index > 0 || request->peer.role == TLS_ROLE_COMPUTE) &&
+                 watch->options.is_trusted != NULL &&
+                 !watch->options.is_trusted(watch->options.context, wanted.from_index > 0);
     if (watch->index == 0 || is_behind ||
         watch->is_suspended) { /* 0: nothing was ever decided here */
         rpc_request_answer(request, STATUS_UNAVAILABLE, BYTES_NONE);

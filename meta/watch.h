@@ -22,7 +22,7 @@ struct watch_options {
     bool (*leads)(void *context);       /* this voter has all that was ever answered */
     bool (*is_alone)(void *context);    /* this voter has heard of no leader for a while */
     /* False: the state may be older than one that a watcher has seen. May be NULL. */
-    bool (*is_trusted)(void *context);
+    bool (*is_trusted)(void *context, bool has_state);
     /* Opens sealed secrets. Not OK: who wants them has to ask another voter. */
     enum status (*open)(void *context, struct meta_row *row, struct seal_row_scratch *scratch);
     void *context;

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "meta/metadata_node_private.h"
 #include "net/proto/probe.h"
+#include "net/refusal.h"
 
 #define NS_PER_MS      UINT64_C(1000000)
 #define TICK_MS        100u
@@ -152,6 +153,16 @@ static void take_mark(struct metadata_node *node, struct witness_mark mark)
         witnesses->floor = mark;
 }
 
+/* A sole voter elects itself, and takes no entries from voters that it has forgotten. So it can
+ * never catch up, and it would mislead every node and operator that asks it first. */
+static bool is_superseded(struct metadata_node *node, struct uuid leader)
+{
+    const struct witness_standing *own = &node->witnesses.standing;
+
+    return !uuid_is_zero(leader) && !uuid_equal(leader, own->node) && own->is_leader &&
+           is_stale(own) && raft_voters_voting_count(raft_node_members(node->raft)) == 1;
+}
+
 void witnesses_on_report(struct rpc_request *request, void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
@@ -178,7 +189,7 @@ void witnesses_on_report(struct rpc_request *request, void *context)
         witnesses->needed_era = u64_max(witnesses->needed_era, report.needed_era);
         if (witnesses->storage_count == 0)
             witnesses->first_report_ns = env_now_ns(node->env);
-        if (!witnesses->is_verified && witnesses->storage_count < WITNESSES_STORAGE_MAX &&
+        if (witnesses->storage_count < WITNESSES_STORAGE_MAX &&
             !has_reported(witnesses, report.node))
             witnesses->storages[witnesses->storage_count++] = report.node;
     }
@@ -186,6 +197,11 @@ void witnesses_on_report(struct rpc_request *request, void *context)
     witness_standing_encode(&out, &witnesses->standing);
     ASSERT(!out.failed);
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+    if (report.role != 0 && is_superseded(node, report.leader))
+        metadata_node_fail(node, STATUS_CONFLICT,
+            "%s/raft.db is an old copy from the time when this node was the only voter. The cluster"
+            " has grown since, and another voter leads it." REFUSAL_VOTER,
+            node->config->data);
 }
 
 /* ---- voters are each other's witnesses ------------------------------------------------------- */
@@ -368,11 +384,12 @@ const char *witnesses_refusal(const struct metadata_node *node, enum meta_comman
     return NULL;
 }
 
-bool witnesses_trust_state(void *context)
+bool witnesses_trust_state(void *context, bool has_state)
 {
     const struct witness_standing *own = &((struct metadata_node *)context)->witnesses.standing;
 
-    return !own->is_waiting && !own->is_forked && !(own->is_leader && own->is_lacking);
+    return !(own->is_waiting && has_state) && !own->is_forked &&
+           !(own->is_leader && own->is_lacking);
 }
 
 bool witnesses_is_troubled(const struct metadata_node *node)

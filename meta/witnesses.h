@@ -1,4 +1,4 @@
-/* What a voter has heard from the witnesses (net/proto/witness.h), and what follows from that.
+/* Decides from the witnesses' reports (net/proto/witness.h) whether this voter's log is current.
  *
  * A voter cannot know by itself whether its directory was restored from an old copy. So after each
  * start it *waits*: it takes no part in Raft until enough other voters or storage nodes have
@@ -31,7 +31,7 @@ struct witnesses {
     struct witness_mark fork;  /* a reported mark that contradicts what was applied here */
     uint64_t needed_era;       /* the highest that a storage node has asked for */
     bool is_verified;          /* this start needs no further witness */
-    struct uuid storages[WITNESSES_STORAGE_MAX]; /* that have reported, until it is verified */
+    struct uuid storages[WITNESSES_STORAGE_MAX]; /* that have reported since the start */
     uint32_t storage_count;
     uint64_t first_report_ns;
     struct witnesses_peer peers[RAFT_VOTERS_MAX];
@@ -55,8 +55,8 @@ void witnesses_on_era(struct metadata_node *node);
 
 /* NULL if this voter may propose the command; otherwise the sentence of the refusal. */
 const char *witnesses_refusal(const struct metadata_node *node, enum meta_command_type type);
-/* False if a node that has watched before could go back in time by watching here. */
-bool witnesses_trust_state(void *context);
+/* False if a node that watches here could go back in time. `has_state`: it has watched before. */
+bool witnesses_trust_state(void *context, bool has_state);
 /* True if this voter has been stale or waiting for seconds, so that an operator may recover it. */
 bool witnesses_is_troubled(const struct metadata_node *node);
 /* True if it has a leader and has not caught up for seconds: watchers should go elsewhere. */

@@ -35,8 +35,10 @@ static void on_answer(struct rpc_call *rpc)
     bool vouches = witness_vouches(&standing);
     if (vouches && standing.has_leader) /* otherwise it is asked again at the next tick */
         call->due_ns = now_ns + link->period_ms * NS_PER_MS;
-    if (vouches && standing.is_leader)
+    if (vouches && standing.is_leader) {
         link->led_ns = now_ns;
+        link->report.leader = standing.node;
+    }
     if (vouches && witness_is_before(link->report.mark, standing.applied))
         link->report.mark = standing.applied;
     if (link->on_answer != NULL)
@@ -49,6 +51,8 @@ static void report_to(
     uint8_t bytes[WITNESS_REPORT_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
+    if (!witness_link_has_leader(link))
+        link->report.leader = (struct uuid){ { 0 } };
     witness_report_encode(&out, &link->report);
     ASSERT(!out.failed);
     call->link = link;

@@ -9,7 +9,9 @@
 #define MAGIC        0x57514D54u /* "TMQW" */
 #define HEADER_BYTES 8u
 #define ROW_BYTES    512u /* a noted row has one name and a few numbers */
-#define FILE_BYTES   (HEADER_BYTES + WITNESS_HOLDINGS_BYTES + WITNESS_FILE_ROWS_MAX * ROW_BYTES)
+#define PEERS_BYTES  (256u << 10) /* enough for thousands of storage nodes */
+#define FILE_BYTES                                                                                 \
+    (HEADER_BYTES + WITNESS_HOLDINGS_BYTES + WITNESS_FILE_ROWS_MAX * ROW_BYTES + PEERS_BYTES)
 #define PAUSE_MS     250u /* between two writes: each one costs two syncs */
 
 struct noted_row {
@@ -44,6 +46,8 @@ struct witness_file {
     struct noted_row *rows; /* the oldest change comes first */
     uint32_t row_count;
     size_t rows_bytes;
+    uint8_t *peers; /* encoded witness_peers */
+    size_t peers_bytes;
     enum step step;
     bool is_dirty, is_failing;
     enum status status; /* of the write in flight */
@@ -116,10 +120,43 @@ static struct noted_row *row_find(const struct witness_file *file, const struct 
     return NULL;
 }
 
+/* A peer leaves the list only when it is removed from the cluster. It stays if a snapshot lacks it,
+ * because that snapshot may be stale. */
+static void peer_note(struct witness_file *file, const struct meta_row *row)
+{
+    const struct witness_peer now = { row->node.uuid, row->node.name, row->node.rpc };
+    bool is_member = !row->deleted && row->node.state != META_NODE_REMOVED;
+    size_t capacity_bytes = u64_min(file->peers_bytes + WITNESS_PEER_BYTES_MAX, PEERS_BYTES);
+    struct writer out = writer_make(mem_alloc(file->env->mem, capacity_bytes), capacity_bytes);
+    struct reader in = { bytes_make(file->peers, file->peers_bytes) };
+    struct witness_peer peer;
+    bool is_listed = false;
+
+    while (reader_left(&in) > 0 && witness_peer_decode(&in, &peer) == STATUS_OK) {
+        bool is_same = uuid_equal(peer.node, now.node);
+
+        is_listed |= is_same;
+        if (!is_same || is_member)
+            witness_peer_encode(&out, is_same ? &now : &peer);
+    }
+    if (!is_listed && is_member)
+        witness_peer_encode(&out, &now);
+    if (out.failed || bytes_equal(writer_slice(&out), bytes_make(file->peers, file->peers_bytes))) {
+        mem_free(file->env->mem, out.base);
+        return;
+    }
+    mem_free(file->env->mem, file->peers);
+    file->peers = out.base;
+    file->peers_bytes = out.used_bytes;
+    witness_file_set_mark(file, file->mark);
+}
+
 void witness_file_note(struct witness_file *file, const struct meta_row *row, bool is_snapshot)
 {
     uint32_t table = 0;
 
+    if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE)
+        peer_note(file, row);
     while (table < WITNESS_NOTED_TABLES && witness_noted_tables[table] != row->table)
         table++;
     if (table == WITNESS_NOTED_TABLES)
@@ -150,6 +187,7 @@ uint8_t *witness_file_holdings(const struct witness_file *file, struct witness_h
     out->mark = file->mark;
     memcpy(out->highest_ids, file->highest_ids, sizeof(out->highest_ids));
     out->rows = writer_slice(&rows);
+    out->peers = bytes_make(file->peers, file->peers_bytes);
     return bytes;
 }
 
@@ -169,6 +207,10 @@ static MUST_USE enum status decode(struct witness_file *file, struct bytes bytes
     TRY(witness_holdings_decode(in.rest, &holdings));
     file->mark = holdings.mark;
     memcpy(file->highest_ids, holdings.highest_ids, sizeof(file->highest_ids));
+    file->peers_bytes = holdings.peers.size_bytes;
+    file->peers = (uint8_t *)mem_realloc(file->env->mem, file->peers, file->peers_bytes + 1);
+    if (file->peers_bytes > 0)
+        memcpy(file->peers, holdings.peers.base, file->peers_bytes);
     for (in.rest = holdings.rows; reader_left(&in) > 0;) {
         TRY(meta_row_decode(&in, &row));
         row_add(file, &row);
@@ -180,7 +222,7 @@ static void encode(struct witness_file *file)
 {
     struct witness_holdings holdings = { .has_leader = false };
     uint8_t *rows = witness_file_holdings(file, &holdings);
-    size_t body_bytes = WITNESS_HOLDINGS_BYTES + file->rows_bytes;
+    size_t body_bytes = WITNESS_HOLDINGS_BYTES + file->rows_bytes + file->peers_bytes;
 
     file->buffer = (uint8_t *)mem_alloc(file->env->mem, HEADER_BYTES + body_bytes);
     struct writer header = writer_make(file->buffer, HEADER_BYTES);
@@ -211,6 +253,7 @@ static void destroy(struct witness_file *file)
     env_timer_stop(file->env, &file->timer);
     while (file->rows != NULL)
         row_drop(file, file->rows);
+    mem_free(file->env->mem, file->peers);
     mem_free(file->env->mem, file);
     closed(context);
 }

@@ -1,7 +1,8 @@
 /* The file `witness` in a storage node's directory: what this node has seen of the metadata log.
  * It outlives a restart of the whole cluster, so it proves that the voters have forgotten commands
  * (net/proto/witness.h). It also keeps the latest instances, topics, groups and users, so that a
- * recovery can restore or name those that the voters forgot. It holds no secrets.
+ * recovery can restore or name those that the voters forgot, and the list of storage nodes, so that
+ * a recovery overlooks none of them. It holds no secrets.
  *
  *   0 magic u32 "TMQW"    4 crc32c of the rest    8 a witness_holdings without fences and copies
  *
@@ -27,6 +28,6 @@ struct witness_mark witness_file_mark(const struct witness_file *file);
 void witness_file_set_mark(struct witness_file *file, struct witness_mark mark);
 /* Takes any row of the watch. A snapshot repeats all rows, and may come from a stale voter. */
 void witness_file_note(struct witness_file *file, const struct meta_row *row, bool is_snapshot);
-/* Fills in the mark, the highest ids and the rows. The caller frees the returned memory, which
- * holds the rows. */
+/* Fills in the mark, the highest ids, the rows and the peers. The caller frees the returned memory,
+ * which holds the rows. The peers are borrowed until the next row is noted. */
 uint8_t *witness_file_holdings(const struct witness_file *file, struct witness_holdings *out);

@@ -59,7 +59,7 @@ struct sim_grey {
     char why[240];           /* the first breach */
 };
 
-/* What the option needs of the others: a light load, and no other faults. */
+/* Sets the other options to a light load without other faults. */
 void sim_grey_draw(struct sim_options *options);
 void sim_grey_begin(struct sim_grey *grey, struct sim_operator *op, struct sim_nemesis *nemesis);
 /* In the phase under faults; returns when it wants to be called next. */

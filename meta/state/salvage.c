@@ -157,25 +157,53 @@ static bool absent_visit(void *context, const struct meta_row *row)
     return true;
 }
 
-enum status salvage_note_replica(struct salvage *salvage, struct uuid node)
+/* `peer` may lack its name and address. */
+static MUST_USE enum status note_stranger(struct salvage *salvage, const struct witness_peer *peer)
 {
     char id[TEXT_UUID_BYTES], name[SUBJECT_BYTES];
     struct meta_row row;
-    bool is_known = salvage_has_answered(salvage, node) ||
+    bool is_known = salvage_has_answered(salvage, peer->node) ||
                     salvage->stranger_count == ARRAY_COUNT(salvage->strangers);
 
     for (uint32_t i = 0; i < salvage->stranger_count; i++)
-        is_known |= uuid_equal(salvage->strangers[i], node);
+        is_known |= uuid_equal(salvage->strangers[i], peer->node);
     enum status status =
         is_known ? STATUS_OK
-                 : store_node(salvage->store, store_scratch(salvage->store), node, &row);
+                 : store_node(salvage->store, store_scratch(salvage->store), peer->node, &row);
     if (status != STATUS_NOT_FOUND)
         return status;
-    salvage->strangers[salvage->stranger_count++] = node;
-    text_hex(node.bytes, sizeof(node.bytes), false, id);
+    salvage->strangers[salvage->stranger_count++] = peer->node;
+    if (peer->name.size_bytes > 0) {
+        (void)text_format(name, sizeof(name), "%.*s", FSM_NAME(peer->name));
+        note_absent(salvage, name, "It joined in the forgotten commands. Start it");
+        return STATUS_OK;
+    }
+    text_hex(peer->node.bytes, sizeof(peer->node.bytes), false, id);
     (void)text_format(name, sizeof(name), "storage node %s", id);
     note_absent(
-        salvage, name, "It joined in the forgotten commands: name it with --storage HOST:PORT");
+        salvage, name, "It joined in the forgotten commands. Name it with --storage HOST:PORT");
+    return STATUS_OK;
+}
+
+enum status salvage_note_replica(struct salvage *salvage, struct uuid node)
+{
+    return note_stranger(salvage, &(struct witness_peer){ .node = node });
+}
+
+/* A node that joined in the forgotten commands may hold the only copies of a shard's last segments.
+ * No other segment refers to those, so the log would look complete without them. */
+static MUST_USE enum status strangers_find(struct salvage *salvage)
+{
+    struct witness_peer peer;
+
+    for (uint32_t i = 0; i < salvage->node_count; i++) {
+        for (struct reader in = { salvage->nodes[i].peers }; reader_left(&in) > 0;) {
+            TRY(witness_peer_decode(&in, &peer));
+            TRY(note_stranger(salvage, &peer));
+        }
+    }
+    for (uint32_t i = 0; i < salvage->reporter_count; i++)
+        TRY(salvage_note_replica(salvage, salvage->reporters[i]));
     return STATUS_OK;
 }
 
@@ -443,6 +471,7 @@ enum status salvage_run(struct salvage *salvage, uint64_t index)
         writer_make(mem_alloc(salvage->mem, WITNESS_ITEMS_BYTES_MAX), WITNESS_ITEMS_BYTES_MAX);
     TRY(holdings_read(salvage));
     say_commands(salvage);
+    TRY(strangers_find(salvage));
     TRY(store_all(salvage->store, META_TABLE_NODE, absent_visit, salvage));
     for (uint32_t table = 0; table < WITNESS_NOTED_TABLES; table++)
         TRY(table_recover(salvage, table));
@@ -461,6 +490,8 @@ void salvage_deinit(struct salvage *salvage)
         .bug = salvage->bug,
         .store = salvage->store,
         .holdings = salvage->holdings,
+        .reporters = salvage->reporters,
+        .reporter_count = salvage->reporter_count,
         .last = salvage->last,
         .latest = salvage->latest };
 }

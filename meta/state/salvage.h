@@ -20,6 +20,8 @@ struct salvage { /* zeroed but for the inputs */
     const char *bug;
     struct store *store;      /* borrowed */
     struct bytes holdings;    /* of a witness_order that was decoded; borrowed */
+    const struct uuid *reporters; /* storage nodes that have reported to this voter; borrowed */
+    uint32_t reporter_count;
     struct witness_mark last; /* of this voter's log */
     struct witness_mark
         latest; /* in: the highest index and term known; out: also of the holdings */
@@ -37,7 +39,7 @@ struct salvage { /* zeroed but for the inputs */
     size_t copy_count;
     struct witness_fence *fences; /* sorted by shard */
     size_t fence_count;
-    struct uuid strangers[8]; /* storage nodes that segments name, and the state does not know */
+    struct uuid strangers[8]; /* storage nodes that did not answer, and that the state lacks */
     uint32_t stranger_count;
 };
 

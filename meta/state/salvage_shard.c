@@ -204,6 +204,11 @@ static void find_trim(struct rebuild *rebuild)
     }
     while (first < rebuild->count && is_nowhere(rebuild, &rebuild->pieces[first]))
         first++;
+    if (first > 0 && first == rebuild->count &&
+        rebuild->pieces[first - 1].row.base + rebuild->pieces[first - 1].row.length > *trim)
+        salvage_say(rebuild->salvage, WITNESS_GONE, rebuild->name,
+            "No storage node has any of its blocks. If its instance was deleted in the forgotten"
+            " commands, delete it again.");
     if (first == rebuild->count || rebuild->pieces[first].row.base <= *trim)
         return;
     salvage_say(rebuild->salvage, WITNESS_GONE, rebuild->name,

@@ -1,4 +1,4 @@
-/* What a sole voter makes of its witnesses. The simulation of whole clusters covers elections. */
+/* A sole voter judges its log by the witnesses' reports. The simulation of whole clusters covers elections. */
 #include "meta/tests/witness_fixture.h"
 
 static struct witness_fixture fixture;
@@ -57,5 +57,19 @@ Test(witnesses, a_higher_index_and_term_are_no_all_clear)
     cr_assert_eq(make_instance(), STATUS_UNAVAILABLE);
     witness_fixture_pass(&fixture, 4000);
     cr_assert_not_null(strstr(metadata_node_not_ready(fixture.meta.voter), "stale"));
+    meta_fixture_deinit(&fixture.meta);
+}
+
+Test(witnesses, a_stale_sole_voter_stops_when_another_voter_leads)
+{
+    witness_fixture_begin(&fixture, 4, 1);
+    struct witness_mark seen = witness_fixture_forget(&fixture);
+    fixture.leader = fixture.told.node; /* the witness remembers this voter's earlier process */
+    witness_fixture_report(&fixture, 0x20, seen);
+    cr_assert_not(witness_vouches(&fixture.told));
+    cr_assert_null(strstr(fixture.meta.reason, "old copy"));
+    fixture.leader = meta_fixture_uuid(0x11);
+    witness_fixture_report(&fixture, 0x20, seen);
+    cr_assert_not_null(strstr(fixture.meta.reason, "old copy"), "%s", fixture.meta.reason);
     meta_fixture_deinit(&fixture.meta);
 }

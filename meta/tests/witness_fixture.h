@@ -7,6 +7,7 @@
 struct witness_fixture {
     struct meta_fixture meta;
     struct witness_standing told; /* to the last report */
+    struct uuid leader;           /* that the reports name */
     bool is_done;
 };
 
@@ -44,8 +45,8 @@ static inline void witness_fixture_report(
     uint8_t bytes[WITNESS_REPORT_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
-    witness_report_encode(
-        &out, &(struct witness_report){ meta_fixture_uuid(storage), META_ROLE_STORAGE, mark, 0 });
+    witness_report_encode(&out, &(struct witness_report){ meta_fixture_uuid(storage),
+                                    META_ROLE_STORAGE, mark, 0, fixture->leader });
     cr_assert_eq(witness_fixture_call(fixture, (struct meta_client_call){ .method = WITNESS_REPORT,
                                                    .payload = writer_slice(&out) }),
         STATUS_OK);

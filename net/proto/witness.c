@@ -52,6 +52,7 @@ static const struct fields_entry report_fields[] = {
 void witness_report_encode(struct writer *out, const struct witness_report *report)
 {
     fields_encode(out, FIELDS(report_fields), report);
+    writer_uuid(out, report->leader);
 }
 
 enum status witness_report_decode(struct bytes in, struct witness_report *out)
@@ -60,6 +61,8 @@ enum status witness_report_decode(struct bytes in, struct witness_report *out)
     struct witness_report report = { .role = 0 };
 
     TRY(fields_decode(&reader, FIELDS(report_fields), &report));
+    if (reader_left(&reader) > 0)
+        TRY(reader_uuid(&reader, &report.leader));
     if (report.role > META_ROLE_COMPUTE || !is_plausible(report.mark) ||
         report.needed_era > witness_era(NUMBER_MAX))
         return STATUS_INVALID;
@@ -157,6 +160,22 @@ enum status witness_copy_decode(struct reader *in, struct witness_copy *out)
     return (all | sealed) < NUMBER_MAX && out->id.seq < UINT32_MAX ? STATUS_OK : STATUS_INVALID;
 }
 
+static const struct fields_entry peer_fields[] = {
+    FIXED_FIELD(witness_peer, node, 16),
+    BLOB_FIELD(witness_peer, name, WITNESS_PEER_TEXT_BYTES_MAX),
+    BLOB_FIELD(witness_peer, rpc, WITNESS_PEER_TEXT_BYTES_MAX),
+};
+
+void witness_peer_encode(struct writer *out, const struct witness_peer *peer)
+{
+    fields_encode(out, FIELDS(peer_fields), peer);
+}
+
+enum status witness_peer_decode(struct reader *in, struct witness_peer *out)
+{
+    return fields_decode(in, FIELDS(peer_fields), out);
+}
+
 static const struct fields_entry holdings_fields[] = {
     FIXED_FIELD(witness_holdings, node, 16),
     MARK_FIELDS(witness_holdings, mark),
@@ -170,6 +189,7 @@ static const struct fields_entry holdings_fields[] = {
 void witness_holdings_encode(struct writer *out, const struct witness_holdings *holdings)
 {
     fields_encode(out, FIELDS(holdings_fields), holdings);
+    writer_blob(out, holdings->peers);
 }
 
 static MUST_USE enum status check_rows(struct reader rows)
@@ -194,8 +214,11 @@ enum status witness_holdings_decode(struct bytes in, struct witness_holdings *ou
     struct witness_holdings holdings = { .has_leader = false };
     struct witness_fence fence;
     struct witness_copy copy;
+    struct witness_peer peer;
 
     TRY(fields_decode(&reader, FIELDS(holdings_fields), &holdings));
+    if (reader_left(&reader) > 0)
+        TRY(reader_blob(&reader, LIST_BYTES_MAX, &holdings.peers));
     if (!is_plausible(holdings.mark))
         return STATUS_INVALID;
     for (uint32_t i = 0; i < WITNESS_NOTED_TABLES; i++) {
@@ -207,6 +230,8 @@ enum status witness_holdings_decode(struct bytes in, struct witness_holdings *ou
         TRY(witness_fence_decode(&reader, &fence));
     for (reader.rest = holdings.copies; reader_left(&reader) > 0;)
         TRY(witness_copy_decode(&reader, &copy));
+    for (reader.rest = holdings.peers; reader_left(&reader) > 0;)
+        TRY(witness_peer_decode(&reader, &peer));
     *out = holdings;
     return STATUS_OK;
 }

@@ -49,8 +49,10 @@ struct witness_report {
     /* This storage node holds a segment that the metadata of all eras below this one has forgotten.
      * 0: it has found none. */
     uint64_t needed_era;
+    struct uuid leader; /* that lacks nothing and has answered in the last seconds; zero: none */
 };
-#define WITNESS_REPORT_BYTES 45u
+#define WITNESS_REPORT_BYTES       61u
+#define WITNESS_REPORT_BYTES_LEAST 45u /* version 0.12.0 sends no leader */
 
 struct witness_standing {
     struct uuid node;
@@ -110,6 +112,14 @@ struct witness_copy {
 };
 #define WITNESS_COPY_BYTES_MAX (61u + REPLICAS_MAX * 16u)
 
+/* A storage node that this one has heard of. A stale voter may have forgotten it. */
+struct witness_peer {
+    struct uuid node;
+    struct bytes name, rpc;
+};
+#define WITNESS_PEER_TEXT_BYTES_MAX 300u
+#define WITNESS_PEER_BYTES_MAX      (24u + 2 * WITNESS_PEER_TEXT_BYTES_MAX)
+
 struct witness_holdings {
     struct uuid node;
     struct witness_mark mark;
@@ -118,15 +128,18 @@ struct witness_holdings {
     struct bytes rows;   /* encoded meta_rows, without secrets */
     struct bytes fences; /* encoded witness_fences */
     struct bytes copies; /* encoded witness_copies */
+    struct bytes peers;  /* encoded witness_peers; version 0.12.0 ends before this field */
 };
-#define WITNESS_HOLDINGS_BYTES 128u /* without the three lists */
+#define WITNESS_HOLDINGS_BYTES 128u /* without the lists */
 
 void witness_fence_encode(struct writer *out, const struct witness_fence *fence);
 MUST_USE enum status witness_fence_decode(struct reader *in, struct witness_fence *out);
 void witness_copy_encode(struct writer *out, const struct witness_copy *copy);
 MUST_USE enum status witness_copy_decode(struct reader *in, struct witness_copy *out);
+void witness_peer_encode(struct writer *out, const struct witness_peer *peer);
+MUST_USE enum status witness_peer_decode(struct reader *in, struct witness_peer *out);
 void witness_holdings_encode(struct writer *out, const struct witness_holdings *holdings);
-/* Checks every item of the three lists, which stay borrowed from `in`. */
+/* Checks every item of the lists, which stay borrowed from `in`. */
 MUST_USE enum status witness_holdings_decode(struct bytes in, struct witness_holdings *out);
 
 /* ---- WITNESS_RECOVER ------------------------------------------------------------------------- */

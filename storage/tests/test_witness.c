@@ -99,6 +99,39 @@ Test(witness_file, a_power_cut_leaves_the_old_mark_or_the_new_one)
     cr_assert_eq(old_count + new_count, 8);
 }
 
+static void note_storage(uint8_t id, const char *rpc, uint8_t state)
+{
+    const struct meta_row row = { .table = META_TABLE_NODE,
+        .node = { .uuid = { { id } },
+            .role = META_ROLE_STORAGE,
+            .state = state,
+            .name = BYTES_LITERAL("storage"),
+            .rpc = bytes_from_text(rpc) } };
+
+    witness_file_note(file, &row, false);
+}
+
+Test(witness_file, it_keeps_the_other_storage_nodes_until_they_are_removed)
+{
+    struct witness_holdings holdings;
+    struct witness_peer peer;
+    struct meta_row last;
+
+    begin(1);
+    note_storage(1, "a:1", META_NODE_ACTIVE);
+    note_storage(2, "b:1", META_NODE_ACTIVE);
+    note_storage(2, "c:1", META_NODE_LOST);
+    note_storage(1, "a:1", META_NODE_REMOVED);
+    pass(1000);
+    power_cycle();
+    cr_assert_eq(rows_of(&holdings, &last), 0);
+    struct reader peers = { holdings.peers };
+    cr_assert_eq(witness_peer_decode(&peers, &peer), STATUS_OK);
+    cr_assert(peer.node.bytes[0] == 2 && bytes_equal_text(peer.rpc, "c:1"));
+    cr_assert_eq(reader_left(&peers), 0);
+    end();
+}
+
 Test(witness_file, it_keeps_the_latest_rows_and_a_stale_snapshot_takes_none_back)
 {
     struct witness_holdings holdings;

@@ -11,6 +11,7 @@
 #define WHAT        "meta recover"
 #define NODE_MS     5000u
 #define RECOVER_MS  60000u
+#define ASKED_MAX   4096u
 #define BUSY_MS     100u
 #define TEXT(bytes) (int)(bytes).size_bytes, (const char *)(bytes).base
 
@@ -18,7 +19,8 @@ const struct tool_flag cmd_meta_recover_flags[] = {
     { "keep", 0, TOOL_FLAG_TEXT, "NODE",
         "the voter whose state is kept; default: the one that lacks least" },
     { "storage", 0, TOOL_FLAG_LIST, "HOST:PORT",
-        "a storage node that joined in the forgotten commands; may be repeated" },
+        "a storage node that neither the voters nor the other storage nodes know; may be "
+        "repeated" },
     { "force", 0, TOOL_FLAG_BOOL, "",
         "go on without storage nodes that do not answer: what only they have is lost" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
@@ -32,11 +34,28 @@ struct recovery {
     struct witness_answer standings[VOTERS_LISTED_MAX];
     struct witness_order order;
     struct writer holdings;
+    struct uuid asked[ASKED_MAX]; /* storage nodes */
+    uint32_t asked_count;
     const struct voters_member *kept;
     struct witness_outcome outcome;
 };
 
 /* ---- storage nodes --------------------------------------------------------------------------- */
+
+static bool is_asked(const struct recovery *run, struct uuid node)
+{
+    for (uint32_t i = 0; i < run->asked_count; i++) {
+        if (uuid_equal(run->asked[i], node))
+            return true;
+    }
+    return run->asked_count == ASKED_MAX;
+}
+
+static void note_asked(struct recovery *run, struct uuid node)
+{
+    if (!is_asked(run, node))
+        run->asked[run->asked_count++] = node;
+}
 
 /* A node that does not answer is left out. The voter notices that, and names it. */
 static void holdings_add(struct recovery *run, const struct meta_node *node, bool pauses)
@@ -45,19 +64,48 @@ static void holdings_add(struct recovery *run, const struct meta_node *node, boo
     struct witness_holdings holdings;
     struct bytes answer;
 
+    note_asked(run, node->uuid);
     if (tool_meta_call_node(&run->meta, node, WITNESS_HOLDINGS, bytes_make(&flag, 1), NODE_MS,
             &answer) == STATUS_OK &&
-        witness_holdings_decode(answer, &holdings) == STATUS_OK)
+        witness_holdings_decode(answer, &holdings) == STATUS_OK) {
         writer_blob(&run->holdings, answer);
-    else
+        note_asked(run, holdings.node);
+    } else {
         tool_say("%.*s does not answer", TEXT(node->rpc));
+    }
+}
+
+/* Asks the storage nodes that only other storage nodes know. Their answers may name further ones. */
+static void holdings_add_peers(struct recovery *run, bool pauses)
+{
+    struct witness_holdings holdings;
+    struct witness_peer peer;
+    struct bytes one;
+
+    for (size_t at = 0; at < run->holdings.used_bytes;) {
+        struct reader in = { bytes_after(writer_slice(&run->holdings), at) };
+
+        if (reader_blob(&in, reader_left(&in), &one) != STATUS_OK ||
+            witness_holdings_decode(one, &holdings) != STATUS_OK)
+            return;
+        at = run->holdings.used_bytes - reader_left(&in);
+        for (in.rest = holdings.peers;
+             reader_left(&in) > 0 && witness_peer_decode(&in, &peer) == STATUS_OK;)
+            if (!is_asked(run, peer.node))
+                holdings_add(
+                    run, /* the connection outlives these holdings, and keeps the address */
+                    &(struct meta_node){ .role = META_ROLE_STORAGE,
+                        .uuid = peer.node,
+                        .rpc = arena_copy(&run->meta.arena, peer.rpc) },
+                    pauses);
+    }
 }
 
 static int holdings_gather(struct recovery *run, bool pauses)
 {
     const struct tool_flag_value *named = tool_args_value(run->args, "storage");
 
-    run->holdings.used_bytes = 0;
+    run->holdings.used_bytes = run->asked_count = 0;
     for (unsigned i = 0; i < run->meta.view.count; i++) {
         const struct meta_row row = run->meta.view.rows[i]; /* the view may move during a call */
 
@@ -70,6 +118,7 @@ static int holdings_gather(struct recovery *run, bool pauses)
             &(struct meta_node){
                 .role = META_ROLE_STORAGE, .rpc = bytes_from_text(named->list[i]) },
             pauses);
+    holdings_add_peers(run, pauses);
     run->order.holdings = writer_slice(&run->holdings);
     if (run->holdings.failed)
         return tool_fail(TOOL_REFUSED, WHAT, "restore a backup into a new cluster",

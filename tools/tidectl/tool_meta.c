@@ -416,7 +416,7 @@ static void on_node_done(struct rpc_call *call)
     struct node_call *waiting = CONTAINER_OF(call, struct node_call, call);
     struct tool_meta *meta = waiting->meta;
 
-    if (call->status == STATUS_OK && call->answer.size_bytes > 0) {
+    if (call->answer.size_bytes > 0) { /* a refusal may carry a sentence */
         waiting->answer_bytes = call->answer.size_bytes;
         meta->peer_answer =
             (uint8_t *)mem_realloc(meta->tool->mem, meta->peer_answer, waiting->answer_bytes);

@@ -169,8 +169,8 @@ static void check_witness(struct bytes in)
     struct witness_order order;
     struct witness_outcome outcome;
 
-    ASSERT_IF(
-        witness_report_decode(in, &report) == STATUS_OK, in.size_bytes >= WITNESS_REPORT_BYTES);
+    ASSERT_IF(witness_report_decode(in, &report) == STATUS_OK,
+        in.size_bytes >= WITNESS_REPORT_BYTES_LEAST);
     ASSERT_IF(witness_standing_decode(in, &standing) == STATUS_OK,
         in.size_bytes >= WITNESS_STANDING_BYTES);
     ASSERT_IF(witness_holdings_decode(in, &holdings) == STATUS_OK,

@@ -5,9 +5,10 @@
 
 static uint8_t bytes[4096], list[1024];
 
-Test(witness, a_report_and_a_standing_come_back_and_no_prefix_is_accepted)
+Test(witness, a_report_and_a_standing_come_back_and_truncated_ones_are_refused)
 {
-    const struct witness_report report = { { { 7 } }, META_ROLE_STORAGE, { 9, 3, 77 }, 2 };
+    const struct witness_report report = { { { 7 } }, META_ROLE_STORAGE, { 9, 3, 77 }, 2,
+        { { 8 } } };
     const struct witness_standing standing = {
         .applied = { 5, 2, 1 }, .last = { 6, 2, 2 }, .watch_index = 4, .is_forked = true
     };
@@ -18,10 +19,12 @@ Test(witness, a_report_and_a_standing_come_back_and_no_prefix_is_accepted)
     witness_report_encode(&out, &report);
     cr_assert_eq(out.used_bytes, WITNESS_REPORT_BYTES);
     for (size_t size = 0; size < out.used_bytes; size++)
-        cr_assert_eq(witness_report_decode(bytes_make(bytes, size), &heard), STATUS_INVALID);
+        cr_assert_eq(witness_report_decode(bytes_make(bytes, size), &heard),
+            size == WITNESS_REPORT_BYTES_LEAST ? STATUS_OK : STATUS_INVALID);
+    cr_assert(uuid_is_zero(heard.leader));
     cr_assert_eq(witness_report_decode(bytes_make(bytes, out.used_bytes + 8), &heard), STATUS_OK);
     cr_assert(heard.mark.index == 9 && heard.mark.term == 3 && heard.mark.chain == 77 &&
-              heard.needed_era == 2);
+              heard.needed_era == 2 && heard.leader.bytes[0] == 8);
     out.used_bytes = 0;
     witness_standing_encode(&out, &standing);
     cr_assert_eq(out.used_bytes, WITNESS_STANDING_BYTES);
@@ -56,6 +59,8 @@ Test(witness, holdings_are_checked_item_by_item)
     witness_copy_encode(&copies, &copy);
     holdings.copies = writer_slice(&copies);
     witness_holdings_encode(&out, &holdings);
+    cr_assert_eq(witness_holdings_decode(writer_slice(&out), &heard), STATUS_OK);
+    out.used_bytes--; /* as version 0.12.0 writes them, without peers */
     cr_assert_eq(witness_holdings_decode(writer_slice(&out), &heard), STATUS_OK);
     holdings.copies.size_bytes--;
     out.used_bytes = 0;

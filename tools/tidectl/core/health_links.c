@@ -70,7 +70,8 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
         say_cut(judge, node, peers, first);
         return;
     }
-    if (own_count > 0 || !facts->has_leader || !health_is_unheard(node))
+    /* A stale leader hears the node, but refuses to register it. */
+    if (own_count > 0 || !facts->has_leader || judge->is_stale || !health_is_unheard(node))
         return;
     for (first = facts->nodes;
          first + 1 < facts->nodes + facts->node_count && first->row.role != META_ROLE_META;)

@@ -10,6 +10,7 @@
 struct health_judge {
     const struct health_facts *facts;
     struct health_report *report;
+    bool is_stale;                 /* the metadata service accepts no command */
     struct health_finding omitted; /* what finds no place is written here */
 };
 

@@ -93,6 +93,7 @@ bool health_judge_stale(struct health_judge *judge)
     if (census.is_leader_stale ||
         (!judge->facts->has_leader && 2 * census.stale_count > census.voter_count)) {
         say_stale(judge, &census);
+        judge->is_stale = true;
         return true;
     }
     if (census.waiting_count == 0 || (judge->facts->has_leader && census.voter_count > 1))
