@@ -19,6 +19,7 @@ from lab import Failure, run, until
 from loads import BUILT
 
 Fault = AbstractContextManager[str]
+TRUE_CLOCK = "+0 x1"  # libfaketime keeps its last rate unless a new one is given
 serials = itertools.count(1)
 
 
@@ -96,7 +97,7 @@ def clock(faketime: str, *nodes: Node) -> Iterator[str]:
         node.set_clock(faketime)
     yield f"the clock of {names(nodes)} is set to {faketime}"
     for node in nodes:
-        node.set_clock("+0")
+        node.set_clock(TRUE_CLOCK)
 
 
 @contextmanager
@@ -104,7 +105,7 @@ def strobe(node: Node) -> Iterator[str]:
     offsets = itertools.cycle(("+3600", "-3600", "+2", "-2"))
     with repeatedly(f"the clock of {node} jumps back and forth", 1, lambda: node.set_clock(next(offsets))) as title:
         yield title
-    node.set_clock("+0")
+    node.set_clock(TRUE_CLOCK)
 
 
 # ---- the network ----
@@ -139,6 +140,11 @@ def cut_large_packets(some: list[Node], others: list[Node]) -> Fault:
 def cut_clients(node: Node) -> Fault:
     """Requests still arrive, so they may take effect, but no answer gets back."""
     return firewall(f"{node} cut from its clients", [f"ip saddr {node.address} tcp sport {CLIENT_PORT} drop"], "input")
+
+
+def vanish(node: Node) -> Fault:
+    """This is how a power cut looks from outside: the host answers nothing, and closes no connection."""
+    return firewall(f"{node} vanishes from the network", [f"ip saddr {node.address} drop", f"ip daddr {node.address} drop"], "prerouting")
 
 
 def ring(nodes: list[Node]) -> Fault:

@@ -24,6 +24,8 @@ from verdicts import GENERATOR, Says, percentile
 Story = Callable[[Trial], None]
 SCENARIOS: list[Scenario] = []
 KILL_S, PAUSE_S = 3, 6  # the tighter bounds for a single kill or pause
+# If Java tries a silent address first, its connect timeout uses up one refresh of routes. The next refresh comes 30 s later.
+JAVA_AFTER_SILENCE = {"java": 75.0}
 NO_CHANGE = (0, 0)
 FEW_CHANGES = (3, 16)  # a fault may move a role, but roles must not flap
 
@@ -81,7 +83,9 @@ def crash_points(t: Trial) -> None:
 def pause(t: Trial) -> None:
     """SIGSTOP of the owner, of the leader and of a storage node. Then the owner is paused again and again."""
     c = t.cluster
-    t.suffer(f.pause(owner := c.owner()), bound_s=PAUSE_S, seconds=5, health=Says({"compute.lost": [owner]}))
+    # The kernel of a paused node still accepts connections, and Java waits on such a connection without a limit (docs/CLIENTS.md).
+    t.suffer(f.pause(owner := c.owner()), serves=tuple(name for name in t.clients if name != "java"), bound_s=PAUSE_S, seconds=5,
+             health=Says({"compute.lost": [owner]}))
     t.suffer(f.pause(c.leader(), t.draw.choice(c.of("storage"))), bound_s=PAUSE_S, seconds=5, health=Says())
     t.suffer(f.flap(c.owner()))
 
@@ -121,6 +125,16 @@ def partition_owner(t: Trial) -> None:
     t.suffer(f.cut(c.of("compute")[:1], c.of("compute")[1:]), changes=FEW_CHANGES)
     # The cluster cannot see this cut, so its routes keep naming the node. Only a client that may use any node gets around it.
     t.suffer(f.cut_clients(c.owner()), serves=(GENERATOR,))
+
+
+@scenario(5, has_push=True)
+def vanished_compute(t: Trial) -> None:
+    """Each compute node in turn vanishes without closing its connections. Clients that asked it for routes must ask the other one."""
+    t.official_s = JAVA_AFTER_SILENCE
+    for node in t.cluster.of("compute"):
+        until(f"{node} owns a shard", lambda n=node: any(s["owner"] == n.name for s in t.cluster.ask("shard", "list")), 60 * t.gates)
+        time.sleep(32)  # every client refreshes its routes, and so uses the node
+        t.suffer(f.vanish(node), health=Says({"compute.lost": [node]}))
 
 
 @scenario(5, operator_period_s=0.7)
@@ -189,6 +203,7 @@ def resets(t: Trial) -> None:
     c = t.cluster
     before = {node: abuse.descriptors(node) for node in c.nodes}
     t.suffer(f.resets(2))
+    t.official_s = JAVA_AFTER_SILENCE
     t.suffer(f.hide_closes(owner := c.owner()), f.kill(owner))
     t.check(t.happens(lambda: all(abuse.descriptors(node) <= count + 16 for node, count in before.items()), 30), "no descriptors leak",
             {node.name: (count, abuse.descriptors(node)) for node, count in before.items()})
@@ -466,6 +481,48 @@ def stale_metadata_for_good(t: Trial) -> None:
         _, _, absent = forget_commands(t)
         items = c.ask("meta", "recover", "--yes", "--timeout", "60s")["items"]
         t.check(any(item["outcome"] == "recovered" for item in items), "`meta recover` reports what it recovered", items)
+
+
+@scenario(17, shape=Shape(1, 1, 2), operator_period_s=0)
+def forgotten_storage(t: Trial) -> None:
+    """The sole voter is restored from before a storage node joined. That node has the only copies of the latest messages."""
+    c = t.cluster
+    voter = c.of("meta")[0]
+    with t.fault(f.steps("the voter forgets a storage node"), serves=False, seconds=0):
+        with f.kill(voter):
+            voter.disk.snapshot()
+        joined = operations.join(c, "storage")
+        c.ask("storage", "drain", c.of("storage")[0], *operations.PATIENCE)
+        time.sleep(2)
+        with f.kill(joined):
+            with f.kill(voter):
+                voter.disk.restore()
+            t.expect_health(Says({"meta.stale": [voter]}, never=("link.cut",)), "with stale metadata")
+            time.sleep(3)
+            done = c.tidectl("meta", "recover", "--yes", "--timeout", "60s")
+            t.check(done.returncode == 5 and f"{joined} has not told" in done.stderr, f"`meta recover` waits for {joined}", done.stderr)
+        c.ask("meta", "recover", "--yes", "--timeout", "60s")
+
+
+@scenario(17, shape=Shape(1, 3, 2))
+def restored_sole_voter(t: Trial) -> None:
+    """The first voter is restored from the time when it was alone. It must stop, and not lead beside the other two."""
+    c = t.cluster
+    first = c.of("meta")[0]
+    with t.fault(f.steps(f"two voters join, and {first} is restored from before that"), seconds=0):
+        with f.kill(first):
+            first.disk.snapshot()
+        c.shape = Shape()
+        c.join("meta")
+        c.join("meta")
+        c.await_voters()
+        with f.kill(first):
+            first.disk.restore()
+            c.ask("topic", "create", "after-the-snapshot")
+            time.sleep(1)
+        t.check(t.happens(lambda: "raft.db is an old copy" in first.log.read_text(), 10), f"{first} stops with a remedy")
+        first.kill()
+        operations.replace_voter(c, first)
 
 
 # ---- the cluster, resources and clients ----

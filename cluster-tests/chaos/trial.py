@@ -89,6 +89,7 @@ class Trial:
         self.languages = [name for name in scenario.clients if options.clients is None or name in options.clients]
         self.clients = (GENERATOR, *self.languages)
         self.tolerated = r"upgrade\..*" if scenario.starts_old else ""  # findings that may remain after a heal
+        self.official_s: dict[str, float] = {}  # the bounds of clients that cannot meet OFFICIAL_S in this scenario
         self.began = time.time()
         self.sends: list[Send] = []
         self.successes: dict[tuple[str, str], list[float]] = {}
@@ -138,10 +139,13 @@ class Trial:
 
     # ---- judging a fault ----
 
+    def bound_of(self, client: str, bound_s: float) -> float:
+        return (bound_s if client == GENERATOR else self.official_s.get(client, OFFICIAL_S)) * self.gates
+
     def await_sends(self, clients: tuple[str, ...], start: float, since: float, bound_s: float) -> dict[str, float]:
         """Waits until each lane of `clients` has sent after `since`, or has exceeded its bound. Returns the longest gaps since `start`."""
         def is_decided(lane: tuple[str, str]) -> bool:
-            limit_s = (bound_s if lane[0] == GENERATOR else OFFICIAL_S) * self.gates
+            limit_s = self.bound_of(lane[0], bound_s)
             return self.last_begun[lane] >= since or time.time() - max(self.successes[lane][-1], start) > limit_s + 0.5
 
         while not all(is_decided(lane) for lane in self.successes if lane[0] in clients):
@@ -152,7 +156,7 @@ class Trial:
         return dict(gaps)
 
     def judge_gaps(self, gaps: dict[str, float], bound_s: float, when: str) -> None:
-        bounds = {client: (bound_s if client == GENERATOR else OFFICIAL_S) * self.gates for client in gaps}
+        bounds = {client: self.bound_of(client, bound_s) for client in gaps}
         self.check(all(gaps[client] <= bounds[client] for client in gaps), f"{when}: sends resume ("
                    + ", ".join(f"{client} {gaps[client]:.1f} s of {bounds[client]:g}" for client in sorted(gaps)) + ")")
 
@@ -247,7 +251,8 @@ class Trial:
 
     def judge_load(self, name: str) -> None:
         paths = self.loads[name].finish()
-        self.counts["operations"] += sum(path.read_bytes().count(b"\n") for path in paths)
+        count = sum(path.read_bytes().count(b"\n") for path in paths)  # first, because the other loads are counted in parallel
+        self.counts["operations"] += count
         if name == "metadata":
             done = check_metadata(paths[0])
             self.broken["metadata"] += done.returncode != 0
