@@ -1,9 +1,10 @@
 /* Detects the links of this compute node that are cut, and decides whether the node is isolated.
  *
- * Twice a second the node probes every storage node and every other compute node. A probe and its answer
- * are larger than an Ethernet packet, so they fail where only small packets pass. They have their
- * own connections, so that load does not delay them. A link is *cut* after two seconds without an
- * answer. The renewal takes this to the leader, which compares the nodes (meta/fitness.h).
+ * Twice a second the node probes every storage node and every other compute node. A probe and its
+ * answer are larger than an Ethernet packet, so they fail where only small packets pass. They have
+ * their own connections, so that load does not delay them. A link is *cut* after two seconds
+ * without an answer. The renewal takes this to the leader, which compares the nodes
+ * (meta/fitness.h).
  *
  * A node that hears no leader cannot learn from its watch that shards have moved. It asks the other
  * compute nodes which shards they serve, and goes on forwarding to them.

@@ -268,7 +268,7 @@ bool grpc_route_is_followed(const struct grpc_op *op);
  * finds a node that answers. */
 void grpc_route_release_access_point(struct grpc_op *op);
 /* The address of a node that clients can be sent to: it is active in that incarnation (0: in any),
- * and neither down nor refusing clients as far as this node can see. NULL: there is no such node. */
+ * and is not known to be down or to refuse clients. NULL: there is no such node. */
 const char *grpc_route_live(struct grpc_op *op, struct uuid uuid, uint64_t incarnation);
 
 void grpc_session_on_message(struct grpc_call *call, struct bytes message, void *context);

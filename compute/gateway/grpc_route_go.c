@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include <apache/rocketmq/v2/service.pb-c.h>
+
 #include "base/text.h"
 
 #define OTHERS_MAX   3u /* the client sorts the list for every call, so it has to be short */

@@ -7,9 +7,9 @@
  * address is repeated, so that the connection usually leads to it. */
 #pragma once
 
-#include <apache/rocketmq/v2/service.pb-c.h>
-
 #include "compute/gateway/grpc_private.h"
+
+PB(Endpoints);
 
 /* `asked`: the endpoints of the request. It may be NULL. */
 bool grpc_route_go_wants_lists(const struct grpc_op *op, const PB(Endpoints) * asked);

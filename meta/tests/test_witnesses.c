@@ -1,4 +1,4 @@
-/* A sole voter judges its log by the witnesses' reports. The simulation of whole clusters covers elections. */
+/* A sole voter judges its log by the witnesses' reports. The simulation covers elections. */
 #include "meta/tests/witness_fixture.h"
 
 static struct witness_fixture fixture;

@@ -75,7 +75,7 @@ static void holdings_add(struct recovery *run, const struct meta_node *node, boo
     }
 }
 
-/* Asks the storage nodes that only other storage nodes know. Their answers may name further ones. */
+/* Asks the storage nodes that only other storage nodes know. Their answers may name more. */
 static void holdings_add_peers(struct recovery *run, bool pauses)
 {
     struct witness_holdings holdings;
