@@ -451,6 +451,19 @@ static void owned_look_at_loss(struct owned_shard *owned, const struct meta_shar
     owned->report = (struct shard_report){ 0 };
 }
 
+/* A recovery of the metadata raises every epoch, and may leave the shard with this node. An idle
+ * shard would not notice that, because only a write meets the new fence. */
+static void owned_look_at_epoch(struct owned_shard *owned, const struct meta_shard *row)
+{
+    struct shard_figures figures;
+
+    if (owned->shard == NULL || owned->is_closing || !shard_is_serving(owned->shard))
+        return;
+    shard_figures(owned->shard, &figures);
+    if (row->epoch > figures.epoch)
+        owned_on_deposed(owned->shard, STATUS_DEPOSED, owned);
+}
+
 void ownership_on_shard(struct ownership *ownership, const struct view_shard *row)
 {
     bool is_desired = uuid_equal(row->row.desired, ownership->node->uuid);
@@ -481,6 +494,7 @@ void ownership_on_shard(struct ownership *ownership, const struct view_shard *ro
         if (owned->shard == NULL && owned->is_handed_over)
             ownership_open(owned); /* it was waited for: perhaps this is its release */
         owned_look_at_loss(owned, &row->row);
+        owned_look_at_epoch(owned, &row->row);
         return;
     }
     if (owned->shard != NULL && row->row.is_asleep)

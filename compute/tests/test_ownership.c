@@ -42,6 +42,23 @@ Test(ownership, follows_the_rows, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+Test(ownership, an_idle_shard_is_acquired_again_if_its_row_has_a_later_epoch, .init = open_fixture)
+{
+    struct meta_row row = { .table = META_TABLE_SHARD,
+        .shard = { .id = { 11 }, .instance = { 1 }, .epoch = FAKE_EPOCH } };
+
+    net_uuid(CR_NODE, row.shard.desired.bytes);
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&r, 500);
+    cr_assert_eq(fake_shard.close_count, 0);
+    row.shard.epoch++;
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&r, 500);
+    cr_assert_eq(fake_shard.close_count, 1);
+    cr_assert_not_null(ownership_serving(r.node->ownership, row.shard.id));
+    compute_fixture_close(&r);
+}
+
 Test(ownership, shards_hear_of_drift_and_count_what_they_lose, .init = open_fixture)
 {
     cr_assert_eq(fake_shard.lost_count, &r.node->metrics.waiting_lost_count);
