@@ -171,27 +171,29 @@ static bool service_has_epochs(struct epochs_waiter *waiter)
     return true;
 }
 
-static bool service_fits_metadata(const struct service_request *own)
+static enum status service_check_metadata(const struct service_request *own)
 {
     const struct storage_append_part *appends = (const struct storage_append_part *)own->parts;
     const struct storage_fence_part *fences = (const struct storage_fence_part *)own->parts;
     struct witness_node *witness = own->service->witness;
 
     for (uint16_t i = 0; i < own->part_count && witness != NULL; i++) {
-        if (own->is_append ? !witness_node_admits_append(witness, &appends[i])
-                           : !witness_node_admits_fence(witness, &fences[i]))
-            return false;
+        if (!own->is_append)
+            TRY(witness_node_check_fence(witness, &fences[i]));
+        else if (!witness_node_admits_append(witness, &appends[i]))
+            return STATUS_UNAVAILABLE;
     }
-    return true;
+    return STATUS_OK;
 }
 
 static void service_on_admitted(struct epochs_waiter *waiter, bool has_epochs)
 {
     struct service_request *own = CONTAINER_OF(waiter, struct service_request, waiter);
     struct storage_service *service = own->service;
+    enum status status = has_epochs ? service_check_metadata(own) : STATUS_UNAVAILABLE;
 
-    if (!has_epochs || !service_fits_metadata(own)) {
-        service_refuse(own, STATUS_UNAVAILABLE);
+    if (status != STATUS_OK) {
+        service_refuse(own, status);
     } else if (own->is_append) {
         own->results = mem_alloc(service->env->mem, own->part_count * sizeof(*own->append.results));
         own->append = (struct segment_store_append){

@@ -113,13 +113,14 @@ static bool is_later(struct segment_id a, struct segment_id b)
     return a.epoch != b.epoch ? a.epoch > b.epoch : a.seq > b.seq;
 }
 
-/* Every segment of an earlier epoch was opened before this owner acquired the shard, so none of
- * them can be later than the open segment that the owner was told of. */
+/* An owner opens a segment only after its fence. So up to its own epoch, no segment can be later
+ * than the open one that the owner was told of. One of an earlier epoch is returned first. */
 static const struct segment *find_forgotten(
     struct segment_table *table, const struct storage_fence_part *part)
 {
     const struct fence *fence = segment_table_fence(table, part->shard);
     const struct segment *named = segment_table_find(table, part->segment);
+    const struct segment *found = NULL;
     struct segment_id next = part->segment;
 
     next.seq++;
@@ -131,14 +132,18 @@ static const struct segment *find_forgotten(
         return NULL;
     for (const struct segment *segment = table->segments; segment != NULL;
          segment = (const struct segment *)segment->hh.next) {
-        if (segment->id.shard.value == part->shard.value && !segment->is_deleted &&
-            segment->id.epoch < part->epoch && is_later(segment->id, part->segment))
+        if (segment->id.shard.value != part->shard.value || segment->is_deleted ||
+            segment->id.epoch > part->epoch || !is_later(segment->id, part->segment))
+            continue;
+        if (segment->id.epoch < part->epoch)
             return segment;
+        found = segment;
     }
-    return NULL;
+    return found;
 }
 
-bool witness_node_admits_fence(struct witness_node *witness, const struct storage_fence_part *part)
+enum status witness_node_check_fence(
+    struct witness_node *witness, const struct storage_fence_part *part)
 {
     struct witness_report *report = &witness->link.report;
     const struct segment *forgotten =
@@ -147,7 +152,11 @@ bool witness_node_admits_fence(struct witness_node *witness, const struct storag
             : NULL;
 
     if (forgotten == NULL)
-        return true;
+        return STATUS_OK;
+    /* Either this is a late copy of the owner's fence, whose answer is no longer awaited, or stale
+     * metadata has issued the epoch a second time. Then the fence of the next epoch proves that. */
+    if (forgotten->id.epoch == part->epoch)
+        return BUG(witness->link.env, epoch_issued_twice) ? STATUS_OK : STATUS_COLLISION;
     /* The epoch comes from the rows, so only their era is blamed. The mark may already be of the
      * recovered era, while a former owner still retries its fence. */
     uint64_t needed_era = witness->rows_era + 1;
@@ -157,7 +166,7 @@ bool witness_node_admits_fence(struct witness_node *witness, const struct storag
             (unsigned long long)part->shard.value, (unsigned long long)part->segment.epoch,
             part->segment.seq, (unsigned long long)forgotten->id.epoch, forgotten->id.seq);
     report->needed_era = needed_era;
-    return false;
+    return STATUS_UNAVAILABLE;
 }
 
 /* ---- holdings -------------------------------------------------------------------------------- */

@@ -57,4 +57,7 @@ void witness_node_on_index(struct witness_node *witness, uint64_t index);
 /* False: the request has to be refused, and its sender will retry. */
 bool witness_node_admits_append(
     struct witness_node *witness, const struct storage_append_part *part);
-bool witness_node_admits_fence(struct witness_node *witness, const struct storage_fence_part *part);
+/* UNAVAILABLE: the fence overlooks a segment, and its sender will retry. COLLISION: its epoch has
+ * been used already, and its sender has to acquire the next one. */
+MUST_USE enum status witness_node_check_fence(
+    struct witness_node *witness, const struct storage_fence_part *part);

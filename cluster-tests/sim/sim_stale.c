@@ -377,7 +377,7 @@ bool sim_stale_explains(const struct sim_stale *stale, struct bytes line)
     static const char *const alarms[] = { " ERROR meta.stale ", " ERROR meta.segment_forgotten ",
         " ERROR voter.forgot " };
     static const char *const forks[] = { " ERROR voter.forked ", " ERROR voter.state_differs ",
-        " ERROR voter.outvoted ", " ERROR log.conflict " };
+        " ERROR voter.outvoted " };
 
     return stale->has_gone_back &&
            (says_any(line, alarms, ARRAY_COUNT(alarms)) ||

@@ -165,13 +165,13 @@ Test(witness_file, a_corrupt_file_proves_nothing_and_is_written_again)
     end();
 }
 
-static bool admits(struct witness_node *witness, uint64_t epoch, struct segment_id open)
+static enum status check(struct witness_node *witness, uint64_t epoch, struct segment_id open)
 {
     const struct storage_fence_part part = {
         .shard = open.shard, .epoch = epoch, .has_segment = true, .segment = open
     };
 
-    return witness_node_admits_fence(witness, &part);
+    return witness_node_check_fence(witness, &part);
 }
 
 Test(witness_node, a_fence_that_overlooks_a_later_segment_is_refused_and_reported)
@@ -183,15 +183,15 @@ Test(witness_node, a_fence_that_overlooks_a_later_segment_is_refused_and_reporte
     cr_assert(segment_store_fixture_boot(&fixture));
     struct witness_node witness = { .store = fixture.store, .link.env = fixture.env };
     segment_store_fixture_append_some(&fixture, &first, 1);
-    cr_assert(admits(&witness, 2, first.segment));
+    cr_assert_eq(check(&witness, 2, first.segment), STATUS_OK);
     segment_store_fixture_append_some(&fixture, &second, 1);
-    cr_assert(admits(&witness, 3, first.segment), "a late fence of the owner that opened it");
-    cr_assert(admits(&witness, 4, second.segment));
+    cr_assert_eq(check(&witness, 3, first.segment), STATUS_COLLISION, "this epoch has been used");
+    cr_assert_eq(check(&witness, 4, second.segment), STATUS_OK);
     cr_assert_eq(witness.link.report.needed_era, 0);
-    cr_assert_not(admits(&witness, 4, first.segment));
+    cr_assert_eq(check(&witness, 4, first.segment), STATUS_UNAVAILABLE);
     cr_assert_eq(witness.link.report.needed_era, 1);
     witness.link.report.mark = (struct witness_mark){ UINT64_C(1) << WITNESS_ERA_BITS, 9, 1 };
-    cr_assert_not(admits(&witness, 4, first.segment));
+    cr_assert_eq(check(&witness, 4, first.segment), STATUS_UNAVAILABLE);
     cr_assert_eq(witness.link.report.needed_era, 1, "a retry does not condemn the recovery");
 
     /* Stale metadata has issued a later epoch, and its snapshot lacks the second segment. */
