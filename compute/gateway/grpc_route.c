@@ -34,7 +34,8 @@
 #include "compute/router/forward.h"
 
 #define BROKER_NAME_BYTES (NAME_BYTES_MAX + 32)
-#define ACCESS_POINT_IDLE_MS 100u
+/* Not a round number, so that a program's own pause between two calls does not race the close. */
+#define ACCESS_POINT_IDLE_MS 137u
 
 struct route_endpoint {
     char text[ENV_HOST_BYTES_MAX + 8];
@@ -349,7 +350,7 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         if (route->endpoints[k].told == NULL)
             return false;
     }
-    if (has_asked &&
+    if (has_asked && !is_echo &&
         (asked->n_addresses > 1 || asked->scheme == PB_ENUM(ADDRESS_SCHEME__DOMAIN_NAME)))
         grpc_route_release_access_point(op);
     if (!is_received && !is_echo && route->common != NULL && route->common->n_addresses == 1 &&
