@@ -5,6 +5,7 @@
 #include "cluster-tests/sim/sim_nemesis.h"
 #include "compute/ownership.h"
 #include "meta/metadata_node_private.h"
+#include "storage/segment_store.h"
 
 #define MS             UINT64_C(1000000)
 #define CALL_MS        2000u
@@ -47,7 +48,8 @@ void sim_stale_begin(struct sim_stale *stale, struct sim_operator *op)
         stale->lagging = sim_world_node(world, SIM_META, (first + 1) % count + 1);
         stale->current = sim_world_node(world, SIM_META, (first + 2) % count + 1);
     }
-    stale->restores_storage = world->options.stale != 3 && prng_chance(&stale->prng, 400);
+    stale->restores_storage = world->options.stale != 3 &&
+                              prng_chance(&stale->prng, world->options.stale == 1 ? 900 : 400);
     stale->step = SAVE;
     stale->next_us = prng_between(&stale->prng, 1, world->options.seconds * 100000);
 }
@@ -111,6 +113,29 @@ static bool is_topic_witnessed(const struct sim_nemesis *nemesis)
     return count == all_count;
 }
 
+static const struct metadata_node *serving(const struct sim_node *node)
+{
+    return node->role == SIM_META && node->env != NULL && !node->has_stopped &&
+                   node->voter->sm.now == NODE_SERVING
+               ? node->voter
+               : NULL;
+}
+
+/* A copy of a storage node passes for current unless the metadata has a later position of its
+ * journal (docs/REPLICATION.md, "Known gaps"). A recovery distrusts every storage node anyway. */
+static bool is_copy_noticed(const struct sim_stale *stale, const struct sim_node *storage)
+{
+    if (storage->world->options.stale != 1 || stale->current == NULL)
+        return true;
+    const struct metadata_node *voter = serving(stale->current);
+    struct meta_row row;
+
+    return voter != NULL &&
+           store_node(voter->store, store_scratch(voter->store), storage->uuid, &row) ==
+               STATUS_OK &&
+           row.node.journal > stale->saved_journal;
+}
+
 static void go_back(struct sim_nemesis *nemesis)
 {
     struct sim_stale *stale = &nemesis->stale;
@@ -120,6 +145,7 @@ static void go_back(struct sim_nemesis *nemesis)
     /* Storage nodes may need longer to start than voters need for an election. */
     uint64_t late_ns = prng_below(&stale->prng, 2) * LATE_MS * MS;
 
+    stale->restores_storage &= is_copy_noticed(stale, atlas);
     sim_world_say(world, "%s goes back in time%s%s", stale->restored->name,
         stale->restores_storage ? ", and so does a storage node" : "",
         is_blackout ? "; all lose power" : "");
@@ -152,15 +178,23 @@ uint64_t sim_stale_step(struct sim_nemesis *nemesis, uint64_t now_us)
 {
     struct sim_stale *stale = &nemesis->stale;
     struct sim_world *world = nemesis->world;
+    struct sim_node *atlas = &world->nodes[nemesis->atlas];
 
     if (stale->op == NULL || now_us < stale->next_us)
         return stale->op == NULL ? UINT64_MAX : stale->next_us;
     if (stale->step == SAVE) {
         env_sim_disk_save(stale->restored->machine);
-        env_sim_disk_save(world->nodes[nemesis->atlas].machine);
+        env_sim_disk_save(atlas->machine);
+        stale->saved_journal =
+            atlas->env == NULL || atlas->has_stopped ||
+                    storage_node_waits_for(atlas->storage) != NULL
+                ? UINT64_MAX
+                : segment_store_journal_seq(storage_node_store(atlas->storage)) + 1;
         hold(stale->lagging, true, false);
     } else if (stale->step == MAKE_TOPIC) {
         make_topic(stale);
+        if (stale->restores_storage) /* each start writes its journal's position down */
+            sim_world_stop(atlas, false);
     } else if (stale->step == GO_BACK) {
         go_back(nemesis);
     } else {
@@ -180,14 +214,6 @@ uint64_t sim_stale_step(struct sim_nemesis *nemesis, uint64_t now_us)
 static void wait_ms(struct sim_world *world, uint64_t ms)
 {
     sim_world_run_until(world, env_sim_now_ns(world->sim) + ms * MS);
-}
-
-static const struct metadata_node *serving(const struct sim_node *node)
-{
-    return node->role == SIM_META && node->env != NULL && !node->has_stopped &&
-                   node->voter->sm.now == NODE_SERVING
-               ? node->voter
-               : NULL;
 }
 
 /* The stale voter with the longest log, if one has raised the alarm. */

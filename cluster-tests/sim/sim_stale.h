@@ -23,6 +23,7 @@ struct sim_stale {
     uint64_t next_us;
     struct sim_node *restored, *lagging, *current; /* the last two are NULL beside a sole voter */
     bool restores_storage;
+    uint64_t saved_journal; /* the copy of the storage node has no later commit */
     struct meta_client_call call;
     bool is_calling;
     uint64_t topic; /* the id of the topic that was made; 0: none was acknowledged */
