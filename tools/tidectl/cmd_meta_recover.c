@@ -90,14 +90,14 @@ static void holdings_add_peers(struct recovery *run, bool pauses)
             return;
         at = run->holdings.used_bytes - reader_left(&in);
         for (in.rest = holdings.peers;
-             reader_left(&in) > 0 && witness_peer_decode(&in, &peer) == STATUS_OK;)
-            if (!is_asked(run, peer.node))
-                holdings_add(
-                    run, /* the connection outlives these holdings, and keeps the address */
-                    &(struct meta_node){ .role = META_ROLE_STORAGE,
-                        .uuid = peer.node,
-                        .rpc = arena_copy(&run->meta.arena, peer.rpc) },
-                    pauses);
+             reader_left(&in) > 0 && witness_peer_decode(&in, &peer) == STATUS_OK;) {
+            struct meta_node node = { .role = META_ROLE_STORAGE, .uuid = peer.node };
+
+            if (is_asked(run, peer.node))
+                continue;
+            node.rpc = arena_copy(&run->meta.arena, peer.rpc); /* the connection keeps it */
+            holdings_add(run, &node, pauses);
+        }
     }
 }
 
