@@ -9,6 +9,7 @@
 #include "compute/ownership.h"
 #include "compute/router/forward.h"
 #include "compute/router/forward_codec.h"
+#include "compute/shard/log/storage_link.h"
 #include "compute/sleeping.h"
 #include "net/proto/probe.h"
 #include "net/rpc_peers.h"
@@ -275,6 +276,9 @@ static void look_at_links(struct reach *reach)
         link_ask(link, row);
         reach->cut_count += link_is_cut(link);
         if (row->role == META_ROLE_STORAGE) {
+            /* Its connection may look alive, so a read there would wait for seconds. */
+            if (link_is_cut(link) && row->state != META_NODE_LOST)
+                storage_link_note_silent(reach->node->link, link->node);
             report.storage_count++;
             report.storage_cut_count = (uint16_t)(report.storage_cut_count + link_is_cut(link));
         } else if (link_is_cut(link)) {
