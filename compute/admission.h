@@ -18,7 +18,7 @@ struct admission *admission_create(struct compute_node *node);
 void admission_stop(struct admission *admission);
 /* When no shard is left. `closed` comes when what was admitted under a quota is a second old, and
  * the leader was told the last usage; perhaps at once. Who ends sooner is taken for crashed, and
- * its last second is granted again. What is left of a loan is not repaid. */
+ * its last second is granted again. The rest of a loan is not repaid. */
 void admission_close(struct admission *admission, void (*closed)(void *context), void *context);
 void admission_destroy(struct admission *admission); /* after the metadata client was closed */
 void admission_on_instance(struct admission *admission, const struct view_instance *instance);

@@ -7,7 +7,7 @@
  *   3  send_find           chooses a queue, and with it a shard; is held while none serves
  *   4  send_attempt        hands the messages on:
  *      router/router.c       to the node that owns the shard, this one or another,
- *      admission.c           which charges them to their quotas;
+ *      admission_send.c      which charges them to their quotas;
  *      shard/shard.c         the shard gives them offsets, as records in its open block;
  *      shard/log/            the log compresses the block and appends it to the replicas;
  *      storage/              each storage node writes it to its journal;
