@@ -18,6 +18,9 @@
 #define CONFIRM_CACHE_NS 100000000u /* 100 ms */
 #define CONFIRM_LIMIT_NS 2000000000u
 
+/* Cluster time is made of clocks that were rounded to milliseconds, so it can be this far ahead. */
+#define ROUNDING_MS 2u
+
 struct view_name_key {
     uint64_t instance;
     uint64_t table;
@@ -64,6 +67,7 @@ struct cluster_view {
     bool has_time;        /* from a leader */
     uint64_t ahead_ms[2]; /* of our time, at the leader's last two words */
     uint64_t drift_ms;    /* the less of them: one answer may have been late */
+    uint64_t timer_drift_ms; /* with ROUNDING_MS */
     uint32_t format;
     bool is_elastic;
     uint32_t instance_count;
@@ -466,6 +470,7 @@ void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms)
     view->ahead_ms[1] = view->ahead_ms[0];
     view->ahead_ms[0] = u64_max(cluster_view_time_ms(view), time_ms) - time_ms;
     view->drift_ms = u64_min(view->ahead_ms[0], view->ahead_ms[1]);
+    view->timer_drift_ms = view->drift_ms + ROUNDING_MS;
 }
 
 uint64_t cluster_view_leader_ms(struct cluster_view *view)
@@ -475,7 +480,7 @@ uint64_t cluster_view_leader_ms(struct cluster_view *view)
 
 const uint64_t *cluster_view_drift_ms(const struct cluster_view *view)
 {
-    return &view->drift_ms;
+    return &view->timer_drift_ms;
 }
 
 uint64_t cluster_view_told_ms(struct cluster_view *view)

@@ -101,7 +101,8 @@ uint64_t cluster_view_clock(void *view); /* the same for shards, which know no v
 void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms); /* a renew's answer */
 /* The leader's own: ours does not follow it back by less than 30 s. */
 uint64_t cluster_view_leader_ms(struct cluster_view *view);
-const uint64_t *cluster_view_drift_ms(const struct cluster_view *view); /* ours less that */
+/* How far our time may be ahead of the leader's clock. Timers wait that long, so none is early. */
+const uint64_t *cluster_view_drift_ms(const struct cluster_view *view);
 uint64_t cluster_view_told_ms(struct cluster_view *view); /* 0: no leader has told it yet */
 uint32_t cluster_view_instance_count(const struct cluster_view *view);
 /* Of all instances. */
