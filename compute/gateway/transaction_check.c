@@ -9,6 +9,9 @@
  *      '--> gone               answers a PING
  *
  * A producer with checks that have not arrived gets no more, and counts as one without a stream.
+ * A stream can outlive its producer: Go leaves it open when it stops, and a proxy answers PINGs for
+ * a host that is dead. So a producer whose heartbeats have stopped counts as one without a stream
+ * too. It still gets some checks, since its heartbeats may go to other nodes, but they do not count.
  * An instance that sleeps is woken, unless it had no open transaction of the topic a moment before.
  *
  * The C++ client runs its checker on a pool of two threads, and waits there for the answer to its
@@ -39,6 +42,9 @@
 #define SENDING_MS    5u    /* between looks whether the commands have left; then ever longer */
 #define ANSWERING_MS  20u   /* between looks whether it was answered: the client's thread is free */
 #define ANSWER_MS     10000u
+#define SILENT_MS       65000u /* the slowest client, Rust, sends a heartbeat every 30 s */
+#define SILENT_ROUNDS                                                                              \
+    8u /* a silent producer takes part in one of so many, so that others get the checks */
 #define TOPICS_MAX    1024u /* of one producer */
 #define ERRANDS_MAX     256u  /* of one producer; above it, shards that name it are ignored */
 #define ARENA_BYTES   (64u << 20)
@@ -194,9 +200,18 @@ static bool producer_is_there(const struct transaction_producer *producer)
     return op != NULL && op->call != NULL && !op->is_answered && !op->node->is_stopping;
 }
 
+static bool producer_is_silent(const struct transaction_producer *producer)
+{
+    const struct session *session = grpc_op_find_session(producer->op);
+    struct env *env = producer->checks->gateway->env;
+
+    return session == NULL || env_now_ns(env) - session->seen_ns > SILENT_MS * MS;
+}
+
 bool transaction_producer_is_ready(const struct transaction_producer *producer)
 {
-    return producer_is_there(producer) && producer->unheard_count == 0;
+    return producer_is_there(producer) && producer->unheard_count == 0 &&
+           !producer_is_silent(producer);
 }
 
 /* ---- an errand ------------------------------------------------------------------------------- */
@@ -279,7 +294,9 @@ static void errand_on_arrival(struct grpc_arrival *arrival, bool has_arrived)
     struct compute_node *node = errand->producer->checks->gateway->node;
 
     errand->producer->unheard_count--;
-    if (!has_arrived || !producer_is_there(errand->producer)) { /* it may have left the stream */
+    /* The producer may have left the stream meanwhile. */
+    if (!has_arrived || !producer_is_there(errand->producer) ||
+        producer_is_silent(errand->producer)) {
         errand_end(errand);
         return;
     }
@@ -469,6 +486,8 @@ static void round_offer(struct transaction_checks *checks, struct transaction_pr
     struct watch *watch = watch_of(checks, topic, shard_count);
 
     watch->is_wanted = true;
+    if (producer_is_silent(producer) && env_random(env) % SILENT_ROUNDS != 0)
+        return;
     if (producer->unheard_count == 0 && env_random(env) % ++watch->ready_count == 0)
         watch->chosen = producer;
 }

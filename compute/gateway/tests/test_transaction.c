@@ -226,6 +226,26 @@ Test(transaction, a_check_goes_to_a_producer_of_its_topic)
     stream_close(&stranger);
 }
 
+/* Go leaves its stream open when it stops, and its connection still answers PINGs. */
+Test(transaction, checks_do_not_count_at_a_producer_without_heartbeats)
+{
+    V2(HeartbeatRequest) heartbeat = V2_INIT(HEARTBEAT_REQUEST);
+    struct asked stream, asked;
+
+    stream_open(&stream, "client-1", "tx");
+    compute_fixture_run_ms(&r, 70000);
+    shards.is_due = true;
+    compute_fixture_run_ms(&r, 120000);
+    cr_assert_eq(stream.frame_count, 2, "it may be alive, so it is still asked");
+    cr_assert_eq(shards.checked_count, 0);
+    heartbeat.client_type = V2_ENUM(CLIENT_TYPE__PRODUCER);
+    ask(&r, &asked, "Heartbeat", &heartbeat.base);
+    shards.is_due = true;
+    compute_fixture_run_ms(&r, 2000);
+    cr_assert_eq(shards.checked_count, 1);
+    stream_close(&stream);
+}
+
 /* A frame above 4 MiB would end the stream, and with it the checks of other transactions. */
 Test(transaction, a_large_check_is_compressed_or_withheld)
 {

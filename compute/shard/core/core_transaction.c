@@ -11,6 +11,7 @@
 #define TRIES_MAX       64u        /* of one message within a minute, each rolled back */
 #define CARRY_MAX       64u        /* in one call */
 #define ARENA_BYTES_MAX (1u << 20) /* keys' and properties' slices */
+#define BACKOFF_INTERVALS 4u         /* check intervals: two minutes by default */
 #define REPORT_MS_MAX   1000u      /* between two reports of a gateway */
 
 /* ---- finding --------------------------------------------------------------------------------- */
@@ -106,13 +107,27 @@ static uint64_t silence_ms(
     return core->now_ms - u64_min(core->now_ms, u64_max(time_ms, set->listening_ms));
 }
 
+/* Clients reconnect with a backoff that grows during an outage, up to two minutes. A check that was
+ * overdue when the owner began to listen shows such an outage, so the sender gets as long again. */
+static uint64_t expected_back_ms(
+    const struct shard_core *core, const struct half_set *set, const struct half *half)
+{
+    uint64_t overdue_ms = set->listening_ms - u64_min(set->listening_ms, half->check_at_ms);
+
+    if (core->slept_to_ms != 0)
+        return 0;
+    return set->listening_ms +
+           u64_min(overdue_ms, BACKOFF_INTERVALS * core->limits.transaction_check_ms);
+}
+
 /* May `client` be asked? The sender may have left up to one period after its last report. */
 static bool may_ask(const struct shard_core *core, const struct half_set *set,
     const struct half *half, uint64_t client)
 {
     return shard_core_format(core) < FORMAT_MESSAGING || BUG(core, check_asks_anybody) ||
            transaction_is_sender(client, half->sender.client) ||
-           silence_ms(core, set, half->sender.heard_ms) >=
+           silence_ms(
+               core, set, u64_max(half->sender.heard_ms, expected_back_ms(core, set, half))) >=
                core->limits.transaction_check_ms + report_period_ms(core);
 }
 

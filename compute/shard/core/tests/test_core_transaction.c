@@ -484,8 +484,18 @@ Test(core_transaction, a_new_or_paused_owner_waits_for_the_sender_anew)
     cr_assert_eq(stranger_is_asked_after(GONE, 29), 0);
     take_over();
     cr_assert_eq(stranger_is_asked_after(GONE, 29), 0);
-    h.now_ms += 60000;
-    cr_assert_eq(stranger_is_asked_after(GONE, 100), 32);
+    h.now_ms += 600000;
+    cr_assert_eq(stranger_is_asked_after(GONE, 200), 32 + 120, "the longest backoff of a client");
+}
+
+Test(core_transaction, a_short_outage_gives_the_sender_as_long_again)
+{
+    half_of_sender();
+    h.now_ms += 40000;
+    take_over();
+    unsigned seconds = stranger_is_asked_after(GONE, 200);
+    cr_assert_geq(seconds, 32 + 34, "the first check was due after 6 s");
+    cr_assert_leq(seconds, 32 + 42);
 }
 
 Test(core_transaction, an_owner_that_runs_needs_no_gateway_to_count_the_time)
