@@ -19,7 +19,7 @@ struct model_send {
     uint32_t client, at_ms;
 };
 
-/* What became of one client's requests. */
+/* The outcomes of one client's requests. */
 struct model_client {
     uint64_t id; /* in: as the nodes see it */
     uint32_t open_count, admitted_count, refused_count;

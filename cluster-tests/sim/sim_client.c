@@ -191,7 +191,9 @@ bool sim_client_call(struct sim_process *process, const char *method,
         { BYTES_LITERAL("x-mq-client-id"), bytes_from_text(machine->client_id) },
         { BYTES_LITERAL("x-mq-date-time"), BYTES_LITERAL(SIM_DATE) },
         { BYTES_LITERAL("authorization"), bytes_from_text(machine->authorization) },
+        { BYTES_LITERAL("via"), BYTES_LITERAL("2 proxy") },
     };
+    bool is_proxied = process->clients->world->options.push == SIM_PUSH_PROXIED;
 
     (void)text_format(path, sizeof(path), SERVICE "%s", method);
     grpc_pack(request, message);
@@ -199,7 +201,7 @@ bool sim_client_call(struct sim_process *process, const char *method,
     process->on_end = on_end;
     const struct grpc_client_request start = { .path = path,
         .metadata = metadata,
-        .metadata_count = ARRAY_COUNT(metadata),
+        .metadata_count = ARRAY_COUNT(metadata) - (is_proxied ? 0 : 1),
         .message = bytes_make(message, size_bytes),
         .timeout_ms = timeout_ms,
         .on_message = call_on_message,

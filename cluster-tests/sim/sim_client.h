@@ -78,6 +78,7 @@ struct sim_delay_process {
 struct sim_delay_clients {
     uint64_t last_us;              /* the latest due time so far */
     uint64_t calm_us, calm_end_us; /* what is due between them meets no fault; 0: not yet */
+    bool has_stale_handle;         /* a node did not know the handle of a receipt */
 };
 
 struct sim_process {
@@ -108,6 +109,7 @@ struct sim_process {
     /* a receive and what follows it */
     uint64_t hidden_ms;
     bool is_push; /* what it holds now was pushed */
+    bool is_lost; /* the proxy confirms the answer of this receive, and then loses it */
     uint32_t held_count, next_held, held_from, held_tries;
     struct sim_held held[SIM_BATCH_MAX];
     struct history_event pending; /* of the ack or hide in flight */
@@ -135,7 +137,7 @@ struct sim_clients {
     uint32_t process_count;
     uint64_t next_value;
     uint64_t filtered_from; /* sim_filter.h: the first value for which all filters were live */
-    uint64_t ordered_us;    /* sim_fifo.h: when the groups became ordered for good */
+    uint64_t ordered_us;    /* sim_fifo.h: when the groups last became ordered */
     bool only_drain; /* no new sends; everything is acknowledged */
     bool is_noise;   /* bodies do not compress */
     uint64_t think_ms; /* a producer's pause, on average; the option's at first */

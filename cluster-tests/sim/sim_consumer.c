@@ -16,6 +16,7 @@
 #define GRACE_MS     3000u
 #define INVISIBLE_MS 10000u
 #define TRIES_MAX    60
+#define LOST_PER_MILLE 50u /* of the answers behind a proxy */
 
 #define CODE_INVALID_RECEIPT 40013
 
@@ -119,6 +120,8 @@ static void receive_on_message(struct grpc_client_call *call, struct bytes bytes
     ProtobufCMessage *decoded;
 
     (void)call;
+    if (process->is_lost)
+        return;
     arena_reset(&process->arena);
     if (grpc_unpack(&apache__rocketmq__v2__receive_message_response__descriptor, &process->arena,
             bytes, &decoded) != STATUS_OK)
@@ -196,6 +199,9 @@ void sim_consumer_step(struct sim_process *process)
     queue.id = -1;
     process->hidden_ms = INVISIBLE_MS + prng_below(&process->prng, 5) * 1000;
     process->is_push = is_push(process);
+    process->is_lost = process->is_push &&
+                       process->clients->world->options.push == SIM_PUSH_PROXIED &&
+                       prng_chance(&process->prng, LOST_PER_MILLE);
     request.auto_renew = process->is_push;
     if (process->is_push)
         process->hidden_ms = SIM_PUSH_MS;

@@ -121,6 +121,8 @@ static void recall_on_message(struct grpc_client_call *call, struct bytes bytes,
     const V2(RecallMessageResponse) *answer =
         (const V2(RecallMessageResponse) *)(const void *)decoded;
     process->code = answer->status == NULL ? 0 : (int)answer->status->code;
+    if (answer->status != NULL && strstr(answer->status->message, "recall handle is none") != NULL)
+        process->clients->delay.has_stale_handle = true;
 }
 
 static void recall_on_end(struct grpc_client_call *call, int code, struct bytes text, void *context)
@@ -191,14 +193,14 @@ static void outage(struct sim_world *world)
     sim_world_run_until(world, env_sim_now_ns(world->sim) + OUTAGE_MS * UINT64_C(1000000));
 }
 
-void sim_delay_end(struct sim_clients *clients)
+const char *sim_delay_end(struct sim_clients *clients)
 {
     struct sim_world *world = clients->world;
     const struct sim_options *options = &world->options;
     uint64_t think_ms = clients->think_ms;
 
     if (options->delay_ms == 0)
-        return;
+        return NULL;
     if (options->retention_s != 0) /* storage may have been full */
         clients->history.overdue_us = options->retention_s * 1000000;
     if (options->faults != 0)
@@ -214,6 +216,7 @@ void sim_delay_end(struct sim_clients *clients)
     clients->think_ms = think_ms;
     world->is_pause = false;
     sim_world_run_until(world, env_sim_now_ns(world->sim) + 20 * think_ms * 1000000);
+    return clients->delay.has_stale_handle ? "C11: the handle of a receipt was refused" : NULL;
 }
 
 bool sim_delay_is_promised(const struct sim_clients *clients, const struct history_event *send)

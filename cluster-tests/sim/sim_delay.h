@@ -21,8 +21,8 @@ void sim_delay_got(const struct sim_clients *clients, const V2(SystemProperties)
     struct history_event *event);
 
 /* After the heal: in a run with faults, all compute nodes are down for five seconds. Then it waits
- * until all that was sent is due. Later messages are due soon. */
-void sim_delay_end(struct sim_clients *clients);
+ * until all that was sent is due. Later messages are due soon. Returns NULL, or what is wrong. */
+const char *sim_delay_end(struct sim_clients *clients);
 /* A send that somebody has to get however short the retention is: nothing was in the way when it
  * became due. */
 bool sim_delay_is_promised(const struct sim_clients *clients, const struct history_event *send);

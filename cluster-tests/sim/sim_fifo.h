@@ -5,7 +5,7 @@
  * topics grow. check_fifo.c judges the history.
  *
  * With --fifo=2 an operator also makes the groups concurrent and ordered in turns, amid the faults.
- * After the heal they are concurrent once more, and then ordered for good. Their order is judged
+ * After the heal they are concurrent once more, and then stay ordered. Their order is judged
  * from then on, and all other clauses throughout. */
 #pragma once
 

@@ -326,7 +326,7 @@ static bool is_calm(const struct sim_quota_check *check, struct span span)
     return true;
 }
 
-/* What the quota of the stamp at `index` was offered in the second up to that stamp. */
+/* The units offered to the quota of the stamp at `index` in the second up to that stamp. */
 static uint64_t offered_until(const struct sim_quota_check *check, uint32_t index)
 {
     const struct sim_quota_stamp *last = &check->stamps[index];

@@ -586,7 +586,7 @@ static void story(struct run *run)
     check_text(run, sim_search_end(search));
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
-    sim_delay_end(run->clients);
+    check_text(run, sim_delay_end(run->clients));
     if (run->world.options.sleep_ms != 0) {
         check_text(run, sim_sleep_once(&run->sleep));
         run->healed_ms = sim_world_now_ms(&run->world);

@@ -140,6 +140,7 @@ static void configure_compute(struct sim_node *node)
 
     config_defaults(&compute_config_table, config);
     config->invisible_push_ms = SIM_PUSH_MS;
+    config->proxy_renew_ms = SIM_PROXY_RENEW_MS;
     config->timer_near_ms = node->world->options.seed % 4 == 0 ? config->timer_near_ms : 2000;
     if (node->world->options.transactions != 0) {
         config->transaction_first_ms = SIM_FIRST_CHECK_MS;

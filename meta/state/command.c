@@ -180,7 +180,8 @@ static void fill_instance(const struct fill *fill)
         instance->retention_ms = defaults->retention_ms;
     const struct meta_receipt_key restored = instance->receipt_keys[1];
     command_draw_secrets(fill->env, &fill->command->row, fill->scratch->secret_key);
-    if (fill->command->type == META_RESTORE_INSTANCE && restored.id == BACKUP_KEY_ID)
+    if (fill->command->type == META_RESTORE_INSTANCE && restored.id == BACKUP_KEY_ID &&
+        !BUG(fill->env, recall_key_not_restored))
         instance->receipt_keys[1] = restored;
 }
 
