@@ -1,0 +1,82 @@
+'use strict';
+// The client side of cluster-tests/perf/turns. usage: node turns.js ENDPOINT ACCESS_KEY SECRET posts|members TOPICS|list
+const crypto = require('crypto');
+const path = require('path');
+const grpc = require('@grpc/grpc-js');
+const loader = require('@grpc/proto-loader');
+const { Producer, SimpleConsumer } = require('rocketmq-client-nodejs');
+const [endpoints, accessKey, accessSecret, step, topicCount] = process.argv.slice(2);
+const logger = {
+    debug() {},
+    info() {},
+    warn() {},
+    error() {}
+};
+const base = {
+    endpoints,
+    namespace : '',
+    logger,
+    requestTimeout : 30000,
+    sessionCredentials : { accessKey, accessSecret }
+};
+
+// Messages with a property of 12 KB, which a filter has to search through.
+async function posts()
+{
+    const producer = new Producer({...base, topics : [ 'posts' ] });
+    const properties = new Map([ [ 'text', crypto.randomBytes(6000).toString('hex') ] ]);
+    await producer.startup();
+    for (let round = 0; round < 40; round++)
+        await Promise.all(Array.from({ length : 25 }, (_, i) => producer.send({
+            topic : 'posts',
+            messageGroup : `author-${round}-${i}`,
+            body : Buffer.from('post'),
+            properties
+        })));
+}
+
+// Twenty members of one group subscribe to every wide topic, and stay until they are stopped.
+async function members()
+{
+    const names = Array.from({ length : Number(topicCount) },
+        (_, i) => `wide-${i.toString(16).toUpperCase().padStart(4, '0')}`);
+    for (let i = 0; i < 20; i++)
+        await new SimpleConsumer({
+            ...base,
+            consumerGroup : 'everything',
+            subscriptions : new Map(names.map(name => [name, '*']))
+        }).startup();
+    console.log('subscribed');
+    await new Promise(() => {});
+}
+
+async function list()
+{
+    const includeDirs = [ path.join(
+        path.dirname(require.resolve('rocketmq-client-nodejs/package.json')), 'proto') ];
+    const definition = loader.loadSync(path.join(__dirname, '../e2e/admin.d/admin.proto'),
+        { includeDirs, enums : String, defaults : true });
+    const { Admin } = grpc.loadPackageDefinition(definition).apache.rocketmq.v2;
+    const admin = new Admin(
+        endpoints, grpc.credentials.createInsecure(), { 'grpc.max_receive_message_length' : -1 });
+    const metadata = new grpc.Metadata(), date = '20260101T000000Z';
+    metadata.set('x-mq-date-time', date);
+    metadata.set('authorization',
+        `MQv2-HMAC-SHA1 Credential=${accessKey}, SignedHeaders=x-mq-date-time, Signature=` +
+            crypto.createHmac('sha1', accessSecret).update(date).digest('hex'));
+    for (const [method, request] of [[ 'ListSubscription', { group : { name : 'everything' } } ],
+             [ 'ListSubscription', { topic : { name : 'wide-0000' } } ],
+             [ 'DescribeSubscription', { group : { name : 'everything' } } ]]) {
+        const answer = await new Promise((done, fail) => admin[method](request, metadata,
+                                             (error, value) => error ? fail(error) : done(value)));
+        const entries = answer.subscriptionInfo ?? answer.clientSubscriptionInfo;
+        if (answer.status.code !== 'OK' || entries.length === 0)
+            throw new Error(`${method}: ${JSON.stringify(answer.status)}`);
+        console.log(`# ${method}: ${entries.length} entries`);
+    }
+}
+
+({ posts, members, list })[step]().then(() => process.exit(0), error => {
+    console.error(error);
+    process.exit(1);
+});
