@@ -8,6 +8,7 @@
 #include "net/witness_link.h"
 #include "compute/access.h"
 #include "compute/cluster_view.h"
+#include "compute/core/levels.h"
 #include "compute/receipt.h"
 #include "compute/arrivals.h"
 #include "compute/session.h"
@@ -82,6 +83,7 @@ struct compute_node {
 
     /* private to gateway/receive.c and gateway/throttled.c */
     uint32_t poll_turns[COMPUTE_POLL_TURNS]; /* by group and topic */
+    struct levels_absent absent;
     struct receive_op *parked;
     uint32_t backoff_counts[COMPUTE_TENANT_SLOTS];
 

@@ -124,6 +124,26 @@ void group_filters_polled(struct group_filters *filters, struct group_id group,
     tell(filters, (struct filter_live_poll){ .group = group, .topic = topic, .filter = *filter });
 }
 
+static void renew_one(
+    struct group_id group_id, struct topic_id topic, const struct filter *filter, void *context)
+{
+    struct group_filters *filters = (struct group_filters *)context;
+    const struct view_group *group = cluster_view_group_by_id(filters->node->view, group_id);
+    const struct view_shard *shard =
+        group == NULL ? NULL
+                      : cluster_view_shard_by_number(filters->node->view, group->instance, 0);
+
+    if (shard != NULL && !shard->row.is_asleep)
+        group_filters_polled(filters, group_id, topic, filter);
+}
+
+void group_filters_renew(struct group_filters *filters, const struct session_filters *of_consumer)
+{
+    struct env *env = filters->node->env;
+
+    session_filters_each_paused(of_consumer, env->mem, env_turn_ns(env) / MS, renew_one, filters);
+}
+
 /* ---- reporting filters that differ ----------------------------------------------------------- */
 
 /* Each of the node's shards finds the same, so a report is remembered for a while. */

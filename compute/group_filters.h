@@ -8,6 +8,7 @@
 #pragma once
 
 #include "compute/compute_node.h"
+#include "compute/session_filters.h"
 
 /* A poll that stayed empty for so long has reached every shard, also across a failover. */
 #define GROUP_FILTERS_LONG_POLL_MS 15000u
@@ -20,3 +21,5 @@ void group_filters_destroy(struct group_filters *filters);
 /* Nothing waits for the shards' answers. Each filter is told at most once in a few seconds. */
 void group_filters_polled(struct group_filters *filters, struct group_id group,
     struct topic_id topic, const struct filter *filter);
+/* Keeps the filters of a consumer live while it pauses its polls. This wakes no instance. */
+void group_filters_renew(struct group_filters *filters, const struct session_filters *of_consumer);

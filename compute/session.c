@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 
+#define PROXIED_SILENCE_NS (UINT64_C(35) * 1000000000u) /* Rust sends a heartbeat every 30 s */
 #define SESSION_SILENCE_NS 120000000000u
 
 /* A session's key is what it begins with: its instance, and its client's id padded with zeros. */
@@ -152,6 +153,7 @@ void session_remove(struct session_table *table, struct session *session)
     struct session_entry *entry = CONTAINER_OF(session, struct session_entry, session);
 
     session_detach(session);
+    session_filters_clear(&session->filters, table->env->mem);
     HASH_DELETE(hh, table->entries, entry);
     tally_remove(table, session->instance);
     mem_free(table->env->mem, entry);
@@ -164,9 +166,16 @@ void session_sweep(struct session_table *table)
 
     HASH_ITER(hh, table->entries, entry, next)
     {
-        if (entry->session.telemetry == NULL &&
-            now_ns - entry->session.seen_ns >= SESSION_SILENCE_NS)
-            session_remove(table, &entry->session);
+        struct session *session = &entry->session;
+        uint64_t silence_ns = now_ns - session->seen_ns;
+
+        if (session->telemetry == NULL && silence_ns >= SESSION_SILENCE_NS) {
+            session_remove(table, session);
+        } else if (session->open != NULL && session->open->is_proxied &&
+                   silence_ns >= PROXIED_SILENCE_NS) {
+            session_detach(session);
+            session->connection = 0; /* so that its next call attaches it again */
+        }
     }
 }
 

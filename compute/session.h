@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/env.h"
+#include "compute/session_filters.h"
 #include "net/proto/ids.h"
 #include "net/proto/limits.h"
 
@@ -16,6 +17,7 @@ enum session_lite { SESSION_PERHAPS_LITE, SESSION_LITE, SESSION_NOT_LITE };
 /* One connection of the gateway. */
 struct session_connection {
     struct session *sessions; /* borrowed: those whose last call came over it */
+    bool is_proxied;          /* an HTTP/2 proxy keeps it open after its clients have gone */
 };
 
 struct session {
@@ -33,6 +35,8 @@ struct session {
     void *polls;         /* the gateway's: those receives */
     uint32_t held_count; /* the gateway's: messages that a push consumer has */
     uint64_t held_ns;    /* when a part of them was last forgotten */
+    struct session_filters filters;
+    uint64_t busy_until_ns; /* a simple consumer may work on its last messages until then */
     /* The gateway's, for operators: of its last call's connection. */
     uint64_t connection;
     char address[56], language[16], version[24];
@@ -60,7 +64,8 @@ void session_remove(struct session_table *table, struct session *session);
 /* The session's last call came over this connection. */
 void session_attach(struct session *session, struct session_connection *connection);
 void session_connection_close(struct session_connection *connection);
-/* Drops who was silent for 120 s and has no telemetry; called each 5 s by the node. */
+/* Called each 5 s. Drops the sessions that were silent for 120 s and have no telemetry. Behind a
+ * proxy, a client that has missed a heartbeat no longer counts as connected. */
 void session_sweep(struct session_table *table);
 void session_each(struct session_table *table,
     void (*visit)(struct session *session, void *context), void *context);

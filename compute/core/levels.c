@@ -72,3 +72,24 @@ void levels_missed(struct levels *levels, bool is_told, uint32_t level_end)
         end -= (uint32_t)u64_min(levels->shard_count, end);
     levels->ends[levels->asked] = (uint16_t)(is_told ? u64_min(level_end, end) : end);
 }
+
+bool levels_wait_for(struct levels_absent *absent, uint64_t shard, uint64_t now_ms)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(absent->list); i++) {
+        struct levels_absence *entry = &absent->list[i];
+
+        if (entry->shard == shard && now_ms < entry->missed_ms + LEVELS_WAIT_MS) {
+            entry->missed_ms = now_ms;
+            return now_ms < entry->since_ms + LEVELS_WAIT_MS;
+        }
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(absent->list); i++) {
+        struct levels_absence *entry = &absent->list[i];
+
+        if (entry->shard == 0 || now_ms >= entry->missed_ms + LEVELS_WAIT_MS) {
+            *entry = (struct levels_absence){ shard, now_ms, now_ms };
+            return true;
+        }
+    }
+    return false; /* a wait that is not noted would never end */
+}

@@ -11,7 +11,20 @@
  * Only owners that do not name their level, or messages that nothing can take, need more. */
 #define LEVELS_EXTRA_ASKS 32u
 
+/* A receive takes no lower level while a shard has been away for less than this. A failover takes
+ * less. After it, a shard that stays away must not stop the levels of the others. */
+#define LEVELS_WAIT_MS 5000u
+
 struct levels;
+
+struct levels_absence {
+    uint64_t shard, since_ms, missed_ms;
+};
+
+/* The shards that a node's receives have missed lately. Zeroed, it is empty. */
+struct levels_absent {
+    struct levels_absence list[64];
+};
 
 struct levels *levels_create(struct mem *mem, uint32_t shard_count);
 void levels_destroy(struct mem *mem, struct levels *levels);
@@ -23,3 +36,6 @@ bool levels_next(struct levels *levels, uint32_t *shard_number, uint16_t *level_
 /* The shard that was named last had nothing that high. If `is_told`, it said that nothing waits at
  * `level_end` or above. */
 void levels_missed(struct levels *levels, bool is_told, uint32_t level_end);
+
+/* Notes that a shard did not answer. True: receives should still wait for it. */
+bool levels_wait_for(struct levels_absent *absent, uint64_t shard, uint64_t now_ms);

@@ -80,7 +80,7 @@ void throttle_charge(struct throttle *throttle, const struct throttle_request *r
 bool throttle_is_lent(const struct throttle *throttle, uint64_t now_ms);
 /* A request here waits for the leader's permit to borrow. */
 bool throttle_needs_permit(const struct throttle *throttle, uint64_t now_ms);
-/* What is left of this node's loan is not repaid. */
+/* The rest of this node's loan is not repaid. */
 void throttle_forgive(struct throttle *throttle);
 
 /* The steps of the above. */

@@ -23,7 +23,7 @@
 
 enum phase { COUNTING, PLACING, WRITING };
 
-/* What the group's members say of one topic. */
+/* The subscriptions of the group's members to one topic. */
 struct listed_topic {
     struct group_subscription first; /* borrowed; of the first member that has named it */
     bool has_member, is_online;

@@ -1,6 +1,6 @@
 /* The one table from what happened inside to what a client reads. Rules behind it:
  * senders try again on every code, and codes that say "possibly stored" are for uncertainty only;
- * consumers try a receipt again each second for ever, except on INVALID_RECEIPT_HANDLE.
+ * consumers retry a receipt each second without a limit, except on INVALID_RECEIPT_HANDLE.
  * Texts in parentheses are those of Apache's proxy, which programs match on. */
 #include "compute/gateway/grpc_answer.h"
 

@@ -7,9 +7,11 @@
 #include "base/text.h"
 #include "compute/gateway/grpc_check.h"
 #include "compute/gateway/grpc_private.h"
+#include "compute/group_filters.h"
 #include "net/proto/group.h"
 
 #define SUBSCRIPTION_HEAD_BYTES 11u /* at most: a flag and two lengths */
+#define FILTER_ARENA_BYTES      (1u << 20)
 
 struct listing {
     struct compute_node *node;
@@ -52,6 +54,7 @@ void grpc_members_profile(
 
         size_bytes += SUBSCRIPTION_HEAD_BYTES + one.topic.size_bytes + one.expression.size_bytes;
     }
+    profile->subscription_count = count;
     profile->memory = (uint8_t *)mem_realloc(mem, profile->memory, size_bytes);
     struct writer out = writer_make(profile->memory, size_bytes);
     writer_bytes(&out, hostname);
@@ -64,6 +67,37 @@ void grpc_members_profile(
     }
     ASSERT(!out.failed);
     profile->subscriptions = bytes_after(writer_slice(&out), hostname.size_bytes);
+}
+
+void grpc_members_subscribe(
+    struct grpc_op *op, struct session *session, const PB(Settings) * settings, bool is_first)
+{
+    struct env *env = op->node->env;
+    struct arena arena;
+
+    if (session->group.value == 0 ||
+        settings->pub_sub_case != PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION) ||
+        (settings->client_type != PB_ENUM(CLIENT_TYPE__PUSH_CONSUMER) &&
+            settings->client_type != PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER)))
+        return;
+    arena_init(&arena, env->mem, FILTER_ARENA_BYTES);
+    for (size_t i = 0; i < u64_min(settings->subscription->n_subscriptions, SESSION_FILTERS_MAX);
+         i++) {
+        const PB(SubscriptionEntry) *entry = settings->subscription->subscriptions[i];
+        const struct view_topic *topic =
+            cluster_view_topic(op->node->view, op->grant.instance, subscription_of(entry).topic);
+        struct filter filter = { 0 };
+        struct refusal refusal;
+
+        arena_reset(&arena);
+        if (topic == NULL || !grpc_check_filter(entry->expression, &arena, &filter, &refusal))
+            continue;
+        session_filters_polled(&session->filters, env->mem, session->group, topic->id, &filter,
+            env_turn_ns(env) / 1000000u);
+        if (is_first) /* later settings must not wake the instance of an idle consumer */
+            group_filters_polled(op->node->filters, session->group, topic->id, &filter);
+    }
+    arena_deinit(&arena);
 }
 
 static void list_session(struct session *session, void *context)

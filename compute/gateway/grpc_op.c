@@ -281,8 +281,10 @@ struct session *grpc_op_session(struct grpc_op *op)
         session->connection == grpc_call_connection(op->call) + 1)
         return session;
     session->connection = grpc_call_connection(op->call) + 1;
-    session_attach(
-        session, &((struct tenant_connection *)grpc_call_connection_context(op->call))->clients);
+    struct session_connection *clients =
+        &((struct tenant_connection *)grpc_call_connection_context(op->call))->clients;
+    clients->is_proxied = grpc_call_is_proxied(op->call);
+    session_attach(session, clients);
     grpc_members_note(session, op);
     return session;
 }
@@ -581,7 +583,8 @@ static void op_run(struct grpc_op *op)
             grpc_op_finish(op,
                 status == STATUS_OVERLOAD ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT,
                 status == STATUS_OVERLOAD ? "no memory for the request"
-                                          : "the request is not a valid protobuf message");
+                                          : "the request is not a valid protobuf message, or a "
+                                            "string in it has a NUL character");
             return;
         }
     }

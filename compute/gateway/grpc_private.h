@@ -284,16 +284,21 @@ const char *grpc_route_live(struct grpc_op *op, struct uuid uuid, uint64_t incar
 void grpc_session_on_message(struct grpc_call *call, struct bytes message, void *context);
 void grpc_session_on_half_close(struct grpc_call *call, void *context);
 
-/* What operators are shown of a client's settings. It is made once, when they come. */
+/* The part of a client's settings that operators see. It is made once, when they come. */
 struct grpc_members_profile {
     uint8_t *memory;
     struct bytes hostname, subscriptions; /* in `memory`; as of struct group_member */
+    size_t subscription_count;
 };
 
 PB(Settings);
 /* Replaces the profile. Its owner frees `memory`. */
 void grpc_members_profile(
     struct grpc_members_profile *profile, struct mem *mem, const PB(Settings) * settings);
+/* A consumer's subscriptions count as polls. Members that start together on a backlog would
+ * otherwise skip each other's messages. `is_first`: these are the first settings of a stream. */
+void grpc_members_subscribe(
+    struct grpc_op *op, struct session *session, const PB(Settings) * settings, bool is_first);
 /* Of its newest stream; it has one. */
 const struct grpc_members_profile *grpc_session_profile(const struct session *session);
 /* The op is the first call of that session's client over its connection. */

@@ -20,6 +20,7 @@
 #include "compute/gateway/grpc_private.h"
 #include "compute/gateway/grpc_settings.h"
 #include "compute/gateway/transaction.h"
+#include "compute/group_filters.h"
 #include "compute/renewal.h"
 #include "net/grpc.h"
 
@@ -229,6 +230,7 @@ static void telemetry_introduce(
         session->request_timeout_ms =
             u64_min(grpc_check_duration_ms(settings->request_timeout), 600000);
     telemetry_join(telemetry, session);
+    grpc_members_subscribe(telemetry->op, session, settings, !telemetry->was_answered);
     if (settings->pub_sub_case != PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING))
         return;
     if (telemetry->producer == NULL)
@@ -477,6 +479,15 @@ static enum session_kind heartbeat_kind_of_untyped(const struct grpc_op *op, boo
     return has_group ? SESSION_UNKNOWN : SESSION_PRODUCER;
 }
 
+/* A push consumer pauses its polls while its cache is full. A simple consumer does so while it
+ * works on its messages, and polls several topics in turns. */
+static bool may_pause_polls(const struct session *session)
+{
+    return session->kind == SESSION_PUSH || session->seen_ns < session->busy_until_ns ||
+           session->filters.count > 1 ||
+           (session->telemetry != NULL && grpc_session_profile(session)->subscription_count > 1);
+}
+
 /* It says all that renewal has to know, so it is enough after a restart of this node. */
 static void heartbeat_run(struct grpc_op *op)
 {
@@ -516,6 +527,8 @@ static void heartbeat_run(struct grpc_op *op)
         session->group = group->id;
     if (kind == SESSION_PRODUCER)
         transaction_checks_start(op->gateway);
+    if (may_pause_polls(session))
+        group_filters_renew(op->node->filters, &session->filters);
     grpc_op_answer_ok(op);
 }
 
@@ -530,7 +543,10 @@ static void goodbye_run(struct grpc_op *op)
     struct bytes client_id = bytes_from_text(op->client_id);
     struct session *session = session_find(op->node->sessions, op->grant.instance, client_id);
 
-    if (session == NULL ? request->group != NULL : session->kind == SESSION_PUSH)
+    /* The goodbye ends a push consumer's renewals, and a lite consumer's place as a subscriber. */
+    if (session == NULL ? request->group != NULL
+                        : session->kind == SESSION_PUSH || (session->kind == SESSION_SIMPLE &&
+                                                               session->lite != SESSION_NOT_LITE))
         renewal_goodbye(op->node->renewal, op->grant.instance, client_id);
     if (session != NULL)
         session_end(op->node->sessions, session);

@@ -7,7 +7,7 @@
  *   3  receive_submit      waits for an instance that sleeps, and for a new group's first offsets
  *   4  poll_step           asks the topic's shards, one after the other:
  *      router/router.c       to the node that owns the shard, this one or another;
- *      shard/shard.c         the shard takes what is due or fresh, as far as admission.c allows,
+ *      shard/shard.c         the shard takes what is due or fresh, as far as admission.h allows,
  *                            and makes it invisible by a DELIVERY record in its open block;
  *      shard/log/, storage/  when a quorum has that block on disk, the shard answers
  *   5  poll_park           if none had anything: leaves an interest at each, and waits for a hint
@@ -296,6 +296,8 @@ static void receive_start(struct grpc_op *op)
     if (state->is_push)
         session->kind = SESSION_PUSH;
     session->group = poll->group;
+    session_filters_polled(&session->filters, op->node->env->mem, poll->group, poll->topic,
+        &poll->filter, env_turn_ns(op->node->env) / NS_PER_MS);
     uint64_t allowance = u64_min(grpc_given_allowance(op, session), grpc_ordered_batch(op, poll));
     if (session->poll_count >= op->node->config->poll_limit_per_client || allowance == 0) {
         receive_hold(op, session);
@@ -305,7 +307,8 @@ static void receive_start(struct grpc_op *op)
     poll->instance = op->grant.instance;
     poll->message_max = batch < 1 ? 1 : (uint32_t)u64_min(allowance, (uint64_t)batch);
     poll->client = state->is_push ? receive_client(op) : 0;
-    poll->is_proxied = state->is_push && op->call != NULL && grpc_call_is_proxied(op->call);
+    poll->is_proxied = state->is_push && op->call != NULL && grpc_call_is_proxied(op->call) &&
+                       !BUG(op->node->env, proxy_trusted);
     poll->poll_until_ns = receive_poll_until_ns(op, session);
     poll->deadline_ns = op->until_ns;
     poll->done = receive_on_done;
@@ -426,6 +429,22 @@ static bool may_have_taken(enum status status)
            status_class(status) == STATUS_CLASS_UNCERTAIN;
 }
 
+/* The shard moves, or its node went away: a parked poll finds it again. What was taken and lost on
+ * the way is visible again after its invisible time. */
+static bool poll_can_wait(enum status status)
+{
+    return status_class(status) == STATUS_CLASS_REROUTE ||
+           status_class(status) == STATUS_CLASS_UNCERTAIN;
+}
+
+/* This shard did not answer. A poll by priority takes no lower level while that is new. */
+static void poll_note_absent(struct receive_op *poll, struct shard_id shard)
+{
+    if (poll->filter.is_by_priority && !poll->is_seeking)
+        poll->waits_for_level =
+            levels_wait_for(&poll->node->absent, shard.value, env_now_ms(poll->node->env));
+}
+
 static void poll_on_outcome(struct shard_op *head)
 {
     const struct shard_receive *receive = (const struct shard_receive *)head;
@@ -453,6 +472,8 @@ static void poll_on_outcome(struct shard_op *head)
                                    ownership_serving(poll->node->ownership, poll->shard) != NULL;
     } else if (head->status != STATUS_OK && head->status != STATUS_NOT_FOUND) {
         poll->failure = head->status;
+        if (poll_can_wait(head->status))
+            poll_note_absent(poll, poll->shard);
     }
     if (poll->attempt_id != 0 && !poll->is_seeking && may_have_taken(head->status)) {
         poll->is_seeking = true; /* for what was taken and lost on the way */
@@ -490,7 +511,7 @@ static bool poll_next_by_priority(
     poll->asks_all = true;
     if (poll->throttled.kind != 0 && !BUG(poll->node->env, throttled_level_passed))
         return false;
-    if (!levels_next(poll->levels, &number, &poll->filter.priority_min))
+    if (poll->waits_for_level || !levels_next(poll->levels, &number, &poll->filter.priority_min))
         return false;
     *k = (number + count - poll->first) % count;
     return true;
@@ -525,6 +546,8 @@ static bool poll_ask(
         struct router_target target = router_find(poll->node, row->row.id);
         if (target.place == ROUTER_NOWHERE && poll->is_seeking)
             poll->failure = STATUS_NOT_OWNER;
+        if (target.place == ROUTER_NOWHERE && !row->row.is_asleep)
+            poll_note_absent(poll, row->row.id);
         if (target.place == ROUTER_NOWHERE ||
             (target.place == ROUTER_HERE && poll->is_throttled_here) ||
             (target.place == ROUTER_THERE && !poll_asks_there(poll, k)))
@@ -571,14 +594,6 @@ static bool poll_ask(
     return false;
 }
 
-/* The shard moves, or its node went away: a parked poll finds it again. What was taken and lost on
- * the way is visible again after its invisible time. */
-static bool poll_can_wait(enum status status)
-{
-    return status_class(status) == STATUS_CLASS_REROUTE ||
-           status_class(status) == STATUS_CLASS_UNCERTAIN;
-}
-
 static void poll_on_sought(struct router_wait *wait)
 {
     poll_step(CONTAINER_OF(wait, struct receive_op, wait));
@@ -607,6 +622,23 @@ static bool poll_seeks_on(struct receive_op *poll)
     return true;
 }
 
+/* Begins the round again soon, or ends the poll empty if it has no time left. */
+static void poll_wait_for_level(struct receive_op *poll)
+{
+    uint64_t now_ns = env_now_ns(poll->node->env);
+
+    poll->waits_for_level = false;
+    poll->tried = 0;
+    poll->failure = STATUS_OK;
+    if (now_ns >= poll->poll_until_ns || poll->node->is_stopping) {
+        poll_finish(poll, STATUS_NOT_FOUND);
+        return;
+    }
+    poll->wait = (struct router_wait){ .done = poll_on_sought,
+        .until_ns = u64_min(poll->poll_until_ns, now_ns + POLL_SEEK_AGAIN_MS * NS_PER_MS) };
+    router_wait_start(poll->node, &poll->wait);
+}
+
 static void poll_step(struct receive_op *poll)
 {
     const struct view_topic *topic = cluster_view_topic_by_id(poll->node->view, poll->topic);
@@ -623,6 +655,10 @@ static void poll_step(struct receive_op *poll)
     }
     if (poll_ask(poll, topic, group))
         return;
+    if (poll->waits_for_level) {
+        poll_wait_for_level(poll);
+        return;
+    }
     if (poll->is_seeking && poll->throttled.kind == 0 &&
         (poll_seeks_on(poll) || poll_ask(poll, topic, group)))
         return;
@@ -694,6 +730,7 @@ static void poll_on_timer(struct env_timer *timer)
         return;
     }
     poll_unpark(poll);
+    poll->has_ended_parked = true;
     poll_finish(poll, STATUS_NOT_FOUND);
 }
 
@@ -835,6 +872,10 @@ static void receive_answer(struct grpc_op *op, struct receive_op *poll)
         return;
     uint32_t count = poll->message_count;
     ASSERT(count >= 1);
+    struct session *session = poll->client == 0 ? grpc_op_find_session(op) : NULL;
+    if (session != NULL)
+        session->busy_until_ns = u64_max(
+            session->busy_until_ns, env_turn_ns(op->node->env) + poll->invisible_ms * NS_PER_MS);
     if (poll->client != 0)
         op->given = grpc_given_create(op, poll);
     enum status status = grpc_messages_send(
@@ -860,8 +901,8 @@ static void receive_on_done(struct receive_op *poll)
 
     receive_uncount(op);
     op->node->metrics.receive_count++;
-    /* A poll that has waited for long has been parked at every shard. */
-    if (poll->status == STATUS_OK || poll->throttled.kind != 0 ||
+    /* A poll that was parked for long has reached every shard. */
+    if (!poll->has_ended_parked ||
         env_turn_ns(op->node->env) < poll->begun_ns + GROUP_FILTERS_LONG_POLL_MS * NS_PER_MS)
         group_filters_polled(op->node->filters, poll->group, poll->topic, &poll->filter);
     if (op->call == NULL) /* nobody is there for it */

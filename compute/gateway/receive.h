@@ -54,6 +54,8 @@ struct receive_op {
     bool is_told;   /* a hint came: without a take it goes to the next poll */
     bool is_roaming, is_asking;
     struct levels *levels; /* of a poll by priority: which shard is next */
+    bool has_ended_parked;
+    bool waits_for_level; /* a shard with a higher level is away */
     bool asks_all; /* shards of other nodes too, although none of them said that it has something */
     struct env_timer timer;
     struct env_req deferred;

@@ -33,12 +33,25 @@ void shard_filter_rest(struct shard *shard)
     env_timer_after_ms(shard->env, &shard->rest, 0, on_rested);
 }
 
+/* Blocks have waited for storage since the last call, and none has become durable. */
+static bool is_stalled(struct shard *shard)
+{
+    uint64_t before = shard->swept_waiting;
+
+    shard->swept_waiting = shard->core.pending_bytes > 0 ? shard->log.durable + 1 : 0;
+    return before != 0 && before == shard->swept_waiting;
+}
+
 void shard_filter_sweep(struct shard *shard, const struct core_filter_hooks *hooks)
 {
     const struct shard_core *core = &shard->core;
     uint64_t before_bytes = core->state.raw_bytes;
 
     if (!shard_is_serving(shard) || (core->state.filters.count == 0 && core->interest_count == 0))
+        return;
+    /* A stalled shard does not hear of all polls, so no filter may expire. The next sweep takes the
+     * gap for a pause, and does not count it. */
+    if (is_stalled(shard))
         return;
     shard_look_at_time(shard);
     core_filter_sweep(&shard->core, hooks);

@@ -72,6 +72,7 @@ struct shard {
     uint32_t hint_rounds; /* the open block is kept open for who was told of it */
     struct env_timer expiry;
     uint64_t expiry_at_ms;
+    uint64_t swept_waiting; /* 1 + log.durable at the last sweep of filters; 0: no block waited */
     struct env_timer rest; /* of shard_filter.c */
     bool is_lite_due; /* the sweep goes on when a block is durable */
     uint64_t given_back_end; /* log position behind the delivery of a receive that was cancelled */

@@ -121,6 +121,20 @@ Test(renewal, a_goodbye_is_told_at_once, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+/* Its successor may name a start in a lite topic only if no other subscriber is alive. */
+Test(renewal, the_goodbye_of_a_lite_simple_consumer_is_told_too, .init = open_fixture)
+{
+    V2(NotifyClientTerminationRequest) goodbye = V2_INIT(NOTIFY_CLIENT_TERMINATION_REQUEST);
+
+    meet("client-1", SESSION_SIMPLE)->lite = SESSION_LITE;
+    goodbye.group = make_resource(&r, "g");
+    ask(&r, &asked, "NotifyClientTermination", &goodbye.base);
+    compute_fixture_run_ms(&r, 100);
+    cr_assert_eq(fake_reads.gone_client,
+        renewal_client((struct instance_id){ 1 }, bytes_from_text("client-1")));
+    compute_fixture_close(&r);
+}
+
 /* `default` has three shards here and one at the second node, `other` one here. Each client is told
  * by two numbers. */
 Test(renewal, a_shard_hears_of_its_own_instance_alone, .init = open_fixture)

@@ -11,7 +11,7 @@
 
 #define CONSOLE_FINDINGS_MAX 50u
 
-/* What one node has said about itself. */
+/* One node's report on itself. */
 struct console_report {
     struct uuid node;
     bool has_answered; /* otherwise all below is zero */

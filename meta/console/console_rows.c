@@ -38,7 +38,7 @@ enum status console_rows_leader(struct console *console, struct meta_row *out)
     return store_get(console->store, &console->arena, META_TABLE_NODE, search.id, 0, out);
 }
 
-/* What an operator has asked of the node; NULL: nothing. */
+/* The operator's mark on the node; NULL: none. */
 static const char *mark_name(const struct meta_node *node)
 {
     if (node->mark == META_MARK_NONE)

@@ -99,3 +99,16 @@ Test(levels, owners_of_an_earlier_version_are_asked_level_by_level)
     cr_assert_eq(round_of(&deep), 1);
     cr_assert_leq(deep.ask_count, 3 * deep.shard_count + LEVELS_EXTRA_ASKS);
 }
+
+Test(levels, an_absent_shard_is_waited_for_once)
+{
+    struct levels_absent absent = { 0 };
+    uint64_t now_ms = 1000;
+
+    for (; now_ms < 1000 + LEVELS_WAIT_MS; now_ms += 500)
+        cr_assert(levels_wait_for(&absent, 7, now_ms));
+    for (; now_ms < 60000; now_ms += 500)
+        cr_assert(!levels_wait_for(&absent, 7, now_ms));
+    cr_assert(levels_wait_for(&absent, 8, now_ms), "each shard has its own wait");
+    cr_assert(levels_wait_for(&absent, 7, now_ms + LEVELS_WAIT_MS), "a later failover");
+}

@@ -164,6 +164,33 @@ Test(grpc_session, a_stream_through_a_proxy_is_never_silent_for_long, .init = op
     compute_fixture_close(&r);
 }
 
+static void count_connected(struct session *session, void *context)
+{
+    *(unsigned *)context += session_is_connected(session);
+}
+
+/* The bill and transaction checks ask whether a client is connected. */
+Test(grpc_session, a_proxys_connection_does_not_keep_a_client_connected, .init = open_fixture)
+{
+    V2(HeartbeatRequest) request = V2_INIT(HEARTBEAT_REQUEST);
+    struct asked asked;
+
+    request.client_type = V2_ENUM(CLIENT_TYPE__PRODUCER);
+    for (unsigned round = 0; round < 2; round++) {
+        unsigned before = 0, after = 0;
+
+        ask_start(
+            &r, &asked, "Heartbeat", &request.base, &(struct caller){ .is_proxied = true }, 3000);
+        ask_wait(&asked);
+        compute_fixture_run_ms(&r, 31000);
+        session_each(r.node->sessions, count_connected, &before);
+        compute_fixture_run_ms(&r, 11000);
+        session_each(r.node->sessions, count_connected, &after);
+        cr_assert(before == 1 && after == 0, "round %u: %u, then %u", round, before, after);
+    }
+    compute_fixture_close(&r);
+}
+
 Test(grpc_session, stream_ends_state_stays, .init = open_fixture)
 {
     struct asked stream;

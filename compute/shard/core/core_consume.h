@@ -28,7 +28,7 @@ struct receive_taken {
     uint64_t visible_at_ms;
 };
 
-/* What a receive does with a message. LOOK_LEAVE: another live filter matches it. */
+/* A receive's decision on a message. LOOK_LEAVE: another live filter matches it. */
 enum look { LOOK_TAKE, LOOK_SKIP, LOOK_LEAVE, LOOK_STOP };
 
 /* How far the filters have come with one message. */

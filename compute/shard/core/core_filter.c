@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "compute/shard/core/core_ask.h"
 #include "compute/shard/core/core_interest.h"
+#include "compute/shard/core/core_waiting.h"
 
 /* A poll is known late by up to a sweep, or by the interval at which gateways tell of it. */
 #define LIVE_MS_MAX (FILTER_LIVE_MS + FILTER_LIVE_TELL_MS)
@@ -316,8 +317,8 @@ void core_filter_sweep(struct shard_core *core, const struct core_filter_hooks *
     uint64_t paused_ms = was_paused ? core->now_ms - sets->swept_ms : 0;
     uint32_t ends_left = SWEEP_ENDS_MAX;
 
-    if (shard_core_format(core) < FORMAT_MESSAGING)
-        return;
+    if (shard_core_format(core) < FORMAT_MESSAGING || !may_write(core))
+        return; /* an overloaded shard refuses polls, so that time is a pause too */
     sets->swept_ms = core->now_ms;
     for (uint32_t i = 0; i < sets->count; i++)
         correct_times(core, sets->at[i], paused_ms);
@@ -348,7 +349,7 @@ bool core_filter_finds_unseen(
         if (aside_next(group->aside, &cursor) != NULL)
             return true;
     }
-    return group->unacked_count < shard_core_unacked_max(core) &&
+    return group->unacked_count < core_waiting_unacked_max(core, group) &&
            offset_set_next(&group->waiting, cursor.offset) != OFFSET_SET_NONE;
 }
 

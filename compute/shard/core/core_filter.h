@@ -25,7 +25,7 @@
 struct filter_set *core_filter_polled(struct shard_core *core, struct topic_id topic,
     struct group_id group, const struct filter *filter, uint64_t id);
 
-/* What a sweep needs of its node. */
+/* The inputs that a sweep gets from its node. */
 struct core_filter_hooks {
     /* Called once when the members of a group begin to poll with different filters. */
     void (*on_differ)(struct topic_id topic, struct group_id group, uint32_t count, void *context);

@@ -1,4 +1,4 @@
-/* Core. What metrics show of a shard's groups: in small steps while it is served, and as a
+/* Core. Computes a shard's group metrics: in small steps while it is served, and as a
  * snapshot for the time in which it sleeps (net/proto/sleep.h). */
 #pragma once
 

@@ -8,7 +8,7 @@
 #include "compute/shard/core/core_order.h"
 #include "compute/shard/core/core_waiting.h"
 
-/* What a message may cost in the filters of one group's polls, in the units of filter_test(). A
+/* The budget of a message for the filters of one group's polls, in the units of filter_test(). A
  * send is done in one turn of the loop, and each of its messages is tested. */
 #define WAKE_BUDGET     10000
 #define WAKE_MISSES_MAX 8u /* filters that are remembered, so that each is tested once */
@@ -304,7 +304,7 @@ void core_interest_on_ack(
     else if (consumption != NULL && has_fresh(core, consumption))
         fire(core, set->parked);
     else if (consumption != NULL && consumption->waiting.count > 0 &&
-             consumption->unacked_count + 1 == shard_core_unacked_max(core))
+             consumption->unacked_count + 1 == core_waiting_unacked_max(core, consumption))
         core_interest_offer_each(core, topic, group);
 }
 

@@ -1,4 +1,4 @@
-/* Core. What a receive does with a message: it takes it, leaves it for another live filter of its
+/* Core. A receive decides on each message: it takes it, leaves it for another live filter of its
  * group, or skips it.
  *
  * Each call of a receive has a budget for filters. When that is used up the call stops, even in the

@@ -59,3 +59,10 @@ static inline uint32_t core_plan_attempt(const struct unacked *unacked)
 {
     return unacked->attempt + (unacked->is_suspended ? 0 : 1);
 }
+/* In core_ack.c. Makes a dead letter of the delivery, whose message is under the cursor. FULL: a
+ * record keeps it invisible for a while. OVERLOAD: nothing happened. CORRUPT. */
+MUST_USE enum status core_dead_move(struct shard_core *core, const struct record_receipt *delivery,
+    const struct shard_retry *retry, const struct message_cursor *cursor);
+/* In core_ack.c. Writes a new invisible time, and returns the position of its block. */
+uint64_t core_ack_hide(
+    struct shard_core *core, const struct record_receipt *delivery, uint64_t visible_at_ms);

@@ -69,7 +69,8 @@ static enum status examine(struct shard_core *core, struct receive_work *work,
     enum look look = LOOK_SKIP; /* if it is gone */
 
     if (!core_plan_may_take(work) || work->scan_left == 0 ||
-        group->unacked_count + walk->plan.delivery.consume.count >= shard_core_unacked_max(core))
+        group->unacked_count + walk->plan.delivery.consume.count >=
+            core_waiting_unacked_max(core, group))
         return STATUS_END;
     enum status status = core_find(core, group->queue, offset, &walk->cursor);
     if (status != STATUS_NOT_FOUND)

@@ -222,7 +222,7 @@ static bool may_exceed(const struct holding *own, const struct others *others, u
            !others->may_exceed && others->held + held(claim) <= limit;
 }
 
-/* What all nodes say of loans, for the answer to one of them. */
+/* The loans that all nodes report, for the answer to one of them. */
 struct lending {
     struct quota_loan_grant grant;
     uint32_t repaying; /* the part of the limit that is kept for it */

@@ -410,6 +410,22 @@ Test(core_waiting, deliveries_of_a_group_that_becomes_ordered_hold_up_their_mess
     expect("", "4/1");
 }
 
+Test(core_waiting, a_group_that_becomes_ordered_takes_the_waiting_ones_one_at_a_time)
+{
+    expect("b", "");
+    send_all("1b1b1b");
+    expect("a", "");
+    order = SHARD_ORDERED;
+    expect("b", "0/1");
+    expect("b", "");
+    h.now_ms += HIDDEN;
+    expect("b", "0/2");
+    ack_all();
+    expect("b", "1/1");
+    ack_all();
+    expect("b", "2/1");
+}
+
 Test(core_waiting, a_message_group_may_have_thousands_of_those)
 {
     for (uint32_t i = 0; i < 3200; i++)
