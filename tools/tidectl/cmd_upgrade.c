@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "tools/tidectl/cmd.h"
+#include "tools/tidectl/cmd_container.h"
 #include "tools/tidectl/cmd_storage_scrub.h"
 #include "tools/tidectl/core/rollout.h"
 
@@ -221,5 +222,9 @@ const struct tool_command tool_cmd_upgrade[] = {
     { "upgrade", "finalize", "[--dry-run]",
         "Raises the cluster's format once all nodes are upgraded; there is no way back",
         "tidectl upgrade finalize --dry-run", NULL, 0, 0, NULL, finalize },
+    { "upgrade", "pods", "--statefulset NAME... --kubernetes HOST:PORT --account DIR",
+        "In Kubernetes: restarts outdated pods one at a time, and never takes a quorum down",
+        "tidectl upgrade pods --statefulset mq-meta --kubernetes api:443 --account /account",
+        cmd_container_upgrade_flags, 0, 0, NULL, cmd_container_upgrade },
     { 0 },
 };
