@@ -55,6 +55,17 @@ static bool authorize(struct api *api, CURL *curl)
     return true;
 }
 
+/* It goes into paths, so anything but digits and dots is ignored. */
+static void version_note(struct api *api, CURL *curl)
+{
+    struct curl_header *header = NULL;
+
+    if (curl_easy_header(curl, "Api-Version", 0, CURLH_HEADER, -1, &header) != CURLHE_OK ||
+        header->value[strspn(header->value, "0123456789.")] != 0 ||
+        !text_copy(api->version, sizeof(api->version), bytes_from_text(header->value)))
+        api->version[0] = 0;
+}
+
 static long perform(struct api *api, CURL *curl, const char *path, struct writer *out)
 {
     char url[2 * TOOL_PATH_BYTES], error[CURL_ERROR_SIZE] = "";
@@ -72,6 +83,7 @@ static long perform(struct api *api, CURL *curl, const char *path, struct writer
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_bytes);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEDATA, out);
     CURLcode code = curl_easy_perform(curl);
+    version_note(api, curl);
     if (code == CURLE_OK)
         (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
     else

@@ -5,7 +5,8 @@
 #include "net/json.h"
 #include "tools/tidectl/tool.h"
 
-#define API_WHY_BYTES 400
+#define API_WHY_BYTES     400
+#define API_VERSION_BYTES 16
 
 struct api {
     struct tool *tool;
@@ -13,6 +14,7 @@ struct api {
     const char *ca_file, *token_file, *certificate_file; /* borrowed; empty: none */
     uint64_t timeout_ms;
     char why[API_WHY_BYTES]; /* out: for a person, of the last call that did not end with 2xx */
+    char version[API_VERSION_BYTES]; /* out: the header Api-Version of the last answer, or empty */
 };
 
 /* NULL: `url` can be used; else why not. Clear text is for a socket of this host alone: whoever

@@ -64,6 +64,18 @@ const char *container_open(struct provisioner *self)
     return why;
 }
 
+/* Docker has deprecated paths without a version, and keeps raising its oldest one. So each look
+ * asks the engine for its own version. */
+static bool version_ask(struct provisioner *self)
+{
+    /* A socket proxy may forbid /_ping, and still allow the paths of containers. */
+    if (api_call(&self->api, "GET", "/_ping", NULL, NULL) == 0)
+        return false;
+    (void)text_format(self->api_prefix, sizeof(self->api_prefix), "%s%s",
+        self->api.version[0] != 0 ? "/v" : "", self->api.version);
+    return true;
+}
+
 /* Its path has the name of the container between `before` and `behind`. */
 static bool call(struct provisioner *self, const char *method, const char *before, uint32_t ordinal,
     const char *behind, const char *body)
@@ -71,8 +83,8 @@ static bool call(struct provisioner *self, const char *method, const char *befor
     char name[POOL_NAME_BYTES], path[PATH_BYTES];
 
     pool_name(ordinal, name);
-    (void)text_format(
-        path, sizeof(path), "/containers/%s%s%s%s", before, self->config.prefix, name, behind);
+    (void)text_format(path, sizeof(path), "%s/containers/%s%s%s%s", self->api_prefix, before,
+        self->config.prefix, name, behind);
     return api_is_done(api_call(&self->api, method, path, body, NULL));
 }
 
@@ -147,12 +159,14 @@ const char *container_look(struct provisioner *self)
     struct pool_names present = { 0 }, ended = { 0 };
     struct json_value *list = NULL;
 
+    if (!version_ask(self))
+        return self->api.why;
     text_hex(self->wish.cluster.bytes, sizeof(self->wish.cluster.bytes), false, cluster);
     /* filters={"label":["LABEL=CLUSTER"]} */
     (void)text_format(path, sizeof(path),
-        "/containers/json?all=true&filters=%%7B%%22label%%22%%3A%%5B%%22" LABEL
+        "%s/containers/json?all=true&filters=%%7B%%22label%%22%%3A%%5B%%22" LABEL
         "%%3D%s%%22%%5D%%7D",
-        cluster);
+        self->api_prefix, cluster);
     long status = api_call(&self->api, "GET", path, NULL, &list);
     sort_out(self, list, &present, &ended);
     json_release(list);

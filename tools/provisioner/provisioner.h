@@ -17,6 +17,7 @@ struct provisioner {
     struct tool_meta meta;
     struct api api;
     struct wish wish;
+    char api_prefix[API_VERSION_BYTES + 2]; /* container: "/v1.41", or empty */
     bool is_changed, is_waiting;
     struct { /* by ordinal: a container that keeps ending is started more and more slowly */
         uint64_t at_ms, pause_ms;
