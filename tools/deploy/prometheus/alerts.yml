@@ -1,4 +1,5 @@
-# Alerts for TideMQ. They expect the labels of prometheus.yml: job, cluster and role.
+# Alerts for TideMQ. They expect the labels job, cluster and role, which prometheus.yml, kubernetes.yml and the chart's PodMonitor set.
+# A job that scrapes by the chart's annotations has another name. Its targets are known by the labels that it copies from their pods.
 # critical: clients are affected, or will be soon. warning: a person is needed, in daylight.
 # Whatever fires, begin with `tidectl cluster health`: it names the nodes, and the command.
 # `runbook` is a section of the manual. For a link in a notification, put its address in front.
@@ -6,7 +7,10 @@ groups:
   - name: tidemq-metadata
     rules:
       - alert: TideMQNoLeader
-        expr: max by (cluster) (up{job="tidemq", role="meta"}) unless max by (cluster) (tidemq_meta_raft_leads) == 1
+        # Any node shows that a cluster exists: in Kubernetes, voters that do not run are not even targets.
+        expr: >-
+          max by (cluster) (up{job="tidemq"} or up{app_kubernetes_io_name="tidemq"} or tidemq_meta_raft_leads)
+          unless max by (cluster) (tidemq_meta_raft_leads) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -238,7 +242,7 @@ groups:
   - name: tidemq-nodes
     rules:
       - alert: TideMQNodeNotScraped
-        expr: up{job="tidemq", role!="compute"} == 0
+        expr: (up{job="tidemq", role!="compute"} or up{app_kubernetes_io_name="tidemq", app_kubernetes_io_component=~"meta|storage"}) == 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -10,6 +10,30 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNoLeader"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNoLeader",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: NoLeader, scraped by the annotations of the chart, beside a healthy cluster
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_raft_leads{job="kubernetes-pods",app_kubernetes_io_name="tidemq",app_kubernetes_io_component="meta",cluster="mq.shop",instance="meta"}', values: 1x30 0x30}
+      - {series: 'tidemq_meta_raft_leads{job="kubernetes-pods",app_kubernetes_io_name="tidemq",app_kubernetes_io_component="meta",cluster="mq.test",instance="meta"}', values: 1x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNoLeader"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNoLeader",alertstate="firing",cluster="mq.shop"})', exp_samples: [{value: 1}]}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNoLeader"})', exp_samples: [{value: 1}]}
+  - name: NoLeader, when no metadata pod is left to scrape
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kubernetes-pods",app_kubernetes_io_name="tidemq",app_kubernetes_io_component="storage",cluster="mq.shop",instance="storage"}', values: 1x30 1x30}
+      - {series: 'tidemq_meta_raft_leads{job="kubernetes-pods",app_kubernetes_io_name="tidemq",app_kubernetes_io_component="meta",cluster="mq.shop",instance="meta"}', values: 1x30 stale}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNoLeader"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNoLeader",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - name: NoLeader, without any of our labels
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_raft_leads{job="kubernetes-pods",instance="a"}', values: 1x30 0x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNoLeader"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNoLeader",alertstate="firing"})', exp_samples: [{value: 1}]}
   - name: VoterLost
     interval: 1m
     input_series:
@@ -239,6 +263,16 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNodeNotScraped"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNodeNotScraped",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: NodeNotScraped, by the annotations of the chart, beside a compute pod and a foreign pod
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kubernetes-pods",app_kubernetes_io_name="tidemq",app_kubernetes_io_component="storage",cluster="mq.shop",instance="storage"}', values: 1x30 0x30}
+      - {series: 'up{job="kubernetes-pods",app_kubernetes_io_name="tidemq",app_kubernetes_io_component="compute",cluster="mq.shop",instance="compute"}', values: 0x30 0x30}
+      - {series: 'up{job="kubernetes-pods",role="storage",instance="b"}', values: 0x30 0x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNodeNotScraped"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNodeNotScraped",alertstate="firing",instance="storage"})', exp_samples: [{value: 1}]}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQNodeNotScraped"})', exp_samples: [{value: 1}]}
   - name: CertificateExpires
     interval: 1m
     input_series:
