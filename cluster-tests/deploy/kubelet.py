@@ -43,6 +43,10 @@ def run(*command):
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
+def now() -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+
+
 def publish(name, address):
     with lock, open(DIR / "hosts", "a+") as hosts:  # in place: it is mounted
         names[name] = address
@@ -54,10 +58,10 @@ class Pod:
     def __init__(self, pod):
         self.name, self.spec, self.number = pod["metadata"]["name"], pod["spec"], next(numbers)
         self.address, self.network = f"10.97.0.{self.number}", f"pod{self.number}"
-        self.host = f"{self.spec['hostname']}.{self.spec['subdomain']}.{NAMESPACE}.svc.cluster.local"
+        self.host = f"{self.name}.{self.spec.get('subdomain', 'job')}.{NAMESPACE}.svc.cluster.local"
         self.fields = {"metadata.name": self.name, "metadata.namespace": NAMESPACE, "spec.nodeName": "machine-" + self.name[-1]}
         self.fields |= {f"metadata.labels['{name}']": value for name, value in pod["metadata"]["labels"].items()}
-        self.volumes, self.processes = {}, {}
+        self.volumes, self.processes, self.started = {}, {}, {}
 
     def contents(self, source):
         """The files of a volume's source; KeyError while one is missing."""
@@ -93,7 +97,7 @@ class Pod:
             self.volumes[volume["name"]] = folder
 
     def start(self, container):
-        env = {one["name"]: self.fields[one["valueFrom"]["fieldRef"]["fieldPath"]] for one in container["env"]}
+        env = {one["name"]: self.fields[one["valueFrom"]["fieldRef"]["fieldPath"]] for one in container.get("env", [])}
         pod, own = self.spec["securityContext"], container["securityContext"]
         assert own == {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True, "capabilities": {"drop": ["ALL"]}}
         command = ["podman", "run", "--rm", "--pull=never", f"--name={self.name}.{container['name']}", f"--hostname={self.name}",
@@ -105,6 +109,7 @@ class Pod:
         command += [container["image"], *(re.sub(r"\$\((\w+)\)", lambda name: env[name[1]], word) for word in container["args"])]
         with open(DIR / f"{self.name}.{container['name']}.log", "a") as log:
             self.processes[container["name"]] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.started[container["name"]] = now()
 
     def answers(self, container, probe):
         if probe not in container:
@@ -115,6 +120,13 @@ class Pod:
             return DIRECT.open(f"http://{self.address}:{port}{get['path']}", timeout=2).status == 200
         except OSError:
             return False
+
+    def has_succeeded(self) -> bool:
+        return self.spec["restartPolicy"] == "OnFailure" and [process.poll() for process in self.processes.values()] == [0]
+
+    def container_statuses(self) -> list[dict[str, object]]:
+        return [{"name": one["name"], "image": one["image"], "state": {"running": {"startedAt": self.started[one["name"]]}}}
+                for one in self.spec["containers"] if one["name"] in self.started and self.processes[one["name"]].poll() is None]
 
     def step(self):
         """Starts what should run and does not. Whether the pod is ready."""
@@ -130,7 +142,7 @@ class Pod:
                 return False
         for container in self.spec["containers"]:
             process = self.processes.get(container["name"])
-            if process is None or process.poll() is not None:
+            if process is None or (process.poll() is not None and not self.has_succeeded()):
                 self.start(container)
         return all(self.answers(container, probe) for container in self.spec["containers"]
                    for probe in ("startupProbe", "livenessProbe", "readinessProbe"))
@@ -141,14 +153,20 @@ class Pod:
             ip link set {self.network} master pods up; ip -n {self.network} address add {self.address}/24 dev eth0
             ip -n {self.network} link set eth0 up; ip -n {self.network} link set lo up""")
         publish(self.host, self.address)
-        told = None
+        told, was_ready, since = None, None, None
         while "deletionTimestamp" not in api("GET", f"pods/{self.name}")["metadata"]:
+            if self.has_succeeded():
+                api("PATCH", f"pods/{self.name}/status", {"status": {"phase": "Succeeded"}})
+                return
             ready = self.step()
-            if ready != told:
-                since = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-                api("PATCH", f"pods/{self.name}/status", {"status": {"phase": "Running", "conditions": [
-                    {"type": "Ready", "status": str(ready), "lastTransitionTime": since}]}})
-            told = ready
+            if ready != was_ready:
+                was_ready, since = ready, now()
+            status = {"phase": "Running", "podIP": self.address, "podIPs": [{"ip": self.address}],
+                      "containerStatuses": self.container_statuses(),
+                      "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": since}]}
+            if status != told:
+                api("PATCH", f"pods/{self.name}/status", {"status": status})
+            told = status
             time.sleep(2)
         running = {name: process for name, process in self.processes.items() if process.poll() is None}
         for name in running:

@@ -6,7 +6,7 @@ image:
   pullSecrets: []
 
 clusterDomain: cluster.local
-# Where a pod reaches the API server, to put join tokens into their Secret.
+# Where a pod reaches the API server, to put join tokens into their Secret and to restart outdated pods.
 apiServer: kubernetes.default.svc:443
 
 # Values of the label topology.kubernetes.io/zone. Metadata and storage nodes are dealt out to them, and
@@ -15,9 +15,16 @@ zones: []
 # required: no two metadata nodes, and no two storage nodes, share a machine. preferred: for a trial.
 antiAffinity: required
 
+# The user and the group of all pods. `auto` leaves an id to the platform, as OpenShift requires. Set them at the installation.
+userId: 9700
+groupId: 9700
+
 # `settings` are those of docs/CONFIG.md, as `log-level: debug`.
+# `minReadySeconds` is the pause of an upgrade after each pod. Cluster DNS keeps a pod's old address for 30 s, and clients keep
+# the route to a compute node for 30 s more.
 meta:
   replicas: 3
+  minReadySeconds: 35
   volume: {size: 8Gi, storageClass: ""}
   resources:
     requests: {cpu: 250m, memory: 512Mi}
@@ -28,6 +35,7 @@ meta:
 
 storage:
   replicas: 3
+  minReadySeconds: 35
   volume: {size: 100Gi, storageClass: ""}
   resources:
     requests: {cpu: 500m, memory: 1Gi}
@@ -38,6 +46,7 @@ storage:
 
 compute:
   replicas: 2
+  minReadySeconds: 60
   # What routes tell clients; $(POD) is the pod's name. Empty: its name inside Kubernetes.
   advertise: ""
   # More names for the certificate that clients see.
@@ -59,10 +68,16 @@ autoscaling:
   # A pod that does not serve after so long is late, and another is asked for.
   startSeconds: 120
 
-# The containers `tidectl` and `provisioner` of each metadata pod.
+# The containers `tidectl` and `provisioner` of each metadata pod, and the Job that restarts outdated pods.
 tidectl:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 256Mi}
 
 podAnnotations: {}
+
+# A PodMonitor for the Prometheus Operator. It turns the annotation prometheus.io/scrape off, so that no node is scraped twice.
+podMonitor:
+  enabled: false
+  # The labels by which your Prometheus selects it, as `release: kube-prometheus-stack`.
+  labels: {}

@@ -9,7 +9,8 @@ spec:
   selector:
     {{- include "tidemq.selector" . | nindent 4 }}
     app.kubernetes.io/component: compute
+  # Without appProtocol, a service mesh takes a port named grpc for HTTP/2 without TLS.
   ports:
-    - {name: grpc, port: 8081}
-    - {name: namesrv, port: 9876}
-    - {name: remoting, port: 8080}
+    - {name: grpc, port: 8081, appProtocol: tcp}
+    - {name: namesrv, port: 9876, appProtocol: tcp}
+    - {name: remoting, port: 8080, appProtocol: tcp}

@@ -4,12 +4,12 @@
 {{- range $role := list "meta" "storage" "compute" }}
 {{- $values := index $.Values $role }}
 {{- $isCompute := eq $role "compute" }}
-{{- $zones := ternary (list "") $.Values.zones (or $isCompute (empty $.Values.zones)) }}
 {{- $host := printf "$(POD).%s" (include "tidemq.domain" (list $ $role)) }}
 {{- $http := index $ports $role "http" }}
-{{- range $place, $zone := $zones }}
-{{- $set := printf "%s-%s-%s" $name $role $zone | trimSuffix "-" }}
-{{- if gt (len $set) 52 }}{{ fail (printf "%s is too long a name for a StatefulSet: choose a shorter release name" $set) }}{{ end }}
+{{- range $one := include "tidemq.sets" $ | fromYamlArray }}
+{{- if eq $one.role $role }}
+{{- $set := $one.name }}
+{{- $zone := $one.zone }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -24,15 +24,14 @@ spec:
   # The provisioner sets the replicas. Pod N is the node compute-N.
   ordinals: {start: 1}
   {{- else }}
-  replicas: {{ div (sub (add $values.replicas (len $zones)) (add1 $place)) (len $zones) }}
+  replicas: {{ int $one.replicas }}
   {{- end }}
   # No voter is ready before a second one runs, and compute nodes come and go several at once.
   podManagementPolicy: Parallel
-  # Clients and cluster DNS keep the address of the pod before for 30 s each.
-  minReadySeconds: {{ if $isCompute }}60{{ else }}15{{ end }}
-  updateStrategy:
-    # The sets of several zones would each restart a node at the same moment.
-    type: {{ if gt (len $zones) 1 }}OnDelete{{ else }}RollingUpdate{{ end }}
+  # The Job of upgrade.yaml reads its pause after each pod from here.
+  minReadySeconds: {{ $values.minReadySeconds | default (ternary 60 35 $isCompute) | int }}
+  # That Job restarts the pods. A rolling update would go on while another pod is down, and in all zones at once.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels:
       {{- include "tidemq.selector" $ | nindent 6 }}
@@ -44,8 +43,12 @@ spec:
         {{- include "tidemq.selector" $ | nindent 8 }}
         app.kubernetes.io/component: {{ $role }}
         tidemq/set: {{ $set }}
+        # Prometheus copies these to the metrics, and the alerts and the board use them.
+        cluster: {{ printf "%s.%s" $name $.Release.Namespace | trunc 63 | trimAll "-" | quote }}
+        role: {{ $role }}
       annotations:
-        {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString $http) "kubectl.kubernetes.io/default-container" $role }}
+        {{- $hasMonitor := ($.Values.podMonitor | default dict).enabled }}
+        {{- $annotations := dict "prometheus.io/scrape" (toString (not $hasMonitor)) "prometheus.io/port" (toString $http) "kubectl.kubernetes.io/default-container" $role }}
         {{- mergeOverwrite $annotations $.Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       # On SIGTERM a compute node leaves all routes, hands its shards over, and forwards for its clients.
@@ -53,13 +56,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       serviceAccountName: {{ $name }}-{{ if eq $role "meta" }}meta{{ else }}node{{ end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 9700
-        runAsGroup: 9700
-        fsGroup: 9700
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      {{- include "tidemq.podSecurity" $ | nindent 6 }}
       imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
       tolerations: {{ toJson $values.tolerations }}
       nodeSelector: {{ merge (ternary (dict) (dict "topology.kubernetes.io/zone" $zone) (empty $zone)) $values.nodeSelector | toJson }}
@@ -176,12 +173,7 @@ spec:
         - {name: data, emptyDir: {sizeLimit: 16Mi}}
         {{- end }}
         {{- if eq $role "meta" }}
-        - name: account
-          projected:
-            sources:
-              - serviceAccountToken: {path: token, expirationSeconds: 3600}
-              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
-              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+        {{- include "tidemq.accountVolume" $ | nindent 8 }}
         {{- end }}
   {{- if not $isCompute }}
   volumeClaimTemplates:
@@ -195,6 +187,7 @@ spec:
         {{- end }}
         resources: {requests: {storage: {{ $values.volume.size }}}}
   {{- end }}
+{{- end }}
 {{- end }}
 ---
 # The pods' names. They must resolve while a node starts, and while it leaves.
@@ -212,7 +205,7 @@ spec:
     app.kubernetes.io/component: {{ $role }}
   ports:
     {{- range $port, $number := index $ports $role }}
-    - {name: {{ $port }}, port: {{ $number }}}
+    - {name: {{ $port }}, port: {{ $number }}, appProtocol: {{ ternary "http" "tcp" (eq $port "http") }}}
     {{- end }}
 ---
 apiVersion: policy/v1
