@@ -5,6 +5,7 @@
 #include <criterion/criterion.h>
 
 #include "compute/tests/compute_fixture.h"
+#include "net/grpc.h"
 #include "net/proto/ask.h"
 
 static struct compute_fixture r;
