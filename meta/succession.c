@@ -12,8 +12,10 @@ static uint8_t abilities_within(const struct metadata_node *node, uint64_t windo
     uint64_t now_ns = env_now_ns(node->env);
     bool is_full = reconcile->is_disk_full && !BUG(node->env, full_leader_stays);
     bool is_low = reconcile->is_disk_low && !BUG(node->env, full_leader_stays);
+    uint64_t ack_quorum =
+        node->config->ack_quorum != 0 ? node->config->ack_quorum : node->config->replicas / 2 + 1;
     uint32_t abilities = fitness_hearing(
-        &reconcile->lease, now_ns - u64_min(now_ns, window_ns), (uint32_t)node->config->ack_quorum);
+        &reconcile->lease, now_ns - u64_min(now_ns, window_ns), (uint32_t)ack_quorum);
 
     if (BUG(node->env, deaf_leader_stays))
         abilities = 0;
