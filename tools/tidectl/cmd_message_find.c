@@ -8,6 +8,7 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "net/proto/ask.h"
+#include "net/proto/lite.h"
 
 #define COPIES_MAX     64u      /* of one id in one shard, for `show` */
 #define SENT_AGAIN_MS  3600000u /* a producer repeats a send within it, perhaps to another shard */
@@ -33,8 +34,10 @@ struct json_value *cmd_message_list_add(struct message_list *list, const struct 
         hit->number, search_is_readable(message->topic), search_named_place(record), false };
 
     list->has_waiting |= !row.is_readable;
-    if (topic_is_timers(message->topic) &&
-        message->delivery_time_ms > env_wall_ms(search->meta->tool->env))
+    if (!row.is_readable && tool_search_is_deleted(search->meta, message->topic))
+        json_put_text(row.json, "state", "topic-deleted");
+    else if (topic_is_timers(message->topic) &&
+             message->delivery_time_ms > env_wall_ms(search->meta->tool->env))
         json_put_text(row.json, "state", "waiting");
     for (uint32_t i = list->count; list->has_waiting && i-- > 0;) {
         struct message_row *known = &list->rows[i];
@@ -281,11 +284,24 @@ static void cell_offset(struct tool_table *table, const struct json_value *row, 
         tool_table_cell(table, "%s", json_get_text(row, "state", "-"));
 }
 
+/* The number of a lite topic's queue is internal, so the cell has its name. */
+static void cell_queue(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    uint64_t queue = json_get_u64(row, key, UINT64_MAX);
+
+    if (queue == UINT64_MAX)
+        tool_table_cell(table, "-");
+    else if (queue >= LITE_QUEUE_FIRST)
+        tool_table_cell(table, "lite:%s", json_get_text(row, "liteTopic", ""));
+    else
+        tool_table_cell(table, "%" PRIu64, queue);
+}
+
 static const struct tool_column query_columns[] = {
     { "MESSAGE", "messageId", tool_search_cell_text },
     { "STORED", "stored", NULL },
     { "TOPIC", "topic", NULL },
-    { "QUEUE", "queue", NULL },
+    { "QUEUE", "queue", cell_queue },
     { "OFFSET", "offset", cell_offset },
     { "TAG", "tag", tool_search_cell_text },
     { "KEY", "keys", tool_search_cell_keys },

@@ -178,6 +178,11 @@ static struct json_value *event_json(const struct telling *telling, const struct
             event->from.offset > event->place.offset ? "behind" : "before");
     else
         detail_text(event, place, detail);
+    if ((event->kind == STORY_WAITING || event->kind == STORY_CARRIED ||
+            event->kind == STORY_HALF) &&
+        tool_search_is_deleted(meta, event->place.topic))
+        (void)text_format(detail + strlen(detail), sizeof(detail) - strlen(detail),
+            "; its topic was deleted later");
     json_put_text(object, "detail", detail);
     return object;
 }
@@ -241,6 +246,24 @@ static bool is_past(const struct telling *telling, const struct shard_standing *
     return false;
 }
 
+/* Says why no group has a standing. */
+static const char *no_standing_text(const struct telling *telling)
+{
+    const struct story *story = &telling->story;
+    bool was_delivered = false;
+
+    for (uint32_t i = 0; i < story->event_count; i++) {
+        if (tool_search_is_deleted(telling->tool->service, story->events[i].place.topic))
+            return "Its topic was deleted, so no group will get it from now on.";
+        was_delivered |= story->events[i].kind == STORY_DELIVERED;
+    }
+    if (!was_delivered)
+        return "It is in no queue that a group has begun to read.";
+    return story->lite_topic[0] != 0
+               ? "Its lite topic has expired, or the groups that received it were deleted."
+               : "The groups that received it were deleted.";
+}
+
 /* ---- the command ----------------------------------------------------------------------------- */
 
 static const struct tool_column event_columns[] = {
@@ -288,7 +311,7 @@ static int print(const struct telling *telling)
     if (telling->standing_count > 0)
         tool_print_table(tool, standing_columns, groups);
     else
-        printf("It is in no queue that a group has begun to read.\n");
+        printf("%s\n", no_standing_text(telling));
     json_release(object);
     return TOOL_DONE;
 }

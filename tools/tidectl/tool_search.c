@@ -234,6 +234,19 @@ static void name_of(const struct tool_meta *meta, enum meta_table table, uint64_
     }
 }
 
+bool tool_search_is_deleted(const struct tool_meta *meta, struct topic_id topic)
+{
+    const struct meta_row *row = NULL;
+
+    topic = search_topic_of(topic);
+    if (topic.value == 0 || topic_is_dead(topic))
+        return false;
+    do
+        row = tool_view_next(&meta->view, META_TABLE_TOPIC, row);
+    while (row != NULL && row->topic.id.value != topic.value);
+    return row == NULL;
+}
+
 void tool_search_put_group(
     const struct tool_meta *meta, struct json_value *object, struct group_id group)
 {

@@ -44,6 +44,8 @@ int tool_search_topic(const struct tool_meta *meta, const char *name, struct top
 /* The flag --time, FROM or FROM..TO, into the query. */
 int tool_search_time(struct tool *tool, const struct tool_args *args, struct search_query *query);
 
+/* Whether the topic that a sender named is gone. It is false for a topic of dead letters. */
+bool tool_search_is_deleted(const struct tool_meta *meta, struct topic_id topic);
 /* Puts names; of what was deleted, its id. */
 void tool_search_put_group(
     const struct tool_meta *meta, struct json_value *object, struct group_id group);

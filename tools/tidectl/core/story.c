@@ -302,6 +302,26 @@ static void check_join(const struct story_event *events, uint32_t *count, struct
         --*count;
 }
 
+/* A resent copy that has ended never comes again, so a later reset of its queue does not concern
+ * it. `count`: the events before the reset. */
+static bool is_reset_of_ended_copy(
+    const struct story *story, uint32_t count, const struct story_event *reset)
+{
+    if (reset->kind != STORY_RESET || reset->from.offset <= reset->place.offset ||
+        !story_is_resent(story, reset->shard, reset->place))
+        return false;
+    for (uint32_t i = count; i-- > 0 && story->events[i].shard == reset->shard;) {
+        const struct story_event *event = &story->events[i];
+
+        if (event->kind == STORY_DEAD && search_place_equal(event->from, reset->place))
+            return true;
+        if (is_same_delivery(event, reset))
+            return event->kind == STORY_ACKNOWLEDGED ||
+                   (event->kind == STORY_RESET && event->from.offset > event->place.offset);
+    }
+    return false;
+}
+
 static void owners_cut(const struct story_event *events, uint32_t *count)
 {
     while (*count > 0 && is_owner(&events[*count - 1]))
@@ -322,6 +342,8 @@ void story_finish(struct story *story)
         if (is_first)
             owners_cut(events, &count);
         if (is_first ? is_owner(&event) : event_compare(&events[count - 1], &event) == 0)
+            continue;
+        if (is_reset_of_ended_copy(story, count, &event))
             continue;
         if (is_owner(&event)) {
             memcpy(event.before, events[count - 1].owner.name, sizeof(event.before));

@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "net/proto/ask.h"
+#include "net/proto/lite.h"
 #include "net/rpc_server.h"
 
 #define SHARDS     2u
@@ -226,6 +227,41 @@ Test(message_find, a_timer_is_shown_as_waiting_or_recalled)
     SAYS("state          recalled");
     cr_expect_eq(run(cmd_message_query, "--key k"), TOOL_DONE);
     SAYS("recalled");
+}
+
+Test(message_find, a_timer_of_a_deleted_topic_does_not_wait)
+{
+    store(0, 1, RECORD_TIMER, "ID1");
+    stored[0].record.message.delivery_time_ms = env_wall_ms(tool.env) + 100 * HOUR_MS;
+    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    LACKS("deleted");
+    rows[2].topic.id.value = 6; /* a new topic has the name */
+    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    SAYS("state          topic-deleted");
+    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    SAYS("its topic was deleted later");
+    SAYS("no group will get it");
+}
+
+/* The shards give no standing, as after the lite topic's TTL. */
+Test(message_find, a_lite_topic_is_named_and_may_have_expired)
+{
+    store(0, 1, RECORD_MESSAGE, "ID1");
+    stored[0].record.message.message_type = META_TOPIC_LITE;
+    stored[0].record.message.queue = LITE_QUEUE_FIRST;
+    stored[0].record.message.lite_topic = BYTES_LITERAL("chat-1");
+    cr_expect_eq(run(cmd_message_query, "--key k"), TOOL_DONE);
+    SAYS(" lite:chat-1 ");
+    stored[stored_count++] = (struct stored){ 0, 2,
+        { .type = RECORD_DELIVERY,
+            .consume = { .group = { 7 },
+                .topic = { 5 },
+                .queue = LITE_QUEUE_FIRST,
+                .count = 1,
+                .entries = { { 1, 1 } } } } };
+    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    SAYS("delivered");
+    SAYS("Its lite topic has expired");
 }
 
 /* The first two are one message, which died again after a reset. The third only shares its id. */

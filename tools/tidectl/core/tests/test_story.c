@@ -157,6 +157,33 @@ Test(story, a_group_stands_where_its_newest_copy_does)
     cr_expect_not(story_is_superseded(&story, 0, &copy, &original));
 }
 
+Test(story, a_reset_is_told_only_for_the_resent_copies_that_it_ends)
+{
+    const struct group_id group = { 7 };
+    const uint32_t queue = queue_resent(group);
+    const struct record reset = { .type = RECORD_RESET,
+        .offset = { group, { 1 }, queue, 3, true } };
+    struct record move =
+        holding(RECORD_MOVE, "ours", (struct search_place){ topic_dead(group), 0, 0 });
+
+    for (uint64_t offset = 0; offset < 3; offset++) {
+        struct record resend =
+            holding(RECORD_RESEND, "ours", (struct search_place){ { 1 }, queue, offset });
+
+        resend.move.group = group;
+        add(10 * (offset + 1), "a", resend);
+    }
+    add(11, "a",
+        (struct record){ .type = RECORD_ACK,
+            .consume = { .group = group, .topic = { 1 }, .queue = queue, .count = 1 } });
+    move.move = (struct record_receipt){ group, { 1 }, queue, 1, 1 };
+    add(21, "a", move);
+    add(40, "a", reset);
+    add(50, "a", reset);
+    cr_expect_str_eq(told(), "resent acknowledged resent dead-lettered resent reset");
+    cr_expect(story.events[5].place.offset == 2 && story.events[5].position == 40);
+}
+
 Test(story, the_resets_of_a_group_that_reads_dead_letters_are_looked_for)
 {
     const struct search_place dead = { topic_dead((struct group_id){ 7 }), 0, 0 };
