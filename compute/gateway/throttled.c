@@ -82,8 +82,8 @@ void throttled_refuse_full(struct grpc_op *op)
         config_format_size(instance->max_storage_bytes, limit);
     grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
         "storage limit: instance \"%s\" stores more than %s; nothing was stored, sends are taken "
-        "again when retention has made space; `tidectl instance update --max-storage` changes the "
-        "limit",
+        "again when retention or deleting a topic has made space; `tidectl instance update "
+        "--max-storage` changes the limit",
         instance->name, limit);
 }
 

@@ -22,6 +22,9 @@ int cmd_cluster_region_command(const char *name, struct meta_command *out);
 MUST_USE enum status cmd_instance_wake_up(
     struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns);
 
+/* After a topic of meta->instance was deleted: prints a note if that instance is full. */
+void cmd_instance_say_after_deletion(struct tool_meta *meta);
+
 #define SHARD_NAME_BYTES (NAME_BYTES_MAX + 16)
 
 /* "<instance>-s<k>", as clients see it. */

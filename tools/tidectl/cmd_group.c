@@ -8,6 +8,10 @@
 #include "tools/tidectl/cmd_group.h"
 #include "tools/tidectl/tool_kind.h"
 
+/* Nodes read a stored 15 minutes as the default of an earlier version, and renew for three hours.
+ * So a group that asks for 15 minutes stores one millisecond more. */
+#define RENEW_MS_15_MINUTES (GROUP_RENEW_MS_BEFORE + 1)
+
 /* `fixed` is where a text with a time is made. */
 static const char *retry_text(const struct meta_group *group, char *fixed, size_t fixed_bytes)
 {
@@ -29,6 +33,7 @@ static const char *retry_text(const struct meta_group *group, char *fixed, size_
 static struct json_value *group_json(const struct tool_view *view, const struct meta_row *row)
 {
     struct json_value *object = json_make_object();
+    uint64_t renew_ms = group_renew_ms(row->group.max_renew_ms);
     char fixed[48];
 
     (void)view;
@@ -39,7 +44,8 @@ static struct json_value *group_json(const struct tool_view *view, const struct 
     json_put_text(object, "retry", retry_text(&row->group, fixed, sizeof(fixed)));
     if (row->group.fifo)
         json_put_u64(object, "orderedRetryMs", group_retry_fixed_ms(&row->group));
-    json_put_u64(object, "maxRenewMs", group_renew_ms(row->group.max_renew_ms));
+    json_put_u64(
+        object, "maxRenewMs", renew_ms == RENEW_MS_15_MINUTES ? GROUP_RENEW_MS_BEFORE : renew_ms);
     api_json_put_time(object, "created", row->group.created_ms);
     json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
     json_put_text(object, "lite", row->group.is_lite_exclusive ? "exclusive" : "shared");
@@ -87,7 +93,7 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
         (uint32_t)u64_min(tool_args_number(args, "max-attempts", group->max_attempts), UINT32_MAX);
     group->max_renew_ms = tool_args_number(args, "max-renew", group->max_renew_ms);
     if (tool_args_has(args, "max-renew") && group->max_renew_ms == GROUP_RENEW_MS_BEFORE)
-        tool_say("note: 15m, the default before, is read as 3h; 14m or 16m stays what it is");
+        group->max_renew_ms = RENEW_MS_15_MINUTES;
     if (retry == NULL)
         return TOOL_DONE;
     group->retry_fixed_ms = 0;
@@ -101,12 +107,45 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
     else
         return tool_fail(
             TOOL_USAGE, "--retry", "ladder, exponential or fixed:10s", "%s is none", retry);
-    /* No error: versions that served no ordered group took any policy for one. */
-    if (group->retry != group_retry(group) || group->retry_fixed_ms != group_retry_fixed_ms(group))
-        tool_say("note: an ordered group retries at a fixed interval of 1 to 600 s; this one after "
-                 "%llu ms",
-            (unsigned long long)group_retry_fixed_ms(group));
     return TOOL_DONE;
+}
+
+/* This is not an error, because earlier versions accepted any policy for an ordered group. */
+static void say_if_retry_differs(const struct meta_group *group)
+{
+    const struct meta_group used = { .retry = group_retry(group),
+        .retry_fixed_ms = group_retry_fixed_ms(group) };
+    char used_text[48], stored_text[48];
+
+    if (used.retry != group->retry || used.retry_fixed_ms != group->retry_fixed_ms)
+        tool_say("note: an ordered group retries at a fixed interval of 1 to 600 s, so this group "
+                 "uses %s instead of %s while it is ordered",
+            retry_text(&used, used_text, sizeof(used_text)),
+            retry_text(group, stored_text, sizeof(stored_text)));
+}
+
+/* Earlier versions read `--max-renew 15m` as three hours. Repeating the command that created such a
+ * group has to stay a success, not become a conflict. */
+static void keep_former_renewal(
+    const struct tool_meta *meta, const char *name, struct meta_group *wanted)
+{
+    const struct meta_row *found =
+        tool_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, name);
+
+    if (wanted->max_renew_ms != RENEW_MS_15_MINUTES || found == NULL ||
+        group_renew_ms(found->group.max_renew_ms) != GROUP_RENEW_MS_DEFAULT)
+        return;
+    wanted->max_renew_ms = GROUP_RENEW_MS_DEFAULT;
+    tool_say("note: group %s exists and keeps its renewal of 3h; `tidectl group update %s "
+             "--max-renew 15m` changes it",
+        name, name);
+}
+
+static bool has_setting(const struct tool_args *args)
+{
+    return tool_args_has(args, "order") || tool_args_has(args, "max-attempts") ||
+           tool_args_has(args, "retry") || tool_args_has(args, "max-renew") ||
+           tool_args_has(args, "lite") || tool_args_has(args, "max-receive-tps");
 }
 
 static int create(struct tool *tool, const struct tool_args *args)
@@ -122,7 +161,11 @@ static int create(struct tool *tool, const struct tool_args *args)
     if (code != TOOL_DONE)
         return code;
     command.row.group.instance = tool->service->instance.id;
-    return tool_kind_change(tool->service, &groups, &command, args->words[0], "created");
+    keep_former_renewal(tool->service, args->words[0], &command.row.group);
+    code = tool_kind_change(tool->service, &groups, &command, args->words[0], "created");
+    if (code == TOOL_DONE && tool_args_has(args, "retry"))
+        say_if_retry_differs(&command.row.group);
+    return code;
 }
 
 /* update and delete: both send the row that is there. */
@@ -141,8 +184,14 @@ static int change(struct tool *tool, const struct tool_args *args)
     bool is_reordered = command.row.group.fifo != was_ordered;
     if (is_reordered && cluster != NULL && cluster->cluster.format < FORMAT_MESSAGING)
         tool_say("note: a group's order can be changed after `tidectl cluster upgrade finalize`");
-    code = tool_kind_change(
-        tool->service, &groups, &command, args->words[0], is_update ? "updated" : "deleted");
+    const char *done = is_update ? "updated" : "deleted";
+    if (is_update && !has_setting(args)) { /* no error: earlier versions accepted it */
+        tool_say("note: no setting was given; `tidectl group update -h` lists them");
+        done = "unchanged";
+    }
+    code = tool_kind_change(tool->service, &groups, &command, args->words[0], done);
+    if (code == TOOL_DONE && is_update && (is_reordered || tool_args_has(args, "retry")))
+        say_if_retry_differs(&command.row.group);
     if (code == TOOL_DONE && is_reordered)
         tool_say("note: restart the group's push consumers; they choose between ordered and "
                  "concurrent work when they start");

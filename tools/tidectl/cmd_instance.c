@@ -106,6 +106,19 @@ static void keep_former_defaults(const struct meta_instance *found, struct meta_
         wanted->retention_ms = FORMER_RETENTION_MS;
 }
 
+/* This is not an error, because the values are stored for a later change of the mode. */
+static void say_if_unused(const struct tool_args *args, const struct meta_instance *instance)
+{
+    bool has_policy = tool_args_has(args, "policy"), has_ratio = tool_args_has(args, "ratio");
+
+    if ((has_policy || has_ratio) && capacity_mode(&instance->capacity) == CAPACITY_UNLIMITED)
+        tool_say("note: mode unlimited is never throttled, so %s no effect until the instance "
+                 "gets another --mode",
+            !has_ratio   ? "--policy has"
+            : has_policy ? "--policy and --ratio have"
+                         : "--ratio has");
+}
+
 static int create(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_CREATE };
@@ -136,9 +149,11 @@ static int create(struct tool *tool, const struct tool_args *args)
     if (found != NULL)
         keep_former_defaults(&found->instance, instance);
     code = tool_kind_change(&meta, &instances, &command, args->words[0], "created");
-    if (code == TOOL_DONE)
-        tool_usable_instance(&meta, instance);
-    return code;
+    if (code != TOOL_DONE)
+        return code;
+    tool_usable_instance(&meta, instance);
+    say_if_unused(args, instance);
+    return TOOL_DONE;
 }
 
 struct stored {
@@ -178,6 +193,26 @@ static void say_if_full(struct tool_meta *meta, const struct meta_instance *inst
             (double)stored.bytes / (double)MIB(1));
 }
 
+/* The topic's share is known only seconds later, so the note cannot say whether it suffices. */
+void cmd_instance_say_after_deletion(struct tool_meta *meta)
+{
+    const struct bytes name = meta->instance.name;
+
+    if (!meta->instance.is_full)
+        return;
+    struct stored stored = stored_ask(meta, meta->instance.id);
+    (void)fflush(stdout);
+    tool_say("note: the instance is full, so its sends are refused. A deleted topic stops counting "
+             "after about ten seconds. If `tidectl instance show %.*s` still says full then, raise "
+             "--max-storage or shorten --retention",
+        (int)name.size_bytes, (const char *)name.base);
+    if (stored.deleted_bytes > 0)
+        tool_say("note: %.1f MiB of topics that were deleted earlier are still on disk. Deleted "
+                 "bytes beyond %s count until retention removes them",
+            (double)stored.deleted_bytes / (double)MIB(1),
+            meta->instance.max_storage_bytes != 0 ? "one storage limit" : "half a storage limit");
+}
+
 static int update(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_UPDATE };
@@ -188,21 +223,24 @@ static int update(struct tool *tool, const struct tool_args *args)
     command.row.instance.max_delay_ms = max_delay_ms(args);
     if (tool_args_number(args, "max-storage", 1) == 0)
         command.row.instance.max_storage_bytes = SPACE_LIMIT_DEFAULT;
+    if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
+        return tool_fail(TOOL_USAGE, "--retention", NULL, "a retention is one minute or more");
     if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
         command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args))
         return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "there is nothing to change");
-    if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
-        return tool_fail(TOOL_USAGE, "--retention", NULL, "a retention is one minute or more");
     int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
     command.row.instance.name = bytes_from_text(args->words[0]);
     if (code == TOOL_DONE)
         code = tool_meta_open(tool, &meta);
     if (code == TOOL_DONE)
         code = tool_kind_change(&meta, &instances, &command, args->words[0], "updated");
-    if (code == TOOL_DONE && !tool->is_dry_run && tool_args_number(args, "max-storage", 0) != 0)
+    if (code != TOOL_DONE || tool->is_dry_run)
+        return code;
+    say_if_unused(args, &command.row.instance);
+    if (tool_args_number(args, "max-storage", 0) != 0)
         say_if_full(&meta, &command.row.instance);
-    return code;
+    return TOOL_DONE;
 }
 
 static void stored_print(const struct meta_instance *instance, struct stored stored)

@@ -203,6 +203,12 @@ enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, 
     return cmd_message_exit(routing.code);
 }
 
+bool cmd_message_is_lite(const Apache__Rocketmq__V2__MessageQueue *queue)
+{
+    return queue->n_accept_message_types == 1 &&
+           queue->accept_message_types[0] == APACHE__ROCKETMQ__V2__MESSAGE_TYPE__LITE;
+}
+
 /* ---- send ------------------------------------------------------------------------------------ */
 
 static void send_more(struct sending *sending);

@@ -28,6 +28,9 @@ typedef void (*cmd_message_queue_cb)(
 enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, uint64_t timeout_ms,
     cmd_message_queue_cb on_queue, void *context, char *text);
 
+/* Whether a queue of a route belongs to a topic of type LITE. */
+bool cmd_message_is_lite(const struct Apache__Rocketmq__V2__MessageQueue *queue);
+
 /* One line, cut to fit; bytes that are no text are counted instead. */
 void cmd_message_body(
     const struct Apache__Rocketmq__V2__Message *message, char *out, size_t out_bytes);

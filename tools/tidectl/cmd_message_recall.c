@@ -23,6 +23,9 @@ int cmd_message_due(const struct tool_args *args, uint64_t wall_ms, uint64_t *ou
     if (message_from_parse(text, wall_ms, &at) != STATUS_OK || at.kind != MESSAGE_FROM_TIME)
         return tool_fail(TOOL_USAGE, "--deliver-at", "--deliver-at 2027-01-31T09:00:00Z",
             "%s is not a time", text);
+    if (message_from_is_before_1970(text))
+        return tool_fail(TOOL_USAGE, "--deliver-at", "--deliver-at 2027-01-31T09:00:00Z",
+            "%s is before 1970 in UTC", text);
     *out_ms = u64_max(at.value, 1);
     return TOOL_DONE;
 }

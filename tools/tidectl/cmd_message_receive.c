@@ -12,6 +12,7 @@
 #define POLL_MS_MAX    20000u
 #define GRACE_MS       3000u /* a poll's deadline behind its await time, as the SDKs have it */
 #define ACK_TIMEOUT_MS 5000u
+#define ROUTE_TIMEOUT_MS 1000u
 
 struct receiving {
     struct tool *tool;
@@ -20,6 +21,7 @@ struct receiving {
     bool is_sql;
     uint64_t count, wait_ms, invisible_ms;
     bool is_acking;
+    bool is_lite; /* the topic has turned out to be of type LITE */
     uint64_t received, acked, ack_failed;
     struct json_value *messages;
     struct tool_table table;
@@ -171,6 +173,23 @@ static void ack_batch(struct receiving *receiving)
         (void)text_copy(receiving->text, sizeof(receiving->text), bytes_from_text(call.text));
 }
 
+static void on_queue(void *context, const Apache__Rocketmq__V2__MessageQueue *queue)
+{
+    ((struct receiving *)context)->is_lite = cmd_message_is_lite(queue);
+}
+
+/* A node takes a client that has sent no settings for a lite consumer without subscriptions, and
+ * gives it nothing. Only the route tells that such a poll can never succeed. */
+static bool is_lite_topic(struct receiving *receiving)
+{
+    char text[sizeof(receiving->text)];
+
+    if (!tool_limit_is_over(receiving->tool))
+        (void)cmd_message_route(
+            receiving->client, receiving->topic, ROUTE_TIMEOUT_MS, on_queue, receiving, text);
+    return receiving->is_lite;
+}
+
 /* It polls at least once, so that `--wait 0s` gets the messages that are ready. */
 static enum tool_exit poll_all(struct receiving *receiving)
 {
@@ -186,6 +205,9 @@ static enum tool_exit poll_all(struct receiving *receiving)
         if (!is_first && (tool_limit_is_over(tool) || (left_ns == 0 && receiving->batch == 0)))
             break;
         outcome = poll_once(receiving, u64_min(left_ns / 1000000u + 1, POLL_MS_MAX));
+        if (is_first && outcome == TOOL_DONE && receiving->received == 0 &&
+            is_lite_topic(receiving))
+            break;
         if (receiving->batch > 0) {
             quiet_until_ns = env_now_ns(tool->env) + receiving->wait_ms * 1000000u;
             if (receiving->is_acking)
@@ -212,6 +234,10 @@ static int report(struct receiving *receiving, enum tool_exit code)
     if (code != TOOL_DONE)
         return tool_fail(code, receiving->topic, NULL, "%s",
             receiving->text[0] != 0 ? receiving->text : "the answer cannot be read");
+    if (receiving->is_lite)
+        return tool_fail(TOOL_NOT_FOUND, receiving->topic,
+            "`tidectl message query TOPIC --time -15m` shows its messages",
+            "the topic is of type LITE, and only a lite consumer can receive from it");
     if (receiving->is_acking && receiving->acked < receiving->received)
         return tool_fail(TOOL_UNCERTAIN, receiving->topic, "what is not acknowledged comes again",
             "%" PRIu64 " of %" PRIu64 " acknowledged: %s", receiving->acked, receiving->received,

@@ -342,6 +342,10 @@ static void queue_note(void *context, const Apache__Rocketmq__V2__MessageQueue *
 
     if (from->broker == NULL)
         return;
+    if (tail->queue_count == 0 && cmd_message_is_lite(from))
+        tool_say("note: topic %s is of type LITE, and a tail does not see lite topics; `tidectl "
+                 "message query %s --time -15m` shows their messages",
+            tail->topic, tail->topic);
     endpoint_note(tail, from->broker->endpoints);
     for (uint32_t i = 0; i < tail->queue_count; i++) {
         if (tail->queues[i]->id == from->id &&

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "tools/tidectl/capacity_text.h"
+#include "tools/tidectl/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 #include "tools/tidectl/tool_usable.h"
 
@@ -90,6 +91,21 @@ static void keep_former_default(
         wanted->queue_count = FORMER_QUEUES;
 }
 
+/* A message stays in the queue that it got at its send. Returns how many levels a PRIORITY topic
+ * has before this update adds some, or else 0. */
+static uint32_t levels_before_growth(
+    const struct tool_meta *meta, const char *name, const struct meta_command *command)
+{
+    const struct meta_row *found =
+        tool_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
+
+    if (command->type != META_TOPIC_UPDATE || found == NULL ||
+        found->topic.type != META_TOPIC_PRIORITY ||
+        command->row.topic.queue_count <= found->topic.queue_count)
+        return 0;
+    return found->topic.queue_count;
+}
+
 static int change(
     struct tool *tool, const struct tool_args *args, struct meta_command *command, const char *done)
 {
@@ -101,7 +117,13 @@ static int change(
     command->row.topic.instance = tool->service->instance.id;
     if (command->type == META_TOPIC_CREATE && command->row.topic.queue_count == 0)
         keep_former_default(tool->service, args->words[0], &command->row.topic);
-    return tool_kind_change(tool->service, &topics, command, args->words[0], done);
+    uint32_t level_count = levels_before_growth(tool->service, args->words[0], command);
+    code = tool_kind_change(tool->service, &topics, command, args->words[0], done);
+    if (code == TOOL_DONE && level_count > 0)
+        tool_say("note: stored messages with a priority above %u stay at level %u, so new messages "
+                 "of the added levels go before them",
+            level_count - 1, level_count - 1);
+    return code;
 }
 
 static int create(struct tool *tool, const struct tool_args *args)
@@ -140,8 +162,11 @@ static int update(struct tool *tool, const struct tool_args *args)
 static int remove_one(struct tool *tool, const struct tool_args *args)
 {
     struct meta_command command = { .type = META_TOPIC_DELETE };
+    int code = change(tool, args, &command, "deleted");
 
-    return change(tool, args, &command, "deleted");
+    if (code == TOOL_DONE)
+        cmd_instance_say_after_deletion(tool->service);
+    return code;
 }
 
 static struct json_value *queue_json(

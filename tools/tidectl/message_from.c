@@ -48,7 +48,7 @@ static MUST_USE enum status offset_parse(const char *text, int64_t *out_seconds)
 }
 
 /* RFC 3339. A time without an offset is refused, because it could be meant in any zone. */
-static MUST_USE enum status time_parse(const char *text, uint64_t *out)
+static MUST_USE enum status time_parse(const char *text, int64_t *out_ms)
 {
     struct tm parts = { 0 };
     const char *rest = strptime(text, "%Y-%m-%d", &parts);
@@ -64,9 +64,15 @@ static MUST_USE enum status time_parse(const char *text, uint64_t *out)
         return STATUS_INVALID;
     TRY(fraction_take(&rest, &fraction_ms));
     TRY(offset_parse(rest, &offset_seconds));
-    int64_t time_ms = ((int64_t)timegm(&parts) - offset_seconds) * 1000 + fraction_ms;
-    *out = time_ms < 0 ? 0 : (uint64_t)time_ms;
+    *out_ms = ((int64_t)timegm(&parts) - offset_seconds) * 1000 + fraction_ms;
     return STATUS_OK;
+}
+
+bool message_from_is_before_1970(const char *text)
+{
+    int64_t time_ms;
+
+    return time_parse(text, &time_ms) == STATUS_OK && time_ms < 0;
 }
 
 enum status message_from_parse(const char *text, uint64_t wall_ms, struct message_from *out)
@@ -84,8 +90,11 @@ enum status message_from_parse(const char *text, uint64_t wall_ms, struct messag
         from.kind = MESSAGE_FROM_TIME;
         from.value = wall_ms - u64_min(from.value, wall_ms);
     } else if (strcmp(text, "earliest") != 0) {
+        int64_t time_ms;
+
+        TRY(time_parse(text, &time_ms));
         from.kind = MESSAGE_FROM_TIME;
-        TRY(time_parse(text, &from.value));
+        from.value = time_ms < 0 ? 0 : (uint64_t)time_ms;
     }
     *out = from;
     return STATUS_OK;

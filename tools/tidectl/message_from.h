@@ -20,3 +20,6 @@ struct message_from {
 
 MUST_USE enum status message_from_parse(
     const char *text, uint64_t wall_ms, struct message_from *out);
+/* An offset can put a time of 1970-01-01 before the epoch. message_from_parse() reads that as 0,
+ * which selects the same messages. A caller that stores the time has to refuse it. */
+bool message_from_is_before_1970(const char *text);
