@@ -1,10 +1,11 @@
 'use strict';
 // The client side of cluster-tests/perf/turns. usage: node turns.js ENDPOINT ACCESS_KEY SECRET posts|members TOPICS|list
 const crypto = require('crypto');
+const { once } = require('events');
 const path = require('path');
 const grpc = require('@grpc/grpc-js');
 const loader = require('@grpc/proto-loader');
-const { Producer, SimpleConsumer } = require('rocketmq-client-nodejs');
+const { Producer } = require('rocketmq-client-nodejs');
 const [endpoints, accessKey, accessSecret, step, topicCount] = process.argv.slice(2);
 const logger = {
     debug() {},
@@ -35,36 +36,41 @@ async function posts()
         })));
 }
 
-// Twenty members of one group subscribe to every wide topic, and stay until they are stopped.
-async function members()
-{
-    const names = Array.from({ length : Number(topicCount) },
-        (_, i) => `wide-${i.toString(16).toUpperCase().padStart(4, '0')}`);
-    for (let i = 0; i < 20; i++)
-        await new SimpleConsumer({
-            ...base,
-            consumerGroup : 'everything',
-            subscriptions : new Map(names.map(name => [name, '*']))
-        }).startup();
-    console.log('subscribed');
-    await new Promise(() => {});
+function connect(file, service) {
+  const includeDirs = [path.join(path.dirname(require.resolve('rocketmq-client-nodejs/package.json')), 'proto')];
+  const definition = loader.loadSync(file, { includeDirs, enums: String, defaults: true });
+  const Service = grpc.loadPackageDefinition(definition).apache.rocketmq.v2[service];
+  return new Service(endpoints, grpc.credentials.createInsecure(), { 'grpc.max_receive_message_length': -1 });
 }
 
-async function list()
-{
-    const includeDirs = [ path.join(
-        path.dirname(require.resolve('rocketmq-client-nodejs/package.json')), 'proto') ];
-    const definition = loader.loadSync(path.join(__dirname, '../e2e/admin.d/admin.proto'),
-        { includeDirs, enums : String, defaults : true });
-    const { Admin } = grpc.loadPackageDefinition(definition).apache.rocketmq.v2;
-    const admin = new Admin(
-        endpoints, grpc.credentials.createInsecure(), { 'grpc.max_receive_message_length' : -1 });
-    const metadata = new grpc.Metadata(), date = '20260101T000000Z';
-    metadata.set('x-mq-date-time', date);
-    metadata.set('authorization',
-        `MQv2-HMAC-SHA1 Credential=${accessKey}, SignedHeaders=x-mq-date-time, Signature=` +
-            crypto.createHmac('sha1', accessSecret).update(date).digest('hex'));
-    for (const [method, request] of [[ 'ListSubscription', { group : { name : 'everything' } } ],
+function signed(clientId) {
+  const metadata = new grpc.Metadata(), date = '20260101T000000Z';
+  metadata.set('x-mq-client-id', clientId);
+  metadata.set('x-mq-date-time', date);
+  metadata.set('authorization', `MQv2-HMAC-SHA1 Credential=${accessKey}, SignedHeaders=x-mq-date-time, Signature=` +
+    crypto.createHmac('sha1', accessSecret).update(date).digest('hex'));
+  return metadata;
+}
+
+// Twenty members of one group subscribe to every wide topic, and stay until they are stopped. They only send their
+// settings, because the official client would need minutes for the routes.
+async function members() {
+  const service = connect('apache/rocketmq/v2/service.proto', 'MessagingService');
+  const subscriptions = Array.from({ length: Number(topicCount) }, (_, i) =>
+    ({ topic: { name: `wide-${i.toString(16).toUpperCase().padStart(4, '0')}` }, expression: { type: 'TAG', expression: '*' } }));
+  for (let i = 0; i < 20; i++) {
+    const stream = service.Telemetry(signed(`member-${i}`));
+    stream.write({ settings: { clientType: 'SIMPLE_CONSUMER', subscription: { group: { name: 'everything' }, subscriptions } } });
+    const [{ status }] = await once(stream, 'data');
+    if (status.code !== 'OK') throw new Error(status.message);
+  }
+  console.log('subscribed');
+  await new Promise(() => {});
+}
+
+async function list() {
+  const admin = connect(path.join(__dirname, '../e2e/admin.d/admin.proto'), 'Admin'), metadata = signed('operator');
+  for (const [method, request] of [[ 'ListSubscription', { group : { name : 'everything' } } ],
              [ 'ListSubscription', { topic : { name : 'wide-0000' } } ],
              [ 'DescribeSubscription', { group : { name : 'everything' } } ]]) {
         const answer = await new Promise((done, fail) => admin[method](request, metadata,
