@@ -65,7 +65,7 @@ static struct model_node *node_in_use(struct model *model, uint32_t index)
 
 static struct model_send request_of(const struct model *model, uint32_t units)
 {
-    uint64_t shape = (uint64_t)model->client << 32 | units;
+    uint64_t shape = (uint64_t)(model->has_one_topic ? 0 : model->client) << 32 | units;
 
     return (
         struct model_send){ .request = { .units = units,

@@ -11,7 +11,7 @@
 #define MODEL_WAITING_MAX 4096u
 #define MODEL_MS_MAX      70000u
 
-#define MODEL_CLIENTS_MAX   4u
+#define MODEL_CLIENTS_MAX   8u
 #define MODEL_BORROWERS_MAX 256u
 
 struct model_send {
@@ -49,7 +49,8 @@ struct model {
     uint32_t now_ms;
     struct model_node nodes[MODEL_NODES_MAX];
     struct model_client clients[MODEL_CLIENTS_MAX];
-    uint32_t client; /* in: makes the next sends and receives */
+    uint32_t client;    /* in: makes the next sends and receives */
+    bool has_one_topic; /* in: equal sizes of different clients have the same shape */
     uint32_t refused_count, longest_wait_ms;
     uint32_t lent_ms; /* when a node last had a loan to repay */
     char why[160]; /* the first breach of C16 */

@@ -359,3 +359,164 @@ Test(share_model, large_sends_get_what_small_ones_leave_and_refuse_none_of_them)
         finish_scene(&scene, seed);
     }
 }
+
+/* ---- several clients with large sends -------------------------------------------------------- */
+
+#define SENDERS_MAX (MODEL_CLIENTS_MAX - 1)
+
+/* Sends one large message after another. */
+struct sender {
+    uint32_t units, node;
+    uint32_t late_ms;  /* it is back up to so long after the time that it was told */
+    uint32_t pause_ms; /* if not 0, it ignores that time and pauses so long between its tries */
+    bool is_command, roams; /* each try comes from a new process; goes to any node */
+
+    uint32_t at_ms;
+    struct model_client seen;
+    uint32_t refused, refused_max; /* for one message */
+};
+
+static void sender_step(struct model *model, struct sender *sender, uint32_t index)
+{
+    struct model_client *client = &model->clients[index];
+
+    if (client->admitted_count > sender->seen.admitted_count) {
+        sender->refused = 0;
+        sender->at_ms = model->now_ms + draw(model, 0, 100);
+    } else if (client->refused_count > sender->seen.refused_count) {
+        sender->refused_max = u32_max(sender->refused_max, ++sender->refused);
+        sender->at_ms = sender->pause_ms != 0
+                            ? model->now_ms + sender->pause_ms
+                            : client->retry_at_ms + draw(model, 0, sender->late_ms);
+    }
+    sender->seen = *client;
+    if (client->open_count > 0 || model->now_ms < sender->at_ms)
+        return;
+    model->client = index;
+    client->id += sender->is_command ? MODEL_CLIENTS_MAX : 0;
+    if (sender->roams)
+        sender->node = draw(model, 0, model->node_count - 1);
+    model_send(model, sender->node, sender->units);
+}
+
+/* The senders share one topic with small sends, which use a tenth of the limit. */
+static struct scene scene_of_senders(uint64_t seed, uint32_t node_count)
+{
+    uint32_t limit = seed % 2 ? 50 : 1000;
+    struct model *model = model_create(seed, QUOTA_TOPIC_SEND, limit, node_count);
+
+    model->has_one_topic = true;
+    return (struct scene){ .model = model,
+        .crowd_percent = 10,
+        .crowd_units = limit / 200 + 1,
+        .crowd_nodes = node_count,
+        .units = 2 * limit,
+        .begun_ms = model->now_ms };
+}
+
+static void run_senders(struct scene *scene, struct sender *senders, uint32_t count, uint32_t ms)
+{
+    for (; ms > 0; ms--, model_step(scene->model)) {
+        others_step(scene);
+        for (uint32_t i = 0; i < count; i++)
+            sender_step(scene->model, &senders[i], 1 + i);
+    }
+}
+
+static uint32_t large_units(struct model *model)
+{
+    return model->limit * draw(model, 105, 200) / 100;
+}
+
+Test(share_model, each_of_several_large_sends_is_told_a_time_of_its_own)
+{
+    for (uint64_t seed = 0; seed < seeds(60); seed++) {
+        struct scene scene = scene_of_senders(seed, 1);
+        struct model *model = scene.model;
+        struct sender senders[SENDERS_MAX];
+        uint32_t count = draw(model, 2, SENDERS_MAX), units = large_units(model);
+        uint32_t spread_ms = draw(model, 0, 1) * 100, late_ms = draw(model, 0, 450);
+        bool are_equal = draw(model, 0, 1), are_commands = draw(model, 0, 1);
+
+        for (uint32_t i = 0; i < count; i++)
+            senders[i] = (struct sender){ .units = are_equal ? units : large_units(model),
+                .late_ms = late_ms,
+                .is_command = are_commands,
+                .at_ms = model->now_ms + 1000 + draw(model, 0, spread_ms) };
+        run_senders(&scene, senders, count, 45000);
+        for (uint32_t i = 0; i < count; i++)
+            cr_expect(senders[i].refused_max == 1 && senders[i].seen.admitted_count >= 2,
+                "seed %lu, sender %u of %u: refused %u times for one message, %u admitted", seed, i,
+                count, senders[i].refused_max, senders[i].seen.admitted_count);
+        finish_scene(&scene, seed);
+    }
+}
+
+/* A node knows only the sum of the other nodes' promises, so two may promise the same time. */
+Test(share_model, large_sends_of_different_sizes_at_several_nodes_take_turns)
+{
+    for (uint64_t seed = 0; seed < seeds(30); seed++) {
+        struct scene scene = scene_of_senders(seed, 3);
+        struct model *model = scene.model;
+        struct sender senders[4];
+        uint32_t units = large_units(model);
+
+        for (uint32_t i = 0; i < ARRAY_COUNT(senders); i++)
+            senders[i] = (struct sender){ .units = units - i,
+                .node = draw(model, 0, 2),
+                .late_ms = 100,
+                .at_ms = model->now_ms + 1000 + i * 350 };
+        run_senders(&scene, senders, ARRAY_COUNT(senders), 45000);
+        for (uint32_t i = 0; i < ARRAY_COUNT(senders); i++)
+            cr_expect(senders[i].refused_max <= 2 && senders[i].seen.admitted_count >= 3,
+                "seed %lu, sender %u: refused %u times for one message, %u admitted", seed, i,
+                senders[i].refused_max, senders[i].seen.admitted_count);
+        finish_scene(&scene, seed);
+    }
+}
+
+Test(share_model, large_sends_that_retry_at_any_node_get_through)
+{
+    for (uint64_t seed = 0; seed < seeds(16); seed++) {
+        struct scene scene = scene_of_senders(seed, 3);
+        struct sender senders[2] = { { .units = large_units(scene.model),
+            .late_ms = 100,
+            .pause_ms = seed / 2 % 2 ? 1100 : 0,
+            .is_command = seed / 4 % 2,
+            .roams = true } };
+
+        senders[1] = senders[0];
+        run_senders(&scene, senders, ARRAY_COUNT(senders), 60000);
+        for (uint32_t i = 0; i < ARRAY_COUNT(senders); i++)
+            cr_expect_geq(senders[i].seen.admitted_count, 3, "seed %lu, sender %u", seed, i);
+        finish_scene(&scene, seed);
+    }
+}
+
+Test(share_model, a_client_that_ignores_the_time_neither_starves_nor_starves_others)
+{
+    static const uint32_t pauses_ms[] = { 5, 100, 400, 1100 };
+
+    for (uint64_t seed = 0; seed < seeds(48); seed++) {
+        struct scene scene = scene_of_senders(seed, 1);
+        struct model *model = scene.model;
+        uint32_t units = large_units(model), at_ms = model->now_ms + 1000;
+        struct sender senders[] = {
+            { .units = units - 1,
+                .pause_ms = pauses_ms[seed / 2 % 4],
+                .is_command = seed / 8 % 2,
+                .at_ms = at_ms },
+            { .units = units, .late_ms = 100, .is_command = true, .at_ms = at_ms },
+            { .units = units, .late_ms = 100, .is_command = true, .at_ms = at_ms },
+        };
+
+        run_senders(&scene, senders, ARRAY_COUNT(senders), 60000);
+        for (uint32_t i = 0; i < ARRAY_COUNT(senders); i++)
+            cr_expect_geq(senders[i].seen.admitted_count, 2, "seed %lu, sender %u", seed, i);
+        /* A command that pauses for longer than a loan is kept may look like a late client. */
+        if (!senders[0].is_command || senders[0].pause_ms < 500)
+            cr_expect_eq(
+                u32_max(senders[1].refused_max, senders[2].refused_max), 1, "seed %lu", seed);
+        finish_scene(&scene, seed);
+    }
+}

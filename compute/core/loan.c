@@ -42,56 +42,78 @@ void loan_repay(struct loan *loan, uint32_t rate, uint32_t rate_min, uint64_t no
         loan->busy_ms = now_ms;
 }
 
+static bool is_planned(const struct turns *turns, const struct turn *turn, uint64_t now_ms)
+{
+    return turn->loan_units != 0 && turns_is_expected(turns, turn, now_ms);
+}
+
 /* Only a request that had to wait for a loan gets the next one kept. Otherwise requests that never
  * come back could keep it from each other without end. */
-static bool is_kept_for(const struct loan *loan, const struct turn *turn, uint64_t now_ms)
+static bool is_kept_for(
+    const struct loan *loan, const struct turns *turns, const struct turn *turn, uint64_t now_ms)
 {
-    return turn->loan_units != 0 && turn->since_ms != 0 && turn->since_ms <= loan->busy_ms &&
-           now_ms < turn->due_ms + LOAN_GRACE_MS;
+    return turn->since_ms <= loan->busy_ms && is_planned(turns, turn, now_ms);
 }
 
-/* The units of this node's requests that have waited since before then. A loan takes a second at
- * least, so each counts as the limit or more. */
-static uint64_t queued_here(const struct loan *loan, const struct turns *turns, uint64_t since_ms,
+/* A loan takes a second at least, so it counts as the limit or more. */
+static uint64_t units_of(const struct turn *turn, uint32_t limit)
+{
+    return u32_max(turn->loan_units, limit);
+}
+
+static bool is_behind_others(const struct loan *loan, const struct turn *own)
+{
+    return loan->others_since_ms != 0 && (own == NULL || loan->others_since_ms < own->since_ms);
+}
+
+uint32_t loan_turn_ms(const struct loan *loan, const struct turns *turns, const struct turn *own,
     uint32_t limit, uint64_t now_ms)
 {
-    uint64_t units = 0;
+    uint64_t ahead = is_behind_others(loan, own) ? loan->others_queued : 0;
+    uint64_t at_ms = now_ms + loan_wait_ms(loan, now_ms), promised_until_ms = 0;
 
     for (const struct turn *turn = turns->at; turn < turns->at + turns->count; turn++) {
-        if (is_kept_for(loan, turn, now_ms) && turn->since_ms < since_ms)
-            units += u32_max(turn->loan_units, limit);
+        if ((own != NULL && turn->rank >= own->rank) || !is_planned(turns, turn, now_ms))
+            continue;
+        ahead += units_of(turn, limit);
+        /* Its client sleeps until the time that it was told, even if the quota is free earlier. */
+        promised_until_ms = u64_max(
+            promised_until_ms, turn->due_ms + repaying_ms(loan, units_of(turn, limit) * 1000));
     }
-    return units;
+    if (ahead > 0)
+        at_ms += TURNS_GRACE_MS + repaying_ms(loan, ahead * 1000);
+    return narrow(u64_max(at_ms, promised_until_ms) - now_ms);
 }
 
-static uint64_t queued(const struct loan *loan, const struct turns *turns, uint64_t since_ms,
-    uint32_t limit, uint64_t now_ms)
-{
-    bool is_behind = loan->others_since_ms != 0 && loan->others_since_ms < since_ms;
-
-    return queued_here(loan, turns, since_ms, limit, now_ms) +
-           (is_behind ? loan->others_queued : 0);
-}
-
-uint32_t loan_turn_ms(const struct loan *loan, const struct turns *turns, uint64_t since_ms,
-    uint32_t limit, uint64_t now_ms)
-{
-    uint64_t ahead = queued(loan, turns, since_ms, limit, now_ms);
-
-    return narrow(loan_wait_ms(loan, now_ms) +
-                  (ahead == 0 ? 0 : LOAN_GRACE_MS + repaying_ms(loan, ahead * 1000)));
-}
-
-bool loan_ask(
-    struct loan *loan, const struct turns *turns, uint64_t since_ms, bool is_alone, uint64_t now_ms)
+bool loan_ask(struct loan *loan, const struct turns *turns, const struct turn *own, bool is_alone,
+    uint64_t now_ms)
 {
     if (is_alone)
         loan->others_since_ms = 0;
-    if (loan_wait_ms(loan, now_ms) > 0 || queued(loan, turns, since_ms, 0, now_ms) > 0)
+    if (loan_wait_ms(loan, now_ms) > 0) {
+        loan->busy_ms = now_ms;
         return false;
+    }
+    if (is_behind_others(loan, own))
+        return false;
+    for (const struct turn *turn = turns->at; turn < turns->at + turns->count; turn++) {
+        if (turn->rank < own->rank && is_kept_for(loan, turns, turn, now_ms))
+            return false;
+    }
     /* As long as the loan is kept for it: it must find the permit if it comes back in that time. */
-    loan->asking_ms = now_ms + LOAN_GRACE_MS;
+    loan->asking_ms = now_ms + TURNS_GRACE_MS;
     return loan->has_permit || is_alone;
+}
+
+bool loan_is_promised(
+    const struct loan *loan, const struct turns *turns, const struct turn *own, uint64_t now_ms)
+{
+    for (const struct turn *turn = turns->at; turn < turns->at + turns->count; turn++) {
+        if (turn->rank < own->rank && turn->due_ms > now_ms &&
+            is_kept_for(loan, turns, turn, now_ms))
+            return true;
+    }
+    return false;
 }
 
 void loan_take(struct loan *loan, uint32_t units, uint64_t now_ms)
@@ -106,17 +128,19 @@ void loan_take(struct loan *loan, uint32_t units, uint64_t now_ms)
 struct quota_loan_claim loan_claim(
     struct loan *loan, const struct turns *turns, uint32_t limit, uint64_t now_ms)
 {
-    uint64_t waited_ms = 0;
+    uint64_t waited_ms = 0, queued = 0;
 
     for (const struct turn *turn = turns->at; turn < turns->at + turns->count; turn++) {
-        if (is_kept_for(loan, turn, now_ms))
-            waited_ms = u64_max(waited_ms, now_ms - u64_min(turn->since_ms, now_ms));
+        if (!is_kept_for(loan, turns, turn, now_ms))
+            continue;
+        waited_ms = u64_max(waited_ms, now_ms - u64_min(turn->since_ms, now_ms));
+        queued += units_of(turn, limit);
     }
     loan->has_permit &= now_ms < loan->asking_ms;
     return (struct quota_loan_claim){ .units = loan->debt == 0 ? 0 : loan->units,
         .wait_ms = narrow(own_wait_ms(loan, now_ms)),
         .waited_ms = narrow(waited_ms),
-        .queued = narrow(queued_here(loan, turns, UINT64_MAX, limit, now_ms)),
+        .queued = narrow(queued),
         .is_asking = now_ms < loan->asking_ms,
         .has_permit = loan->has_permit };
 }

@@ -4,14 +4,14 @@
  *
  * A quota has one loan at a time, and at most one in a second: a node needs the leader's permit.
  * The next loan is kept for the request that has waited longest at any node, until shortly after
- * that request is expected back. Time is an argument. */
+ * that request is expected back. A refusal names a time behind the loans that were promised before
+ * it. Time is an argument. */
 #pragma once
 
 #include "compute/core/turns.h"
 #include "net/proto/quota.h"
 
-#define LOAN_GAP_MS   1004u /* between two loans, so that no sliding second holds both */
-#define LOAN_GRACE_MS 500u  /* a loan is kept for a request that is late by less than this */
+#define LOAN_GAP_MS 1004u /* between two loans, so that no sliding second holds both */
 
 /* All 0: there never was one. */
 struct loan {
@@ -36,13 +36,17 @@ void loan_repay(struct loan *loan, uint32_t rate, uint32_t rate_min, uint64_t no
 /* How long until the quota can lend again; 0: it can now. An estimate that errs on the late side
  * unless other traffic grows. */
 uint32_t loan_wait_ms(const struct loan *loan, uint64_t now_ms);
-/* The same for one request: with the loans of those that have waited longer. */
-uint32_t loan_turn_ms(const struct loan *loan, const struct turns *turns, uint64_t since_ms,
+/* The same for one request: with the loans of those that have waited longer. `own` is NULL for a
+ * request that has no turn yet. */
+uint32_t loan_turn_ms(const struct loan *loan, const struct turns *turns, const struct turn *own,
     uint32_t limit, uint64_t now_ms);
-/* A request that has waited since then is here. True: it may borrow now. If it is next but the
- * permit is missing, the next claims ask for it. `is_alone`: there is no leader to ask. */
-bool loan_ask(struct loan *loan, const struct turns *turns, uint64_t since_ms, bool is_alone,
+/* The request is here. True: it may borrow now. If it is next but the permit is missing, the next
+ * claims ask for it. `is_alone`: there is no leader to ask. */
+bool loan_ask(struct loan *loan, const struct turns *turns, const struct turn *own, bool is_alone,
     uint64_t now_ms);
+/* The next loan was promised to an older request of this node, for a time that is still to come. */
+bool loan_is_promised(
+    const struct loan *loan, const struct turns *turns, const struct turn *own, uint64_t now_ms);
 void loan_take(struct loan *loan, uint32_t units, uint64_t now_ms);
 
 struct quota_loan_claim loan_claim(

@@ -204,8 +204,7 @@ static bool may_borrow(
 
     throttle->active_ms = now_ms;
     turn->loan_units = request->units;
-    return loan_ask(
-        &throttle->loan, &throttle->turns, turn->since_ms, is_alone(throttle, now_ms), now_ms);
+    return loan_ask(&throttle->loan, &throttle->turns, turn, is_alone(throttle, now_ms), now_ms);
 }
 
 static uint32_t loan_ms(
@@ -213,8 +212,7 @@ static uint32_t loan_ms(
 {
     const struct turn *turn = turns_find(&throttle->turns, request->key, now_ms);
 
-    return loan_turn_ms(&throttle->loan, &throttle->turns,
-        turn == NULL ? UINT64_MAX : turn->since_ms, throttle->limit, now_ms);
+    return loan_turn_ms(&throttle->loan, &throttle->turns, turn, throttle->limit, now_ms);
 }
 
 void throttle_arrive(struct throttle *throttle, struct throttle_request *send, uint64_t now_ms)
@@ -246,6 +244,10 @@ enum throttle_verdict throttle_judge_send(struct throttle *throttle,
     }
     if (may_borrow(throttle, send, now_ms))
         return THROTTLE_BORROW;
+    /* Waiting would be useless, and a command that retried early would miss its own turn. */
+    if (loan_is_promised(&throttle->loan, &throttle->turns,
+            turns_enter(&throttle->turns, send->key, now_ms), now_ms))
+        return THROTTLE_REFUSE;
     return now_ms + loan_wait_ms(&throttle->loan, now_ms) < until_ms ? THROTTLE_WAIT_FOR_LOAN
                                                                      : THROTTLE_REFUSE;
 }
@@ -388,6 +390,8 @@ void throttle_grant(struct throttle *throttle, const struct quota_grant *grant, 
     throttle->rate = grant->rate;
     throttle->heard_ms = now_ms;
     throttle->over_until_ms = grant->is_over ? claimed_ms + QUOTA_FRESH_MS : 0;
+    if (grant->loan.queued > 0 || grant->loan.wait_ms > 0)
+        throttle->turns.spread_until_ms = now_ms + TURNS_KEEP_MS;
     loan_grant(&throttle->loan, &grant->loan, throttle->limit, now_ms);
 }
 
