@@ -3,6 +3,7 @@
 
 #define RAMP_MS   500u /* for other traffic to leave the part that is kept for repaying */
 #define REPORT_MS 60u  /* for the leader to hear that a loan is repaid */
+#define PEAK_MS   5000u /* a peak of other traffic is remembered for up to so long */
 
 static uint32_t narrow(uint64_t value)
 {
@@ -13,9 +14,9 @@ static uint32_t narrow(uint64_t value)
  * in thousandths of a unit. */
 static uint64_t repaying_ms(const struct loan *loan, uint64_t debt)
 {
-    uint64_t ms = debt / u32_max(u32_max(loan->rate, 2) - 1, loan->rate_min);
+    uint64_t ms = debt / u32_max(u32_max(loan->low_rate, 2) - 1, loan->rate_min);
 
-    return ms + ms / 16 + (loan->rate < loan->rate_min ? RAMP_MS : 0) + REPORT_MS;
+    return ms + ms / 16 + (loan->low_rate < loan->rate_min ? RAMP_MS : 0) + REPORT_MS;
 }
 
 static uint64_t own_wait_ms(const struct loan *loan, uint64_t now_ms)
@@ -38,6 +39,11 @@ void loan_repay(struct loan *loan, uint32_t rate, uint32_t rate_min, uint64_t no
     loan->repaid_ms = now_ms;
     loan->rate = rate;
     loan->rate_min = rate_min;
+    /* Without a guaranteed rate, a remembered peak would make the estimate far too long. */
+    if (rate <= loan->low_rate || now_ms >= loan->low_until_ms || rate_min == 0) {
+        loan->low_rate = rate;
+        loan->low_until_ms = now_ms + PEAK_MS;
+    }
     if (loan_wait_ms(loan, now_ms) > 0)
         loan->busy_ms = now_ms;
 }

@@ -21,6 +21,8 @@ struct loan {
     uint64_t repaid_ms;
     uint32_t rate;      /* units a second that are repaid from repaid_ms on */
     uint32_t rate_min;  /* that the leader keeps free; it may take a second to become free */
+    uint32_t low_rate;  /* the lowest rate lately: estimates expect that traffic to return */
+    uint64_t low_until_ms;
     uint64_t busy_ms;   /* when the quota was last known to have a loan */
     uint64_t asking_ms; /* until then a request here wants the permit */
     bool has_permit;
@@ -34,7 +36,7 @@ struct loan {
 /* Repays what the time since the last call has earned, and goes on at these rates. */
 void loan_repay(struct loan *loan, uint32_t rate, uint32_t rate_min, uint64_t now_ms);
 /* How long until the quota can lend again; 0: it can now. An estimate that errs on the late side
- * unless other traffic grows. */
+ * unless other traffic grows beyond its peak of the last seconds. */
 uint32_t loan_wait_ms(const struct loan *loan, uint64_t now_ms);
 /* The same for one request: with the loans of those that have waited longer. `own` is NULL for a
  * request that has no turn yet. */

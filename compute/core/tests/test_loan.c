@@ -57,6 +57,16 @@ Test(loan, it_is_repaid_from_what_stays_unused)
     cr_assert(claim(T0 + 5000).units == 0 && loan_wait_ms(&loan, T0 + 5000) == 0);
 }
 
+Test(loan, the_estimate_expects_a_recent_peak_of_traffic_to_return)
+{
+    grant((struct quota_loan_grant){ .unused = 21 }, T0);
+    loan_take(&loan, 800, T0 + 100);
+    grant((struct quota_loan_grant){ .unused = LIMIT }, T0 + 100);
+    cr_assert_geq(loan_wait_ms(&loan, T0 + 100), 40000);
+    grant((struct quota_loan_grant){ .unused = LIMIT }, T0 + 5100);
+    cr_assert_leq(loan_wait_ms(&loan, T0 + 5100), 3500);
+}
+
 Test(loan, a_second_holds_one_however_small)
 {
     loan_take(&loan, 1, T0);
