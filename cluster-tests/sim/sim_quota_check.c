@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "compute/core/throttle.h"
 
+#define LAST_REPORT_US 200000u /* the time limit of a report */
 #define MS_US UINT64_C(1000)
 /* Clocks drift: a node's second may be a little shorter than a true one. */
 #define WINDOW_US (999 * MS_US)
@@ -85,9 +86,10 @@ static void on_life(struct sim_node *node, void *context)
 
         while (check->lives[last]->node != index)
             last--;
-        check->lives[last]->gone_us = now_us;
+        /* A node that stops in order gives up its debt with its last report, before it ends. */
+        check->lives[last]->gone_us = now_us - u64_min(now_us, LAST_REPORT_US);
         if (!node->has_stopped || node->why != STATUS_OK) /* a planned stop excuses nothing */
-            check->lives[last]->ended_us = now_us;
+            check->lives[last]->ended_us = check->lives[last]->gone_us = now_us;
         return;
     }
     struct sim_quota_life *life =

@@ -32,7 +32,7 @@ struct sim_quota_life {
     struct sim_quota_check *check;
     uint32_t number, node; /* the node's index in the world */
     uint64_t ended_us;     /* UINT64_MAX: it lives, or has left in order */
-    uint64_t gone_us;      /* UINT64_MAX: it lives */
+    uint64_t gone_us;      /* its debt has lapsed then; UINT64_MAX: it lives */
 };
 
 struct sim_quota_limit {
