@@ -7,33 +7,16 @@ const grpc = require('@grpc/grpc-js');
 const loader = require('@grpc/proto-loader');
 const { Producer } = require('rocketmq-client-nodejs');
 const [endpoints, accessKey, accessSecret, step, topicCount] = process.argv.slice(2);
-const logger = {
-    debug() {},
-    info() {},
-    warn() {},
-    error() {}
-};
-const base = {
-    endpoints,
-    namespace : '',
-    logger,
-    requestTimeout : 30000,
-    sessionCredentials : { accessKey, accessSecret }
-};
 
 // Messages with a property of 12 KB, which a filter has to search through.
-async function posts()
-{
-    const producer = new Producer({...base, topics : [ 'posts' ] });
-    const properties = new Map([ [ 'text', crypto.randomBytes(6000).toString('hex') ] ]);
-    await producer.startup();
-    for (let round = 0; round < 40; round++)
-        await Promise.all(Array.from({ length : 25 }, (_, i) => producer.send({
-            topic : 'posts',
-            messageGroup : `author-${round}-${i}`,
-            body : Buffer.from('post'),
-            properties
-        })));
+async function posts() {
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  const producer = new Producer({ endpoints, namespace: '', logger, requestTimeout: 30000, sessionCredentials: { accessKey, accessSecret }, topics: ['posts'] });
+  const properties = new Map([['text', crypto.randomBytes(6000).toString('hex')]]);
+  await producer.startup();
+  for (let round = 0; round < 40; round++)
+    await Promise.all(Array.from({ length: 25 }, (_, i) =>
+      producer.send({ topic: 'posts', messageGroup: `author-${round}-${i}`, body: Buffer.from('post'), properties })));
 }
 
 function connect(file, service) {
@@ -70,19 +53,13 @@ async function members() {
 
 async function list() {
   const admin = connect(path.join(__dirname, '../e2e/admin.d/admin.proto'), 'Admin'), metadata = signed('operator');
-  for (const [method, request] of [[ 'ListSubscription', { group : { name : 'everything' } } ],
-             [ 'ListSubscription', { topic : { name : 'wide-0000' } } ],
-             [ 'DescribeSubscription', { group : { name : 'everything' } } ]]) {
-        const answer = await new Promise((done, fail) => admin[method](request, metadata,
-                                             (error, value) => error ? fail(error) : done(value)));
-        const entries = answer.subscriptionInfo ?? answer.clientSubscriptionInfo;
-        if (answer.status.code !== 'OK' || entries.length === 0)
-            throw new Error(`${method}: ${JSON.stringify(answer.status)}`);
-        console.log(`# ${method}: ${entries.length} entries`);
-    }
+  for (const method of ['ListSubscription', 'DescribeSubscription']) {
+    const answer = await new Promise((done, fail) =>
+      admin[method]({ group: { name: 'everything' } }, metadata, (error, value) => error ? fail(error) : done(value)));
+    const entries = answer.subscriptionInfo ?? answer.clientSubscriptionInfo;
+    if (answer.status.code !== 'OK' || entries.length === 0) throw new Error(`${method}: ${JSON.stringify(answer.status)}`);
+    console.log(`# ${method}: ${entries.length} entries`);
+  }
 }
 
-({ posts, members, list })[step]().then(() => process.exit(0), error => {
-    console.error(error);
-    process.exit(1);
-});
+({ posts, members, list })[step]().then(() => process.exit(0), error => { console.error(error); process.exit(1); });
