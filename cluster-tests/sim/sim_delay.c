@@ -49,6 +49,8 @@ void sim_delay_draw(struct sim_process *process)
             due_ms += LONG_MS;
         if (lot % 3 == 2 && !is_over)
             due_ms += BURST_MS - due_ms % BURST_MS + ms % 3;
+        if (process->clients->world->options.bursts != 0 && !is_over)
+            due_ms += 2 * (uint64_t)BURST_MS - due_ms % (2 * (uint64_t)BURST_MS) + ms % 1000;
         process->delay.due_ms[i] = due_ms;
         process->delay.due_us[i] = history_us(clients, due_ms);
         clients->delay.last_us = u64_max(clients->delay.last_us, process->delay.due_us[i]);
@@ -206,7 +208,8 @@ const char *sim_delay_end(struct sim_clients *clients)
     if (options->faults != 0)
         outage(world);
     if (options->faults == 0 && options->drains == 0 && options->stays_full == 0 &&
-        options->restore == 0 && options->retention_s == 0)
+        options->restore == 0 && options->retention_s == 0 &&
+        options->bursts == 0) /* a burst takes as long as its size needs */
         clients->history.late_us = LATE_US;
     clients->delay.calm_us = sim_client_now_us(clients);
     clients->delay.calm_end_us = u64_max(clients->delay.calm_us, clients->delay.last_us);

@@ -11,7 +11,7 @@
  * A producer with checks that have not arrived gets no more, and counts as one without a stream.
  * A stream can outlive its producer: Go leaves it open when it stops, and a proxy answers PINGs for
  * a host that is dead. So a producer whose heartbeats have stopped counts as one without a stream
- * too. It still gets some checks, since its heartbeats may go to other nodes, but they do not count.
+ * too. Its heartbeats may go to other nodes, so it still gets some checks, which do not count.
  * An instance that sleeps is woken, unless it had no open transaction of the topic a moment before.
  *
  * The C++ client runs its checker on a pool of two threads, and waits there for the answer to its

@@ -13,6 +13,8 @@
 #define WALK_MS       100u    /* a topic that waits for a walk is looked at so often */
 #define SWEEP_MS      1000u   /* small spots that are overdue within this are read in log order */
 #define AHEAD_BLOCKS  4u      /* a spot so close behind is worth reading ahead */
+#define PREPARE_MS    30000u  /* a burst is sorted so long before its time */
+#define BURST_SPOTS   16u     /* a burst has at least so many spots that are due within SWEEP_MS */
 
 /* No waiting message of the topic that is outside the merge comes before `key`. */
 struct bound {
@@ -186,6 +188,13 @@ static void sort_one(struct shard_core *core)
     advance(core, UINT64_MAX);
 }
 
+static void sort_begin(struct shard_due *due)
+{
+    due->after_sorting = due->phase;
+    due->phase = DUE_SORTING;
+    due->sorted = (struct timer_key){ 0 };
+}
+
 static void sort_some(struct shard_core *core)
 {
     uint64_t before_bytes = core->state.raw_bytes;
@@ -195,7 +204,7 @@ static void sort_some(struct shard_core *core)
     if (core->due.merge.count > 0)
         return;
     shard_core_close(core); /* the next sorted run must not widen the last block of this one */
-    core->due.phase = DUE_FIRING;
+    core->due.phase = core->due.after_sorting;
 }
 
 /* ---- turns ----------------------------------------------------------------------------------- */
@@ -264,14 +273,12 @@ static uint64_t choose(struct shard_core *core, const struct bound *bound, bool 
     return spot->position;
 }
 
-static enum status load(struct shard_core *core, const struct bound *bound, struct timer_want *want)
+static enum status load(struct shard_core *core, const struct timer_want *want)
 {
-    struct timer_page *page = bound->page;
-    bool is_ahead;
-    uint64_t position = choose(core, bound, &is_ahead);
+    struct timer_page *page = want->page;
+    uint64_t position = want->position;
     const struct raw_block *block = shard_core_block(core, position);
 
-    *want = (struct timer_want){ page, position, is_ahead };
     if (block == NULL && position >= core->state.trim)
         return STATUS_AGAIN;
     core_timer_was_read(&core->due.fire_patience, position);
@@ -286,6 +293,89 @@ static enum status load(struct shard_core *core, const struct bound *bound, stru
         timer_page_hold(page, position);
     else
         core_timer_write_spot(core, page, position, UINT64_MAX);
+    return STATUS_OK;
+}
+
+/* ---- before a burst -------------------------------------------------------------------------- */
+
+static bool is_burst(const struct timer_page *page, uint64_t first_ms)
+{
+    uint64_t position = 0;
+
+    for (uint32_t count = 0; count < BURST_SPOTS; count++) {
+        const struct timer_spot *spot = timer_page_find_due(page, position, first_ms + SWEEP_MS);
+
+        if (spot == NULL)
+            return false;
+        position = spot->position + 1;
+    }
+    return true;
+}
+
+/* Begins a turn if the next messages to become due are a burst. Each burst gets one such turn. */
+static bool prepare_begin(struct shard_core *core)
+{
+    struct heap_node *first = heap_first(&core->state.timers.due);
+    struct shard_due *due = &core->due;
+
+    if (due->phase != DUE_IDLE || first == NULL || core->is_tight ||
+        first->key <= core->cluster_ms + KEEP_MS || first->key > core->cluster_ms + PREPARE_MS)
+        return false;
+    const struct timer_page *page = CONTAINER_OF(first, struct timer_page, due);
+    struct topic_id topic = page->queue->topic;
+    if ((due->burst.topic.value == topic.value && first->key + SWEEP_MS >= due->burst.first_ms &&
+            first->key <= due->burst.first_ms + SWEEP_MS) ||
+        !is_burst(page, first->key))
+        return false;
+    due->burst =
+        (struct due_burst){ .topic = topic, .first_ms = first->key, .end = core->next_position };
+    due->topic = topic;
+    due->phase = DUE_PREPARING;
+    due->written_bytes = 0;
+    return true;
+}
+
+/* False: all of the burst's spots have been loaded. */
+static bool prepare_next(struct shard_core *core, struct timer_want *want)
+{
+    struct due_burst *burst = &core->due.burst;
+    struct timer_page *page;
+
+    for (uint32_t at = 0; (page = next_page(core, &at)) != NULL;) {
+        if (page->queue->queue < burst->page)
+            continue;
+        if (page->queue->queue > burst->page)
+            burst->position = 0;
+        burst->page = page->queue->queue;
+        const struct timer_spot *spot =
+            timer_page_find_due(page, burst->position, burst->first_ms + SWEEP_MS);
+        if (spot != NULL && spot->position < burst->end) {
+            *want = (struct timer_want){ page, spot->position, true };
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A burst that fits the merge, or that lies in the log in order, is not written again. */
+static enum status prepare_step(struct shard_core *core, struct timer_want *want)
+{
+    struct shard_due *due = &core->due;
+    bool is_full = due->merge.memory_bytes > merge_bytes_max(core);
+
+    if (due_page(core) != NULL || first_key(core).due_ms <= core->cluster_ms) {
+        due->phase = DUE_FIRING;
+    } else if (!is_full && prepare_next(core, want)) {
+        TRY(load(core, want));
+        due->burst.position = want->position + 1;
+    } else if ((is_full || due->burst.has_sorted) && timer_merge_is_interleaved(&due->merge)) {
+        due->burst.has_sorted = true;
+        sort_begin(due);
+        if (BUG(core, prepared_burst_loses_first))
+            due->sorted = first_key(core);
+    } else {
+        turn_end(core, 0);
+    }
     return STATUS_OK;
 }
 
@@ -311,11 +401,12 @@ static enum status fire_step(struct shard_core *core, struct timer_want *want)
     } else if (bound.is_far) {
         turn_end(core, now_ms + WALK_MS);
     } else if (due->merge.memory_bytes > merge_bytes_max(core)) {
-        due->phase = DUE_SORTING;
-        due->sorted = (struct timer_key){ 0 };
+        sort_begin(due);
     } else {
         ASSERT(bound.page != NULL); /* without a page, the bound is never due */
-        return load(core, &bound, want);
+        want->page = bound.page;
+        want->position = choose(core, &bound, &want->is_ahead);
+        return load(core, want);
     }
     return STATUS_OK;
 }
@@ -326,7 +417,7 @@ enum status core_due_step(struct shard_core *core, struct timer_want *want)
     uint64_t before_bytes = core->state.raw_bytes;
     enum status status = STATUS_OK;
 
-    if (core_due_at_ms(core) > core->cluster_ms)
+    if (core_due_at_ms(core) > core->cluster_ms && !prepare_begin(core))
         return STATUS_NOT_FOUND;
     if (due->phase == DUE_IDLE) {
         const struct timer_page *page = due_page(core);
@@ -339,6 +430,8 @@ enum status core_due_step(struct shard_core *core, struct timer_want *want)
     due->at_ms = 0;
     if (due->phase == DUE_FIRING)
         status = fire_step(core, want);
+    else if (due->phase == DUE_PREPARING)
+        status = prepare_step(core, want);
     else if (due->phase == DUE_SORTING)
         sort_some(core);
     if (due->phase == DUE_ENDING)
@@ -361,6 +454,10 @@ void core_due_later(struct shard_core *core, const struct timer_want *want, enum
     const struct timer_spot *spot = timer_page_find(want->page, want->position);
     uint64_t retry_ms = core_timer_retry_ms(core, status);
 
+    if (core->due.phase == DUE_PREPARING) {
+        turn_end(core, 0);
+        return;
+    }
     if (!core_timer_is_unreadable(core, &core->due.fire_patience, want->position, status)) {
         turn_end(core, retry_ms);
         return;

@@ -11,6 +11,10 @@
  * overlap in time, so few of them are needed at once: a backlog of any size is an external merge
  * sort. ENDING empties the merge, and a STEP record says what is left of each spot.
  *
+ * A burst that needs this sort gets it before its time, while nothing else is due. That turn begins
+ * with PREPARING, which fills the merge in the order of the log, and alternates with SORTING. It
+ * only saves time: it gives way to FIRING as soon as any message is due.
+ *
  * The merge takes at most half of the shard's cache, and one block more. It is not part of the log.
  * The next owner reads the same spots again, and skips the messages that have ended. */
 #pragma once

@@ -68,7 +68,17 @@ struct timer_patience {
     uint64_t written_bytes; /* state.raw_bytes behind the record that probes writes */
 };
 
-enum due_phase { DUE_IDLE, DUE_FIRING, DUE_SORTING, DUE_ENDING };
+enum due_phase { DUE_IDLE, DUE_PREPARING, DUE_FIRING, DUE_SORTING, DUE_ENDING };
+
+/* The burst that is sorted before its time, or was looked at last. */
+struct due_burst {
+    struct topic_id topic;
+    uint64_t first_ms; /* when its first message is due */
+    uint64_t end;      /* the blocks from this position on are newer than the preparation */
+    uint32_t page;     /* the next spot is in this page or a later one, */
+    uint64_t position; /* at this position or behind it */
+    bool has_sorted;
+};
 
 /* See core_due.h. Not of the log. */
 struct shard_due {
@@ -79,6 +89,8 @@ struct shard_due {
     uint64_t at_ms;          /* the turn has no work before then */
     uint64_t again_ms;       /* ENDING: the topic's next turn does not come before then */
     struct timer_key sorted; /* SORTING: of the message that was written last */
+    enum due_phase after_sorting;
+    struct due_burst burst;
     struct timer_patience fire_patience, walk_patience;
     uint64_t work_count; /* messages that were read or written for timers; it bounds a turn */
 };

@@ -73,6 +73,19 @@ void timer_merge_drop(struct timer_merge *merge, struct mem *mem)
     mem_free(mem, batch);
 }
 
+bool timer_merge_is_interleaved(const struct timer_merge *merge)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 1; i < merge->count; i++) {
+        const struct timer_batch *first = merge->batches[0], *other = merge->batches[i];
+
+        count +=
+            timer_key_is_before(other->items[other->next].key, first->items[first->count - 1].key);
+    }
+    return count > 0 && count >= merge->count / 2;
+}
+
 /* ---- a batch from a block -------------------------------------------------------------------- */
 
 /* The body is borrowed from the block, whose records were checked when it was loaded. */

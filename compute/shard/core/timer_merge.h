@@ -57,3 +57,5 @@ static inline const struct timer_batch *timer_merge_first(const struct timer_mer
 void timer_merge_advance(struct timer_merge *merge);
 /* Frees the first batch. */
 void timer_merge_drop(struct timer_merge *merge, struct mem *mem);
+/* Most batches begin before the first one ends, so all of them have to be in memory at once. */
+bool timer_merge_is_interleaved(const struct timer_merge *merge);

@@ -272,18 +272,31 @@ const struct timer_spot *timer_page_find(const struct timer_page *page, uint64_t
     return NULL;
 }
 
-const struct timer_spot *timer_page_sweep(
-    const struct timer_page *page, uint64_t position, uint64_t due_ms)
+static const struct timer_spot *find_due(
+    const struct timer_page *page, uint64_t position, uint64_t due_ms, bool with_dense)
 {
     uint64_t rank_end = (u64_min(due_ms, RANK_MS_MAX) + 1) * TIMER_PAGE_COUNT;
 
     for (uint32_t i = spot_index(page, position); i < page->end; i++) {
         if (page->run_ranks[i / RUN] >= rank_end)
             i |= RUN - 1;
-        else if (rank_of(&page->spots[i]) < rank_end && !timer_spot_is_dense(&page->spots[i]))
+        else if (rank_of(&page->spots[i]) < rank_end &&
+                 (with_dense || !timer_spot_is_dense(&page->spots[i])))
             return &page->spots[i];
     }
     return NULL;
+}
+
+const struct timer_spot *timer_page_sweep(
+    const struct timer_page *page, uint64_t position, uint64_t due_ms)
+{
+    return find_due(page, position, due_ms, false);
+}
+
+const struct timer_spot *timer_page_find_due(
+    const struct timer_page *page, uint64_t position, uint64_t due_ms)
+{
+    return find_due(page, position, due_ms, true);
 }
 
 static uint64_t chain_from(const struct timer_chain *chain, uint64_t position)

@@ -115,6 +115,9 @@ const struct timer_spot *timer_page_find(const struct timer_page *page, uint64_t
 /* The same of the spots that are due by `due_ms`, and neither held nor dense. */
 const struct timer_spot *timer_page_sweep(
     const struct timer_page *page, uint64_t position, uint64_t due_ms);
+/* The same, but also of dense spots. */
+const struct timer_spot *timer_page_find_due(
+    const struct timer_page *page, uint64_t position, uint64_t due_ms);
 /* The first block from `position` on that may have a far copy that counts; UINT64_MAX: none. */
 uint64_t timer_page_far_from(const struct timer_page *page, uint64_t position);
 /* Of the oldest block that it needs; UINT64_MAX: it needs none. */

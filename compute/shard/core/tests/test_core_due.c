@@ -67,6 +67,20 @@ static void send_burst(uint64_t count, uint64_t per_block, uint64_t due_ms, uint
     }
 }
 
+static void send_to_other_topic(uint64_t due_ms)
+{
+    struct record_message message = { .message_type = META_TOPIC_DELAY,
+        .delivery_time_ms = due_ms };
+    struct shard_send op = { .topic = { TOPIC + 1 }, .messages = &message, .message_count = 1 };
+
+    cr_assert_eq(core_send(&harness.core, &op), STATUS_OK);
+}
+
+static bool has_other_come(void)
+{
+    return shard_state_queue(&harness.core.state, (struct topic_id){ TOPIC + 1 }, 0) != NULL;
+}
+
 /* Due messages go first, as in a shard's turn. */
 static bool work_once(void)
 {
@@ -91,6 +105,49 @@ Test(core_due, a_burst_of_many_times_the_memory_is_sorted_through_the_log)
     cr_expect_gt(tally.carry_count, 0);
     cr_expect_leq(tally.carry_count, 3 * count);
     cr_expect_leq(harness.load_count, count / 4);
+}
+
+Test(core_due, a_burst_is_sorted_before_its_time_and_only_once)
+{
+    send_burst(5000, 100, START_MS + 60000, 1000);
+    work_at(START_MS + 20000);
+    cr_expect_eq(read_log().carry_count, 0);
+    work_at(START_MS + 40000);
+    cr_expect_eq(read_log().carry_count, 5000);
+    take_over();
+    work_at(START_MS + 50000);
+    cr_expect_eq(read_log().carry_count, 5000, "the next owner finds it sorted");
+    cr_expect_eq(due_count(), 0);
+    work_at(START_MS + 62000);
+    cr_expect_eq(expect_in_order(5000).carry_count, 5000);
+}
+
+Test(core_due, a_burst_of_one_time_is_not_sorted)
+{
+    send_burst(5000, 100, START_MS + 20000, 1);
+    work_at(START_MS + 1000);
+    work_at(START_MS + 20000);
+    cr_expect_eq(expect_in_order(5000).carry_count, 0);
+}
+
+Test(core_due, a_preparation_gives_way_at_any_step)
+{
+    for (unsigned step_count = 1; step_count < 200; step_count += 7) {
+        send_burst(3000, 100, START_MS + 20000, 1000);
+        send_to_other_topic(START_MS + 25000);
+        for (unsigned i = 0; i < step_count; i++)
+            (void)step(core_due_step);
+        (void)send_at(3001, START_MS + 500);
+        work_at(START_MS + 500);
+        cr_assert_eq(due_count(), 1);
+        if (step_count % 2 == 0)
+            take_over();
+        work_at(START_MS + 25000);
+        (void)expect_in_order(3001);
+        cr_assert(has_other_come());
+        end();
+        begin_small();
+    }
 }
 
 Test(core_due, a_backlog_that_is_in_order_is_read_once_and_not_written_again)
@@ -177,20 +234,6 @@ Test(core_due, a_message_in_the_merge_can_be_recalled_or_lose_its_topic)
     work_at(START_MS + 400);
     (void)expect_in_order(3);
     cr_expect_eq(core_due_at_ms(&harness.core), UINT64_MAX);
-}
-
-static void send_to_other_topic(uint64_t due_ms)
-{
-    struct record_message message = { .message_type = META_TOPIC_DELAY,
-        .delivery_time_ms = due_ms };
-    struct shard_send op = { .topic = { TOPIC + 1 }, .messages = &message, .message_count = 1 };
-
-    cr_assert_eq(core_send(&harness.core, &op), STATUS_OK);
-}
-
-static bool has_other_come(void)
-{
-    return shard_state_queue(&harness.core.state, (struct topic_id){ TOPIC + 1 }, 0) != NULL;
 }
 
 Test(core_due, another_topic_waits_neither_for_a_burst_nor_for_a_walk)
