@@ -223,8 +223,8 @@ static const struct tool_flag create_flags[] = {
 
 static const struct tool_flag show_flags[] = {
     { "topic", 0, TOOL_FLAG_TEXT, "NAME", "this topic alone, with a line for each queue" },
-    { "settings", 0, TOOL_FLAG_BOOL, NULL, "the settings alone: no shard is asked" },
-    { "lag", 0, TOOL_FLAG_BOOL, NULL, "wake an instance that sleeps; fail if a shard is silent" },
+    { "settings", 0, TOOL_FLAG_BOOL, "", "the settings alone: no shard is asked" },
+    { "lag", 0, TOOL_FLAG_BOOL, "", "wake an instance that sleeps; fail if a shard is silent" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
