@@ -2,13 +2,11 @@
  * prints the findings. Exit 9: a person is needed. */
 #include <stdio.h>
 
-#include "base/text.h"
 #include "tools/tidectl/cmd.h"
 #include "tools/tidectl/health_gather.h"
 #include "tools/tidectl/tool_limit.h"
 
 #define AGAIN_MS 1500u /* a failover or an election fits */
-#define PAGE     "docs/OPERATIONS.md#"
 
 static const char *const severities[] = {
     [HEALTH_INFO] = "info", [HEALTH_WARNING] = "warning", [HEALTH_CRITICAL] = "critical"
@@ -23,7 +21,6 @@ static struct json_value *report_json(const struct health_report *report)
 {
     struct json_value *object = json_make_object(), *findings = json_make_array();
     enum health_severity worst = health_worst(report);
-    char page[128];
 
     for (uint32_t i = 0; i < report->count; i++) {
         const struct health_finding *finding = &report->findings[i];
@@ -37,8 +34,7 @@ static struct json_value *report_json(const struct health_report *report)
         json_put_text(one, "advice", finding->advice);
         json_put_text(one, "command", finding->command);
         json_put_text(one, "host", or_null(finding->host));
-        (void)text_format(page, sizeof(page), PAGE "%s", rule->section);
-        json_put_text(one, "see", page);
+        json_put_text(one, "see", rule->runbook);
         json_append(findings, one);
     }
     json_put_text(object, "status", worst == HEALTH_INFO ? "ok" : severities[worst]);
@@ -65,9 +61,8 @@ static void report_print(const struct health_report *report)
     if (health_worst(report) == HEALTH_INFO)
         printf("ok: nothing needs a person\n");
     else
-        printf("a person is needed: %u critical, %u warning; see " PAGE "%s\n",
-            counts[HEALTH_CRITICAL], counts[HEALTH_WARNING],
-            health_rules[report->findings[0].kind].section);
+        printf("a person is needed: %u critical, %u warning; see %s\n", counts[HEALTH_CRITICAL],
+            counts[HEALTH_WARNING], health_rules[report->findings[0].kind].runbook);
 }
 
 /* False: --timeout cut it short, so nodes that are well may have seemed silent. */

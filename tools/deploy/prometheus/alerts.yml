@@ -1,8 +1,8 @@
 # Alerts for TideMQ. They expect the labels job, cluster and role, which prometheus.yml, kubernetes.yml and the chart's PodMonitor set.
 # A job that scrapes by the chart's annotations has another name. Its targets are known by the labels that it copies from their pods.
-# critical: clients are affected, or will be soon. warning: a person is needed, in daylight.
-# Whatever fires, begin with `tidectl cluster health`: it names the nodes, and the command.
-# `runbook` is a section of the manual. For a link in a notification, put its address in front.
+# critical: clients are affected, or will be soon. warning: an operator must act, but the problem is not urgent.
+# For any alert, run `tidectl cluster health` first. It names the affected nodes and the command that fixes the problem.
+# `runbook` is a page and heading of the manual. To get a link in a notification, prefix it with the address of your copy.
 groups:
   - name: tidemq-metadata
     rules:
@@ -14,64 +14,64 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No metadata node leads. Commands and failovers wait."
-          runbook: docs/OPERATIONS.md#the-metadata-service-is-down
+          summary: "The metadata service has no leader. Commands and failovers are waiting."
+          runbook: docs/operating/runbooks/metadata.md#the-metadata-service-has-no-leader
       - alert: TideMQVoterLost
         expr: max by (cluster) (tidemq_meta_voters_lost) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Metadata nodes that are lost: {{ $value }}."
-          runbook: docs/OPERATIONS.md#adding-removing-and-replacing-metadata-nodes
+          summary: "Metadata nodes that are down: {{ $value }}."
+          runbook: docs/operating/runbooks/metadata.md#a-voter-is-down-or-behind
       - alert: TideMQElectionsFrequent
         expr: max by (cluster) (changes(tidemq_meta_raft_term[15m])) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The metadata leader keeps changing. Look at disks, links and election-timeout."
-          runbook: docs/OPERATIONS.md#adding-removing-and-replacing-metadata-nodes
+          summary: "The metadata leader changes often. Check the voters' disks, their network and election-timeout."
+          runbook: docs/operating/runbooks/metadata.md#the-leader-changes-often
       - alert: TideMQMetadataDiskLow
         expr: tidemq_meta_free_bytes > 0 and tidemq_meta_free_bytes < 256 * 1024 * 1024
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is nearly full. Below 64 MiB a leader refuses commands."
-          runbook: docs/OPERATIONS.md#a-full-disk
+          summary: "The metadata node {{ $labels.instance }} has less than 256 MiB free. Below 64 MiB, a leader creates nothing new."
+          runbook: docs/operating/runbooks/metadata.md#a-metadata-disk-is-full-or-hangs
       - alert: TideMQSealKeyMissing
         expr: tidemq_meta_seal_key_missing == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} lacks the key that seals secrets."
-          runbook: docs/OPERATIONS.md#a-lost-key
+          summary: "{{ $labels.instance }} lacks the key that encrypts the cluster's secrets."
+          runbook: OLD:OPERATIONS.md#a-lost-key
       - alert: TideMQUpgradeNotFinalized
         expr: max by (cluster) (tidemq_meta_format_newest - tidemq_meta_format) > 0
         for: 3d
         labels: {severity: warning}
         annotations:
-          summary: "An upgrade was begun three days ago, and is not finalized."
-          runbook: docs/OPERATIONS.md#upgrading
+          summary: "An upgrade began at least three days ago and is not finalized."
+          runbook: docs/operating/upgrade.md#finalize-the-upgrade
       - alert: TideMQMetadataStale
         expr: max by (cluster) (tidemq_meta_stale) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The voters lack commands that other nodes have seen. Commands and failovers are refused."
-          runbook: docs/OPERATIONS.md#the-metadata-is-stale
+          summary: "The metadata is stale: the voters lack changes that other nodes have seen. Commands and failovers are refused."
+          runbook: docs/operating/runbooks/metadata.md#the-metadata-is-stale
       - alert: TideMQStatesDiffer
         expr: max by (cluster) (tidemq_meta_states_differing) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The voters' states differ after the same commands."
-          runbook: docs/OPERATIONS.md#adding-removing-and-replacing-metadata-nodes
+          summary: "The voters have different states after applying the same commands."
+          runbook: docs/operating/runbooks/metadata.md#the-states-of-the-voters-differ
       - alert: TideMQVotersEven
         expr: max by (cluster) (tidemq_meta_voters) % 2 == 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} voters outlast no more losses than one fewer would."
-          runbook: docs/OPERATIONS.md#adding-removing-and-replacing-metadata-nodes
+          summary: "The cluster has {{ $value }} voters. An even number tolerates no more failures than one voter fewer."
+          runbook: docs/operating/runbooks/metadata.md#the-number-of-voters-is-one-or-even
   - name: tidemq-storage
     rules:
       - alert: TideMQStorageLost
@@ -79,8 +79,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Storage nodes that are lost: {{ $value }}."
-          runbook: docs/OPERATIONS.md#a-storage-node-is-lost-for-ever
+          summary: "Storage nodes that are down: {{ $value }}."
+          runbook: docs/operating/runbooks/storage.md#a-storage-node-is-down
       - alert: TideMQStorageNoQuorum
         expr: >-
           max by (cluster) (tidemq_meta_storage_serving) <= max by (cluster) (tidemq_meta_replicas_most) / 2
@@ -88,71 +88,71 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Storage nodes that are there: {{ $value }}. That is no majority of an instance's replicas."
-          runbook: docs/OPERATIONS.md#a-storage-node-is-lost-for-ever
+          summary: "Storage nodes that are running: {{ $value }}. That is too few for a majority of an instance's replicas."
+          runbook: docs/operating/runbooks/storage.md#too-few-storage-nodes-accept-writes
       - alert: TideMQDiskFailed
         expr: tidemq_storage_disk_failed == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A write failed on {{ $labels.instance }}, and it takes no more."
-          runbook: docs/OPERATIONS.md#a-storage-nodes-disk
+          summary: "A disk write failed on {{ $labels.instance }}. The node accepts no more writes."
+          runbook: docs/operating/runbooks/storage.md#a-disk-fails-or-hangs
       - alert: TideMQDiskFull
         expr: tidemq_storage_disk_full == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no space for new blocks."
-          runbook: docs/OPERATIONS.md#a-full-disk
+          runbook: docs/operating/runbooks/storage.md#a-disk-is-full
       - alert: TideMQDiskFillsUp
         expr: predict_linear(tidemq_storage_free_bytes[1h], 6 * 3600) < 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "At this rate the disk of {{ $labels.instance }} is full within six hours."
-          runbook: docs/OPERATIONS.md#a-full-disk
+          summary: "At the current rate, the disk of {{ $labels.instance }} will be full within six hours."
+          runbook: docs/operating/runbooks/storage.md#a-disk-is-full
       - alert: TideMQDiskDecays
         expr: tidemq_storage_corrupt_segments_count + tidemq_storage_unreadable_pages_count > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has bad blocks or unreadable pages."
-          runbook: docs/OPERATIONS.md#a-storage-nodes-disk
+          summary: "{{ $labels.instance }} has corrupt blocks or unreadable pages."
+          runbook: docs/operating/runbooks/storage.md#a-disk-has-corrupt-blocks
       - alert: TideMQRepairBlocked
         expr: max by (cluster) (tidemq_meta_segments_blocked) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Segments that need a new copy, and that no storage node can take: {{ $value }}."
-          runbook: docs/OPERATIONS.md#adding-draining-and-replacing-storage-nodes
+          summary: "Segments that need a new replica, which no storage node can take: {{ $value }}."
+          runbook: docs/operating/runbooks/storage.md#segments-have-too-few-replicas
       - alert: TideMQCopiesShort
         expr: max by (cluster) (tidemq_meta_segments_short) > 0
         for: 6h
         labels: {severity: warning}
         annotations:
-          summary: "Segments that have been short of a copy for hours: {{ $value }}."
-          runbook: docs/OPERATIONS.md#a-storage-node-is-lost-for-ever
+          summary: "Segments have lacked a replica for six hours. Affected now: {{ $value }}."
+          runbook: docs/operating/runbooks/storage.md#segments-have-too-few-replicas
       - alert: TideMQSegmentsLost
         expr: max by (cluster) (tidemq_meta_segments_lost) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Segments whose storage nodes were all removed: {{ $value }}."
-          runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+          summary: "Segments that are lost because all their storage nodes were removed: {{ $value }}."
+          runbook: docs/operating/runbooks/storage.md#a-shard-has-lost-data
       - alert: TideMQScrubFindsBadBlocks
         expr: increase(tidemq_storage_scrub_bad_blocks_total[1d]) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The scrub found bad blocks on {{ $labels.instance }}. If that repeats, replace the disk."
-          runbook: docs/OPERATIONS.md#a-storage-nodes-disk
+          summary: "The scrub found corrupt blocks on {{ $labels.instance }}. If this repeats, replace the disk."
+          runbook: docs/operating/runbooks/storage.md#a-disk-has-corrupt-blocks
       - alert: TideMQBlocksLost
         expr: tidemq_storage_scrub_lost_blocks_count > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has bad blocks that no other replica has."
-          runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+          summary: "{{ $labels.instance }} has corrupt blocks that no other replica has."
+          runbook: docs/operating/runbooks/storage.md#a-shard-has-lost-data
   - name: tidemq-clients
     rules:
       - alert: TideMQNoComputeNode
@@ -160,62 +160,62 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No compute node serves. Clients reach nobody."
-          runbook: docs/OPERATIONS.md#paged-start-here
+          summary: "No compute node is serving. Clients cannot connect."
+          runbook: docs/operating/runbooks/nodes.md#a-compute-node-is-down
       - alert: TideMQShardsUnowned
         expr: max by (cluster) (tidemq_meta_shards_unowned) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Shards without an owner: {{ $value }}. Their clients wait."
-          runbook: docs/OPERATIONS.md#shards-and-their-replicas
+          summary: "Shards without an owner: {{ $value }}. Their requests are waiting."
+          runbook: docs/operating/runbooks/messages.md#a-shard-does-not-serve
       - alert: TideMQShardsStalled
         expr: sum by (cluster) (tidemq_compute_shards_stalled_count) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Shards take no writes, because too few of their replicas answer or have space."
-          runbook: docs/OPERATIONS.md#a-node-is-cut-from-others
+          summary: "Shards cannot write, because too few of their replicas answer or have space."
+          runbook: docs/operating/runbooks/messages.md#a-shard-does-not-serve
       - alert: TideMQShardsClosed
         expr: sum by (cluster) (tidemq_compute_shards_closed_count) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Shards that do not serve, or lack blocks: {{ $value }}."
-          runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+          summary: "Shards that are closed or lack blocks: {{ $value }}."
+          runbook: docs/operating/runbooks/messages.md#a-shard-does-not-serve
       - alert: TideMQWaitingMessagesLost
         expr: sum by (cluster) (increase(tidemq_compute_waiting_messages_lost_total[30m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Delayed or half messages are lost with their blocks. Look for data.waiting_lost in the logs."
-          runbook: docs/OPERATIONS.md#a-shard-waits-for-records-that-nobody-has
+          summary: "Delayed or half messages were in blocks that are lost. Search the logs for data.waiting_lost."
+          runbook: docs/operating/runbooks/storage.md#what-an-accepted-loss-means
       - alert: TideMQTransactionsGivenUp
         expr: sum by (cluster) (increase(tidemq_compute_transactions_given_up_total[30m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Transactions were rolled back because their checks brought no decision."
-          runbook: docs/OPERATIONS.md#transactions-stay-open
+          summary: "Transactions were rolled back because no producer answered their checks with a decision."
+          runbook: docs/operating/runbooks/messages.md#transactions-were-rolled-back-after-their-last-check
       - alert: TideMQTransactionsOpen
         expr: max by (cluster) (tidemq_compute_transaction_oldest_seconds) > 7200
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A transaction is open for {{ $value | humanizeDuration }}. Its topic may have no producer."
-          runbook: docs/OPERATIONS.md#transactions-stay-open
+          summary: "A transaction has been open for {{ $value | humanizeDuration }}. Its topic may have no running producer."
+          runbook: docs/operating/runbooks/messages.md#transactions-stay-open
       - alert: TideMQTimersLate
         expr: tidemq_compute_timers_late_milliseconds > 60000
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "Delayed messages on {{ $labels.instance }} are more than a minute overdue."
-          runbook: docs/OPERATIONS.md#delayed-messages-are-late-or-hold-retention
+          runbook: docs/operating/runbooks/messages.md#delayed-messages-are-late-or-block-retention
       - alert: TideMQRetentionHeld
         expr: tidemq_compute_retention_held_seconds > 1800
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A shard on {{ $labels.instance }} has not been trimmed for {{ $value | humanizeDuration }}: messages that wait are in the way."
-          runbook: docs/OPERATIONS.md#delayed-messages-are-late-or-hold-retention
+          summary: "Delayed or half messages have blocked the retention of a shard on {{ $labels.instance }} for {{ $value | humanizeDuration }}."
+          runbook: docs/operating/runbooks/messages.md#delayed-messages-are-late-or-block-retention
       - alert: TideMQSendsFail
         expr: >-
           sum by (cluster) (rate(tidemq_compute_sends_failed_total[5m]))
@@ -223,22 +223,22 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the sends are refused. Those that a quota throttles count too."
-          runbook: docs/OPERATIONS.md#paged-start-here
+          summary: "{{ $value | humanizePercentage }} of the send requests fail. This includes throttled sends."
+          runbook: docs/operating/runbooks/messages.md#many-sends-fail
       - alert: TideMQInstanceFull
         expr: max by (cluster) (tidemq_meta_instances_full) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Instances whose sends are refused at their limit on storage: {{ $value }}."
-          runbook: docs/OPERATIONS.md#space
+          summary: "Instances that refuse sends because they are at their storage limit: {{ $value }}."
+          runbook: docs/operating/runbooks/messages.md#an-instance-is-at-its-storage-limit
       - alert: TideMQProvisionerFails
         expr: max by (cluster) (tidemq_meta_compute_late) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Compute nodes that are wanted do not come."
-          runbook: docs/OPERATIONS.md#nodes-instances-and-the-bill
+          summary: "The provisioner has not started the compute nodes that the autoscaler requested."
+          runbook: docs/operating/runbooks/nodes.md#the-provisioner-does-not-start-nodes
   - name: tidemq-nodes
     rules:
       - alert: TideMQNodeNotScraped
@@ -246,40 +246,40 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} gives no metrics, so its other alerts are silent."
-          runbook: docs/OPERATIONS.md#paged-start-here
+          summary: "Prometheus cannot scrape {{ $labels.instance }}, so its other alerts cannot fire."
+          runbook: docs/operating/runbooks/nodes.md#prometheus-cannot-scrape-a-node
       - alert: TideMQCertificateExpires
         expr: tidemq_certificate_expires_seconds < 7 * 86400
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
-          runbook: docs/OPERATIONS.md#certificates
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          runbook: OLD:OPERATIONS.md#certificates
       - alert: TideMQCertificateEnds
         expr: tidemq_certificate_expires_seconds < 86400
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends within a day, or has ended."
-          runbook: docs/OPERATIONS.md#certificates
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within a day, or has expired."
+          runbook: OLD:OPERATIONS.md#certificates
       - alert: TideMQTimeWaits
         expr: max by (cluster) (tidemq_meta_clocks_apart_ms and tidemq_meta_raft_leads == 1) > 60000
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Most clocks have stepped, and cluster time waits for a person."
-          runbook: docs/OPERATIONS.md#clocks
+          summary: "Most clocks have jumped by more than a minute. Cluster time does not follow until an operator accepts the change."
+          runbook: docs/operating/runbooks/network.md#clocks-are-wrong
       - alert: TideMQJoinsRefused
         expr: sum by (cluster) (increase(tidemq_meta_enrolments_refused_total[15m])) > 10
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Somebody keeps trying to join, and is refused."
-          runbook: docs/OPERATIONS.md#joining
+          summary: "The cluster keeps refusing attempts to join."
+          runbook: docs/operating/runbooks/nodes.md#a-node-cannot-join
       - alert: TideMQGroupLags
         expr: max by (cluster, instance_id, consumer_group, topic) (rocketmq_consumer_queueing_latency) > 300000
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Messages of {{ $labels.topic }} wait more than five minutes for group {{ $labels.consumer_group }} of {{ $labels.instance_id }}."
-          runbook: docs/OPERATIONS.md#a-group-falls-behind
+          summary: "Messages of topic {{ $labels.topic }} have waited more than five minutes for group {{ $labels.consumer_group }} of instance {{ $labels.instance_id }}."
+          runbook: docs/operating/runbooks/messages.md#a-consumer-group-falls-behind

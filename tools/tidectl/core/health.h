@@ -90,7 +90,7 @@ struct health_rule {
     const char *id;
     enum health_severity severity;
     bool passes;
-    const char *section;
+    const char *runbook; /* page#heading, from the root of the repository */
 };
 extern const struct health_rule health_rules[HEALTH_KIND_COUNT];
 

@@ -5,7 +5,7 @@
 #define STAYS  false
 
 const struct health_rule health_rules[HEALTH_KIND_COUNT] = {
-#define FINDING(NAME, id, severity, lasts, section) { id, HEALTH_##severity, lasts, section },
+#define FINDING(NAME, id, severity, lasts, runbook) { id, HEALTH_##severity, lasts, runbook },
 #include "tools/tidectl/core/health.def"
 #undef FINDING
 };
