@@ -1,7 +1,8 @@
-/* Counts and throttles what passes the entrance of this node's shards, in units (docs/CAPACITY.md).
- * A send has to fit its topic's cap and its instance's quota before it reaches the shard. A receive
- * or pull asks for each message that the shard is about to give out, and ends THROTTLED if it gets
- * none. The same count goes to the metadata leader as usage, and into the metrics. */
+/* Counts and throttles what passes the entrance of this node's shards, in units
+ * (docs/operating/quotas.md). A send has to fit its topic's cap and its instance's quota before it
+ * reaches the shard. A receive or pull asks for each message that the shard is about to give out,
+ * and ends THROTTLED if it gets none. The same count goes to the metadata leader as usage, and into
+ * the metrics. */
 #pragma once
 
 #include "compute/cluster_view.h"

@@ -1,7 +1,7 @@
 /* Core: which nodes can do their job, compared with the others of their role. A role moves only to
  * a node that is strictly better, and only after that has lasted FITNESS_LASTING_NS. So nothing
  * moves when a fault hits all nodes alike, although they notice it at different moments. Liveness
- * only: a wrong verdict costs an epoch or an election. docs/adr/0050-grey-failures.md has the
+ * only: a wrong verdict costs an epoch or an election. ADR 0050 has the
  * reasons. */
 #pragma once
 

@@ -2,7 +2,7 @@
  * Its group may skip a message only at a time at which none of its live filters wants it, and a
  * filter is live for 60 s after a poll.
  *
- * C10, where the order is not that of message groups: no message passes one that waited for the
+ * C7 and C14, for orders other than by message group: no message passes one that waited for the
  * whole of its receive, and has a higher priority in the same shard, or stands before it in the
  * same lite topic. A message has waited if its send was answered before that receive began, and its
  * first attempt went to a receive that began after that one had ended. */
@@ -86,7 +86,8 @@ static void was_not_passed(struct check *check, check_ref waiting, size_t first,
 
         if (got->completed_us < waiting->invoked_us && goes_before(waiting, got) &&
             was_sent_before(check, waiting, got->invoked_us)) {
-            check_breach(check, 10, "%s was given while %s waited, which goes before it",
+            check_breach(check, waiting->is_lite ? 7 : 14,
+                "%s was given while %s waited, which goes before it",
                 check_place(check, got, other), check_place(check, waiting, place));
             return;
         }

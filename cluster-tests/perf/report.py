@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Medians with ranges from results.jsonl, as the tables of docs/PERFORMANCE.md."""
+"""Medians with ranges from results.jsonl, as the tables of docs/reference/performance.md."""
 import json
 import statistics
 import sys

@@ -122,7 +122,8 @@ static const struct metadata_node *serving(const struct sim_node *node)
 }
 
 /* A copy of a storage node passes for current unless the metadata has a later position of its
- * journal (docs/REPLICATION.md, "Known gaps"). A recovery distrusts every storage node anyway. */
+ * journal (docs/internals/guarantees.md, "Known gaps"). A recovery distrusts every storage node
+ * anyway. */
 static bool is_copy_noticed(const struct sim_stale *stale, const struct sim_node *storage)
 {
     if (storage->world->options.stale != 1 || stale->current == NULL)

@@ -1,7 +1,7 @@
 /* Follows the row of instance "default", with a watch of its own, and tells the checker of C16 its
  * limits. Each row is judged against the one before it and against its history: the threshold is
  * within its bounds, and changes only as the rules allow. The rules are written here a second time,
- * from docs/CAPACITY.md, and not taken from meta/elastic. */
+ * from docs/operating/quotas.md, and not taken from meta/elastic. */
 #pragma once
 
 #include "cluster-tests/sim/sim_quota_check.h"

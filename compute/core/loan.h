@@ -1,6 +1,6 @@
 /* Core: how one node admits a request that its share of a quota cannot hold. The request is
  * admitted as a loan, which is repaid from the part of the quota that stays unused
- * (docs/adr/0019-shares.md).
+ * (ADR 0019).
  *
  * A quota has one loan at a time, and at most one in a second: a node needs the leader's permit.
  * The next loan is kept for the request that has waited longest at any node, until shortly after

@@ -1,4 +1,4 @@
-/* Core: one quota as one node enforces it (docs/adr/0019-shares.md). A request is admitted if its
+/* Core: one quota as one node enforces it (ADR 0019). A request is admitted if its
  * units and those admitted in the last second fit the node's share. One that does not fit is
  * refused only if the quota is known to be over; else a larger share is on its way, and it waits.
  * A send that was refused is preferred when it comes again (turns.h). A request that no share can

@@ -1,6 +1,6 @@
-/* The JSON that both the console's API and tidectl print (docs/CLI.md, tools/console/openapi.json).
- * Its keys and words are a contract with scripts. Each field is put by its name: rows hold
- * secrets. A value that is returned is the caller's. */
+/* The JSON that both the console's API and tidectl print (docs/reference/cli-json.md,
+ * tools/console/openapi.json). Its keys and words are a contract with scripts. Each field is put by
+ * its name: rows hold secrets. A value that is returned is the caller's. */
 #pragma once
 
 #include "meta/billing/core/ledger.h"

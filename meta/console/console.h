@@ -1,7 +1,8 @@
-/* The console of a metadata node: the page, and the read-only API behind it (docs/CONSOLE.md).
- * Rows come from this voter's state, usage from the leader and the running hour's counts from the
- * shards' owners, so a follower answers as the leader does. It keeps nothing between requests but
- * connections to nodes, their last health reports, and what each address has asked of it. */
+/* The console of a metadata node: the page, and the read-only API behind it
+ * (docs/operating/console.md). Rows come from this voter's state, usage from the leader and the
+ * running hour's counts from the shards' owners, so a follower answers as the leader does. It keeps
+ * nothing between requests but connections to nodes, their last health reports, and what each
+ * address has asked of it. */
 #pragma once
 
 #include "meta/metadata_node.h"

@@ -1,4 +1,4 @@
-/* See raft_check.h; the traps are numbered as in docs/adr/0002-libraft-by-step.md. */
+/* See raft_check.h; the traps are numbered as in ADR 0002. */
 #include "meta/raft/raft_check.h"
 
 #include "base/assert.h"

@@ -1,5 +1,5 @@
 /* The assertions that the packaged libraft lacks (it is built with NDEBUG): what we feed it and
- * what it gives back: the guards of the traps in docs/adr/0002-libraft-by-step.md. */
+ * what it gives back: the guards of the traps in ADR 0002. */
 #pragma once
 
 #include "base/bytes.h"

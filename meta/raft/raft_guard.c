@@ -1,6 +1,6 @@
 /* Raft assumes that a voter never forgets. This file keeps a voter that may have forgotten from
- * leading, and from electing a leader that has forgotten (docs/REPLICATION.md, "Stale metadata").
- * The guard only drops messages and timeouts, which Raft tolerates at any time. */
+ * leading, and from electing a leader that has forgotten (docs/internals/recovery.md, "Stale
+ * metadata"). The guard only drops messages and timeouts, which Raft tolerates at any time. */
 #include "base/bug.h"
 #include "meta/raft/raft_node_private.h"
 

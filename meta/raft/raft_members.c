@@ -1,6 +1,6 @@
 /* Who the members are, how that changes, and how the lead is handed over. A configuration counts
  * from the moment that it is in the log, so node->voters follows the log. Traps are numbered as in
- * docs/adr/0002-libraft-by-step.md; docs/adr/0026-changing-voters.md has the reasons. */
+ * ADR 0002; ADR 0026 has the reasons. */
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/raft/raft_node_private.h"

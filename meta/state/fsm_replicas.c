@@ -1,4 +1,4 @@
-/* A sealed segment's replicas change, one at a time (docs/REPLICATION.md, "Repair"):
+/* A sealed segment's replicas change, one at a time (docs/internals/repair.md, "Repair"):
  *
  *   segment_copy     the leader names `incoming` and `outgoing`, or takes both back
  *   segment_copied   the incoming node has all of it on its disk: it takes the outgoing one's place

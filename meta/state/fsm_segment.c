@@ -1,6 +1,6 @@
 /* Segments. A roll seals one and opens the next in one command. The seal of a segment is
  * decided once; at most one segment of a shard is OPEN, and it is the last one; bases are
- * contiguous (docs/REPLICATION.md: "sealed once", "one open segment").
+ * contiguous (docs/internals/invariants.md: "sealed once", "one open segment").
  * The answer carries the rows as they are stored: the owner opens those,
  * for a repeated request may name another set than the one that was applied.
  *

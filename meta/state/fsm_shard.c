@@ -1,5 +1,5 @@
 /* Shards: who should own one, who does, under which epoch. Epochs only rise, each has one owner
- * (docs/REPLICATION.md: "one owner per epoch"). */
+ * (docs/internals/invariants.md: "one owner per epoch"). */
 #include "meta/state/fsm_call.h"
 
 /* Refuses with `why` if it is no compute node. */

@@ -1,4 +1,4 @@
-/* Backup and restore: what the operator's tool says to the three roles (docs/adr, "Backups").
+/* Backup and restore: what the operator's tool says to the three roles (ADR 0029).
  * Each struct below travels as its u64 members, little endian.
  *
  *   BACKUP_META       to the metadata leader: backup_ask. Answer: backup_counters, then for some

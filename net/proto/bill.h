@@ -14,7 +14,7 @@
  *   bill_turn        TURN           bill_close    CLOSE, CUT...
  *   bill_sample      SAMPLE         bill_prices   PRICES, TIER...
  *
- * meta/billing/core/ledger.h has the rows, docs/BILLING.md the rules. */
+ * meta/billing/core/ledger.h has the rows, docs/operating/billing.md the rules. */
 #pragma once
 
 #include "base/mem.h"

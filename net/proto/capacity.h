@@ -1,6 +1,6 @@
 /* An instance's capacity: what its operator asked for, the limits that follow from it, and the
  * threshold at which it is throttled now. Traffic is counted in units; TPS are units a second.
- * docs/CAPACITY.md has the rules, meta/elastic/core/elastic.h applies them. */
+ * docs/operating/quotas.md has the rules, meta/elastic/core/elastic.h applies them. */
 #pragma once
 
 #include "base/reader.h"

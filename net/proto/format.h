@@ -2,8 +2,8 @@
  * reads all formats up to FORMAT_LAST. A cluster has a format of its own, the cluster row's; what a
  * later one brought (a command, a field of a row, a record) is written only when the cluster has
  * it. It rises when every node reads the next and an operator says so (meta/upgrade.h). So nodes
- * can be replaced by a later version one by one, and go back until it rises. docs/FORMATS.md lists
- * what each brought. */
+ * can be replaced by a later version one by one, and go back until it rises.
+ * docs/reference/formats.md lists what each brought. */
 #pragma once
 
 #include "base/bug.h"

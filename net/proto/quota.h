@@ -1,7 +1,7 @@
 /* What compute nodes and the metadata leader say about quotas (META_SHARES), and the usage that an
  * operator asks for (META_USAGE). A quota is a limit in units a second on an instance's sends, its
  * receives, a topic's sends or a group's receives. Each owner of a shard enforces its *share* of
- * it; the leader keeps the sum of the shares within the limit (docs/adr/0019-shares.md). None of
+ * it; the leader keeps the sum of the shares within the limit (ADR 0019). None of
  * this is stored. Decoded lists are in the arena. */
 #pragma once
 

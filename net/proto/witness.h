@@ -1,4 +1,5 @@
-/* The calls that detect stale metadata and recover from it (docs/REPLICATION.md, "Stale metadata").
+/* The calls that detect stale metadata and recover from it (docs/internals/recovery.md, "Stale
+ * metadata").
  *
  * Every node is a *witness*: it remembers the last committed entry of the metadata log that it has
  * seen, its *mark*, and reports that mark to every voter. A voter that lacks a reported entry has

@@ -17,7 +17,7 @@ struct segment_run {
 };
 
 /* What remains in memory of the blocks of one segment in one volume. */
-static_assert(sizeof(struct segment_run) == 32, "docs/LIMITS.md says so");
+static_assert(sizeof(struct segment_run) == 32, "cluster-limits.md says so");
 
 struct segment_runs {
     struct segment_run *items;

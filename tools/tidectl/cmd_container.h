@@ -1,5 +1,5 @@
 /* The commands with which a cluster of containers runs by itself: `cluster prepare`, `token keep`
- * and `upgrade pods`. docs/adr/0031-packages-and-containers.md says why. */
+ * and `upgrade pods`. ADR 0031 says why. */
 #pragma once
 
 #include "tools/tidectl/tool_meta.h"

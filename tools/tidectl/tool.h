@@ -1,7 +1,8 @@
 /* What every command of tidectl shares: one run of the program, how it speaks and how it ends.
  *
  * The loop of the production backend is run until an answer is there (tool_wait), so commands read
- * from top to bottom. Exit codes and sentences are a contract with scripts (docs/CLI.md). */
+ * from top to bottom. Exit codes and sentences are a contract with scripts
+ * (docs/reference/cli.md). */
 #pragma once
 
 #include "base/env_uv/env_uv.h"

@@ -6,5 +6,6 @@
 
 /* An enum tool_exit; a refusal has been printed. */
 int tool_rules_check(const struct tool_command *command, const struct tool_args *args);
-/* False for the commands in which --timeout limits single waits (docs/CLI.md lists them). */
+/* False for the commands in which --timeout limits single waits (docs/reference/cli.md lists
+ * them). */
 bool tool_rules_is_limited(const struct tool_command *command);

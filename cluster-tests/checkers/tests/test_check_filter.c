@@ -44,7 +44,7 @@ static const struct {
         0 },
     { "a lite topic in order", BOTH GOT("1", "20", "30", LITE("0")) GOT("2", "40", "50", LITE("1")),
         0 },
-    { "and out of it", BOTH GOT("2", "20", "30", LITE("1")) GOT("1", "40", "50", LITE("0")), 10 },
+    { "and out of it", BOTH GOT("2", "20", "30", LITE("1")) GOT("1", "40", "50", LITE("0")), 7 },
 };
 
 Test(check_filter, histories)

@@ -1,6 +1,6 @@
-/* Core: the rules of elasticity (docs/CAPACITY.md). From a specification to its limits, and from
- * the need of each second to the threshold. No I/O and no clock: the state machine, the leader and
- * tidectl run the same code. */
+/* Core: the rules of elasticity (docs/operating/quotas.md). From a specification to its limits, and
+ * from the need of each second to the threshold. No I/O and no clock: the state machine, the leader
+ * and tidectl run the same code. */
 #pragma once
 
 #include "net/proto/capacity.h"

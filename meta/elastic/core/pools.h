@@ -1,8 +1,9 @@
-/* Core: how many compute nodes the traffic needs, and what each node is for (docs/CAPACITY.md). A
- * *pool* is the nodes among which some shards are placed: the shared pool, and one for each
- * dedicated instance. Once a second it is told what each instance needs; at any time it is shown
- * the nodes as they are, and says what should become of them. It keeps nothing that a new leader
- * would miss: that one begins with the nodes that are there, and a whole window. */
+/* Core: how many compute nodes the traffic needs, and what each node is for
+ * (docs/operating/scaling.md). A *pool* is the nodes among which some shards are placed: the shared
+ * pool, and one for each dedicated instance. Once a second it is told what each instance needs; at
+ * any time it is shown the nodes as they are, and says what should become of them. It keeps nothing
+ * that a new leader would miss: that one begins with the nodes that are there, and a whole
+ * window. */
 #pragma once
 
 #include "net/proto/ids.h"

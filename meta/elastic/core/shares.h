@@ -1,4 +1,4 @@
-/* Core: the leader's account of who holds how much of each quota (docs/adr/0019-shares.md).
+/* Core: the leader's account of who holds how much of each quota (ADR 0019).
  *
  * Invariant: what the nodes hold of a quota together is within its limit. A node holds the larger
  * of its share and of what it admitted in the last second. A share grows out of what nobody holds,

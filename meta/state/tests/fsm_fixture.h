@@ -36,6 +36,6 @@ enum status fsm_fixture_apply(
     struct fsm_fixture *fixture, const struct meta_command *command, struct fsm_heard *heard);
 /* Makes the cluster, if there is none, and gives it this format. */
 void fsm_fixture_raise(struct fsm_fixture *fixture, uint32_t format);
-/* "Sealed once", "one owner per epoch" and "one open segment" (docs/REPLICATION.md), over all
- * shards and segments as they are stored. */
+/* "Sealed once", "one owner per epoch" and "one open segment" (docs/internals/invariants.md), over
+ * all shards and segments as they are stored. */
 void fsm_fixture_invariants(struct fsm_fixture *fixture);

@@ -1,5 +1,6 @@
-/* Goal: traffic is counted by the published rules; T1 to T13 are the vectors of docs/CAPACITY.md
- * (T11 is the throttle's). And the largest instance row fits where rows go. */
+/* Goal: traffic is counted by the published rules; T1 to T13 are the vectors of
+ * docs/operating/quotas.md (T11 is the throttle's). And the largest instance row fits where rows
+ * go. */
 #include <criterion/criterion.h>
 
 #include "net/proto/meta_rpc.h"

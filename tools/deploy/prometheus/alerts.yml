@@ -43,7 +43,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lacks the key that encrypts the cluster's secrets."
-          runbook: OLD:OPERATIONS.md#a-lost-key
+          runbook: docs/operating/security.md#if-the-seal-key-is-lost
       - alert: TideMQUpgradeNotFinalized
         expr: max by (cluster) (tidemq_meta_format_newest - tidemq_meta_format) > 0
         for: 3d
@@ -254,14 +254,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          runbook: OLD:OPERATIONS.md#certificates
+          runbook: docs/operating/security.md#certificates
       - alert: TideMQCertificateEnds
         expr: tidemq_certificate_expires_seconds < 86400
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within a day, or has expired."
-          runbook: OLD:OPERATIONS.md#certificates
+          runbook: docs/operating/security.md#certificates
       - alert: TideMQTimeWaits
         expr: max by (cluster) (tidemq_meta_clocks_apart_ms and tidemq_meta_raft_leads == 1) > 60000
         for: 2m

@@ -1,4 +1,5 @@
-/* The judge's rules for voters that lack commands (docs/REPLICATION.md, "Stale metadata"). */
+/* The judge's rules for voters that lack commands (docs/internals/recovery.md, "Stale
+ * metadata"). */
 #include "tools/tidectl/core/health_private.h"
 
 #define NAMES_BYTES (HEALTH_TEXT_BYTES / 4)

@@ -122,7 +122,7 @@ static int refuse_unknown(const struct reading *reading, const char *typed)
     (void)text_format(why, sizeof(why), "%s: there is no such setting%s%s%s", typed,
         nearest[0] == 0 ? "" : "; did you mean ", nearest, nearest[0] == 0 ? "" : "?");
     return refuse(
-        reading, "docs/CONFIG.md has all, with meta., storage. or compute. in front", why);
+        reading, "docs/reference/config.md has all, with meta., storage. or compute. in front", why);
 }
 
 /* The one text that may stand in a file: config.def does not say what is in it. */

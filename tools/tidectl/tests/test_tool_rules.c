@@ -76,5 +76,5 @@ Test(tool_rules, fit_the_tables_of_commands)
             unlimited_count += !tool_rules_is_limited(command);
         }
     }
-    cr_expect_eq(unlimited_count, 4, "docs/CLI.md names them");
+    cr_expect_eq(unlimited_count, 4, "docs/reference/cli.md names them");
 }

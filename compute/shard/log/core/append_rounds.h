@@ -1,4 +1,4 @@
-/* Core. When the small blocks of a node's shards may close (docs/adr/0012-append-rounds.md). Blocks
+/* Core. When the small blocks of a node's shards may close (ADR 0012). Blocks
  * that close in one turn of the loop are a round: they share an APPEND and a commit at each storage
  * node. Rounds decide about speed only, never about what is answered.
  *

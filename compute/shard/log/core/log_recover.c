@@ -1,4 +1,4 @@
-/* The rules are those of docs/REPLICATION.md, "Recover". Seal covers acks: the length is the
+/* The rules are those of docs/internals/recovery.md, "Recover". Seal covers acks: the length is the
  * longest answer of a fence quorum, which meets every ack quorum. */
 #include "compute/shard/log/core/log_recover.h"
 

@@ -19,7 +19,7 @@ antiAffinity: required
 userId: 9700
 groupId: 9700
 
-# `settings` are those of docs/CONFIG.md, as `log-level: debug`.
+# `settings` are those of docs/reference/config.md, as `log-level: debug`.
 # `minReadySeconds` is the pause of an upgrade after each pod. Cluster DNS keeps a pod's old address for 30 s, and clients keep
 # the route to a compute node for 30 s more.
 meta:
