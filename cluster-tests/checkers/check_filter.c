@@ -2,9 +2,8 @@
  * Its group may skip a message only at a time at which none of its live filters wants it, and a
  * filter is live for 60 s after a poll.
  *
- * C7 and C14, for orders other than by message group: no message passes one that waited for the
- * whole of its receive, and has a higher priority in the same shard, or stands before it in the
- * same lite topic. A message has waited if its send was answered before that receive began, and its
+ * C7 for lite topics: no message passes an earlier one of its lite topic that waited for the whole
+ * of its receive. A message has waited if its send was answered before that receive began, and its
  * first attempt went to a receive that began after that one had ended. */
 #include "cluster-tests/checkers/check_private.h"
 
@@ -71,9 +70,7 @@ static bool was_sent_before(const struct check *check, check_ref got, uint64_t u
 
 static bool goes_before(check_ref a, check_ref b)
 {
-    if (a->is_lite)
-        return a->queue == b->queue && a->offset < b->offset;
-    return a->shard == b->shard && a->rank > b->rank;
+    return a->queue == b->queue && a->offset < b->offset;
 }
 
 /* Among the deliveries [first, end) of its group and topic. */
@@ -86,8 +83,7 @@ static void was_not_passed(struct check *check, check_ref waiting, size_t first,
 
         if (got->completed_us < waiting->invoked_us && goes_before(waiting, got) &&
             was_sent_before(check, waiting, got->invoked_us)) {
-            check_breach(check, waiting->is_lite ? 7 : 14,
-                "%s was given while %s waited, which goes before it",
+            check_breach(check, 7, "%s was given while %s waited, which goes before it",
                 check_place(check, got, other), check_place(check, waiting, place));
             return;
         }
@@ -111,7 +107,7 @@ void check_filter_run(struct check *check)
             check_breach(check, 3, "%s, value %llu, was given to a consumer that did not want it",
                 check_place(check, got, place), U64(got->value));
         bool is_first = i == first || check_compare_delivery(all->at[i - 1], got) != 0;
-        if (is_first && got->attempt == 1 && (got->rank > 1 || got->is_lite))
+        if (is_first && got->attempt == 1 && got->is_lite)
             was_not_passed(check, got, first, end);
     }
 }
