@@ -65,9 +65,26 @@ static bool has_heard_storage(struct metadata_node *node)
 
 struct voters_heard {
     uint32_t count;       /* other voters with a fresh answer */
-    uint32_t stale_count; /* of these */
+    uint32_t stale_count; /* of these, as confirms_loss() counts them */
     struct witness_mark longest;
 };
+
+/* A voter with a longer log may know of a change of members that this voter has missed. The members
+ * known here would then no longer decide what is committed, so that voter has to judge first. */
+static bool confirms_loss(const struct witness_standing *own, const struct witness_standing *peer)
+{
+    return peer->is_forked ||
+           (peer->is_lacking && (peer->is_alarmed || !witness_is_before(own->last, peer->last)));
+}
+
+static bool is_voting(const struct raft_voters *members, uint64_t id)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->list[i].id == id && !members->list[i].is_standby)
+            return true;
+    }
+    return false;
+}
 
 static struct voters_heard voters_heard(struct metadata_node *node)
 {
@@ -76,15 +93,12 @@ static struct voters_heard voters_heard(struct metadata_node *node)
 
     for (uint32_t i = 0; i < RAFT_VOTERS_MAX; i++) {
         const struct witnesses_peer *peer = &node->witnesses.peers[i];
-        bool votes = false;
 
-        for (uint32_t k = 0; k < members->count; k++)
-            votes |= members->list[k].id == peer->id && !members->list[k].is_standby;
-        if (!votes || peer->answered_ns == 0 ||
+        if (!is_voting(members, peer->id) || peer->answered_ns == 0 ||
             env_now_ns(node->env) - peer->answered_ns > FRESH_MS * NS_PER_MS)
             continue;
         heard.count++;
-        heard.stale_count += peer->standing.is_lacking || peer->standing.is_forked;
+        heard.stale_count += confirms_loss(&node->witnesses.standing, &peer->standing);
         if (witness_is_before(heard.longest, peer->standing.last))
             heard.longest = peer->standing.last;
     }
@@ -278,9 +292,11 @@ static void alarm_look(struct metadata_node *node)
 {
     struct witnesses *witnesses = &node->witnesses;
     const struct witness_standing *own = &witnesses->standing;
-    uint32_t voter_count = raft_voters_voting_count(raft_node_members(node->raft));
-    bool is_majority = raft_node_status(node->raft).leader_id == 0 &&
-                       voters_heard(node).stale_count + 1 > voter_count / 2 && voter_count > 1;
+    const struct raft_node_status raft = raft_node_status(node->raft);
+    const struct raft_voters *members = raft_node_members(node->raft);
+    uint32_t voter_count = raft_voters_voting_count(members);
+    uint32_t stale_count = voters_heard(node).stale_count + is_voting(members, raft.id);
+    bool is_majority = raft.leader_id == 0 && stale_count > voter_count / 2 && voter_count > 1;
     bool is_alarm = is_stale(own) && (own->is_leader || is_majority);
 
     if (witnesses->stale != 0 && !is_stale(own))

@@ -204,3 +204,16 @@ Test(campaign, a_run_is_mixed_by_what_happened)
     cr_expect_eq(sum.mixed_count, 1);
     cr_expect_eq(sum.mixed_amid_count, 0);
 }
+
+/* In this run two removed voters keep restarting and hear only each other. Both lack committed
+ * entries, but they are no majority of the current members, so neither may log `meta.stale`. */
+Test(campaign, removed_voters_do_not_report_stale_metadata, .timeout = 900)
+{
+    struct sim_run_options run;
+    struct sim_result result;
+
+    make(&run, 181509005, 5);
+    cr_assert_eq(sim_options_set(&run.options, "--years=1"), STATUS_OK);
+    sim_run(&run, &result);
+    cr_assert_eq(result.exit, SIM_PASSED, "%s", result.why);
+}
